@@ -11,7 +11,7 @@ test('test:all runs every suite', () => {
     'coverage',
     'stryker',
     'stryker-engine',
-    // plays a folder that the caller names
+    // runs a folder that the caller names
     'mqtt-sequences',
     // a part of `native`
     's3-archive',

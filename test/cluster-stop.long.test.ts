@@ -30,7 +30,7 @@ test('each node of a cluster exits with 0 within 30 s, also the last one, while 
   const rocket = new RocketLoad(() => ports, new SeededRandom(1));
   await Promise.all([amqp.begin(over.signal), rocket.begin(over.signal)]);
   const client = await mqtt.connectAsync({ port: ports.mqtt, host: '127.0.0.1', clientId: 'kept', clean: false });
-  client.on('error', () => {}); // it loses its node
+  client.on('error', () => {}); // expected when its node stops
   const publishing = setInterval(() => client.publish('state/a', 'a', { qos: 1 }), 50);
   over.signal.addEventListener('abort', () => {
     clearInterval(publishing);
@@ -40,7 +40,7 @@ test('each node of a cluster exits with 0 within 30 s, also the last one, while 
   await until('AMQP confirms', () => amqp.counts.confirmed > 0);
 
   for (const id of nodes.ids) {
-    // opening a sealed segment of the journal asks Meta, which the last node no longer has
+    // opening a sealed journal segment needs Meta, which the last node can no longer reach
     if (id === 3) await startFetches(ports.kafka, over.signal);
     const since = performance.now();
     expect(await nodes.node(id).stop(), nodes.node(id).log).toBe(0);

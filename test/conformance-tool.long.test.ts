@@ -7,13 +7,13 @@ import { unshownFaults } from '../tools/suites/shown-faults.ts';
 const ROOT = join(import.meta.dirname, '..');
 
 describe('npm test -- conformance', { timeout: 120_000 }, () => {
-  it('says where the engines that it leaves out are proven', () => {
+  it('says where the engines that it skips are tested', () => {
     const words = ['--disable-warning=ExperimentalWarning', 'tools/conformance.ts', '--only', 'SHARD-001'];
     const rows = execFileSync(process.execPath, words, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n');
     expect(rows.at(-1)).toBe('s3, hdfs: against real servers, by npm test -- native and npm test -- containers');
   });
 
-  describe('fails when an engine that must show its faults', () => {
+  describe('fails when an engine that must support fault injection', () => {
     const count = { tried: 3, of: 3 };
     const shown: Proof['facts'] = {
       crashPoints: count,
@@ -30,7 +30,7 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
       return { cards: [{ ...card, [how]: ids }], facts };
     };
 
-    it('shows none of them', () => {
+    it('exposes no faults', () => {
       for (const fact of Object.keys(shown)) {
         const what = fact.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
         for (const [hidden, why] of [
@@ -45,7 +45,7 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
       expect(unshownFaults('template', ran({}, 'notClaimed'))).toHaveLength(askedFor.length);
     });
 
-    it('is shown at some crash points only, or does a part of its I/O elsewhere', () => {
+    it('is tested at only some crash points, or bypasses ctx.fs', () => {
       expect(unshownFaults('local-file', ran({ ...shown, crashPoints: { tried: 100, of: 415 } }))).toEqual([
         'local-file shows crash points 100 of 415 only: opening it has become too slow to try them all',
       ]);
@@ -54,13 +54,13 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
       ]);
     });
 
-    it('is shown with small segments only', () => {
+    it('is tested only with small segments', () => {
       const of = (mebibytes: number) => ran({ largestSegment: { mebibytes } }, 'passed', ['SHARD-299']);
       expect(unshownFaults('template', of(300))).toEqual([expect.stringContaining('no segment above 4096 MiB (300)')]);
       expect(unshownFaults('template', of(4112))).toEqual([]);
     });
 
-    it('and passes what shows them, is another engine, or was not asked', () => {
+    it('but passes engines that expose them, need not, or were not asked to', () => {
       expect(unshownFaults('template', ran(shown))).toEqual([]);
       expect(unshownFaults('level', ran({ crashPoints: 'n/a' }, 'notClaimed'))).toEqual([]);
       expect(unshownFaults('template', ran({ crashPoints: count }, 'passed', ['SHARD-200', 'SHARD-001']))).toEqual([]);

@@ -36,7 +36,7 @@ test('a monitor reads every commit from __consumer_offsets through kill -9 of a 
     .toEqual(expect.arrayContaining([...commitsAt(1), ...commitsAt(2)]));
 }, 180_000);
 
-/** @returns a list that grows by each record it reads */
+/** @returns a list to which each record read is appended */
 async function monitor(nodes: ClusterNodes, groupId: string): Promise<string[]> {
   const brokers = nodes.ids.map((id) => `127.0.0.1:${nodes.portsOf(id).kafka}`);
   const retry = { retries: 100, maxRetryTime: 500 };

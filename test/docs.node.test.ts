@@ -9,7 +9,7 @@ import { describe, expect, test } from 'vitest';
 import { ERRORS } from '../server/src/errors-explained.ts';
 import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages, ROOT } from '../tools/docs/docs.ts';
 
-describe('the pages that follow from the source are what `npm run docs` writes:', async () => {
+describe('the generated pages match the output of `npm run docs`:', async () => {
   for (const { path, text } of await pages())
     test(path, () =>
       expect(readFileSync(join(ROOT, path), 'utf8') === text, `${path} is behind: run npm run docs`).toBe(true),
@@ -52,7 +52,7 @@ test('every setting of core has a description', () => {
   const walk = (properties: Readonly<Record<string, Record<string, unknown>>>, path: string): void => {
     for (const [name, { description, properties: inner }] of Object.entries(properties)) {
       if (typeof description !== 'string' || description === '') bare.push(path + name);
-      // keywords of our own schema
+      // our own schema guarantees the type
       if (inner !== undefined) walk(inner as typeof properties, `${path}${name}.`);
     }
   };
@@ -60,7 +60,7 @@ test('every setting of core has a description', () => {
   expect(bare).toEqual([]);
 });
 
-test('links between our own pages lead somewhere, down to the heading', () => {
+test('links between our own pages resolve, including their anchors', () => {
   const pages = new Map(
     [
       'docs',
@@ -93,7 +93,7 @@ test('links between our own pages lead somewhere, down to the heading', () => {
   expect(broken).toEqual([]);
 });
 
-/** As GitHub makes links of them. */
+/** The page's heading anchors, as GitHub generates them. */
 function headingsOf(page) {
   const headings = [...page.matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading.toLowerCase());
   return new Set(headings.map((heading) => heading.replaceAll(/[^\p{L}\p{N}_ -]/gu, '').replaceAll(' ', '-')));

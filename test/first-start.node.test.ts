@@ -1,5 +1,6 @@
 /**
- * The real command, with a real client of each protocol: what one process stored, the next one serves without a write.
+ * Runs the real command with a real client of each protocol. After a restart, the server must serve the stored data
+ * without a new write.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

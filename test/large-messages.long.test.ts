@@ -9,7 +9,7 @@ import { Bucket } from '../engines/objects/test/support/bucket.ts';
 import { HttpStore } from '../engines/s3/test/support/http-store.ts';
 import { ServerProcess } from './support/server-process.ts';
 
-/** What people set `max.message.bytes` to. */
+/** A common value for `max.message.bytes`. */
 const LIMIT = 10 * 1024 * 1024;
 /** Leaves room for the headers of the record and of its batch. */
 const VALUE = Buffer.alloc(LIMIT - 200, 'a message of ten megabytes, ');
@@ -63,7 +63,7 @@ async function produce(topic: string, value: Buffer): Promise<void> {
   await producer.disconnect();
 }
 
-/** The first message, by a consumer that asks for little at a time. */
+/** Reads the first message with a consumer that has small fetch limits. */
 async function consume(topic: string): Promise<Buffer | null> {
   const consumer = kafka().consumer({ groupId: topic, maxBytes: 4096, maxBytesPerPartition: 1024 });
   await consumer.connect();
@@ -75,7 +75,7 @@ async function consume(topic: string): Promise<Buffer | null> {
   return value;
 }
 
-test('a message of 10 MiB comes back from each engine, to a consumer that asks for little, and from those on a disk or in a store after kill -9', async () => {
+test('each engine returns a 10 MiB message despite small fetch limits, and the durable ones do so after kill -9', async () => {
   for (const engine of ['local', 'store', 'memory']) {
     await createTopic(engine, engine);
     await produce(engine, VALUE);
@@ -87,7 +87,7 @@ test('a message of 10 MiB comes back from each engine, to a consumer that asks f
   for (const engine of ['local', 'store']) expect((await consume(engine))?.equals(VALUE)).toBe(true);
 }, 180_000);
 
-test('MQTT carries a picture of 1 MiB where nobody has set anything', async () => {
+test('MQTT carries a 1 MiB picture with default settings', async () => {
   const client = await connectAsync(`mqtt://127.0.0.1:${server.ports.mqtt}`);
   const received = new Promise<Buffer>((resolve) => {
     client.on('message', (_, payload) => resolve(payload));
@@ -98,7 +98,7 @@ test('MQTT carries a picture of 1 MiB where nobody has set anything', async () =
   await client.endAsync();
 }, 180_000);
 
-test('MQTT carries 10 MB where the topic takes them, and Kafka reads them', async () => {
+test('MQTT carries 10 MB if the topic allows it, and Kafka reads it', async () => {
   await createTopic('mixed', 'local');
   const client = await connectAsync(`mqtt://127.0.0.1:${server.ports.mqtt}`, { protocolVersion: 5 });
   const received = new Promise<Buffer>((resolve) => {

@@ -11,7 +11,7 @@ import * as meta from '../meta/test/raft/sim/mutants.ts';
 const BY_PACKAGE = { core: { ...core, ...cluster }, 'engines/journal': journal, 'engines/objects': objects, meta };
 
 test.each(Object.entries(BY_PACKAGE))(
-  'each line that a mutant of %s replaces is in the source once',
+  'each line that a mutant of %s replaces occurs once in the source',
   (folder, lists) => {
     const changes = Object.values(lists).flatMap((mutants) => mutants.flatMap((mutant) => mutant.changes));
     const occurrences = ({ file, from }) =>

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type S3Moment, type S3Proxy, s3Proxy } from './support/servers/s3-proxy.ts';
 import type { S3Request } from './support/servers/s3-request.ts';
 
-/** An object of ten bytes under every key, and how often the server was asked. */
+/** The mock server returns this ten-byte object for every key, and records the requests. */
 const BODY = Buffer.from('0123456789');
 let server: Server;
 let proxy: S3Proxy;
@@ -51,7 +51,7 @@ afterEach(async () => {
 const ask = (path: string, init?: RequestInit): Promise<Response> => fetch(proxy.endpoint + path, init);
 const put = (path: string): Promise<Response> => ask(path, { method: 'PUT', body: 'x' });
 
-test('says what each request is, and forwards it with the Host that the client has signed', async () => {
+test('classifies each request, and forwards it with the Host that the client signed', async () => {
   await put('/b/a%20b/1');
   await put('/b/big?partNumber=1&uploadId=u');
   await ask('/b/big?uploads', { method: 'POST' });
@@ -79,7 +79,7 @@ test('says what each request is, and forwards it with the Host that the client h
   expect(new Set(hosts)).toEqual(new Set([`127.0.0.1:${proxy.port}`]));
 });
 
-test('loses the reply to the second match alone, and the server has carried it out', async () => {
+test('drops only the reply to the second match, after the server has executed the request', async () => {
   const acted = proxy.rule({ kind: 'PUT', key: /^wal\//, nth: 2, fault: { how: 'lose-reply' } });
   expect((await put('/b/wal/1')).status).toBe(200);
   expect((await put('/b/other')).status).toBe(200);
@@ -89,7 +89,7 @@ test('loses the reply to the second match alone, and the server has carried it o
   expect(asked.filter((line) => line === 'PUT /b/wal/2')).toHaveLength(1);
 });
 
-test('refuses by itself, onwards until it heals', async () => {
+test('rejects requests without forwarding them until healed', async () => {
   proxy.rule({ kind: 'PUT', onwards: true, fault: { how: 'refuse', status: 503, code: 'SlowDown' } });
   for (let i = 0; i < 3; i++) {
     const reply = await put('/b/k');
@@ -101,7 +101,7 @@ test('refuses by itself, onwards until it heals', async () => {
   expect((await put('/b/k')).status).toBe(200);
 });
 
-test('holds a reply until it heals', async () => {
+test('holds a reply until healed', async () => {
   proxy.rule({ fault: { how: 'hold-reply' } });
   let answered = false;
   const reply = put('/b/k').then((response) => {
@@ -109,21 +109,21 @@ test('holds a reply until it heals', async () => {
     return response;
   });
   while (asked.length === 0) await new Promise((resolve) => setImmediate(resolve));
-  // another request goes all the way meanwhile
+  // another request completes meanwhile
   expect((await put('/b/other')).status).toBe(200);
   expect(answered).toBe(false);
   proxy.heal();
   expect((await reply).status).toBe(200);
 });
 
-test('cuts a body in the middle', async () => {
+test('truncates a body', async () => {
   proxy.rule({ kind: 'GET', fault: { how: 'truncate' } });
   const reply = await ask('/b/k', { headers: { range: 'bytes=0-9' } });
   expect(reply.headers.get('content-length')).toBe('10');
   await expect(reply.text()).rejects.toThrow();
 });
 
-test('answers another range than it says', async () => {
+test('returns a different range than it declares', async () => {
   const range = { headers: { range: 'bytes=2-5' } };
   proxy.rule({ kind: 'GET', fault: { how: 'shift-range' } });
   const reply = await ask('/b/k', range);
@@ -131,7 +131,7 @@ test('answers another range than it says', async () => {
   expect(await (await ask('/b/k', range)).text()).toBe('2345');
 });
 
-test('answers with the object from its start where a range was asked for', async () => {
+test('returns the object from its start when a range was requested', async () => {
   proxy.rule({ kind: 'GET', fault: { how: 'ignore-range' } });
   const reply = await ask('/b/k', { headers: { range: 'bytes=2-5' } });
   expect([reply.status, reply.headers.get('content-range'), await reply.text()]).toEqual([
@@ -141,7 +141,7 @@ test('answers with the object from its start where a range was asked for', async
   ]);
 });
 
-test('gives a LIST of long ago', async () => {
+test('returns a stale LIST', async () => {
   const list = async (): Promise<string> => (await ask('/b?list-type=2&prefix=a')).text();
   expect(await list()).toBe('list 1');
   expect(await list()).toBe('list 2');
@@ -150,7 +150,7 @@ test('gives a LIST of long ago', async () => {
   expect(await list()).toBe('list 3');
 });
 
-test('a server that is gone is a connection that ends', async () => {
+test('closes the connection when the server is down', async () => {
   server.closeAllConnections();
   await new Promise((resolve) => {
     server.close(resolve);
@@ -158,10 +158,10 @@ test('a server that is gone is a connection that ends', async () => {
   await expect(put('/b/k')).rejects.toThrow();
 });
 
-test('stops at each moment of a request, and in the middle of a part', async () => {
+test('pauses at each stage of a request, and in the middle of a part', async () => {
   const moments: string[] = [];
   const pause = async ({ kind }: S3Request, moment: S3Moment): Promise<void> => {
-    // what was sent of the part comes to the server before the rest of it
+    // the first half of the part reaches the server before the rest is sent
     if (moment === 'half') await expect.poll(() => asked).toHaveLength(1);
     moments.push(`${kind} ${moment}`);
   };
@@ -178,7 +178,7 @@ test('stops at each moment of a request, and in the middle of a part', async () 
   }
 });
 
-test('a client that goes in the middle of a part takes its request with it', async () => {
+test('aborts the forwarded request when the client disconnects during a part', async () => {
   const never = new Promise<void>(() => {});
   const slow = await s3Proxy(target, { pause: (_, moment) => (moment === 'half' ? never : undefined) });
   try {

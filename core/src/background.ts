@@ -35,7 +35,7 @@ export interface BackgroundOptions {
 /** A node's periodic background work for its shards and engines. */
 export class Background {
   readonly loops: readonly Loop[];
-  /** Instances that hold segments and are not configured, with the names of the topics concerned. */
+  /** Engine instances that hold segments but are missing from the configuration, with the affected topics. */
   absent: ReadonlyMap<string, ReadonlySet<string>> = new Map();
   readonly #options: BackgroundOptions;
   readonly #environment: ShardEnvironment;
@@ -92,7 +92,7 @@ export class Background {
     await Promise.all(this.loops.map((loop) => loop.stop()));
   }
 
-  /** Runs separately from upkeep, which may be blocked on the same thing as the overdue operations. */
+  /** Has its own loop, because whatever blocks the overdue operations may block upkeep too. */
   async #giveUpOverdue(): Promise<void> {
     await this.#pace().map(this.#options.logs(), (log) => log.timeOutOverdue());
   }
@@ -169,13 +169,13 @@ export class Background {
         await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.configs(name) });
       } catch (error) {
         if (!isStorageError(error, 'CLOSED'))
-          logger.warn({ engine: name, err: error }, 'maintenance of an engine failed');
+          logger.warn({ engine: name, err: error }, 'engine maintenance failed');
       }
       this.#loop('engines')?.progress();
     }
   }
 
-  /** Opens the shards that are unused since startup but have something to recover, move or delete. */
+  /** Opens shards that have not been used since startup but have segments to recover, move or delete. */
   async #scan(topicIds?: readonly string[]): Promise<void> {
     const absent = new Map<string, Set<string>>();
     const needy = unopenedShardsWithWork(this.#environment, this.#table, {

@@ -75,7 +75,7 @@ describe('create-robust-engine', { timeout: 120_000 }, () => {
 
   it.each([
     [[], 'needs a name'],
-    [['a', 'b'], 'one name, and 2 were given'],
+    [['a', 'b'], 'expected one name, but 2 were given'],
     [['My_Engine'], '"My_Engine" cannot be the name'],
     [['../x'], 'cannot be the name'],
     [['local-file'], 'is the name of a built-in RobustMQ engine'],

@@ -1,5 +1,6 @@
 /**
- * Every way to read, write, create or delete, against every way not to have the right. `row.ts` says how to add a row.
+ * Tests every way to read, write, create or delete against every way to lack the permission. `row.ts` explains how to
+ * add a row.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { amqp10 } from './amqp-10.ts';
@@ -19,7 +20,7 @@ const AT_A_TIME = 48;
 const site = new Site();
 const revokeAt = (node) => (user, permission) => site.rule('DELETE', user, permission, node);
 
-/** `permissions` chooses those of a row that get a cell each. */
+/** `permissions` selects which of a row's permissions each get a cell. */
 const ALLOWED = { name: 'allowed with exactly its permissions' };
 const NEVER_ALLOWED = { name: 'never allowed', permissions: (needs) => needs, withholds: true };
 const COLUMNS = [
@@ -77,7 +78,7 @@ beforeAll(async () => {
     for (const permission of granted) await site.rule('POST', user, permission);
   });
   await site.settled();
-  // long polls start last, so that they still wait when the rights change
+  // long polls start last, so that they are still waiting when the rights change
   for (const isLasting of [false, true])
     await forEach(
       cells.filter(({ row }) => 'start' in row === isLasting),
@@ -85,7 +86,7 @@ beforeAll(async () => {
     );
   await forEach(users.values(), ({ user, column, permission }) => column.change?.(user, permission));
   await site.settled();
-  // a node answers failed logins after seconds, so these wait side by side
+  // a node delays its answer to a failed login by seconds, so these cells run concurrently
   const isSlow = ({ row, column }) => column.endsLogin && row.start === undefined;
   await Promise.all([
     ...cells.filter(isSlow).map((cell) => cell.after()),
@@ -100,7 +101,7 @@ beforeAll(async () => {
 afterAll(() => site.stop());
 
 test.each(PROTOCOLS.filter(({ registered }) => registered))(
-  'all that $name serves is in the table',
+  'the table covers every operation that $name serves',
   async (protocol) => {
     const covered = new Set(protocol.rows.map(({ way }) => way.split(',')[0]));
     const listed = [...covered, ...Object.values(protocol.exempt).flat()];
@@ -112,7 +113,7 @@ test.each(COLUMNS)('$name', (column) => {
   expect(cells.filter((cell) => cell.column === column).flatMap(({ problem }) => problem ?? [])).toEqual([]);
 });
 
-test('a change leaves one audit line that says what changed; a refusal, a validation or a read leaves no such line', async () => {
+test('a change writes one audit line that describes it; a refusal, a validation or a read writes none', async () => {
   const changes = (await site.auditLines()).filter(({ event, allowed }) => allowed && event !== 'login');
   const wrong = new Set();
   for (const { name, row, column, login } of cells) {
@@ -124,6 +125,6 @@ test('a change leaves one audit line that says what changed; a refusal, a valida
   expect([...wrong]).toEqual([]);
 });
 
-test('the audit file has no password', async () => {
+test('the audit file contains no password', async () => {
   expect(await site.auditText()).not.toContain('secret-of');
 });

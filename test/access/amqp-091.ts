@@ -21,7 +21,7 @@ async function connectAmqp(ports, login, { vhost = '/', name } = {}) {
   return {
     closed: new Promise((resolve) => connection.once('close', resolve)),
     close: () => connection.connection.stream.destroy(),
-    /** On a new channel, since a refusal closes it. */
+    /** Runs on a new channel, because a refusal closes the channel. */
     async run(work) {
       const channel = await connection.createConfirmChannel().catch(classify);
       const errors = [];
@@ -131,7 +131,7 @@ const rows = [
     given: IN_HOST,
     prepare: ownQueue,
     async start(a) {
-      // a consumer that is cancelled gets null
+      // a cancelled consumer receives null
       const first = Promise.withResolvers();
       await a.client.run((channel) => channel.once('close', () => first.resolve(null)).consume(a.topic, first.resolve));
       return async () => {

@@ -12,14 +12,17 @@ async function connectAmqp(ports, { user: username, password }) {
   const connection = container.connect({ host: '127.0.0.1', port: ports.amqp, reconnect: false, username, password });
   const closed = next(connection, 'connection_error', 'disconnected');
   await unlessClosed(closed, next(connection, 'connection_open'));
-  /** Waits for one of the events, in a session of its own, since a refusal may end that. */
+  /**
+   * Attaches a link in its own session, because a refusal may end the session. `event` waits for one of the given
+   * events.
+   */
   const attach = (role, options) => {
     const session = connection.create_session();
     session.begin();
     const link = session[`open_${role}`](options);
     const ended = Promise.race([next(link, `${role}_error`), next(session, 'session_error')]);
     const failed = ended.then(() => Promise.reject(errorOf(link.error ?? session.error)));
-    failed.catch(() => {}); // it may come when nobody waits
+    failed.catch(() => {}); // it may reject while nothing awaits it
     return { link, event: (...events) => unlessClosed(closed, Promise.race([next(link, ...events), failed])) };
   };
   return { closed, attach, close: () => connection.socket?.destroy() };

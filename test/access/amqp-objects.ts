@@ -1,4 +1,7 @@
-/** Queues and exchanges for the rows of AMQP. To rules they are topics: here queues are `t-*`, and exchanges `e-*`. */
+/**
+ * Queues and exchanges for the AMQP rows. Access rules treat them as topics: queues are named `t-*`, and exchanges
+ * `e-*`.
+ */
 
 /** Lets the user open the virtual host, so that it is the operation itself that is refused. */
 export const IN_HOST = ['describe topic unused'];
@@ -23,7 +26,7 @@ export const hasExchange = (a) => a.exists(`/api/exchanges/%2F/${exchangeOf(a)}`
 export const isBound = (a) => a.shows('/api/exchanges/%2F/e-shared/bindings/source', a.id);
 export const isEnqueued = (a) => a.isIn('t-queue');
 
-/** The parts of rows that do the same over AMQP and over HTTP. Bindings have the attempt's id as their key. */
+/** Row fragments shared by AMQP and HTTP. Bindings use the attempt's id as their key. */
 export const DECLARE_QUEUE = { effect: (a) => hasQueue(a, a.newTopic), audit: 't-new-' };
 export const DELETE_QUEUE = { prepare: ownQueue, effect: async (a) => !(await hasQueue(a, a.topic)), audit: 't-i' };
 export const DECLARE_EXCHANGE = { effect: hasExchange, audit: 'e-i' };

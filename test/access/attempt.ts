@@ -3,18 +3,18 @@ import { Refused } from './row.ts';
 
 let count = 0;
 
-/** One try of a row: its client, and names that no other attempt uses. */
+/** One attempt at a row: its client, and names that no other attempt uses. */
 export class Attempt {
   /** The value of its records, and part of its names. */
   id = `i${String(count++).padStart(5, '0')}`;
-  /** Has the record `shared`, and does not change. Rows that need more call `ownTopic`. */
+  /** A topic that holds the record `shared` and never changes. Rows that need more call `ownTopic`. */
   topic = 't-shared';
-  /** For records that rows write. */
+  /** The topic that rows write records to. */
   sink = 't-sink';
-  /** Does not exist. */
+  /** A topic that does not exist. */
   newTopic = `t-new-${this.id}`;
   group = `g-${this.id}`;
-  /** The user has lost what the row needs since it started. */
+  /** Whether the user has lost a required permission since the attempt started. */
   isRevoked = false;
 
   constructor(site, login) {

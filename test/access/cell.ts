@@ -4,7 +4,7 @@ import { Refused } from './row.ts';
 
 const TIMEOUT_MS = 60_000;
 
-/** One row in one column. `before` runs while the user has its first rights, `after` once they have changed. */
+/** One row in one column. `before` runs with the user's initial rights, and `after` once they have changed. */
 export class Cell {
   /** What went wrong, if anything. */
   problem;
@@ -53,9 +53,7 @@ export class Cell {
     });
   }
 
-  /**
-   * A closed connection can do nothing. Where each request has a login, that is refused before anything is looked up.
-   */
+  /** A closed connection can do nothing. If each request carries a login, it must be refused before any lookup. */
   async #expectNoLogin() {
     if (this.#client.closed !== undefined) return;
     const attempt = Object.assign(new Attempt(this.#site, this.login), { client: this.#client });
@@ -78,7 +76,7 @@ export class Cell {
     else if (await effect(attempt)) throw new Error('it was refused, but took effect');
   }
 
-  /** Notes a failure instead of throwing it, so that one run shows all cells that are wrong. */
+  /** Records a failure instead of throwing it, so that one run shows all failing cells. */
   async #step(when, work) {
     if (this.problem !== undefined) return;
     const late = Promise.withResolvers();

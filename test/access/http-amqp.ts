@@ -1,4 +1,4 @@
-/** RabbitMQ's management HTTP. */
+/** RabbitMQ's management HTTP API. */
 import { amqp091 } from './amqp-091.ts';
 import * as objects from './amqp-objects.ts';
 import { route } from './http-client.ts';
@@ -8,7 +8,7 @@ const [QUEUE, EXCHANGE, ALTER] = [['describe topic t-queue'], ['describe topic e
 const BOTH = [...QUEUE, ...EXCHANGE];
 const NOT_FOUND = 404;
 
-/** What a user may not describe is not found. */
+/** A resource that the user may not describe is reported as not found. */
 function managed(way, needs, { names = [], ...options } = {}) {
   const params = (a) => ['/', ...[typeof names === 'function' ? names(a) : names].flat()];
   return route(way.replace(' ', ' /api/'), needs, { given: IN_HOST, refusals: [NOT_FOUND], params, ...options });

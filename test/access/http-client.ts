@@ -3,12 +3,12 @@ import { Agent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { mustShow, Refused } from './row.ts';
 
-/** Shared, since a node takes only 1,024 connections. Each request has its own login. */
+/** Shared, because a node accepts only 1,024 connections. Each request has its own login. */
 const agent = new Agent({ keepAlive: true, maxSockets: 700, timeout: 20_000 });
 
 export function connectHttp(ports, login) {
   const auth = login && `${login.user}:${login.password}`;
-  /** Resolves when the answer begins. */
+  /** Resolves when the response headers arrive. */
   const open = async (method, path, json, { status, refusals = [] } = {}) => {
     const body = json && JSON.stringify(json);
     const headers = body && { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
@@ -23,8 +23,8 @@ export function connectHttp(ports, login) {
 
 /**
  * A row for one request. `params` fills the path; `params`, `query`, `body` and `shows` may be functions of the
- * attempt. `shows` is for listings. `status` is for a request that cannot be carried out here: the error that comes
- * after the permission check. `refusals` are other statuses that mean one.
+ * attempt. `shows` is text that a listing must contain. For a request that cannot succeed here, `status` is the error
+ * expected after the permission check. `refusals` lists additional statuses that count as a refusal.
  */
 export function route(way, needs, { params, query = '', body, shows, status, refusals, ...rest } = {}) {
   const [method, template] = way.split(',')[0].split(' ');

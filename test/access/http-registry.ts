@@ -1,11 +1,11 @@
-/** The schema registry. To rules, the subject `TOPIC-value` is its topic. */
+/** The schema registry. Access rules treat the subject `TOPIC-value` as its topic. */
 import { route } from './http-client.ts';
 
 const SCHEMA = { schema: '"string"' };
 const SHARED = 't-shared-value';
 const DESCRIBE = ['describe topic'];
 const [CONFIG, MODE] = [{ compatibility: 'BACKWARD' }, { mode: 'READWRITE' }];
-/** Those of `SCHEMA`. */
+/** The id and GUID of `SCHEMA`. */
 const known = {};
 
 const subject = (a) => `t-${a.id}-value`;

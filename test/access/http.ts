@@ -233,7 +233,7 @@ const queues = [
   },
 ];
 
-/** The attempt's record becomes a dead letter, if the topic's route works. */
+/** Rejects the attempt's record, which becomes a dead letter if the topic's route works. */
 async function reject(a) {
   await Promise.all([a.write(), a.ownQueue()]);
   await a.site.api('POST', `queues/${a.group}/settle`, { receipts: [await a.receive()], outcome: 'reject' });

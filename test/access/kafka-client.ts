@@ -9,7 +9,7 @@ export const APIS = new Map([...apis.values()].map((entry) => [entry.api.name, e
 
 /** The authorization errors for topics, groups, the cluster and transactional ids. */
 const REFUSALS = [29, 30, 31, 53];
-/** A leader or coordinator is not ready yet: every client asks again. */
+/** Errors that mean a leader or coordinator is not ready yet. Every client retries them. */
 const RETRIABLE = [5, 6, 14, 15, 16, 51];
 
 export async function connectKafka(ports, login) {
@@ -50,7 +50,7 @@ function errorsIn(value) {
   );
 }
 
-/** Rows name only the fields that matter. */
+/** Fills in defaults, so that rows name only the fields that matter. */
 function withDefaults(fields, message) {
   const filled = Object.entries(fields).map(([name, spec]) => {
     const field = fieldOf(spec);

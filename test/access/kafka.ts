@@ -19,10 +19,10 @@ const [UNKNOWN_TOPIC, ELECTION_NOT_NEEDED] = [3, 84];
 const [DESCRIBE, ALTER] = [['describe cluster'], ['alter cluster']];
 const CONSUME = ['read topic', 'read group'];
 const TRANSACT = 'write transactional-id';
-/** The last versions that name topics. */
+/** The last version that identifies topics by name. */
 const BY_NAME = { version: 12 };
 
-/** A row for one request. `shows` is for listings. */
+/** A row for one request. `shows` is text that a listing must contain. */
 function api(way, needs, request, { shows, version, tolerated, ...rest } = {}) {
   return {
     way,

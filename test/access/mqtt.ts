@@ -2,7 +2,7 @@ import { connect } from 'mqtt';
 import { eventually } from '../support/wait.ts';
 import { delayed, isWritten, Refused, unlessClosed } from './row.ts';
 
-/** Bad user name or password, and not authorized. */
+/** The reason codes "bad user name or password" and "not authorized". */
 const REFUSALS = [0x86, 0x87];
 const [READ, WRITE] = [['read mqtt-topic'], ['write mqtt-topic']];
 
@@ -48,7 +48,7 @@ const isPublished = (a) => a.isIn('mqtt-names');
 const publish = async (a, name, options) => (await a.site.admin(mqtt)).publish(name, a.id, options);
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
-/** The node disconnects a subscriber that loses its right. */
+/** The node disconnects a subscriber that loses its permission. */
 const subscription = (way, needs, filter, name = nameOf) => ({
   way,
   needs,
@@ -71,7 +71,7 @@ const will = (way, options) => ({
     const client = await a.site.connect(mqtt, a.login, { clientId: a.id, will: message, ...options });
     return async () => {
       client.close();
-      // a new session of the same id ends the old one, and its message is stored behind the will
+      // a new session with the same id ends the old one, and its message is stored after the will
       await (await a.site.connect(mqtt, undefined, { clientId: a.id })).publish(nameOf(a), 'behind');
       if (!a.isRevoked) await eventually(() => isPublished(a));
       else if (!(await isPublished(a))) throw new Refused();
@@ -109,7 +109,7 @@ const rows = [
   {
     way: 'SUBSCRIBE, with a wildcard',
     needs: READ,
-    // it is accepted without the right, and its messages are left out
+    // without the permission the subscription is accepted, but its messages are filtered out
     async start(a) {
       const open = `open/${a.id}`;
       for (const filter of [`${nameOf(a)}/#`, open]) await a.client.subscribe(filter);

@@ -44,7 +44,7 @@ function checked(answer, refusals = []) {
   return answer;
 }
 
-/** A row for one unary call. `refusals` are other codes that mean one. */
+/** A row for one unary call. `refusals` lists additional codes that count as a refusal. */
 function call(way, needs, request, { refusals, ...rest } = {}) {
   return { way, needs, ...rest, use: (a) => a.client.call(way.split(',')[0], request(a), refusals) };
 }

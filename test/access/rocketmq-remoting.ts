@@ -32,7 +32,10 @@ function connectRemoting(ports, login) {
   };
 }
 
-/** A row for one request. `shows` is for listings; `refusals` are other statuses that mean one. */
+/**
+ * A row for one request. `shows` is text that a listing must contain; `refusals` lists additional statuses that count
+ * as a refusal.
+ */
 function request(way, needs, fields, { body, shows, refusals, ...rest } = {}) {
   return {
     way,
@@ -72,7 +75,7 @@ function batchOf({ id }) {
   return Buffer.concat([head, Buffer.from(id), Buffer.alloc(2)]);
 }
 
-/** Sets `a.offset` to what names a new message in requests. */
+/** Sends a message, and sets `a.offset` to the offset that identifies it in requests. */
 async function ownMessage(a) {
   const { extFields } = await asAdmin(a, 'SEND_MESSAGE', { topic: a.sink }, a.id);
   a.offset = BigInt(`0x${extFields.msgId.slice(-16)}`);

@@ -17,7 +17,7 @@ import { eventually } from '../support/wait.ts';
 
 export class Refused extends Error {}
 
-/** A listing refuses by leaving out. */
+/** A listing refuses access by omitting the entry. */
 export function mustShow(answer, text) {
   const all = typeof answer === 'string' ? answer : JSON.stringify(answer);
   if (!(text instanceof RegExp ? text.test(all) : all.includes(text))) throw new Refused();
@@ -34,7 +34,7 @@ export const isWritten = (attempt) => attempt.isIn(attempt.sink);
 export const isCreated = (attempt) => attempt.exists(`topics/${attempt.newTopic}`);
 export const isDeleted = async (attempt) => !(await attempt.exists(`topics/${attempt.topic}`));
 
-/** So that one message is due soon after the change of rights, however long that takes. */
+/** Several delays, so that one message is due soon after the rights change, however long that takes. */
 const DELAYS_S = [1, 2, 3, 5, 8, 13, 21, 34, 55];
 
 /** The part of a row for delayed messages, which `send(attempt, seconds)` schedules for the attempt's topic. */
@@ -63,7 +63,7 @@ export function longPoll(poll) {
   answer.catch(() => {}); // it is awaited later
   return async (attempt) => {
     await attempt.write();
-    // on a slow machine the wait may have run out before
+    // on a slow machine the poll may already have timed out
     if (!`${await answer}`.includes(attempt.id)) mustShow(await poll(), attempt.id);
   };
 }

@@ -70,7 +70,7 @@ export class Site {
     return client;
   }
 
-  /** The admin's one connection. */
+  /** The admin's shared connection for a protocol. */
   admin(protocol) {
     if (!this.#admins.has(protocol)) this.#admins.set(protocol, this.connect(protocol));
     return this.#admins.get(protocol);
@@ -83,8 +83,8 @@ export class Site {
   }
 
   /**
-   * Waits until the used node knows all changes of users and rules so far, and has written their audit lines. It learns
-   * of them in order.
+   * Waits until the used node has applied all changes to users and rules so far, and has written their audit lines. It
+   * receives changes in order.
    */
   async settled() {
     const user = `marker-${this.#markers++}`;
@@ -112,7 +112,7 @@ export class Site {
       .map((line) => JSON.parse(line));
   }
 
-  /** The earliest of them. Callers at the same time share one request. */
+  /** The earliest delayed messages. Concurrent callers share one request. */
   delayedMessages() {
     this.#listing ??= this.api('GET', 'later?limit=1000').finally(() => {
       this.#listing = undefined;

@@ -2,18 +2,16 @@ import { once } from 'node:events';
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type ConsumeMessage, type Options } from 'amqplib';
 
 /**
- * A request, right or wrong, and RabbitMQ's answer: what `ask` returns, `ok`, or how it was refused, as in `channel 404
+ * A valid or invalid request, and RabbitMQ's answer: the result of `ask`, `ok`, or the refusal, such as `channel 404
  * NOT_FOUND at 50.10` (class and method).
  */
 export type Row = readonly [name: string, ask: (asker: Asker) => Promise<unknown>, answer: unknown];
 
 const WITHIN_MS = 20_000;
 
-/**
- * What a row has of its own: a connection by amqplib with a channel in confirm mode, and names that no other row uses.
- */
+/** A row's own resources: an amqplib connection with a channel in confirm mode, and names that no other row uses. */
 export class Asker {
-  /** Names of queues and of exchanges. Nothing is declared. */
+  /** Queue and exchange names. None of them is declared yet. */
   readonly q: string;
   readonly q2: string;
   readonly x: string;
@@ -34,12 +32,12 @@ export class Asker {
     this.ch = await this.channel();
     const asked = (async () => {
       const answer = await ask(this);
-      // the refusal of what has no reply comes before this one
+      // a refusal of a method that has no reply arrives before the reply to this call
       await this.ch.checkExchange('amq.direct');
       return answer ?? 'ok';
     })();
     const late = once(AbortSignal.timeout(WITHIN_MS), 'abort').then(() => 'no answer');
-    // amqplib fails the call before it tells the reason
+    // amqplib rejects the call before it emits the reason
     const failed = (error: Error) => new Promise((resolve) => setTimeout(resolve, 1000, `failed: ${error.message}`));
     const answer = await Promise.race([this.#refusal.promise, asked.catch(failed), late]);
     for (const connection of this.#connections) connection.close().catch(() => {});
@@ -74,7 +72,7 @@ export class Asker {
     for (const body of bodies) await this.send('', this.q, body);
   }
 
-  /** The same, with `q2` for its dead letters. */
+  /** Like `queue`, with `q2` as the dead-letter queue. */
   async queueWithLetters(settings: object = {}, ...bodies: string[]): Promise<void> {
     await this.ch.assertQueue(this.q2);
     await this.queue({ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': this.q2, ...settings }, ...bodies);
@@ -100,7 +98,7 @@ export class Asker {
     return message;
   }
 
-  /** Takes all that is ready: the bodies, with `!` behind those that are redelivered. */
+  /** Takes all ready messages, and returns their bodies with `!` appended to redelivered ones. */
   async drain(queue = this.q): Promise<string[]> {
     const bodies: string[] = [];
     for (let got = await this.ch.get(queue, { noAck: true }); got; got = await this.ch.get(queue, { noAck: true }))
@@ -108,7 +106,7 @@ export class Asker {
     return bodies;
   }
 
-  /** Starts a consumer. @returns what waits for its next `count` messages */
+  /** Starts a consumer. @returns a function that waits for its next `count` messages */
   async consume(queue = this.q, options: Options.Consume = {}, channel = this.ch) {
     const got: ConsumeMessage[] = [];
     let wake = (): void => {};
@@ -119,11 +117,11 @@ export class Asker {
     await channel.consume(queue, arrived, options);
     return async (count = 1): Promise<[ConsumeMessage, ...ConsumeMessage[]]> => {
       while (got.length < count) await new Promise<void>((resolve) => (wake = resolve));
-      return got.splice(0, count) as [ConsumeMessage]; // no row asks for none
+      return got.splice(0, count) as [ConsumeMessage]; // no row asks for zero messages
     };
   }
 
-  /** The next messages, by a consumer of their own. */
+  /** Receives the next messages with a new consumer. */
   async take(queue = this.q, count = 1, options: Options.Consume = {}): Promise<[ConsumeMessage, ...ConsumeMessage[]]> {
     return (await this.consume(queue, options))(count);
   }
@@ -132,7 +130,7 @@ export class Asker {
     return (await this.ch.checkQueue(queue)).messageCount;
   }
 
-  /** A method that amqplib has no call for. It is answered by the next one of its class. */
+  /** Calls a method that amqplib has no API for. The reply is the method with the next id in its class. */
   call(classId: number, methodId: number, fields: object = {}, channel: object = this.ch): Promise<unknown> {
     const id = (classId << 16) | methodId;
     return (channel as { rpc(id: number, fields: object, reply: number): Promise<unknown> }).rpc(id, fields, id + 1);

@@ -7,14 +7,14 @@ import { ServerProcess } from '../support/server-process.ts';
 import { startRabbitMq } from '../support/servers/rabbitmq.ts';
 
 export interface Broker {
-  /** On 127.0.0.1, for guest/guest. */
+  /** Listens on 127.0.0.1, and accepts guest/guest. */
   readonly port: number;
-  /** Of RabbitMQ's management HTTP. */
+  /** The port of RabbitMQ's management HTTP API. */
   readonly managementPort: number;
   stop(): Promise<void>;
 }
 
-/** `AMQP=rabbitmq`: the tests ask that broker, which they must be right about. */
+/** `AMQP=rabbitmq` runs the tests against RabbitMQ, to verify that their expectations are right. */
 export const IS_RABBITMQ: boolean = process.env.AMQP === 'rabbitmq';
 
 export function startBroker(): Promise<Broker> {
@@ -39,7 +39,7 @@ async function startNode(): Promise<Broker> {
   return { port: server.ports.amqp, managementPort: server.ports.admin, stop };
 }
 
-/** `AMQP=cluster`: three nodes, and each connection goes to another one. */
+/** `AMQP=cluster`: three nodes, with connections distributed round-robin. */
 async function startCluster(): Promise<Broker> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-amqp-'));
   const sets = ['engines.journal.use=journal', 'defaults.engine=journal'];

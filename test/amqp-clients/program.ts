@@ -5,12 +5,12 @@ import { type Program, startProgram } from '../kafka-clients/program.ts';
 /** Where `tools/install/amqp-clients.sh` puts what the programs are made of. */
 export const BUILT: string = join(import.meta.dirname, '../../.cache/amqp-clients');
 
-/** What it shows, the step of the program that does it, and what that answers. */
+/** The test's description, the program step that it runs, and the expected answer. */
 type Step = readonly [what: string, step: string, answer: unknown];
 
 /**
- * A test for each step of a program that uses one client as its manual does. It is asked as those of Kafka's clients
- * are (../kafka-clients/program.ts).
+ * Defines a test for each step of a program that uses one client as its manual describes. The program is driven like
+ * those for Kafka's clients (../kafka-clients/program.ts).
  */
 export function stepsOf(client: string, command: readonly string[], steps: readonly Step[]): void {
   let program: Program;

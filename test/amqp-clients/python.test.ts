@@ -25,7 +25,7 @@ stepsOf('celery', COMMAND, [
   ['the worker answers remote control', 'ping', [{ 'worker@test': { ok: 'pong' } }]],
 ]);
 
-test('the programs in Python are formatted and linted', async () => {
+test('the Python programs are formatted and linted', async () => {
   for (const words of [['format', '--check'], ['check']])
     await promisify(execFile)(join(BUILT, 'python/bin/ruff'), [...words, '--no-cache'], { cwd: SOURCES });
 });

@@ -1,6 +1,6 @@
 /**
- * Right and wrong requests by amqplib. `AMQP=rabbitmq npm test -- amqp-clients` shows that the table has RabbitMQ's
- * answers; we give the same, or table/differences.ts says why not.
+ * Valid and invalid requests through amqplib. `AMQP=rabbitmq npm test -- amqp-clients` verifies that the table has
+ * RabbitMQ's answers. Ours are the same, unless table/differences.ts explains why not.
  */
 import { expect, inject, test } from 'vitest';
 import { Asker } from './asker.ts';
@@ -19,7 +19,7 @@ for (const [at, [name, ask, answer]] of ROWS.entries())
     expect(await new Asker(inject('amqp'), `${at}-row`).answer(ask)).toEqual(difference?.ours ?? answer);
   });
 
-test('each difference is one, and has its row', () => {
+test('each listed difference has a row and really differs', () => {
   const answers = new Map(ROWS.map(([name, , answer]) => [name, answer]));
   expect(answers.size).toBe(ROWS.length);
   for (const [name, { ours }] of Object.entries(DIFFERENCES)) expect(answers.get(name) ?? ours, name).not.toEqual(ours);

@@ -1,6 +1,6 @@
 /**
- * `--frames N` mutated frames of AMQP 0-9-1 from `--seed S`. Behind the connections is a scripted virtual host; with
- * `--node`, topology and queues of a real node.
+ * Sends `--frames N` mutated AMQP 0-9-1 frames, generated from `--seed S`. The connections use a scripted virtual host
+ * or, with `--node`, the topology and queues of a real node.
  */
 import { parseArgs } from 'node:util';
 import type { BrokerContext } from '@robustmq/core';

@@ -1,7 +1,7 @@
 /**
- * `npm test -- amqp-suites [--only REGEXP]`: the integration tests of AMQP clients for Go against a node of ours. Each
- * passes, or stands in suites.ts with the reason; one that stands there and passes fails the run, too. `AMQP=rabbitmq`
- * asks that broker instead, and compares with what suites.ts says of it.
+ * `npm test -- amqp-suites [--only REGEXP]` runs the integration tests of Go AMQP clients against our node. Each test
+ * must pass or be listed in suites.ts with a reason; a listed test that passes also fails the run. `AMQP=rabbitmq` runs
+ * them against RabbitMQ instead, and compares with the results that suites.ts records for it.
  */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
@@ -19,9 +19,9 @@ interface Run {
 const { values: flags } = parseArgs({ options: { only: { type: 'string', default: '' } } });
 const BUILT = join(import.meta.dirname, '../../.cache/amqp-suites');
 const LIMIT = '3m';
-/** More failures than these are no matter of a busy machine. */
+/** More failures than this cannot be blamed on a busy machine, so they are not retried. */
 const MOST_AGAIN = 10;
-/** Of what a test printed, when it should have passed. */
+/** The number of output lines shown for an unexpected failure. */
 const SHOWN_LINES = 12;
 
 const broker = await startBroker();
@@ -41,7 +41,8 @@ async function judge(suite: Suite): Promise<void> {
     suite,
     all.filter((name) => new RegExp(flags.only).test(`${suite.name} ${name}`)),
   );
-  // some give the broker a fraction of a second, and some use a queue of the same name: those get two more tries, alone
+  // some tests allow the broker only a fraction of a second, and some share a queue name, so failures get two more
+  // attempts in isolation
   for (let again = 0; again < 2; again++) {
     const failed = [...runs].filter(([name, { outcome }]) => outcome !== 'PASS' && shouldPass(suite, name));
     for (const [name] of failed.length <= MOST_AGAIN ? failed : []) {
@@ -61,7 +62,7 @@ async function judge(suite: Suite): Promise<void> {
 
 async function playAll(suite: Suite, names: readonly string[]): Promise<Map<string, Run>> {
   const runs = new Map<string, Run>();
-  // the long ones are the last
+  // the long tests are at the end of the list, so start with them
   const next = names
     .filter((name) => !suite.last?.includes(name))
     .toReversed()
@@ -74,7 +75,7 @@ async function playAll(suite: Suite, names: readonly string[]): Promise<Map<stri
   return runs;
 }
 
-/** In a process of its own, so that one that panics or hangs ends no other. */
+/** Runs a test in its own process, so that a panic or hang affects no other. */
 function play(suite: Suite, name: string): Promise<Run> {
   const words = ['-test.v', `-test.timeout=${LIMIT}`, `-test.run=^${name}$`];
   const env = { ...process.env, ...suite.env(broker) };

@@ -3,7 +3,7 @@ import type { Broker } from '../amqp-clients/broker.ts';
 export interface Exception {
   /** Why our node does not pass it. */
   readonly reason: string;
-  /** What Debian's RabbitMQ does: `AMQP=rabbitmq npm test -- amqp-suites` tells. */
+  /** The result on Debian's RabbitMQ, from `AMQP=rabbitmq npm test -- amqp-suites`. */
   readonly rabbitmq: 'passes' | 'fails';
 }
 
@@ -13,15 +13,15 @@ export interface Exception {
  */
 export interface Suite {
   readonly name: string;
-  /** Debian's RabbitMQ is not asked: it has AMQP 1.0 only as an old plug-in. */
+  /** Not run against Debian's RabbitMQ, which supports AMQP 1.0 only through an old plug-in. */
   readonly isForNodeOnly?: true;
-  /** Tells them where the broker is. */
+  /** The environment that tells the tests where the broker is. */
   env(broker: Broker): Readonly<Record<string, string>>;
-  /** How many run side by side. */
+  /** How many tests run concurrently. */
   readonly atOnce: number;
-  /** Tests that need what another has left in a queue. */
+  /** Tests that depend on messages left in a queue by another test. */
   readonly last?: readonly string[];
-  /** Tests that do not pass here. One that passes has to leave the list. */
+  /** Tests that do not pass here. A test that passes must be removed from the list. */
   readonly exceptions: Readonly<Record<string, Exception>>;
 }
 
@@ -32,7 +32,7 @@ export const SUITES: readonly Suite[] = [
       AMQP_URL: `amqp://guest:guest@127.0.0.1:${port}/`,
       MANAGEMENT_URL: `http://127.0.0.1:${managementPort}`,
     }),
-    // those of recovery wait for most of their time
+    // the recovery tests spend most of their time waiting
     atOnce: 20,
     last: ['TestIntegrationGetEmpty'],
     exceptions: {
@@ -46,7 +46,7 @@ export const SUITES: readonly Suite[] = [
     name: 'go-amqp',
     isForNodeOnly: true,
     env: ({ port }) => ({ AMQP_BROKER_ADDR: `amqp://127.0.0.1:${port}` }),
-    // they give each step a second
+    // the tests allow each step only a second
     atOnce: 3,
     exceptions: {},
   },

@@ -5,19 +5,19 @@ import { pipeline } from 'node:stream';
 const TRIES = 3;
 
 /**
- * One address for all nodes: each connection goes to the next that takes it. It ends with the process.
+ * A single address for all nodes: each connection goes to the next node that accepts it. Runs until the process exits.
  * @returns its port
  */
 export async function balancer(next: () => number): Promise<number> {
   const server = createServer({ noDelay: true }, (client) => void forward(client, next));
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');
-  return (server.address() as AddressInfo).port; // it is no pipe
+  return (server.address() as AddressInfo).port; // it listens on a port, not a pipe
 }
 
 async function forward(client: Socket, next: () => number): Promise<void> {
   client.on('error', () => {});
   const ports = Array.from({ length: TRIES }, next);
-  next(); // the next client begins with another one
+  next(); // the next client starts with a different node
   for (const port of ports) {
     const node = connect({ port, host: '127.0.0.1', noDelay: true });
     if (await once(node, 'connect').catch(() => false)) return void pipeline(client, node, client, () => {});

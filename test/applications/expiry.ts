@@ -7,7 +7,10 @@ import { Kcat } from '../kafka-clients/kcat.ts';
 import { until } from '../support/wait.ts';
 import type { Site } from './route.ts';
 
-/** What takes days by default. @param keepMs how long records, offsets and sessions wait for a program */
+/**
+ * Shortens the periods that default to days.
+ * @param keepMs how long records, offsets and sessions are kept for a program
+ */
 export const shortSettings = (keepMs: number): string[] => [
   'defaults.segment.ms=40s',
   'defaults.segment.bytes=64KiB',
@@ -19,10 +22,10 @@ export const shortSettings = (keepMs: number): string[] => [
   `brokers.mqtt.maxSessionExpiryMs=${keepMs - 10_000}`,
 ];
 
-/** Longer than connections and transactional ids may be idle. */
+/** Longer than the idle timeouts of connections and transactional ids. */
 export const QUIET_MS = 40_000;
 
-/** Leaves a record, a group's offset and a session behind. @returns waits until they have expired */
+/** Abandons a record, a group's offset and a session. @returns a function that waits until they have expired */
 export async function abandon({ id, kafka, mqttPort, create }: Site, keepMs: number): Promise<() => Promise<void>> {
   const hasSession = async (): Promise<boolean> => {
     const client = mqtt.connect(`mqtt://127.0.0.1:${mqttPort}`, { clientId: id, clean: false });

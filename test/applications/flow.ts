@@ -4,7 +4,7 @@ import type { Route } from './route.ts';
 import { Tally } from './tally.ts';
 
 export const STEP_MS = 2000;
-/** So many portions may be on their way: what waits for long would be deleted by retention. */
+/** The maximum portions in flight, because retention would delete messages that wait too long. */
 const PORTIONS_AHEAD = 3;
 
 /** Sends numbered messages along a route, and reads what comes out. */
@@ -12,7 +12,7 @@ export class Flow {
   isSending = true;
   wantsRestart = true;
   wantsMember = false;
-  /** Until so many are acknowledged it sends a portion in each step, then single messages. */
+  /** The flow sends a portion per step until this many messages are acknowledged, and single messages after that. */
   goal = 0;
   portion = 1;
   readonly name: string;
@@ -31,7 +31,7 @@ export class Flow {
     void this.#run();
   }
 
-  /** Is it at its goal, and has a message come through that was sent after this time? */
+  /** Whether the flow has reached its goal, and a message sent after this time has arrived. */
   worksSince(time: number): boolean {
     const { acknowledged, newestSentAt } = this.tally;
     return !this.wantsRestart && !this.wantsMember && acknowledged >= this.goal && newestSentAt > time;
@@ -54,7 +54,7 @@ export class Flow {
       await this.#try(() => (this.wantsRestart ? this.#restart() : this.#send()));
       for (let before = -1; before !== this.tally.arrived && (before < 0 || this.tally.due > 0); ) {
         before = this.tally.arrived;
-        // side by side: a rebalance waits for both
+        // concurrently, because a rebalance waits for both members
         await Promise.all(this.#members.map((member) => this.#try(() => this.#receive(member))));
       }
       await pause;

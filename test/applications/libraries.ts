@@ -1,4 +1,4 @@
-/** Client libraries, by the programs of their own tests: each reads what it writes. */
+/** Client libraries, driven through their test programs. Each reads back what it writes. */
 import { join } from 'node:path';
 import { CLIENTS, type Client } from '../kafka-clients/clients.ts';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
@@ -8,9 +8,9 @@ import { TopicReader } from './topic-reader.ts';
 
 const READ = { count: 10_000, ms: 700 };
 const FIRST_READ = { count: 1, ms: 2000 };
-/** Paho's clients for Go have one message on its way for each. */
+/** Paho's Go clients keep one message in flight per name. */
 const NAMES = 256;
-/** They would wait for a commit of each record. */
+/** These clients auto-commit, because they would otherwise wait for a commit of each record. */
 const AUTO_COMMITTERS = ['sarama', 'kafka-go'];
 const PROGRAMS = join(import.meta.dirname, '../mqtt-clients');
 const PYTHON = [join(BUILT, 'python/bin/python3'), join(PROGRAMS, 'python/main.py')];
@@ -29,7 +29,7 @@ export const LIBRARIES: Routes = {
   'paho.golang': (site) => device(site, GO, 5, 'wakes'),
 };
 
-/** A member of a consumer group that stays, and a new producer for each portion. */
+/** A long-lived consumer group member, and a new producer for each portion. */
 async function member({ id, kafka, create }: Site, client: Client): Promise<Route> {
   await create(id);
   const topic = await TopicReader.start(kafka, id);
@@ -50,7 +50,7 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
     order: { isPromised: idempotent, laneOf: (value) => topic.partitionOf(value) },
     stored: { isOncePromised: idempotent, twice: () => topic.twice },
     send: async (values) => members[0]?.do('produce', { topic: id, values, codec: 'gzip', idempotent }),
-    // as the table of steps says
+    // the table of steps defines the type
     receive: async (member) => ((await members[member]?.do('read', READ)) ?? []) as string[],
     addMember: add,
     async restart() {
@@ -65,8 +65,8 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
 }
 
 /**
- * With a kept session. One that `stays` reconnects by itself; one that `wakes` connects for each step, to any node, and
- * finds its message waiting.
+ * An MQTT client with a persistent session. One that `stays` reconnects automatically; one that `wakes` connects to any
+ * node for each step, and finds its message waiting.
  */
 async function device(
   { id, mqttPort }: Site,
@@ -81,7 +81,7 @@ async function device(
   const connect = (words = {}) => step('connect', { version, clean: false, window: 0, ...words });
   const [stays, topic] = [habit === 'stays', `devices/${id}`];
   const laneOf = (value: string): number => (stays ? 0 : Number(value) % NAMES);
-  // on a broken connection there is nothing to leave
+  // leaving fails harmlessly on a broken connection
   const leave = (words = {}) => step('leave', words).catch(() => {});
   return {
     promise: qos === 2 ? 'exactly once' : 'at least once',
@@ -96,11 +96,11 @@ async function device(
     },
     async receive() {
       if (!stays) await connect();
-      // it stays for as long as messages come
+      // stay connected for as long as messages arrive
       const reads = [await step('read', stays ? READ : FIRST_READ)];
       while (!stays && (reads.at(-1) as Message[]).length > 0) reads.push(await step('read', READ));
       if (!stays) reads.push(await leave().then(() => step('read', { ...READ, ms: 50 })));
-      return (reads.flat() as Message[]).map(({ payload }) => payload); // as the table of steps says
+      return (reads.flat() as Message[]).map(({ payload }) => payload); // the table of steps defines the type
     },
     async restart() {
       await program?.end();

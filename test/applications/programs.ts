@@ -1,4 +1,7 @@
-/** Whole programs, set up by their own files. kcat and mosquitto's clients feed them, and read what they write. */
+/**
+ * Complete applications, set up through their own configuration files. kcat and mosquitto's clients feed them, and read
+ * their output.
+ */
 import { execFile } from 'node:child_process';
 import { globSync } from 'node:fs';
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
@@ -27,8 +30,8 @@ export const PROGRAMS: Routes = {
 };
 
 /**
- * Each number is a word. Beside it stands one that is the same in all lines: if state is lost, a count of that comes
- * twice.
+ * Each line has a number as a word, and a word common to all lines. If state is lost, a count of the common word
+ * appears twice.
  */
 async function streams(site: Site): Promise<Route> {
   await site.create('lines', 'counts');
@@ -62,7 +65,7 @@ async function connect(site: Site): Promise<Route> {
     promise: 'exactly once',
     send: (values) => appendFile(file, linesOf(values)),
     async receive() {
-      // a task whose transactional id has expired waits for its operator; any other failure stays
+      // a task whose transactional id has expired needs a manual restart; other failures are left in place
       const status = await fetch(`${task}/status`).then(
         (answer) => answer.text(),
         () => 'starting',
@@ -118,7 +121,7 @@ async function red(site: Site): Promise<Route> {
 }
 
 /**
- * From MQTT, by Paho, to Kafka's protocol, by sarama. It acknowledges a message when it has written it, so it may be
+ * From MQTT (Paho) to the Kafka protocol (sarama). Telegraf acknowledges a message only after writing it, so it can be
  * killed at any time.
  */
 async function telegraf(site: Site): Promise<Route> {
@@ -157,7 +160,7 @@ template = '{{.Field "value"}}'
   };
 }
 
-/** From one topic to another, with one producer for all its life. */
+/** From one topic to another, with a single producer for the life of the process. */
 async function rsyslog(site: Site): Promise<Route> {
   await site.create('logs-in', 'logs-out');
   const [file, broker] = [join(site.folder, 'rsyslog.conf'), `broker=["${site.kafka}"]`];
@@ -186,7 +189,7 @@ action(type="omfile" file="${site.folder}/own.log")
   };
 }
 
-/** From Kafka's protocol to a shared subscription. */
+/** From the Kafka protocol to a shared subscription. */
 async function subscriber(site: Site): Promise<Route> {
   await site.create('orders');
   const filter = '$share/workers/orders/#';
@@ -198,7 +201,7 @@ async function subscriber(site: Site): Promise<Route> {
   return { ...routeOf(lines, program), isForgetful: true, send: (values) => produce(site, 'orders', values) };
 }
 
-/** @param order in each partition of the topic; none where the program mixes the partitions that it reads */
+/** @param order the ordering within each partition of the topic; omitted if the program mixes its input partitions */
 async function writingTo(
   { kafka }: Site,
   topic: string,
@@ -246,7 +249,7 @@ function publish(site: Site, topic: string, values: readonly string[]): Promise<
     timeout: 60_000,
     killSignal: 'SIGKILL',
   });
-  // its exit code says why it has stopped reading
+  // its exit code explains why it stopped reading
   running.child.stdin?.on('error', () => {}).end(linesOf(values));
   return running;
 }
@@ -255,7 +258,7 @@ function linesOf(values: readonly string[]): string {
   return values.map((value) => `${value}\n`).join('');
 }
 
-/** So that messages wait for a program that is still starting. */
+/** Creates the session in advance, so that messages wait for a program that is still starting. */
 function beginSession(site: Site, filter: string): Promise<unknown> {
   return run('mosquitto_sub', [...mosquitto(site, filter), '-c', '-i', site.id, '-E']);
 }

@@ -1,6 +1,6 @@
-/** What a program is told. */
+/** The environment given to a program. */
 export interface Site {
-  /** Its own: for topics, groups and client ids. */
+  /** A unique id for its topics, groups and client ids. */
   readonly id: string;
   readonly folder: string;
   readonly kafka: string;
@@ -8,26 +8,29 @@ export interface Site {
   create(...topics: string[]): Promise<void>;
 }
 
-/** What the messages of a route are held against. */
+/** The guarantees that a route's messages are checked against. */
 export interface Promises {
   readonly promise: 'at least once' | 'exactly once';
-  /** Where order can be told. A lane is a partition or an MQTT name; undefined: not known yet. */
+  /**
+   * Set if ordering can be observed. A lane is a partition or an MQTT name; `laneOf` returns undefined if it is not
+   * known yet.
+   */
   readonly order?: { readonly isPromised: boolean; laneOf(value: string): number | undefined };
-  /** Where the topic is read beside the program: that tells a producer's repeats from a consumer's. */
+  /** Set if the topic is also read independently, which distinguishes producer duplicates from consumer duplicates. */
   readonly stored?: { readonly isOncePromised: boolean; twice(): number };
 }
 
-/** A way that messages take through a program and the cluster. */
+/** A path that messages take through a program and the cluster. */
 export interface Route extends Promises {
   /** Resolves when all are acknowledged. */
   send(values: readonly string[]): Promise<unknown>;
-  /** What has come out since the last call. @param member 0, or 1 after `addMember` */
+  /** Returns the messages received since the last call. @param member 0, or 1 after `addMember` */
   receive(member: number): Promise<readonly string[]> | readonly string[];
-  /** Also the first start. */
+  /** Also used for the first start. */
   restart(): Promise<unknown>;
-  /** A second member of its consumer group, until the next restart. */
+  /** Adds a second member to its consumer group, until the next restart. */
   addMember?(): Promise<unknown>;
-  /** It promises nothing for what it holds when it is restarted. */
+  /** The program may lose the messages it holds when it is restarted. */
   readonly isForgetful?: boolean;
   end(): Promise<unknown>;
   processes(): readonly ({ log?: string } | undefined)[];

@@ -1,4 +1,5 @@
-// Programs of others side by side on three nodes: npm test -- applications [--only REGEXP] [--rounds N] [--messages N]
+// Runs third-party programs concurrently against three nodes: npm test -- applications [--only REGEXP] [--rounds N]
+// [--messages N]
 
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,9 +21,12 @@ const FOLDER = join(import.meta.dirname, '../../.cache/applications');
 const SHARES_OF_ROUND = 7;
 const STEPS_OF_SHARE = 3;
 const MAX_PORTION = 2500;
-/** Else a busy machine's latency sets the pace. mosquitto_pub keeps to 20 messages unless it is told a maximum. */
+/**
+ * Otherwise a busy machine's latency limits throughput. mosquitto_pub keeps 20 messages in flight unless the broker
+ * announces a maximum.
+ */
 const WIDE_WINDOWS = ['brokers.mqtt.maxInflight=1000', 'brokers.mqtt.receiveMaximum=20000'];
-/** A node starts beside all the programs. */
+/** Generous, because a node starts while all the programs are running. */
 const START_MS = 240_000;
 
 const { values } = parseArgs({
@@ -39,7 +43,7 @@ if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a w
 const share = Math.ceil(messages / rounds / SHARES_OF_ROUND);
 /** A program under load falls further behind. */
 const keepMs = messages > 0 ? 240_000 : 100_000;
-/** They are to roll some dozen times, not thousands: a new owner reads them one after the other. */
+/** Internal segments should roll a few dozen times, not thousands, because a new owner reads them sequentially. */
 const internalSegmentBytes = Math.max(16 * 1024, 10 * messages);
 const chosen = Object.entries({ ...LIBRARIES, ...PROGRAMS }).filter(([name]) => new RegExp(values.only).test(name));
 if (chosen.length === 0) throw new Error(`no program's name matches ${values.only}`);
@@ -55,7 +59,7 @@ const kafka = `127.0.0.1:${await balancer(() => nodes.port('kafka'))}`;
 const mqttPort = await balancer(() => nodes.port('mqtt'));
 const upkeep = new Upkeep(nodes);
 const flows: Flow[] = [];
-/** Not waited for again, so that the others are tried to the end. */
+/** Flows that are no longer waited for, so that the others can finish the test. */
 const stuck = new Set<Flow>();
 
 const stopped = new Promise((_, reject) => process.once('SIGTERM', reject).once('SIGINT', reject));
@@ -90,7 +94,7 @@ async function soak(): Promise<void> {
   }
   for (const flow of flows) flow.isSending = false;
   await expired().catch(fail);
-  // what is late is not lost
+  // late messages do not count as lost
   stuck.clear();
   await untilAll('the last messages', ({ tally }) => tally.due === 0 && tally.unplaced.length === 0);
 }
@@ -126,13 +130,16 @@ async function round(): Promise<void> {
   });
 }
 
-/** Each program carries so many shares of the messages meanwhile, and has to go on by itself afterwards. */
+/**
+ * Runs an event while each program carries this many shares of the messages. Afterwards each must continue without
+ * help.
+ */
 async function through(what: string, event: () => Promise<void>, shares = 1): Promise<void> {
   for (const flow of flows) {
     flow.goal += shares * share;
     flow.portion = Math.min(MAX_PORTION, Math.ceil(share / STEPS_OF_SHARE)) || 1;
   }
-  // so that the event finds portions on their way
+  // so that portions are in flight when the event happens
   if (share > 0) await sleep(STEP_MS);
   console.log(new Date().toISOString(), what);
   await event();
@@ -140,13 +147,13 @@ async function through(what: string, event: () => Promise<void>, shares = 1): Pr
   await untilAll(`messages after ${what}`, (flow) => flow.worksSince(time));
 }
 
-/** As long as it takes, unless one of them stands still. */
+/** Waits without a deadline, unless a flow stops making progress. */
 async function untilAll(what: string, holds: (flow: Flow) => boolean): Promise<void> {
   const late = () => flows.filter((flow) => !stuck.has(flow) && !holds(flow));
   while (late().length > 0) {
     const marks = new Map(late().map((flow) => [flow, flow.tally.arrived]));
     if (share > 0) console.log(`  ${marks.size} to go, the slowest at ${Math.min(...marks.values())} messages`);
-    // single messages get past those that are lost
+    // require a whole portion of progress, because single messages get past lost ones
     const still = () => late().filter((flow) => flow.tally.arrived < (marks.get(flow) ?? 0) + flow.portion);
     await until(what, () => still().length === 0 || `${still().map(({ name }) => name)}`).catch(fail);
     for (const flow of still()) stuck.add(flow);

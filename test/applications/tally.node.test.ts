@@ -29,6 +29,6 @@ test.each([
     '1 2 3 4',
     ['1 stored twice'],
   ],
-])('the tally holds arrivals against the promises: %s', (_, promises, arrivals, violations) => {
+])('the tally checks arrivals against the guarantees: %s', (_, promises, arrivals, violations) => {
   expect(violationsOf(promises, arrivals)).toEqual(violations);
 });

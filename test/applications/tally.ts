@@ -1,16 +1,16 @@
 import type { Promises } from './route.ts';
 
-/** Numbers the messages of a route, and counts what became of them. */
+/** Numbers the messages of a route, and tracks what happens to them. */
 export class Tally {
   acknowledged = 0;
-  /** When the newest message that has come through was sent. */
+  /** The send time of the newest message that has arrived. */
   newestSentAt = 0;
   readonly #promises: Promises;
-  /** Acknowledged and not arrived, with the time of sending. */
+  /** Messages acknowledged but not yet arrived, with their send times. */
   readonly #due = new Map<string, number>();
-  /** Their send has failed: they may arrive or not, and at any time. */
+  /** Messages whose send failed: they may arrive at any time, or never. */
   readonly #unknown = new Set<string>();
-  /** In the order of their first arrival, with the member that got them. */
+  /** Messages in order of first arrival, with the member that received them. */
   readonly #arrived = new Map<string, number>();
   readonly #counts = { repeated: 0, foreign: 0, slowestSeconds: 0 };
   #numbered = 0;
@@ -19,7 +19,7 @@ export class Tally {
     this.#promises = promises;
   }
 
-  /** The next values; `acknowledge` says that they were sent. */
+  /** Returns the next values. Call `acknowledge` once they are sent. */
   number(count: number): string[] {
     const values = Array.from({ length: count }, () => `${this.#numbered++}`);
     for (const value of values) this.#unknown.add(value);
@@ -63,7 +63,7 @@ export class Tally {
     return [...this.#arrived.keys()].filter((value) => !this.#unknown.has(value) && order.laneOf(value) === undefined);
   }
 
-  /** What is against the promises, in words. */
+  /** Descriptions of the violated guarantees. */
   get violations(): string[] {
     const { promise, order, stored } = this.#promises;
     const { repeated, foreign } = this.#counts;
@@ -90,7 +90,7 @@ export class Tally {
     };
   }
 
-  /** Those that first came to a member after a later one of their lane. */
+  /** Values that first reached a member after a later value of the same lane. */
   #reordered(): string[] {
     const highest = new Map<string, number>();
     const late: string[] = [];

@@ -1,9 +1,9 @@
 import { Daemon } from '../support/servers/daemon.ts';
 
-/** kcat reads the committed records of a topic from its beginning, outside any group. */
+/** Reads a topic's committed records from the beginning with kcat, outside any group. */
 export class TopicReader {
   readonly daemon: Daemon;
-  /** Records whose value was in the topic before. */
+  /** The number of records whose value was already in the topic. */
   twice = 0;
   readonly #partitions = new Map<string, number>();
 

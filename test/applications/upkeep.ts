@@ -10,7 +10,7 @@ const COUNTERS = {
   'idle connections closed': /^robust_kafka_disconnects_total\b.*idle/,
 };
 
-/** What the nodes do beside serving, and the memory that they take: it shows that a run has reached these parts. */
+/** Reports the nodes' background work and memory use, to show that a run has exercised them. */
 export class Upkeep {
   readonly #nodes: ClusterNodes;
   readonly #counts: Record<string, number> = {};
@@ -20,14 +20,14 @@ export class Upkeep {
     this.#nodes = nodes;
   }
 
-  /** No setting of a node reaches them, and with their own size a run would not fill one segment. */
+  /** No node setting applies to internal topics, and at their default size a run would not fill one segment. */
   async shrinkInternalSegments(bytes: number): Promise<void> {
     const settings = { segment: { bytes } };
     for (const name of await this.#internalTopics())
       await this.#nodes.admin(1, 'PATCH', `topics/${name}`, { settings });
   }
 
-  /** Before its process ends, and its counters with it. */
+  /** Collects a node's counters. Call it before the process exits, which resets them. */
   async count(id: number): Promise<void> {
     const lines = (await this.#nodes.admin(id, 'GET', '/metrics')).split('\n');
     for (const [name, pattern] of Object.entries(COUNTERS)) {

@@ -7,11 +7,14 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 const NOT_SYNCED = 'written, and never synced';
 
-/** An ext4 for each node, on a loop device. A disk is named by where it is mounted; its image lies beside that. */
+/**
+ * An ext4 file system for each node, on a loop device. A disk is identified by its mount point, and its image is stored
+ * next to that.
+ */
 export class Disks {
   readonly #mounted = new Set<string>();
 
-  /** @returns undefined: this machine cannot mount one, or cannot cut its power */
+  /** @returns undefined if this machine cannot mount a disk or simulate a power cut */
   static async open(folder: string): Promise<Disks | undefined> {
     const disks = new Disks();
     const probe = join(folder, 'probe');
@@ -45,8 +48,8 @@ export class Disks {
   }
 
   /**
-   * Nothing may use it. The file system stops without writing its cache or its journal, and is mounted again: all that
-   * was not synced is gone.
+   * Shuts the file system down without writing its cache or journal, and remounts it, which loses all unsynced data.
+   * The disk must not be in use.
    */
   async cutPower(disk: string): Promise<void> {
     await refuseUnmounted(disk);
@@ -60,12 +63,12 @@ export class Disks {
     await rm(canary, { force: true });
   }
 
-  /** Somebody else takes all the space, but for `leftBytes`. */
+  /** Fills the disk with a ballast file, leaving `leftBytes` free. */
   async whileFull(disk: string, leftBytes: number, meanwhile: () => Promise<unknown>): Promise<void> {
     await refuseUnmounted(disk);
     const ballast = join(disk, 'ballast');
     const { blocks, bavail, bsize } = await statfs(disk);
-    // ext4 keeps what it has allocated when it runs out
+    // ext4 keeps the partial allocation when it runs out of space
     await run('fallocate', ['-l', `${leftBytes === 0 ? blocks * bsize : bavail * bsize - leftBytes}`, ballast]).catch(
       () => {},
     );
@@ -113,11 +116,11 @@ export class Disks {
 }
 
 async function mount(disk: string): Promise<void> {
-  // it writes nothing sooner than a program asks for
+  // these options keep ext4 from writing earlier than a program requests
   await run('mount', ['-o', 'loop,noinit_itable,noauto_da_alloc,commit=300', `${disk}.img`, disk]);
 }
 
-/** It would hit the machine's own file system. */
+/** Otherwise the fault would hit the machine's own file system. */
 async function refuseUnmounted(disk: string): Promise<void> {
   if ((await stat(disk)).dev === (await stat(dirname(disk))).dev) throw new Error(`${disk} is not mounted`);
 }

@@ -7,13 +7,13 @@ const OWN = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-pro
 const INSIDE = 'ROBUST_TEST_IN_NAMESPACES';
 
 /**
- * Runs this program again with a network, mounts and processes of its own, and ends with it. That network has nothing
- * but loopback, and however the run ends, no rule, mount or server outlives it.
- * @returns true in there; false where that is not allowed
+ * Re-runs this program in its own network, mount and PID namespaces, and exits with it. That network has only loopback,
+ * and however the run ends, no rule, mount or server outlives it.
+ * @returns true inside the namespaces; false if they are not permitted
  */
 export function enterNamespaces(): boolean {
   if (process.env[INSIDE] !== undefined && process.pid === 1) {
-    // the first process of a namespace gets only the signals that it asks for
+    // the first process of a namespace receives only the signals that it handles
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
     return spawnSync('ip', ['link', 'set', 'lo', 'up']).status === 0;
   }

@@ -10,17 +10,17 @@ const CHAINS = `table ip chaos {
 export interface Cut {
   readonly from: number;
   readonly ports: readonly number[];
-  /** `answers`: what it sends still arrives. */
+  /** With `answers`, the node's requests still arrive. */
   readonly loses: 'requests' | 'answers';
 }
 
 /**
- * Loses packets on the loopback of the run's own network namespace. Each node runs in a group of its own, by which
- * nftables marks the connections that it opens. Packets are dropped on arrival: the sender is told nothing, as when a
- * cable is cut.
+ * Drops packets on the loopback of the run's network namespace. Each node runs under its own group id, which nftables
+ * uses to mark the connections it opens. Packets are dropped on arrival without notifying the sender, as when a cable
+ * is cut.
  */
 export class Network {
-  /** @returns undefined: there is no nftables */
+  /** @returns undefined if nftables is not available */
   static open(): Network | undefined {
     try {
       nft(CHAINS);
@@ -30,13 +30,13 @@ export class Network {
     }
   }
 
-  /** The group in which the node has to run. */
+  /** Returns the group id under which the node must run. */
   attach(id: number): number {
     nft(`add rule ip chaos origins ct state new meta skgid ${FIRST_GID + id} ct mark set ${id}`);
     return FIRST_GID + id;
   }
 
-  /** @throws when not one packet was lost meanwhile */
+  /** @throws if no packet was dropped meanwhile */
   async during(cuts: readonly Cut[], meanwhile: () => Promise<unknown>): Promise<void> {
     const rule = ({ from, ports, loses }: Cut): string =>
       `add rule ip chaos cuts ct mark ${from} tcp ${loses === 'requests' ? 'dport' : 'sport'} { ${ports} } counter drop`;

@@ -78,7 +78,7 @@ if (results.isClean && flags.keep !== true) {
 } else console.error(`Data and logs are kept in ${folder}`);
 process.exit(results.isClean ? 0 : 1);
 
-/** @param pattern a name, or the beginning of names and `*` */
+/** @param pattern a name, or a prefix followed by `*` */
 function named(pattern: string): [string, Scenario][] {
   const fits = (name: string) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
   const found = Object.entries(SCENARIOS).filter(([name]) => fits(name));
@@ -99,7 +99,7 @@ async function objectStore(bucket: string): Promise<string[]> {
   return [`engines.s3=${JSON.stringify(s3)}`];
 }
 
-/** A round is each scenario once, in an order that the seed draws. */
+/** A round runs each scenario once, in an order determined by the seed. */
 function* schedule(): Generator<[string, Scenario]> {
   const end = flags.rounds === undefined ? performance.now() + Number(flags.minutes) * 60_000 : Infinity;
   for (let round = 0; round < Number(flags.rounds ?? Infinity); round++)
@@ -140,13 +140,14 @@ async function play(loaded: LoadedCluster, name: string, scenario: Scenario): Pr
   const { nodes, workload, history } = loaded;
   const victim = pick(random, nodes.ids);
   await workload.replaceLargeTopics();
-  // who was away owns nothing, and its loss would prove little
+  // a node that was down owns no shards, so losing it would prove little
   await loaded.spreadShards();
   await upTo(random, 1000);
   console.log(`${new Date().toISOString()} ${name}, node ${victim} drawn; ${history.counts.acknowledged} acknowledged`);
   const began = performance.now();
   workload.takeOutages();
-  // it has the means that it needs; and chance of its own, since how often it draws may depend on what it finds
+  // the scenario's required means exist; it gets its own generator, because how often it draws may depend on what it
+  // finds
   await scenario.run({
     ...(means as Means),
     nodes,

@@ -12,7 +12,7 @@ const MIN_FAULT_MS = 6000;
 
 let probeTopics = 0;
 
-/** What only root can have. */
+/** Fault injectors that require root. */
 export interface Means {
   readonly network: Network;
   readonly disks: Disks;
@@ -22,13 +22,13 @@ export interface Stage extends Means {
   readonly nodes: ClusterNodes;
   readonly workload: Workload;
   readonly random: Random;
-  /** Any node, drawn by the seed. */
+  /** A node chosen by the seed. */
   readonly victim: number;
   /** Prints how long `work` took, and fails the scenario if that exceeds {@link RECOVERY_LIMIT_MS}. */
   recovers(what: string, work: Promise<unknown>): Promise<void>;
 }
 
-/** It finds three healthy nodes under load, and leaves three that run. */
+/** A scenario starts with three healthy nodes under load, and must leave three running. */
 export interface Scenario {
   readonly what: string;
   readonly needs?: keyof Means;
@@ -49,7 +49,7 @@ export function upTo(random: Random, ms: number): Promise<void> {
   return sleep(random.next() * ms);
 }
 
-/** While one node is in trouble, the others must serve all that outlives a node. */
+/** While one node has a fault, the others must serve all replicated topics. */
 export async function othersServe({ workload, random }: Stage): Promise<void> {
   await upTo(random, 2000);
   await workload.served('replicated');

@@ -14,15 +14,15 @@ const PING_TIMEOUT_MS = 2000;
 const STALL_TIMEOUT_MS = 15_000;
 
 /**
- * An MQTT client with a kept session that subscribes once, with QoS 1: on whichever node, it may get a message again,
- * but must skip none.
+ * An MQTT client with a persistent session that subscribes once, with QoS 1. On any node it may receive duplicates, but
+ * must not miss a message.
  */
 export class Subscriber {
-  /** The first thing that was wrong. */
+  /** The first violation. */
   fault: string | undefined;
   isSubscribed = false;
   readonly #topic: string;
-  /** By writer: how many of its messages have come. */
+  /** The number of messages received, by writer. */
   readonly #counts = new Map<string, number>();
   readonly #stop = new AbortController();
 

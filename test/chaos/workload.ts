@@ -14,13 +14,13 @@ const SHARDS = 3;
 /** An MQTT publisher fills its whole window after each pause. */
 const PAUSE_MS = { kafka: 80, mqtt: 300 };
 const TRICKLE_MS = 1000;
-/** Then a client tries the next node. */
+/** After this time a client tries the next node. */
 const REQUEST_TIMEOUT_MS = 3000;
 /**
  * A topic is replaced at this size, about two minutes of load, so that reading or copying all of it takes bounded time.
  */
 const MAX_TOPIC_RECORDS = 15_000;
-/** Kafka's errors that its protocol calls retriable, and that a produce can get. */
+/** The Kafka errors that a produce can get and that the protocol defines as retriable. */
 const RETRIED: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
 
 /** `replicated`: the topics that survive the loss of a node. */
@@ -37,19 +37,19 @@ interface LoadedTopic {
 }
 
 /**
- * A topic on each engine, with an idempotent Kafka producer for each partition and an MQTT publisher; and who reads it
- * all.
+ * A topic on each engine, with an idempotent Kafka producer per partition and an MQTT publisher, and the readers that
+ * check them.
  */
 export class Workload {
   readonly #nodes: ClusterNodes;
   readonly #history: History;
   readonly #reader: LogReader;
-  /** Not that of the scenarios: how often clients draw is up to the machine. */
+  /** Separate from the scenarios' generator, because how often clients draw depends on the machine. */
   readonly #random: SeededRandom;
   readonly #topics = new Map<string, LoadedTopic>();
   readonly #where = (topic: string, partition: number): Promise<number> => this.#nodes.portOf(topic, partition);
   readonly #meter = new OutageMeter();
-  /** Of the journal topic. */
+  /** The router for the journal topic. */
   #router: Router | undefined;
   #count = 0;
   #isTrickling = false;
@@ -148,7 +148,8 @@ export class Workload {
   }
 
   /**
-   * All that is acknowledged by now can be read, and no client has had an error that it would hand to its application.
+   * Checks that everything acknowledged so far can be read, and that no client got an error that it would pass to its
+   * application.
    */
   async check(): Promise<void> {
     const outstanding = this.#history.outstanding();
@@ -164,7 +165,7 @@ export class Workload {
     this.#history.expectSeen(outstanding);
   }
 
-  /** The shards of the topic go to these nodes in turn. */
+  /** Assigns the topic's shards to these nodes round-robin. */
   async moveTo(engine: string, ...ids: number[]): Promise<void> {
     const topic = this.#topics.get(engine)?.name;
     if (topic === undefined) return;
@@ -173,15 +174,15 @@ export class Workload {
     );
   }
 
-  /** From the first offset on. */
+  /** Reads the topic again from its first offset. */
   async readAgain(engine: string): Promise<void> {
     const name = this.#topics.get(engine)?.name;
     if (name !== undefined) await inTime(`a read of ${name}`, this.#reader.readAgain(this.#where, name, SHARDS));
   }
 
   /**
-   * Records on a node's own disk are not promised to outlive that disk: their topic is checked and ends before, and a
-   * new one follows.
+   * Records on a node's own disk need not survive the loss of that disk, so their topic is checked and deleted first,
+   * and replaced afterwards.
    */
   async withoutLocal(losingDisk: () => Promise<void>): Promise<void> {
     const topic = this.#topics.get('local');

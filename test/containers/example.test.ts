@@ -7,12 +7,12 @@ import { minioImage } from '../support/servers/s3-container.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
 /**
- * Of all kinds: of an engine and of a shard, with restarts, failing steps, kill -9. All there are run over a container
- * elsewhere.
+ * A sample of each kind of check: engine and shard, with restarts, failing steps and kill -9. The full set runs against
+ * a container elsewhere.
  */
 const SOME = ['001', '012', '040', '100', '152', '210', '240'];
 
-test('examples/conformance-in-a-container proves an engine against a server in a container', async () => {
+test('examples/conformance-in-a-container tests an engine against a server in a container', async () => {
   await withoutReaper();
   const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
   const words = ['--test', '--test-reporter=tap', `--test-name-pattern=SHARD-(${SOME.join('|')}) `];

@@ -5,7 +5,7 @@ import { hdfsContract, hdfsPairContract } from '../support/servers/hdfs-server-c
 hdfsContract('HDFS in a container', startHdfsContainer);
 hdfsPairContract('a pair of NameNodes in a container', startHdfsPairContainer);
 
-test('a start in a container that fails says what the daemon said', async () => {
+test("a failed start in a container reports the daemon's output", async () => {
   const failing = startHdfsContainer({ settings: { 'dfs.namenode.name.dir': 'file:///dev/null/nowhere' } });
   await expect(failing).rejects.toThrow(/nn1 has ended\. It said:.*\/dev\/null\/nowhere/s);
 });

@@ -7,7 +7,7 @@ import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 
-/** `docker/up.sh`, as docker/README.md says it, on free ports and with volumes of its own. */
+/** Runs `docker/up.sh` as docker/README.md describes, on free ports and with its own volumes. */
 const UP = join(import.meta.dirname, '../../docker/up.sh');
 const PROJECT = `robust-up-${process.pid}`;
 const SOON = { timeout: 60_000, interval: 500 };
@@ -29,7 +29,7 @@ beforeAll(async () => {
     PROMETHEUS_PORT: String(prometheus),
   };
   const { stdout } = await up();
-  // the next start needs no images made
+  // the next start does not need to build images
   expect(stdout).toMatch(new RegExp(`docker compose -f docker/compose.yaml -p ${PROJECT} up`));
 });
 
@@ -42,14 +42,14 @@ afterAll(async () => {
   }
 });
 
-test('the node is ready, its store is there', async () => {
+test('the node is ready, and its object store is healthy', async () => {
   await vi.waitFor(async () => expect(await textOf(ports.ADMIN_PORT, '/readyz')).toBe('ok\n'), SOON);
   expect(JSON.parse(await textOf(ports.ADMIN_PORT, '/status.json')).engines).toContainEqual(
     expect.objectContaining({ instance: 'cold', use: 's3', health: expect.objectContaining({ status: 'ok' }) }),
   );
 });
 
-test('a client of Kafka writes by the address that the node gives it, a client of MQTT reads that, and the other way round', async () => {
+test('a Kafka client connects through the advertised address, and shares a topic with an MQTT client', async () => {
   const kafka = new Kafka({ brokers: [`127.0.0.1:${ports.KAFKA_PORT}`], logLevel: logLevel.NOTHING });
   const [admin, producer] = [kafka.admin(), kafka.producer()];
   const mqtt = await connectAsync(`mqtt://127.0.0.1:${ports.MQTT_PORT}`);
@@ -80,7 +80,7 @@ test('Prometheus scrapes the node, and has the alerts', async () => {
   }, SOON);
 });
 
-test('AMQP is on', async () => {
+test('AMQP is enabled', async () => {
   const connection = await connect(`amqp://127.0.0.1:${ports.AMQP_PORT}`);
   const channel = await connection.createChannel();
   expect(await channel.assertQueue('orders')).toMatchObject({ queue: 'orders', messageCount: 0 });

@@ -4,12 +4,12 @@ import type { Random } from '@robustmq/core';
 const ENGINES = ['local', 'second'];
 
 /**
- * Moves topics to and fro between engine instances through Admin HTTP, as `topic alter --engine` does, while everything
- * else goes on.
+ * Moves topics back and forth between engine instances through the Admin API, as `topic alter --engine` does, while the
+ * load continues.
  */
 export class Alterations {
   done = 0;
-  /** The server was away, or not ready yet. */
+  /** Attempts that failed because the server was down or not ready. */
   refused = 0;
   readonly #admin: number;
   readonly #random: Random;

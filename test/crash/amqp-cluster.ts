@@ -1,6 +1,7 @@
 /**
- * `npm test -- crash-amqp [--rounds N] [--seed S]`: AMQP's queues on three real servers. In a round each node gets the
- * queue that is worked on, is killed with -9, and later stands still, until the others confirm and deliver without it.
+ * `npm test -- crash-amqp [--rounds N] [--seed S]` tests AMQP queues on three real servers. In each round every node is
+ * given the work queue, and is killed with -9 and later paused, each time until the others confirm and deliver without
+ * it.
  */
 import { FaultRunner } from '../support/fault-runner.ts';
 import { until } from '../support/wait.ts';
@@ -16,7 +17,7 @@ await runner.run({
   faults: ['kill', 'pause'],
   counts: () => load.counts,
   async before(id) {
-    // a node that was down owns nothing. Dead letters go from one node to another
+    // a node that was down owns nothing; this placement also makes dead letters cross nodes
     for (const [at, topic] of Object.values(AMQP_QUEUES).entries())
       await runner.move(topic, 0, ((id + at - 1) % 3) + 1);
     await progress('all three');

@@ -4,25 +4,25 @@ import amqp, { type ConfirmChannel, type Message } from 'amqplib';
 import { trusted } from '../support/dial.ts';
 import { STUCK_MS, settled } from './settled.ts';
 
-/** Each is the topic of its name. */
+/** Each queue is stored in the topic of the same name. */
 export const AMQP_QUEUES = { work: 'amqp.work', copy: 'amqp.copy', dead: 'amqp.dead' } as const;
 const { work: WORK, copy: COPY, dead: DEAD } = AMQP_QUEUES;
 const EXCHANGE = 'crash';
 const LETTERS = 'crash.letters';
 const PAUSE_MS = 80;
-/** `hold`: until its connection ends. */
+/** `hold` leaves the message unacknowledged until the connection ends. */
 const OUTCOMES = ['ack', 'ack', 'ack', 'ack', 'ack', 'requeue', 'requeue', 'reject', 'reject', 'hold'] as const;
-/** Of one connection of a consumer, so that what it holds comes again without a kill, too. */
+/** The maximum life of a consumer's connection, so that held messages are also redelivered without a kill. */
 const VISIT_MS = 2000;
 
 interface Fate {
   readonly body: string;
   isConfirmed?: true;
-  /** What consumers have said; a kill may have swallowed any of it. */
+  /** The outcomes that consumers sent. A kill may have lost any of them. */
   readonly said: Set<(typeof OUTCOMES)[number]>;
   /** The queues that have delivered it. */
   readonly seenIn: Set<string>;
-  /** Those that have delivered it without the flag `redelivered`. */
+  /** The queues that delivered it without the `redelivered` flag. */
   readonly freshIn: Set<string>;
   /** The last pause that had begun when it was published, and when each queue first delivered it; 0: none. */
   readonly publishedAt: number;
@@ -37,9 +37,10 @@ interface Link {
 }
 
 /**
- * Publishers with confirms, a fanout to two durable queues, and consumers that acknowledge, put back, reject and hold
- * the messages of one of them. All is declared once, before the first kill. Each confirmed message is in the copy, and
- * is acknowledged or a dead letter; what comes again says so; nothing is made up or changed.
+ * Publishers with confirms, a fanout to two durable queues, and consumers that acknowledge, requeue, reject and hold
+ * the messages of one queue. Everything is declared once, before the first kill. Each confirmed message must reach the
+ * copy queue, and be acknowledged or dead-lettered. Redeliveries must be flagged, and no message may be invented or
+ * changed.
  */
 export class AmqpLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
@@ -53,7 +54,7 @@ export class AmqpLoad {
     late: 0,
     lost: 0,
   };
-  /** Asked for each connection: in a cluster another node each time. */
+  /** Called for each connection; in a cluster it returns a different node each time. */
   readonly #port: () => number;
   readonly #random: Random;
   readonly #heartbeat: number;
@@ -66,7 +67,7 @@ export class AmqpLoad {
   #publishers: Promise<unknown> = Promise.resolve();
   #consumers: Promise<unknown> = Promise.resolve();
 
-  /** @param heartbeat in seconds: clients leave a node that stands still for about twice as long */
+  /** @param heartbeat in seconds; clients leave a node that is paused for about twice as long */
   constructor(port: () => number, random: Random, heartbeat = 0) {
     this.#heartbeat = heartbeat;
     this.#port = port;
@@ -103,7 +104,7 @@ export class AmqpLoad {
     this.#pausedPort = undefined;
   }
 
-  /** After the last kill: waits until each confirmed message has had its end, and the queues are empty. */
+  /** Call after the last kill. Waits until every confirmed message is settled and the queues are empty. */
   async finish(): Promise<void> {
     this.#phase = 'draining';
     await this.#ends('a publisher', this.#publishers);
@@ -125,7 +126,7 @@ export class AmqpLoad {
     if (this.counts.confirmed === 0) this.#found('amqp-stuck', 'nothing was confirmed');
   }
 
-  /** After {@link finish} and a clean restart: acknowledgements have lasted. */
+  /** Checks that acknowledgements were durable. Call after {@link finish} and a clean restart. */
   async expectEmpty(): Promise<void> {
     await this.#visit(async (channel) => {
       for (const queue of [WORK, COPY, DEAD]) {
@@ -220,7 +221,7 @@ export class AmqpLoad {
     );
   }
 
-  /** Connects again and again. A kill explains any failure but a channel that the broker closes. */
+  /** Reconnects repeatedly. A kill explains any failure except a channel closed by the broker. */
   async #until(end: 'draining' | 'over', work: (channel: ConfirmChannel, link: Link) => Promise<void>): Promise<void> {
     while (this.#phase !== end && this.#phase !== 'over')
       await this.#visit(work, this.#heartbeat).catch(() => sleep(PAUSE_MS));
@@ -230,7 +231,7 @@ export class AmqpLoad {
     const port = this.#port();
     const url = `${trusted(port) ? 'amqps' : 'amqp'}://127.0.0.1:${port}?heartbeat=${heartbeat}`;
     const connection = await amqp.connect(url, { noDelay: true, timeout: STUCK_MS, ...trusted(port) });
-    // amqplib does not end each call that a kill has cut short
+    // amqplib does not settle every call that a kill interrupts
     const closed = new Promise((resolve) => connection.on('error', () => {}).once('close', resolve));
     const link: Link = { port, pause: port === this.#pausedPort ? this.#pauses : 0 };
     this.#links.add(link);
@@ -240,7 +241,7 @@ export class AmqpLoad {
         channel.on('error', ({ message }) => this.#found('amqp-refused', message)),
         link,
       );
-      // its acknowledgements are sent before this, while the end of the connection may overtake them
+      // closing the channel sends its acknowledgements first, whereas closing the connection may overtake them
       await channel.close();
     };
     try {

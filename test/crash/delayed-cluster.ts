@@ -1,6 +1,7 @@
 /**
- * `npm test -- crash-delayed [--rounds N] [--seed S]`: delayed messages on three real servers. In a round each node
- * gets its part of `__later`, is killed with -9, and later stands still, until the others deliver without it.
+ * `npm test -- crash-delayed [--rounds N] [--seed S]` tests delayed messages on three real servers. In each round every
+ * node is given part of `__later`, and is killed with -9 and later paused, each time until the others deliver without
+ * it.
  */
 import { FaultRunner } from '../support/fault-runner.ts';
 import { until } from '../support/wait.ts';

@@ -13,7 +13,7 @@ const MOST_DELAY_MS = 3000;
 const PAUSE_MS = 60;
 const ANSWER_MS = 10_000;
 
-/** Asked for each connection: in a cluster another node each time. */
+/** Called for each connection; in a cluster they return a different node each time. */
 export interface DelayedPorts {
   admin(): number;
   mqtt(): number;
@@ -22,15 +22,15 @@ export interface DelayedPorts {
 
 interface Sent {
   readonly dueAt: number;
-  /** `maybe`: the answer to its sender, or to who cancelled it, was lost. */
+  /** `maybe`: the response to its send or its cancellation was lost. */
   wanted: 'once' | 'maybe' | 'never';
   isSeen: boolean;
 }
 
 /**
- * Delayed messages by an idempotent Kafka producer, by MQTT with QoS 2 and a kept session, and by Admin HTTP, which
- * cancels some; and one that repeats each second. A reader of committed records sees each that was acknowledged once,
- * none before its time, and none that was cancelled.
+ * Sends delayed messages through an idempotent Kafka producer, through MQTT with QoS 2 and a persistent session, and
+ * through the Admin API, which also cancels some. One more message repeats every second. A reader of committed records
+ * must see each acknowledged message once, none early, and none that was cancelled.
  */
 export class DelayedLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
@@ -51,7 +51,7 @@ export class DelayedLoad {
     this.#random = random;
   }
 
-  /** Before the first kill. */
+  /** Call before the first kill. */
   async begin(signal: AbortSignal): Promise<void> {
     await this.#ask('POST', 'topics', { name: DELAYED_TOPIC, settings: { shards: SHARDS } });
     this.#cron = await this.#schedule({ cron: '* * * * * *' }, 'tick');
@@ -62,7 +62,7 @@ export class DelayedLoad {
     this.#reader = this.#read();
   }
 
-  /** Sends no more, and waits for all that is due. */
+  /** Stops sending, and waits for all pending messages. */
   async finish(): Promise<void> {
     this.#isStopping = true;
     let hasSent = false;
@@ -79,7 +79,7 @@ export class DelayedLoad {
       throw new Error(`no delayed message was acknowledged in ${STUCK_MS} ms: ${JSON.stringify(counts)}`);
     const missing = () => [...this.#sent].filter(([, { wanted, isSeen }]) => wanted === 'once' && !isSeen);
     const since = Date.now();
-    // one that repeats is not lost either; and behind its tick lies what was cancelled, had it come
+    // the repeating message must not be lost either; by its tick, any wrongly delivered cancelled message has arrived
     const isDone = () => missing().length === 0 && this.#lastTick > since + MOST_DELAY_MS;
     if (!(await settled(isDone, () => counts.delivered)))
       this.#found(
@@ -123,7 +123,7 @@ export class DelayedLoad {
         const wire = await KafkaWire.open(this.#ports.kafka(), ANSWER_MS);
         await speak(wire).finally(() => wire.close());
       } catch {
-        // the server is away: the same batch goes again
+        // the server is down, so the same batch is sent again
       }
   }
 
@@ -136,7 +136,7 @@ export class DelayedLoad {
       reconnectPeriod: 50,
       reconnectOnConnackError: true,
     });
-    client.on('error', () => {}); // it connects again
+    client.on('error', () => {}); // it reconnects
     while (!this.#isStopping && !this.#isOver) {
       const { name, dueAt, sent } = this.#next('mqtt', 'maybe');
       const properties = { userProperties: { 'robust.at': `${dueAt}` } };
@@ -163,7 +163,7 @@ export class DelayedLoad {
         sent.wanted = 'never';
         if (sent.isSeen) this.#found('cancelled', name);
       } catch {
-        // it may wait, or not
+        // the message may or may not be scheduled
       }
   }
 

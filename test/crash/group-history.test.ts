@@ -3,7 +3,9 @@ import { GroupHistory } from './group-history.ts';
 
 const P0 = 'orders/0';
 
-/** Two members: one got 0 to 10 and committed it, the other went on from there, and its commit was never answered. */
+/**
+ * Two members: one received and committed 0 to 10; the other continued from there, and its commit was never answered.
+ */
 function read(): GroupHistory {
   const history = new GroupHistory('g');
   history.delivered(P0, 0, 10);
@@ -17,7 +19,7 @@ function anomalies(history: GroupHistory): string[] {
   return history.violations.map(({ anomaly }) => anomaly);
 }
 
-test('a group that resumes where it had committed, or where a commit without an answer took it, has nothing to report', () => {
+test('a group may resume at its last acknowledged commit, or at an unanswered one', () => {
   for (const offset of [10, 20]) {
     const history = read();
     history.found(P0, offset, history.leastPosition(P0));
@@ -27,7 +29,7 @@ test('a group that resumes where it had committed, or where a commit without an 
   }
 });
 
-test('a commit that is acknowledged while the position is on its way is no fault', () => {
+test('a commit acknowledged while the position is being fetched is no violation', () => {
   const history = read();
   const least = history.leastPosition(P0);
   history.committed(P0, 20);
@@ -35,7 +37,7 @@ test('a commit that is acknowledged while the position is on its way is no fault
   expect(anomalies(history)).toEqual([]);
 });
 
-test('rewound: what was committed, or seen to be, is not any more', () => {
+test('rewound: an acknowledged or observed commit is lost', () => {
   for (const offset of [9, 0, -1]) {
     const history = read();
     history.found(P0, offset, history.leastPosition(P0));
@@ -47,7 +49,7 @@ test('rewound: what was committed, or seen to be, is not any more', () => {
   expect(anomalies(history)).toEqual(['rewound']);
 });
 
-test('skipped: committed or delivered beyond what any member got', () => {
+test('skipped: a commit or delivery is beyond what any member received', () => {
   const committed = read();
   committed.found(P0, 21, committed.leastPosition(P0));
   expect(anomalies(committed)).toEqual(['skipped']);
@@ -56,7 +58,7 @@ test('skipped: committed or delivered beyond what any member got', () => {
   expect(anomalies(delivered)).toEqual(['skipped']);
 });
 
-test('undelivered: the group never got the end, or a whole shard', () => {
+test('undelivered: the group never received the last records, or a whole shard', () => {
   const history = read();
   history.expectAll(
     new Map([

@@ -1,9 +1,9 @@
 export type GroupAnomaly =
-  /** What had been committed is not committed any more. */
+  /** A committed offset went backwards. */
   | 'rewound'
-  /** Committed or delivered, with records below it that the group never got. */
+  /** An offset was committed or delivered although the group never received earlier records. */
   | 'skipped'
-  /** At the end there are records that the group never got. */
+  /** At the end there are records that the group never received. */
   | 'undelivered';
 
 export interface GroupViolation {
@@ -12,15 +12,15 @@ export interface GroupViolation {
 }
 
 interface Progress {
-  /** All below it were delivered to a member. */
+  /** All records below this offset were delivered to a member. */
   delivered: number;
-  /** Committed, as the group was told. */
+  /** The highest acknowledged commit. */
   committed: number;
 }
 
 /**
- * What the members of one group got and committed, held against what the server says that the group has committed.
- * Pure: it is told, it opens nothing. Members read from the beginning, and commit what they got.
+ * Checks what a group's members received and committed against the offsets that the server reports. It does no I/O;
+ * callers report events to it. Members read from the beginning, and commit what they receive.
  */
 export class GroupHistory {
   readonly violations: GroupViolation[] = [];
@@ -32,7 +32,7 @@ export class GroupHistory {
     this.#group = group;
   }
 
-  /** A member got the records from `from` on and below `next`. */
+  /** Records that a member received the offsets [from, next). */
   delivered(shard: string, from: number, next: number): void {
     const progress = this.#of(shard);
     this.counts.deliveries += next - from;
@@ -41,26 +41,26 @@ export class GroupHistory {
     progress.delivered = Math.max(progress.delivered, next);
   }
 
-  /** The server has said that it is committed. */
+  /** Records that the server acknowledged a commit. */
   committed(shard: string, offset: number): void {
     this.counts.commits++;
     const progress = this.#of(shard);
     progress.committed = Math.max(progress.committed, offset);
   }
 
-  /** Take it before the server is asked for the position: commits may be acknowledged meanwhile. */
+  /** Call this before asking the server for the position, because commits may be acknowledged meanwhile. */
   leastPosition(shard: string): number {
     return this.#of(shard).committed;
   }
 
-  /** The server's answer; -1 for none. */
+  /** Records the offset that the server returned; -1 means none. */
   found(shard: string, offset: number, least: number): void {
     const progress = this.#of(shard);
     this.counts.resumed++;
     if (Math.max(0, offset) < least) this.#report('rewound', `${shard}: ${least} was committed, now it is ${offset}`);
     if (offset > progress.delivered)
       this.#report('skipped', `${shard}: ${offset} is committed, ${progress.delivered} was never delivered`);
-    // what was seen once is as good as acknowledged
+    // an offset that was observed once counts as acknowledged
     progress.committed = Math.max(progress.committed, offset);
   }
 

@@ -31,8 +31,9 @@ export interface GroupTarget {
 }
 
 /**
- * A member of a consumer group that commits what it has read, shard by shard. After a lost connection it goes on as the
- * member it was, from what the group has committed. Now and then it leaves and comes back, so that shards change hands.
+ * A consumer group member that commits what it has read, shard by shard. After a lost connection it keeps its member
+ * id, and resumes from the group's committed offsets. It occasionally leaves and rejoins, so that shards are
+ * reassigned.
  */
 export class GroupMember implements Load {
   readonly name: string;
@@ -51,7 +52,7 @@ export class GroupMember implements Load {
     this.#to = to;
   }
 
-  /** Leaves the group; what it got is committed by then. */
+  /** Leaves the group after committing what it has received. */
   stop(): void {
     this.#stopping = true;
   }
@@ -62,7 +63,7 @@ export class GroupMember implements Load {
       try {
         if (wire !== undefined) await this.#session(wire, signal);
       } catch (error) {
-        // else the connection is gone
+        // any other error means the connection is gone
         if (error instanceof Refused) this.#refused(error.code);
       }
       wire?.close();
@@ -103,7 +104,7 @@ export class GroupMember implements Load {
     return member;
   }
 
-  /** Each shard to one member, another one each time. */
+  /** Assigns each shard to one member, starting from a random member each time. */
   #shareOut(members: readonly string[]): Map<string, Shard[]> {
     const shares = new Map(members.map((id) => [id, [] as Shard[]]));
     let turn = Math.floor(this.#to.random.next() * members.length);
@@ -119,7 +120,7 @@ export class GroupMember implements Load {
     return Math.max(0, offset);
   }
 
-  /** @returns where to go on */
+  /** @returns the next offset to read */
   async #read(wire: KafkaWire, member: Membership, shard: Shard, at: number): Promise<number> {
     const { topic, partition } = shard;
     const { error, records } = await wire.fetch(topic, partition, at, FETCH_BYTES, FETCH_WAIT_MS);

@@ -14,7 +14,10 @@ interface Group {
   readonly members: readonly Load[];
 }
 
-/** Two consumer groups over the same shards: one of few words, so that each commit is known, and one of a library. */
+/**
+ * Two consumer groups on the same shards: one uses a minimal client, so that every commit is known, and the other uses
+ * a library.
+ */
 export class Groups {
   readonly #port: number;
   readonly #shards: readonly Shard[];
@@ -46,7 +49,7 @@ export class Groups {
     return Object.fromEntries(this.#groups.map(({ id, history }) => [id, history.counts]));
   }
 
-  /** Nothing that had been committed is committed no more. */
+  /** Checks that no committed offset has gone backwards. */
   async checkPositions(): Promise<void> {
     const wire = await KafkaWire.open(this.#port);
     try {
@@ -61,8 +64,8 @@ export class Groups {
   }
 
   /**
-   * Waits until all groups got what is there now. While the server is killed again and again a member that is gone
-   * never times out, since each start gives it time anew, and its group waits for it: so they need this now and then.
+   * Waits until all groups have received the current records. The groups need this periodically: during repeated kills
+   * a departed member never times out, because each start resets its timeout, and its group waits for it.
    */
   async catchUp(): Promise<void> {
     const ends = new Map<string, number>();
@@ -77,7 +80,7 @@ export class Groups {
     for (const { history } of this.#groups) history.expectAll(ends);
   }
 
-  /** Right after a start the state of groups is still being read. */
+  /** Retries, because group state is still loading right after a start. */
   async #position(wire: KafkaWire, group: string, shard: Shard): Promise<number> {
     for (;;) {
       const { error, offset } = await committedOffset(wire, group, shard);

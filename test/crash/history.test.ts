@@ -4,14 +4,14 @@ import { decodePayload, encodePayload } from './payload.ts';
 
 const P0 = 'orders/0';
 
-describe('a history without fault', () => {
+describe('a correct history', () => {
   it('has nothing to report', () => {
     const { history } = written();
     readAll(history, [0, 1, 2, 3, 4]);
     expect(anomalies(history)).toEqual([]);
   });
 
-  it('what was never acknowledged may be there or not', () => {
+  it('may or may not contain unacknowledged records', () => {
     const { history } = written();
     history.sent('w', 5, P0);
     readAll(history, [0, 1, 2, 3, 4]);
@@ -20,7 +20,7 @@ describe('a history without fault', () => {
     expect(anomalies(history)).toEqual([]);
   });
 
-  it('may be read before the acknowledgement comes', () => {
+  it('may have a read before the acknowledgement', () => {
     const history = new History();
     history.writer('w', 'once');
     history.sent('w', 0, P0);
@@ -30,7 +30,7 @@ describe('a history without fault', () => {
     expect(anomalies(history)).toEqual([]);
   });
 
-  it('at least once: repeats are no fault, in any number', () => {
+  it('at least once: any number of duplicates is allowed', () => {
     const history = atLeastOnce(3);
     for (const [offset, sequence] of [0, 1, 0, 1, 2, 2].entries())
       history.read(P0, offset, encodePayload('m', sequence));
@@ -45,14 +45,14 @@ describe('a history without fault', () => {
   });
 });
 
-describe('a planted fault', () => {
+describe('an injected fault', () => {
   it('lost: an acknowledged record is not there', () => {
     const { history } = written();
     readAll(history, [0, 1, 2, 3]);
     expect(anomalies(history)).toEqual(['lost']);
   });
 
-  it('lost: with nothing read at all, all of it', () => {
+  it('lost: every record, if nothing was read', () => {
     expect(anomalies(written().history)).toEqual(Array(5).fill('lost'));
   });
 
@@ -98,7 +98,7 @@ describe('a planted fault', () => {
     expect(anomalies(history)).toEqual(['renumbered', 'renumbered']);
   });
 
-  it('reordered: two records of one writer change places', () => {
+  it('reordered: two records of one writer are swapped', () => {
     const { history } = written({ offsets: false });
     readAll(history, [0, 2, 1, 3, 4]);
     expect(anomalies(history)).toEqual(['reordered']);
@@ -110,7 +110,7 @@ describe('a planted fault', () => {
     expect(anomalies(history)).toEqual(['reordered']);
   });
 
-  it('phantom: a record nobody sent, by a writer known or not, or sent elsewhere', () => {
+  it('phantom: a record that was never sent, has an unknown writer, or was sent to another shard', () => {
     const { history } = written();
     readAll(history, [0, 1, 2, 3, 4, 5]);
     history.read(P0, 6, encodePayload('stranger', 0));
@@ -129,7 +129,7 @@ describe('a planted fault', () => {
     }
   });
 
-  it('changed: cut off, or no value', () => {
+  it('changed: a truncated or missing value', () => {
     for (const value of [encodePayload('w', 4).subarray(0, 30), Buffer.alloc(0), null]) {
       const { history } = written();
       readAll(history, [0, 1, 2, 3]);
@@ -163,8 +163,8 @@ describe('a planted fault', () => {
   });
 });
 
-describe('what lay in memory', () => {
-  it('is counted when it went with its process, and is no fault; its offsets stay free', () => {
+describe('records held only in memory', () => {
+  it('are counted, not reported, when lost with their process; their offsets are not reused', () => {
     const { history } = written();
     history.wentWithProcess(P0, { base: 2, end: 100 });
     readAll(history, [0, 1]);
@@ -175,7 +175,7 @@ describe('what lay in memory', () => {
     expect(history.counts.goneWithProcess).toBe(3);
   });
 
-  it('lost: what lay beside it', () => {
+  it('lost: a record outside the lost range', () => {
     const { history } = written();
     history.wentWithProcess(P0, { base: 2, end: 4 });
     readAll(history, [0, 1]);
@@ -183,7 +183,7 @@ describe('what lay in memory', () => {
     expect(history.counts.goneWithProcess).toBe(2);
   });
 
-  it('without an offset told it may have lain there only when its neighbours let it', () => {
+  it('without an acknowledged offset count as lost with the process only if their neighbours allow it', () => {
     const { history } = written({ offsets: false });
     history.wentWithProcess(P0, { base: 3, end: 50 });
     for (const [offset, sequence] of [
@@ -196,7 +196,7 @@ describe('what lay in memory', () => {
     expect(history.counts.goneWithProcess).toBe(1);
   });
 
-  it('what was read there and never acknowledged comes again elsewhere, once', () => {
+  it('that were read but never acknowledged may reappear once at another offset', () => {
     const history = new History();
     history.writer('w', 'once');
     history.sent('w', 0, P0);
@@ -222,7 +222,7 @@ describe('read again', () => {
     expect(anomalies(history)).toEqual(['lost', 'lost']);
   });
 
-  it('what went with its process is counted', () => {
+  it('records lost with their process are counted', () => {
     const { history } = written();
     readAll(history, [0, 1, 2, 3, 4]);
     history.wentWithProcess(P0, { base: 3, end: 100 });
@@ -235,7 +235,7 @@ describe('read again', () => {
 });
 
 describe('payloads', () => {
-  it('come back, and no change goes unseen', () => {
+  it('round-trip, and every change is detected', () => {
     for (let sequence = 0; sequence < 50; sequence++) {
       const bytes = encodePayload('writer-1', sequence);
       expect(decodePayload(bytes)).toEqual({ writer: 'writer-1', sequence });

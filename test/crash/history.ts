@@ -1,30 +1,29 @@
 import { decodePayload, type Payload } from './payload.ts';
 
 /**
- * What clients sent, what was acknowledged to them and what they read, held against each other. Pure: it is told, it
- * opens nothing.
+ * Cross-checks what clients sent, what was acknowledged and what they read. It does no I/O; callers report events to
+ * it.
  *
- * A send without an answer may be in the log or not. What `once` writers (idempotent) wrote is there at most once, and
- * in the order of its sequences. What the others wrote may repeat, and its first occurrences are in order:
- * `oncePerSend` as often as it was sent at most, `atLeastOnce` in any number, where nobody knows how often a library
- * sends.
+ * An unanswered send may or may not be in the log. Records of `once` (idempotent) writers appear at most once, in
+ * sequence order. Records of other writers may repeat, and their first occurrences are in order: `oncePerSend` at most
+ * as often as they were sent, and `atLeastOnce` any number of times, for libraries whose number of sends is unknown.
  */
 export type Guarantee = 'once' | 'oncePerSend' | 'atLeastOnce';
 
 export type Anomaly =
-  /** Acknowledged or read before, and not there. */
+  /** Acknowledged or read before, but missing. */
   | 'lost'
-  /** There twice, though written idempotently, or more often than it was sent. */
+  /** Stored twice despite idempotence, or more often than it was sent. */
   | 'duplicated'
-  /** A later one of the same writer lies before it. */
+  /** A later record of the same writer precedes it. */
   | 'reordered'
-  /** There, and never sent, or not to this shard. */
+  /** Stored but never sent, or not sent to this shard. */
   | 'phantom'
   /** Not the bytes that were sent, or not what was read at this offset before. */
   | 'changed'
-  /** Acknowledged at one offset, read at another; or two acknowledged at the same one. */
+  /** Acknowledged at one offset and read at another, or two records acknowledged at the same offset. */
   | 'renumbered'
-  /** An offset that holds nothing, with records behind it. */
+  /** An empty offset followed by records. */
   | 'gap';
 
 export interface Violation {
@@ -36,19 +35,19 @@ export interface Violation {
 interface Writer {
   readonly name: string;
   readonly guarantee: Guarantee;
-  /** Where it was sent to; undefined when the server chooses. */
+  /** The target shard, or undefined if the server chooses it. */
   readonly shards: (string | undefined)[];
   readonly states: (Ack | undefined)[];
-  /** The first place in its shard. */
+  /** The record's first position in its shard. */
   readonly seen: (Place | undefined)[];
-  /** How often, by sequence, where it was more than once. */
+  /** The number of sends, for sequences sent more than once. */
   readonly sends: Map<number, number>;
-  /** All its places, by sequence, where there is more than one. */
+  /** All offsets, for sequences stored more than once. */
   readonly repeats: Map<number, Set<number>>;
 }
 
 interface Ack {
-  /** Undefined when the protocol doesn't tell. */
+  /** Undefined if the protocol does not report offsets. */
   readonly offset: number | undefined;
 }
 
@@ -62,10 +61,10 @@ interface Held {
   readonly sequence: number;
 }
 
-/** Acknowledged sends that no read has shown yet, as of one moment. */
+/** A snapshot of the acknowledged sends that have not been read yet. */
 export type Outstanding = readonly Held[];
 
-/** Offsets from `base` on and below `end`. */
+/** The offsets [base, end). */
 export interface Stretch {
   readonly base: number;
   readonly end: number;
@@ -73,10 +72,10 @@ export interface Stretch {
 
 interface ShardHistory {
   readonly records: Map<number, Held>;
-  /** Who was told of an offset. */
+  /** The record acknowledged at each offset. */
   readonly told: Map<number, Held>;
   readonly gone: Stretch[];
-  /** What was read of it since {@link History.readingAgain}. */
+  /** The offsets read since {@link History.readingAgain}. */
   again: Set<number> | undefined;
 }
 
@@ -96,7 +95,7 @@ export class History {
     this.#writers.set(name, { name, guarantee, shards: [], states: [], seen: [], sends, repeats: new Map() });
   }
 
-  /** Sequences of a writer are 0, 1, 2, ...; called before the bytes leave. */
+  /** Call before sending. A writer's sequences are 0, 1, 2, ... */
   sent(name: string, sequence: number, shard?: string): void {
     const writer = this.#writer(name);
     if (sequence !== writer.shards.length) throw new Error(`${name} sent ${sequence}, not ${writer.shards.length}`);
@@ -104,7 +103,7 @@ export class History {
     this.counts.sent++;
   }
 
-  /** Once more, as before; called before the bytes leave. */
+  /** Call before resending. */
   sentAgain(name: string, sequence: number): void {
     const { sends } = this.#writer(name);
     sends.set(sequence, (sends.get(sequence) ?? 1) + 1);
@@ -122,7 +121,7 @@ export class History {
     else this.#checkNumber(writer, sequence, place);
   }
 
-  /** @returns tells whether something that the writer sends from now on has been acknowledged */
+  /** @returns a function that tells whether anything the writer sends after this call has been acknowledged */
   progress(name: string): () => boolean {
     const { shards, states } = this.#writer(name);
     const next = shards.length;
@@ -139,7 +138,7 @@ export class History {
     return this.#writer(name).states.length;
   }
 
-  /** One record as a reader got it. */
+  /** Records one record that a reader received. */
   read(shard: string, offset: number, value: Uint8Array | null): void {
     this.counts.read++;
     const payload = value === null ? undefined : decodePayload(value);
@@ -213,9 +212,9 @@ export class History {
   }
 
   /**
-   * What lay in this stretch had been promised no longer life than its process, and that has ended. Whatever of it is
-   * not there any more is no fault: what had been acknowledged is counted. Its offsets stay taken. What had been read
-   * and not acknowledged will come again, elsewhere.
+   * Declares that the records in this range were only held in memory by a process that has ended. Missing ones are not
+   * violations, but acknowledged ones are counted. Their offsets stay used. Records that were read but not acknowledged
+   * will reappear at other offsets.
    */
   wentWithProcess(shard: string, stretch: Stretch): void {
     const { records, gone } = this.#shard(shard);
@@ -228,7 +227,9 @@ export class History {
     }
   }
 
-  /** The end of a stretch that {@link wentWithProcess} and that holds this offset; undefined when there is none. */
+  /**
+   * The end of the range passed to {@link wentWithProcess} that contains this offset, or undefined if there is none.
+   */
   goneUntil(shard: string, offset: number): number | undefined {
     return this.#shards.get(shard)?.gone.find(({ base, end }) => base <= offset && offset < end)?.end;
   }
@@ -237,7 +238,7 @@ export class History {
     return (this.#shards.get(shard)?.gone.length ?? 0) > 0;
   }
 
-  /** What was ever read of a shard, by offset, also what went with its process since. */
+  /** Every record ever read from a shard, by offset, including those since lost with their process. */
   log(shard: string): Map<number, Payload> {
     const records = this.#shards.get(shard)?.records ?? new Map<number, Held>();
     return new Map(
@@ -245,9 +246,7 @@ export class History {
     );
   }
 
-  /**
-   * Take this before a reader asks for the ends of the shards; once it has read up to them, {@link expectSeen} holds.
-   */
+  /** Call this before a reader fetches the shard ends. Once it has read up to them, {@link expectSeen} must hold. */
   outstanding(): Outstanding {
     return [...this.#unseen];
   }
@@ -266,12 +265,12 @@ export class History {
     this.#unseen = this.#unseen.filter((one) => !reported.has(one) && one.writer.seen[one.sequence] === undefined);
   }
 
-  /** From here on the whole shard is read once more. */
+  /** Starts tracking a second read of the whole shard. */
   readingAgain(shard: string): void {
     this.#shard(shard).again = new Set();
   }
 
-  /** All that was ever read of the shard has been read again. */
+  /** Checks that everything ever read from the shard has been read again. */
   expectAllAgain(shard: string): void {
     const history = this.#shard(shard);
     const { records, again } = history;
@@ -285,7 +284,10 @@ export class History {
     }
   }
 
-  /** Order and density of everything read so far. Call it once, at the end: it reports each time anew. */
+  /**
+   * Checks everything read so far for order and gaps. Call it once, at the end, because each call reports the same
+   * violations again.
+   */
   checkLogs(): void {
     for (const [shard, { records }] of this.#shards) this.#checkLog(shard, records);
   }
@@ -296,10 +298,10 @@ export class History {
     for (const offset of [...records.keys()].sort((a, b) => a - b)) {
       this.#checkDense(shard, { base: next, end: offset });
       next = offset + 1;
-      const held = records.get(offset) as Held; // of its keys
+      const held = records.get(offset) as Held; // the offset is one of the map's keys
       const { writer, sequence } = held;
       const isFirst = isPlaceOf(held, offset);
-      // it went with its process, and came again
+      // it was lost with its process, and stored again
       if (!isFirst && this.goneUntil(shard, offset) !== undefined) continue;
       const before = highest.get(writer) ?? -1;
       if (sequence > before) highest.set(writer, sequence);
@@ -317,8 +319,8 @@ export class History {
   }
 
   /**
-   * It may have lain in a stretch that went with its process: where nobody was told of its offset, by where its
-   * neighbours lie.
+   * Whether the record may have been in a range lost with its process. If its offset is unknown, its neighbours'
+   * offsets decide.
    */
   #mayBeGone({ writer, sequence }: Held): boolean {
     const shard = writer.shards[sequence];

@@ -7,7 +7,7 @@ import { encodePayload } from './payload.ts';
 
 const IN_FLIGHT = 5;
 const OK = 0;
-/** Older than what the server remembers of this producer: it has it. */
+/** The batch is older than those the server remembers for this producer, so it is already stored. */
 const DUPLICATE_SEQUENCE = 46;
 
 export interface IdempotentTarget {
@@ -15,11 +15,11 @@ export interface IdempotentTarget {
   readonly partition: number;
   readonly port: () => number;
   readonly random: Random;
-  /** Records of a batch, at most. */
+  /** The maximum records per batch. */
   readonly records?: number;
-  /** Waited after each acknowledgement, on average; without it now and then, and shortly. */
+  /** The average pause after each acknowledgement. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
-  /** It leaves a server that was silent for so long; without it, it waits. */
+  /** Leaves a server that is silent for this long. By default it waits indefinitely. */
   readonly patienceMs?: number;
 }
 
@@ -32,9 +32,9 @@ interface Batch {
 }
 
 /**
- * An idempotent producer of one partition that never gives up: up to five batches in flight; after a lost connection or
- * an error all that is not acknowledged is sent again, in order, with the same sequence numbers. So each record must be
- * there exactly once in the end.
+ * An idempotent producer for one partition that never gives up. It keeps up to five batches in flight. After a lost
+ * connection or an error it resends all unacknowledged batches in order, with the same sequence numbers, so each record
+ * must end up stored exactly once.
  */
 export class IdempotentLoad implements Load {
   readonly name: string;
@@ -61,8 +61,8 @@ export class IdempotentLoad implements Load {
   }
 
   /**
-   * It hears no answer any more on the connection that it has: before a kill, so that batches which are stored are sent
-   * again for sure.
+   * Ignores all further responses on the current connection. Used before a kill, to make sure that stored batches are
+   * resent.
    */
   goDeaf(): void {
     this.#wire?.goDeaf();
@@ -78,7 +78,7 @@ export class IdempotentLoad implements Load {
       const wire = await KafkaWire.open(this.#to.port(), this.#to.patienceMs).catch(() => undefined);
       this.#wire = wire;
       if (wire !== undefined) {
-        // the connection is gone, or it was told to send again
+        // the connection is gone, or the server returned an error, so resend
         await this.#session(wire, signal).catch(() => undefined);
         wire.close();
       }
@@ -137,6 +137,6 @@ export class IdempotentLoad implements Load {
     }));
     const bytes = encodeBatch(records, { producer: { ...producer, sequence: batch.first } });
     batch.reply = wire.produce(this.#to.topic, this.#to.partition, bytes);
-    batch.reply.catch(() => {}); // looked at when its turn comes
+    batch.reply.catch(() => {}); // awaited when it reaches the head of the queue
   }
 }

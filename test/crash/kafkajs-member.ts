@@ -11,7 +11,7 @@ export interface KafkajsTarget {
   readonly port: number;
 }
 
-/** A member as most programs are one: kafkajs joins, heartbeats, commits and finds the server again by itself. */
+/** A typical application's member: kafkajs joins, heartbeats, commits and reconnects on its own. */
 export class KafkajsMember implements Load {
   readonly name: string;
   readonly errors = new Map<string, number>();
@@ -38,7 +38,7 @@ export class KafkajsMember implements Load {
         await this.#start(consumer);
         await Promise.race([ended, gaveUp]);
       } catch (error) {
-        // its first requests are not tried again for long
+        // kafkajs does not retry its first requests for long
         this.#count(error);
         await sleep(50);
       }
@@ -46,7 +46,10 @@ export class KafkajsMember implements Load {
     }
   }
 
-  /** `gaveUp`: with no broker to ask for the group's coordinator it ends for good, and its program starts another. */
+  /**
+   * `gaveUp` resolves if the consumer stops permanently because no broker can name the group's coordinator. The caller
+   * then starts another.
+   */
   #consumer(): { readonly consumer: Consumer; readonly gaveUp: Promise<void> } {
     const { group, port } = this.#to;
     const retry = { retries: 1000, initialRetryTime: 50, maxRetryTime: 200, restartOnFailure: async () => true };

@@ -8,15 +8,15 @@ import type { Load } from './load.ts';
 import { encodePayload } from './payload.ts';
 
 /**
- * Sends one value and gives its offset, if the protocol tells. Rejects when the library has given up: then it may be
- * there or not.
+ * Sends one value and returns its offset, if the protocol reports it. Rejects when the library gives up, in which case
+ * the value may or may not be stored.
  */
 interface Client {
   send(value: Buffer): Promise<number | undefined>;
   close(): Promise<unknown>;
 }
 
-/** One value after the other through a client library; its own retries are part of what is tried. */
+/** Sends values one at a time through a client library, whose own retries are part of the test. */
 class LibraryLoad implements Load {
   readonly name: string;
   readonly errors = new Map<string, number>();
@@ -58,7 +58,7 @@ class LibraryLoad implements Load {
         if (signal.aborted) break;
         const name = error instanceof Error ? error.message : String(error);
         this.errors.set(name, (this.errors.get(name) ?? 0) + 1);
-        // a new producer: what the library does after it has given up is its own affair
+        // use a new producer: the library's behaviour after giving up is not under test
         await client?.close().catch(() => undefined);
         client = undefined;
         await sleep(50);
@@ -126,7 +126,7 @@ export function mqttjsLoad(history: History, name: string, target: { topic: stri
       // good
       reconnectOnConnackError: true,
     });
-    client.on('error', () => {}); // it connects again by itself
+    client.on('error', () => {}); // it reconnects automatically
     return {
       send: async (value) => {
         await client.publishAsync(target.topic, value, { qos: 1 });

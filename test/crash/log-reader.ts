@@ -3,35 +3,35 @@ import { checkBatch, decodeRecords, forEachBatch, type Random } from '@robustmq/
 import { KafkaWire } from '../support/kafka-wire.ts';
 import type { History } from './history.ts';
 
-/** About so large is a record of the load: what is not wanted need not be read. */
+/** The approximate size of a record of the load, used to avoid fetching more than is needed. */
 const BYTES_A_RECORD = 400;
 const LOOK_BACK = 200;
 
-/** The port of a server, or who finds that of the node which serves a partition. */
+/** A server's port, or a function that finds the port of the node serving a partition. */
 export type Where = number | ((topic: string, partition: number) => Promise<number>);
 
-/** Reads shards by Kafka fetches and tells the history what is there. */
+/** Reads shards with Kafka fetches, and reports the records to the history. */
 export class LogReader {
   readonly #history: History;
-  /** Where to go on, by shard. */
+  /** The next offset to read, by shard. */
   readonly #positions = new Map<string, number>();
 
   constructor(history: History) {
     this.#history = history;
   }
 
-  /** What has come since the last time, up to the end as it is now. */
+  /** Reads from the previous position to the current end. */
   async catchUp(port: Where, topic: string, partitions: number): Promise<void> {
     await this.#each(port, topic, partitions, async (way, partition, { start, end }) => {
       const shard = `${topic}/${partition}`;
-      // a start that moved is for the history to notice: what lies below it is lost
+      // if the start moved, the history reports the records below it as lost
       const from = Math.max(start, this.#positions.get(shard) ?? 0);
       if (end < from) throw new Error(`the end of ${shard} went back from ${from} to ${end}`);
       this.#positions.set(shard, await this.#read(way, topic, partition, from, end));
     });
   }
 
-  /** Everything again from the start; what was ever read must still be there. */
+  /** Reads everything again from the start. Every record read before must still be there. */
   async readAgain(port: Where, topic: string, partitions: number): Promise<void> {
     await this.#each(port, topic, partitions, async (way, partition, { start, end }) => {
       const shard = `${topic}/${partition}`;
@@ -41,7 +41,7 @@ export class LogReader {
     });
   }
 
-  /** A stretch of what was read before, wherever chance says. */
+  /** Rereads a random range. */
   async lookBack(port: Where, topic: string, partitions: number, random: Random): Promise<void> {
     await this.#each(port, topic, partitions, async (way, partition, { start, end }) => {
       const from = start + Math.floor(random.next() * Math.max(0, end - start - LOOK_BACK));
@@ -69,7 +69,7 @@ export class LogReader {
     }
   }
 
-  /** @returns where it stopped: at `end`, or behind it when a batch reaches further. */
+  /** @returns the offset where it stopped: `end`, or later if a batch extends past it. */
   async #read(way: Way, topic: string, partition: number, start: number, end: number): Promise<number> {
     const shard = `${topic}/${partition}`;
     let next = start;
@@ -90,7 +90,7 @@ export class LogReader {
         checkBatch,
       );
       if (next > from) continue;
-      // what went with its process leaves a hole that nothing may lie behind yet
+      // records lost with their process leave a gap, which may have nothing after it yet
       const gone = this.#history.goneUntil(shard, next);
       if (gone === undefined) throw new Error(`fetch of ${shard} at ${next} gives nothing, and the end is ${end}`);
       next = Math.min(gone, end);
@@ -100,10 +100,10 @@ export class LogReader {
 }
 
 const NOT_LEADER = 6;
-/** A shard that moves has its next owner in a moment. */
+/** The retry limit. A moving shard gets its next owner quickly. */
 const MOVES = 20;
 
-/** To the node that serves a partition, and after a move to the next one. */
+/** A connection to the node that serves a partition, which follows it when it moves. */
 class Way {
   readonly #open: () => Promise<KafkaWire>;
   #wire: KafkaWire | undefined;

@@ -14,13 +14,11 @@ export interface MqttTarget {
   readonly topic: string;
   readonly port: () => number;
   readonly random: Random;
-  /** Where its messages lie, when that is one shard. */
+  /** The shard that stores its messages, if there is only one. */
   readonly shard?: string;
-  /**
-   * Waited after each acknowledgement before something new is sent, on average; without it now and then, and shortly.
-   */
+  /** The average pause between an acknowledgement and the next send. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
-  /** It leaves a server that was silent for so long; without it, it waits. */
+  /** Leaves a server that is silent for this long. By default it waits indefinitely. */
   readonly patienceMs?: number;
 }
 const PACKET_IDS = 65_535;
@@ -93,7 +91,7 @@ export class MqttLoad implements Load {
         this.#history.acknowledged(this.name, sequence);
       }
       const pauseMs = this.#pauseMs();
-      // one at a time: each fills the whole window, so with one for each acknowledgement there would be no pause
+      // one timer at a time: each fills the whole window, so a timer per acknowledgement would leave no pause
       if (pauseMs <= 0) return this.#fill(socket, send);
       if (!isPaused) setTimeout(goOn, pauseMs);
       isPaused = true;

@@ -6,9 +6,9 @@ const IN_FLIGHT = 10;
 const RETAINED = 'crash/sessions/retained';
 
 /**
- * Devices that keep their sessions: QoS 2 from publishers that repeat by the rules to readers that come and go. Each
- * message reaches each reader once and in order, whoever was killed when; and a newcomer never sees an older retained
- * value than the one before, or than one that was acknowledged.
+ * Devices with persistent sessions: publishers that resend QoS 2 messages as specified, and readers that connect and
+ * disconnect. Each message must reach each reader once and in order, whenever the server is killed. A new subscriber
+ * must never see a retained value older than one seen or acknowledged before.
  */
 export class MqttSessions {
   readonly violations = [];
@@ -39,7 +39,7 @@ export class MqttSessions {
     };
   }
 
-  /** Readers have their subscriptions before anything is published. */
+  /** Readers subscribe before anything is published. */
   async run(signal) {
     const reading = this.#readers.map((reader) => reader.run(signal));
     while (!this.#readers.every((reader) => reader.isSubscribed) && !signal.aborted) await sleep(5);
@@ -57,7 +57,7 @@ export class MqttSessions {
   }
 }
 
-/** Connects again and again; each packet goes to `on`. */
+/** Connects once per call to `session`, and passes each packet to `on`. */
 class Client {
   readonly errors = new Map();
   readonly name;
@@ -159,7 +159,7 @@ class Reader extends Client {
   #random;
   #publishers;
   #found;
-  /** Packet ids that it has and that are not released: part of its own session. */
+  /** The packet ids received but not yet released, which are part of the client's session state. */
   #ids = new Set();
   #next = new Map();
   #isStaying = false;
@@ -175,7 +175,7 @@ class Reader extends Client {
     return `${this.name} has ${[...this.#next].map(([topic, next]) => `${topic.split('/').at(-1)}: ${next}`).join(', ')}`;
   }
 
-  /** Until it has everything. */
+  /** Stays connected until it has received everything. */
   stay() {
     this.#isStaying = true;
     if (this.#hasAll()) this.end();
@@ -224,7 +224,7 @@ class Reader extends Client {
   }
 }
 
-/** Writes a retained value that counts up, and looks at it as a newcomer now and then. */
+/** Publishes an increasing retained value, and periodically reads it as a new subscriber. */
 class Retained extends Client {
   acknowledged = 0;
   looks = 0;
@@ -276,7 +276,7 @@ class Retained extends Client {
         },
         { clean: true },
       );
-      if (value === undefined) continue; // killed meanwhile, or slow
+      if (value === undefined) continue; // the server was killed meanwhile, or is slow
       this.looks++;
       if (value < least) this.#found('older retained value', `${value}, ${least} was there before`);
       newest = value;

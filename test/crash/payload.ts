@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
 
 /**
- * What the load writes: each value says whose it is, and proves that it is whole.
+ * The values that the load writes. Each identifies its writer and carries a checksum.
  *
  *     "RMQ1 " | writer | " " | sequence | " " | CRC-32 of everything else, 8 hex digits | "\n" | filler
  *
- * The filler follows from writer and sequence, so a value is known without being kept.
+ * The filler is derived from the writer and sequence, so values need not be stored.
  */
 export interface Payload {
   readonly writer: string;
@@ -21,7 +21,7 @@ export function encodePayload(writer: string, sequence: number): Buffer {
   return Buffer.concat([head, Buffer.from(`${crc}\n`), filler]);
 }
 
-/** Undefined when the bytes are not, or no longer, what a writer wrote. */
+/** Returns undefined if the bytes are not an intact payload. */
 export function decodePayload(bytes: Uint8Array): Payload | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const lineEnd = buffer.indexOf('\n');

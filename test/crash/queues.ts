@@ -10,7 +10,7 @@ const KEYS = 40;
 const CONSUMERS = 3;
 const MAX_DELIVERIES = 3;
 const PAUSE_MS = 50;
-/** `abandon`: the consumer says nothing. */
+/** `abandon`: the consumer never settles the message. */
 const OUTCOMES = ['accept', 'accept', 'accept', 'accept', 'release', 'release', 'reject', 'abandon'] as const;
 
 interface Stored {
@@ -28,7 +28,7 @@ interface Delivery extends Stored {
 
 interface Fate {
   readonly deliveries: Set<number>;
-  /** The delivery that a consumer was told it had ended, and how. */
+  /** The delivery whose settlement was acknowledged, and its outcome. */
   ended?: { readonly delivery: number; readonly outcome: 'accept' | 'reject' };
   /** The answer to an `accept` was lost. */
   mayBeAccepted?: boolean;
@@ -37,21 +37,21 @@ interface Fate {
 type Letters = { readonly letters: readonly { readonly id: string }[] };
 
 /**
- * A queue with order by key, whose consumers accept, release, reject and abandon messages, and an operator who retries
- * and drops its dead letters. Each message is accepted or is exactly one dead letter, none comes again after its end or
- * before an older one of its key is done, and a retried letter is published once.
+ * A queue ordered by key, with consumers that accept, release, reject and abandon messages, and an operator that
+ * retries and drops dead letters. Each message must be accepted or dead-lettered exactly once. None may be delivered
+ * after it is settled or before an older one with its key is done, and a retried dead letter must be published once.
  */
 export class QueueLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
   readonly counts = { acknowledged: 0, delivered: 0, accepted: 0, letters: 0, retried: 0, dropped: 0, unanswered: 0 };
-  /** Asked for each request: in a cluster another node each time. */
+  /** Called for each request; in a cluster it returns a different node each time. */
   readonly #port: () => number;
   readonly #random: Random;
   readonly #acknowledged = new Set<string>();
-  /** By `shard:offset`, as letters are by theirs. */
+  /** Keyed by `shard:offset`, as are dead letters. */
   readonly #fates = new Map<string, Fate>();
   readonly #handled = new Map<string, 'retry' | 'drop'>();
-  /** The highest offset that consumers have got of each key. */
+  /** The highest offset that consumers have received for each key. */
   readonly #newest = new Map<string, number>();
   #phase: 'running' | 'draining' | 'over' = 'running';
   #writers: Promise<unknown> = Promise.resolve();
@@ -62,7 +62,7 @@ export class QueueLoad {
     this.#random = random;
   }
 
-  /** Before the first kill. */
+  /** Call before the first kill. */
   async begin(signal: AbortSignal): Promise<void> {
     const settings = { shards: SHARDS, deadLetterTopic: DEAD, maxDeliveries: MAX_DELIVERIES };
     await this.#must('POST', 'topics', { name: DEAD, settings: { shards: SHARDS } });
@@ -76,7 +76,10 @@ export class QueueLoad {
     this.#consumers = Promise.all(Array.from({ length: CONSUMERS }, () => watched(this.#consume())));
   }
 
-  /** After the last kill: waits until the queue is empty, and compares both topics with what its clients were told. */
+  /**
+   * Call after the last kill. Waits until the queue is empty, and compares both topics with the responses that clients
+   * got.
+   */
   async finish(): Promise<void> {
     this.#phase = 'draining';
     await this.#writers;
@@ -91,7 +94,7 @@ export class QueueLoad {
     this.#phase = 'over';
     await Promise.all([looking, this.#consumers]);
     if (!isEmpty) return this.#found('queue-stranded', `no delivery in ${STUCK_MS} ms with a backlog of ${backlog}`);
-    // the last letters can be read a moment after the end of their messages
+    // the last dead letters become readable shortly after their messages are settled
     const until = performance.now() + STUCK_MS;
     let found = await this.#compare();
     while (found.length > 0 && performance.now() < until) found = await sleep(500).then(() => this.#compare());
@@ -117,7 +120,7 @@ export class QueueLoad {
     }
   }
 
-  /** Answers overtake each other, so only what was known `before` the request counts against the order. */
+  /** Responses can overtake each other, so ordering is checked only against what was known `before` the request. */
   #delivered(message: Delivery, before: ReadonlyMap<string, number>): void {
     const { key, offset, deliveries } = message;
     const fate = this.#fateOf(message);
@@ -148,7 +151,7 @@ export class QueueLoad {
     if (outcome === 'accept') this.counts.accepted++;
   }
 
-  /** Says each thing twice at once, and again until it has an answer. */
+  /** Sends each action twice concurrently, and repeats it until it is answered. */
   async #operate(): Promise<void> {
     for (; this.#phase === 'running'; await sleep(PAUSE_MS)) {
       const ids = (await this.#ask<Letters>('GET', `dead-letters/${DEAD}?limit=5`))?.letters.map(({ id }) => id) ?? [];
@@ -211,7 +214,7 @@ export class QueueLoad {
     return records;
   }
 
-  /** Undefined when it may or may not have been done. @throws a refusal that no kill explains */
+  /** Returns undefined if the outcome is unknown. @throws a refusal that no kill explains */
   async #ask<Answer>(method: string, path: string, body?: object): Promise<Answer | undefined> {
     const answer = await this.#send(method, path, body).catch(() => undefined);
     if (answer !== undefined && answer.status < 300) return JSON.parse(answer.text);

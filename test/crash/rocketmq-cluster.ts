@@ -1,6 +1,6 @@
 /**
- * `npm test -- crash-rocketmq [--rounds N] [--seed S]`: RocketMQ on three real servers. In a round each is killed with
- * -9, until the others acknowledge and deliver without it.
+ * `npm test -- crash-rocketmq [--rounds N] [--seed S]` tests RocketMQ on three real servers. In each round every node
+ * is killed with -9, and stays down until the others acknowledge and deliver without it.
  */
 import { FaultRunner } from '../support/fault-runner.ts';
 import { until } from '../support/wait.ts';

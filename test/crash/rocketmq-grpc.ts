@@ -12,8 +12,7 @@ export interface Received {
 }
 
 /**
- * Calls of RocketMQ 5 on one topic. Unlike a client it repeats nothing, and does not wait seconds before it connects
- * again.
+ * RocketMQ 5 calls on one topic. Unlike a real client it never retries, and does not wait seconds before reconnecting.
  */
 export class RocketGrpc {
   readonly #stub: InstanceType<typeof service.MessagingServiceClient>;

@@ -5,7 +5,7 @@ import { RocketGrpc } from './rocketmq-grpc.ts';
 import { STUCK_MS, settled } from './settled.ts';
 
 export const ROCKET_TOPIC = 'rocket';
-/** Kills swallow checks, and no transaction is to be given up for that. */
+/** Kills lose transaction checks, which must not cause a transaction to be abandoned. */
 export const ROCKET_SETTINGS: readonly string[] = [
   'brokers.rocketmq.transactionCheckMs=500',
   'brokers.rocketmq.maxTransactionChecks=100000',
@@ -13,8 +13,8 @@ export const ROCKET_SETTINGS: readonly string[] = [
 const QUEUES = [0, 1, 2, 3];
 const PRODUCERS = 'rocket-producers';
 /**
- * As Java's client: while a group loads, the broker gives no answer rather than one that would be taken for "no
- * offset".
+ * The same timeout as the Java client. While a group loads, the broker stays silent instead of giving an answer that
+ * would be read as "no offset".
  */
 const QUERY_PATIENCE_MS = 5000;
 const PULLERS = 'rocket-pullers';
@@ -32,14 +32,15 @@ interface Fate {
   /** `queue/offset` */
   place?: string;
   isReceived?: true;
-  /** The broker has taken a consumer's acknowledgement. */
+  /** The broker has accepted a consumer's acknowledgement. */
   isSettled?: true;
 }
 
 /**
- * Both protocols of RocketMQ send plain and half messages to one topic, each once. Transactions are ended once, twice,
- * or only when the broker asks. What was acknowledged, and not rolled back, is in the topic once, and is received; what
- * was rolled back never is. What a consumer has acknowledged stays away, and offsets do not go back.
+ * Both RocketMQ protocols send plain and half messages to one topic, each once. Transactions are ended once, twice, or
+ * only when the broker asks. A message that was acknowledged and not rolled back must be in the topic once, and be
+ * received; one that was rolled back must never be. Messages that a consumer acknowledged must not return, and offsets
+ * must not go backwards.
  */
 export class RocketLoad {
   readonly violations: { readonly anomaly: string; readonly detail: string }[] = [];
@@ -47,7 +48,7 @@ export class RocketLoad {
   readonly #ports: () => { readonly rocketmq: number; readonly remoting: number };
   readonly #random: Random;
   readonly #fates = new Map<string, Fate>();
-  /** Sent by gRPC, and not known to have ended. */
+  /** Transactions sent over gRPC that are not known to have ended. */
   readonly #open = new Set<Fate>();
   readonly #pulled = new Set<Fate>();
   readonly #next = QUEUES.map(() => 0);
@@ -77,7 +78,7 @@ export class RocketLoad {
     ]);
   }
 
-  /** After the last kill: waits until all that must come has been pulled and received. */
+  /** Call after the last kill. Waits until all expected messages have been pulled and received. */
   async finish(): Promise<void> {
     this.#phase = 'draining';
     const progress = (): number => this.counts.pulled + this.counts.received;
@@ -99,7 +100,7 @@ export class RocketLoad {
       );
   }
 
-  /** After {@link finish} and a clean restart: the topic is read once more. */
+  /** Reads the topic again. Call after {@link finish} and a clean restart. */
   async readAgain(): Promise<void> {
     const before = [...this.#pulled];
     this.#pulled.clear();
@@ -151,7 +152,7 @@ export class RocketLoad {
       else for (let times = this.#below(3); times > 0; times--) end(fate, false);
     };
     for (; this.#phase !== 'over'; await sleep(PAUSE_MS)) {
-      // also tells that the connection has ended, when nothing more is sent
+      // also detects a closed connection when nothing else is being sent
       await wire.must(CODES.heartbeat, {}, heartbeat);
       await Promise.all(this.#someFates().map(send));
     }
@@ -195,7 +196,7 @@ export class RocketLoad {
       }
   }
 
-  /** @returns whether it has got further */
+  /** @returns whether the offset advanced */
   async #pullFrom(wire: RemotingWire, queueId: number): Promise<boolean> {
     const queueOffset = this.#next[queueId] ?? 0;
     const { code, extFields, body } = await wire.ask(CODES.pull, {
@@ -283,7 +284,7 @@ export class RocketLoad {
     );
   }
 
-  /** A kill explains any failure. */
+  /** Retries after any failure, since a kill can explain it. */
   async #again(work: () => Promise<void>): Promise<void> {
     while (this.#phase !== 'over')
       await work().catch((error: Error) => {

@@ -1,14 +1,19 @@
 /**
- * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--set path=value]`: kills the real server
- * with -9 at moments that chance picks, again and again, under Kafka and MQTT load, and checks from the clients' side
- * that nothing acknowledged is lost, and nothing is duplicated, reordered, renumbered, changed or made up. Consumer
- * groups read along: what they have committed never goes back, and they get everything. So do MQTT clients that keep
- * their sessions, each message of QoS 2 once. Transactions consume, transform and produce exactly once (transactions/).
- * A queue's messages are accepted or become one dead letter each. Delayed messages come once, and none early. No
- * message that AMQP has confirmed is lost, nor one that RocketMQ has acknowledged, whose transactions end once.
- * `--alter` moves the topics to and fro between two local-file instances meanwhile; with `--tls` all clients speak TLS.
+ * `npm test -- crash --rounds N [--seconds T] [--seed S] [--alter] [--tls] [--set path=value]` repeatedly kills the
+ * real server with -9 at random moments under load, and checks from the clients' side:
  *
- * Ends with one line of JSON and exit code 0 when nothing was found. A failed run keeps its data directory.
+ * - Kafka and MQTT: nothing acknowledged is lost, and nothing is duplicated, reordered, renumbered, changed or
+ *   invented.
+ * - Consumer groups receive everything, and their committed offsets never go backwards.
+ * - MQTT clients with persistent sessions receive everything, and each QoS 2 message once.
+ * - Transactions consume, transform and produce exactly once (transactions/).
+ * - Each queue message is accepted or becomes one dead letter.
+ * - Delayed messages arrive once, and never early.
+ * - No message confirmed by AMQP or acknowledged by RocketMQ is lost, and RocketMQ transactions end once.
+ *
+ * `--alter` also moves the topics back and forth between two local-file instances. With `--tls` all clients use TLS.
+ *
+ * Prints one final line of JSON, and exits with 0 if nothing was found. A failed run keeps its data directory.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -46,19 +51,18 @@ const { values: flags } = parseArgs({
     seed: { type: 'string', default: String(defaultSeed) },
     alter: { type: 'boolean', default: false },
     tls: { type: 'boolean', default: false },
-    /** More settings of the server, `path=value`. */
+    /** Additional server settings, as `path=value`. */
     set: { type: 'string', multiple: true, default: [] },
   },
 });
-// kafkajs computes a negative timeout now and then, and Node says so each time
+// kafkajs occasionally computes a negative timeout, and Node warns each time
 process.removeAllListeners('warning');
 const seed = Number(flags.seed);
 const random = new SeededRandom(seed);
 const began = performance.now();
 const data = await mkdtemp(join(tmpdir(), 'robust-crash-'));
 const topics = { kafka: { name: 'crash', shards: 4 }, mqtt: { name: 'mqtt', shards: 1 } };
-// small segments and frequent upkeep, so that rolling, merging, moving, deleting and recovering many are part of every
-// run
+// small segments and frequent maintenance, so that every run rolls, merges, moves, deletes and recovers many of them
 const sets = [
   'engines.second.use=local-file',
   'defaults.segment.bytes=200000',
@@ -177,7 +181,7 @@ async function killAgainAndAgain(ports: ServerProcess['ports']): Promise<void> {
     await server.kill();
     server = new ServerProcess({ ...common, ports });
     while (random.next() < 0.2) {
-      // again, somewhere in its recovery
+      // kill it again during its recovery
       await sleep(random.next() * 600);
       await server.kill();
       killedInStart++;
@@ -198,7 +202,7 @@ async function killAgainAndAgain(ports: ServerProcess['ports']): Promise<void> {
   }
 }
 
-/** All that is acknowledged by now can be read. */
+/** Checks that everything acknowledged so far can be read. */
 async function check(port: number): Promise<void> {
   const outstanding = history.outstanding();
   for (const { name, shards } of Object.values(topics)) {
@@ -240,7 +244,7 @@ async function createTopic(port: number): Promise<void> {
   if (error !== 0) throw new Error(`creating the topic: error ${error}`);
 }
 
-/** Whether it ends. @throws what it rejects with */
+/** Returns whether the promise resolves before progress stalls. @throws its rejection */
 function settles(running: Promise<unknown>, progress: () => number): Promise<boolean> {
   let isDone = false;
   const done = running.then(() => {
@@ -313,6 +317,6 @@ async function report(): Promise<void> {
   );
   if (clean) await rm(data, { recursive: true });
   else console.error(`The data directory stays: ${data}\nThe server's last words:\n${server.log}`);
-  // client libraries may still be looking for the server
+  // client libraries may still be trying to reconnect
   process.exit(clean ? 0 : 1);
 }

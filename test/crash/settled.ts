@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** Nothing may take so long without getting anywhere, while nothing is killed. */
+/** The longest that anything may go without progress while nothing is being killed. */
 export const STUCK_MS = 30_000;
 
 /**
- * Waits for `isDone` as long as `progress` grows now and then: a busy machine is no fault.
- * @returns false when it got stuck
+ * Waits for `isDone` as long as `progress` keeps growing, so that a busy machine causes no failure.
+ * @returns false if progress stalled
  */
 export async function settled(isDone: () => boolean, progress: () => number): Promise<boolean> {
   let [most, since] = [progress(), performance.now()];

@@ -6,7 +6,7 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { ServerProcess } from '../support/server-process.ts';
 
-/** A real node, to which a Kafka producer writes `orders` and an MQTT client `sensors/+` all the time. */
+/** Starts a real node, with a Kafka producer continuously writing to `orders` and an MQTT client to `sensors/+`. */
 export async function startBusyNode(sets: readonly string[] = []) {
   const data = await mkdtemp(join(tmpdir(), 'robust-dashboard-'));
   const server = new ServerProcess({ data, sets });

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { type Browser, chromium } from 'playwright-core';
 
-/** The one that `CHROMIUM` names, or that is in the path. It reaches nothing but this machine. */
+/** Starts the Chromium named by `CHROMIUM`, or the one on the path. It can reach only this machine. */
 export function startChromium(): Promise<Browser> {
   return chromium.launch({
     executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium']).toString().trim(),

@@ -17,7 +17,7 @@ const [{ rules }, { rules: clusterRules }] = parse(read('docker/alerts.yml')).gr
 const queries = JSON.parse(read('docker/grafana/robustmq.json')).panels.flatMap(({ targets = [] }) => targets);
 const isOfCluster = ({ expr }) => /robust_(cluster|meta)_/.test(expr);
 
-/** A metric for an hour, well and in trouble. */
+/** For each alert: its metric, and an hour of healthy and of unhealthy values. */
 const CASES = {
   RobustNodeDown: ['up', '1+0', '0+0'],
   RobustNotReady: ['robust_ready', '1+0', '0+0'],
@@ -66,7 +66,7 @@ const CLUSTER_CASES = {
   RobustMetaFrequentElections: { robust_meta_term: '1+1' },
 };
 
-test('alerts and panels name metrics that exist, and the manual has each alert', () => {
+test('alerts and panels use existing metrics, and the manual documents each alert', () => {
   const known = [...metricNamesInSource()];
   for (const { expr } of [...rules, ...clusterRules, ...queries])
     for (const [name] of expr.matchAll(/robust_\w+/g)) expect(known).toContain(name.replace(/_bucket$/, ''));
@@ -75,7 +75,7 @@ test('alerts and panels name metrics that exist, and the manual has each alert',
   );
 });
 
-test('each alert fires for the node in trouble, and for no other', () =>
+test('each alert fires only for the unhealthy node', () =>
   inFolder(async (folder) => {
     const tests = rules.map(({ alert }) => {
       const [metric, ...values] = CASES[alert];
@@ -123,7 +123,7 @@ function expectToPass(cwd, tests) {
   expect(`${execFileSync(join(BIN, 'promtool'), ['test', 'rules', 'tests.yml'], { cwd })}`).toMatch('SUCCESS');
 }
 
-test('the query of each panel finds data of a real node', () =>
+test("each panel's query returns data from a real node", () =>
   inFolder(async (cwd) => {
     const node = await startBusyNode(['engines.journal.use=journal']);
     onTestFinished(node.stop);
@@ -137,7 +137,7 @@ test('the query of each panel finds data of a real node', () =>
     ).finally(() => consumer.disconnect());
   }));
 
-test('the query of each cluster panel finds data of a real cluster', () =>
+test("each cluster panel's query returns data from a real cluster", () =>
   inFolder(async (folder) => {
     const nodes = new ClusterNodes({ folder, sets: [] });
     try {

@@ -1,5 +1,6 @@
 /**
- * Each task in a real browser, checked on the node. `ROBUST_PICTURES=docs/dashboard` takes the pictures of the manual.
+ * Performs each task in a real browser, and verifies it on the node. `ROBUST_PICTURES=docs/dashboard` takes the
+ * screenshots for the manual.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -33,7 +34,7 @@ afterEach(async () => {
 });
 afterAll(() => Promise.all([browser.close(), node.stop()]));
 
-/** Loaded anew, so that nothing of the view before is taken for this one's. */
+/** Reloads the page, so that nothing from the previous view is mistaken for this one. */
 async function open(path) {
   await page.goto('about:blank');
   await page.goto(`${node.url}#/${path}`);
@@ -47,7 +48,7 @@ async function picture(name) {
   if (folder) await page.screenshot({ path: join(folder, `${name}.png`) });
 }
 
-test('topics are listed with what they store and their live rates, and found by name', async () => {
+test('topics are listed with their storage and live rates, and can be searched by name', async () => {
   await open('topics');
   await shows(/orders\s+3\s+local\s+local [\d.]+ \w+\s+[1-9]/);
   await field('Search topics').fill('MQ');
@@ -76,7 +77,7 @@ test('a topic is created by keyboard alone', async () => {
   expect(await node.api('topics/audit')).toMatchObject({ shardCount: 2, settings: { retention: { ms: 259_200_000 } } });
 });
 
-test('a setting is refused with the reason, altered and reset; what somebody else has set meanwhile stays', async () => {
+test('a setting can be refused with a reason, changed and reset, without overwriting concurrent changes', async () => {
   await node.api('topics', { name: 'altered', settings: { retention: { ms: '3d' } } });
   await open('topics/altered/settings');
   await field('segment.bytes').fill('plenty');
@@ -95,7 +96,7 @@ test('a setting is refused with the reason, altered and reset; what somebody els
   });
 });
 
-test('a message is published, and its markup stays text', async () => {
+test('a message is published, and its markup is shown as text', async () => {
   await node.api('topics', { name: 'published' });
   await open('topics/published/publish');
   for (const label of ['Key', 'Value', 'Headers']) await field(label).fill(MARKUP);
@@ -108,7 +109,7 @@ test('a message is published, and its markup stays text', async () => {
   expect((await card('Messages').innerText()).split(MARKUP)).toHaveLength(5);
 });
 
-test('messages are found by key, offset and time, shown as what they are, and downloaded', async () => {
+test('messages can be found by key, offset and time, shown in their format, and downloaded', async () => {
   const type = avro.Type.forValue({ city: 'Oslo' });
   const values = {
     text: 'grüße',
@@ -145,7 +146,7 @@ test('messages are found by key, offset and time, shown as what they are, and do
   await shows('"city": "Oslo"');
 });
 
-test('a group shows its lag; clients and sessions their subscriptions', async () => {
+test('a group shows its lag, and clients and sessions show their subscriptions', async () => {
   await node.producer.send({ topic: 'lagging', messages: Array(7).fill({ value: 'x' }) });
   const consumer = node.kafka.consumer({ groupId: MARKUP, maxWaitTimeInMs: 100 });
   onTestFinished(() => consumer.disconnect());
@@ -168,7 +169,7 @@ test('a group shows its lag; clients and sessions their subscriptions', async ()
   await shows(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
 });
 
-test('a topic moves to another engine under load, and to a weaker one only when that is confirmed', async () => {
+test('a topic moves to another engine under load, and to a less durable one only after confirmation', async () => {
   const moveTo = (engine) =>
     field('Engine')
       .selectOption(engine)
@@ -190,13 +191,13 @@ test('a topic moves to another engine under load, and to a weaker one only when 
   await picture('topic');
 });
 
-test('engines show health and fill', async () => {
+test('engines show their health and usage', async () => {
   await open('engines');
   await shows(/Health: ok.*Topics store [1-9].*Its disk holds/s, card('local'));
   await shows(/Its memory holds/, card('memory'));
 });
 
-test('charts have what happened before the page was opened; it is light or dark as the system is', async () => {
+test('charts include data from before the page was opened, and the theme follows the system', async () => {
   await open('');
   await shows(/written\s*[1-9]/, card('Records/s'));
   const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
@@ -224,7 +225,7 @@ test('each view fits a phone', async () => {
   await picture('phone');
 });
 
-test('a node that is killed is missed; what is wrong when it is back stands there as /readyz says it', () =>
+test('the page notices a killed node, and shows the reasons from /readyz after its restart', () =>
   inFolder(async (data) => {
     const ports = { admin: await freePort(), kafka: 0, mqtt: 0 };
     const url = `http://127.0.0.1:${ports.admin}/`;
@@ -246,7 +247,7 @@ test('a node that is killed is missed; what is wrong when it is back stands ther
     }
   }));
 
-test('a node of a cluster that wants a password shows its nodes to who has it', async () => {
+test('a password-protected cluster node shows its nodes after login', async () => {
   const sets = [`meta.port=${await freePort()}`, 'access.anonymous=refused'];
   await withNode({ sets, world: { begin: { kind: 'init' } } }, async (member) => {
     expect((await fetch(urlOf(member))).status).toBe(401);

@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => rm(home, { recursive: true, force: true, maxRetries: 3 }));
 
 describe.each(engines)('the engine %s', (name) => {
-  it('is loaded by path, carries a topic for Kafka and MQTT, and loses nothing acknowledged to kill -9', async () => {
+  it('loads by path, serves a topic to Kafka and MQTT, and loses nothing acknowledged to kill -9', async () => {
     await carry(join(home, `${name}-path-data`), {}, `./examples/robust-engine-${name}`);
   });
 
@@ -45,7 +45,7 @@ async function carry(data: string, server: { bin?: string; cwd?: string }, use: 
   const acknowledged = new Set<string>();
 
   const first = await start();
-  // or what MQTT publishes before Kafka has made it goes to the catch-all topic
+  // otherwise MQTT messages published before Kafka creates the topic go to the catch-all topic
   await createTopic(first);
   expect(await engineOf(first)).toBe('mine');
   await readBothWays(first, 'calm', acknowledged, stack);
@@ -67,8 +67,8 @@ async function carry(data: string, server: { bin?: string; cwd?: string }, use: 
 }
 
 /**
- * 200 messages, half by each protocol: an MQTT subscriber gets them all as they come, and a Kafka fetch from the
- * beginning afterwards.
+ * Writes 200 messages, half through each protocol. An MQTT subscriber must receive them all live, and a Kafka fetch
+ * from the beginning afterwards.
  */
 async function readBothWays(
   server: ServerProcess,
@@ -101,8 +101,8 @@ function missing(wanted: ReadonlySet<string>, there: ReadonlySet<string>): strin
 }
 
 /**
- * `count` messages by each protocol; whatever the server has acknowledged goes into `acknowledged`. Ends when the
- * server does.
+ * Writes `count` messages through each protocol, and adds the acknowledged ones to `acknowledged`. Returns early if the
+ * server stops.
  */
 async function writeBoth({ ports }: ServerProcess, word: string, count: number, acknowledged: Set<string>) {
   const client = await connectAsync(`mqtt://127.0.0.1:${ports.mqtt}`, { reconnectPeriod: 0 });
@@ -158,8 +158,8 @@ async function subscribe(
 }
 
 /**
- * What a Kafka fetch gives, from the beginning to the end, by a library that has nothing of ours. Not kafkajs: it reads
- * in consumer groups only, and there are none yet.
+ * Fetches the whole topic with an independent Kafka library. kafkajs is not used because it reads only in consumer
+ * groups.
  */
 async function readKafka({ ports }: ServerProcess): Promise<Set<string>> {
   const seen = new Set<string>();
@@ -198,7 +198,7 @@ async function readKafka({ ports }: ServerProcess): Promise<Set<string>> {
 
 async function engineOf({ ports }: ServerProcess): Promise<unknown> {
   const reply = await fetch(`http://127.0.0.1:${ports.admin}/api/v1/topics/${TOPIC}`);
-  const { settings } = (await reply.json()) as { settings?: { engine?: unknown } }; // of our Admin HTTP
+  const { settings } = (await reply.json()) as { settings?: { engine?: unknown } }; // the response of our Admin API
   return settings?.engine;
 }
 

@@ -30,7 +30,7 @@ export async function installAll(home: string, engines: readonly string[]): Prom
   return user;
 }
 
-/** What `npm pack` does there, without its tests and without leaving a build in the repository. */
+/** Like `npm pack` in the example's folder, but without running its tests or leaving a build in the repository. */
 async function packExample(name: string, stage: string, tarballs: string): Promise<void> {
   const folder = join(ROOT, 'examples', `robust-engine-${name}`);
   await mkdir(stage);

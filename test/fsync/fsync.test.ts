@@ -15,7 +15,7 @@ const RECORDS = 20;
 
 interface Traced {
   readonly ports: Readonly<Record<string, number>>;
-  /** Stops the node and gives the trace. */
+  /** Stops the node and returns the trace. */
   stop(): Promise<string[]>;
 }
 
@@ -68,7 +68,7 @@ test('the write of a record with O_DSYNC has returned before its PUBACK and its 
   }
 });
 
-test('the witness sees a reply that comes too early, a write without O_DSYNC and a write that failed', () => {
+test('the checker detects an early reply, a write without O_DSYNC and a failed write', () => {
   const hex = (text: string): string => [...Buffer.from(text)].map((byte) => `\\x${byte.toString(16)}`).join('');
   const open = (flags: string): string => `7 openat(AT_FDCWD, "\\x61", O_RDWR|${flags}) = 9`;
   const read = `7 read(5, "${hex('<m>')}", 65536) = 3`;

@@ -1,4 +1,4 @@
-/** One system call in a trace of `strace -f -xx -s N`: where in the order of events it began and where it returned. */
+/** One system call in a trace of `strace -f -xx -s N`, with the positions in the trace where it began and returned. */
 export interface SystemCall {
   readonly name: string;
   /** The first argument when it is a descriptor. */
@@ -9,7 +9,7 @@ export interface SystemCall {
   readonly result: number;
 }
 
-/** Reads the lines of a trace. A call that another thread interrupted stands on two lines. */
+/** Parses the lines of a trace. A call interrupted by another thread spans two lines. */
 export function parseTrace(lines: readonly string[]): SystemCall[] {
   const calls: SystemCall[] = [];
   const open = new Map<string, { readonly began: number; readonly text: string }>();
@@ -42,9 +42,8 @@ const WRITES = new Set(['write', 'writev', 'pwrite64', 'pwritev', 'pwritev2', 's
 const READS = new Set(['read', 'readv', 'recvfrom', 'recvmsg']);
 
 /**
- * What is wrong with the order of events, if anything: each marker must have come in on a descriptor, then been in a
- * write to a file opened with O_DSYNC (or O_SYNC) that returned with success, and only after that may anything have
- * been written to the descriptor it came from.
+ * Returns the violations of this order: each marker arrives on a descriptor, is then written successfully to a file
+ * opened with O_DSYNC (or O_SYNC), and only after that is anything written back to that descriptor.
  */
 export function findBrokenPromises(lines: readonly string[], markers: readonly string[]): string[] {
   const calls = parseTrace(lines);

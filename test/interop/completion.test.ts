@@ -8,7 +8,10 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 const run = promisify(execFile);
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 
-/** Prints what each shell makes of a line when TAB is pressed: completions in bash and fish, the line itself in zsh. */
+/**
+ * Scripts that print the result of pressing TAB on a line: the completions in bash and fish, and the completed line in
+ * zsh.
+ */
 const ASK = {
   bash: `source "$1"
     read -ra COMP_WORDS <<<"$2"
@@ -55,7 +58,7 @@ describe.each(['bash', 'zsh', 'fish'] as const)('%s completes', (shell) => {
     expect((await completed(line)).split(/\s/)).toContain(found);
   });
 
-  test('a file where a flag takes one', async () => {
+  test('a file name for a flag that takes one', async () => {
     expect(await completed(`robust-server start -c ${folder}/no`)).toContain(`${folder}/node.yaml`);
   });
 });

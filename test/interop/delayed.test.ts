@@ -10,7 +10,7 @@ import { eventually } from '../support/wait.ts';
 
 const run = promisify(execFile);
 
-test('what mosquitto_pub, kcat and the command line delay is read by kcat, not before its time', async () => {
+test('messages delayed by mosquitto_pub, kcat and the command line reach kcat, and not early', async () => {
   const data = await mkdtemp(join(tmpdir(), 'robust-delayed-'));
   const server = new ServerProcess({ data, sets: ['later.topic=later'] });
   onTestFinished(async () => {

@@ -31,8 +31,8 @@ describe('mosquitto clients', () => {
   }
 
   /**
-   * mosquitto_sub (with its output by the line, which it keeps back on a pipe), once it has its SUBACK; `lines`
-   * resolves with what it printed when it has ended by itself.
+   * Starts mosquitto_sub with line-buffered output, since it buffers on a pipe, and waits for its SUBACK. `lines`
+   * resolves with its output when it exits.
    */
   async function subscribe(...words: string[]): Promise<{ lines: Promise<string[]> }> {
     const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...at(), '-d', '-W', '30', ...words], {
@@ -54,7 +54,7 @@ describe('mosquitto clients', () => {
     return { lines };
   }
 
-  test.each(['31', '311', '5'])('version %s: publish by each version, subscribe by this one', async (version) => {
+  test.each(['31', '311', '5'])('version %s: a subscriber receives messages published with every version', async (version) => {
     const { lines } = await subscribe(
       '-V',
       version,

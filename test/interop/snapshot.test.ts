@@ -14,13 +14,13 @@ const run = promisify(execFile);
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => `n${from + i}`);
 
-test('kill -9 leaves no half snapshot and no half restore; kcat and mosquitto go on where they were', () =>
+test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume where they were', () =>
   inFolder(async (folder) => {
     const bucket = new Bucket({ clock: systemClock, random: systemRandom });
     let trap: ((request: WireRequest) => boolean) | undefined;
     const http = await HttpStore.start({ bucket, interfere: (request) => trap?.(request) ?? false });
     onTestFinished(() => http.close());
-    /** Resolves at the first such request, which gets no answer. */
+    /** Resolves at the first matching request, which is left unanswered. */
     const caught = (isMeant: (request: WireRequest) => boolean) =>
       new Promise<void>((resolve) => {
         trap = (request) => {

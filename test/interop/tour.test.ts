@@ -64,13 +64,13 @@ test('publish with MQTT, read with Kafka, move the topic while both run, read as
       new RegExp(`^mqtt +0 +${all.length} +${all.length} +0 `, 'm'),
     );
 
-    // 4. the process dies without a word, and comes back
+    // 4. the process is killed and restarted
     await server.kill();
     server = new ServerProcess({ data, ports, sets });
     await server.ready();
     expect(await clients.kcatAll('mqtt', '%o %s\n')).toEqual(all);
 
-    // 5. and goes on where it was, as does the group
+    // 5. the topic and the group continue where they were
     await clients.mosquittoPub('sensors/kitchen', '-m', 'after');
     expect((await clients.kcatAll('mqtt', '%o %s\n')).at(-1)).toBe(`${all.length} after`);
     expect(await clients.kcatGroup('readers', 'mqtt', '%o %s\n')).toEqual([`${all.length} after`]);
@@ -80,7 +80,7 @@ test('publish with MQTT, read with Kafka, move the topic while both run, read as
   }
 });
 
-test('what kcat writes an MQTT subscriber reads', async () => {
+test('an MQTT subscriber reads what kcat writes', async () => {
   const data = await mkdtemp(join(tmpdir(), 'robust-tour-'));
   const server = new ServerProcess({ data });
   let subscriber: ChildProcess | undefined;

@@ -6,10 +6,10 @@ import { BUILT, SMALL_JVM } from './program.ts';
 
 /** Long enough for a kill to find the transaction open. */
 const COMMIT_MS = 2000;
-/** So that a run of minutes sees it refreshed. */
+/** Short enough for metadata to be refreshed during a run of a few minutes. */
 const METADATA_MS = 30_000;
 
-/** On Kafka Streams: from topic `lines` to topic `counts`, exactly once. */
+/** A Kafka Streams word count from topic `lines` to topic `counts`, exactly once. */
 export function wordCount(folder: string, broker: string): Daemon {
   return application('WordCount', folder, {
     'bootstrap.servers': broker,
@@ -20,7 +20,7 @@ export function wordCount(folder: string, broker: string): Daemon {
     'commit.interval.ms': COMMIT_MS,
     // each count is written
     'statestore.cache.max.bytes': 0,
-    // its successor need not wait for its session to end
+    // a restarted instance need not wait for the old session to expire
     'group.instance.id': 'one',
   });
 }

@@ -8,7 +8,7 @@ const { ConfigResourceTypes, Kafka, logLevel } = kafkajs;
 const run = promisify(execFile);
 const WITHIN_MS = 30_000;
 
-/** What a client did, as others see it; and records for it to read. */
+/** Observes a client's effects through other clients, and writes records for it to read. */
 export class Broker {
   readonly address: string;
   readonly #admin: Admin;
@@ -18,7 +18,7 @@ export class Broker {
     this.address = address;
     const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
     this.#admin = kafka.admin();
-    // it sends all again when one partition was not ready
+    // idempotent, because kafkajs resends everything when one partition was not ready
     this.#producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
   }
 
@@ -35,12 +35,12 @@ export class Broker {
     await this.untilPartitions(topic, numPartitions);
   }
 
-  /** One record to each partition. */
+  /** Sends one record to each partition. */
   async send(topic: string, values: readonly string[]): Promise<void> {
     await this.#producer.send({ topic, messages: values.map((value, partition) => ({ value, partition })) });
   }
 
-  /** Apache Kafka's brokers learn of them a moment after the answer. */
+  /** Apache Kafka's brokers learn of new partitions shortly after the response. */
   async untilPartitions(topic: string, count: number): Promise<void> {
     const partitions = async (): Promise<number | undefined> => {
       const { topics } = await this.#admin.fetchTopicMetadata({ topics: [topic] });
@@ -58,10 +58,10 @@ export class Broker {
     await vi.waitFor(async () => expect(await config()).toBe(value), { timeout: WITHIN_MS });
   }
 
-  /** `OFFSET VALUE` of all that a reader of partition 0 gets from the beginning. */
+  /** Returns `OFFSET VALUE` for every record that a reader of partition 0 gets from the beginning. */
   async records(topic: string, isolation = 'read_committed'): Promise<string[]> {
     const words = ['-b', this.address, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-f', '%o %s\n'];
-    // to the end, where it need not wait for more
+    // stop at the end without waiting for more
     const toEnd = ['-e', '-q', '-X', 'fetch.wait.max.ms=10'];
     const { stdout } = await run('kcat', [...words, ...toEnd, '-X', `isolation.level=${isolation}`], {
       timeout: 60_000,

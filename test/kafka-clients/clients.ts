@@ -3,21 +3,21 @@ import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { Kcat } from './kcat.ts';
 import { BUILT, type Program, SMALL_JVM, startProgram } from './program.ts';
 
-/** How a client comes in, over TLS. */
+/** A client's credentials, used over TLS. */
 export interface Login {
   readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
   readonly user: string;
   readonly password: string;
-  /** A PEM file: who has to have signed the broker's certificate. */
+  /** A PEM file with the CA that must have signed the broker's certificate. */
   readonly authority: string;
 }
 
 export interface Client {
   readonly name: string;
   readonly codecs: readonly string[];
-  /** What it has no function for. */
+  /** The features that the client does not support. */
   readonly lacks: readonly ('create' | 'idempotence' | 'transactions' | 'alter' | 'grow' | 'trim' | 'groups')[];
-  /** A new program that uses it. */
+  /** Starts a new program that uses the client. */
   start(broker: string, login?: Login): Program;
 }
 
@@ -27,7 +27,7 @@ const NODE = [process.execPath, join(import.meta.dirname, 'node/main.ts')];
 const PYTHON = [join(BUILT, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
 const GO = [join(BUILT, 'go-clients')];
 
-/** The table: who offers what. */
+/** The clients and the features that each supports. */
 export const CLIENTS = {
   kcat: [
     {
@@ -39,7 +39,7 @@ export const CLIENTS = {
   ],
   java: [{ name: 'the Java client', codecs: ALL_CODECS, lacks: [], start: startJava }],
   node: [
-    // the other codecs are plug-ins of other people
+    // the other codecs need third-party plug-ins
     { ...of(NODE, 'kafkajs'), codecs: ['none', 'gzip'] },
     of(NODE, '@platformatic/kafka'),
   ],
@@ -60,7 +60,10 @@ function wordsOf(login?: Login): string[] {
   return login === undefined ? [] : [login.mechanism, login.user, login.password, login.authority];
 }
 
-/** It has one step more: `tool`, a command line tool of Apache Kafka, by its class, with its words and input. */
+/**
+ * The Java program has one extra step, `tool`, which runs an Apache Kafka command line tool by class name, with
+ * arguments and input.
+ */
 export function startJava(broker: string, login?: Login): Program {
   return startJavaWith([], broker, login);
 }

@@ -6,17 +6,17 @@ import type { Program } from './program.ts';
 import { type StartedBroker, startBroker } from './start-broker.ts';
 
 const TOPIC = 'crash';
-/** Those that have gone on each time. */
+/** The clients that have reliably continued after a kill. */
 const ALL = [...CLIENTS.node, ...CLIENTS.go].filter(({ name }) => ['kafkajs', 'sarama', 'kafka-go'].includes(name));
-/** On a machine that may have other work. */
+/** Generous, because the machine may be busy. */
 const START_MS = 300_000;
 
-describe('a member whose broker is killed with -9 and started again reads on', () => {
+describe('a group member continues after its broker is killed with -9 and restarted', () => {
   const programs = new Map<string, Program>();
   let node: StartedBroker;
   let address: string;
 
-  /** To each of two partitions. */
+  /** Sends one value to each of the two partitions. */
   const send = async (...values: string[]): Promise<void> => {
     const broker = new Broker(address);
     await broker.connect();
@@ -49,7 +49,7 @@ describe('a member whose broker is killed with -9 and started again reads on', (
   test.each(ALL)('$name', async ({ name }) => {
     const program = programs.get(name);
     const got = new Set<unknown>();
-    // some tell their program that the broker was away; and what was not committed by then comes again
+    // some clients report the outage to their program, and uncommitted records are delivered again
     const readOn = async (): Promise<unknown[]> => {
       const values = await program?.do('read', { count: 1, ms: 500 });
       for (const value of values as string[]) got.add(value);

@@ -9,9 +9,9 @@ const { CompressionTypes, Kafka, logLevel } = kafkajs;
 const TOPIC = 'filtered-orders';
 const IN_SIGNS = `${TOPIC}?region=eu`;
 const IN_WORDS = `${TOPIC}__where__region__is__eu`;
-/** They refuse a name with `?` before they ask anybody. */
+/** Clients that reject a name containing `?` before contacting the broker. */
 const NEED_WORDS: readonly string[] = ['kafka-python'];
-/** Records without a match in a row: several times what a client fetches at once. */
+/** The number of consecutive non-matching records: several times a client's fetch size. */
 const STRETCH = 3000;
 
 describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its name', () => {
@@ -55,7 +55,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its na
     const program = client.start(broker.address);
     try {
       await program.do('join', { group: groupId, topic });
-      // kafka-go's program reads what is not committed, too
+      // kafka-go's program also reads uncommitted records
       const expected = client.lacks.includes('idempotence') ? ['first', 'aborted', 'second'] : ['first', 'second'];
       expect(await read(program, expected.length, signal)).toEqual(expected);
       expect(await program.do('read', { count: 1, ms: 500 })).toEqual([]);

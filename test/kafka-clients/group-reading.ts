@@ -1,10 +1,10 @@
 import type { Broker } from './broker.ts';
 import type { Program } from './program.ts';
 
-/** How long a member reads on before it says what it has got. */
+/** How long a member reads before it reports what it has received. */
 const READ_MS = 500;
 
-/** Records to the partitions of a topic, and who of a group has read them. */
+/** Sends records to a topic's partitions, and tracks which group member reads each. */
 export class GroupReading {
   readonly #broker: Broker;
   readonly #topic: string;
@@ -20,7 +20,7 @@ export class GroupReading {
     this.#signal = signal;
   }
 
-  /** Sends a record to each partition, and again, until those of one time have gone to these members in equal parts. */
+  /** Sends rounds of one record per partition, until one round is split evenly between these members. */
   async untilShared(...members: Program[]): Promise<void> {
     const share = this.#partitions / members.length;
     const isShared = (values: readonly string[]): boolean =>
@@ -34,7 +34,7 @@ export class GroupReading {
     }
   }
 
-  /** Until everything that was sent has been read by someone. */
+  /** Reads until every record sent has been read by some member. */
   async untilNoneIsLeft(member: Program): Promise<void> {
     while (this.#readers.size < this.#sent.flat().length) await this.#read(member, 1);
   }
@@ -44,7 +44,7 @@ export class GroupReading {
   }
 }
 
-/** What a member reads until it has so many. */
+/** Reads until the member has received `count` records. */
 export async function read(member: Program, count: number, signal: AbortSignal): Promise<string[]> {
   const values: string[] = [];
   while (values.length < count) values.push(...(await readFor(member, count - values.length, signal)));

@@ -166,7 +166,7 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     });
   }
 
-  /** By topic and partition. It asks only for metadata, which opens no shard. */
+  /** The leaders by topic and partition. It requests only metadata, which opens no shard. */
   async function leadersAt(node: number): Promise<Map<string, number[]>> {
     const { stdout } = await run('kcat', ['-b', `127.0.0.1:${nodes.portsOf(node).kafka}`, '-L', '-J']);
     const topics: { topic: string; partitions: { leader: number }[] }[] = JSON.parse(stdout).topics;

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } f
 import { startJava } from './clients.ts';
 import type { Program } from './program.ts';
 
-/** By the names of the scripts that start them. */
+/** The tools' classes, by the name of their launch script. */
 const TOOLS = {
   'kafka-configs': 'kafka.admin.ConfigCommand',
   'kafka-console-consumer': 'org.apache.kafka.tools.consumer.ConsoleConsumer',
@@ -29,7 +29,7 @@ beforeAll(() => {
 
 afterAll(() => program.end());
 
-/** Gives what it printed. @throws when it did not end with 0 */
+/** Returns the tool's output. @throws if it does not exit with 0 */
 async function kafkaTool(tool: keyof typeof TOOLS, words: readonly string[], input = ''): Promise<string> {
   return String(await program.do('tool', { class: TOOLS[tool], words, input }));
 }
@@ -108,7 +108,7 @@ describe('the tools of Apache Kafka', () => {
       const records = printed.match(/\{"key":.*?(\}\}\}|"value":null\})/g) ?? [];
       return records.map((json) => JSON.parse(json)).filter(({ key }) => key.data.group === group);
     };
-    // it stops when nothing has come for a while, which on a busy machine may be before the first record
+    // the tool stops after an idle period, which on a busy machine may be before the first record
     const untilDeleted = async (formatter: string, idleMs = 1500) => {
       const records = await decoded(formatter, idleMs);
       return records.at(-1)?.value === null || idleMs > 20_000 ? records : untilDeleted(formatter, 2 * idleMs);

@@ -16,7 +16,7 @@ interface ProduceWords {
   readonly idempotent: boolean;
 }
 
-/** The steps of a program, each as a person types it. */
+/** Implements a program's steps with kcat commands, as a user would type them. */
 export class Kcat implements Program {
   readonly #to: readonly string[];
   readonly #got: string[] = [];
@@ -47,7 +47,7 @@ export class Kcat implements Program {
     }
   }
 
-  /** It commits what it has printed, and leaves the group. */
+  /** kcat commits what it has printed, and leaves the group. */
   async end(): Promise<void> {
     if (this.#member?.kill('SIGTERM') === true) await once(this.#member, 'exit');
   }

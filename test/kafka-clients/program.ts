@@ -5,29 +5,29 @@ import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
 
 /**
- * A program that uses one Kafka client, in the client's own language. It is started with the client's name and the
- * broker's address, and reads one step a line: `{"step":"create","topic":"t","partitions":3}`. To each it answers with
- * a line: `{"ok":null}`, or `{"error":"why"}`. It ends with its input.
+ * A program that uses one Kafka client, written in the client's own language. It is started with the client's name and
+ * the broker's address, and reads one step per line: `{"step":"create","topic":"t","partitions":3}`. It answers each
+ * with one line, `{"ok":null}` or `{"error":"why"}`, and exits when its input ends.
  *
  * | step | |
  * | --- | --- |
  * | `create`: topic, partitions | |
- * | `topics` | their names |
- * | `produce`: topic, values, codec, idempotent | with acks=all, in this order; done when the broker has acknowledged all |
- * | `transact`: topic, values | a transaction for each, by one producer; the one of `aborted` is aborted once the broker has it |
- * | `join`: group, topic | becomes a member that begins with the group's commits, or with the earliest record; read_committed. With `autoCommit`, sarama and kafka-go commit each second, not each record |
- * | `read`: count, ms | the values it has got since: when there are `count`, or after `ms`; committed. If that fails, the next `read` has them |
- * | `leave` | the group |
- * | `alter`: topic, name, value | a config of the topic |
- * | `grow`: topic, partitions | how many it has then |
+ * | `topics` | returns the topic names |
+ * | `produce`: topic, values, codec, idempotent | sends in order with acks=all; returns when the broker has acknowledged all |
+ * | `transact`: topic, values | one transaction per value, by one producer; the one for `aborted` is aborted once the broker has it |
+ * | `join`: group, topic | joins the group with read_committed, starting from its commits or the earliest record. With `autoCommit`, sarama and kafka-go commit every second instead of every record |
+ * | `read`: count, ms | commits and returns the new values, once there are `count` or after `ms`. If that fails, the next `read` returns them |
+ * | `leave` | leaves the group |
+ * | `alter`: topic, name, value | sets a topic config |
+ * | `grow`: topic, partitions | increases the partition count to this total |
  * | `trim`: topic, before | deletes the records of partition 0 below this offset |
- * | `groups` | their names |
+ * | `groups` | returns the group names |
  */
 export interface Program {
-  /** The end of what it has written to standard error. */
+  /** The tail of its standard error. */
   log?: string;
   do(step: string, words?: Readonly<Record<string, unknown>>): Promise<unknown>;
-  /** Ends it as a program ends by itself. */
+  /** Lets the program exit normally. */
   end(): Promise<void>;
 }
 
@@ -38,7 +38,7 @@ export const SMALL_JVM: readonly string[] = ['-Xmx256m', '-XX:+UseSerialGC', '-X
 
 const LOG_CHARACTERS = 4000;
 
-/** `login`: more words for it, about TLS and who it is. */
+/** `login`: additional arguments for TLS and authentication. */
 export function startProgram(command: readonly string[], client: string, broker: string, ...login: string[]): Program {
   const [file = '', ...words] = command;
   return new ChildProgram(spawn(file, [...words, client, broker, ...login], { stdio: 'pipe' }), client);
@@ -55,7 +55,7 @@ class ChildProgram implements Program {
     this.#child = child;
     this.#client = client;
     this.#exit = once(child, 'exit');
-    child.stdin.on('error', () => {}); // a step says that it has ended
+    child.stdin.on('error', () => {}); // the next step reports that the program has ended
     this.#answers = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       this.log = (this.log + text).slice(-LOG_CHARACTERS);

@@ -6,7 +6,7 @@ import type { Program } from './program.ts';
 
 const PARTITIONS = 4;
 
-/** A row of the table: what this client offers, a test each. */
+/** Defines a test for each feature that this client supports. */
 export function promisesOf({ name, codecs, lacks, start }: Client): void {
   describe(name, () => {
     const broker = new Broker(inject('kafka'));
@@ -62,7 +62,7 @@ export function promisesOf({ name, codecs, lacks, start }: Client): void {
         await program.do('leave');
       });
 
-    test('reads in a group, and goes on from its commits after a restart of the program', async ({ signal }) => {
+    test('reads in a group, and resumes from its commits after the program restarts', async ({ signal }) => {
       const topic = topicOf('resumed');
       const [before, after] = [numbered('before', PARTITIONS), numbered('after', PARTITIONS)];
       await broker.create(topic, PARTITIONS);

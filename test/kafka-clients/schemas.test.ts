@@ -9,7 +9,9 @@ import { ServerProcess } from '../support/server-process.ts';
 import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { BUILT, SMALL_JVM } from './program.ts';
 
-/** Serializers of others, unmodified, against the registry, and their records against topics that check them. */
+/**
+ * Tests unmodified third-party serializers against the registry, and their records against topics that validate them.
+ */
 
 const run = promisify(execFile);
 const data = await mkdtemp(join(tmpdir(), 'robust-schemas-'));
@@ -96,7 +98,7 @@ test("Confluent's serializers for Python write and read Avro, JSON Schema and Pr
   expect(await ask('GET', '/schemas')).toBe(before);
 });
 
-test("Spring's Avro serializer uses the registry, and the Java producer learns which record of a batch does not fit", async () => {
+test("Spring's Avro serializer uses the registry, and the Java producer learns which record of a batch is invalid", async () => {
   await ask('POST', '/api/v1/topics', { name: 'visits', settings: { valueSchema: 'visit' } });
   const classes = [join(BUILT, 'java-schemas/classes'), join(BUILT, 'java-schemas/lib/*'), join(kafkaJars(), '*')];
   const words = [...SMALL_JVM, '-cp', classes.join(':'), 'SpringAvro', broker, url, 'app', 'a-secret-word'];

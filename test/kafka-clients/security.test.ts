@@ -10,7 +10,7 @@ const ALL = Object.values(CLIENTS).flat();
 const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
 const right = { user: 'admin', password: 'pencil', authority: pem('authority') };
 
-/** Several JVMs at a time, on a machine that may have other work. */
+/** Generous, because several JVMs run at once on a machine that may be busy. */
 const WITHIN_MS = 300_000;
 vi.setConfig({ testTimeout: WITHIN_MS });
 
@@ -44,7 +44,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
         const topic = `${name.replaceAll(/\W+/g, '-')}-${mechanism}`;
         const program = start(`127.0.0.1:${node.ports.kafka}`, as({ mechanism }));
         onTestFinished(() => program.end());
-        // some do not send to a topic that is about to be made for them
+        // some clients do not send to a topic that is still being auto-created
         if (!lacks.some((lack) => lack === 'create')) await program.do('create', { topic, partitions: 1 });
         await program.do('produce', { topic, values: ['a', 'b'], codec: 'none', idempotent: false });
         await program.do('join', { group: topic, topic });
@@ -54,14 +54,14 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
     );
   });
 
-  test.concurrent.for(ALL)('$name says that its password is wrong', async ({ start }, { onTestFinished }) => {
+  test.concurrent.for(ALL)('$name reports a wrong password', async ({ start }, { onTestFinished }) => {
     const program = start(`127.0.0.1:${node.ports.kafka}`, as({ mechanism: 'SCRAM-SHA-256', password: 'pen' }));
     onTestFinished(() => program.end());
     const refused = program.do('produce', { topic: 'refused', values: ['a'], codec: 'none', idempotent: false });
     await expect(refused).rejects.toThrow(/authenticat|credentials/i);
   });
 
-  test.concurrent('the tools of Apache Kafka make a user with an ACL, who then uses them', async ({
+  test.concurrent("Apache Kafka's tools create a user with an ACL, who can then use them", async ({
     onTestFinished,
   }) => {
     const bootstrap = `127.0.0.1:${node.ports.kafka}`;

@@ -1,11 +1,11 @@
 /**
- * Share groups, with the two clients that have them. Their programs know these steps, too:
+ * Tests share groups with the two clients that support them. Their programs have these extra steps:
  *
  * | step | |
  * | --- | --- |
- * | `share`: group, topic, mode | becomes a member; gives its process id |
- * | `take`: ms | `VALUE DELIVERIES` of the records of one poll |
- * | `settle`: values | an outcome for each of them; done when the broker has answered |
+ * | `share`: group, topic, mode | joins the group; returns its process id |
+ * | `take`: ms | returns `VALUE DELIVERIES` for the records of one poll |
+ * | `settle`: values | sends an outcome for each record; returns when the broker has answered |
  * | `unshare` | closes the consumer |
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
@@ -15,7 +15,7 @@ import type { Program } from './program.ts';
 import { type StartedBroker, startRobust } from './start-broker.ts';
 
 const WITHIN = { timeout: 60_000 };
-/** A record that comes again within a test has not timed out. */
+/** So long that no redelivery within a test is caused by a lock timeout. */
 const LONG_LOCK = 'share.record.lock.duration.ms=600000';
 
 let node: StartedBroker;
@@ -26,7 +26,7 @@ let java: Program;
 // Apache Kafka 4.1 has share groups as a preview, without dead letters and with other limits
 describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
   beforeAll(async () => {
-    // of its own: it is killed
+    // a dedicated node, because a test kills it
     node = await startRobust(['defaults.deadLetterTopic=dead']);
     address = `127.0.0.1:${node.port}`;
     java = startJava(address);
@@ -58,7 +58,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       await one.do('unshare');
     });
 
-    test('gets what it releases again; what it rejects or releases too often is a dead letter', async () => {
+    test('gets released records again; records rejected or released too often become dead letters', async () => {
       const topic = await queue(named('outcomes'), `${LONG_LOCK},share.delivery.count.limit=3`);
       await produce(topic, ['accept', 'release', 'reject'].map(named));
       await one.do('share', { group: topic, topic });
@@ -73,7 +73,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       await one.do('unshare');
     });
 
-    test('gets the records of a member that is killed, and gives back its own when it closes', async () => {
+    test('gets the records of a killed member, and releases its own when it closes', async () => {
       const topic = await queue(named('gone'), LONG_LOCK);
       const other = client.start(address);
       onTestFinished(() => other.end());
@@ -85,12 +85,12 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       expect(await take(one)).toEqual(['a 2']);
       await one.do('unshare');
       await one.do('share', { group: topic, topic });
-      // a fetch that was under way may have taken it once more
+      // an in-flight fetch may have acquired it once more
       expect(await work(one, 1)).toEqual([expect.stringMatching(/^a [34]$/)]);
       await one.do('unshare');
     });
 
-    test('loses a record to another member when its lock runs out, and is told so', async () => {
+    test('loses a record to another member when its lock expires, and gets an error', async () => {
       const topic = await queue(named('late'), 'share.record.lock.duration.ms=300,share.delivery.count.limit=100');
       await produce(topic, ['a']);
       await java.do('share', { group: topic, topic });
@@ -101,7 +101,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       await Promise.all([java.do('unshare'), one.do('unshare')]);
     });
 
-    test('goes on after kill -9 of the node, without what it has accepted', async () => {
+    test('continues after kill -9 of the node, without redelivery of accepted records', async () => {
       const topic = await queue(named('crash'), LONG_LOCK);
       await produce(topic, ['done']);
       await one.do('share', { group: topic, topic });
@@ -160,7 +160,7 @@ function configs(group: string, ...words: string[]): Promise<string> {
   return tool('kafka.admin.ConfigCommand', '--entity-type', 'groups', '--entity-name', group, ...words);
 }
 
-/** A topic, and a share group of the same name that begins with its first record. */
+/** Creates a topic, and a share group of the same name that starts from its first record. */
 async function queue(topic: string, config: string, partitions = 1): Promise<string> {
   await java.do('create', { topic, partitions });
   await configs(topic, '--alter', '--add-config', `share.auto.offset.reset=earliest,${config}`);
@@ -177,7 +177,7 @@ async function take(member: Program): Promise<string[]> {
   return records;
 }
 
-/** Takes and settles records until there were `count`. */
+/** Takes and settles records until it has received `count`. */
 async function work(member: Program, count: number, outcomeOf = (_record: string) => 'accept'): Promise<string[]> {
   const got: string[] = [];
   while (got.length < count) {

@@ -22,12 +22,12 @@ export default async function provideBroker(project: TestProject): Promise<() =>
   return stop;
 }
 
-/** This repository's, or with KAFKA=apache a real Apache Kafka, which the tests must be right about. */
+/** Starts our broker or, with KAFKA=apache, a real Apache Kafka, to verify that the tests' expectations are right. */
 export function startBroker(): Promise<StartedBroker> {
   return process.env.KAFKA === 'apache' ? startApacheKafka() : startRobust();
 }
 
-/** `sets`: more settings, `path=value`. */
+/** `sets`: additional settings, as `path=value`. */
 export async function startRobust(sets: readonly string[] = []): Promise<StartedBroker> {
   const data = await mkdtemp(join(tmpdir(), 'robust-kafka-clients-'));
   const ports = { kafka: await freePort(), mqtt: await freePort(), admin: await freePort() };

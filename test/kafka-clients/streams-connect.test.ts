@@ -8,7 +8,7 @@ import { connectWorker, wordCount } from './application.ts';
 import { Broker } from './broker.ts';
 import { type StartedBroker, startBroker } from './start-broker.ts';
 
-/** On a machine that may have other work. */
+/** Generous, because the machine may be busy. */
 const SOON = { timeout: 240_000, interval: 250 };
 const WHOLE = { timeout: 480_000 };
 
@@ -48,7 +48,7 @@ test('a word count on Kafka Streams counts each word once, through kill -9 of ei
   expect((await valuesOf('counts')).sort()).toEqual(expected.sort());
 });
 
-test('Connect copies each line of a file once, and on to a file, through kill -9 of either side', WHOLE, async () => {
+test('Connect copies each line of a file once to a topic and then to another file, through kill -9 of either side', WHOLE, async () => {
   const url = `http://127.0.0.1:${await freePort()}`;
   application = connectWorker(folder, broker.address, url, 1);
   const [source, sink] = [join(folder, 'source'), join(folder, 'sink')];
@@ -69,15 +69,15 @@ test('Connect copies each line of a file once, and on to a file, through kill -9
     return expected;
   });
   expect(await valuesOf('copied')).toEqual(expected);
-  // the file sink promises each line at least once
+  // the file sink guarantees only at-least-once delivery
   await expect
     .poll(async () => [...new Set((await readFile(sink, 'utf8')).trim().split('\n'))], SOON)
     .toEqual(expected);
 });
 
 /**
- * Each kill comes as soon as the application has written something of a round.
- * @param feed gives all results that are due so far
+ * Each kill happens as soon as the application has written part of a round.
+ * @param feed returns all results expected so far
  */
 async function throughKills(topic: string, feed: (round: number) => Promise<readonly string[]>): Promise<void> {
   const written = async (): Promise<number> => (await broker.records(topic, 'read_uncommitted')).length;

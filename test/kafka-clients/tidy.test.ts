@@ -6,14 +6,14 @@ import { BUILT } from './program.ts';
 
 const run = promisify(execFile);
 
-// javac does it for Java, with -Xlint and -Werror
-test('the programs in Go are formatted and vetted', async () => {
+// for Java, javac does this with -Xlint and -Werror
+test('the Go programs are formatted and vetted', async () => {
   const cwd = join(import.meta.dirname, 'go');
   expect((await run('gofmt', ['-l', '.'], { cwd })).stdout).toBe('');
   await run('go', ['vet', '.'], { cwd });
 });
 
-test('the programs in Python are formatted and linted', async () => {
+test('the Python programs are formatted and linted', async () => {
   const cwd = join(import.meta.dirname, 'python');
   const ruff = join(BUILT, 'python/bin/ruff');
   await run(ruff, ['format', '--no-cache', '--check'], { cwd });

@@ -9,7 +9,7 @@ const LIMIT_MS = 20_000;
 const KEYS = new Map([...apis.values()].map(({ api }) => [api.name, api.key]));
 const NAMES = new Map<number, string>(Object.entries(ERRORS).map(([name, code]) => [code, name]));
 
-/** A broker that is asked request by request, with nothing in between that would mend or hide anything. */
+/** Sends raw requests to a broker, with no client library in between that could fix or hide anything. */
 export class AskedBroker {
   readonly port: number;
   readonly #open: RawClient[] = [];
@@ -32,14 +32,14 @@ export class AskedBroker {
     }
   }
 
-  /** Sends a request that is answered when something else has happened; its connection stays. */
+  /** Sends a request whose response depends on a later event, and leaves its connection open. */
   async leaveWaiting(api: string, version: number, request: Message): Promise<void> {
     const client = await RawClient.connect(this.port);
     this.#open.push(client);
     client.send(keyOf(api), version, request);
   }
 
-  /** The error of each thing that the answer names, in a line each: `known/0: UNKNOWN_TOPIC_OR_PARTITION`. */
+  /** Returns one line per resource in the response, with its error: `known/0: UNKNOWN_TOPIC_OR_PARTITION`. */
   async errors({ api, version, request }: WrongRequest, at: Prepared): Promise<string[]> {
     try {
       const answer = await this.ask(api, version, typeof request === 'function' ? request(at) : request);

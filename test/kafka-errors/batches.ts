@@ -10,7 +10,7 @@ export function oneRecord(
   return Buffer.from(encodeBatch([record], rest));
 }
 
-/** A batch whose header lies. Its CRC is right: nothing but the lie is wrong. */
+/** A batch with wrong header fields but a valid CRC, so that nothing else is wrong with it. */
 export function lying(header: Partial<BatchHeader>): Buffer {
   const batch = oneRecord();
   writeHeader(batch, { ...readHeader(batch), ...header });
@@ -18,7 +18,7 @@ export function lying(header: Partial<BatchHeader>): Buffer {
   return batch;
 }
 
-/** With one byte changed, and the CRC as it was. */
+/** A batch with one byte changed and the original CRC. */
 export function damaged(at: number, value: number): Buffer {
   const batch = oneRecord();
   batch[at] = value;

@@ -17,13 +17,13 @@ interface Ready {
 let data: string;
 let server: ServerProcess | undefined;
 let kafka: ApacheKafka | undefined;
-/** Both brokers, each with what was prepared there. */
+/** Both brokers, each with its prepared state. */
 let ours: Ready;
 let theirs: Ready;
 
 beforeAll(async () => {
   data = await mkdtemp(join(tmpdir(), 'robust-errors-'));
-  // as Apache Kafka has it
+  // Apache Kafka's default
   server = new ServerProcess({ data, sets: ['defaults.maxMessageBytes=1048588'] });
   kafka = await startApacheKafka();
   await server.ready();
@@ -44,7 +44,7 @@ async function ready(port: number, internalTopic: string): Promise<Ready> {
   return { broker, at: await prepare(broker, internalTopic) };
 }
 
-describe('a wrong request gets the error code that Apache Kafka 4.1 gives', () => {
+describe('an invalid request gets the same error code as from Apache Kafka 4.1', () => {
   test.each(TABLE)('$api $version: $about', async (row) => {
     const [our, their] = await Promise.all([ours, theirs].map(({ broker, at }) => broker.errors(row, at)));
     if (row.differs === undefined) expect(our).toEqual(their);

@@ -4,10 +4,10 @@ import { oneRecord } from './batches.ts';
 import type { Member, Message, Prepared } from './wrong-request.ts';
 
 const NO_ID = '00000000-0000-0000-0000-000000000000';
-/** Longer than the run: nobody beats. */
+/** Longer than the run, because no member sends heartbeats. */
 const SESSION = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000 };
 
-/** Gives a new broker what the table counts on. */
+/** Creates the state that the table relies on in a new broker. */
 export async function prepare(broker: AskedBroker, internalTopic: string): Promise<Prepared> {
   const topics = [
     topic('known', 2),
@@ -29,7 +29,7 @@ export async function prepare(broker: AskedBroker, internalTopic: string): Promi
   const producerId = Number(producer.producerId);
   await write(broker, 'known', 1, oneRecord({ producer: { id: producerId, epoch: 0, sequence: 0 } }));
 
-  // makes the internal topics
+  // creates the internal topics
   await untilRight(broker, 'FindCoordinator', 4, { keyType: 0, coordinatorKeys: ['committed'] });
   await untilRight(broker, 'FindCoordinator', 4, { keyType: 1, coordinatorKeys: ['tx'] });
   for (const groupId of ['committed', 'deleted']) await commit(broker, groupId);
@@ -63,7 +63,7 @@ function topic(name: string, numPartitions: number, configs: Record<string, stri
   };
 }
 
-/** Waits until the broker has heard of the topic. */
+/** Retries until the broker knows the topic. */
 async function write(broker: AskedBroker, name: string, index: number, batch: Buffer): Promise<void> {
   const topicData = [{ name, topicId: NO_ID, partitionData: [{ index, records: [batch] }] }];
   await untilRight(broker, 'Produce', 9, { transactionalId: null, acks: -1, timeoutMs: 5000, topicData });
@@ -99,7 +99,7 @@ function joining(groupId: string, rest: Message = {}): Message {
   };
 }
 
-/** Asks again while the broker answers with an error: it may not be ready for this yet. */
+/** Retries while the broker returns an error, because it may not be ready yet. */
 async function untilRight(
   broker: AskedBroker,
   api: string,

@@ -16,7 +16,7 @@ import { createPartitions, createTopics, deleteRecords, deleteTopics } from './t
 import { transactions } from './table/transactions.ts';
 import type { WrongRequest } from './wrong-request.ts';
 
-/** In the order in which they are sent: what changes something comes behind what only asks. */
+/** In sending order: requests that change state come after those that only read it. */
 export const TABLE: readonly WrongRequest[] = [
   ...[apiVersions, describeCluster, metadata, findCoordinator, initProducerId],
   ...[produce, fetch, listOffsets, offsetForLeaderEpoch],

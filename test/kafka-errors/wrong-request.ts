@@ -1,18 +1,18 @@
-/** Whatever a request says, as the schema tables name it. */
+/** A request's fields, named as in the schema tables. */
 export type Message = Record<string, unknown>;
 
-/** One row of the table: a request that is wrong, or beside the point, in one way. */
+/** One row of the table: a request that is invalid or irrelevant in one way. */
 export interface WrongRequest {
   readonly api: string;
   readonly version: number;
   /** What is wrong with it. */
   readonly about: string;
   readonly request: Message | ((at: Prepared) => Message);
-  /** Why our node answers otherwise than Apache Kafka. Needed when it does, and refused when it does not. */
+  /** Why our node answers differently from Apache Kafka. Required if it does, and forbidden if it does not. */
   readonly differs?: string;
 }
 
-/** Makes the rows of one API. */
+/** Returns a row factory for one API. */
 export function rowsOf(
   api: string,
 ): (version: number, about: string, request: WrongRequest['request'], differs?: string) => WrongRequest {
@@ -25,20 +25,20 @@ export function rowsOf(
   });
 }
 
-/** What both brokers have before the first row: the same, under ids of their own. */
+/** The state of each broker before the first row. Both have the same, with their own ids. */
 export interface Prepared {
-  /** Of the topic `known`: two partitions, three records in the first. */
+  /** The id of the topic `known`, which has two partitions and three records in the first. */
   readonly topicId: string;
-  /** Where the broker keeps what groups have committed. */
+  /** The topic in which the broker stores committed offsets. */
   readonly internalTopic: string;
-  /** The one member of the group `stable`; `rebalancing` has one, too, and another that waits for it. */
+  /** The only member of the group `stable`. `rebalancing` also has one, plus another that waits for it to rejoin. */
   readonly stable: Member;
   readonly rebalancing: Member;
-  /** That of the instance `one` in the group `static`. */
+  /** The member with instance id `one` in the group `static`. */
   readonly fixed: Member;
-  /** It has written one record with sequence 0 and epoch 0 to the second partition of `known`. */
+  /** A producer that has written one record with sequence 0 and epoch 0 to the second partition of `known`. */
   readonly producerId: number;
-  /** Of the transactional id `open`, with epoch 0. */
+  /** The producer id of the transactional id `open`, with epoch 0. */
   readonly transactionalProducerId: number;
 }
 

@@ -8,16 +8,16 @@ export interface Broker {
   stop(): Promise<unknown>;
 }
 
-/** The tests count on four partitions for topics that come into being by use. */
+/** The tests expect auto-created topics to have four partitions. */
 const PARTITIONS = 4;
 
 export const SETUPS = ['three nodes', 'rules', 'plain'] as const;
 export type Setup = (typeof SETUPS)[number];
 
 export function setupOf(number: string): Setup {
-  // they ask for three replicas, which a single node refuses as a single Kafka does
+  // these tests ask for three replicas, which a single node refuses, like a single Kafka broker
   if (['0098', '0103', '0107', '0111'].includes(number)) return 'three nodes';
-  // they forbid themselves a topic, and no rule holds for the role admin
+  // these tests deny themselves a topic, and rules do not apply to the admin role
   return ['0109', '0115', '0119'].includes(number) ? 'rules' : 'plain';
 }
 
@@ -61,7 +61,7 @@ export function startApache(scenario: Cluster['scenario']): Promise<Broker> {
       'num.partitions': PARTITIONS,
       'auto.create.topics.enable': scenario === 'default',
       'group.initial.rebalance.delay.ms': 3000,
-      // some tests forbid themselves a topic
+      // some tests deny themselves a topic
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'allow.everyone.if.no.acl.found': true,
     },

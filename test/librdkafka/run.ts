@@ -1,8 +1,8 @@
 /**
- * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--patience 3] [--logs DIRECTORY] [--apache]`:
- * librdkafka's own tests, all that need a broker, against a node of ours. Each passes, or stands in exceptions.ts with
- * the reason; one that stands there and passes fails the run, too. `--apache` asks a real Apache Kafka instead, and
- * compares with what exceptions.ts says of it.
+ * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--patience 3] [--logs DIRECTORY] [--apache]` runs
+ * all of librdkafka's tests that need a broker against our node. Each test must pass or be listed in exceptions.ts with
+ * a reason; a listed test that passes also fails the run. `--apache` runs them against a real Apache Kafka instead, and
+ * compares with the results that exceptions.ts records for it.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ const { values: flags } = parseArgs({
     apache: { type: 'boolean', default: false },
   },
 });
-/** Of what a test printed, when it should have passed. */
+/** The number of output lines shown for an unexpected failure. */
 const SHOWN_LINES = 40;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-librdkafka-'));
@@ -35,7 +35,7 @@ const results: TestResult[] = [];
 try {
   const numbers = flags.tests?.split(',') ?? (flags.quick ? Object.values(QUICK).flat() : runner.numbers);
   for (const setup of SETUPS) {
-    // Apache Kafka is started as one broker only
+    // Apache Kafka is only started as a single broker
     if (flags.apache && setup === 'three nodes') continue;
     const own = numbers.filter((number) => setupOf(number) === setup);
     await runInTheirScenario(own, setup);
@@ -60,7 +60,7 @@ function shouldPass(name: string): boolean {
   return exception === undefined || (flags.apache && exception.apacheKafka !== 'fails');
 }
 
-/** A test tells that it is made for the other scenario by skipping itself. */
+/** A test that is meant for the other scenario skips itself. */
 async function runInTheirScenario(numbers: readonly string[], setup: Setup): Promise<void> {
   let left = numbers;
   for (const scenario of ['default', 'noautocreate'] as const) {
@@ -71,8 +71,8 @@ async function runInTheirScenario(numbers: readonly string[], setup: Setup): Pro
 }
 
 /**
- * What fails beside others may have had too little of the machine, or met what they left: it gets a second try alone,
- * on a broker of its own.
+ * A test that fails in a concurrent run may have been starved or affected by the others, so it is retried alone on its
+ * own broker.
  */
 async function runAll(numbers: readonly string[], scenario: Cluster['scenario'], setup: Setup): Promise<TestResult[]> {
   if (numbers.length === 0) return [];

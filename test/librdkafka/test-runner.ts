@@ -10,38 +10,41 @@ export interface TestResult {
   /** Such as `0012_produce_consume`. */
   readonly name: string;
   readonly passed: boolean;
-  /** It is for another cluster, or needs none. */
+  /** The test is meant for another cluster, or needs none. */
   readonly skipped: boolean;
   readonly seconds: number;
-  /** The end of what it printed. */
+  /** The tail of its output. */
   readonly output: string;
 }
 
 export interface Cluster {
   /** On 127.0.0.1. */
   readonly port: number;
-  /** What the tests take it for: some run for certain versions alone. */
+  /** The Kafka version announced to the tests; some run only for certain versions. */
   readonly version: string;
-  /** `default` creates topics when they are used, `noautocreate` does not: a test is made for one of the two. */
+  /** `default` auto-creates topics and `noautocreate` does not. Each test is written for one of the two. */
   readonly scenario: 'default' | 'noautocreate';
-  /** With `bin/kafka-topics.sh` and the like, for tests that call them. */
+  /** A directory with `bin/kafka-topics.sh` and similar tools, for tests that call them. */
   readonly commandLine: string;
-  /** By how much longer than they mean tests wait, for all that they wait for. */
+  /** The multiplier applied to all timeouts in the tests. */
   readonly patience: number;
 }
 
-/** One that has not ended by then does not. The slowest takes ten minutes. */
+/** A test still running after this time is considered hung. The slowest takes ten minutes. */
 const LIMIT_MS = 1_200_000;
 const OUTPUT_BYTES = 262_144;
 const LAST_OUTPUT_MS = 2000;
-/** Most of these say so to the runner, too; and those from 8000 on are to be run by hand. */
+/**
+ * Tests to leave out. Most mock and local tests also declare this to the runner; those from 8000 on are meant to be run
+ * by hand.
+ */
 const NOT_MEANT = /_(mock|local)$|^[^0-7]/;
 
-/** librdkafka's own test runner, one process for each number: a test that runs out of time ends the whole process. */
+/** Runs librdkafka's own test runner with one process per test number, because a timeout ends the whole process. */
 export class TestRunner {
   readonly #home: string;
   readonly #directory: string;
-  /** Of all tests that may need a broker. */
+  /** The names of all tests that may need a broker. */
   #names: readonly string[] = [];
 
   private constructor(home: string, directory: string) {
@@ -56,7 +59,7 @@ export class TestRunner {
     const home = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'librdkafka', version);
     if (!existsSync(join(home, 'java')))
       throw new Error(`librdkafka's tests are not there (${home}). Build them once: tools/install/librdkafka.sh`);
-    // one of them reads ../src/statistics_schema.json
+    // one test reads ../src/statistics_schema.json
     await symlink(home, join(directory, 'src'));
     const runner = new TestRunner(home, directory);
     const { tests } = await runner.#spawn('none', {}, join(directory, 'none'));
@@ -69,7 +72,7 @@ export class TestRunner {
     return [...new Set(this.#names.map((name) => name.slice(0, 4)))];
   }
 
-  /** Those of one number. */
+  /** Runs the tests with this number. */
   async run(number: string, cluster: Cluster): Promise<TestResult[]> {
     const directory = join(this.#directory, `${cluster.scenario}-${number}`);
     const address = `127.0.0.1:${cluster.port}`;
@@ -98,14 +101,14 @@ export class TestRunner {
   ): Promise<Report> {
     await mkdir(directory, { recursive: true });
     await writeFile(join(directory, 'test.conf'), config);
-    // one builds a producer in Java, by `make java`
+    // one test builds a Java producer with `make java`
     await cp(join(this.#home, 'java'), join(directory, 'java'), { recursive: true });
     await writeFile(
       join(directory, 'Makefile'),
       '.PHONY: java\njava:\n\t$(MAKE) -C java TransactionProducerCli.class\n',
     );
     const report = join(directory, 'report.json');
-    // of an earlier try
+    // remove the report of an earlier attempt
     await rm(report, { force: true });
     const child = spawn(join(this.#home, 'test-runner'), ['-L', '-p1'], {
       cwd: directory,
@@ -118,7 +121,7 @@ export class TestRunner {
         output = (output + text).slice(-OUTPUT_BYTES);
       });
     const limit = setTimeout(() => child.kill('SIGKILL'), LIMIT_MS);
-    // a command that a test called may outlive it, with the same output
+    // a command started by a test may outlive it and keep its output open
     await Promise.race([once(child, 'close'), once(child, 'exit').then(() => sleep(LAST_OUTPUT_MS))]);
     clearTimeout(limit);
     const text = await readFile(report, 'utf8').catch(() => undefined);
@@ -134,7 +137,7 @@ export class TestRunner {
 type Tests = Readonly<Record<string, { readonly state: string; readonly duration: number }>>;
 
 interface Report {
-  /** There is none when a test crashes. */
+  /** Undefined if a test crashed. */
   readonly tests: Tests | undefined;
   readonly output: string;
 }

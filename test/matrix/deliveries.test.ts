@@ -4,24 +4,24 @@ import { checkDeliveries, type ReadLog } from './deliveries.ts';
 const record = (sequence: number) => ({ writer: 'w', sequence });
 const records = (...sequences: number[]) => sequences.map(record);
 
-/** A log that holds these, from offset 0 on; -1: nothing was ever read there. */
+/** A log with these sequences from offset 0. -1 means that nothing was ever read at that offset. */
 function logOf(sequences: readonly number[], gone: readonly number[] = []): ReadLog {
   const entries = sequences.flatMap((sequence, offset) => (sequence < 0 ? [] : [[offset, record(sequence)] as const]));
   return { records: new Map(entries), isGone: (offset) => gone.includes(offset), hasGone: gone.length > 0 };
 }
 
-describe('what a subscriber got', () => {
+describe("a subscriber's messages", () => {
   const log = logOf([0, 1, 2, 3, 4, 5]);
 
-  it('is the log from its begin, and from anywhere over a later connection', () => {
+  it('match the log from its start, or from any offset on a later connection', () => {
     expect(checkDeliveries(log, [records(0, 1, 2), records(4, 5)])).toEqual([]);
   });
 
-  it('may be nothing', () => {
+  it('may be empty', () => {
     expect(checkDeliveries(log, [[], []])).toEqual([]);
   });
 
-  it('is wrong with a message missing, repeated, out of order, made up or damaged', () => {
+  it('are wrong if one is missing, repeated, out of order, invented or damaged', () => {
     for (const got of [
       records(0, 1, 3),
       records(0, 1, 1, 2),
@@ -33,17 +33,17 @@ describe('what a subscriber got', () => {
       expect(checkDeliveries(log, [got])).toHaveLength(1);
   });
 
-  it('is wrong when the first connection does not begin with the log', () => {
+  it('are wrong if the first connection does not start at the beginning of the log', () => {
     expect(checkDeliveries(log, [records(1, 2)])).toHaveLength(1);
   });
 
-  it('begins at the second of two places where only that one fits', () => {
+  it('start at the second of two possible offsets if only that one fits', () => {
     const repeated = logOf([0, 1, 2, 1, 2, 3]);
     expect(checkDeliveries(repeated, [[], records(1, 2, 3)])).toEqual([]);
     expect(checkDeliveries(repeated, [[], records(1, 3)])).toHaveLength(1);
   });
 
-  it('may hold what nobody else read of memory that is gone, and only there', () => {
+  it('may include records that nobody else read only in a range lost from memory', () => {
     expect(checkDeliveries(logOf([0, 1, -1, 3], [2, 3]), [records(0, 1, 2)])).toEqual([]);
     expect(checkDeliveries(logOf([0, 1, -1, 3]), [records(0, 1, 2)])).toHaveLength(1);
   });

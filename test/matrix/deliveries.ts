@@ -1,20 +1,20 @@
-/** What subscribers got, held against the log. Pure. */
+/** Checks what subscribers received against the log. Does no I/O. */
 import type { Payload } from '../crash/payload.ts';
 import type { Delivery } from './subscriber.ts';
 
 export interface ReadLog {
-  /** What was read at each offset, also what went with its process since. */
+  /** The record read at each offset, including those since lost with their process. */
   readonly records: ReadonlyMap<number, Payload>;
-  /** Whether an offset lay in what went with its process, so that it may have held a record that nobody else read. */
+  /** Whether the offset was in a range lost with its process, so it may have held a record that nobody else read. */
   readonly isGone: (offset: number) => boolean;
   /** Whether there is any such offset. */
   readonly hasGone: boolean;
 }
 
 /**
- * Each connection's messages are a stretch of the log: all of it, in order, each once. The first begins at offset 0,
- * where it was there before the first record.
- * @returns what is wrong
+ * Each connection's messages must be a contiguous range of the log, in order and without duplicates. The first
+ * connection, which existed before the first record, must start at offset 0.
+ * @returns the violations
  */
 export function checkDeliveries(log: ReadLog, deliveries: readonly Delivery[]): string[] {
   const places = new Map<string, number[]>();
@@ -36,7 +36,7 @@ function check(
   const anchor = delivery[first];
   if (anchor === undefined)
     return delivery.length === 0 || log.hasGone ? undefined : 'nothing of it was ever in the log';
-  // a publish that was sent again lies at two places: one of them must fit
+  // a resent publish is stored at two offsets, and one of them must fit
   const found = (places.get(keyOf(anchor)) ?? []).map((offset) => {
     const start = offset - first;
     if (isFirst && start !== 0) return `begins at offset ${start}`;

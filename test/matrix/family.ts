@@ -1,10 +1,10 @@
-/** The engines that topics are moved between: who takes part is written here, and nowhere else. */
+/** The engines that topics are moved between. This is the only place that lists them. */
 import { join } from 'node:path';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 
 const EXAMPLES = join(import.meta.dirname, '../../examples');
-/** The journal with three disks inside the one node: a kill hits all of them. */
+/** The journal with three disks inside a single node, so a kill hits all of them. */
 const THREE_REPLICAS = join(import.meta.dirname, '../../engines/journal/test/ensemble.ts');
 
 export interface Member {
@@ -12,7 +12,7 @@ export interface Member {
   readonly name: string;
   /** As the engine declares it. */
   readonly durability: 'none' | 'fsync' | 'pipeline' | 'quorum' | 'object-store';
-  /** Its instance in the configuration of a node that has `place` to itself. */
+  /** The settings of its instance, for a node that has `place` to itself. */
   settings(stores: Stores, place: string): Promise<Readonly<Record<string, unknown>>>;
 }
 
@@ -44,7 +44,7 @@ const RANK: Readonly<Record<Member['durability'], number>> = {
   'object-store': 2,
 };
 
-/** What is stored already follows a topic only to where it is as safe (docs/topics.md). */
+/** Stored data follows a topic only to an engine that is at least as durable (docs/topics.md). */
 export function dataFollows({ from, to }: Pair): boolean {
   return RANK[to.durability] >= RANK[from.durability];
 }

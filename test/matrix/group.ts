@@ -1,4 +1,4 @@
-/** Some pairs that share a node: their moves run at the same time, and are killed together. */
+/** Several pairs that share a node: their moves run concurrently, and are killed together. */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -9,27 +9,27 @@ import { Node } from './node.ts';
 import { type Amount, type Described, PairRun } from './pair-run.ts';
 import type { Row } from './row.ts';
 
-/** So many lie there when the move begins. */
+/** The number of segments stored when the move begins. */
 const SEGMENTS = 14;
 const SEGMENT_BYTES = 16 * 1024;
-/** Of a topic that is written before its data goes to an archive. */
+/** The number of segments written before a topic starts archiving. */
 const HEAD_SEGMENTS = 3;
 const MAX_KILLS = 4;
-/** Of a machine that has much else to do. */
+/** Generous, because the machine may be busy. */
 const FILL_MS = 180_000;
 const MOVE_MS = 180_000;
 const AFTER_MS = 1000;
 const LOOK_MS = 30;
 const FILL_LOOK_MS = 100;
-/** Between the last acknowledgement that a producer hears and the kill. */
+/** The maximum time between the last acknowledgement that a producer receives and the kill. */
 const MAX_DEAF_MS = 60;
 
 export interface GroupOptions {
-  /** All of one kind: in all of them data follows, or in none. */
+  /** All of one kind: stored data follows in all of them, or in none. */
   readonly pairs: readonly Pair[];
-  /** Of this group alone, also in the stores. */
+  /** A name unique to this group, also used in the stores. */
   readonly place: string;
-  /** Where its data is kept. */
+  /** The group's data directory. */
   readonly dir: string;
   readonly stores: Stores;
   readonly random: Random;
@@ -52,7 +52,7 @@ export class Group {
   readonly #data: string;
   readonly #node: Node;
   readonly #runs: readonly PairRun[];
-  /** Rejects with what went wrong in the background. */
+  /** Rejects with the first background failure. */
   readonly #failure: Promise<never>;
   #fail: (error: unknown) => void = () => {};
 
@@ -64,7 +64,7 @@ export class Group {
     this.#failure = new Promise((_, reject) => {
       this.#fail = reject;
     });
-    this.#failure.catch(() => {}); // there may be nobody to hear it any more
+    this.#failure.catch(() => {}); // nothing may be awaiting it any more
   }
 
   /** The last lines of the node's log. */
@@ -72,7 +72,7 @@ export class Group {
     return this.#node.log;
   }
 
-  /** @throws what kept the moves from being made or checked */
+  /** @throws the error that prevented the moves or their checks */
   async run(): Promise<Row[]> {
     try {
       return await Promise.race([this.#run(), this.#failure]);
@@ -94,7 +94,7 @@ export class Group {
     else await this.#moveWhatWasArchived();
     await sleep(AFTER_MS);
     await Promise.all(this.#runs.map((run) => run.finish()));
-    // what was moved is as safe as the engine says where it lies now
+    // moved data must be as durable as its new engine declares
     await this.#crash(false);
     for (const run of this.#runs) await run.readAgain();
     await this.#node.stop();
@@ -111,7 +111,7 @@ export class Group {
     const config = {
       engines,
       defaults: { segment: { bytes: SEGMENT_BYTES } },
-      // all of them at once, or a kill would hit some before or after their time
+      // all moves run at once, or a kill would hit some too early or too late
       storage: {
         movesAtOnce: pairs.length,
         maintenanceIntervalMs: 100,
@@ -122,7 +122,7 @@ export class Group {
     await writeFile(join(dir, 'robust.yaml'), JSON.stringify(config));
   }
 
-  /** `topic alter --engine`: what is stored goes where the topic goes. */
+  /** `topic alter --engine` moves the stored data along with the topic. */
   async #moveWhatFollows(): Promise<void> {
     await this.#untilEach(FILL_MS, async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= SEGMENTS);
     await Promise.all(this.#runs.map((run) => run.alter('--engine', run.pair.to.name)));
@@ -134,8 +134,8 @@ export class Group {
   }
 
   /**
-   * To where it is less safe only the head of a topic goes, and what is stored stays (docs/topics.md), unless it lies
-   * there as an archive. So the head goes, what is written then is archived where the topic came from, and is brought
+   * On a change to a less durable engine only the head of a topic moves, and stored data stays (docs/topics.md) unless
+   * it is stored there as an archive. So this moves the head, archives new data to the original engine, and brings it
    * back.
    */
   async #moveWhatWasArchived(): Promise<void> {
@@ -162,8 +162,8 @@ export class Group {
   }
 
   /**
-   * Kills when chance and the progress of the moves say so, until each has been hit in the middle or is done; then
-   * waits for the rest.
+   * Kills the node at random points in the moves' progress, until each move has been interrupted or is done. Then waits
+   * for the rest.
    */
   async #crashInTheMiddle(): Promise<void> {
     for (let kills = 0; kills < MAX_KILLS; kills++) {
@@ -200,7 +200,7 @@ export class Group {
     );
     for (const [index, shard] of left.entries()) this.#runs[index]?.killed(shard, isMoving);
     await this.#node.start();
-    // of a shard that nobody has used since the start the status says nothing
+    // the status omits shards that have not been used since the start
     for (const { topic } of this.#runs) await this.#node.command('archive', 'status', topic);
   }
 

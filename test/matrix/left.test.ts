@@ -29,8 +29,8 @@ const gone = (rows: readonly SegmentRow[]) =>
     end,
   ]);
 
-describe('what went with a process', () => {
-  it('is what was sealed in memory, and what was open there up to what had been reserved', () => {
+describe('the range lost with a process', () => {
+  it('covers sealed segments in memory, and an open one up to the reserved offset', () => {
     expect(
       gone([
         row('disk', 'SEALED', 0, 10),
@@ -44,11 +44,11 @@ describe('what went with a process', () => {
     ]);
   });
 
-  it('reaches to where the next segment begins', () => {
+  it('extends to the start of the next segment', () => {
     expect(gone([row('memory', 'OPEN', 0, -1), row('disk', 'OPEN', 7, -1)])).toEqual([[0, 7]]);
   });
 
-  it('holds what a segment that was only prepared may have taken behind one that was open', () => {
+  it('includes what a prepared segment may have accepted after an open one', () => {
     expect(gone([row('memory', 'OPEN', 5, -1), row('memory', 'PREPARED', -1, -1)])).toEqual([
       [5, 1000],
       [5, 1000],
@@ -59,12 +59,12 @@ describe('what went with a process', () => {
     ]);
   });
 
-  it('never holds what a durable engine may have taken', () => {
+  it('never includes what a durable engine may have accepted', () => {
     expect(gone([row('disk', 'OPEN', 5, -1), row('memory', 'PREPARED', -1, -1)])).toEqual([]);
     expect(gone([row('disk', 'SEALED', 0, 5), row('disk', 'OPEN', 5, -1)])).toEqual([]);
   });
 
-  it('was gone before when it is marked as lost', () => {
+  it('excludes segments already marked as lost', () => {
     expect(gone([row('memory', 'LOST', 0, 5), row('disk', 'OPEN', 5, -1)])).toEqual([]);
   });
 });

@@ -1,4 +1,7 @@
-/** What a node that was killed has left in Meta: where each segment lay at that moment, whatever anybody saw before. */
+/**
+ * The state that a killed node left in Meta: where each segment was stored at that moment, regardless of earlier
+ * observations.
+ */
 import { join } from 'node:path';
 import { openLevelMeta } from '@robustmq/meta';
 import { rowsOf } from '../../core/src/meta/rows-of.ts';
@@ -15,15 +18,15 @@ import {
 import type { Stretch } from '../crash/history.ts';
 
 export interface ShardLeft {
-  /** No offset from here on had been given out. */
+  /** No offset at or above this one had been assigned. */
   readonly reserved: number;
-  /** But for those that were replaced already. */
+  /** The segments, without those already replaced. */
   readonly rows: readonly SegmentRow[];
-  /** Copies of segments that were on their way. */
+  /** The number of segment copies in progress. */
   readonly copies: number;
 }
 
-/** Of the one shard of each of these topics. The node is not running. */
+/** Reads the state of each topic's only shard. The node must not be running. */
 export async function shardsLeft(data: string, topicIds: readonly string[]): Promise<ShardLeft[]> {
   const meta = await openLevelMeta({ dir: join(data, 'meta') });
   try {
@@ -44,7 +47,7 @@ export async function shardsLeft(data: string, topicIds: readonly string[]): Pro
   }
 }
 
-/** What lay on instances that keep nothing past their process. */
+/** The offset ranges stored on instances that lose their data with the process. */
 export function goneStretches({ rows, reserved }: ShardLeft, keepsNothing: (instance: string) => boolean): Stretch[] {
   const bySeq = rows.toSorted((a, b) => a.seq - b.seq);
   const sealed = rows.filter((row) => !isUnsealed(row));
@@ -56,8 +59,7 @@ export function goneStretches({ rows, reserved }: ShardLeft, keepsNothing: (inst
   for (const [index, row] of unsealed.entries()) {
     if (!keepsNothing(row.instance)) continue;
     const before = unsealed[index - 1];
-    // where one that is only prepared begins is known to the process alone: behind all that is sealed, or behind one
-    // that is open
+    // only the process knows where a prepared segment begins: after all sealed segments, or after an open one
     const isBehindSafe = row.base < 0 && before !== undefined && !keepsNothing(before.instance);
     const base = row.base >= 0 ? row.base : Math.max(sealedEnd, before?.base ?? 0);
     const next = unsealed.slice(index + 1).find((other) => other.base >= 0);

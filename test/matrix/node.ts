@@ -1,14 +1,11 @@
 import { runCommand } from '@robustmq/server';
 import { type Ports, ServerProcess } from '../support/server-process.ts';
 
-/**
- * One node with one data directory, through one life after another. What an operator says to it goes through the real
- * command line.
- */
+/** One node with one data directory, across restarts. Operator commands go through the real command line. */
 export class Node {
   /** Ready, and not killed yet. */
   isUp = false;
-  /** Which one this is. */
+  /** The number of starts so far. */
   life = 0;
   readonly #data: string;
   readonly #config: string;
@@ -42,20 +39,20 @@ export class Node {
     this.isUp = true;
   }
 
-  /** With -9. */
+  /** Kills the node with -9. */
   async kill(): Promise<void> {
     this.isUp = false;
     await this.#server?.kill();
   }
 
-  /** @throws when it does not end as it should */
+  /** @throws if it does not exit with 0 */
   async stop(): Promise<void> {
     this.isUp = false;
     const code = await this.#server?.stop();
     if (code !== 0) throw new Error(`a clean stop ended with code ${code}:\n${this.log}`);
   }
 
-  /** A command of `robust-server`, with `--json`. @returns what it printed; @throws when it did not end with 0 */
+  /** Runs a `robust-server` command with `--json`. @returns its output; @throws if it does not exit with 0 */
   async command<T>(...words: string[]): Promise<T> {
     let out = '';
     let error = '';

@@ -13,9 +13,9 @@ import type { Row } from './row.ts';
 import { Subscriber } from './subscriber.ts';
 import { Tail } from './tail.ts';
 
-/** So that memory does not get far ahead of a store that is slow. */
+/** Keeps the memory engine from getting far ahead of a slow store. */
 const PAUSE_MS = 60;
-/** While it waits for the others. */
+/** The pause while the pair waits for the others. */
 const WAITING_PAUSE_MS = 500;
 const MAX_RECORDS = 20;
 const SETTLE_MS = 60_000;
@@ -27,26 +27,28 @@ export interface Amount {
 
 const NOTHING: Amount = { segments: 0, bytes: 0 };
 
-/** What `topic describe` and `archive status` say of a topic of one shard, as far as it is of use here. */
+/** The part of the output of `topic describe` and `archive status` that is needed here, for a topic with one shard. */
 export interface Described {
   readonly shards: readonly [{ readonly segments: readonly { instance: string; state: string; bytes: number }[] }];
 }
 
-/** A topic on its way from one engine to another, and who writes and reads it. */
+/** A topic moving from one engine to another, with its writers and readers. */
 export class PairRun {
   readonly pair: Pair;
   readonly topic: string;
   readonly shard: string;
-  /** Else what is moved is first brought to `from` as an archive, and comes back from there. */
+  /**
+   * Whether stored data follows the topic. If not, data is first archived to `from`, and then moved back from there.
+   */
   readonly follows: boolean;
   readonly history = new History();
   topicId = '';
-  /** What waits to be moved, as of the last look. */
+  /** The data waiting to be moved, as of the last poll. */
   waiting: Amount = NOTHING;
-  /** What was to be moved in all. */
+  /** The total amount to be moved. */
   total: Amount = NOTHING;
   moved: Amount = NOTHING;
-  /** It has written what it should, and writes less until the others have. */
+  /** Set once it has written enough; it then writes more slowly until the others catch up. */
   isAhead = false;
   kills = 0;
   wasInTheMiddle = false;
@@ -82,7 +84,7 @@ export class PairRun {
     return `${this.pair.from.name}:${this.pair.to.name}`;
   }
 
-  /** Creates the topic; when this returns, clients write and read. `failed` is told of what no killed node explains. */
+  /** Creates the topic and starts its writers and readers. `failed` receives errors that no killed node explains. */
   async start(failed: (error: unknown) => void): Promise<void> {
     const { from } = this.pair;
     const { id } = await this.#node.command<{ id: string }>('topic', 'create', this.topic, '--engine', from.name);
@@ -94,7 +96,7 @@ export class PairRun {
     for (const running of [this.#reading, this.#writing]) running.catch(failed);
   }
 
-  /** With what the operator says, all that can be moved from here on is counted. */
+  /** Alters the topic as an operator would, and starts timing the move. */
   async alter(...words: string[]): Promise<void> {
     this.startedAt = performance.now();
     await this.#node.command('topic', 'alter', this.topic, ...words, '--allow-weaker-durability');
@@ -105,17 +107,20 @@ export class PairRun {
     if (waiting.segments > this.total.segments) this.total = waiting;
   }
 
-  /** The share of what was to be moved that has been. */
+  /** The fraction of the total that has been moved. */
   get share(): number {
     return this.total.segments === 0 ? 0 : 1 - this.waiting.segments / this.total.segments;
   }
 
-  /** What the node acknowledges from now on its producer sends again after the kill: it must not be there twice. */
+  /**
+   * The producer ignores acknowledgements from now on, and resends those batches after the kill. They must not be
+   * stored twice.
+   */
   beforeKill(): void {
     this.#kafka.goDeaf();
   }
 
-  /** The node was killed, and has left this. */
+  /** Records the state that the killed node left. */
   killed(left: ShardLeft, isMoving: boolean): void {
     const keepsNothing = (instance: string) => instance === 'memory';
     for (const stretch of goneStretches(left, keepsNothing)) this.history.wentWithProcess(this.shard, stretch);
@@ -129,14 +134,17 @@ export class PairRun {
     this.waiting = this.total;
   }
 
-  /** Nothing waits any more. */
+  /** Call when nothing is waiting to be moved any more. */
   done(): void {
     this.#addMoved(this.total);
     this.total = NOTHING;
     this.seconds = (performance.now() - this.startedAt) / 1000;
   }
 
-  /** Writers stop, and all that was acknowledged is there; then everything from the start once more. The node is up. */
+  /**
+   * Stops the writers, checks that everything acknowledged is stored, and rereads the topic from the start. The node
+   * must be up.
+   */
   async finish(): Promise<void> {
     for (const load of this.#loads) load.stop();
     const settled = await Promise.race([this.#writing.then(() => true), sleep(SETTLE_MS, false, { ref: false })]);
@@ -149,7 +157,7 @@ export class PairRun {
     await this.readAgain();
   }
 
-  /** All that was ever read is there. */
+  /** Checks that everything ever read is still there. */
   readAgain(): Promise<void> {
     return this.#reader.readAgain(this.#node.ports.kafka, this.topic, 1);
   }
@@ -187,7 +195,7 @@ export class PairRun {
     };
   }
 
-  /** The subscriber has had the last record; if it never gets it, the check of what it got tells what is missing. */
+  /** Waits up to ten seconds for the subscriber to receive the last record, and throws if it does not. */
   async #subscriberAtEnd(): Promise<void> {
     const log = this.history.log(this.shard);
     const last = log.get([...log.keys()].reduce((a, b) => Math.max(a, b), -1));

@@ -6,24 +6,22 @@ export interface Row {
   readonly segments: number;
   readonly bytes: number;
   readonly acknowledged: number;
-  /** From the word of the operator until all lay where it belongs, crash and restart included. */
+  /** From the operator's command until all data was in place, including crash and restart. */
   readonly seconds: number;
-  /** While something was moved. */
+  /** The number of kills during the move. */
   readonly kills: number;
   readonly wasInTheMiddle: boolean;
   readonly lost: number;
   readonly repeated: number;
   readonly renumbered: number;
-  /** Changed, made up, out of order, or not as a subscriber must get it. */
+  /** Records that were changed, invented, reordered, or delivered wrongly to a subscriber. */
   readonly other: number;
-  /** Acknowledged in memory, and gone with its process: what that engine says of itself. */
+  /** Records acknowledged in memory and lost with the process, which that engine's declared durability allows. */
   readonly lostWithProcess: number;
   readonly details: readonly string[];
 }
 
-/**
- * Nothing is wrong, and the pair was put to the test: something was moved, and the crash came in the middle of that.
- */
+/** Whether there was no violation and the pair was really tested: data was moved, and a crash interrupted the move. */
 export function isClean({ lost, repeated, renumbered, other, segments, wasInTheMiddle }: Row): boolean {
   return lost + repeated + renumbered + other === 0 && segments > 0 && wasInTheMiddle;
 }

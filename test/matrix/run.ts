@@ -1,11 +1,11 @@
 /**
- * `npm test -- matrix [--engines a,b --pair a:b,b:c --seed S --seconds N]`: topics move live between every two engines
- * of the family, each way, while Kafka and MQTT clients write and read them. The real node is killed with -9 in the
- * middle of each move. Then everything that was acknowledged is held against what is there: 0 lost, 0 repeated, 0
+ * `npm test -- matrix [--engines a,b --pair a:b,b:c --seed S --seconds N]` moves topics live between every two engines,
+ * in both directions, while Kafka and MQTT clients write and read them. The real node is killed with -9 in the middle
+ * of each move. Everything acknowledged is then compared with what is stored: nothing may be lost, repeated or
  * renumbered.
  *
- * With `--seconds` pairs are drawn by the seed until the time is over. Prints a row for each pair and ends with one
- * line of JSON; exit code 1 when anything was wrong. The data of a group that failed stays.
+ * With `--seconds`, pairs run in an order set by the seed until the time is up. Prints a row for each pair and a final
+ * line of JSON, and exits with 1 on any violation. A failed group's data is kept.
  */
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -18,7 +18,7 @@ import { dataFollows, FAMILY, type Pair, pairsOf, Stores } from './family.ts';
 import { Group } from './group.ts';
 import { HEAD, isClean, line, type Row } from './row.ts';
 
-/** Pairs that share a node. */
+/** The number of pairs that share a node. */
 const GROUP_SIZE = 6;
 
 const { values: flags } = parseArgs({
@@ -76,7 +76,7 @@ async function runGroup(pairs: readonly Pair[], index: number): Promise<void> {
   }
 }
 
-/** Leaves no process behind; the data stays. */
+/** Stops all processes, and keeps the data. */
 function giveUp(signal: NodeJS.Signals): void {
   isGivenUp = true;
   console.error(`${signal}: given up`);
@@ -101,7 +101,7 @@ function unknown(name: string): never {
   process.exit(2);
 }
 
-/** In an order that chance gives; each of one kind. */
+/** Returns the groups in random order, each with pairs of one kind. */
 function groupsOf(pairs: readonly Pair[], random: Random): Pair[][] {
   const mixed = shuffled(pairs, random);
   const kinds = [mixed.filter(dataFollows), mixed.filter((pair) => !dataFollows(pair))];

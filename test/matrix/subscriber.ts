@@ -4,12 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import mqttPacket from 'mqtt-packet';
 import { decodePayload, type Payload } from '../crash/payload.ts';
 
-/** What came over one connection, in order; undefined: what no writer wrote. */
+/** The messages received over one connection, in order. Undefined stands for a message that no writer wrote. */
 export type Delivery = (Payload | undefined)[];
 
 /**
- * A QoS 1 subscriber of one topic that comes back whenever its connection is lost. Sessions do not outlive a
- * connection: each begins where the log ends then.
+ * A QoS 1 subscriber of one topic that reconnects whenever its connection is lost. Sessions are clean, so each starts
+ * at the current end of the log.
  */
 export class Subscriber {
   /** One for each connection that was granted the subscription. */
@@ -17,7 +17,7 @@ export class Subscriber {
   readonly #name: string;
   readonly #topic: string;
   readonly #port: () => number;
-  /** Of the first connection. */
+  /** Resolves when the first connection has subscribed. */
   readonly subscribed: Promise<void>;
   #tellSubscribed: () => void = () => {};
   readonly #stop = new AbortController();

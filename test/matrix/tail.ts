@@ -4,7 +4,7 @@ import type { Node } from './node.ts';
 
 const PAUSE_MS = 100;
 
-/** A Kafka reader that keeps up with a topic of one shard, while the node is there. */
+/** A Kafka reader that follows a single-shard topic while the node is up. */
 export class Tail {
   readonly #node: Node;
   readonly #reader: LogReader;
@@ -18,13 +18,13 @@ export class Tail {
     this.#topic = topic;
   }
 
-  /** @returns when it has stopped; @throws what no killed node explains */
+  /** @returns when it has stopped; @throws errors that no killed node explains */
   run(): Promise<void> {
     this.#running = this.#run();
     return this.#running;
   }
 
-  /** It has read everything up to the end as it is now. */
+  /** Stops after reading up to the current end. */
   async stop(): Promise<void> {
     this.#stopping = true;
     await this.#running;

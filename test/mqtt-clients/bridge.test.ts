@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { startMosquitto } from '../support/servers/mosquitto.ts';
 import { type Node, startNode } from './start-node.ts';
 
-/** Longer than a message takes to go round. */
+/** Longer than a message's round trip over the bridge. */
 const QUIET_MS = 1000;
 const ends: (() => Promise<unknown>)[] = [];
 
@@ -12,7 +12,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** A client that keeps what it gets, and comes back to its session. */
+/** A client that records what it receives, and resumes its session on reconnect. */
 async function listen({ port }: Pick<Node, 'port'>): Promise<{ got: string[]; publish(payload: string): unknown }> {
   const session = { clientId: 'listener', clean: false, reconnectPeriod: 100 };
   const client = await mqtt.connectAsync({ host: '127.0.0.1', port, ...session });
@@ -38,8 +38,8 @@ const bridgeTo = (name: string, { port }: Node, version: string): string[] => [
   'restart_timeout 1',
 ];
 
-describe.each(['mqttv311', 'mqttv50'])('a bridge of mosquitto with %s', (version) => {
-  test('carries messages both ways, each once', async () => {
+describe.each(['mqttv311', 'mqttv50'])('a mosquitto bridge with %s', (version) => {
+  test('forwards each message once, in both directions', async () => {
     const ours = await node();
     const mosquitto = await startMosquitto(bridgeTo('ours', ours, version));
     ends.push(mosquitto.stop);
@@ -54,7 +54,7 @@ describe.each(['mqttv311', 'mqttv50'])('a bridge of mosquitto with %s', (version
     expect([here.got.length, there.got.length]).toEqual([2, 2]);
   });
 
-  test('joins two nodes', async () => {
+  test('connects two nodes', async () => {
     const nodes = [await node(), await node()] as const;
     const mosquitto = await startMosquitto([
       ...bridgeTo('one', nodes[0], version),
@@ -73,7 +73,7 @@ describe.each(['mqttv311', 'mqttv50'])('a bridge of mosquitto with %s', (version
   });
 });
 
-test('a bridge with QoS 2 carries each message once, also when the node is killed meanwhile', async () => {
+test('a QoS 2 bridge forwards each message once, even if the node is killed meanwhile', async () => {
   const ours = await node();
   const mosquitto = await startMosquitto(bridgeTo('ours', ours, 'mqttv311'));
   ends.push(mosquitto.stop);
@@ -99,7 +99,9 @@ test('a bridge with QoS 2 carries each message once, also when the node is kille
 
 type Listener = Awaited<ReturnType<typeof listen>>;
 
-/** What is published before the bridge has subscribed stays where it is. */
+/**
+ * Waits until the bridge forwards in both directions. Messages published before it has subscribed are not forwarded.
+ */
 async function untilJoined(one: Listener, two: Listener): Promise<void> {
   for (const [from, to] of [
     [one, two],

@@ -15,8 +15,8 @@ const MQTT_JS = join(import.meta.dirname, '../../node_modules/mqtt/dist/mqtt.min
 const WITHIN_MS = 60_000;
 
 /**
- * What the body of an async function returns in a page that has MQTT.js. `certificate`: of the server to trust, a PEM
- * file.
+ * Runs `body` as an async function in a page with MQTT.js and returns its result. `certificate` is the PEM file of the
+ * server to trust.
  */
 export async function inChromium(body: string, certificate: string): Promise<unknown> {
   const answer = `(async () => {${body}})().catch(String).then((result) =>
@@ -34,7 +34,7 @@ export async function inChromium(body: string, certificate: string): Promise<unk
   const trusted = createHash('sha256').update(key).digest('base64');
   const words = [
     ...['--headless', '--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-dev-shm-usage'],
-    // which needs more rights than containers give; it sees this page alone
+    // the sandbox needs more privileges than containers grant; the browser loads only this page
     '--no-sandbox',
     `--user-data-dir=${profile}`,
     `--ignore-certificate-errors-spki-list=${trusted}`,
@@ -46,7 +46,7 @@ export async function inChromium(body: string, certificate: string): Promise<unk
   try {
     return await Promise.race([result, ended.then(() => 'chromium has ended'), once(late, 'abort').then(() => 'late')]);
   } finally {
-    // with all of its processes
+    // kill the whole process group
     if (browser.pid !== undefined && browser.exitCode === null) process.kill(-browser.pid, 'SIGKILL');
     await ended;
     server.close().closeAllConnections();

@@ -19,17 +19,17 @@ interface ConnectWords {
   readonly will?: Message;
 }
 
-/** A connection is a mosquitto_sub; one that has nothing to subscribe to is none. */
+/** Each connection is a mosquitto_sub process. No process runs while there is nothing to subscribe to. */
 interface Connection extends ConnectWords {
   readonly got: Message[];
   child?: ChildProcess;
 }
 
-/** The steps of a program, each as a person types it. */
+/** Implements the steps of a program with the commands that a user would type. */
 class Mosquitto implements Program {
   readonly #at: readonly string[];
   readonly #connections = new Map<string, Connection>();
-  /** Of each client that was there before, by its id. */
+  /** The topic filter of each persistent session, by client id. */
   readonly #filters = new Map<string, string>();
 
   constructor(broker: string) {
@@ -79,7 +79,7 @@ class Mosquitto implements Program {
       ...(will.retain ? ['--will-retain'] : []),
     ];
     const words = ['-V', version === 5 ? '5' : '311', '-i', id, '-q', '2', '-t', filter, ...session, ...(last ?? [])];
-    // by the line, which it keeps back on a pipe; -d: with what it hears from the broker
+    // stdbuf forces line buffering on the pipe; -d also prints the packets received from the broker
     const shown = ['-d', '-F', 'got %q %r %t %p'];
     const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...this.#at, ...words, ...shown], {
       stdio: ['ignore', 'pipe', 'inherit'],

@@ -6,8 +6,8 @@ import { expect, inject, onTestFailed, onTestFinished, test } from 'vitest';
 import { nodeRed } from './node-red.ts';
 
 /**
- * As the editor saves it: what comes from a thermometer is published again in another unit; and the program says
- * whether it is there.
+ * Flows as the editor saves them: thermometer readings are republished in another unit, and Node-RED publishes its
+ * online status.
  */
 function flows(protocolVersion: string, name: string): readonly object[] {
   const [host, port] = inject('mqtt').split(':');
@@ -26,7 +26,7 @@ function flows(protocolVersion: string, name: string): readonly object[] {
   ];
 }
 
-test.each(['4', '5'])('Node-RED answers a thermometer, with version %s of the protocol', async (version) => {
+test.each(['4', '5'])('Node-RED converts thermometer readings, with protocol version %s', async (version) => {
   const name = `red-${version}`;
   const directory = await mkdtemp(join(tmpdir(), 'robust-node-red-'));
   const red = await nodeRed(directory, flows(version, name));
@@ -45,7 +45,7 @@ test.each(['4', '5'])('Node-RED answers a thermometer, with version %s of the pr
   });
   await house.subscribeAsync([`${name}/status`, `${name}/fahrenheit`], { qos: 2 });
   await expect.poll(() => got[`${name}/status`], { timeout: 60_000 }).toBe('online');
-  // it subscribes after that; a retained message waits for it
+  // Node-RED subscribes only after going online, so retain the message
   await house.publishAsync(`${name}/kitchen/celsius`, '{"celsius": 100}', { qos: 1, retain: true });
   await expect.poll(() => got[`${name}/fahrenheit`], { timeout: 60_000 }).toBe('212');
   await red.kill();

@@ -9,10 +9,10 @@ const [RED = 'node-red is not there: tools/install/mqtt-clients.sh'] = globSync(
   join(BUILT, 'node-red@*/node_modules/node-red/red.js'),
 );
 
-/** Without its editor, and not started yet. */
+/** Node-RED without its editor, not yet started. */
 export async function nodeRed(directory: string, flows: readonly object[]): Promise<Daemon> {
   await writeFile(join(directory, 'flows.json'), JSON.stringify(flows));
-  // whatever a folder above says
+  // override any package.json in a parent folder
   await writeFile(join(directory, 'package.json'), JSON.stringify({ type: 'commonjs' }));
   const settings = { httpAdminRoot: false, httpNodeRoot: false, uiHost: '127.0.0.1', telemetry: { enabled: false } };
   await writeFile(join(directory, 'settings.js'), `module.exports = ${JSON.stringify(settings)};`);

@@ -4,15 +4,15 @@ import type { Message } from './program.ts';
 
 export interface Client {
   readonly name: string;
-  /** A new program that uses it. */
+  /** Starts a new program that uses this client. */
   start(broker: string): Program;
 }
 
 const WITHIN_MS = 30_000;
-/** For what must not come. */
+/** How long to wait for a message that must not arrive. */
 const QUIET_MS = 300;
 
-/** A row of the table: what this client can do, in each version of the protocol. */
+/** The tests for one row of the client table, run for each protocol version. */
 export function promisesOf({ name, start }: Client): void {
   describe.each([
     ['3.1.1', 4],
@@ -49,7 +49,7 @@ export function promisesOf({ name, start }: Client): void {
       await leave(reader, writer);
     });
 
-    test('gets the newest retained message, and none when it has been deleted', async () => {
+    test('receives the newest retained message, and none after it is deleted', async () => {
       const [writer, topic] = [unique('retains'), unique('retained')];
       await connect(writer);
       for (const payload of ['old', 'new']) await publish(writer, topic, payload, { retain: true });
@@ -63,7 +63,7 @@ export function promisesOf({ name, start }: Client): void {
       await leave(writer, unique('late'), unique('later'));
     });
 
-    test('leaves a will when its connection breaks', async () => {
+    test('has its will published when its connection breaks', async () => {
       const [device, watcher, topic] = [unique('device'), unique('watcher'), unique('will')];
       await connect(watcher);
       await program.do('subscribe', { id: watcher, filter: topic });
@@ -76,7 +76,7 @@ export function promisesOf({ name, start }: Client): void {
       await leave(watcher, unique('asks'));
     });
 
-    test('comes back to its session, and gets what it missed', async () => {
+    test('resumes its session and receives missed messages', async () => {
       const [away, writer, topic] = [unique('away'), unique('meanwhile'), unique('missed')];
       expect(await connect(away, { clean: false })).toBe(false);
       await program.do('subscribe', { id: away, filter: topic });

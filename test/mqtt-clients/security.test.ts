@@ -44,20 +44,20 @@ describe.each(['311', '5'])('mosquitto_pub and mosquitto_sub with MQTT %s', (ver
   }
   const certificate = (name: string): string[] => ['--cert', pem(name), '--key', pem(`${name}-key`)];
 
-  test('come in by their certificate, where the authority is known', async () => {
+  test('authenticate with a certificate from a trusted authority', async () => {
     expect(await roundTrip(MUTUAL, ...certificate('client'))).toBe('hello\n');
     await expect(roundTrip(MUTUAL, ...certificate('stranger'))).rejects.toThrow(/rror/);
     await expect(roundTrip(MUTUAL)).rejects.toThrow(/rror/);
   });
 
-  test('come in by user and password', async () => {
+  test('authenticate with user name and password', async () => {
     expect(await roundTrip(BY_PASSWORD, '-u', admin.username, '-P', admin.password)).toBe('hello\n');
     await expect(roundTrip(BY_PASSWORD, '-u', admin.username, '-P', 'pen')).rejects.toThrow(/user name or password/i);
     await expect(roundTrip(BY_PASSWORD)).rejects.toThrow(/not authori[sz]ed/i);
   });
 });
 
-describe.each([4, 5])('paho-mqtt with version %i of the protocol', (version) => {
+describe.each([4, 5])('paho-mqtt with protocol version %i', (version) => {
   async function roundTrip(listener: number, login: object): Promise<unknown> {
     const words = JSON.stringify({ ...login, tls: { ca_certs: pem('authority'), ...('tls' in login && login.tls) } });
     const program = startProgram(PYTHON, 'paho-mqtt', `localhost:${portOf(listener)}`, words);
@@ -69,12 +69,12 @@ describe.each([4, 5])('paho-mqtt with version %i of the protocol', (version) => 
     return program.do('read', { id: 'paho', count: 1, ms: 30_000 });
   }
 
-  test('comes in by its certificate', async () => {
+  test('authenticates with a certificate', async () => {
     const certificate = { certfile: pem('client'), keyfile: pem('client-key') };
     expect(await roundTrip(MUTUAL, { tls: certificate })).toMatchObject([{ payload: 'hello' }]);
   });
 
-  test('comes in by user and password', async () => {
+  test('authenticates with user name and password', async () => {
     expect(await roundTrip(BY_PASSWORD, { user: admin })).toMatchObject([{ payload: 'hello' }]);
     await expect(roundTrip(BY_PASSWORD, { user: { ...admin, password: 'pen' } })).rejects.toThrow(
       /user ?name or password|not authorized/i,
@@ -84,7 +84,7 @@ describe.each([4, 5])('paho-mqtt with version %i of the protocol', (version) => 
 
 if (CHROMIUM === undefined) console.warn('MQTT.js in a browser is not tested: there is no chromium');
 else
-  test('MQTT.js comes in from a browser, over secure WebSocket', async () => {
+  test('MQTT.js connects from a browser over secure WebSocket', async () => {
     const url = `wss://localhost:${portOf(WEB_SOCKET)}/mqtt`;
     const script = `
       const once = { reconnectPeriod: 0 };

@@ -14,12 +14,15 @@ declare module 'vitest' {
 
 export interface Node {
   readonly port: number;
-  /** Kills it, and starts it where it was. */
+  /** Kills the node and restarts it with the same data and ports. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** One broker for all files: a node, or with MQTT=mosquitto that broker, which the tests must be right about. */
+/**
+ * Starts one broker for all test files: a node or, with MQTT=mosquitto, mosquitto as a reference that validates the
+ * tests.
+ */
 export default async function provideNode(project: TestProject): Promise<() => Promise<void>> {
   const { port, stop } = await (process.env.MQTT === 'mosquitto' ? startMosquitto() : startNode());
   project.provide('mqtt', `127.0.0.1:${port}`);

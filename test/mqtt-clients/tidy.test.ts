@@ -6,13 +6,13 @@ import { BUILT } from './program.ts';
 
 const run = promisify(execFile);
 
-test('the program in Go is formatted and vetted', async () => {
+test('the Go program is formatted and vetted', async () => {
   const cwd = join(import.meta.dirname, 'go');
   expect((await run('gofmt', ['-l', '.'], { cwd })).stdout).toBe('');
   await run('go', ['vet', '.'], { cwd });
 });
 
-test('the program in Python is formatted and linted', async () => {
+test('the Python program is formatted and linted', async () => {
   const cwd = join(import.meta.dirname, 'python');
   const ruff = join(BUILT, 'python/bin/ruff');
   await run(ruff, ['format', '--no-cache', '--check'], { cwd });

@@ -1,7 +1,7 @@
 /**
- * `npm test -- mqtt-sequences [FOLDER]`: packet sequences, byte for byte, against a node. What is answered in another
- * way stands in `not-yet.ts` with the reason; one that stands there and passes fails the run, too. Without a folder:
- * those that `ROBUSTMQ_MQTT_SEQUENCES` names.
+ * `npm test -- mqtt-sequences [FOLDER]` plays packet sequences against a node and compares byte for byte. Sequences
+ * that the node answers differently are listed in `not-yet.ts` with the reason; a listed sequence that passes also
+ * fails the run. The default folder is `ROBUSTMQ_MQTT_SEQUENCES`.
  */
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -27,7 +27,7 @@ await server.ready();
 let passed = 0;
 let failed = 0;
 let excepted = 0;
-// one after the other: they share client ids and topics
+// run sequentially: they share client ids and topics
 for (const sequence of sequences) {
   const problem = await play(sequence, server.ports.mqtt);
   const exception = NOT_YET[sequence.id];

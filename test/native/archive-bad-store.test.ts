@@ -10,14 +10,14 @@ import { answering, HTML, problem, xml } from './s3-answers.ts';
 import { type OwnStore, s3AtHand } from './store-at-hand.ts';
 import { type EngineSettings, Log } from './stress.ts';
 
-/** An impatient person: what is shown is what it says. */
+/** Short timeouts, because only the error messages are tested. */
 const IMPATIENT = { requestTimeoutMs: '3s', patienceMs: '500ms' };
 const ANOTHER_CLUSTER = '11111111-1111-4111-8111-111111111111';
 
 let store: OwnStore;
 let cwd: string;
 beforeAll(async () => {
-  // nothing of AWS around it
+  // isolate the test from any ambient AWS configuration
   vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
   for (const name of ['AWS_SHARED_CREDENTIALS_FILE', 'AWS_CONFIG_FILE']) vi.stubEnv(name, '/nowhere');
   store = await s3AtHand();
@@ -31,9 +31,9 @@ afterAll(async () => {
 });
 
 interface Row {
-  /** In place of what reaches the store. */
+  /** Overrides of the working store settings. */
   readonly settings?: EngineSettings;
-  /** What everything is answered with. */
+  /** The response to every request. */
   readonly answer?: Parameters<typeof answering>[0];
   readonly words?: readonly string[];
   readonly code: string;
@@ -123,7 +123,7 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
   },
 ];
 
-describe('Each verb of archive says what is wrong, and what to do, and ends, on a store', () => {
+describe('Every archive subcommand reports the error with a hint and exits, on a store', () => {
   let folder: string;
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'robust-archive-'));
@@ -138,15 +138,15 @@ describe('Each verb of archive says what is wrong, and what to do, and ends, on 
     else await answering(answer, (endpoint) => run({ endpoint }));
   });
 
-  test('and has begun nothing: a restore into the same directory succeeds', async () => {
+  test('and leaves nothing behind: a restore into the same directory succeeds', async () => {
     await configureArchive(folder, store.engine);
     const restore = await archiveIn(folder)('restore', '--old-cluster-is-gone', '--data', 'new');
     expect(restore).toMatchObject({ code: 0, error: '' });
   });
 });
 
-describe('On a store of which somebody has', () => {
-  /** The store is again as it was afterwards. */
+describe('On a store where someone has', () => {
+  /** Changes an object while `run` runs, and restores it afterwards. */
   async function having(
     object: string,
     change: (before: Buffer) => Uint8Array | undefined,
@@ -172,7 +172,7 @@ describe('On a store of which somebody has', () => {
     ['deleted a segment', gone, 'SEGMENT_LOST', /The object was deleted externally: restore it/],
     ['cut a segment short', halved, 'CORRUPT', /The object was modified externally: restore it/],
     ['changed one bit of a segment', flipped, 'CORRUPT', /Restore the original object/],
-  ] as const)('%s, verify and cat say so, and what to do', async (_, change, code, hint) => {
+  ] as const)('%s, verify and cat report it with a hint', async (_, change, code, hint) => {
     const { places } = await placesIn(cwd);
     await having(places[0]?.object ?? '', change, async () => {
       const verified = await said(cwd, ['verify']);
@@ -189,7 +189,7 @@ describe('On a store of which somebody has', () => {
     ['cut the newest manifest short', halved],
     ['changed one bit of the newest manifest', flipped],
     ['emptied the newest manifest', () => new Uint8Array(0)],
-  ])('%s, each verb says so, and that an older one can be named', async (_, change) => {
+  ])('%s, every subcommand reports it and suggests an older manifest', async (_, change) => {
     const archive = archiveIn(cwd);
     const numbers = (await archive('ls', '--manifests')).out.trim().split('\n');
     const [older, newest] = numbers.slice(-2);
@@ -201,7 +201,7 @@ describe('On a store of which somebody has', () => {
     expect(await archive('ls')).toMatchObject({ code: 0 });
   });
 
-  test('deleted a manifest, whoever names it is told which there are', async () => {
+  test('deleted a manifest, selecting it fails with a hint on how to list the available ones', async () => {
     failsWith(
       await said(cwd, ['ls', '--manifest', '99999']),
       'IO_ERROR',
@@ -210,7 +210,7 @@ describe('On a store of which somebody has', () => {
   });
 });
 
-describe('On a store that does not serve it, a node that archives says the same in its log, on /readyz and by archive status', () => {
+describe('An archiving node reports the same error in its log, on /readyz and in archive status, on a store', () => {
   test.each([
     ['where nothing listens', { endpoint: 'http://127.0.0.1:9' }, /STORE_UNAVAILABLE/, /Check the setting endpoint/],
     ['that has another secret', { secretAccessKey: 'wrong-secret' }, /STORE_DENIED/, /secretAccessKey/],

@@ -5,10 +5,10 @@ import { archiveIn, configureArchive } from './archived.ts';
 import { BIN } from './bad-store.ts';
 import type { EngineSettings } from './stress.ts';
 
-/** Of a command that does not wait for long, on a machine that is busy. */
+/** Time limit for a command with short timeouts on a busy machine. */
 const REASONABLE_MS = 45_000;
 
-/** Each reads the store of an archive itself. */
+/** The subcommands that read the archive store directly. */
 export const VERBS: readonly (readonly string[])[] = [
   ['ls'],
   ['cat', 'audit'],
@@ -16,7 +16,7 @@ export const VERBS: readonly (readonly string[])[] = [
   ['restore', '--old-cluster-is-gone', '--data', 'new'],
 ];
 
-/** With these settings of the archive each verb says this, and what to do, and ends. */
+/** Asserts that, with these archive settings, every subcommand exits with this error code and hint. */
 export async function verbsFail(
   folder: string,
   cold: EngineSettings,
@@ -28,12 +28,12 @@ export async function verbsFail(
   failsWith(await said(folder, ['ls', ...words]), code, hint);
 }
 
-/** A command as a user gives it: a process of its own. It ends by itself. */
+/** Runs a command in its own process, as a user would. The process must exit by itself. */
 export async function said(folder: string, words: readonly string[]): Promise<CommandResult> {
   const all = ['archive', ...words, '-c', 'robust.yaml'];
   return await new Promise((resolve) => {
     execFile(BIN, all, { cwd: folder, timeout: REASONABLE_MS }, (failure, out, error) => {
-      // of one that was killed there is none
+      // a killed process has no exit code
       const code = failure === null ? 0 : typeof failure.code === 'number' ? failure.code : -1;
       resolve({ code, out, error: withoutProgress(error) });
     });

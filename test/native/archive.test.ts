@@ -14,7 +14,7 @@ interface Archived {
   archive(...words: string[]): Promise<CommandResult>;
 }
 
-/** A store with all records of a topic, on a real server; the node that wrote them has stopped. */
+/** Provides a real store that holds all records of a topic. The node that wrote them has stopped. */
 function withArchive(
   startStore: () => Promise<OwnStore>,
   own: EngineSettings,

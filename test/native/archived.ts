@@ -17,21 +17,21 @@ admin: { port: 0 }
 brokers: { mqtt: { port: 0 }, kafka: { port: 0 } }
 `;
 
-/** The topic `audit` is archived to an instance with these settings as soon as that can be. */
+/** Configures the topic `audit` to be archived as early as possible to an instance with these settings. */
 export async function configureArchive(cwd: string, cold: EngineSettings): Promise<void> {
   await writeFile(join(cwd, 'robust.yaml'), configFor(cold));
 }
 
-/** A verb of `archive` with the configuration in that folder, in this process. */
+/** Runs an `archive` subcommand in this process, with the configuration in that folder. */
 export function archiveIn(cwd: string): (...words: string[]) => Promise<CommandResult> {
   return (...words) => command(['archive', ...words, '-c', 'robust.yaml'], { cwd });
 }
 
-/** All records of `audit` lie in the store; the node that wrote them has stopped. */
+/** Writes the records of `audit`, waits until all are archived, and stops the node. */
 export async function fillArchive(cwd: string, cold: EngineSettings): Promise<void> {
   await configureArchive(cwd, cold);
   const archive = archiveIn(cwd);
-  // in two lives: where small segments share a file, each has one of its own
+  // run the node twice: where small segments share a file, each run writes its own file
   for (const until of [RECORDS / 2, RECORDS]) {
     const node = await startIn(cwd, silentLogger);
     try {
@@ -49,7 +49,7 @@ export interface ArchivedPlaces {
   readonly places: readonly { readonly object: string; readonly from?: number; at: number; bytes: number }[];
 }
 
-/** Where the segments of `audit` lie. */
+/** The locations of the segments of `audit` in the store. */
 export async function placesIn(cwd: string): Promise<ArchivedPlaces> {
   const archive = archiveIn(cwd);
   const { topics } = JSON.parse((await archive('ls', 'audit', '--json')).out);

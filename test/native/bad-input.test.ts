@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => store?.stop());
 
-/** Impatient: what is shown is what it says. */
+/** Uses short timeouts, because only the error messages are tested. */
 const lake = (own: EngineSettings = {}): EngineSettings => ({
   ...store.engine,
   flushIntervalMs: 20,
@@ -24,19 +24,19 @@ describe('A node whose store cannot be used', () => {
     startsWithout({ good: lake(), bad: lake(own) }, code, hint);
 
   test(
-    'because nothing listens there',
+    'because nothing listens at the endpoint',
     () => without({ endpoint: 'http://127.0.0.1:9' }, /STORE_UNAVAILABLE/, /setting endpoint/),
     60_000,
   );
 
   test(
-    'because its name does not resolve',
+    'because its host name does not resolve',
     () => without({ endpoint: 'http://no-such-host.invalid' }, /STORE_UNAVAILABLE/, /setting endpoint/),
     60_000,
   );
 
   test(
-    'because it does not know the credentials',
+    'because it rejects the credentials',
     () => without({ secretAccessKey: 'wrong-secret' }, /STORE_DENIED/, /secretAccessKey/),
     60_000,
   );
@@ -57,7 +57,7 @@ describe('A node whose store cannot be used', () => {
   );
 
   test(
-    'because what answers is no store',
+    'because the endpoint is not an S3 store',
     () => answering(xml(200, HTML), (endpoint) => without({ endpoint }, /STORE_MISCONFIGURED/, /Check endpoint/)),
     60_000,
   );
@@ -76,18 +76,18 @@ describe('A node whose store cannot be used', () => {
 });
 
 test(
-  'A node does not start when the place is another one, or was emptied',
+  'A node does not start if the store location was changed or emptied',
   () => isNotTakenFor(lake({ prefix: 'another/' }), lake()),
   60_000,
 );
 
-describe('An object that somebody else has changed', () => {
+describe('An externally modified object', () => {
   test.each([
     ['deleted', 'SEGMENT_LOST'],
     ['cut short', 'CORRUPT'],
     ['changed in one bit', 'CORRUPT'],
   ] as const satisfies [Damage, string][])(
-    '%s is told as %s, and nothing else is touched by it',
+    '%s is reported as %s, and nothing else is affected',
     (damage, code) => damageIsTold({ ...store, engine: lake() }, damage, code),
     60_000,
   );

@@ -41,8 +41,8 @@ export async function configure(cwd: string, lake: EngineSettings): Promise<void
 }
 
 /**
- * A node whose store cannot be used starts, says in the log and on `/readyz` what is wrong and what to do, and serves
- * what lies elsewhere. What was acknowledged before is there again when the store can be used.
+ * Asserts that a node with an unusable store starts, reports the error and a hint in the log and on `/readyz`, and
+ * serves topics stored elsewhere. Records acknowledged earlier are readable again once the store is usable.
  */
 export async function startsWithout(
   { good, bad }: { readonly good: EngineSettings; readonly bad: EngineSettings },
@@ -74,7 +74,9 @@ export async function startsWithout(
   });
 }
 
-/** A node that was started without its store says so, and uses it by itself when it is healed. */
+/**
+ * Asserts that a node started without its store reports that, and starts using the store automatically after `heal`.
+ */
 export async function startsBefore(
   heal: () => Promise<void>,
   lake: EngineSettings,
@@ -100,7 +102,7 @@ export async function startsBefore(
   });
 }
 
-/** A node whose settings cannot be meant does not start; the command line says why, and what to do. */
+/** Asserts that a node with invalid settings does not start, and that the command prints the error and a hint. */
 export async function refusesToStart(lake: EngineSettings, code: string, hint: RegExp): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, lake);
@@ -114,7 +116,7 @@ export async function refusesToStart(lake: EngineSettings, code: string, hint: R
   });
 }
 
-/** A store that is another one than before, or was emptied, is not taken for the one of before. */
+/** Asserts that a different or emptied store is not mistaken for the previous one. */
 export async function isNotTakenFor(other: EngineSettings, before: EngineSettings): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, before);
@@ -126,11 +128,11 @@ export async function isNotTakenFor(other: EngineSettings, before: EngineSetting
 
 export type Damage = 'deleted' | 'cut short' | 'changed in one bit';
 
-/** What was done to the image of one segment behind the engine's back is told, and nothing else is touched by it. */
+/** Asserts that external damage to one segment's image is reported, and that nothing else is affected. */
 export async function damageIsTold(store: StoreAtHand, damage: Damage, code: string): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, store.engine);
-    // a segment each: a stop seals
+    // one segment per run, because stopping the node seals it
     await whileRunning(cwd, async (node) => void (await (await shardOf(node, 'lake')).append([batch('first')])));
     let meta: Meta | undefined;
     const node = await startIn(cwd, silentLogger, { wrapMeta: (opened) => (meta = opened) });
@@ -138,7 +140,7 @@ export async function damageIsTold(store: StoreAtHand, damage: Damage, code: str
       const shard = await shardOf(node, 'lake');
       const [first] = await shard.segments();
       const place = await vi.waitFor(async () => await imageOf(meta, first?.id ?? ''), { timeout: 30_000 });
-      // before there is anything else that may come to lie in the same file
+      // damage it before other data can be written to the same file
       await change(store, place, damage);
       await shard.append([batch('second')]);
     } finally {
@@ -151,7 +153,7 @@ export async function damageIsTold(store: StoreAtHand, damage: Damage, code: str
         const lake = await shardOf(again, 'lake');
         const error: unknown = await lake.read(0, { maxBytes: 1000 }).catch((reason: unknown) => reason);
         expect(error).toMatchObject({ code, hint: expect.stringMatching(/./) });
-        const { hint } = error as StorageError; // so it was found
+        const { hint } = error as StorageError; // checked by the assertion above
         expect((await lake.read(1, { maxBytes: 1000 })).next).toBe(2);
         expect(await lake.append([batch('third')])).toMatchObject({ base: 2 });
         const read = await command(['sub', 'lake', '--from', 'start', '--no-follow'], { node: again });
@@ -173,7 +175,7 @@ interface ImagePlace {
   readonly bytes: number;
 }
 
-/** @throws as long as the segment has none */
+/** @throws while the segment has no image yet */
 async function imageOf(meta: Meta | undefined, segment: string): Promise<ImagePlace> {
   const row = async (key: string): Promise<Uint8Array> => {
     const found = await meta?.get(`${LAKE_META}${key}`);

@@ -12,7 +12,7 @@ const run = promisify(execFile);
 const BUCKET = 'chaos';
 const DISK_BYTES = 64 * 1024 * 1024;
 
-/** On a server that the test has to itself, or through something in front of it. */
+/** Runs the stress test on a dedicated server, directly or through a proxy. */
 async function onServer(
   startServer: () => Promise<NativeS3Server>,
   disturb: (stage: Stage & { readonly server: NativeS3Server }) => Promise<void>,
@@ -40,8 +40,8 @@ async function onServer(
   }
 }
 
-describe('A store in trouble', () => {
-  test('that is killed in the middle of uploads and comes back: appends go on by themselves', async () => {
+describe('A failing store', () => {
+  test('that is killed during uploads and restarted: appends resume automatically', async () => {
     await onServer(startMinio, async ({ server, says, problems, ready }) => {
       await server.kill();
       await says(/STORE_UNAVAILABLE/);
@@ -51,7 +51,7 @@ describe('A store in trouble', () => {
     });
   }, 180_000);
 
-  test('that stands still for longer than a request may take', async () => {
+  test('that is paused for longer than the request timeout', async () => {
     await onServer(startMinio, async ({ server, says }) => {
       await server.pause();
       await says(/STORE_UNAVAILABLE/);
@@ -59,7 +59,7 @@ describe('A store in trouble', () => {
     });
   }, 180_000);
 
-  test('whose replies are lost, each third one', async () => {
+  test('that loses every third reply', async () => {
     let lose = (): void => {};
     await onServer(
       startMinio,
@@ -77,7 +77,7 @@ describe('A store in trouble', () => {
   }, 180_000);
 
   test.skipIf(process.getuid?.() !== 0)(
-    'whose disk is full until somebody makes room (needs root, to mount a small file system)',
+    'whose disk is full until space is freed (needs root, to mount a small file system)',
     async () => {
       const mount = await mkdtemp(join(tmpdir(), 'robust-full-store-'));
       await run('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', mount]);
@@ -88,7 +88,7 @@ describe('A store in trouble', () => {
           () => startVersitygw({ dir }),
           async ({ says }) => {
             const ballast = join(mount, 'ballast');
-            await writeFile(ballast, Buffer.alloc(DISK_BYTES)).catch(() => {}); // as much as there is room for
+            await writeFile(ballast, Buffer.alloc(DISK_BYTES)).catch(() => {}); // writes until the disk is full
             await says(/DISK_FULL|STORE_UNAVAILABLE/);
             await rm(ballast);
           },
@@ -101,7 +101,7 @@ describe('A store in trouble', () => {
     180_000,
   );
 
-  test('that refuses our credentials for a while', async () => {
+  test('that temporarily rejects our credentials', async () => {
     await onServer(startVersitygw, async ({ server, says }) => {
       await server.kill();
       await server.start({ secretAccessKey: 'another-secret' });

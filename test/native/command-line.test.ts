@@ -22,7 +22,7 @@ afterAll(async () => {
   await rm(cwd, { recursive: true, force: true });
 });
 
-/** A node that is started as a user does, with an S3 instance of these settings. */
+/** Starts a node as a user would, with an S3 instance with these settings. */
 async function started(name: string, settings: Readonly<Record<string, string>>): Promise<ServerProcess> {
   const lines = Object.entries(settings).map(([key, value]) => `    ${key}: ${value}\n`);
   await writeFile(
@@ -43,7 +43,7 @@ describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => 
   test.each([
     ['a bucket that does not exist', { bucket: 'no-such-bucket' }, /Create the bucket/],
     ['another region', { region: 'eu-north-1' }, /correct the region setting/],
-  ] as const)('says what is wrong with %s, and serves other topics', async (what, change, hint) => {
+  ] as const)('reports %s, and serves other topics', async (what, change, hint) => {
     const node = await started(`${name}-${what.length}`, { ...settingsOf(), ...change });
     try {
       await node.ready();
@@ -59,7 +59,7 @@ describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => 
     }
   });
 
-  test('says in its log and on /readyz that there are no credentials, and serves other topics', async () => {
+  test('reports missing credentials in its log and on /readyz, and serves other topics', async () => {
     vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
     vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(cwd, 'none'));
     vi.stubEnv('AWS_CONFIG_FILE', join(cwd, 'none'));

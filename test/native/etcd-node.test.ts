@@ -47,7 +47,7 @@ async function read(topic: string): Promise<string[]> {
   return stdout.split('\n').slice(0, -1);
 }
 
-test('a node with its metadata in etcd finds everything again after kill -9 of both', async () => {
+test('a node with its metadata in etcd recovers everything after kill -9 of both', async () => {
   await publish(['one', 'two']);
   await node.kill();
   await etcd.kill();
@@ -59,7 +59,7 @@ test('a node with its metadata in etcd finds everything again after kill -9 of b
   expect(await read('orders')).toEqual(all);
 });
 
-test('it serves the topics that it has open while etcd is away, says so, and is ready again by itself', async () => {
+test('a node serves its open topics while etcd is down, reports not ready, and recovers automatically', async () => {
   await publish(['one']);
   await etcd.kill();
   const isReady = async () => (await fetch(`http://127.0.0.1:${node.ports.admin}/readyz`)).ok;

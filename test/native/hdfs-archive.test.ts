@@ -16,8 +16,7 @@ import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
 const PATH = '/failover';
 /**
- * How a segment comes to the archive depends on its size: together with others, behind others in a file, in a file of
- * its own.
+ * A segment's size determines how it is archived: batched with others, appended to a shared file, or in its own file.
  */
 const TOPICS = {
   small: { after: '500ms', segmentBytes: '64KiB', load: { inFlight: 4 } },
@@ -25,7 +24,7 @@ const TOPICS = {
   large: { after: '3s', segmentBytes: '3MiB', load: { inFlight: 2, valueBytes: 16_384 } },
 } as const;
 
-/** A DataNode that writes for us asks each NameNode once for its next block. */
+/** Makes a DataNode that writes for us ask each NameNode only once for its next block. */
 const GIVES_UP = { 'dfs.client.failover.max.attempts': 1, 'dfs.blocksize': 4 * 1024 * 1024 };
 
 const RULES = Object.entries(TOPICS).map(
@@ -42,7 +41,7 @@ admin: { port: 0 }
 brokers: { mqtt: { port: 0 }, kafka: { port: 0 } }
 `;
 
-test('a node archives on when the active NameNode is killed: nothing is lost, and nothing is left', async () => {
+test('a node keeps archiving when the active NameNode is killed, without data loss or orphan files', async () => {
   const pair = await startHdfsPair({ automatic: true });
   try {
     await archiveThroughAFailover(pair);
@@ -51,12 +50,12 @@ test('a node archives on when the active NameNode is killed: nothing is lost, an
   }
 }, 240_000);
 
-describe('A segment of 40 MiB that is on its way when the active NameNode is killed', () => {
+describe('A 40 MiB segment that is being uploaded when the active NameNode is killed', () => {
   test.each([
     ['by a DataNode that asks the other one then', {}, false],
     ['by a DataNode that gives up at the end of a block', GIVES_UP, true],
   ] as const)(
-    '%s, is archived as soon as the other one serves',
+    '%s, is archived as soon as the other NameNode is active',
     async (what, settings, breaks) => {
       const pair = await startHdfsPair({ automatic: true, settings });
       try {
@@ -70,7 +69,7 @@ describe('A segment of 40 MiB that is on its way when the active NameNode is kil
 });
 
 const HUGE_MIB = 40;
-/** It is full before it is old enough. */
+/** The segment fills up before it is old enough to be archived. */
 const HUGE = `  - { match: "huge", archive: { to: lake, after: 10s, keepLocal: 0 }, segment: { bytes: ${HUGE_MIB}MiB } }`;
 
 async function killWhileOneIsUnderway(pair: HdfsPair, what: string, breaks: boolean): Promise<void> {
@@ -109,7 +108,7 @@ async function killWhileOneIsUnderway(pair: HdfsPair, what: string, breaks: bool
   });
 }
 
-/** Waits until a segment is archived, or half of it has been sent once more after its stream broke. */
+/** Waits until a segment is archived, or half of it has been resent after its stream broke. */
 async function sentAgain({ storage }: RunningNode, base: number, sinceKill: () => number): Promise<string> {
   let broken: number | undefined;
   for (;;) {
@@ -123,7 +122,7 @@ async function sentAgain({ storage }: RunningNode, base: number, sinceKill: () =
   }
 }
 
-/** Waits until a part of a segment, and not all of it, has been sent. */
+/** Waits until a segment is partly uploaded. */
 async function underway({ storage }: RunningNode): Promise<{ readonly base: number; readonly ofBytes: number }> {
   for (;;) {
     const [{ moving } = {}] = (await storage.archiveStatus('huge')).shards;
@@ -172,7 +171,7 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
         await untilAllArchived(shard);
         await producer.check();
       }
-      // the life that was in the middle of it tidies up itself
+      // the node cleans up after the interrupted uploads without a restart
       await nothingIsLeft(await theActive(pair), meta);
       await active.start();
       await node.stop();
@@ -187,7 +186,7 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
   });
 }
 
-/** Waits for a segment in the archive that begins at the offset or above. */
+/** Waits for an archived segment that starts at or above the offset. */
 async function untilArchived(shard: Shard, from: number): Promise<void> {
   await vi.waitFor(
     async () => {
@@ -208,8 +207,8 @@ async function untilAllArchived(shard: Shard): Promise<void> {
 }
 
 /**
- * In HDFS there is nothing but what a row of Meta leads to, the mark and the manifests, once what is in doubt has been
- * swept.
+ * Asserts that, once uploads with unknown outcome have been swept, HDFS holds only the files referenced in Meta, the
+ * marker and the manifests.
  */
 async function nothingIsLeft(nameNode: PairedNameNode, meta: Meta | undefined): Promise<void> {
   const [cluster = ''] = await namesBelow(nameNode, PATH).then((names) => names.map((name) => name.split('/')[0]));
@@ -221,7 +220,7 @@ async function nothingIsLeft(nameNode: PairedNameNode, meta: Meta | undefined): 
       const objects = ['medium', ...rows, ...(await manifestsOf(meta)).map(manifestObject)];
       const known = objects.map((object) => paths.of(`${cluster}/${object}`).slice(root.length + 1));
       const names = await namesBelow(nameNode, root);
-      // of directories those stay that every life has
+      // the directories that every run of the node creates may remain
       const strays = names.filter((name) => !known.includes(name) && !/^(tmp|tmp\/[^/]+|probe)\/$/.test(name));
       expect(strays).toEqual([]);
       expect(known.filter((name) => !names.includes(name))).toEqual([]);

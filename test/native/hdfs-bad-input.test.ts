@@ -21,10 +21,10 @@ import { type EngineSettings, timeToAcknowledge, underStress } from './stress.ts
 
 const PATH = '/inputs';
 const HTML = '<html><body>It works!</body></html>';
-/** As Hadoop says it of a port of RPC. */
+/** Hadoop's response on an RPC port. */
 const RPC_PORT =
   'It looks like you are making an HTTP request to a Hadoop IPC port. This is not the correct port for the web interface on this daemon.\r\n';
-/** As a NameNode with security on says them. */
+/** The responses of a NameNode with security enabled. */
 const TOKEN =
   'token (token for robust: HDFS_DELEGATION_TOKEN owner=robust, renewer=robust, realUser=, issueDate=1795871049423, maxDate=1796475849423, sequenceNumber=7, masterKeyId=2)';
 const EXPIRED = refusal(403, 'InvalidToken', `${TOKEN} is expired, current time: 2026-11-28 13:04:09,423+0000`);
@@ -37,7 +37,7 @@ const NO_TICKET = text(401, '<html><body><h2>HTTP ERROR 401 Authentication requi
 let server: HdfsServer;
 let front: LittleServer;
 beforeAll(async () => {
-  // it belongs to who runs it: others have the rights that files and directories give them
+  // the user who runs HDFS is its superuser; other users are subject to file and directory permissions
   server = await startHdfs({ settings: { 'dfs.permissions.enabled': true, 'hadoop.http.staticuser.user': 'nobody' } });
   front = await littleServer(text(500, ''));
 });
@@ -52,7 +52,7 @@ const behind = (answer: Answer, own: EngineSettings = {}): EngineSettings => {
   return lake({ nameNodes: [front.address], ...own });
 };
 
-/** Without security HDFS hears no token: what is in front of it knows whose it is. */
+/** HDFS without security ignores tokens, so this proxy maps the token to a user. */
 const knowing =
   (token: () => string): Answer =>
   (request, response) => {
@@ -68,16 +68,16 @@ describe('A node whose HDFS cannot be used', () => {
   const without = (bad: EngineSettings, code: RegExp, hint: RegExp): Promise<void> =>
     startsWithout({ good: lake(), bad }, code, hint);
 
-  test('because nothing listens there', () =>
+  test('because nothing listens at the address', () =>
     without(lake({ nameNodes: ['http://127.0.0.1:9'] }), /STORE_UNAVAILABLE.*ECONNREFUSED/s, /Check nameNodes/));
 
-  test('because its name does not resolve', () =>
+  test('because its host name does not resolve', () =>
     without(lake({ nameNodes: ['http://no-such-host.invalid:9870'] }), /STORE_UNAVAILABLE/, /Check nameNodes/));
 
-  test('because the user may not go there', () =>
+  test('because the user lacks permission', () =>
     without(lake({ user: 'mallory' }), /STORE_DENIED.*user=mallory/s, /hdfs dfs -chown/));
 
-  test('because HDFS without security hears no token, and we are nobody to it', () =>
+  test('because HDFS without security ignores the token and treats us as the user nobody', () =>
     without(lake({ user: undefined, delegationToken: 'means-nothing' }), /STORE_DENIED.*user=nobody/s, /another user/));
 
   const token = { user: undefined, delegationToken: 'a-token' };
@@ -101,14 +101,14 @@ describe('A node whose HDFS cannot be used', () => {
     ['it wants everything somewhere else', text(302, '', { location: '/login' })],
   ])('because %s', (_, answer) => without(behind(answer), /STORE_MISCONFIGURED/, /Check nameNodes and path/));
 
-  test('because a file is where the directory should be', async () => {
+  test('because the path is a file instead of a directory', async () => {
     expect(await put(server.nameNode, '/a-file', 'x', { user: 'root' })).toBe('created');
     const remove = async (): Promise<void> =>
       void (await at(server.nameNode, 'DELETE', '/a-file?op=DELETE&user.name=root'));
     await startsBefore(remove, lake({ path: '/a-file' }), /STORE_MISCONFIGURED/, /Check nameNodes and path/);
   });
 
-  test('because the file of its token is not there yet', () =>
+  test('because its token file does not exist yet', () =>
     inFolder(async (folder) => {
       const file = join(folder, 'token');
       const own = { path: '/later', user: undefined, delegationTokenFile: file };
@@ -119,7 +119,7 @@ describe('A node whose HDFS cannot be used', () => {
       await startsBefore(() => writeFile(file, 'first\n'), bad, /STORE_DENIED.*ENOENT/s, /GETDELEGATIONTOKEN/);
     }));
 
-  test('because a DataNode cannot be reached by the name that it has', async () => {
+  test('because a DataNode is unreachable under its advertised name', async () => {
     const gone = await nowhere();
     const bad = behind(
       passOnTo(server.nameNode.httpAddress, (location) => `${gone}${location.pathname}${location.search}`),
@@ -132,7 +132,7 @@ describe('A node whose HDFS cannot be used', () => {
   });
 });
 
-test('A node that starts in safe mode, and for the first time, says so and goes on when it ends', async () => {
+test('A node that first starts while HDFS is in safe mode reports it, and continues when safe mode ends', async () => {
   await server.nameNode.safeMode('enter');
   const leave = () => server.nameNode.safeMode('leave');
   try {
@@ -142,7 +142,7 @@ test('A node that starts in safe mode, and for the first time, says so and goes 
   }
 });
 
-test('A node that writes waits while its token has expired, and goes on by itself when another one is written into its file', async () => {
+test('A writing node waits while its token is expired, and resumes automatically when the token file is updated', async () => {
   let known = 'first';
   const secured = knowing(() => known);
   await inFolder(async (folder) => {
@@ -163,7 +163,7 @@ test('A node that writes waits while its token has expired, and goes on by itsel
   });
 });
 
-test('A node that writes waits while its token has expired, and while DataNodes cannot be reached, and loses nothing', async () => {
+test('A writing node waits while its token is expired or DataNodes are unreachable, and loses nothing', async () => {
   const gone = await nowhere();
   const well = passOnTo(server.nameNode.httpAddress);
   await underStress(behind(well), async ({ live, says }) => {
@@ -177,7 +177,7 @@ test('A node that writes waits while its token has expired, and while DataNodes 
   });
 });
 
-describe('A node whose settings cannot be meant does not start', () => {
+describe('A node with invalid settings does not start', () => {
   test.each([
     ['the address has no scheme', { nameNodes: ['nn1:9870'] }, /scheme, host and the port of WebHDFS/],
     ['there are a user and a token', { delegationToken: 'x' }, /Set only one of them/],
@@ -187,10 +187,10 @@ describe('A node whose settings cannot be meant does not start', () => {
     ['the module is not there', { authorize: './no-such.js' }, /there is no file .*no-such\.js/],
   ])('because %s', (_, own, hint) => refusesToStart(lake(own), 'CONFIG_VALUE', hint));
 
-  test('because the directory is another one, or was emptied', () => isNotTakenFor(lake({ path: '/another' }), lake()));
+  test('because the directory was changed or emptied', () => isNotTakenFor(lake({ path: '/another' }), lake()));
 });
 
-describe('Each verb of archive says what is wrong with HDFS, and what to do, and ends,', () => {
+describe('Every archive subcommand reports the error with a hint and exits, on an HDFS', () => {
   test.each([
     ['where nothing listens', { nameNodes: ['http://127.0.0.1:9'] }, undefined, 'STORE_UNAVAILABLE', /Check nameNodes/],
     [
@@ -215,12 +215,12 @@ describe('Each verb of archive says what is wrong with HDFS, and what to do, and
   );
 });
 
-describe('A file that somebody else has changed', () => {
+describe('An externally modified file', () => {
   test.each([
     ['deleted', 'SEGMENT_LOST'],
     ['cut short', 'CORRUPT'],
     ['changed in one bit', 'CORRUPT'],
-  ] as const satisfies [Damage, string][])('%s is told as %s, and nothing else is touched by it', (damage, code) =>
+  ] as const satisfies [Damage, string][])('%s is reported as %s, and nothing else is affected', (damage, code) =>
     damageIsTold(storeOn(server, { path: PATH }), damage, code),
   );
 });

@@ -9,10 +9,10 @@ import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { lakeOn } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
-/** A DataNode may have been in the middle of asking the NameNode, and say it first. */
+/** A DataNode that was in the middle of calling the NameNode may report the failure first. */
 const GONE = /STORE_UNAVAILABLE.*(Check nameNodes|Check the NameNode)/s;
 
-describe('An HDFS in trouble, and a node that writes to it and archives to it:', () => {
+describe('A node writes and archives to a failing HDFS:', () => {
   let server: HdfsServer;
   beforeAll(async () => {
     server = await startHdfs();
@@ -25,7 +25,7 @@ describe('An HDFS in trouble, and a node that writes to it and archives to it:',
     both: () => server,
   };
 
-  test.each(['the DataNode', 'the NameNode', 'both'] as const)('%s is killed, and started again', async (what) => {
+  test.each(['the DataNode', 'the NameNode', 'both'] as const)('%s is killed and restarted', async (what) => {
     await underStress(lakeOn(server, { path: '/kill' }), async ({ live, says, ready }) => {
       const target = daemons[what]();
       await target.kill();
@@ -36,7 +36,7 @@ describe('An HDFS in trouble, and a node that writes to it and archives to it:',
     });
   });
 
-  test('safe mode is entered, and left', async () => {
+  test('HDFS enters and leaves safe mode', async () => {
     await underStress(lakeOn(server, { path: '/safe' }), async ({ live, says, ready }) => {
       await server.nameNode.safeMode('enter');
       await says(/STORE_UNAVAILABLE.*safe mode.*dfsadmin -safemode leave/s);
@@ -46,11 +46,11 @@ describe('An HDFS in trouble, and a node that writes to it and archives to it:',
     });
   });
 
-  test('the DataNode is full, and has room again', async () => {
+  test('the DataNode is full, then has free space again', async () => {
     await underStress(lakeOn(server, { path: '/full' }), async ({ live, says, problems }) => {
       await server.dataNode.kill();
       await server.dataNode.start({ capacityBytes: 0 });
-      // A NameNode that finds no DataNode with room to lead a CREATE to says so as it does of one that is away.
+      // When no DataNode has space for a CREATE, the NameNode reports the same error as when the DataNode is down.
       await says(
         /DISK_FULL.*Free space on the DataNodes|STORE_UNAVAILABLE.*DataNodes are running and have free space/s,
       );
@@ -64,14 +64,14 @@ describe('An HDFS in trouble, and a node that writes to it and archives to it:',
 
 const run = promisify(execFile);
 const DISK_BYTES = 64 * 1024 * 1024;
-/** As much as the disk has is given, in small blocks. */
+/** Lets HDFS use the whole disk, in small blocks. */
 const SMALL_DISK = {
   'dfs.blocksize': 1024 * 1024,
   'dfs.datanode.round-robin-volume-choosing-policy.additional-available-space': 0,
 };
 
 test.skipIf(process.getuid?.() !== 0)(
-  'An HDFS whose disk is full until somebody makes room (needs root, to mount a small file system)',
+  'An HDFS whose disk is full until space is freed (needs root, to mount a small file system)',
   async () => {
     const mount = await mkdtemp(join(tmpdir(), 'robust-full-hdfs-'));
     await run('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', mount]);
@@ -81,8 +81,8 @@ test.skipIf(process.getuid?.() !== 0)(
       try {
         await underStress(lakeOn(server, { path: '/disk' }), async ({ live, says, problems }) => {
           const ballast = join(mount, 'ballast');
-          await writeFile(ballast, Buffer.alloc(DISK_BYTES)).catch(() => {}); // as much as there is room for
-          // now and then a small block finds a place, and for a moment all is well
+          await writeFile(ballast, Buffer.alloc(DISK_BYTES)).catch(() => {}); // writes until the disk is full
+          // occasionally a small block still fits, and the node is briefly healthy
           await says(/DISK_FULL|STORE_UNAVAILABLE/);
           console.log(`the disk is full: ${(await problems()).slice(0, 400)}`);
           await rm(ballast);
@@ -91,7 +91,7 @@ test.skipIf(process.getuid?.() !== 0)(
             console.log(`there is room on the disk again: acknowledged after ${itself} ms`);
             return;
           }
-          // it gives up a disk to which it could not write, and ends with its last one
+          // a DataNode drops a disk after a failed write, and exits when it has none left
           await server.dataNode.kill();
           await server.dataNode.start();
           console.log(`the DataNode was started again: acknowledged after ${await timeToAcknowledge(live)} ms`);

@@ -4,14 +4,14 @@ import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/se
 import { clientOf, lakeOn, theActive } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
-describe('A pair of NameNodes that fails over by itself, and a node that writes to it and archives to it:', () => {
+describe('A node writes and archives to a NameNode pair with automatic failover:', () => {
   let pair: HdfsPair;
   beforeAll(async () => {
     pair = await startHdfsPair({ automatic: true });
   }, 120_000);
   afterAll(() => pair?.stop());
 
-  test('the active one is killed', async () => {
+  test('the active NameNode is killed', async () => {
     const active = await theActive(pair);
     try {
       await underStress(lakeOn(pair, { path: '/killed' }), async ({ live }) => {
@@ -19,12 +19,12 @@ describe('A pair of NameNodes that fails over by itself, and a node that writes 
         console.log(`an append was acknowledged ${await timeToAcknowledge(live)} ms after the kill`);
       });
     } finally {
-      await active.kill(); // if it has not come so far
+      await active.kill(); // in case the test failed before the kill
       await active.start();
     }
   });
 
-  test('the active one stands still, and comes back when the other one has taken over', async () => {
+  test('the active NameNode is paused, and resumes after the other has taken over', async () => {
     const active = await theActive(pair);
     await underStress(lakeOn(pair, { path: '/paused' }), async ({ live, logs }) => {
       await active.pause();
@@ -41,13 +41,13 @@ describe('A pair of NameNodes that fails over by itself, and a node that writes 
       await active.resume();
       await believesTheRightOne([active, other], '/made-since');
     });
-    // when the journal has told it that it is not active any more it ends
+    // a NameNode exits when it learns from the journal that it is no longer active
     await active.kill();
     await active.start();
   });
 });
 
-/** The first one may still take itself for active, and has not heard of the directory. */
+/** The first NameNode may still consider itself active, and does not know the directory. */
 async function believesTheRightOne(nameNodes: readonly PairedNameNode[], path: string): Promise<void> {
   const client = clientOf(nameNodes);
   try {

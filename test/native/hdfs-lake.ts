@@ -6,7 +6,7 @@ import { settingsOf } from '../../engines/hdfs/test/support/settings.ts';
 import type { HdfsPair, HdfsServer, PairedNameNode } from '../support/servers/hdfs-server.ts';
 import type { EngineSettings } from './stress.ts';
 
-/** As a user would set the engine up on this server. */
+/** The engine settings that a user would choose for this server. */
 export function lakeOn({ nameNodes }: Pick<HdfsServer, 'nameNodes'>, own: EngineSettings = {}): EngineSettings {
   return {
     use: 'hdfs',
@@ -18,7 +18,7 @@ export function lakeOn({ nameNodes }: Pick<HdfsServer, 'nameNodes'>, own: Engine
   };
 }
 
-/** Also when the other one is just taking over. */
+/** Returns the active NameNode, waiting for a failover in progress. */
 export async function theActive(pair: HdfsPair): Promise<PairedNameNode> {
   return await vi.waitFor(
     async () => {
@@ -30,7 +30,7 @@ export async function theActive(pair: HdfsPair): Promise<PairedNameNode> {
   );
 }
 
-/** Asks them as the engine does, in this order. */
+/** A client that calls the NameNodes as the engine does, in this order. */
 export function clientOf(nameNodes: readonly Pick<PairedNameNode, 'httpAddress'>[]): WebHdfs {
   return new WebHdfs({
     nameNodes: checkSettings(settingsOf({ nameNodes: nameNodes.map(({ httpAddress }) => httpAddress) })),

@@ -12,7 +12,7 @@ import { lakeOn } from './hdfs-lake.ts';
 import { Log, shardOf } from './stress.ts';
 
 const USER = 'root';
-/** Each is acknowledged before the next one is sent: an append of its own to the file of the log. */
+/** Each record is acknowledged before the next is sent, so each is a separate append to the log file. */
 const RECORDS = 30;
 const TOPICS = ['lake', 'elsewhere'];
 const recordOf = (i: number): string => `${i}-`.padEnd(1000, 'x');
@@ -23,7 +23,7 @@ beforeAll(async () => {
 });
 afterAll(() => server?.stop());
 
-/** The files of the log below a path, of all lives. */
+/** The log files below a path, from all runs of the node. */
 async function logFiles(path: string): Promise<string[]> {
   return (await namesBelow(server.nameNode, path))
     .filter((name) => /~log~/.test(name))
@@ -37,13 +37,13 @@ async function damageFile(path: string, damage: Damage): Promise<void> {
     return;
   }
   const before = await bytesOf(server.nameNode, path, `&user.name=${USER}`);
-  // in a record: what stands between two appends is for people
+  // damage a record: the bytes between two appends are only there for human readers
   const middle = before.indexOf(recordOf(RECORDS / 2)) + 10;
   const after = damage === 'cut short' ? before.subarray(0, middle) : before.with(middle, 4 ^ (before[middle] ?? 0));
   expect(await put(server.nameNode, path, after, { overwrite: true, user: USER })).toBe('created');
 }
 
-/** A node as a user starts it, killed when each topic has records that were acknowledged, and lie in the log alone. */
+/** Starts a node as a user would, and kills it when each topic has acknowledged records that exist only in the log. */
 async function writeAndDie(cwd: string): Promise<void> {
   const node = new ServerProcess({ data: join(cwd, 'data'), config: join(cwd, 'robust.yaml'), cwd });
   try {
@@ -60,7 +60,7 @@ async function writeAndDie(cwd: string): Promise<void> {
   }
 }
 
-/** What can be read from the beginning on, and how that ends. */
+/** Reads from the start as far as possible. Returns the values and the error that stopped the read, if any. */
 async function readAsFarAsItGoes(shard: Shard): Promise<{ readonly values: string[]; readonly error: unknown }> {
   const values: string[] = [];
   try {
@@ -79,13 +79,13 @@ async function readAsFarAsItGoes(shard: Shard): Promise<{ readonly values: strin
   }
 }
 
-describe('A file of the log with what was acknowledged, and lies nowhere else, that somebody has', () => {
+describe('A log file with the only copy of acknowledged records that was externally', () => {
   test.each([
     ['deleted', 'SEGMENT_LOST'],
     ['cut short', 'CORRUPT'],
     ['changed in one bit', 'CORRUPT'],
   ] as const satisfies [Damage, string][])(
-    '%s while the node was dead is told as %s, and other topics go on',
+    '%s while the node was down is reported as %s, and other topics keep working',
     async (damage, code) => {
       await inFolder(async (cwd) => {
         const path = `/log-${damage.replaceAll(' ', '-')}`;
@@ -105,16 +105,16 @@ describe('A file of the log with what was acknowledged, and lies nowhere else, t
             expect(values).toEqual(values.map((_, i) => recordOf(i)));
             for (const told of [await readyz(node), log.text]) {
               expect(told).toMatch(code);
-              expect(told).toContain((error as StorageError).hint); // it has one, as was just found
+              expect(told).toContain((error as StorageError).hint); // the hint exists, as asserted above
             }
             await expect(lake.append([batch('more')])).rejects.toMatchObject({ code });
-            // what lies elsewhere, and what has nothing in that file
+            // topics on other engines, and topics without data in that file, keep working
             const elsewhere = await shardOf(node, 'elsewhere');
             expect(await valuesOf(elsewhere)).toEqual(Array.from({ length: RECORDS }, (_, i) => recordOf(i)));
             expect(await elsewhere.append([batch('more')])).toMatchObject({ base: RECORDS });
             await node.storage.createTopic('lake2', { overrides: { engine: 'lake' } });
             expect(await (await shardOf(node, 'lake2')).append([batch('b')])).toMatchObject({ base: 0 });
-            // by an operator's word it goes on, behind all that was acknowledged
+            // once an operator accepts the loss, appends continue after the last acknowledged offset
             const [lost] = await node.storage.acceptLosses('lake');
             expect(lost).toMatchObject({ shard: 0, end: expect.any(Number) });
             const { base } = await lake.append([batch('after')]);

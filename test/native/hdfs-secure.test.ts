@@ -13,7 +13,7 @@ const SPNEGO = join(import.meta.dirname, '../../engines/hdfs/examples/spnego.mjs
 let hdfs: SecureHdfs;
 beforeAll(async () => {
   hdfs = await startSecureHdfs();
-  // as an operator does
+  // create the directory as an operator would
   hdfs.become('nn');
   await hdfs.ask('PUT', '/robust?op=MKDIRS');
   await hdfs.ask('PUT', '/robust?op=SETOWNER&owner=robust');
@@ -24,7 +24,7 @@ afterAll(() => hdfs?.stop());
 const lake = (own: EngineSettings): EngineSettings =>
   lakeOn(hdfs.server, { user: undefined, caFile: hdfs.caFile, patienceMs: '600ms', ...own });
 
-/** Each a life of one node: what one has acknowledged, all after it have. */
+/** Runs one node once per entry. Records acknowledged in one run must be present in all later runs. */
 async function lives(...runs: readonly (readonly [EngineSettings, (life: Life) => Promise<void>])[]): Promise<void> {
   await inFolder(async (cwd) => {
     const before: Producer[] = [];
@@ -33,7 +33,7 @@ async function lives(...runs: readonly (readonly [EngineSettings, (life: Life) =
       const log = new Log();
       const node = await startIn(cwd, log);
       try {
-        // a shard each: a producer knows what belongs there
+        // one shard per run, because a producer checks the whole content of its shard
         const names = ['live', 'old'] as const;
         for (const [i, producer] of before.entries()) await producer.check(await shardOf(node, names[i] ?? 'live'));
         const producer = new Producer(await shardOf(node, names[before.length] ?? 'live'), `life-${before.length}`);
@@ -59,7 +59,7 @@ interface Life {
   says(what: RegExp): Promise<void>;
 }
 
-test('TLS: a certificate of an authority that is not known is told, and what was written over TLS is there again when it is known', async () => {
+test('TLS: a certificate from an untrusted authority is reported, and data written over TLS is readable once it is trusted', async () => {
   const delegationToken = await hdfs.token();
   await startsWithout(
     { good: lake({ delegationToken }), bad: lake({ delegationToken, caFile: undefined }) },
@@ -68,7 +68,7 @@ test('TLS: a certificate of an authority that is not known is told, and what was
   );
 });
 
-test('delegation token: one that is cancelled under a running node is told, and nothing acknowledged is lost with the next one', async () => {
+test('delegation token: cancelling it under a running node is reported, and nothing acknowledged is lost with the next token', async () => {
   const [first, second] = [await hdfs.token(), await hdfs.token()];
   await lives(
     [
@@ -82,7 +82,7 @@ test('delegation token: one that is cancelled under a running node is told, and 
   );
 });
 
-test('SPNEGO: the module in the examples writes and reads with a ticket for each request, as the user of its keytab', async () => {
+test("SPNEGO: the example module writes and reads with a ticket per request, as its keytab's user", async () => {
   await lives(
     [lake({ authorize: SPNEGO, path: '/robust/spnego' }), async () => {}],
     [lake({ authorize: SPNEGO, path: '/robust/spnego' }), async () => {}],

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { put } from '../support/servers/hdfs-request.ts';
 import { startHdfs } from '../support/servers/hdfs-server.ts';
 
-describe('HDFS as processes, in a directory of their own', () => {
+describe('HDFS as processes, in a dedicated directory', () => {
   let dir: string;
   beforeEach(async () => {
     dir = await mkdtemp(join(tmpdir(), 'robust-hdfs-test-'));
@@ -19,14 +19,14 @@ describe('HDFS as processes, in a directory of their own', () => {
     await rm(dir, { recursive: true, force: true });
   });
 
-  test('a start that fails says what the daemon said, and leaves nothing', async () => {
+  test("a failed start reports the daemon's output and leaves nothing behind", async () => {
     const failing = startHdfs({ settings: { 'dfs.namenode.name.dir': 'file:///dev/null/nowhere' } });
     await expect(failing).rejects.toThrow(/^nn1 of HDFS has ended\. It said:\n.*\/dev\/null\/nowhere/s);
     expect(await readdir(dir)).toEqual([]);
     expect(await running(dir)).toEqual([]);
   });
 
-  test("with Hadoop's own settings permissions count", async () => {
+  test("Hadoop's default settings enforce permissions", async () => {
     const strange = { 'hadoop.http.staticuser.user': 'nobody' };
     const own = { 'hadoop.http.staticuser.user': userInfo().username };
     for (const settings of [strange, own]) {
@@ -40,7 +40,7 @@ describe('HDFS as processes, in a directory of their own', () => {
     }
   });
 
-  test.each(['exit', 'SIGKILL'] as const)('daemons end with the process that started them: %s', async (how) => {
+  test.each(['exit', 'SIGKILL'] as const)('daemons exit with the process that started them: %s', async (how) => {
     const code = `
       const { startHdfs } = await import('${join(import.meta.dirname, '../support/servers/hdfs-server.ts')}');
       await startHdfs();

@@ -8,7 +8,7 @@ import { timeToAcknowledge, underStress } from './stress.ts';
 const STANDBY = /STORE_UNAVAILABLE.*state standby/s;
 const HINT = /List all NameNodes of the cluster in nameNodes, and make sure that one of them is active/;
 
-describe('A pair of NameNodes that fails over when it is told to, and a node', () => {
+describe('With a NameNode pair with manual failover, a node', () => {
   let pair: HdfsPair;
   beforeAll(async () => {
     pair = await startHdfsPair();
@@ -20,7 +20,7 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
     const [first, second] = pair.nameNodes;
     return { active, standby: active === first ? second : first };
   };
-  /** As an operator does it. */
+  /** Fails over as an operator would. */
   const failOver = async (): Promise<void> => {
     const { active, standby } = await roles();
     await active.transition('standby');
@@ -29,17 +29,17 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
   const only = (nameNode: PairedNameNode, path: string) =>
     lakeOn({ nameNodes: [nameNode] }, { path, patienceMs: '600ms' });
 
-  test('that knows only the standby starts, says so, and finds what was acknowledged when it knows both again', async () => {
+  test('that knows only the standby starts, reports it, and finds the acknowledged records once it knows both again', async () => {
     const { standby } = await roles();
     await startsWithout({ good: lakeOn(pair, { path: '/both' }), bad: only(standby, '/both') }, STANDBY, HINT);
   });
 
-  test('that knows only the standby, and starts for the first time, goes on by itself when that one becomes active', async () => {
+  test('that knows only the standby at its first start continues automatically when that NameNode becomes active', async () => {
     const { standby } = await roles();
     await startsBefore(failOver, only(standby, '/first'), STANDBY, HINT);
   });
 
-  test('that knows only the active one waits while it is standby, and goes on when it is active again', async () => {
+  test('that knows only the active NameNode waits while it is standby, and continues when it is active again', async () => {
     const { active } = await roles();
     await underStress(only(active, '/alone'), async ({ live, says, ready, problems }) => {
       await failOver();
@@ -51,7 +51,7 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
     });
   });
 
-  test('that knows both believes neither that something is gone while one stood still through a failover, and the other one is down', async () => {
+  test('that knows both does not treat a path as missing while one NameNode was paused through a failover and the other is down', async () => {
     const { active, standby } = await roles();
     const client = clientOf([active, standby]);
     try {
@@ -61,8 +61,8 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
       await standby.kill();
       await active.resume();
       expect(await active.haState()).toBe('active');
-      // the first attempt shows it the journal, and it ends; a connection of before may be told otherwise than a new
-      // one
+      // the first attempt makes the NameNode contact the journal and exit; an existing connection may fail differently
+      // from a new one
       for (let i = 0; i < 3; i++)
         await expect(client.status('/made-since', {})).rejects.toThrow(/ECONNREFUSED|ECONNRESET/);
       await active.kill();
@@ -74,7 +74,7 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
         },
       );
       expect(await client.status('/never-made', {})).toBeUndefined();
-      // one is down, and the other one active without a doubt
+      // one NameNode is down, and the other is known to be active
       await (await roles()).standby.kill();
       expect(await client.status('/never-made', {})).toBeUndefined();
       expect(await client.delete('/never-made', { recursive: false })).toBe(false);
@@ -85,7 +85,7 @@ describe('A pair of NameNodes that fails over when it is told to, and a node', (
     }
   });
 
-  test('that knows both goes on when the roles are swapped', async () => {
+  test('that knows both continues when the roles are swapped', async () => {
     await underStress(lakeOn(pair, { path: '/swapped' }), async ({ live }) => {
       await failOver();
       console.log(`the roles were swapped: acknowledged ${await timeToAcknowledge(live)} ms after`);

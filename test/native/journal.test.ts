@@ -16,7 +16,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true, force: true });
 });
 
-test('a topic on the journal loses nothing when the node that serves it is killed, and then the next one, and is served by another within seconds', async () => {
+test('a journal topic loses nothing when its owner is killed twice in a row, and fails over within seconds', async () => {
   const brokers = nodes.ids.map((id) => `127.0.0.1:${nodes.node(id).ports.kafka}`);
   const kafka = new Kafka({
     clientId: 'c',

@@ -8,7 +8,7 @@ import { killedInTrouble } from './kills.ts';
 
 const BUCKET = 'kills';
 
-describe('a node that is killed while its store is in trouble has lost nothing, and doubled nothing', () => {
+describe('a node killed while its store is failing loses and duplicates nothing', () => {
   test('on MinIO', async () => {
     const server = await startMinio();
     try {
@@ -25,7 +25,7 @@ describe('a node that is killed while its store is in trouble has lost nothing, 
     const server = await startHdfs();
     try {
       await killedInTrouble(server, lakeOn(server, { orphanGraceMs: '1s' }), async () => {
-        // of lives that are over nothing is left that was not whole
+        // no incomplete files of earlier runs remain
         const lives = async (): Promise<string[]> =>
           (await namesBelow(server.nameNode, '/robust')).flatMap((name) => /\/tmp\/([^/]+)\//.exec(name)?.[1] ?? []);
         await eventually(lives, (left) => left.every((life) => life.startsWith('1-4-')));

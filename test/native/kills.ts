@@ -13,8 +13,8 @@ const LIVES = 3;
 const WRITERS = 8;
 const WRITES = 150;
 /**
- * HDFS closes a file that it was killed in the middle of a minute after it is back, or two; until then the shard cannot
- * be opened.
+ * If HDFS is killed while writing a file, it closes the file one or two minutes after its restart. Until then the shard
+ * cannot be opened.
  */
 const BEGINS_WITHIN_MS = 300_000;
 
@@ -26,7 +26,7 @@ topics:
 storage: { maintenanceIntervalMs: 100, deleteGraceMs: 100, recoverTimeoutMs: 3s }
 `;
 
-/** A server whose trouble the node is killed in. */
+/** A store server that is made to fail before the node is killed. */
 export interface Troubled {
   kill(): Promise<void>;
   start(): Promise<void>;
@@ -35,9 +35,9 @@ export interface Troubled {
 }
 
 /**
- * A node under load is killed three times while its store stands still or is gone: it has lost nothing, and doubled
- * nothing.
- * @param afterwards what else has to hold, with the node running again
+ * Kills a node under load three times while its store is paused or down, and asserts that nothing is lost or
+ * duplicated.
+ * @param afterwards further assertions, made with the node running again
  */
 export async function killedInTrouble(
   server: Troubled,
@@ -58,7 +58,7 @@ class Lives {
   readonly #sent = new Set<string>();
   readonly #server: Troubled;
   readonly #cwd: string;
-  /** The same in each life. */
+  /** The same in every run. */
   #ports: Ports | undefined;
 
   constructor(server: Troubled, cwd: string) {
@@ -66,14 +66,14 @@ class Lives {
     this.#cwd = cwd;
   }
 
-  /** A node under load, killed while its store stands still or is gone. */
+  /** Runs a node under load, and kills it while its store is paused or down. */
   async live(round: number): Promise<void> {
     const node = this.#node();
     let isDone = false;
     const writers: Promise<void>[] = [];
     const producers: Producer[] = [];
     try {
-      await node.ready(); // also while the store does not answer
+      await node.ready(); // the node must start even while the store is unresponsive
       this.#ports = node.ports;
       if (round > 0) await (round % 2 === 1 ? this.#server.resume() : this.#server.start());
       const kafka = new Kafka({
@@ -107,7 +107,10 @@ class Lives {
     }
   }
 
-  /** All that was acknowledged is there, where it was said to be, and nothing is there twice or from nowhere. */
+  /**
+   * Asserts that every acknowledged record is at its acknowledged offset, with no duplicates and no records that were
+   * never sent.
+   */
   async check(afterwards: () => Promise<void>): Promise<void> {
     const node = this.#node();
     try {
@@ -148,7 +151,7 @@ class Lives {
     return TOPICS.map((topic) => this.#acknowledged.get(topic)?.size ?? 0);
   }
 
-  /** Sends values, none a second time, until the node or the caller ends it. */
+  /** Sends values, each only once, until the node dies or the caller stops it. */
   async #write(producer: Producer, topic: string, name: string, isDone: () => boolean): Promise<void> {
     for (let i = 0; !isDone(); i++) {
       const value = `${name}-${i}`;
@@ -157,7 +160,7 @@ class Lives {
         const [reply] = await producer.send({ topic, acks: -1, messages: [{ value, partition: 0 }] });
         if (reply?.baseOffset !== undefined) this.#acknowledged.get(topic)?.set(Number(reply.baseOffset), value);
       } catch {
-        // it may be there once: it is not sent again
+        // the value may have been stored, so do not resend it
         await new Promise((resolve) => setTimeout(resolve, 20));
       }
     }

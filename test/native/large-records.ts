@@ -6,12 +6,12 @@ import { KafkaWire } from '../support/kafka-wire.ts';
 
 const VALUE_BYTES = 128 * 1024;
 const VALUES_PER_SEND = 4;
-/** A fetch of few of them at once. */
+/** Limits a fetch to a few records. */
 const FETCH_BYTES = 1024 * 1024;
 
 /**
- * Records that are large, so that much is written and compared in little time. Over Kafka's protocol, to the one
- * partition of a topic.
+ * Writes and verifies large records, to cover much data in little time. Uses the Kafka protocol and a topic with one
+ * partition.
  */
 export class LargeRecords {
   readonly #topic: string;
@@ -37,7 +37,7 @@ export class LargeRecords {
     }
   }
 
-  /** Every one that was acknowledged is there, at its offset, as it was sent, and nothing else is. */
+  /** Asserts that every acknowledged record is unchanged at its offset, and that there are no others. */
   async check(port: number): Promise<void> {
     const wire = await KafkaWire.open(port);
     try {
@@ -48,7 +48,7 @@ export class LargeRecords {
         forEachBatch(records, ({ bytes }, at) => {
           for (const { offset, value } of decodeRecords(records.subarray(at, at + bytes))) {
             expect(offset).toBe(next);
-            // not by `toEqual`: it would print them
+            // avoid `toEqual`, which would print the values
             expect(value !== null && this.#value(next).equals(value)).toBe(true);
             next++;
           }
@@ -59,7 +59,7 @@ export class LargeRecords {
     }
   }
 
-  /** No two are the same. */
+  /** Every value is unique. */
   #value(number: number): Buffer {
     const value = Buffer.from(this.#pool);
     value.writeUInt32BE(number, 0);

@@ -38,7 +38,7 @@ async function start(id) {
   nodes.set(id, node);
 }
 
-/** Connected to node 2, and to node 3 when that is gone. */
+/** Connects to node 2, and to node 3 if node 2 is down. */
 async function connect(clientId) {
   const servers = [2, 3].map((id) => ({ host: '127.0.0.1', port: nodes.get(id).ports.mqtt, protocol: 'mqtt' }));
   const properties = { sessionExpiryInterval: 600 };
@@ -48,8 +48,8 @@ async function connect(clientId) {
   return client;
 }
 
-test('each message of QoS 2 comes once, though the node is killed that has the sessions of both clients, and then the one that they are connected to', async () => {
-  // the first node has what brokers keep: the others came later
+test("each QoS 2 message is delivered once when the node that owns both clients' sessions is killed, and then the node they are connected to", async () => {
+  // node 1 owns the broker state, because the others started later
   const [writer, reader] = [await connect('writer'), await connect('reader')];
   const seen = [];
   reader.on('message', (_topic, payload) => seen.push(Number(payload)));

@@ -12,18 +12,18 @@ import { LargeRecords } from './large-records.ts';
 import type { EngineSettings } from './stress.ts';
 
 const MiB = 1024 * 1024;
-/** Of the first segment. In parts: 16, 16 and 8 MiB, which are on their way at once. */
+/** Size of the first segment. It is uploaded in concurrent parts of 16, 16 and 8 MiB. */
 const SEGMENT_BYTES = 40 * MiB;
-/** The rest is a second one. */
+/** The remainder goes into a second segment. */
 const BYTES = 42 * MiB;
 const SEGMENTS = 2;
-/** Of the first one. */
+/** Number of parts of the first segment. */
 const PARTS = 3;
 const TOPIC = 'large';
 const BUCKET = 'multipart';
 const SOON = { timeout: 60_000, interval: 100 };
 
-/** Nothing is old enough for the archive until the test says so. */
+/** Nothing is old enough to be archived until the test changes the setting. */
 const configFor = (lake: EngineSettings): string => `
 engines: { lake: ${JSON.stringify(lake)} }
 topics:
@@ -31,8 +31,8 @@ topics:
 storage: { maintenanceIntervalMs: 100, manifestIntervalMs: 500, deleteGraceMs: 100 }
 `;
 
-describe.concurrent('An upload in parts that is interrupted', () => {
-  test('by a MinIO that is killed in the middle of a part, and comes back: it goes on', async () => {
+describe.concurrent('A multipart upload that is interrupted', () => {
+  test('by a kill and restart of MinIO during a part continues', async () => {
     await withArchive({ patienceMs: '5m' }, async (stage) => {
       await stage.archiveUntil('PART', 'half', PARTS);
       await stage.minio.kill();
@@ -42,7 +42,7 @@ describe.concurrent('An upload in parts that is interrupted', () => {
     });
   }, 180_000);
 
-  test('by a MinIO that is gone for longer than the node has patience: another takes its place', async () => {
+  test('by a MinIO outage longer than patienceMs is replaced by a new upload', async () => {
     await withArchive({ patienceMs: 0 }, async (stage) => {
       await stage.archiveUntil('PART', 'half', PARTS);
       await stage.minio.kill();
@@ -54,7 +54,7 @@ describe.concurrent('An upload in parts that is interrupted', () => {
     });
   }, 180_000);
 
-  test('by a reply to its end that is lost: it has ended', async () => {
+  test('by a lost reply to its completion request counts as complete', async () => {
     await withArchive({}, async (stage) => {
       const lost = stage.proxy.rule({ kind: 'MULTIPART-END', fault: { how: 'lose-reply' } });
       await stage.archiveUntil('MULTIPART-END', 'asked', 1);
@@ -65,7 +65,7 @@ describe.concurrent('An upload in parts that is interrupted', () => {
     });
   }, 180_000);
 
-  test('by a kill -9 of the node in the middle of a part: the next life makes another', async () => {
+  test('by a kill -9 of the node during a part is replaced by a new upload after the restart', async () => {
     await withArchive({}, async (stage) => {
       await stage.archiveUntil('PART', 'half', PARTS);
       await stage.node.kill();
@@ -77,7 +77,7 @@ describe.concurrent('An upload in parts that is interrupted', () => {
   }, 180_000);
 });
 
-/** A node whose topic has two segments on the local disk, and a MinIO that they can be archived to. */
+/** Provides a node whose topic has two segments on the local disk, and a MinIO to archive them to. */
 async function withArchive(own: EngineSettings, run: (stage: Stage) => Promise<void>): Promise<void> {
   await inFolder(async (cwd) => {
     const dir = join(cwd, 'minio');
@@ -131,8 +131,8 @@ class Stage {
   }
 
   /**
-   * All of it becomes due. Returns when the so many-th request of that kind has come so far and waits there, and MinIO
-   * has a part.
+   * Makes all segments due for archiving. Returns when the nth request of that kind is held at that moment, and MinIO
+   * has stored a part.
    */
   async archiveUntil(kind: S3Kind, moment: S3Moment, nth: number): Promise<void> {
     const isHeld = this.#hold.at(kind, moment, nth);
@@ -146,18 +146,21 @@ class Stage {
     this.#hold.goOn();
   }
 
-  /** Those of uploads that nobody has ended. */
+  /** The parts of incomplete uploads. */
   parts(): Promise<string[]> {
     return strayUploads(join(this.#cwd, 'minio'));
   }
 
-  /** What `archive status` says of the topic. */
+  /** The output of `archive status` for the topic. */
   async status(): Promise<object | undefined> {
     const { out } = await command(['archive', 'status', TOPIC, '--json', '--admin', this.#admin]);
     return (JSON.parse(out) as { readonly shards: readonly object[] }).shards[0];
   }
 
-  /** Everything is in the archive by itself, once, and nothing else is there or on the local disk. */
+  /**
+   * Asserts that everything gets archived automatically and exactly once, with no leftovers in the store or on the
+   * local disk.
+   */
   async isWhole(): Promise<void> {
     await vi.waitFor(async () => {
       const segments = await this.#segments();
@@ -172,7 +175,7 @@ class Stage {
     expect(await readdir(local)).toEqual([]);
     await vi.waitFor(async () => expect(await this.parts()).toEqual([]), SOON);
     await this.#records.check(kafka);
-    // each attempt has a name of its own
+    // each attempt uses its own object name
     expect(await objectsIn(this.minio)).toHaveLength(SEGMENTS);
     expect(await this.parts()).toEqual([]);
   }
@@ -195,7 +198,7 @@ class Stage {
   }
 }
 
-/** Those that segments lie in. */
+/** The objects that contain segments. */
 async function objectsIn({ endpoint, region, accessKeyId, secretAccessKey }: NativeS3Server): Promise<string[]> {
   const credentials = { accessKeyId, secretAccessKey };
   const client = new S3Client({ endpoint, region, forcePathStyle: true, credentials });
@@ -207,13 +210,13 @@ async function objectsIn({ endpoint, region, accessKeyId, secretAccessKey }: Nat
   }
 }
 
-/** Stops one request at the proxy. */
+/** Holds one request at the proxy. */
 class Hold {
   #waited: { readonly kind: S3Kind; readonly moment: S3Moment; left: number } | undefined;
   #isHeld = false;
   goOn = (): void => {};
 
-  /** @returns whether it has come there */
+  /** @returns a function that reports whether the request is being held */
   at(kind: S3Kind, moment: S3Moment, nth: number): () => boolean {
     this.#waited = { kind, moment, left: nth };
     return () => this.#isHeld;

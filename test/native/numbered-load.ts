@@ -5,23 +5,23 @@ import { expect, onTestFinished } from 'vitest';
 const SOON = { timeout: 90_000, interval: 20 };
 
 export interface Places {
-  /** Where messages are published, and where they are read. */
+  /** The ports for publishing and for reading. */
   readonly publish: number;
   readonly subscribe: number;
   readonly kafka: number;
 }
 
-/** Numbered messages of MQTT, read by a session of QoS 1, one of QoS 2 and a consumer group of Kafka. */
+/** Numbered MQTT messages, read by a QoS 1 session, a QoS 2 session and a Kafka consumer group. */
 export class NumberedLoad {
   readonly got: Record<string, number[]> = { 'session-1': [], 'session-2': [], group: [] };
-  /** Acknowledged. */
+  /** Number of acknowledged messages. */
   sent = 0;
   readonly #ends: (() => Promise<unknown>)[] = [];
   #publisher: mqtt.MqttClient;
   #publishing: Promise<void> | undefined;
   #isOver = false;
 
-  /** `isNew`: else the sessions must be there. */
+  /** Unless `isNew` is set, the sessions must already exist. */
   async connect({ publish, subscribe, kafka }: Places, isNew: boolean): Promise<this> {
     onTestFinished(() => this.close());
     for (const qos of [1, 2] as const) {
@@ -51,7 +51,7 @@ export class NumberedLoad {
     this.#publishing = (async () => {
       for (; !this.#isOver; this.sent++) await this.#publisher.publishAsync('numbers', `${this.sent}`, { qos: 2 });
     })();
-    // so long that each reader's position is stored
+    // run long enough for each reader's position to be stored
     await expect.poll(() => Math.min(...Object.values(this.got).map(({ length }) => length)), SOON).toBeGreaterThan(50);
   }
 
@@ -62,8 +62,8 @@ export class NumberedLoad {
   }
 
   /**
-   * Each reader of a restored log of `end` messages goes on without a gap behind what it `had` when the snapshot was
-   * finished.
+   * Asserts that, on a restored log of `end` messages, each reader continues without a gap from the position it `had`
+   * when the snapshot finished.
    */
   async expectGoesOn(had: Readonly<Record<string, number>>, end: number): Promise<void> {
     await this.#publisher.publishAsync('numbers', `${end}`, { qos: 2 });

@@ -7,11 +7,11 @@ const IN_FLIGHT = 20;
 
 export interface Load {
   readonly inFlight?: number;
-  /** A value has at least so many. */
+  /** Minimum size of a value. */
   readonly valueBytes?: number;
 }
 
-/** Appends numbers, some at once, and remembers which were acknowledged. */
+/** Appends numbers concurrently and records which were acknowledged. */
 export class Producer {
   readonly acknowledged = new Map<number, string>();
   readonly sent = new Set<string>();
@@ -47,7 +47,7 @@ export class Producer {
         this.acknowledged.set(base, value);
       } catch (error) {
         if (!isStorageError(error)) throw error;
-        // none of these is ever sent again: what was not acknowledged may be there once
+        // never resend: an unacknowledged value may have been stored
         await sleep(20);
       }
       await sleep(1);
@@ -55,8 +55,9 @@ export class Producer {
   }
 
   /**
-   * Everything acknowledged is there, where it was said to be, and nothing is there twice or from nowhere.
-   * @param shard of another life of the node
+   * Asserts that every acknowledged record is at its acknowledged offset, with no duplicates and no records that were
+   * never sent.
+   * @param shard the same shard after a restart of the node
    */
   async check(shard = this.#shard): Promise<void> {
     const { logStart, committed } = await shard.offsets();

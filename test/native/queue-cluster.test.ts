@@ -42,7 +42,7 @@ async function ask(path, body) {
 
 const stateShardOf = (id) => shardOf(Buffer.from(id), 16);
 
-test('a queue, a shared subscription and their dead letters go on when the node that has their state is killed', async () => {
+test('a queue, a shared subscription and their dead letters keep working when the node that owns their state is killed', async () => {
   const stop = new AbortController();
   onTestFinished(() => stop.abort());
   await ask('topics', { name: 'jobs', settings: { deadLetterTopic: 'failed' } });
@@ -67,7 +67,7 @@ test('a queue, a shared subscription and their dead letters go on when the node 
     onTestFinished(() => member.endAsync(true));
     await member.subscribeAsync(`$share/${group}/jobs`, { qos: 1 });
   }
-  // a request that is repeated may store its records twice, and each of those is a message
+  // a retried request may store its records twice, and each copy is a separate message
   const publish = (...values) =>
     expect
       .poll(() => ask('topics/jobs/records', { records: values.map((value) => ({ value })) }), SOON)

@@ -7,7 +7,7 @@ test.each([
   ['MinIO', startMinio],
   ['versitygw', startVersitygw],
 ] as const)(
-  '%s takes what is signed for the proxy; a create whose reply is lost meets its own object',
+  '%s accepts requests signed for the proxy; a create retried after a lost reply conflicts with its own object',
   async (_, start) => {
     const server = await start();
     await server.createBucket('bucket');

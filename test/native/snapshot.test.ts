@@ -19,7 +19,7 @@ const placesOf = (nodes: ClusterNodes) => ({
   kafka: nodes.portsOf(2).kafka,
 });
 
-test('three nodes under load are restored from MinIO as three others: groups, sessions and transactions go on', () =>
+test('a snapshot of three nodes under load is restored from MinIO to three new nodes: groups, sessions and transactions continue', () =>
   inFolder(async (folder) => {
     const store = await s3AtHand();
     const sets = [

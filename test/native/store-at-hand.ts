@@ -6,16 +6,16 @@ import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 import { lakeOn } from './hdfs-lake.ts';
 import type { EngineSettings } from './stress.ts';
 
-/** A store into which a test reaches behind the engine's back. */
+/** A store that a test accesses directly, bypassing the engine. */
 export interface StoreAtHand {
   readonly engine: EngineSettings;
   read(cluster: string, object: string): Promise<Buffer>;
-  /** In place of what is there. */
+  /** Overwrites the object. */
   write(cluster: string, object: string, bytes: Uint8Array): Promise<void>;
   delete(cluster: string, object: string): Promise<void>;
 }
 
-/** On a server that the test has to itself. */
+/** A store on a server dedicated to the test. */
 export interface OwnStore extends StoreAtHand {
   stop(): Promise<void>;
 }
@@ -55,7 +55,7 @@ export async function hdfsAtHand(): Promise<OwnStore> {
   return { ...storeOn(server), stop: () => server.stop() };
 }
 
-/** @param own as the engine is to be set up there */
+/** @param own overrides of the engine settings */
 export function storeOn(server: HdfsServer, own: EngineSettings = {}): StoreAtHand {
   const { nameNode } = server;
   const path = String(own.path ?? PATH);

@@ -13,7 +13,7 @@ import { expect, vi } from 'vitest';
 import { inFolder, urlOf } from '../../server/test/node-fixture.ts';
 import { Producer } from './producer.ts';
 
-/** What an engine instance is told: `use`, and its settings. */
+/** The configuration of an engine instance: `use` and its settings. */
 export type EngineSettings = Readonly<Record<string, unknown>>;
 
 /** One topic on the store, `live`, and one that is archived to it, `old`. */
@@ -27,7 +27,7 @@ admin: { port: 0 }
 brokers: { mqtt: { port: 0 }, kafka: { port: 0 } }
 `;
 
-/** A node in this process with what `robust.yaml` in the folder says. */
+/** Starts a node in this process, configured by `robust.yaml` in the folder. */
 export async function startIn(
   cwd: string,
   logger: Logger,
@@ -42,7 +42,7 @@ export async function shardOf({ storage }: RunningNode, name: string): Promise<S
   return storage.shard(await storage.ensureTopic(name), 0);
 }
 
-/** Keeps what is logged, each line with all that belongs to it. */
+/** Records every log line with all its fields. */
 export class Log implements Logger {
   readonly #lines: string[] = [];
 
@@ -73,18 +73,16 @@ function told(error: Error): object {
 export interface Stage {
   readonly live: Producer;
   readonly old: Producer;
-  /** `/readyz` says that the node is not ready, and why. */
+  /** The body of `/readyz`, which says why the node is not ready. */
   problems(): Promise<string>;
   ready(): Promise<boolean>;
-  /** Waits until `/readyz` and the log say this. */
+  /** Waits until both `/readyz` and the log match. */
   says(what: RegExp): Promise<void>;
-  /** Waits until the log says this: what is over in a moment `/readyz` may never be asked about. */
+  /** Waits until the log matches. Polling `/readyz` can miss a brief problem. */
   logs(what: RegExp): Promise<void>;
 }
 
-/**
- * A node that writes to a store and archives to it, while `disturb` is at work; afterwards all is well again by itself.
- */
+/** Runs `disturb` while a node writes and archives to a store, then asserts that the node recovers automatically. */
 export async function underStress(lake: EngineSettings, disturb: (stage: Stage) => Promise<void>): Promise<void> {
   await inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(lake));
@@ -107,7 +105,7 @@ export async function underStress(lake: EngineSettings, disturb: (stage: Stage) 
         ready,
         says: async (what) => {
           await vi.waitFor(async () => expect(await problems()).toMatch(what), { timeout: 100_000, interval: 50 });
-          // it hears of another reason for the same state every ten seconds
+          // a new reason for the same state is logged only every ten seconds
           await logs(what);
         },
         logs,
@@ -119,7 +117,7 @@ export async function underStress(lake: EngineSettings, disturb: (stage: Stage) 
       });
       await Promise.all([live.finish(), old.finish()]);
       await vi.waitFor(async () => expect(await ready()).toBe(true), { timeout: 70_000, interval: 200 });
-      // a failed move rests before it is made again
+      // a failed move is retried after a delay
       await vi.waitFor(
         async () => {
           const segments = await (await shardOf(node, 'old')).segments();
@@ -136,7 +134,7 @@ export async function underStress(lake: EngineSettings, disturb: (stage: Stage) 
   });
 }
 
-/** @returns how long it took until something that was sent from now on was acknowledged, ms */
+/** @returns the time in ms until the producer's next acknowledgement */
 export async function timeToAcknowledge(producer: Producer): Promise<number> {
   const since = performance.now();
   const before = producer.acknowledged.size;

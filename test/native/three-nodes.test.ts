@@ -46,13 +46,13 @@ async function start(id, flags = []) {
   nodes.set(id, node);
 }
 
-/** What a node knows of the members of Meta. */
+/** The members of Meta as a node sees them. */
 async function members(id) {
   const answer = await fetch(`http://127.0.0.1:${nodes.get(id).ports.admin}/api/v1/cluster`);
   return (await answer.json()).meta;
 }
 
-test('three nodes are a cluster without any other program: the one that leads Meta is killed, the others go on, and it comes back', async () => {
+test('three nodes form a cluster without external services: the Meta leader is killed, the others continue, and it rejoins', async () => {
   await eventually(
     () => members(3),
     (meta) => meta?.members.filter(({ isVoter }) => isVoter).length === 3,
@@ -81,7 +81,7 @@ test('three nodes are a cluster without any other program: the one that leads Me
   await nodes.get(leader).kill();
   await send(100, 200);
   await untilSeen(200);
-  await start(leader); // without a flag
+  await start(leader); // without cluster flags
   await eventually(
     () => members(leader),
     (meta) => meta?.leader > 0 && meta.leader !== leader,

@@ -52,7 +52,7 @@ const kcat = async (words, input) => {
   return (await running).stdout;
 };
 
-test('two nodes over one etcd share topics in a bucket; the one that has the first partition is killed, and the other goes on', async () => {
+test('two nodes on one etcd share topics in a bucket; the owner of the first partition is killed, and the other continues', async () => {
   const brokers = [...nodes.values()].map(({ ports }) => `127.0.0.1:${ports.kafka}`);
   const kafka = new Kafka({ clientId: 'c', brokers, logLevel: logLevel.NOTHING, retry: { retries: 40 } });
   const [producer, consumer] = [kafka.producer(), kafka.consumer({ groupId: 'g', sessionTimeout: 6000 })];
@@ -86,10 +86,10 @@ test('two nodes over one etcd share topics in a bucket; the one that has the fir
   await Promise.all([consumer.disconnect(), producer.disconnect()]);
 }, 300_000);
 
-test("what MQTT clients publish on one node reaches subscribers on the other, also when the publishers' node was killed and is back", async () => {
+test("MQTT messages published on one node reach subscribers on the other, even after the publisher's node is killed and restarted", async () => {
   const connect = async (id) => {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${nodes.get(id).ports.mqtt}`);
-    // one that is killed with its node connects again
+    // a client reconnects after its node is killed
     client.on('error', () => {});
     return client;
   };

@@ -48,7 +48,7 @@ test('an export list continues after a comment', () => {
   expect(exported).toEqual({ C: 'type C = 2;', a: 'const a = 1;', b: 'const a = 1;' });
 });
 
-test('a type that is named and not exported is part of what users see', () => {
+test('a type that is referenced but not exported is part of the public API', () => {
   const { exported, reached } = read({
     'index.d.ts':
       "import type { Hidden } from './b.ts';\nexport interface A {\n    own: Local;\n    of(unrelated: number): Hidden[];\n}\ninterface Local {\n    x: 1;\n}\n",
@@ -62,7 +62,7 @@ test('a type that is named and not exported is part of what users see', () => {
   ]);
 });
 
-test('comments and private members change nothing, a constructor that nobody may call does', () => {
+test('comments and private members are dropped, but a private constructor is kept', () => {
   const { exported } = read({
     'index.d.ts':
       "/** A class. */\nexport declare class A {\n    #private;\n    private x;\n    private constructor();\n    // why\n    readonly url: 'http://x/*y*/';\n}\n",
@@ -75,7 +75,7 @@ test('overloads are one declaration', () => {
   expect(read({ 'index.d.ts': text }).exported).toEqual({ f: 'function f(a: 1): 1;\nfunction f(a: 2): 2;' });
 });
 
-test('a form that is not known is an error, not left out', () => {
+test('an unknown syntax form is an error instead of being skipped', () => {
   expect(() => read({ 'index.d.ts': 'export declare namespace N {\n    const x = 1;\n}\n' })).toThrow("can't read");
   expect(() => read({ 'index.d.ts': "export * as ns from './b.ts';\n", 'b.d.ts': '' })).toThrow("can't follow");
 });

@@ -46,9 +46,9 @@ function broken(manifest: Partial<Manifest> = {}, files: Readonly<Record<string,
   return brokenRules(folder, { ...MANIFEST, ...manifest });
 }
 
-test('a package that keeps every rule has nothing said of it', () => expect(broken()).toEqual([]));
+test('a package that follows every rule has no violations', () => expect(broken()).toEqual([]));
 
-describe('a package is held back when', () => {
+describe('a package is not published when', () => {
   test.each<[string, string, Partial<Manifest>, Record<string, string | undefined>]>([
     ['it names a repository without a URL', 'no repository.url', { repository: { directory: 'x' } }, {}],
     ['it does not state which Node it needs', 'no engines.node', { engines: {} }, {}],

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { writtenReports } from '../../tools/api-report.ts';
 
-// The test of the API report keeps docs/api equal to the build.
+// The API report test keeps docs/api in sync with the build.
 const exported = new Set<string>();
 for (const page of writtenReports().values())
   for (const [, entry, list = ''] of page.matchAll(/^## `(.+)`\n\n((?:- .*\n)*)/gm))

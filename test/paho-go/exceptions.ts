@@ -1,9 +1,9 @@
 export interface Exception {
   /** Why our node does not pass it. */
   readonly reason: string;
-  /** What mosquitto does: `npm test -- paho-go --mosquitto` tells. */
+  /** The result with mosquitto, as reported by `npm test -- paho-go --mosquitto`. */
   readonly mosquitto: 'passes' | 'fails';
 }
 
-/** Functional tests of the client that do not pass here. One that passes has to leave the list. */
+/** The client's functional tests that fail here. A test that passes must be removed from the list. */
 export const EXCEPTIONS: Readonly<Record<string, Exception>> = {};

@@ -1,7 +1,7 @@
 /**
- * `npm test -- paho-go [--mosquitto]`: the functional tests of Eclipse Paho's MQTT client for Go against a node of
- * ours. Each passes, or stands in exceptions.ts with the reason; one that stands there and passes fails the run, too.
- * `--mosquitto` asks that broker instead, and compares with what exceptions.ts says of it.
+ * `npm test -- paho-go [--mosquitto]` runs the functional tests of Eclipse Paho's MQTT client for Go against our node.
+ * Each test must pass or be listed in exceptions.ts with the reason; a listed test that passes also fails the run.
+ * `--mosquitto` runs them against that broker instead, and compares with the results recorded in exceptions.ts.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,9 +20,9 @@ interface Run {
 
 const { values: flags } = parseArgs({ options: { mosquitto: { type: 'boolean', default: false } } });
 const BUILT = join(import.meta.dirname, '../../.cache/paho-go');
-/** Of all together: they take 40 s on a machine with nothing else to do. */
+/** Time limit for all tests together. They take 40 s on an idle machine. */
 const LIMIT = '6m';
-/** Of what a test printed, when it should have passed. */
+/** How many lines of output to show for an unexpected failure. */
 const SHOWN_LINES = 20;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-paho-go-'));
@@ -33,7 +33,7 @@ const wrong: string[] = [];
 for (const name of names) {
   let outcome = outcomes.get(name);
   let output = '';
-  // some give the broker a second, which a busy machine may not have: those get another one, alone
+  // some tests allow the broker only one second, which a busy machine may miss, so retry a failed test on its own
   if (outcome !== 'PASS' && outcome !== 'SKIP' && shouldPass(name)) {
     const again = await play([name]);
     outcome = again.outcomes.get(name);
@@ -65,7 +65,7 @@ async function startOurs(): Promise<{ readonly port: number; stop(): Promise<unk
 
 async function play(tests: readonly string[]): Promise<Run> {
   const words = ['-test.v', `-test.timeout=${LIMIT}`, `-test.run=^(${tests.join('|')})$`];
-  // they put `:1883` behind the address: it becomes the path of a URL of which the host alone counts
+  // the tests append `:1883` to the address; the slash turns that into the URL's path, which is ignored
   const env = { ...process.env, TEST_FVT_ADDR: `127.0.0.1:${port}/` };
   const child = spawn(join(BUILT, 'tests'), words, { cwd: directory, env, stdio: ['ignore', 'pipe', 'inherit'] });
   let output = '';

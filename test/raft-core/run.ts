@@ -1,5 +1,5 @@
-// `npm test -- raft-core`: the packed WebAssembly file is what its source gives, and etcd's own tests of Raft pass as
-// WebAssembly, too.
+// `npm test -- raft-core` checks that the shipped WebAssembly file matches a build of its source, and that etcd's own
+// Raft tests also pass as WebAssembly.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';

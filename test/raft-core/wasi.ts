@@ -1,4 +1,4 @@
-/** Runs a program of Go in WebAssembly: `wasi.ts FILE [flags]`, with the files of this machine. */
+/** Runs a Go program compiled to WebAssembly, with access to the local file system: `wasi.ts FILE [flags]`. */
 import { readFileSync } from 'node:fs';
 import { WASI } from 'node:wasi';
 

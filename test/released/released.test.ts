@@ -10,7 +10,7 @@ import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 const run = promisify(execFile);
-/** Bytes as they are: a header may hold any. */
+/** Preserves raw bytes, because a header may contain any byte. */
 const BYTES = { encoding: 'latin1', maxBuffer: 1 << 30 } as const;
 
 const releases = readdirSync(import.meta.dirname, { withFileTypes: true })
@@ -40,7 +40,7 @@ async function start(
   return server;
 }
 
-/** What kcat prints of a partition, a line a record. */
+/** The output of kcat for a partition, one line per record. */
 async function served({ ports }: ServerProcess, topic: string, partition: string): Promise<string[]> {
   const words = ['-C', '-q', '-e', '-o', 'beginning', '-f', '%t %p %o %T %K %k %S %s %h\n'];
   const at = ['-b', `127.0.0.1:${ports.kafka}`, '-t', topic, '-p', partition];
@@ -48,7 +48,7 @@ async function served({ ports }: ServerProcess, topic: string, partition: string
   return stdout.split('\n').slice(0, -1);
 }
 
-/** The newest of each key: the others may have gone since. */
+/** The newest record of each key. Older ones may have been compacted away. */
 function newest(lines: readonly string[]): string[] {
   return [...new Map(lines.map((line) => [line.split(' ')[5], line])).values()].sort();
 }
@@ -60,7 +60,7 @@ const uses = [
 const cases = having('data.tar.xz').flatMap((release) => uses.map((use) => ({ release, ...use })));
 
 test.each(cases)(
-  'what $release has stored is opened $as, and every record is served as before',
+  'data stored by $release is opened $as, and every record is served unchanged',
   async ({ release, flags }) => {
     const folder = join(import.meta.dirname, release);
     await run('tar', ['xf', join(folder, 'data.tar.xz'), '-C', work]);
@@ -77,7 +77,7 @@ test.each(cases)(
   },
 );
 
-test.each(having('engine'))('an engine that was written for %s carries a topic through kill -9', async (release) => {
+test.each(having('engine'))('an engine written for %s preserves a topic across kill -9', async (release) => {
   const use = join(import.meta.dirname, release, 'engine/src/index.ts');
   const sets = [`engines.old.use=${use}`, 'defaults.engine=old'];
   const first = await start(undefined, sets);

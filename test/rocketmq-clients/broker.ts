@@ -13,10 +13,10 @@ export interface Broker extends RocketPorts {
 }
 
 const CHECK_MS = 1000;
-/** The programs sign with this key. mqadmin does not, and Apache's broker does not look. */
+/** The programs sign requests with this key. mqadmin does not sign, and Apache's broker does not check signatures. */
 const SETS = [`brokers.rocketmq.transactionCheckMs=${CHECK_MS}`, 'brokers.rocketmq.secretKeys.app=a secret'];
 
-/** `ROCKETMQ=apache`: the tests ask that broker, which they must be right about. */
+/** With `ROCKETMQ=apache` the tests run against Apache's broker, as a reference that validates them. */
 export function startBroker(): Promise<Broker> {
   if (process.env.ROCKETMQ === 'cluster') return startCluster();
   if (process.env.ROCKETMQ !== 'apache') return startNode();
@@ -41,7 +41,7 @@ async function startNode(): Promise<Broker> {
   return { grpc: server.ports.rocketmq, remoting: server.ports.remoting, stop };
 }
 
-/** `ROCKETMQ=cluster`: three nodes, which share the queues; each protocol goes to one of them. */
+/** `ROCKETMQ=cluster`: three nodes share the queues, and each protocol connects to one of them. */
 async function startCluster(): Promise<Broker> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-rocketmq-'));
   const sets = ['engines.journal.use=journal', 'defaults.engine=journal', ...SETS];

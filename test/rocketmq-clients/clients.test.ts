@@ -30,11 +30,11 @@ for (const client of CLIENTS)
     });
   }
 
-/** Scenarios mostly wait, so all that `-t` leaves run at once. */
+/** Scenarios mostly wait, so all those selected by `-t` run concurrently. */
 async function begin(names: readonly string[]): Promise<void> {
   broker = await startBroker();
   const failing = names.filter((name) => name.endsWith('dead'));
-  // Go's client looks for new topics only twice a minute
+  // the Go client polls for new topics only twice a minute
   const retries = failing.includes('go-dead') ? ['%RETRY%go-dead'] : [];
   await prepare(broker.remoting, [...names, ...failing.map((name) => `%DLQ%${name}`), ...retries], names);
   for (const client of CLIENTS) {
@@ -42,7 +42,7 @@ async function begin(names: readonly string[]): Promise<void> {
     if (own.length === 0) continue;
     const program = startProgram(client, broker, home, own);
     programs.set(client.name, program);
-    // one start at a time: remoting's clients have timeouts of 3 s that cannot be set
+    // start one program at a time: the remoting clients have fixed timeouts of 3 s
     await Promise.race(own.map(program.answer));
   }
 }

@@ -1,4 +1,4 @@
-/** RocketMQ's client for Node, which speaks gRPC, as its manual uses it. How it is asked and answers: scenarios.ts. */
+/** Drives RocketMQ's gRPC client for Node, as its manual describes. See scenarios.ts for the input and output. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   ConsumeResult,
@@ -18,7 +18,7 @@ const sessionCredentials = { accessKey: 'app', accessSecret: 'a secret' };
 const broker = { endpoints, sessionCredentials, namespace: '', sslEnabled: false, requestTimeout: 60_000, logger };
 const ALL = FilterExpression.SUB_ALL;
 const WITHIN_MS = 120_000;
-/** For a message that should not come. */
+/** How long to wait for a message that should not arrive. */
 const AFTER_MS = 1000;
 
 process.stdin.resume().on('end', () => process.exit());
@@ -113,7 +113,7 @@ async function run(name: string): Promise<string> {
     }).startup();
   }
 
-  /** So many, and what follows them at once. */
+  /** Waits for `count` messages, and briefly for any extra ones. */
   async function hear(count: number): Promise<string[]> {
     for (const end = performance.now() + WITHIN_MS; heard.length < count && performance.now() < end; ) await sleep(50);
     await sleep(AFTER_MS);

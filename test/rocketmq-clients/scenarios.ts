@@ -1,7 +1,7 @@
 /**
- * A program uses one client as its manual does. It gets the broker's address and names such as `go-delay`, runs all
- * these scenarios at once, each on a topic and with a group of that name, and prints `NAME<tab>ANSWER` for each. It
- * ends with its input.
+ * Each program uses one client as its manual describes. It receives the broker's address and names such as `go-delay`,
+ * runs all these scenarios concurrently, each with a topic and a group of that name, and prints `NAME<tab>ANSWER` for
+ * each. It exits when its standard input closes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import { SMALL_JVM } from '../kafka-clients/program.ts';
 import type { RocketPorts } from '../support/servers/apache-rocketmq.ts';
 import type { Broker } from './broker.ts';
 
-/** What each shows, and what every client answers. */
+/** The description of each scenario, and the answer expected from every client. */
 export const SCENARIOS = {
   fields: ['body, tag, keys, properties and id arrive', 'grüße new k1+k2 eu same id'],
   system: ['a consumer gets the system properties', 'DefaultCluster DefaultRegion true'],
@@ -44,7 +44,7 @@ export interface Client {
 
 export interface Program {
   answer(name: string): Promise<string>;
-  /** The end of what it has written besides. */
+  /** The tail of the program's other output. */
   log(): string;
   end(): Promise<void>;
 }
@@ -77,7 +77,7 @@ export function java(main: string, home: string, flags = SMALL_JVM): readonly st
   writeFileSync(join(home, 'conf/logback_tools.xml'), '<configuration/>');
   const properties = [`user.home=${home}`, `rocketmq.home.dir=${home}`, 'file.encoding=UTF-8'];
   properties.push('com.rocketmq.remoting.client.connect.timeout=60000');
-  // else a retry topic that is new is found after 20 s
+  // otherwise a new retry topic is discovered only after 20 s
   properties.push('rocketmq.client.rebalance.waitInterval=2000');
   return ['java', ...flags, ...properties.map((one) => `-D${one}`), '-cp', `${built}/classes:${built}/lib/*`, main];
 }

@@ -13,7 +13,7 @@ import { until } from '../support/wait.ts';
 
 const MiB = 2 ** 20;
 const FULL = 3;
-/** MQTT names, enough to reach every shard. */
+/** Enough MQTT topic names to reach every shard. */
 const NAMES = Array.from({ length: 24 }, (_, i) => `state/${i}`);
 
 test.each([
@@ -42,7 +42,7 @@ test.each([
     for (let i = 0; i < 16; i++) await subscribe(i, i >= 10);
     const publisher = await connect(1, 'publisher', true);
     let rounds = 0;
-    /** @returns how long it took until every subscriber had one more message of each name */
+    /** @returns the time until every subscriber had received one more message for each name */
     const round = async (): Promise<number> => {
       const since = performance.now();
       const payload = `${rounds++}`;
@@ -58,7 +58,7 @@ test.each([
 
     await disks.whileFull(nodes.diskOf(FULL), leftBytes, async () => {
       let longestMs = 0;
-      // beyond the time in which shards move, and sessions store their positions
+      // run longer than it takes for shards to move and for sessions to store their positions
       for (const end = performance.now() + 12_000; performance.now() < end; )
         longestMs = Math.max(longestMs, await round());
       expect(await nodes.admin(FULL, 'GET', '/readyz').catch(String)).toContain('DISK_FULL');

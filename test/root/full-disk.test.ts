@@ -12,7 +12,7 @@ import { eventually } from '../support/wait.ts';
 const run = promisify(execFile);
 const DISK_BYTES = 256 * 1024 * 1024;
 
-/** A file system of its own, small, and gone afterwards. */
+/** Provides a small temporary file system. */
 async function onSmallDisk(use: (mount: string) => Promise<void>): Promise<void> {
   const mount = await mkdtemp(join(tmpdir(), 'robust-full-'));
   await run('mount', ['-t', 'tmpfs', '-o', `size=${DISK_BYTES}`, 'tmpfs', mount]);
@@ -34,7 +34,7 @@ async function readyz(clients: Clients): Promise<Ready> {
   return { status: answer.status, body: await answer.text() };
 }
 
-test('a full disk is refused before anything is written, /readyz says so, and the node heals when there is room again', () =>
+test('on a full disk appends are rejected before anything is written, /readyz reports it, and the node recovers when space is freed', () =>
   onSmallDisk(async (mount) => {
     const server = new ServerProcess({ data: join(mount, 'data') });
     try {
@@ -55,7 +55,7 @@ test('a full disk is refused before anything is written, /readyz says so, and th
       };
       for (let i = 0; i < 3; i++) await send();
 
-      // somebody else fills the disk
+      // another program fills the disk
       await writeFile(join(mount, 'ballast'), Buffer.alloc(DISK_BYTES)).catch(() => {});
       const failure = await eventually(
         () =>
@@ -73,7 +73,7 @@ test('a full disk is refused before anything is written, /readyz says so, and th
       expect(full.body).toMatch(/DISK_FULL/);
       const published = await clients.robust('pub', 'full', 'x').catch((error: { stderr: string }) => error.stderr);
       expect(published).toMatch(/DISK_FULL/);
-      // what was acknowledged is still read while the disk is full
+      // acknowledged records stay readable while the disk is full
       const keysOf = async (): Promise<string[]> =>
         (await clients.kcatAll('full', '%o %s\n')).map((line) => line.split(':')[0] ?? '');
       const expected = (): string[] => Array.from({ length: acknowledged }, (_, i) => `${i} ${i}`);
@@ -100,7 +100,7 @@ test('a full disk is refused before anything is written, /readyz says so, and th
     }
   }));
 
-test('groups and kept sessions read a node that producers have filled, and remember how far, through a restart', () =>
+test('groups and persistent sessions read from a node that producers have filled, and keep their positions across a restart', () =>
   onSmallDisk(async (mount) => {
     let server = new ServerProcess({ data: join(mount, 'data') });
     try {
@@ -114,7 +114,7 @@ test('groups and kept sessions read a node that producers have filled, and remem
       await kept('-E');
       await clients.kcatPublish('few', ['waits']);
 
-      // many shards with little each: what they have in memory needs its room later
+      // many shards with little data each: what they buffer in memory needs disk space later
       await clients.robust('topic', 'create', 'many', '--shards', '64');
       const brokers = [`127.0.0.1:${server.ports.kafka}`];
       const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING, retry: { retries: 0 } }).producer();
@@ -128,7 +128,7 @@ test('groups and kept sessions read a node that producers have filled, and remem
         (ready) => ready?.status === 503,
       );
       await producer.disconnect();
-      // well into the reserve: at its edge a start finds room for one more append
+      // go well into the reserve: at its boundary a restarted node finds space for one more append
       await writeFile(join(mount, 'ballast'), Buffer.alloc(8 * 1024 * 1024));
 
       expect(await clients.kcatGroup('g', 'few', '%s\n')).toEqual(['before', 'waits']);
@@ -150,7 +150,7 @@ test('groups and kept sessions read a node that producers have filled, and remem
     }
   }));
 
-test('a node that starts on a full disk says what is wrong, and starts when there is room', () =>
+test('a node started on a full disk reports the problem, and starts once there is space', () =>
   onSmallDisk(async (mount) => {
     const first = new ServerProcess({ data: join(mount, 'data') });
     await first.ready();
@@ -162,7 +162,7 @@ test('a node that starts on a full disk says what is wrong, and starts when ther
       () => true,
       () => false,
     );
-    // either is fine: it refuses with a clear message, or it serves reads and says DISK_FULL
+    // either is fine: the node refuses to start with a clear message, or it serves reads and reports DISK_FULL
     if (started)
       expect(
         (

@@ -1,6 +1,6 @@
 /**
- * Runs "Start a cluster" of docs/cluster.md as it is typed there, on three hosts with a client on a fourth. Then one
- * host is lost, and comes back.
+ * Runs the commands of "Start a cluster" in docs/cluster.md verbatim, on three hosts with a client on a fourth. Then
+ * one host fails and rejoins.
  */
 import assert from 'node:assert/strict';
 import { copyFile, mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -100,7 +100,7 @@ async function writeEverywhere(label: string, nodes: readonly string[]): Promise
   }
 }
 
-/** With a persistent session. */
+/** Subscribes with a persistent session. */
 function subscribe(node: string, flags: string): Promise<string> {
   return after(client, `mosquitto_sub -h ${node}.example.com -u app -P $PASSWORD -i reader -c -q 1 -t orders ${flags}`);
 }

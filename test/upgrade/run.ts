@@ -58,7 +58,7 @@ async function restartWith(cluster: LoadedCluster, [id, version]: Step): Promise
   // so that both versions own shards, and hand them to each other
   await cluster.spreadShards();
   workload.takeOutages();
-  // --force: the topic on the nodes' own disks is unavailable meanwhile
+  // --force, because the topic on the nodes' local disks is unavailable meanwhile
   await nodes.command(id, 'cluster', 'drain', `${id}`, '--force');
   await nodes.stop(id);
   await workload.served('replicated');

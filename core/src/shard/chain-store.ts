@@ -138,7 +138,7 @@ export class ChainStore {
     // it may be our own change, whose reply has not arrived yet
     await this.#last;
     if (revision > this.#ownerRevision)
-      throw new StorageError('NOT_OWNER', 'the shard had another owner meanwhile', { where: this.#ownerKey });
+      throw new StorageError('NOT_OWNER', 'another node took over the shard', { where: this.#ownerKey });
   }
 
   get #ownerKey(): string {

@@ -141,7 +141,7 @@ class Chain {
       .engine.ingest(row.id, { base, end, epoch, state, uid: random.uuid(), bytes, config }, batches())
       .catch((error: unknown) => Promise.reject(failure ?? error));
     if (stored.bytes !== stats.bytes || stored.crc !== stats.crc)
-      throw new StorageError('CORRUPT', `engine ${row.instance} did not store what it was given`, { where: row.id });
+      throw new StorageError('CORRUPT', `engine ${row.instance} stored a wrong size or checksum`, { where: row.id });
     this.rows.push({
       ...sealedRow(row, end, stats, this.#state, now),
       appendMaxTs: row.appendMaxTs,

@@ -15,7 +15,7 @@ async function storeOn({ server }: HttpFs) {
   const logger = { warn: (_: object, message?: string) => void told.push(message ?? '') };
   const settings = settingsOf({ nameNodes: [server.address] });
   const { store, warning } = await backendOf(settings, new VirtualClock(), logger);
-  const files = store as FileStore; // it is one of files
+  const files = store as FileStore; // the HDFS backend always returns a FileStore
   files.workIn('c/tmp/1/');
   closing.push(
     () => files.close(),
@@ -24,7 +24,7 @@ async function storeOn({ server }: HttpFs) {
   return { files, told, warning };
 }
 
-/** @returns for each whether it was said to be the last in its file */
+/** @returns for each append, whether the store reported that the file accepts no more */
 async function append(files: FileStore, key: string, ...texts: string[]): Promise<boolean[]> {
   const last: boolean[] = [];
   let at = 0;
@@ -40,7 +40,7 @@ async function append(files: FileStore, key: string, ...texts: string[]): Promis
   return last;
 }
 
-test('over HttpFS objects are put, replaced, kept, streamed and appended to, and read again', async () => {
+test('objects can be put, replaced, streamed, appended to and read over HttpFS', async () => {
   const { files } = await storeOn(await startHttpFs());
   const text = async (key: string, at: number, bytes: number): Promise<string> =>
     Buffer.from(await files.getRange(key, at, bytes)).toString();
@@ -60,7 +60,7 @@ test('over HttpFS objects are put, replaced, kept, streamed and appended to, and
   expect(await files.head('c/log/1')).toBeUndefined();
 });
 
-test('over HttpFS a read behind the end of a file that was cut is told as such', async () => {
+test('a read past the end of a file over HttpFS is reported as truncated', async () => {
   const { files } = await storeOn(await startHttpFs());
   await files.put('c/seg/1', [Buffer.from('short')], { uid: 'a' });
   for (const at of [4, 5, 500])
@@ -71,20 +71,20 @@ test.each<[string, (files: FileStore) => Promise<unknown>]>([
   ['a file that grows', (files) => files.append('c/log/2', 0, [Buffer.from('one')])],
   ['a stream', (files) => files.beginUpload('c/tmp/x', { uid: 'a' })],
 ])(
-  'over HttpFS, which would make them, no directories are made anew for %s where a cluster was moved away',
+  'HttpFS does not recreate the directories of a moved cluster for %s',
   async (_, write) => {
     const hdfs = await startHttpFs();
     const { files } = await storeOn(hdfs);
     await files.put('c/medium', [Buffer.from('mark')], { uid: 'a' });
     await files.delete('c/medium');
     hdfs.directories.clear();
-    // the first to notice tries again
+    // the first write to notice gets a retryable conflict
     for (const trouble of ['conflict', 'gone']) await expect(write(files)).rejects.toMatchObject({ trouble });
     expect([...hdfs.directories]).toEqual([]);
   },
 );
 
-test('a directory that is erasure coded is told at the start, and files that grow are made in copies', async () => {
+test('an erasure-coded directory causes a warning at startup, and appendable files are replicated instead', async () => {
   const hdfs = await startHttpFs('unless asked');
   const { files, told, warning } = await storeOn(hdfs);
   expect(await warning?.()).toMatch(/^\/robust is erasure coded.* hdfs ec -setPolicy -replicate -path \/robust$/);
@@ -97,14 +97,14 @@ test('a directory that is erasure coded is told at the start, and files that gro
   expect(told).toEqual([]);
 });
 
-test('one that is found to be erasure coded later takes one append to the first file, and is told then', async () => {
+test('if erasure coding is detected later, the first file accepts one append and a warning is logged', async () => {
   const { files, told } = await storeOn(await startHttpFs('unless asked'));
   expect(await append(files, 'c/log/1', 'one')).toEqual([true]);
   expect(await append(files, 'c/log/2', 'one', 'two', 'three')).toEqual([false, false, false]);
   expect(told).toEqual([expect.stringMatching(/is erasure coded/)]);
 });
 
-test('a gateway that makes no copies where a directory is erasure coded is told once, and nothing is appended in vain', async () => {
+test('a gateway that cannot replicate in an erasure-coded directory causes one warning and no futile appends', async () => {
   const hdfs = await startHttpFs('yes');
   const { files, told, warning } = await storeOn(hdfs);
   await warning?.();
@@ -113,7 +113,7 @@ test('a gateway that makes no copies where a directory is erasure coded is told 
   expect(hdfs.server.asked.filter((asked) => asked.includes('APPEND'))).toEqual([]);
 });
 
-test('over HttpFS nothing is known of a directory that cannot be asked for, and the start goes on', async () => {
+test('startup continues without a warning if the directory cannot be inspected over HttpFS', async () => {
   const hdfs = await startHttpFs();
   const { warning } = await storeOn(hdfs);
   await hdfs.server.close();

@@ -5,13 +5,13 @@ import { backendOf } from '../src/backend.ts';
 import { byOp, json, littleServer, redirectTo, refusal, text } from './support/little-server.ts';
 import { settingsOf } from './support/settings.ts';
 
-test('what a write that failed has left is deleted when it is tidied up, as soon as the store does that', async () => {
+test('cleanup deletes the leftovers of a failed write once the store allows deletion', async () => {
   const dataNode = await littleServer((request) => void request.socket.destroy());
   const deletes = refusal(403, 'SafeModeException', 'Name node is in safe mode.');
   const answers = { CREATE: redirectTo(() => dataNode.address), DELETE: deletes };
   const server = await littleServer(byOp(answers, json(200, { boolean: true })));
   const { store } = await backendOf(settingsOf({ nameNodes: [server.address] }), new VirtualClock());
-  const files = store as FileStore; // it is one of files
+  const files = store as FileStore; // the HDFS backend always returns a FileStore
   files.workIn('c/tmp/1/');
   const deleted = (): string[] => server.asked.filter((asked) => asked.startsWith('DELETE'));
   try {

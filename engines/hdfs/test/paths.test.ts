@@ -12,7 +12,7 @@ import {
 } from '../../objects/src/keys.ts';
 import { Paths } from '../src/paths.ts';
 
-/** Of HDFS: dfs.namenode.fs-limits.max-component-length */
+/** The HDFS limit dfs.namenode.fs-limits.max-component-length. */
 const LONGEST_NAME = 255;
 
 const segment = fc.stringMatching(/^[a-z0-9._-]{1,128}$/).filter((id) => id !== '.' && id !== '..');
@@ -33,7 +33,7 @@ const name = fc.oneof(
 const prefix = fc.constantFrom('', 'robust/', 'a/b/', 'team-', 'a/team-');
 const cluster = fc.uuid();
 
-/** As a listing shows it: a file in the directory of the cluster, or in one of its directories. */
+/** The location as a listing shows it: a file in the cluster directory or in one of its subdirectories. */
 function placeOf(paths: Paths, root: string, key: string): readonly [directory: string | undefined, file: string] {
   const path = paths.of(key);
   expect(path.startsWith(`${root}/`)).toBe(true);
@@ -42,8 +42,8 @@ function placeOf(paths: Paths, root: string, key: string): readonly [directory: 
   return second === undefined ? [undefined, first] : [first, second];
 }
 
-describe('where objects lie in HDFS', () => {
-  test('is known from the name, and the name from where it lies', () => {
+describe('the HDFS path of an object', () => {
+  test('maps to and from the object name', () => {
     fc.assert(
       fc.property(prefix, cluster, name, (before, its, object) => {
         const paths = new Paths('/robust', before);
@@ -58,7 +58,7 @@ describe('where objects lie in HDFS', () => {
     );
   });
 
-  test('is another place for another object', () => {
+  test('is unique per object', () => {
     const paths = new Paths('/robust', '');
     fc.assert(
       fc.property(fc.uniqueArray(name, { minLength: 2 }), (objects) => {
@@ -67,7 +67,7 @@ describe('where objects lie in HDFS', () => {
     );
   });
 
-  test('is in few directories, by names that HDFS takes', () => {
+  test('uses few directories, and names that HDFS accepts', () => {
     const paths = new Paths('/robust', '');
     const directories = new Set<string | undefined>();
     fc.assert(
@@ -82,7 +82,7 @@ describe('where objects lie in HDFS', () => {
     expect(directories.size).toBeGreaterThan(3);
   });
 
-  test('is in the order of the names, one directory after the other', () => {
+  test('preserves name order across directories', () => {
     const paths = new Paths('/robust', '');
     fc.assert(
       fc.property(name, name, (a, b) => {
@@ -92,7 +92,7 @@ describe('where objects lie in HDFS', () => {
     );
   });
 
-  test('of what is not whole yet is a folder of one life, whose files are no objects', () => {
+  test('is in a work folder of one node run while incomplete, where files are not objects', () => {
     const paths = new Paths('/robust', 'a/');
     const folder = workFolder('1-4', '0a1b2c3d-0000-0000-0000-000000000000');
     expect(paths.of(`a/c/${folder}x-1`)).toBe(`/robust/a/c/${folder}x-1`);
@@ -104,13 +104,13 @@ describe('where objects lie in HDFS', () => {
     ['a/', { directory: '/robust/a', letters: '' }],
     ['team-', { directory: '/robust', letters: 'team-' }],
     ['a/team-', { directory: '/robust/a', letters: 'team-' }],
-  ])('below the prefix %j has its clusters where they are looked for', (before, clusters) => {
+  ])('places clusters under the prefix %j where listings look for them', (before, clusters) => {
     const paths = new Paths('/robust', before);
     expect(paths.clusters).toEqual(clusters);
     expect(paths.rootOf('c')).toBe(`${clusters.directory}/${clusters.letters}c`);
   });
 
-  test.each(['other/c/medium', 'a/c', 'a/'])('of %s is not asked: it is no key here', (key) => {
+  test.each(['other/c/medium', 'a/c', 'a/'])('is refused for %s, which is not a key of this store', (key) => {
     expect(() => new Paths('/robust', 'a/').of(key)).toThrow('not a key of this store');
   });
 });

@@ -32,7 +32,7 @@ describe('the settings', () => {
     ['http://nn1:9870#SECRET', 'http://nn1:9870'],
     ['http://me:SEC/RET@nn1:9870', '//...@nn1:9870'],
     ['http://me:SEC@RET@nn1:9870', '//...@nn1:9870'],
-  ])('refuse the address %j, and do not repeat what may be secret', (address, told) => {
+  ])('refuse the address %j without echoing possible secrets', (address, told) => {
     let message = '';
     try {
       check({ nameNodes: [address] });
@@ -43,7 +43,7 @@ describe('the settings', () => {
     expect(message).not.toMatch(/SEC|RET/);
   });
 
-  test('refuse an address with a password, and do not repeat it', () => {
+  test('refuse an address with a password without echoing it', () => {
     const wrong = () => check({ nameNodes: ['http://me:secret@nn1:9870'] });
     expect(wrong).toThrow(expect.objectContaining({ code: 'STORE_MISCONFIGURED' }));
     expect(wrong).not.toThrow(/secret/);

@@ -6,7 +6,7 @@ import { json, littleServer } from './support/little-server.ts';
 import { settingsOf } from './support/settings.ts';
 
 /**
- * An HDFS whose files have so many bytes, whatever was sent: something on the way has cut them, and ended them well.
+ * An HDFS whose files have the given length whatever was sent, as if a proxy truncated the upload and ended it cleanly.
  */
 async function cutting(length: number, run: (store: FileStore) => Promise<unknown>): Promise<unknown> {
   const status = { pathSuffix: '', type: 'FILE', length, modificationTime: 7 };
@@ -50,7 +50,7 @@ test.each([
   ],
   ['a file that begins', async (store: FileStore) => await store.append('c/log/1', 0, [Buffer.from('abcde')])],
   ['an object in parts', parts],
-])('%s is stored when all of it arrived, and else is not', async (_, write) => {
+])('%s counts as stored only if all of it arrived', async (_, write) => {
   expect(await cutting(5, write)).toBe('stored');
   for (const length of [4, 6, 0]) expect(await cutting(length, write)).toMatchObject({ trouble: 'conflict' });
 });

@@ -8,7 +8,7 @@ import { settingsOf } from './support/settings.ts';
 const UNCLOSED = refusal(403, 'CannotObtainBlockLengthException', 'Cannot obtain block length for LocatedBlock{}');
 const HELD = refusal(403, 'AlreadyBeingCreatedException', 'this file lease is currently owned by DFSClient_1');
 
-test('why a file cannot be asked to be closed is told with the error of the read', async () => {
+test('the read error includes the reason why closing the file failed', async () => {
   const dataNode = await littleServer(
     byOp({ APPEND: refusal(403, 'AccessControlException', 'Permission denied: user=reader') }, UNCLOSED),
   );
@@ -26,7 +26,7 @@ test('why a file cannot be asked to be closed is told with the error of the read
   }
 });
 
-test('a file that HDFS has not closed is asked to be closed by an append of nothing, with each read, and once for all at the same time', async () => {
+test('each read of an unclosed file tries to close it with an empty append, which concurrent reads share', async () => {
   const appended: number[] = [];
   const status = { pathSuffix: '', type: 'FILE', length: 4, modificationTime: 7 };
   let isOpen = true;
@@ -50,7 +50,7 @@ test('a file that HDFS has not closed is asked to be closed by an append of noth
   );
   const { store } = await backendOf(settingsOf({ nameNodes: [nameNode.address] }), new VirtualClock());
   try {
-    // what went wrong is told by the read, whatever becomes of the append
+    // the read reports the error, whatever the result of the append
     await expect(store.getRange('c/log/1', 0, 4)).rejects.toMatchObject({ trouble: 'unclosed', mayBeApplied: false });
     expect(appended).toEqual([0]);
     await expect(store.getTail('c/log/1', 4)).rejects.toMatchObject({ trouble: 'unclosed' });

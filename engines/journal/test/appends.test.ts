@@ -10,7 +10,7 @@ import { AppendWindow } from '../src/writer/append-window.ts';
 const batchAt = (baseOffset, bytes = 10) =>
   Buffer.from(encodeBatch([{ key: null, value: Buffer.alloc(bytes, baseOffset), timestamp: 0 }], { baseOffset }));
 
-/** A replica that takes all but what is for the copy `fenced`, and the way to it. */
+/** A connection to a replica that accepts all appends except those to the copy `fenced`. */
 function connected() {
   const clock = new VirtualClock();
   const network = new LocalNodes(clock);
@@ -36,8 +36,8 @@ function connected() {
   return { peer, clock, append };
 }
 
-describe('Appends to the copies of one node', () => {
-  test('share a request, and each has its own answer', async () => {
+describe('Appends to copies on the same node', () => {
+  test('share a request, and each gets its own result', async () => {
     const { peer, append } = connected();
     const damaged = batchAt(0).fill(9, 70);
     const sent = [
@@ -51,7 +51,7 @@ describe('Appends to the copies of one node', () => {
     expect(peer.requests).toHaveLength(1);
   });
 
-  test('arrive as they were given, whatever their size, though their memory is used again while they wait', async () => {
+  test('arrive intact at any size, even if their buffers are reused while they wait', async () => {
     const { peer, clock, append } = connected();
     const { promise, resolve } = Promise.withResolvers();
     peer.disk = promise;
@@ -69,7 +69,7 @@ describe('Appends to the copies of one node', () => {
     expect(peer.requests.length).toBeLessThan(sizes.length);
   });
 
-  test('all time out when it is silent, also those that waited for a request', async () => {
+  test('all time out when the node does not respond, including those still queued', async () => {
     const { peer, clock, append } = connected();
     peer.disk = new Promise(() => {});
     const sent = [];
@@ -78,7 +78,7 @@ describe('Appends to the copies of one node', () => {
     expect(new Set(await Promise.all(sent))).toEqual(new Set(['TIMEOUT']));
   });
 
-  test('go one by one to an earlier version, and together once it is upgraded', async () => {
+  test('are sent singly to an older version, and batched once it is upgraded', async () => {
     const { peer, append } = connected();
     peer.isOld = true;
     expect(await Promise.all([append('fenced', batchAt(0)), append('a', batchAt(0))])).toEqual(['FENCED', 1]);
@@ -91,7 +91,7 @@ describe('Appends to the copies of one node', () => {
     expect(peer.requests.at(-1).service).toBe('journal/appends');
   });
 
-  test('are refused when the request is cut off', () => {
+  test('are refused when the request is truncated', () => {
     const encoder = new AppendEncoder();
     const fields = { copy: 'a', storage: 'disk', term: 3, base: 2, committed: 1 };
     encoder.add(fields, fields, [batchAt(2)]);
@@ -102,7 +102,7 @@ describe('Appends to the copies of one node', () => {
   });
 });
 
-describe('What is acknowledged before a replica got it', () => {
+describe('Data acknowledged before a replica received it', () => {
   /** Three appends of two batches each. */
   function windowOf(valueBytes) {
     const window = new AppendWindow();
@@ -112,7 +112,7 @@ describe('What is acknowledged before a replica got it', () => {
     return { window, all };
   }
 
-  test('is kept as a copy, in whole appends, until it is sent', () => {
+  test('is copied and retained, in whole appends, until it is sent', () => {
     const { window, all } = windowOf(10);
     window.settle(4, 2);
     for (const batch of all.slice(0, 4)) batch.fill(0);
@@ -122,7 +122,7 @@ describe('What is acknowledged before a replica got it', () => {
     expect(window.from(2)).toBeUndefined();
   });
 
-  test('is let go when the replica is far behind', () => {
+  test('is released when the replica is far behind', () => {
     const { window } = windowOf(600_000);
     window.settle(6, 0);
     expect([0, 2, 4].filter((at) => window.from(at) !== undefined)).toEqual([]);

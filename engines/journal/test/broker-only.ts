@@ -1,4 +1,4 @@
 import { asOneEngine, inThisProcess } from './ensemble.ts';
 
-/** The node that is asked has no replica: three others have. */
+/** The node under test holds no replica; three other nodes do. */
 export default asOneEngine('journal-of-broker', inThisProcess, [{ roles: ['broker'] }, {}, {}, {}]);

@@ -8,13 +8,13 @@ test.each([
   [4096, 0],
   [4096, 2],
 ])(
-  'a replica whose log was cut at a multiple of %i bytes does not decide where the segment ends, also after %i more starts',
+  'a replica whose log was truncated at a multiple of %i bytes does not decide the segment end, even after %i restarts',
   async (step, restarts) => {
     const all = await Nodes.start(1, 2, 3);
     const writer = await begin(all.engines.get(1), 's');
     await all.stop(3);
     await append(writer, 0, 20);
-    // as a crash leaves it: the records are in the log alone
+    // the state after a crash: the records are only in the write-ahead log
     const crashed = `${all.dirOf(2)}.crashed`;
     await cp(all.dirOf(2), crashed, {
       recursive: true,

@@ -24,15 +24,15 @@ export function inThisProcess({ clock }) {
 }
 
 /**
- * Nodes, each with a directory of its own, that go by the name of the first: it closes and crashes all of them.
- * `newNetwork` gives what opens nodes that reach each other; `members` are their traits.
+ * Presents several nodes, each with its own directory, as one engine: the first node, which closes and crashes together
+ * with the rest. `newNetwork` returns a function that opens connected nodes; `members` are their traits.
  */
 export function asOneEngine(name, newNetwork, members = [{}, {}, {}]) {
-  /** By the folder that has their directories: nodes that are opened beside each other reach each other. */
+  /** Keyed by parent folder: nodes opened in sibling directories can reach each other. */
   const networks = new Map();
   const networkOf = (ctx) => {
     const known = networks.get(dirname(ctx.dir));
-    // one that is opened again is after a crash: those before it are not there any more
+    // reopening a node implies a crash, so the previous nodes are gone
     const found =
       known === undefined || known.nodes.has(ctx.node) ? { open: newNetwork(ctx), nodes: new Set() } : known;
     found.nodes.add(ctx.node);
@@ -58,7 +58,7 @@ async function openAll(ctx, network, members) {
     await Promise.all(calls);
   };
   const close = () => each((node) => node.close());
-  if (opened.length < members.length) await close().catch(() => {}); // why one did not open says more
+  if (opened.length < members.length) await close().catch(() => {}); // the open error is more informative
   const [{ engine: first }] = await Promise.all(opening);
   return new Proxy(first, {
     get(target, key) {

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { RemoteReplica } from '../src/replica/remote-replica.ts';
 import { append, begin, Nodes, nodesOf, read, until } from './nodes.ts';
 
-test('a segment lies on three disks, goes on with two when a node is gone, and the next has three again', async () => {
+test('a segment has three replicas and continues with two when a node stops; the next segment has three again', async () => {
   const all = await Nodes.start(1, 2, 3);
   const writer = await begin(all.engines.get(1), 's1');
   await append(writer, 0, 10);
@@ -24,18 +24,18 @@ test('a segment lies on three disks, goes on with two when a node is gone, and t
   expect(await read(all.engines.get(3), 's1')).toBe(30);
 }, 120_000);
 
-test('what nobody writes any more gets its copies, too, once there are nodes for them', async () => {
+test('an idle open segment is replicated once more nodes are available', async () => {
   const all = await Nodes.start(1);
   const writer = await begin(all.engines.get(1), 's');
   await append(writer, 0, 5);
   for (const node of [2, 3]) await all.start(node);
-  // who has just come is seen after a while
+  // new nodes are discovered after a delay
   await all.settle('s', [1, 2, 3]);
   await expect(append(writer, 5, 6)).rejects.toMatchObject({ code: 'SEGMENT_MUST_ROLL', outcome: 'none' });
   expect(await writer.seal()).toEqual({ end: 5 });
 }, 120_000);
 
-test('another node takes over what a dead one was writing, with all that was acknowledged', async () => {
+test("another node takes over a dead node's open segment with all acknowledged records", async () => {
   const all = await Nodes.start(1, 2, 3);
   await append(await begin(all.engines.get(1), 's'), 0, 50);
   await all.stop(1);
@@ -46,12 +46,12 @@ test('another node takes over what a dead one was writing, with all that was ack
   await expect(begin(all.engines.get(2), 't')).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
 });
 
-test('of a segment on two disks one is down and the other wiped: it waits, and has lost nothing', async () => {
+test('a segment with one replica down and the other wiped waits, and loses nothing', async () => {
   const all = await Nodes.start(1, 2);
   const writer = await begin(all.engines.get(1), 's');
   await append(writer, 0, 10);
   await all.stop(2);
-  // on node 1 alone, and never acknowledged
+  // stored only on node 1, and never acknowledged
   append(writer, 10, 11).catch(() => {});
   await expect(all.engines.get(1).recover('s', { epoch: 2 })).rejects.toMatchObject({ code: 'TIMEOUT' });
   await all.wipe(1);
@@ -59,7 +59,7 @@ test('of a segment on two disks one is down and the other wiped: it waits, and h
   await all.start(2);
   expect(await all.engines.get(1).recover('s', { epoch: 4 })).toEqual({ end: 10 });
   expect(nodesOf(await all.row('s'))).toEqual([1, 2]);
-  // the same once it is sealed
+  // the same applies once it is sealed
   await all.stop(2);
   await all.wipe(1);
   await expect(read(all.engines.get(1), 's')).rejects.toMatchObject({ code: 'NODE_DOWN' });
@@ -67,7 +67,7 @@ test('of a segment on two disks one is down and the other wiped: it waits, and h
   expect(await read(all.engines.get(1), 's')).toBe(10);
 });
 
-test('a wiped disk gets its copies again, and a damaged copy is read elsewhere and made again', async () => {
+test('a wiped disk is refilled, and a damaged copy is bypassed and repaired', async () => {
   const all = await Nodes.start(1, 2, 3);
   const writer = await begin(all.engines.get(1), 's');
   await append(writer, 0, 40);
@@ -92,7 +92,7 @@ test('a wiped disk gets its copies again, and a damaged copy is read elsewhere a
   });
 }, 120_000);
 
-test('a single node keeps one copy, says so, and refuses topics that want more; in a cluster the copies follow', async () => {
+test('a single node keeps one copy, warns and refuses larger quorums; its data is replicated once it joins a cluster', async () => {
   const all = await Nodes.start();
   const alone = await all.start(1, { isAlone: true });
   expect(all.logged).toEqual([
@@ -107,7 +107,7 @@ test('a single node keeps one copy, says so, and refuses topics that want more; 
   await all.settle('s', [1, 2, 3]);
 }, 120_000);
 
-test('a single node does not take an empty disk for its own', async () => {
+test('a single node refuses an empty disk in place of its own', async () => {
   const all = await Nodes.start();
   await all.start(1, { isAlone: true });
   await all.stop(1);
@@ -115,7 +115,7 @@ test('a single node does not take an empty disk for its own', async () => {
   await expect(all.start(1, { isAlone: true })).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
 });
 
-test('a segment on two disks does not wait long for a dead one when a third is there', async () => {
+test('a segment with two replicas does not wait long for a dead one when a third node is available', async () => {
   const all = await Nodes.start(1, 2, 3);
   await all.stop(3);
   const writer = await begin(all.engines.get(1), 's');
@@ -129,7 +129,7 @@ test('a segment on two disks does not wait long for a dead one when a third is t
   await expect(append(other, 0, 1)).rejects.toThrow(/node 2 has not responded/);
   expect(tries.mock.calls.length).toBeLessThan(5);
   tries.mockRestore();
-  // and new ones share one look at who is there
+  // new segments share one listing of the nodes
   const lists = vi.spyOn(all.meta, 'list');
   await Promise.all(['a', 'b', 'c', 'd'].map((id) => begin(all.engines.get(1), id)));
   expect(lists.mock.calls.filter(([{ prefix }]) => prefix === 'node/')).toHaveLength(1);

@@ -17,10 +17,12 @@ import journal from '../src/index.ts';
 import { GRACE_MS } from '../src/limits.ts';
 import { SMALL } from './ensemble.ts';
 
-/** Tests say which nodes have a copy: none is passed over because the machine is busy. */
+/**
+ * Extends the grace period: tests assert which nodes have a copy, so a busy machine must not cause one to be skipped.
+ */
 const clock = { ...systemClock, timer: (ms, run) => systemClock.timer(ms === GRACE_MS ? 10_000 : ms, run) };
 
-/** Nodes with a journal each, on disks of their own: `engines.get(1)`. */
+/** Nodes that each run a journal on their own disk: `engines.get(1)`. */
 export class Nodes {
   readonly meta = new MemoryMeta();
   readonly network = new LocalNodes(systemClock);
@@ -85,9 +87,9 @@ export class Nodes {
     await this.start(node);
   }
 
-  /** Turns a bit in the only segment of a node. @returns its file, and what that holds now */
+  /** Flips a bit in the node's only segment. @returns the segment's file and its new contents */
   async damage(node) {
-    // closed, it has its segments in files alone
+    // after a close, segments are stored only in their files
     await this.stop(node);
     const folder = join(this.dirOf(node), 'segments');
     const log = join(
@@ -101,12 +103,12 @@ export class Nodes {
     return { log, bytes };
   }
 
-  /** The topic of all segments has these settings from now on. */
+  /** Changes the topic settings for all segments. */
   alter(config) {
     this.#configs = { revision: (this.#configs?.revision ?? 0) + 1, of: () => config };
   }
 
-  /** Lets the nodes look after their copies until a segment is on these. */
+  /** Runs maintenance until the segment is stored on exactly these nodes. */
   settle(id, nodes) {
     return until(async () => {
       await this.maintain();
@@ -114,14 +116,14 @@ export class Nodes {
     });
   }
 
-  /** Each node looks after its copies. */
+  /** Runs maintenance on every node. */
   async maintain() {
     const signal = new AbortController().signal;
     for (const engine of this.engines.values())
       await engine.maintain({ requestBudget: 10, signal, configs: this.#configs });
   }
 
-  /** What Meta says of a segment. */
+  /** Returns the segment's row in Meta. */
   async row(id) {
     const { value } = await this.meta.get(`segment/${id}`);
     return JSON.parse(Buffer.from(value).toString('utf8', 4));
@@ -134,7 +136,7 @@ export class Nodes {
 }
 
 export const nodesOf = ({ replicas }) => replicas.map(({ node }) => node).toSorted();
-/** For what goes on behind a call. */
+/** Waits for background work. */
 export const until = (look) => vi.waitFor(look, { timeout: 50_000, interval: 50 });
 
 export function begin(engine, id, { base = 0, epoch = 1, config = {} } = {}) {

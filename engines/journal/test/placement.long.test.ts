@@ -5,7 +5,7 @@ import { ensembleOf } from '../src/placement.ts';
 import { throttle } from '../src/upkeep/throttle.ts';
 import { append, begin, Nodes, nodesOf, read } from './nodes.ts';
 
-test('an ensemble has a disk in each zone, and the disks of a zone share its load', () => {
+test('an ensemble has a disk in each zone, and the disks in a zone share its load', () => {
   const members = [...'aaabbc'].map((zone, node) => ({ node, zone, storage: '', isJournal: true, presence: 'up' }));
   const load = members.map(() => 0);
   for (let seq = 0; seq < 3000; seq++) {
@@ -16,7 +16,7 @@ test('an ensemble has a disk in each zone, and the disks of a zone share its loa
   expect(load.map((count) => Math.round(count / 250) * 250)).toEqual([1000, 1000, 1000, 1500, 1500, 3000]);
 });
 
-test('a new segment is spread over the zones, and stays in fewer only while one is down', async () => {
+test('a new segment is spread across zones, and uses fewer only while one is down', async () => {
   const all = await Nodes.start();
   for (const [at, zone] of [...'aab'].entries()) await all.start(at + 1, { zone });
   const config = { replicas: 2 };
@@ -31,7 +31,7 @@ test('a new segment is spread over the zones, and stays in fewer only while one 
   await all.settle('w', [expect.any(Number), 3]);
 }, 120_000);
 
-test('nodes without the role journal write, read, ingest and take over, and keep no copy', async () => {
+test('nodes without the journal role write, read, ingest and take over, but store no copy', async () => {
   const all = await Nodes.start(1, 2);
   const [one, other] = [await all.start(4, { roles: ['broker'] }), await all.start(5, { roles: ['broker'] })];
   const writer = await begin(one, 's');
@@ -63,7 +63,7 @@ test('a drained node gets no new copies, and keeps those it has until another no
   expect(await read(all.engines.get(4), 'old')).toBe(10);
 }, 120_000);
 
-test('a sealed writer reads on when all its copies have moved', async () => {
+test('a sealed writer can still read after all its copies have moved', async () => {
   const all = await Nodes.start(1);
   const writer = await begin(await all.start(3, { roles: ['broker'] }), 's', { config: { replicas: 1 } });
   await append(writer, 0, 10);
@@ -75,7 +75,7 @@ test('a sealed writer reads on when all its copies have moved', async () => {
   expect(await writer.read(0, { maxBytes: 100_000 })).toMatchObject({ next: 10 });
 }, 120_000);
 
-test('the copies of a node that stays away are made on another', async () => {
+test('the copies of a node that stays down are recreated on another', async () => {
   const all = await Nodes.start(1, 2, 3);
   const writer = await begin(all.engines.get(1), 's');
   await append(writer, 0, 10);
@@ -86,7 +86,7 @@ test('the copies of a node that stays away are made on another', async () => {
   await all.settle('s', [1, 2, 3, 4]);
 }, 120_000);
 
-test('no copy is dropped in favour of one that is damaged', async () => {
+test('no copy is dropped in favour of a damaged one', async () => {
   const all = await Nodes.start(1, 2);
   const writer = await begin(all.engines.get(1), 's');
   await append(writer, 0, 10);
@@ -99,7 +99,7 @@ test('no copy is dropped in favour of one that is damaged', async () => {
   expect(await read(all.engines.get(1), 's')).toBe(10);
 }, 120_000);
 
-test('back-fill keeps its rate, and half of it while appends are slow', async () => {
+test('back-fill respects its rate limit, and halves it while appends are slow', async () => {
   const clock = new VirtualClock();
   let syncMs = 5;
   const { signal } = new AbortController();

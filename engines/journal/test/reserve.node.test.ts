@@ -5,7 +5,7 @@ import { append, begin, Nodes, nodesOf } from './nodes.ts';
 const MIB = 1024 * 1024;
 const FULL = { config: { reserveBytes: 64 * MIB }, fs: { ...nodeFileSystem, freeBytes: async () => 60 * MIB } };
 
-test('on full disks a segment that may use the reserve is written, also after a replica has restarted, and copied', async () => {
+test('on full disks, a segment allowed to use the reserve can be written, even after a replica restarts, and copied', async () => {
   const nodes = await Nodes.start();
   for (const node of [1, 2]) await nodes.start(node, FULL);
   const engine = nodes.engines.get(1);

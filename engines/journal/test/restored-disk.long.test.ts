@@ -5,7 +5,7 @@ import { append, begin, Nodes, read, until } from './nodes.ts';
 
 const CONFIGS = { revision: 0, of: () => undefined };
 
-/** @returns what stops the node and puts its directory back as it is now */
+/** @returns a function that stops the node and restores its directory to the current state */
 async function backUp(nodes, node) {
   const dir = nodes.dirOf(node);
   await nodes.stop(node);
@@ -18,7 +18,10 @@ async function backUp(nodes, node) {
   };
 }
 
-/** Until every replica has the segment up to `end`: one that lags when its node stops is left out of the row. */
+/**
+ * Waits until every replica has the segment up to `end`. A replica that lags when its node stops is removed from the
+ * row.
+ */
 async function replicated(nodes, id, end) {
   const { copy, replicas } = await nodes.row(id);
   for (const { node, storage } of replicas) {
@@ -34,7 +37,7 @@ async function unverifiedOf(engine) {
   return found;
 }
 
-test('an older disk does not decide where a segment ends, also after another restart', async () => {
+test('a restored disk does not decide the segment end, even after another restart', async () => {
   const nodes = await Nodes.start(1, 2, 3);
   const writer = await begin(nodes.engines.get(1), 's');
   await append(writer, 0, 10);
@@ -66,7 +69,7 @@ test('an older disk does not decide where a segment ends, also after another res
   expect(await read(nodes.engines.get(2), 's')).toBe(20);
 });
 
-test('an older disk beside a wiped one needs an operator to accept the loss', async () => {
+test('a restored disk plus a wiped one requires an operator to accept the loss', async () => {
   const nodes = await Nodes.start(1, 2, 3);
   const writer = await begin(nodes.engines.get(1), 's');
   await append(writer, 0, 10);
@@ -80,7 +83,7 @@ test('an older disk beside a wiped one needs an operator to accept the loss', as
   expect(await third.recover('s', { epoch: 3, acceptLoss: true })).toMatchObject({ end: 10, mayBeShort: true });
 });
 
-test('an older disk gets the segments again that it lacks, also one that is open and idle', async () => {
+test('a restored disk receives its missing segments, including an idle open one', async () => {
   const nodes = await Nodes.start(1, 2, 3);
   const restore = await backUp(nodes, 2);
   const sealed = await begin(nodes.engines.get(1), 'sealed');
@@ -99,7 +102,7 @@ test('an older disk gets the segments again that it lacks, also one that is open
   expect([await read(restored, 'sealed'), await read(restored, 'open')]).toEqual([10, 5]);
 });
 
-test('three copies that start together need no operator', async () => {
+test('three restored disks that start together need no operator', async () => {
   const nodes = await Nodes.start(1, 2, 3);
   await append(await begin(nodes.engines.get(1), 's'), 0, 10);
   await replicated(nodes, 's', 10);

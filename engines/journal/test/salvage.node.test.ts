@@ -9,7 +9,7 @@ async function written() {
   return nodes;
 }
 
-test('the last copy of an open segment is kept when the loss is accepted, and never passes for all of it', async () => {
+test('the last copy of an open segment is kept when the loss is accepted, and is never reported as complete', async () => {
   const nodes = await written();
   await nodes.stop(1);
   for (const node of [2, 3]) await nodes.wipe(node);
@@ -24,7 +24,7 @@ test('the last copy of an open segment is kept when the loss is accepted, and ne
   expect(await read(engine, 's')).toBe(5);
 }, 120_000);
 
-test('nothing is given up while the other copies may come back', async () => {
+test('no loss is accepted while the other copies may return', async () => {
   const nodes = await written();
   for (const node of [1, 2]) await nodes.stop(node);
   const engine = nodes.engines.get(3);

@@ -6,16 +6,16 @@ import { takeOver } from '../src/takeover.ts';
 import { nodesOf } from './nodes.ts';
 
 test.each(['CORRUPT', 'DISK_FULL'])(
-  'a tail that cannot be copied (%s) is given up only when the others prove that it was not acknowledged',
+  'a tail that cannot be copied (%s) is discarded only if the other replicas prove it was not acknowledged',
   async (code) => {
     const { row } = await takeOverFrom([30, 20, 20], code);
     expect([row.end, nodesOf(row)]).toEqual([20, [1, 2]]);
-    // the one that is silent may have it, too
+    // the unresponsive replica may have the tail too
     await expect(takeOverFrom([30, 20, undefined], code)).rejects.toMatchObject({ code: 'TIMEOUT' });
   },
 );
 
-/** Replicas that end there, or are down, and of which none can be raised. */
+/** Takes over from replicas with the given ends (`undefined`: down), none of which can be caught up. */
 async function takeOverFrom(ends, code) {
   const known = ends.map((_, node) => ({ node, storage: 'disk', isJournal: true }));
   const fail = (code) => Promise.reject(new StorageError(code, 'no'));

@@ -10,7 +10,7 @@ import { segmentCodec } from '../src/rows.ts';
 import { SMALL } from './ensemble.ts';
 import { nodesOf, until } from './nodes.ts';
 
-test('the copies of a topic follow what an operator says: roles, zones, its replication, a drain', async () => {
+test("a topic's replicas follow roles, zones, replication settings and drains", async () => {
   const meta = new MemoryMeta();
   const broker = await startCluster(meta, ['roles=[meta, broker]', 'node.zone=a', 'node.zone=a', 'node.zone=b']);
   const { storage } = broker;
@@ -46,7 +46,7 @@ test('the copies of a topic follow what an operator says: roles, zones, its repl
   expect((await (await fetch(`${url}/records?shard=0`)).text()).trim().split('\n')).toHaveLength(3);
 }, 240_000);
 
-/** A node for each setting. @returns the first */
+/** Starts one node per setting. @returns the first node */
 async function startCluster(meta, settings) {
   const folder = await mkdtemp(join(tmpdir(), 'journal-nodes-'));
   const nodes = [];

@@ -6,7 +6,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import localFile from '../src/index.ts';
 
-test('an instance counts its groups, and tells what it uses', async () => {
+test('an instance reports its write groups and resource usage', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'local-file-'));
   onTestFinished(() => rm(dir, { recursive: true, force: true }));
   const read = new Map<string, () => number>();

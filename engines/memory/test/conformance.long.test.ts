@@ -3,10 +3,10 @@ import type { EngineDefinition } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, it } from 'vitest';
 
-const engine = memory as EngineDefinition; // opened with the configuration that it asks for
+const engine = memory as EngineDefinition; // always opened with a matching configuration
 const config = { limitBytes: 256 * 1024 * 1024 };
-const module = new URL('../src/index.ts', import.meta.url).href; // what a child process imports, to be killed
+const module = new URL('../src/index.ts', import.meta.url).href; // imported by the child process that crash checks kill
 
-// whole in `npm test -- conformance`, which CI runs
+// the full suite runs in `npm test -- conformance`, which CI uses
 engineConformance({ describe, it, engine, quick: true, open: () => openWorld(engine, { config, module }) });
 shardConformance({ describe, it, engine, quick: true, open: () => openShardWorld(engine, { config, module }) });

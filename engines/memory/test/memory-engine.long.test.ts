@@ -4,19 +4,19 @@ import { describe, expect, it } from 'vitest';
 import { batch, create, MiB, open } from './world.ts';
 
 describe('the memory engine', () => {
-  it('says that its medium is another one each time it is opened', async () => {
+  it('has a new incarnation each time it is opened', async () => {
     const first = await open(64 * MiB, 1);
     const second = await open(64 * MiB, 2);
     expect(first.engine.incarnation).not.toBe(second.engine.incarnation);
   });
 
-  it('never takes a segment of another process for one that never was', async () => {
+  it("reports another process's segment as lost, never as unknown", async () => {
     const { engine } = await open(64 * MiB);
     await expect(engine.recover('s', { epoch: 9 })).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
     await expect(engine.openReader('s')).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
   });
 
-  it('asks for a new segment when one has its share, and takes a large append into an empty one all the same', async () => {
+  it('requests a roll when a segment reaches its share, but accepts a large append into an empty one', async () => {
     const { engine } = await open(32 * MiB); // a share is 4 MiB
     const writer = await engine.create('s', { base: 0, ...create });
     await writer.append([batch(0, 8 * MiB)], { base: 0 });
@@ -27,7 +27,7 @@ describe('the memory engine', () => {
     expect(await writer.seal()).toEqual({ end: 1 });
   });
 
-  it('reports pressure, then refuses and lets wait at its limit, and is well again when segments go', async () => {
+  it('reports pressure, applies backpressure at its limit, and recovers when segments are deleted', async () => {
     const { engine, health } = await open(32 * MiB);
     const sealed: string[] = [];
     let base = 0;
@@ -51,7 +51,7 @@ describe('the memory engine', () => {
     expect(await writer.append([batch(base, 8 * MiB)], { base })).toEqual({ next: base + 1 });
   });
 
-  it('reports pressure while a large append waits, however far away the limit is', async () => {
+  it('reports pressure while a large append waits, even far below the limit', async () => {
     const { engine, health } = await open(32 * MiB);
     const old = await engine.create('old', { base: 0, ...create });
     await old.append([batch(0, 16 * MiB)], { base: 0 });
@@ -65,7 +65,7 @@ describe('the memory engine', () => {
     expect(await writer.append([batch(1, 16 * MiB)], { base: 1 })).toEqual({ next: 2 });
   });
 
-  it('ends the wait for credit of a writer that is fenced, deleted, sealed or closed', async () => {
+  it('ends the wait for credit when the writer is fenced, deleted, sealed or closed', async () => {
     const { engine } = await open(32 * MiB);
     const full = await engine.create('full', { base: 0, ...create });
     await full.append([8, 7, 7].map((size, i) => batch(i, size * MiB)).slice(0, 2), { base: 0 });
@@ -91,7 +91,7 @@ describe('the memory engine', () => {
     await last;
   });
 
-  it('lets small appends in when a large one in front of them no longer waits', async () => {
+  it('admits small appends when a large one ahead of them stops waiting', async () => {
     const { engine } = await open(32 * MiB);
     for (const [id, sizes] of Object.entries({ one: [8, 7], two: [8, 4], three: [3] })) {
       const writer = await engine.create(id, { base: 0, ...create });
@@ -105,7 +105,7 @@ describe('the memory engine', () => {
     const largeWait = expect(large.ready(8 * MiB)).rejects.toMatchObject({ code: 'FENCED' });
     const smallWait = small.ready(2 * MiB);
     expect(smallWait).toBeInstanceOf(Promise);
-    await engine.delete('three'); // room for the small one, which stands behind the large one
+    await engine.delete('three'); // frees space for the small append, which is queued behind the large one
     await engine.delete('large');
     await largeWait;
     await smallWait;
@@ -123,13 +123,13 @@ describe('the memory engine', () => {
       expect(readHeader(bytes).baseOffset).toBe(100 + i);
       expect(next).toBe(nextOffset(readHeader(bytes)));
       const timestamp = i * 10;
-      const first = i % 7 === 0 ? i + 1 : i; // a batch out of order holds an older one
+      const first = i % 7 === 0 ? i + 1 : i; // an out-of-order batch has an older timestamp
       expect(await writer.offsetForTimestamp(timestamp)).toBe(100 + first);
     }
     expect(await writer.offsetForTimestamp(batches * 10)).toBeUndefined();
   });
 
-  it('gives readers views of what it holds, and copies nothing', async () => {
+  it('returns views of its data without copying', async () => {
     const { engine } = await open(64 * MiB);
     const writer = await engine.create('s', { base: 0, ...create });
     await writer.append([batch(0, 5000), batch(1, 5000)], { base: 0 });
@@ -150,7 +150,7 @@ describe('the memory engine', () => {
     expect((await engine.list({ prefix: 's-', limit: 10_000 })).length).toBe(10_000);
   });
 
-  it('gives back every byte of deleted segments', async () => {
+  it('frees all memory of deleted segments', async () => {
     const { engine } = await open(32 * MiB);
     for (let i = 0; i < 200; i++) {
       const writer = await engine.create(`s-${i}`, { base: 0, ...create });
@@ -161,7 +161,7 @@ describe('the memory engine', () => {
     expect(await engine.list({ prefix: '', limit: 10 })).toEqual([]);
   });
 
-  it('has a schema whose default is a limit that it can work with', () => {
+  it('declares a strict schema and its capabilities', () => {
     expect(memory.configSchema).toMatchObject({ additionalProperties: false });
     expect(memory.capabilities).toMatchObject({ durability: 'none', placement: 'node', append: true });
   });

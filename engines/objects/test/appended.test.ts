@@ -8,10 +8,10 @@ const reads = readsOf({
     asked.push(`${key} ${at} ${bytes}`);
     return new Uint8Array(bytes);
   },
-} as RetryingStore); // nothing else of it is asked for
+} as RetryingStore); // only `getRange` is called
 
 test.each(['c/log/1', 'team#1/c/log/1', '#/c/log/1', 'a#12'])(
-  'what was appended to a file is read behind what lies before it: below %s',
+  'reads of appended data are offset by its position in the file: %s',
   async (file) => {
     const key = appendedKey(`${file}/0`, 300);
     expect(isAppended(key)).toBe(true);
@@ -21,7 +21,7 @@ test.each(['c/log/1', 'team#1/c/log/1', '#/c/log/1', 'a#12'])(
 );
 
 test.each(['c/log/1', 'team#1/c/log/1', '#7/c/log/1'])(
-  'an object is read as it is, also below a prefix with #: %s',
+  'an object is read without an offset, even if its prefix contains #: %s',
   async (key) => {
     expect(appendedKey(key, undefined)).toBe(key);
     expect(isAppended(key)).toBe(false);

@@ -82,7 +82,7 @@ async function offsetsIn(engine: Pick<StorageEngine, 'openReader'>, id: string):
   return found;
 }
 
-/** Two small segments that share an object, and what a manifest would say of them. */
+/** Stores two small segments in one shared object, and returns their manifest entries. */
 async function filled(bucket: Bucket, meta: Meta = new MemoryMeta(), own: Partial<EngineContext> = {}) {
   const engine = await open(bucket, meta, own);
   const { shelf } = engine;
@@ -101,17 +101,17 @@ async function filled(bucket: Bucket, meta: Meta = new MemoryMeta(), own: Partia
       epoch: 3,
       bytes: results[i]?.bytes ?? 0,
       crc: results[i]?.crc ?? 0,
-      // as a manifest gives it back
+      // round-tripped through JSON, as in a manifest
       place: JSON.parse(JSON.stringify(await shelf.place(`seg-${base}`))),
     })),
   );
   return { engine, shelf, segments };
 }
 
-it('gives manifests and segments back from the bucket alone', async () => {
+it('reads manifests and segments from the bucket alone', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
   const { engine, shelf, segments } = await filled(bucket);
-  // the second one twice, as after a reply that nobody heard
+  // manifest 2 is put twice, as after a lost response
   for (const number of [1, 2, 2, 11]) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
   await expect(shelf.putManifest(2, Buffer.from('another'))).rejects.toMatchObject({ code: 'SEGMENT_EXISTS' });
   await shelf.deleteManifest(1);
@@ -140,7 +140,7 @@ it('gives manifests and segments back from the bucket alone', async () => {
   await archive.close();
 });
 
-it('lets a new Meta have the segments, also when asked twice, and deletes them when they are dropped', async () => {
+it('adopts segments into a new Meta idempotently, and deletes their object when they are dropped', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
   const { engine, segments } = await filled(bucket);
   await engine.close();
@@ -153,7 +153,7 @@ it('lets a new Meta have the segments, also when asked twice, and deletes them w
   expect(await restored.list({ prefix: '', limit: 10 })).toEqual(['seg-0', 'seg-10']);
   expect(await offsetsIn(restored, 'seg-10')).toEqual(Array.from({ length: 10 }, (_, i) => 10 + i));
   expect(await restored.shelf?.place('seg-0')).toEqual(segments[0]?.place);
-  // they share an object, which goes with the last of them
+  // they share an object, which is deleted with the last of them
   const namesLeft = async (): Promise<string[]> => {
     await restored.maintain?.({ requestBudget: 100, signal: new AbortController().signal });
     const names: string[] = [];
@@ -173,7 +173,7 @@ it('lets a new Meta have the segments, also when asked twice, and deletes them w
   await archive.close();
 });
 
-it('leaves a restored archive to whoever restored it: the cluster that wrote it writes and deletes nothing there any more', async () => {
+it('fences the original cluster after a restore, so that it no longer writes or deletes in the archive', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
   const before = new MemoryMeta();
   let slept = 0;
@@ -187,7 +187,7 @@ it('leaves a restored archive to whoever restored it: the cluster that wrote it 
   await archive.adopt(meta, segments);
   await archive.close();
   const kept = new Set(bucket.objects.keys());
-  // one that does not know yet has to ask before it deletes
+  // a cluster that has not noticed the restore must check before it deletes
   slept = 11_000;
   await old.delete('seg-0');
   await old.delete('seg-10');
@@ -209,7 +209,7 @@ it('leaves a restored archive to whoever restored it: the cluster that wrote it 
   await restored.close();
 });
 
-it('asks which cluster when there are several, and says when there is none', async () => {
+it('requires a cluster ID when there are several, and fails when there is none', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
   await expect(archiveOf(bucket)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   const first = await filled(bucket);
@@ -225,7 +225,7 @@ it('asks which cluster when there are several, and says when there is none', asy
   await archive.close();
 });
 
-describe('In a bucket with many other names', () => {
+describe('In a bucket with many unrelated keys', () => {
   const CLUSTER = 'ffffffff-0000-4000-8000-000000000000';
   const shared = (names: Iterable<string>): Bucket => {
     const bucket = new Bucket({ clock: systemClock, random });
@@ -240,14 +240,14 @@ describe('In a bucket with many other names', () => {
     ['folders', (number: string) => `${number}/of-others`],
     ['objects', (number: string) => number],
     ['names of all Unicode', (number: string) => `\u{1F600}\uFF5E${number}/of-others`],
-  ])('finds the only cluster behind thousands of %s', async (_, name) => {
+  ])('finds the only cluster after thousands of %s', async (_, name) => {
     const bucket = shared([...numbered(0, 2500, name), `${CLUSTER}/medium`, 'z/of-others']);
     const archive = await archiveOf(bucket);
     expect(archive.cluster).toBe(CLUSTER);
     await archive.close();
   });
 
-  it('finds that there are two, pages apart', async () => {
+  it('finds two clusters that are pages apart', async () => {
     const first = CLUSTER.replaceAll('f', '0');
     const between = numbered(0, 1500, (number) => `1${number}/of-others`);
     await expect(archiveOf(shared([`${first}/medium`, ...between, `${CLUSTER}/medium`]))).rejects.toMatchObject({
@@ -256,9 +256,9 @@ describe('In a bucket with many other names', () => {
     });
   });
 
-  it('says so when it has not looked at all of them, and never that there is none', async () => {
+  it('reports an incomplete search instead of claiming that there is no cluster', async () => {
     const bucket = shared([`${CLUSTER.replaceAll('f', '0')}/medium`]);
-    // an endless bucket: each page ends with a name above the one before
+    // an endless bucket: each page ends with a higher key than the previous one
     let pages = 0;
     const list = bucket.list.bind(bucket);
     bucket.list = (options) => {
@@ -281,7 +281,7 @@ describe('In a bucket with many other names', () => {
 describe('On a store whose LIST fails or is slow', () => {
   const STRAYS = 2500;
 
-  /** A manifest that names both segments of it, and strays for three pages. */
+  /** An archive with three pages of orphan objects, and a manifest to verify it against. */
   async function strewn() {
     const bucket = new Bucket({ clock: systemClock, random });
     const { engine, segments } = await filled(bucket);
@@ -300,7 +300,7 @@ describe('On a store whose LIST fails or is slow', () => {
     return found;
   }
 
-  /** The page of this number, the fates one after the other. */
+  /** Applies the fates in order to the LIST requests from this page on. */
   function onPage(page: number, fates: readonly Fate[]): Pick<MemoryStoreOptions, 'interfere'> {
     const left = [...fates];
     let pages = 0;
@@ -313,7 +313,7 @@ describe('On a store whose LIST fails or is slow', () => {
   }
   const FAILS: Fate = { kind: 'answered', trouble: 'server', applied: false };
 
-  it('verify goes on in the middle of its pages, and names each object once', async () => {
+  it('verify resumes in the middle of a listing, and reports each object once', async () => {
     const { bucket, manifest } = await strewn();
     const archive = await archiveOf(bucket, undefined, onPage(2, [FAILS, FAILS]), 60_000);
     const found = await strays(archive, manifest);
@@ -322,21 +322,21 @@ describe('On a store whose LIST fails or is slow', () => {
     await archive.close();
   });
 
-  it('verify fails as the store did when it fails for good, and has not told that it has seen all', async () => {
+  it("verify fails with the store's error on a lasting failure, instead of reporting completion", async () => {
     const { bucket, manifest } = await strewn();
     const archive = await archiveOf(bucket, undefined, onPage(2, Array(1000).fill(FAILS)));
     await expect(strays(archive, manifest)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
     await archive.close();
   });
 
-  it('verify waits for pages that take long', async () => {
+  it('verify waits for slow pages', async () => {
     const { bucket, manifest } = await strewn();
     const archive = await archiveOf(bucket, undefined, { weather: { ...CALM, delayMs: 200 } }, 60_000);
     expect((await strays(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(STRAYS);
     await archive.close();
   });
 
-  it('verify asks again for a page that never came', async () => {
+  it('verify retries a page that never arrived', async () => {
     const { bucket, manifest } = await strewn();
     const own = { ...onPage(3, [{ kind: 'lost', silent: true }]), requestTimeoutMs: 50 };
     const archive = await archiveOf(bucket, undefined, own, 60_000);
@@ -346,7 +346,7 @@ describe('On a store whose LIST fails or is slow', () => {
 });
 
 describe('On a store whose LIST lags', () => {
-  /** Shows what was put before the last `settle`. */
+  /** A bucket whose listings show only objects put before the last `settle`. */
   function lagging(): { readonly bucket: Bucket; settle(): void } {
     let now = 0;
     const clock: Clock = { ...systemClock, monotonic: () => now };
@@ -377,14 +377,14 @@ describe('On a store whose LIST lags', () => {
     await archive.close();
   });
 
-  it('finds the newest when all that it shows is deleted', async () => {
+  it('finds the newest manifest when all listed ones are deleted', async () => {
     const archive = await listing([1, 2, 3], [20, 21], [1, 2, 3]);
     expect((await archive.manifests({ limit: 1000 })).at(-1)).toBe(21);
     await expect(archive.readManifest(3)).rejects.toMatchObject({ hint: expect.stringContaining('--manifests') });
     await archive.close();
   });
 
-  it('does with what it shows where it refuses to say what is not there', async () => {
+  it('relies on the listing if HEAD is denied for missing objects', async () => {
     const { bucket, settle } = lagging();
     const { engine, shelf } = await filled(bucket);
     await shelf.putManifest(1, Buffer.from('manifest 1'));
@@ -401,7 +401,7 @@ describe('On a store whose LIST lags', () => {
     await archive.close();
   });
 
-  it('stops to look when 256 numbers in a row are not there', async () => {
+  it('stops probing after 256 consecutive missing numbers', async () => {
     const archive = await listing([1], [2000]);
     expect(await archive.manifests({ limit: 1000 })).toEqual([1]);
     await archive.close();

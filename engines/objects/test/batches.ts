@@ -8,7 +8,7 @@ export interface SmallBatch {
   readonly timestamp?: number;
 }
 
-/** A batch as far as storage looks at it: header, CRC, and a payload that tells which it is. */
+/** A batch with only what storage inspects: header, CRC, and a payload that identifies it. */
 export function batch({ base, count = 1, payloadBytes = 100, timestamp = 1000 + base }: SmallBatch): Buffer {
   const bytes = Buffer.alloc(BATCH_HEADER_BYTES + payloadBytes);
   bytes.writeInt32BE(bytes.length - 12, 8);

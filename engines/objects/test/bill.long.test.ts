@@ -24,18 +24,18 @@ const HOUR_MS = 3_600_000;
 /** How often core calls `maintain`. */
 const MAINTAIN_MS = 30_000;
 const SEGMENT_BYTES = 128 * 1024 * 1024;
-/** A request takes so long, there and back. */
+/** The round-trip time of a request. */
 const DELAY_MS = 40;
 
 interface Load {
   readonly shards: number;
   readonly recordBytes: number;
-  /** Between two records of all shards together. */
+  /** The interval between records, across all shards. */
   readonly everyMs: number;
   readonly forMs: number;
 }
 
-/** The engine as it is, in made-up time, over a store that counts. */
+/** The real engine, in virtual time, on a store that counts requests. */
 class Hour {
   readonly clock = new VirtualClock();
   readonly store: MemoryStore;
@@ -63,7 +63,7 @@ class Hour {
         node: 1,
         dir: '/nowhere',
         config: this.#settings,
-        // it has no files
+        // it uses no files
         fs: undefined as never,
         lock: () => Promise.reject(new Error('it locks nothing')),
         clock: this.clock,
@@ -101,7 +101,7 @@ class Hour {
     return this.store.counts.GET + this.store.counts.HEAD;
   }
 
-  /** One segment of each shard, as core archives them: two at once, each read back before the chain points to it. */
+  /** Archives one segment per shard, as core does: two at a time, each read back before the chain points to it. */
   async archive(round: number, shards: number, bytes: number): Promise<void> {
     const engine = this.engine ?? (await this.open());
     const body = Buffer.alloc(ARCHIVED_BATCH_BYTES);
@@ -125,7 +125,7 @@ class Hour {
     await moved;
   }
 
-  /** Writes a load, with segments that end as core ends them, and housekeeping. */
+  /** Writes a load, rolling segments as core does and running maintenance. */
   async write(load: Load): Promise<{ readonly written: number; readonly waited: number }> {
     const engine = this.engine ?? (await this.open());
     const shards = Array.from({ length: load.shards }, (_, i) => new Shard(engine, `s${i}`));
@@ -134,7 +134,7 @@ class Hour {
     const failures: unknown[] = [];
     let maintained = 0;
     for (let now = 0, turn = 0; now < load.forMs; now += load.everyMs, turn++) {
-      const shard = shards[turn % shards.length] as Shard; // of the array
+      const shard = shards[turn % shards.length] as Shard; // the index is in range
       const append = shard
         .append(load.recordBytes)
         .then(
@@ -162,7 +162,7 @@ async function* batches(count: number, body: Buffer): AsyncGenerator<Uint8Array>
   for (let base = 0; base < count; base++) yield at(base, one);
 }
 
-/** One writer after the other, as core opens them. */
+/** A sequence of writers, opened as core opens them. */
 class Shard {
   readonly #engine: StorageEngine;
   readonly #name: string;
@@ -170,7 +170,7 @@ class Shard {
   #segments = 0;
   #bytes = 0;
   #queue: Promise<unknown> = Promise.resolve();
-  /** Where the next append begins. */
+  /** The base offset of the next append. */
   #next = 0;
 
   constructor(engine: StorageEngine, name: string) {
@@ -178,7 +178,7 @@ class Shard {
     this.#name = name;
   }
 
-  /** @returns false when there was no credit: a producer would have had to wait */
+  /** @returns false if there was no credit, so a producer would have had to wait */
   append(bytes: number): Promise<boolean> {
     const dispatched = this.#queue.then(() => this.#dispatch(bytes));
     this.#queue = dispatched.catch(() => {});
@@ -193,7 +193,7 @@ class Shard {
     const batch = at(this.#next, encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(bytes) }]));
     try {
       const appended = writer.append([batch], { base: this.#next });
-      // refusals come at once
+      // refusals are immediate
       await Promise.race([appended, Promise.resolve().then(() => Promise.resolve())]);
       this.#next++;
       this.#bytes += batch.length;
@@ -234,16 +234,16 @@ function loadOf({ shards, recordBytes, everyMs }: Load): ForecastLoad {
 
 const TRICKLE: Load = { shards: 1, recordBytes: 1000, everyMs: 1000, forMs: HOUR_MS };
 const MANY_SHARDS: Load = { shards: 1000, recordBytes: 1000, everyMs: 100, forMs: HOUR_MS / 4 };
-/** A minute and a half stands for the hour: more would only take longer. */
+/** Extrapolates the hour from 90 seconds, because a longer run would only be slower. */
 const MUCH: Load = { shards: 4, recordBytes: 1000 * 1024, everyMs: 98, forMs: HOUR_MS / 40 };
 
-/** `archive.after` as it is by default. */
+/** The default of `archive.after`. */
 const ARCHIVED_AFTER_MS = 600_000;
 const ARCHIVED_ROUNDS = 3;
 const ARCHIVED_BATCH_BYTES = 60 * 1024;
 
-describe('The bill', () => {
-  it('of an idle shard is nothing', async () => {
+describe('The request count', () => {
+  it('of an idle shard is zero', async () => {
     const hour = new Hour({});
     await hour.write({ ...TRICKLE, forMs: 10_000 });
     const { engine } = hour;
@@ -264,7 +264,7 @@ describe('The bill', () => {
     ['a thousand shards', MANY_SHARDS],
     ['10 MiB/s', MUCH],
   ])(
-    'of %s is what the forecast says, within 10 %',
+    'of %s is within 10 % of the forecast',
     async (_, load) => {
       const hour = new Hour({});
       await hour.open();
@@ -282,10 +282,10 @@ describe('The bill', () => {
 
   it.each([
     ['segments of 24 MiB', 'within 10 %', { shards: 4, segmentBytes: 24 * 1024 * 1024, atLeast: 0.9, atMost: 1.1 }],
-    // two that come at the same moment share an object, and nobody knows beforehand how many do
+    // simultaneous segments share an object, and how many do is unpredictable
     ['segments of 240 KiB', 'or less', { shards: 40, segmentBytes: 240 * 1024, atLeast: 0.5, atMost: 1 }],
   ])(
-    'of what is archived in %s is what the forecast says, %s; its GETs within 10 %',
+    'of archiving %s matches the forecast, %s; GETs are within 10 %',
     async (_, __, { shards, segmentBytes, atLeast, atMost }) => {
       const hour = new Hour({});
       await hour.open();
@@ -299,7 +299,7 @@ describe('The bill', () => {
         bytesPerSecond: (shards * segmentBytes * 1000) / ARCHIVED_AFTER_MS,
         segmentMs: ARCHIVED_AFTER_MS,
         archived: true,
-        // core writes them
+        // manifests are written by core
         manifestIntervalMs: Number.POSITIVE_INFINITY,
       };
       const { putsPerHour, getsPerHour } = forecast(settingsOf(), load);
@@ -321,14 +321,14 @@ describe('The bill', () => {
     ['a thousand shards', MANY_SHARDS, 1200],
     ['10 MiB/s', MUCH, 1200],
   ])(
-    'of %s stays within its budget, the timer first',
+    'of %s stays within the budget, by delaying flushes first',
     async (_, load, putsPerHour) => {
       const hour = new Hour({ requestBudget: { putsPerHour } });
       const { written, waited } = await hour.write(load);
-      // what may be made at once, and its share of the hour
+      // the burst plus the elapsed share of the hour
       expect(hour.puts).toBeLessThanOrEqual(putsPerHour * (0.1 + (0.9 * (load.forMs + 60_000)) / HOUR_MS) + 1);
       expect(written).toBeGreaterThan(0);
-      // only where the buffer is not large enough for what the budget makes wait
+      // producers wait only if the buffer cannot hold the data that the budget delays
       if (load !== MUCH) expect(waited).toBe(0);
     },
     60_000,

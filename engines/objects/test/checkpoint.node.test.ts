@@ -10,7 +10,7 @@ import { settingsOf } from './support/settings.ts';
 
 const ID = 'orders-0-1';
 
-/** Two nodes over one bucket and one Meta; `writer` is the first one's, with an append. */
+/** Two nodes sharing a bucket and Meta. `writer` belongs to the first node and has one append. */
 async function world() {
   const random = new SeededRandom(1);
   const meta = new MemoryMeta();
@@ -43,7 +43,7 @@ async function world() {
   return { first, second, writer, kept };
 }
 
-test('who takes a segment over gets the newest checkpoint, of which nothing is left then', async () => {
+test('recovery returns the newest checkpoint and removes it', async () => {
   const { second, writer, kept } = await world();
   await writer.checkpoint({ at: 0, state: Buffer.from('older') });
   await writer.checkpoint({ at: 1, state: Buffer.from('newest') });
@@ -57,7 +57,7 @@ test('who takes a segment over gets the newest checkpoint, of which nothing is l
   expect(await kept()).toBe(0);
 });
 
-test.each(['seal', 'delete'])('a checkpoint goes with the %s', async (how) => {
+test.each(['seal', 'delete'])('a checkpoint is removed on %s', async (how) => {
   const { first, writer, kept } = await world();
   await writer.checkpoint({ at: 1, state: Buffer.from('newest') });
   expect(await kept()).toBe(1);

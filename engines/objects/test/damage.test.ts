@@ -12,7 +12,7 @@ const BATCHES = [0, 1, 2, 3].map((i) => batch({ base: i * 2, count: 2, payloadBy
 const WHOLE = Buffer.concat(BATCHES);
 const SMALL = image(BATCHES, { base: 0, end: 9, blockBytes: 250 });
 
-/** Large enough that its index is read from its tail, and longer than that. */
+/** An image larger than the tail read, so that its index is fetched from the tail. */
 function large(): { readonly batches: readonly Buffer[]; readonly bytes: Uint8Array } {
   const batches = Array.from({ length: 1300 }, (_, i) => batch({ base: i, payloadBytes: 30 }));
   return { batches, ...image(batches, { base: 0, end: 1300, blockBytes: 1 }) };
@@ -34,7 +34,7 @@ async function codeOfReading(world: ImageWorld, place: Placement | undefined, wa
   }
 }
 
-describe('an image that is not what was stored', () => {
+describe('a damaged image', () => {
   test.each([
     ['in one piece', 1 << 20],
     ['in small pieces', 64],
@@ -49,7 +49,7 @@ describe('an image that is not what was stored', () => {
       }
   });
 
-  test('is CORRUPT when it is cut or longer, and when it is of other bytes altogether', async () => {
+  test('is CORRUPT when truncated, extended or replaced by other bytes', async () => {
     const { batches, bytes } = large();
     const wanted = Buffer.concat(batches);
     expect(bytes.length).toBeGreaterThan(TAIL_BYTES * 2);
@@ -67,13 +67,13 @@ describe('an image that is not what was stored', () => {
         const world = new ImageWorld();
         const [place] = world.place('k', { ...SMALL, bytes: image_ });
         world.store.objects.set('k', other);
-        // one byte more behind a small image does not change what it is
+        // an extra byte after a small image is harmless
         const harmless = image_ === SMALL.bytes && other.length > image_.length;
         expect(await codeOfReading(world, place, all)).toBe(harmless ? 'nothing' : 'CORRUPT');
       }
   });
 
-  test('is CORRUPT when another lies in its place, by any of what it says of itself', async () => {
+  test('is CORRUPT when any footer field differs from the expected one', async () => {
     const other = image(BATCHES, { base: 0, end: 10, blockBytes: 250 });
     expect(other.bytes.length).toBe(SMALL.bytes.length);
     const world = new ImageWorld();
@@ -84,10 +84,10 @@ describe('an image that is not what was stored', () => {
     expect(await codeOf(world.open(place, { expect: { uid: UID, base: 0, end, epoch, digest } }))).toBe('nothing');
   });
 
-  test('is CORRUPT when its front is of another segment', async () => {
+  test('is CORRUPT when its header belongs to another segment', async () => {
     const other = image(BATCHES, { base: 0, end: 9, blockBytes: 250 });
     const bytes = Buffer.from(other.bytes);
-    bytes[8] = 0xff; // of its uid
+    bytes[8] = 0xff; // part of the uid
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 60)), 60);
     const world = new ImageWorld();
     const [place] = world.place('k', { ...other, bytes });
@@ -97,7 +97,7 @@ describe('an image that is not what was stored', () => {
   test.each([
     ['footer', (bytes: Buffer) => bytes.length - FOOTER_BYTES, 120, 112],
     ['header', () => 0, 4, 60],
-  ])('of a later version is FORMAT_TOO_NEW, by its %s', async (_, start, versionAt, crcAt) => {
+  ])('is FORMAT_TOO_NEW when its %s has a later version', async (_, start, versionAt, crcAt) => {
     const bytes = Buffer.from(SMALL.bytes);
     const at = start(bytes);
     bytes.writeUInt32LE(2, at + versionAt);
@@ -109,7 +109,7 @@ describe('an image that is not what was stored', () => {
     expect(await codeOfReading(world, place, WHOLE)).toBe('FORMAT_TOO_NEW');
   });
 
-  test('is fetched once more before it is called damaged, and again when it has been put back', async () => {
+  test('is refetched once before being reported, and can be read after repair', async () => {
     const world = new ImageWorld();
     const { batches, bytes } = large();
     const [place] = world.place('k', { ...SMALL, bytes });
@@ -120,7 +120,7 @@ describe('an image that is not what was stored', () => {
     const before = world.store.asked.length;
     expect(await codeOf(reader.read(0, { maxBytes: 1 }))).toBe('CORRUPT');
     expect(world.store.asked.length - before).toBe(2);
-    // on the way only
+    // damaged only in transit
     world.store.gate = async () => {
       world.store.gate = async () => {
         world.store.objects.set('k', bytes);
@@ -146,11 +146,11 @@ describe('an image that is not what was stored', () => {
     { at: -1, bytes: 300, objectBytes: 300 },
     { at: 0, bytes: 301, objectBytes: 300 },
     { at: 0.5, bytes: 200, objectBytes: 300 },
-  ])('is refused at a place that no object has: %o', async (place) => {
+  ])('is refused at an impossible placement: %o', async (place) => {
     expect(await codeOf(new ImageWorld().open({ key: 'k', ...place }))).toBe('INVALID_ARGUMENT');
   });
 
-  test('is CORRUPT at a place too small for any', async () => {
+  test('is CORRUPT at a placement too small for an image', async () => {
     expect(await codeOf(new ImageWorld().open({ key: 'k', at: 0, bytes: 100, objectBytes: 300 }))).toBe('CORRUPT');
   });
 });
@@ -180,7 +180,7 @@ describe('writing', () => {
     expect(await codeOf(write({}, [batch({ base: 5 }).subarray(0, 100)]))).toBe('BATCH_INVALID');
   });
 
-  test('refuses a uid that is none', async () => {
+  test('refuses an invalid uid', async () => {
     expect(await codeOf(write({ uid: 'abc' }, []).catch((error) => Promise.reject(error)))).toBe('INVALID_ARGUMENT');
   });
 });

@@ -15,22 +15,22 @@ const LOAD: ForecastLoad = {
   manifestIntervalMs: 60_000,
 };
 
-describe('The forecast of costs', () => {
-  it('puts an object for each record of a trickle', () => {
+describe('The cost forecast', () => {
+  it('counts one PUT per record at a low rate', () => {
     const { putsPerHour } = forecast(settingsOf(), LOAD);
-    // and a few images
+    // plus a few images
     expect(putsPerHour).toBeGreaterThanOrEqual(3600);
     expect(putsPerHour).toBeLessThan(3620);
   });
 
-  it('puts one every flushIntervalMs when there is more, and one every flushBytes when there is much more', () => {
+  it('counts one PUT per flushIntervalMs at a higher rate, and one per flushBytes at a very high rate', () => {
     const busy = forecast(settingsOf(), { ...LOAD, bytesPerSecond: 1024 * 1024 });
     expect(busy.putsPerHour).toBeGreaterThan(4 * 3600 * 0.98);
     const full = forecast(settingsOf(), { ...LOAD, bytesPerSecond: 64 * 1024 * 1024 });
     expect(full.putsPerHour).toBeGreaterThan(8 * 3600 * 0.98);
   });
 
-  it('never exceeds a budget, and says when it is not enough', () => {
+  it('never exceeds a budget, and reports throttling', () => {
     for (const bytesPerSecond of [1024, 1024 * 1024, 100 * 1024 * 1024])
       for (const putsPerHour of [60, 600, 3600]) {
         const { putsPerHour: puts, isThrottled } = forecast(settingsOf({ requestBudget: { putsPerHour } }), {
@@ -43,7 +43,7 @@ describe('The forecast of costs', () => {
       }
   });
 
-  it('is far cheaper for what is archived, and nothing for no load', () => {
+  it('is far cheaper for archived data, and zero without load', () => {
     const written = forecast(settingsOf(), { ...LOAD, bytesPerSecond: 2 * 1024 * 1024 });
     const archived = forecast(settingsOf(), { ...LOAD, bytesPerSecond: 2 * 1024 * 1024, archived: true });
     expect(archived.putsPerHour).toBeLessThan(written.putsPerHour / 10);
@@ -54,7 +54,7 @@ describe('The forecast of costs', () => {
     });
   });
 
-  it('costs what the prices say', () => {
+  it('applies the configured prices', () => {
     const load = { ...LOAD, bytesPerSecond: 1024 * 1024 };
     const { putsPerHour, getsPerHour, requestsPerMonth } = forecast(settingsOf(), load);
     expect(requestsPerMonth).toBeCloseTo(730 * ((putsPerHour * 0.005 + getsPerHour * 0.0004) / 1000), 0);

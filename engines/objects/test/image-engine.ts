@@ -29,12 +29,11 @@ interface Medium {
   readonly segments: Map<string, Kept>;
 }
 
-/** Media by their name in Meta: they outlive an instance and are shared by nodes, as a bucket is. */
+/** Media by their name in Meta. Like a bucket, they outlive an instance and are shared between nodes. */
 const media = new Map<string, Medium>();
 
 /**
- * Images and what reads them, as the smallest engine that takes whole segments: small blocks and pieces, so that
- * everything spans several of them.
+ * A minimal ingest-only engine built on images. Blocks and pieces are small, so that all data spans several of them.
  */
 export const imageEngine: EngineDefinition = defineEngine({
   name: 'images',

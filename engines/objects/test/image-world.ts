@@ -22,7 +22,7 @@ export function image(
   return { bytes: Buffer.concat(chunks), summary };
 }
 
-/** A store with one object of some images, and what reads it. */
+/** A store of objects that contain images, with the caches that read them. */
 export class ImageWorld {
   readonly store: StoredObjects = new StoredObjects();
   readonly clock: VirtualClock = new VirtualClock();
@@ -34,7 +34,7 @@ export class ImageWorld {
     this.indexes = new IndexCache(this.store, this.pieces, { limitBytes: options.indexBytes ?? 1 << 20 });
   }
 
-  /** Stores the images one behind the other under `key`. */
+  /** Stores the images consecutively in the object `key`. */
   place(key: string, ...images: readonly TestImage[]): Placement[] {
     const object = Buffer.concat(images.map(({ bytes }) => bytes));
     this.store.objects.set(key, object);
@@ -52,7 +52,7 @@ export class ImageWorld {
   }
 }
 
-/** All from `from` on, in reads of `maxBytes`. */
+/** Reads from `from` to the end, `maxBytes` at a time. */
 export async function readAll(reader: ImageReader, from: number, maxBytes: number): Promise<Buffer> {
   const parts: Uint8Array[] = [];
   const { committed } = reader.offsets();

@@ -5,7 +5,7 @@ import { encodeImage, writeImage } from '../src/image/image-writer.ts';
 import { batch, type SmallBatch } from './batches.ts';
 import { ImageWorld, image, readAll, UID } from './image-world.ts';
 
-/** Batches with holes between them, as (hole, records, payload, timestamp). */
+/** Batches with offset gaps between them, as (hole, records, payload, timestamp). */
 const shapes = fc.array(
   fc.record({
     hole: fc.oneof({ weight: 4, arbitrary: fc.constant(0) }, fc.nat(5)),
@@ -38,7 +38,7 @@ function lay(base: number, shapesOf: readonly Shape[], tailHole: number): Laid {
 }
 
 describe('an image', () => {
-  test('gives back what was put in it, read from anywhere, in any steps, whatever lies around it', async () => {
+  test('returns its batches from any offset, at any read size, whatever surrounds it in the object', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.record({
@@ -87,7 +87,7 @@ describe('an image', () => {
     );
   });
 
-  test('is the same as a stream, however the batches come in chunks, also from a buffer that is used again', async () => {
+  test('is identical when streamed, for any chunking and from a reused buffer', async () => {
     await fc.assert(
       fc.asyncProperty(shapes, fc.infiniteStream(fc.integer({ min: 1, max: 4 })), async (shaped, sizes) => {
         const { batches, end } = lay(3, shaped, 0);
@@ -119,7 +119,7 @@ describe('an image', () => {
     );
   });
 
-  test('passes the chunks of its source on as they are', async () => {
+  test('passes the source chunks through without copying', async () => {
     const chunks = [batch({ base: 0 }), Buffer.concat([batch({ base: 1 }), batch({ base: 2 })])];
     const options = { uid: UID, base: 0, end: 3, epoch: 1, state: new Uint8Array(0), blockBytes: 1 };
     expect(encodeImage(options, chunks).chunks.slice(1, 3)).toEqual(chunks);

@@ -10,7 +10,7 @@ function ofBlocks(count: number, payloadBytes = 30): TestImage {
 }
 
 describe('the index of an image', () => {
-  test('comes with one request from its tail, which also tells how large the object is', async () => {
+  test("is fetched with one tail request, which also returns the object's size", async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', ofBlocks(1000));
     await world.open(place);
@@ -20,7 +20,7 @@ describe('the index of an image', () => {
     expect(world.pieces.stats().bytes).toBe(0);
   });
 
-  test('that is longer than the tail comes with one more', async () => {
+  test('takes one more request if it is longer than the tail', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', ofBlocks(3000));
     const reader = await world.open(place);
@@ -31,7 +31,7 @@ describe('the index of an image', () => {
     expect((await readAll(reader, 0, 1 << 20)).length).toBe(3000 * 91);
   });
 
-  test('of a small image comes as pieces, and with it what lies around', async () => {
+  test('is fetched as pieces for a small image, together with its neighbours', async () => {
     const world = new ImageWorld();
     const places = world.place('k', ofBlocks(5), ofBlocks(7), ofBlocks(9));
     for (const place of places) {
@@ -42,7 +42,7 @@ describe('the index of an image', () => {
     expect(world.store.asked.length).toBe(1);
   });
 
-  test('is asked for once by many, and not given up by the first of them', async () => {
+  test('is fetched once for concurrent callers, even if the first aborts', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', ofBlocks(1000), ofBlocks(1));
     let go = (): void => {};
@@ -58,7 +58,7 @@ describe('the index of an image', () => {
     expect(world.store.asked.length).toBe(1);
   });
 
-  test('that could not be had is asked for again', async () => {
+  test('is fetched again after a failure', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', ofBlocks(1000));
     const object = world.store.objects.get('k') ?? Buffer.alloc(0);
@@ -68,7 +68,7 @@ describe('the index of an image', () => {
     expect(await codeOf(world.open(place))).toBe('nothing');
   });
 
-  test('is kept while there is room: the least used go first', async () => {
+  test('is cached, with LRU eviction', async () => {
     const one = ofBlocks(1000);
     const world = new ImageWorld({ indexBytes: 200_000 });
     const [a, b, c] = ['a', 'b', 'c'].map((key) => world.place(key, one)[0]);
@@ -82,7 +82,7 @@ describe('the index of an image', () => {
     expect(world.indexes.bytes).toBe(0);
   });
 
-  test('takes nothing with it when it is too large to be kept', async () => {
+  test('is usable but not cached when it is too large for the cache', async () => {
     const world = new ImageWorld({ indexBytes: 10 });
     const [place] = world.place('k', ofBlocks(1000));
     const reader = await world.open(place);
@@ -92,19 +92,19 @@ describe('the index of an image', () => {
 });
 
 describe('a reader', () => {
-  test('checks a block once for as long as it stays in memory', async () => {
+  test('verifies a block only once while it is cached', async () => {
     const world = new ImageWorld({ pieceBytes: 1 << 20 });
     const [place] = world.place('k', ofBlocks(1000));
     const reader = await world.open(place);
     const { bytes } = await reader.read(0, { maxBytes: 1 });
-    // it is ours, so this can only happen in a test: nobody looks again
+    // only a test can modify the cached buffer, so it is not verified again
     bytes[70] = 0xee;
     expect((await reader.read(0, { maxBytes: 1 })).bytes[70]).toBe(0xee);
     world.pieces.drop('k');
     expect((await reader.read(0, { maxBytes: 1 })).bytes[70]).not.toBe(0xee);
   });
 
-  test('gives bytes of one piece without a copy', async () => {
+  test('returns bytes within one piece without copying', async () => {
     const world = new ImageWorld({ pieceBytes: 1 << 20 });
     const [place] = world.place('k', ofBlocks(1000));
     const reader = await world.open(place);
@@ -112,7 +112,7 @@ describe('a reader', () => {
     expect(one.bytes.buffer).toBe(two.bytes.buffer);
   });
 
-  test('refuses once it is closed, or its caller has gone', async () => {
+  test('refuses calls after close or abort', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', ofBlocks(3));
     const reader = await world.open(place);
@@ -124,7 +124,7 @@ describe('a reader', () => {
       expect(await codeOf(call)).toBe('CLOSED');
   });
 
-  test('of an empty segment gives nothing, up to its end', async () => {
+  test('of an empty segment returns no data and skips to the end', async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', image([], { base: 5, end: 9, state: Buffer.alloc(0) }));
     const reader = await world.open(place);

@@ -49,7 +49,7 @@ async function open(node: number, itsMeta: Meta): Promise<StorageEngine> {
   return engine;
 }
 
-/** Meta two rows a page; `pause` comes in front of the page of runs with this number. */
+/** Wraps Meta to list two rows per page, and calls `pause` before the given page of runs. */
 function interrupted(inner: Meta, pageOfRuns: number, pause: () => Promise<unknown>): Meta {
   let pages = 0;
   return {
@@ -89,7 +89,7 @@ beforeEach(async () => {
   meta = new MemoryMeta();
   first = await open(1, meta);
   const writer = await first.create(ID, { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
-  // each in an object of its own
+  // each run in its own object
   for (let base = 0; base < RUNS; base++) await writer.append([batch({ base })], { base });
   expect((await meta.list({ prefix: pointerPrefix(await uid()) })).entries).toHaveLength(RUNS);
   await writer.seal();
@@ -100,7 +100,7 @@ afterEach(async () => {
 });
 
 test.each([0, 1, 2])(
-  'a segment that moves into its image in front of page %d of its runs is read whole',
+  'a segment compacted into an image before page %d of its runs is listed is read completely',
   async (page) => {
     const second = await open(
       2,
@@ -110,7 +110,7 @@ test.each([0, 1, 2])(
   },
 );
 
-test.each([0, 1, 2])('one that another node moves, in front of page %d, gets one place', async (page) => {
+test.each([0, 1, 2])('a segment that another node compacts before page %d gets a single placement', async (page) => {
   const second = await open(
     2,
     interrupted(meta, page, async () => await first.shelf?.place(ID)),
@@ -119,7 +119,7 @@ test.each([0, 1, 2])('one that another node moves, in front of page %d, gets one
   expect(await offsetsIn(second)).toEqual([0, 1, 2, 3, 4]);
 });
 
-test.each([0, 1, 2])('one that moves in front of page %d while it is deleted is gone', async (page) => {
+test.each([0, 1, 2])('a segment compacted before page %d during its deletion stays deleted', async (page) => {
   const second = await open(
     2,
     interrupted(meta, page, async () => await first.shelf?.place(ID).catch(() => {})),
@@ -129,7 +129,7 @@ test.each([0, 1, 2])('one that moves in front of page %d while it is deleted is 
   await expect(first.openReader(ID)).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
 });
 
-test.each([0, 2, 4])('a run that Meta has lost, number %d, is CORRUPT and not an end', async (lost) => {
+test.each([0, 2, 4])('run %d missing from Meta is reported as CORRUPT, not as the end', async (lost) => {
   const { entries } = await meta.list({ prefix: pointerPrefix(await uid()) });
   await meta.commit({ id: 'x', deletes: [entries[lost]?.key ?? ''] });
   await expect(first.openReader(ID)).rejects.toMatchObject({ code: 'CORRUPT', where: ID });

@@ -13,7 +13,7 @@ import { MemoryFiles } from './support/memory-files.ts';
 import { MemoryStore, type MemoryStoreOptions } from './support/memory-store.ts';
 import { settingsOf } from './support/settings.ts';
 
-/** An instance on a bucket in memory, and what it tells core. */
+/** An instance on an in-memory bucket, with its health reports. */
 function world(
   own: Partial<MemoryStoreOptions> = {},
   settings: Partial<ObjectSettings> = {},
@@ -45,7 +45,7 @@ function worldOn<S extends MemoryStore>(
     node: 1,
     dir: '/nowhere',
     config: settingsOf(settings),
-    // it has no files
+    // it uses no files
     fs: undefined as never,
     lock: () => Promise.reject(new Error('it locks nothing')),
     clock,
@@ -62,7 +62,7 @@ function worldOn<S extends MemoryStore>(
 
 const CREATE = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) };
 
-/** Lets the time pass that it takes. */
+/** Advances the clock until the promise settles. */
 async function inTime<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
   let isOver = false;
   const end = (): void => {
@@ -83,16 +83,16 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 test.each([
   ['probes the store', 960, 1 + PROBE_REQUESTS],
   ['leaves the probe out', 950, 1],
-])('with what a budget gives at a start an instance %s and waits for none', async (_, putsPerHour, puts) => {
+])('within the startup budget, an instance %s without waiting', async (_, putsPerHour, puts) => {
   const { clock, store, open } = world({}, { requestBudget: { putsPerHour, getsPerHour: 60 } });
   const engine = await open();
-  // the mark of a new store beside it, read before and after
+  // this includes the marker of a new store, which is read before and after it is written
   expect(store.counts).toMatchObject({ PUT: puts, GET: 2 });
   expect(clock.monotonic()).toBe(0);
   await engine.close();
 });
 
-test('a node that stops in a hurry waits neither for a store that is away nor for its patience', async () => {
+test('a forced stop waits neither for an unavailable store nor for the retry timeout', async () => {
   const { clock, store, hurry, open } = world();
   const engine = await open();
   const writer = await engine.create('a-1', CREATE);
@@ -115,7 +115,7 @@ test('a node that stops in a hurry waits neither for a store that is away nor fo
   expect(clock.pending).toBe(0);
 });
 
-test('a node starts without its store long before the patience of its requests is over', async () => {
+test('a node starts without its store, long before the retry timeout', async () => {
   const { clock, store, open } = world({}, { patienceMs: 600_000, requestTimeoutMs: 1000 });
   store.down = true;
   let opened: Awaited<ReturnType<typeof open>> | undefined;
@@ -132,7 +132,7 @@ test('a node starts without its store long before the patience of its requests i
 });
 
 test.each(['no-bucket', 'wrong-region', 'refused', 'denied'] as const)(
-  'a node starts when its store says %s, tells it, and goes on by itself once that is over',
+  'a node starts when its store answers %s, reports the failure, and recovers automatically',
   async (trouble) => {
     const { clock, bucket, health, open } = world();
     bucket.trouble = trouble;
@@ -152,7 +152,7 @@ test.each(['no-bucket', 'wrong-region', 'refused', 'denied'] as const)(
   },
 );
 
-test('a bucket that is not there is created where the settings allow it, and never one that has held data', async () => {
+test('a missing bucket is created if the settings allow it, but never if it has held data', async () => {
   let made = 0;
   const { bucket, health, clock, open } = worldOn((options) => {
     const store = new MemoryStore(options);
@@ -171,7 +171,7 @@ test('a bucket that is not there is created where the settings allow it, and nev
   expect(health.at(-1)?.status).toBe('failed');
 });
 
-test('a store that hides from us whether an object is there serves a new instance, and one that was there', async () => {
+test('new and existing instances work on a store that hides whether an object exists', async () => {
   const { clock, health, open } = world({}, {}, { hidesMissing: true });
   for (let i = 0; i < 2; i++) {
     const engine = await inTime(clock, open());
@@ -181,7 +181,7 @@ test('a store that hides from us whether an object is there serves a new instanc
   }
 });
 
-test('what failures have left in the work folder goes in the next rounds of housekeeping, without anything else to delete', async () => {
+test('maintenance removes the leftovers of failures from the work folder, even with nothing else to delete', async () => {
   class Left extends MemoryFiles {
     files = 0;
     override get left(): number {
@@ -218,7 +218,7 @@ test('what failures have left in the work folder goes in the next rounds of hous
   await engine.close();
 });
 
-test('housekeeping makes no more requests for what a former life has left than it is given', async () => {
+test('maintenance stays within its request budget when cleaning up after a previous process', async () => {
   const { clock, store, open } = worldOn(
     (options) => {
       const files = new MemoryFiles(options);
@@ -248,7 +248,7 @@ test('housekeeping makes no more requests for what a former life has left than i
 });
 
 describe('health', () => {
-  test('of an instance that starts without its store fails, and is well when the store is there', async () => {
+  test('is failed when an instance starts without its store, and ok once the store is available', async () => {
     const { clock, store, health, open } = world({}, { patienceMs: 1000 });
     store.down = true;
     const opening = open();

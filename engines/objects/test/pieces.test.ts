@@ -18,7 +18,7 @@ function world(options: { cacheBytes?: number; mergePieces?: number } = {}) {
   return { store, pieces, range, asked };
 }
 
-/** A gate that is held until it is let go. */
+/** Blocks the store's reads until the returned function is called. */
 function hold(store: StoredObjects): (failure?: Error) => void {
   let go = (_failure?: Error): void => {};
   const gate = new Promise<void>((resolve, reject) => {
@@ -32,20 +32,20 @@ function hold(store: StoredObjects): (failure?: Error) => void {
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('pieces of objects', () => {
-  test('are asked for whole, at multiples of their size, and once', async () => {
+  test('are fetched whole, aligned to their size, and only once', async () => {
     const { range, asked, pieces } = world();
     expect(await range(150, 20)).toEqual(OBJECT.subarray(150, 170));
     expect(asked()).toEqual([[100, 100]]);
     expect(await range(199, 1)).toEqual(OBJECT.subarray(199, 200));
     expect(await range(0, 0)).toEqual(Buffer.alloc(0));
     expect(asked()).toEqual([]);
-    // the last one is as long as the object
+    // the last piece ends with the object
     expect(await range(1010, 40)).toEqual(OBJECT.subarray(1010, 1050));
     expect(asked()).toEqual([[1000, 50]]);
     expect(pieces.stats()).toEqual({ bytes: 150, hits: 1, misses: 2 });
   });
 
-  test('in a row that are missing are one request, up to a limit, around those that are there', async () => {
+  test('that are missing and adjacent share a request up to a limit, skipping cached ones', async () => {
     const { range, asked } = world({ mergePieces: 3 });
     await range(450, 1);
     expect(asked()).toEqual([[400, 100]]);
@@ -60,7 +60,7 @@ describe('pieces of objects', () => {
     expect(asked()).toEqual([]);
   });
 
-  test('on their way are waited for by all who ask, with one request', async () => {
+  test('in flight are shared by all callers', async () => {
     const { store, range, asked } = world();
     const go = hold(store);
     const reads = [range(0, 150), range(120, 10), range(150, 100), range(0, 1)];
@@ -78,7 +78,7 @@ describe('pieces of objects', () => {
     ]);
   });
 
-  test('that could not be had are told to all who wait, and asked for again by the next', async () => {
+  test('that fail to load reject all waiters, and are fetched again by the next caller', async () => {
     const { store, range, asked } = world();
     const go = hold(store);
     const reads = [range(0, 10), range(5, 10)].map((read) => read.catch((error: Error) => error.message));
@@ -93,7 +93,7 @@ describe('pieces of objects', () => {
     ]);
   });
 
-  test('are not lost to others when one gives up, and given up when all have', async () => {
+  test('keep loading when one caller aborts, and are cancelled when all do', async () => {
     const { store, range, asked } = world();
     const go = hold(store);
     const [one, two] = [new AbortController(), new AbortController()];
@@ -105,7 +105,7 @@ describe('pieces of objects', () => {
     expect(store.asked[0]?.options?.signal?.aborted).toBe(false);
     go();
     expect(await second).toEqual(OBJECT.subarray(0, 10));
-    // with nobody left
+    // with no caller left
     const later = hold(store);
     const third = codeOf(range(100, 10, one.signal));
     expect(await third).toBe('ABORTED');
@@ -114,7 +114,7 @@ describe('pieces of objects', () => {
     two.abort();
     expect(await alone).toBe('ABORTED');
     expect(store.asked.at(-1)?.options?.signal?.aborted).toBe(true);
-    // and the next one asks for itself
+    // the next caller starts a new request
     const next = range(100, 10);
     await turn();
     later();
@@ -126,7 +126,7 @@ describe('pieces of objects', () => {
     ]);
   });
 
-  test('used least go first; what was handed out stays as it is', async () => {
+  test('are evicted in LRU order, and views already returned stay valid', async () => {
     const { range, asked, pieces } = world({ cacheBytes: 300 });
     const handed = await pieces.range(PLACE, 0, 100);
     await range(100, 1);
@@ -144,7 +144,7 @@ describe('pieces of objects', () => {
     expect(Buffer.from(joinViews(handed))).toEqual(OBJECT.subarray(0, 100));
   });
 
-  test('that make more than the cache are given, and not kept', async () => {
+  test('that exceed the cache size are returned but not cached', async () => {
     const { range, asked, pieces } = world({ cacheBytes: 250 });
     expect(await range(0, 400)).toEqual(OBJECT.subarray(0, 400));
     expect(pieces.stats().bytes).toBe(0);
@@ -155,7 +155,7 @@ describe('pieces of objects', () => {
     ]);
   });
 
-  test('of an object that was just stored are there, without a copy', async () => {
+  test('of a newly stored object are cached without copying', async () => {
     const { range, asked, pieces } = world();
     const chunks = [OBJECT.subarray(0, 30), OBJECT.subarray(30, 555), OBJECT.subarray(555)];
     pieces.put('k', chunks);
@@ -173,7 +173,7 @@ describe('pieces of objects', () => {
     expect(asked()).toEqual([[0, 100]]);
   });
 
-  test('of an object that is dropped while they are on their way are given, and not kept', async () => {
+  test('of an object dropped during the fetch are returned but not cached', async () => {
     const { store, range, pieces } = world();
     const go = hold(store);
     const read = range(0, 10);
@@ -184,7 +184,7 @@ describe('pieces of objects', () => {
     expect(pieces.stats().bytes).toBe(0);
   });
 
-  test('outside of the object are refused', async () => {
+  test('outside the object are refused', async () => {
     const { range, pieces } = world();
     for (const [at, bytes] of [
       [-1, 5],

@@ -4,7 +4,7 @@ import { encodeImage } from '../src/image/image-writer.ts';
 import { batch } from './batches.ts';
 import { ImageWorld, readAll } from './image-world.ts';
 
-/** An image as release 0.1 wrote it. It stays as it is: data of every release is read by all that come after it. */
+/** An image written by release 0.1. Do not change it: every release must read the data of all earlier ones. */
 const VERSION_1 = [
   'Uk1RTwEAAADwDf7t8A3+7fAN/u3wDf7tAAAAAAIAAAD///9/AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAyq+5oQAAAAIAAAAAAAAARQAAAAECpA',
   'chTQAAAAAAAf/////////7//////////v//////////////////wAAAAJwYXlsb2FkIG9mIDg1ODk5MzQ1OQAAAAIAAAAFAAAAOwAAAAECLulg',

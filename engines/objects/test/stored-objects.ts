@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 import type { RetryingOptions, RetryingStore } from '../src/store/retrying-store.ts';
 
-/** Objects in memory, as far as they are read; tells what was asked for. */
+/** A read-only in-memory object store that records its requests. */
 export class StoredObjects implements Pick<RetryingStore, 'getRange' | 'getTail'> {
   readonly objects = new Map<string, Uint8Array>();
   readonly asked: {
@@ -10,7 +10,7 @@ export class StoredObjects implements Pick<RetryingStore, 'getRange' | 'getTail'
     readonly bytes: number;
     readonly options?: RetryingOptions;
   }[] = [];
-  /** Waited for before a range is given; may throw. */
+  /** Awaited before a range is returned; may throw. */
   gate: (key: string, at: number) => Promise<void> = async () => {};
 
   async getRange(key: string, at: number, bytes: number, options?: RetryingOptions): Promise<Uint8Array> {

@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
 });
 
-/** An instance on a bucket that follows S3's documentation to the letter. */
+/** An instance on a bucket that follows S3's documentation strictly. */
 async function world(client, rules, own = {}, ofBucket = {}) {
   const bucket = new Bucket({ clock: systemClock, random: systemRandom, ...ofBucket });
   const http = await HttpStore.start({ bucket, interfere: rules.interfere });
@@ -51,7 +51,7 @@ async function world(client, rules, own = {}, ofBucket = {}) {
   return { bucket, http, ctx, open, health, warnings };
 }
 
-/** One segment that is written here, and one that is archived here in parts. */
+/** Writes one segment directly, and archives another with a multipart upload. */
 async function use(engine) {
   const writer = await engine.create('written', { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
   await writer.append([batch({ base: 0 })], { base: 0 });
@@ -80,8 +80,8 @@ async function firstOf(engine, id) {
   }
 }
 
-describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s', (client) => {
-  test('writes where Object Lock wants a checksum, parts have none that was not announced, and missing objects may not be seen', async () => {
+describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %s client', (client) => {
+  test('works when Object Lock requires checksums, unannounced part checksums are refused, and missing objects are hidden', async () => {
     const { open, health } = await world(client, new AwsRules({ isLocked: true }), {}, { hidesMissing: true });
     const engine = await open();
     await use(engine);
@@ -89,7 +89,7 @@ describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s',
     expect(health.at(-1)?.status ?? 'ok').toBe('ok');
   });
 
-  test('puts nothing but sealed segments into the storage class of the settings', async () => {
+  test('applies the configured storage class only to sealed segments', async () => {
     const { open, http } = await world(client, new AwsRules(), { storageClass: 'STANDARD_IA' });
     await use(await open());
     const classed = http.requests.filter(({ headers }) => headers['x-amz-storage-class'] !== undefined);
@@ -97,7 +97,7 @@ describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s',
     expect(classed.filter(({ key }) => !key.includes('/seg/'))).toEqual([]);
   });
 
-  test('says what a lifecycle rule has moved out of reach, starts all the same, and reads it once it is restored', async () => {
+  test('reports objects archived by a lifecycle rule, still starts, and reads them once restored', async () => {
     const rules = new AwsRules();
     const { open, bucket, health } = await world(client, rules);
     const first = await open();
@@ -115,7 +115,7 @@ describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s',
     expect(await firstOf(engine, 'archived')).toBeGreaterThan(0);
   });
 
-  test('warns when nothing ever deletes the old versions that the bucket keeps', async () => {
+  test('warns when a versioned bucket never expires old versions', async () => {
     const rule = (prefix) =>
       `<Rule><Filter><Prefix>${prefix}</Prefix></Filter><Status>Enabled</Status><NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration></Rule>`;
     for (const [options, isWarned] of [
@@ -131,7 +131,7 @@ describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s',
     }
   });
 
-  test('needs each permission of the policy in the README, and no other', async () => {
+  test('needs exactly the permissions of the policy in the README', async () => {
     const readme = await readFile(new URL('../README.md', import.meta.url), 'utf8');
     const policy = JSON.parse(/```json\n(\{\n {2}"Version".*?)```/s.exec(readme)[1]);
     const rules = new AwsRules({ isMissing: true, keepsVersions: true });
@@ -142,7 +142,7 @@ describe.each(['aws', 'minio'])('On a bucket as S3 documents it, the client %s',
     });
     const engine = await open();
     await use(engine);
-    // one that fails on its way gives its upload up
+    // a failed ingest aborts its upload
     const broken = (async function* () {
       for (let base = 0; base < 6; base++) yield batch({ base, payloadBytes: 1024 * 1024 });
       await sleep(100);

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { BATCH_HEADER_BYTES, patchOffsetAndEpoch } from '@robustmq/core/batch';
 
-/** A batch of `count` records as far as storage looks at it: header, CRC, and a payload that tells which it is. */
+/** A batch of `count` records with only what storage inspects: header, CRC, and a payload that identifies it. */
 export function batch(base: number, payloadBytes = 100, count = 1, timestamp = 1000 + base): Buffer {
   const bytes = Buffer.alloc(BATCH_HEADER_BYTES + payloadBytes);
   bytes.writeInt32BE(bytes.length - 12, 8);

@@ -65,7 +65,7 @@ function world(options: Partial<CheckpointerOptions> = {}) {
     place: PLACE,
     onTrouble: (detail: string | undefined) => troubles.push(detail),
     ...options,
-  } as unknown as CheckpointerOptions); // of the log and its files, what it asks of them
+  } as unknown as CheckpointerOptions); // the log and its files are stubs with only the members that are used
   const written = (): Checkpoint | undefined => {
     const bytes = disk.files.get('/r/checkpoint');
     return bytes === undefined ? undefined : decodeCheckpoint(bytes, '');
@@ -102,8 +102,8 @@ const bytesOf = (from: number, to: number): Buffer =>
   Buffer.concat(Array.from({ length: to - from }, (_, i) => batch(from + i)));
 const settle = () => new Promise((resolve) => setImmediate(resolve));
 
-describe('a round of the checkpointer', () => {
-  test('puts everything into files, syncs it, writes the checkpoint, and lets go of the log only then', async () => {
+describe('a checkpoint round', () => {
+  test('writes and syncs segment files, then writes the checkpoint, and only then releases the log', async () => {
     const w = world();
     segment(w, 'a');
     await w.checkpointer.run();
@@ -130,9 +130,9 @@ describe('a round of the checkpointer', () => {
     });
   });
 
-  test('has nothing to do for what has not changed', async () => {
+  test('skips unchanged segments', async () => {
     const w = world();
-    // nothing has failed that would be tried again
+    // nothing has failed, so there is nothing to retry
     w.files.made = 0;
     w.checkpointer.kick();
     await w.checkpointer.run();
@@ -153,7 +153,7 @@ describe('a round of the checkpointer', () => {
     expect(w.disk.calls.filter((call) => call === `syncDirectory ${paths.dir}`)).toHaveLength(1);
   });
 
-  test('says of a log that was not written since the start that it begins with its next file', async () => {
+  test('points to the next log file if the log has not been written since startup', async () => {
     const w = world();
     w.wal.durable = { sequence: 0, offset: 123, position: 2500 };
     expect(w.checkpointer.distance).toBe(0);
@@ -161,7 +161,7 @@ describe('a round of the checkpointer', () => {
     expect(w.checkpointer.place).toEqual({ sequence: 7, offset: 0, position: 2500 });
   });
 
-  test('does not let go of the log when a sync failed on a descriptor that the cache has closed since', async () => {
+  test('does not release the log when a sync failed on a descriptor that the cache has since closed', async () => {
     const w = world();
     const evicted = segment(w, 'a');
     await w.writeBack.drain(evicted);
@@ -179,7 +179,7 @@ describe('a round of the checkpointer', () => {
     expect(w.disk.calls).not.toContain(`release ${DURABLE.sequence}`);
   });
 
-  test('keeps the place when a sync fails, and tries again after a second', async () => {
+  test('keeps the log position when a sync fails, and retries after a second', async () => {
     const w = world();
     segment(w, 'a');
     segment(w, 'b');
@@ -188,10 +188,10 @@ describe('a round of the checkpointer', () => {
     expect(w.checkpointer.place).toEqual(PLACE);
     expect(w.written()).toBeUndefined();
     expect(w.disk.calls).not.toContain('filesReleased');
-    // the other one has its turn
+    // the other segment is still synced
     expect(w.disk.calls).toContain(`sync ${of('b', 'log')}`);
     expect(w.table.dirtyCount).toBe(1);
-    // what a failed sync has left is not trusted
+    // a file is not trusted after a failed sync
     const a = w.table.get('a') as OpenSegment;
     expect(a.mustRewrite).toBe(true);
     a.mustRewrite = false;
@@ -204,7 +204,7 @@ describe('a round of the checkpointer', () => {
     expect(w.clock.pending).toBe(0);
   });
 
-  test('begins no second one while one is under way, and none before its turn after a failure', async () => {
+  test('does not overlap another round, or retry early after a failure', async () => {
     const w = world();
     w.wal.durable = { sequence: 5, offset: 0, position: 30_000 };
     w.disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
@@ -215,7 +215,7 @@ describe('a round of the checkpointer', () => {
     w.checkpointer.progress();
     await settle();
     expect(w.disk.calls).toHaveLength(before);
-    // there may be room on the disk again
+    // the disk may have space again
     w.disk.fault = () => undefined;
     w.checkpointer.kick();
     await settle();
@@ -223,7 +223,7 @@ describe('a round of the checkpointer', () => {
     expect(w.clock.pending).toBe(0);
   });
 
-  test('is followed by the next at once when the log has filled up meanwhile', async () => {
+  test('is followed immediately by another if the log filled up meanwhile', async () => {
     const w = world();
     segment(w, 'a');
     w.disk.hold = (call) => {
@@ -235,7 +235,7 @@ describe('a round of the checkpointer', () => {
     expect(w.checkpointer.place).toEqual({ sequence: 5, offset: 0, position: 30_000 });
   });
 
-  test('owes the names of files to the next when the directory could not be synced', async () => {
+  test('defers a failed directory sync to the next round', async () => {
     const w = world();
     w.files.made = 0;
     segment(w, 'a');
@@ -259,7 +259,7 @@ describe('a round of the checkpointer', () => {
     expect(w.disk.calls).not.toContain(names);
   });
 
-  test('that could not sync the directory has no checkpoint name what is in files, not one for the log’s files either', async () => {
+  test('blocks all checkpoints after a failed directory sync, even one that only lists log files', async () => {
     const w = world();
     w.files.made = 0;
     segment(w, 'a');
@@ -270,7 +270,7 @@ describe('a round of the checkpointer', () => {
     w.checkpointer.kick();
     await settle();
     await settle();
-    // as a row it would be looked for in a file that a power cut may have taken, and not in the log
+    // with a checkpoint row, recovery would read a file that a power cut may have lost, instead of the log
     expect(w.written()).toBeUndefined();
     w.disk.fault = () => undefined;
     w.disk.calls.length = 0;
@@ -286,8 +286,8 @@ describe('a round of the checkpointer', () => {
   });
 });
 
-describe('when rounds begin', () => {
-  test('as soon as the log is so far ahead, and not before', async () => {
+describe('a round starts', () => {
+  test('as soon as the log is checkpointBytes ahead, and not before', async () => {
     const w = world();
     w.files.made = 0;
     w.wal.durable = { ...PLACE, sequence: 3, offset: 500 + 4999 };
@@ -304,7 +304,7 @@ describe('when rounds begin', () => {
     expect(w.checkpointer.distance).toBe(0);
   });
 
-  test('at once when the log runs out of files', async () => {
+  test('immediately when the log runs out of files', async () => {
     const w = world();
     w.files.made = 0;
     w.wal.durable = { ...PLACE, offset: 501 };
@@ -315,7 +315,7 @@ describe('when rounds begin', () => {
     expect(w.disk.calls).toContain('release 2');
   });
 
-  test('after a start when those who recover have had their turn, or the log runs out of files', async () => {
+  test('after startup, once recoveries have had time or the log runs out of files', async () => {
     const w = world();
     w.files.made = 0;
     w.checkpointer.runSoon();
@@ -327,7 +327,7 @@ describe('when rounds begin', () => {
     await settle();
     expect(w.written()?.place).toEqual(w.wal.durable);
 
-    // whoever was killed before may have synced no names, of files that it removed, too
+    // the killed process may not have synced the directory, even after removing files
     const order = [`syncDirectory ${paths.dir}`, 'rename /r/checkpoint'];
     expect(w.disk.calls.filter((call) => order.includes(call))).toEqual(order);
 
@@ -341,7 +341,7 @@ describe('when rounds begin', () => {
     expect(full.clock.pending).toBe(0);
   });
 
-  test('names a new file of the log in the checkpoint, which keeps its place', async () => {
+  test('only to record a new log file in the checkpoint, without advancing its position', async () => {
     const w = world();
     segment(w, 'a');
     w.checkpointer.progress();
@@ -358,7 +358,7 @@ describe('when rounds begin', () => {
     w.checkpointer.progress();
     await settle();
     expect(w.disk.calls.filter((call) => call === 'rename /r/checkpoint')).toHaveLength(2);
-    // one that fails is no reason to stop: the next round writes another
+    // a failure is harmless: the next round writes another checkpoint
     w.files.made = 6;
     w.disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
     w.checkpointer.progress();
@@ -369,7 +369,7 @@ describe('when rounds begin', () => {
     expect(w.written()?.place).toEqual(DURABLE);
   });
 
-  test('waits for the checkpoint that only names files', async () => {
+  test('only after a pending checkpoint that lists log files', async () => {
     const w = world();
     let goOn = (): void => {};
     const held = new Promise<void>((resolve) => {
@@ -385,7 +385,7 @@ describe('when rounds begin', () => {
     expect(w.written()?.place).toEqual(DURABLE);
   });
 
-  test('writes the first checkpoint after the files that it names were made', async () => {
+  test('with a first checkpoint that is written after the files it lists', async () => {
     const w = world();
     await w.checkpointer.begin(PLACE);
     expect(w.disk.calls.slice(0, 2)).toEqual(['makeGranted', 'create /r/checkpoint.tmp']);
@@ -393,7 +393,7 @@ describe('when rounds begin', () => {
   });
 });
 
-describe('how many segments at once', () => {
+describe('the number of segments written concurrently', () => {
   function held(w: World, count: number) {
     for (let i = 0; i < count; i++) segment(w, `s${i}`);
     const waiting: (() => void)[] = [];
@@ -407,7 +407,7 @@ describe('how many segments at once', () => {
     return { free, waiting: () => waiting.length };
   }
 
-  test('one in the first round, three when the log runs out of files meanwhile', async () => {
+  test('is one in the first round, and three if the log runs out of files meanwhile', async () => {
     const w = world();
     w.files.made = 0;
     const { free, waiting } = held(w, 5);
@@ -440,7 +440,7 @@ describe('how many segments at once', () => {
     await round;
   });
 
-  test('three when it is closed', async () => {
+  test('is three during close', async () => {
     const w = world();
     const { free, waiting } = held(w, 5);
     const closing = w.checkpointer.close();
@@ -453,7 +453,7 @@ describe('how many segments at once', () => {
 });
 
 describe('closing', () => {
-  test('syncs what is there, once the round that is under way has ended', async () => {
+  test('syncs the remaining segments after the current round ends', async () => {
     const w = world();
     w.checkpointer.runSoon();
     segment(w, 'a');
@@ -483,14 +483,14 @@ describe('closing', () => {
     expect(w.disk.calls).toEqual([]);
   });
 
-  test('syncs as many as are worth it', async () => {
+  test('syncs up to 1024 segments', async () => {
     const w = world();
     for (let i = 0; i < 1024; i++) segment(w, `s${i}`, { batches: 0 });
     await w.checkpointer.close();
     expect(w.written()?.segments).toHaveLength(1024);
   });
 
-  test('tries nothing again that fails then', async () => {
+  test('does not retry failures', async () => {
     const w = world();
     segment(w, 'a');
     w.disk.fault = (call) => (call.startsWith('sync') ? coded('EIO') : undefined);
@@ -501,7 +501,7 @@ describe('closing', () => {
 });
 
 describe('trouble', () => {
-  test('is told when rounds have failed for ten seconds, and taken back when one succeeds', async () => {
+  test('is reported after ten seconds of failed rounds, and cleared when one succeeds', async () => {
     const w = world();
     segment(w, 'a');
     w.disk.fault = (call) =>
@@ -524,7 +524,7 @@ describe('trouble', () => {
     expect(w.troubles).toHaveLength(2);
   });
 
-  test('names the file that the error names', async () => {
+  test("includes the error's file path", async () => {
     const w = world();
     segment(w, 'a');
     w.disk.fault = (call) =>
@@ -537,7 +537,7 @@ describe('trouble', () => {
     expect(w.troubles).toEqual(['/other: bad']);
   });
 
-  test('that began anew is counted anew', async () => {
+  test('is timed afresh after a successful round', async () => {
     const w = world();
     const fails = () => coded('EIO');
     w.disk.fault = fails;
@@ -557,7 +557,7 @@ describe('trouble', () => {
     ['EDQUOT', coded('EDQUOT')],
     ['DISK_FULL', coded('DISK_FULL')],
     ['a cause that is one', Object.assign(coded('IO_ERROR'), { cause: coded('ENOSPC') })],
-  ])('is not a full disk, which is told elsewhere: %s', async (_, error) => {
+  ])('excludes a full disk, which is reported elsewhere: %s', async (_, error) => {
     const w = world();
     w.disk.fault = (call) => (call.startsWith('rename') ? error : undefined);
     await w.checkpointer.run();
@@ -567,7 +567,7 @@ describe('trouble', () => {
 });
 
 describe('the files of a segment', () => {
-  test('an open one: log, index, and what the checkpoint says of both', async () => {
+  test('an open segment has a log and an index, both described in the checkpoint', async () => {
     const w = world();
     const a = segment(w, 'a', { batches: 4, base: 10 });
     await w.checkpointer.run();
@@ -587,7 +587,7 @@ describe('the files of a segment', () => {
     };
     expect(w.written()?.segments[0]).toMatchObject(facts);
     expect(a.synced).toEqual(facts);
-    // more of both, behind what is there
+    // new data and index entries are appended
     const first = w.disk.files.get(of('a', 'index')) as Buffer;
     for (let i = 14; i < 18; i++) a.log.commit([batch(i)], i + 1);
     w.writeBack.committed(a);
@@ -605,7 +605,7 @@ describe('the files of a segment', () => {
     expect(w.disk.calls.filter((call) => /(write|sync) .*segments.a/.test(call))).toEqual([]);
   });
 
-  test('a sealed one has its footer before the log lets go of it, and leaves the table then', async () => {
+  test('a sealed segment gets its footer before the log is released, and then leaves the table', async () => {
     const w = world();
     w.disk.files.set(of('a', 'head'), Buffer.from('old'));
     segment(w, 'a', { sealed: true, state: Buffer.from('fold') });
@@ -625,7 +625,7 @@ describe('the files of a segment', () => {
     expect(w.written()?.segments).toEqual([]);
   });
 
-  test('one that is sealed when its index was written already has that synced; without batches it has none', async () => {
+  test('sealing syncs an index written earlier; an empty segment has no index', async () => {
     const w = world();
     const a = segment(w, 'a');
     await w.checkpointer.run();
@@ -640,7 +640,7 @@ describe('the files of a segment', () => {
     expect(w.disk.files.has(of('empty', 'footer'))).toBe(true);
   });
 
-  test('one that has been made again under its name stays in the table', async () => {
+  test('a segment recreated under the same name stays in the table', async () => {
     const w = world();
     const a = segment(w, 'a', { sealed: true, state: Buffer.from('') });
     w.disk.hold = (call) => {
@@ -657,7 +657,7 @@ describe('the files of a segment', () => {
     expect(w.disk.calls).not.toContain(`unlink ${of('a', 'head')}`);
   });
 
-  test('one that was recovered while its footer was written stays until the footer says so, and no row says that it is open', async () => {
+  test('a segment recovered during its footer write stays until the footer is updated, and is not checkpointed as open', async () => {
     const w = world();
     const a = segment(w, 'a', { sealed: true, state: Buffer.from('x') });
     w.disk.files.set(of('a', 'head'), Buffer.alloc(1));
@@ -678,7 +678,7 @@ describe('the files of a segment', () => {
     expect([w.table.get('a'), w.disk.files.has(of('a', 'head'))]).toEqual([undefined, false]);
   });
 
-  test('those whose footers are durable are no rows of the checkpoint, though a head could not be removed', async () => {
+  test('segments with durable footers are not in the checkpoint, even if a head could not be removed', async () => {
     const w = world();
     for (const id of ['a', 'b', 'c']) segment(w, id, { sealed: true, state: Buffer.from('x') });
     let failed = false;
@@ -694,7 +694,7 @@ describe('the files of a segment', () => {
     expect(w.table.size).toBe(0);
   });
 
-  test('a sealed one that was deleted is not taken out twice', async () => {
+  test('a deleted sealed segment is not removed from the table twice', async () => {
     const w = world();
     const a = segment(w, 'a', { sealed: true, state: Buffer.from('') });
     w.disk.hold = (call) => {
@@ -705,7 +705,7 @@ describe('the files of a segment', () => {
     expect(w.table.get('a')).toBe(a);
   });
 
-  test('a head that cannot be removed keeps the place of the log', async () => {
+  test('a head that cannot be removed keeps the log position from advancing', async () => {
     const w = world();
     segment(w, 'a', { sealed: true, state: Buffer.from('') });
     w.disk.files.set(of('a', 'head'), Buffer.alloc(1));
@@ -714,14 +714,14 @@ describe('the files of a segment', () => {
     expect(w.checkpointer.place).toEqual(PLACE);
   });
 
-  test('a large state has a file of its own, a small one stands in the checkpoint', async () => {
+  test('a large state has its own file, and a small one is stored in the checkpoint', async () => {
     const w = world();
     const small = Buffer.alloc(512, 1);
     const large = Buffer.alloc(513, 2);
     segment(w, 'small', { state: small });
     const big = segment(w, 'large', { state: large });
     await w.checkpointer.write(PLACE);
-    // in no file yet: it is made again from the log
+    // the large state is in no file yet, so it is rebuilt from the log
     expect(w.written()?.segments.map(({ id }) => id)).toEqual(['small']);
     await w.checkpointer.run();
     expect(w.disk.files.has(of('small', 'head'))).toBe(false);
@@ -739,14 +739,14 @@ describe('the files of a segment', () => {
     expect(await readFooter(w.disk.fs, paths, 'large')).toMatchObject({ sealed: true });
   });
 
-  test('one with a footer is not in the checkpoint', async () => {
+  test('a segment with a footer is not in the checkpoint', async () => {
     const w = world();
     segment(w, 'a').hasFooter = true;
     await w.checkpointer.write(PLACE);
     expect(w.written()?.segments).toEqual([]);
   });
 
-  test('a damaged one is written as far as it goes, and does not keep the log', async () => {
+  test('a damaged segment is written as far as possible, and does not hold back the log', async () => {
     const w = world();
     const a = segment(w, 'a');
     a.corrupt = 'a bit has turned';
@@ -758,7 +758,7 @@ describe('the files of a segment', () => {
     });
   });
 
-  test('a damaged one that lies in the log is written from there, or not at all', async () => {
+  test('a damaged segment still in the log is copied from there, or not at all', async () => {
     for (const broken of [false, true]) {
       const w = world();
       const a = segment(w, 'a', { batches: 0 });
@@ -780,14 +780,14 @@ describe('the files of a segment', () => {
     }
   });
 
-  test('one that was deleted before its turn has no files', async () => {
+  test('a segment deleted before it is written has no files', async () => {
     const w = world();
     segment(w, 'a').deleted = true;
     await w.checkpointer.run();
     expect([...w.disk.files.keys()]).toEqual(['/r/checkpoint']);
   });
 
-  test('who deletes one waits until nothing is written into its files any more', async () => {
+  test("deletion waits until writes to the segment's files have ended", async () => {
     const w = world();
     const a = segment(w, 'a', { sealed: true, state: Buffer.from('x') });
     const b = segment(w, 'b');
@@ -812,7 +812,7 @@ describe('the files of a segment', () => {
     await w.checkpointer.leaves(a);
   });
 
-  test('one that was deleted is not touched again though its files failed', async () => {
+  test('a deleted segment is not retried after its files failed', async () => {
     const w = world();
     const a = segment(w, 'a');
     w.disk.fault = (call) => {
@@ -825,7 +825,7 @@ describe('the files of a segment', () => {
   });
 });
 
-describe('writing again what a failed sync may have lost', () => {
+describe('rewriting a file after a failed sync', () => {
   async function logged(offsets: readonly number[], of: number, payloadBytes: number) {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 5, position: 0, fileBytes: 4 * 1024 * 1024 });
@@ -834,7 +834,7 @@ describe('writing again what a failed sync may have lost', () => {
     log.group([{ number: of + 100, offset: 0, payloadBytes: payloadBytes + 7 }]);
     for (const offset of offsets) log.group([{ number: of, offset, payloadBytes }]);
     const position = log.position;
-    // behind what is committed
+    // past the committed end
     log.group([{ number: of, offset: offsets.length, payloadBytes }]);
     log.close();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 2);
@@ -856,13 +856,13 @@ describe('writing again what a failed sync may have lost', () => {
     w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? coded('EIO') : undefined);
     await w.checkpointer.run();
     expect(a.mustRewrite).toBe(true);
-    // the page cache calls it clean, and the disk has something else
+    // the page cache considers the file clean, but the disk holds different data
     w.disk.files.set(of('a', 'log'), Buffer.alloc(all.length));
     w.disk.fault = () => undefined;
     return { w, a, all, logReads };
   }
 
-  test.each([100, 400_000])('takes it from the log, batches of %i bytes', async (payloadBytes) => {
+  test.each([100, 400_000])('copies the data from the log, with batches of %i bytes', async (payloadBytes) => {
     const { w, a, all, logReads } = await failed([0, 1, 2], payloadBytes);
     w.disk.calls.length = 0;
     w.disk.opened.length = 0;
@@ -870,7 +870,7 @@ describe('writing again what a failed sync may have lost', () => {
     await w.checkpointer.run();
     expect(w.disk.files.get(of('a', 'log'))?.equals(all)).toBe(true);
     expect(w.disk.calls.filter((call) => call.endsWith('a.log')).at(-1)).toBe(`sync ${of('a', 'log')}`);
-    // not by the handle that has failed
+    // not through the handle that failed
     expect(w.disk.opened).toContain(of('a', 'log'));
     expect(a.mustRewrite).toBe(false);
     expect(a.synced.end).toBe(3);
@@ -878,7 +878,7 @@ describe('writing again what a failed sync may have lost', () => {
     expect(logReads.open).toBe(0);
   });
 
-  test('makes the file that is gone', async () => {
+  test('recreates a missing file', async () => {
     const { w, all } = await failed([0, 1, 2]);
     w.disk.files.delete(of('a', 'log'));
     w.checkpointer.kick();
@@ -886,7 +886,7 @@ describe('writing again what a failed sync may have lost', () => {
     expect(w.disk.files.get(of('a', 'log'))).toEqual(all);
   });
 
-  test('writes only what is behind that which is known to be there', async () => {
+  test('writes only the data after the last successful sync', async () => {
     const { w, a } = await failed([0, 1, 2]);
     const first = bytesOf(0, 1);
     a.synced = { ...a.synced, end: 1, bytes: first.length };
@@ -896,7 +896,7 @@ describe('writing again what a failed sync may have lost', () => {
     expect(w.disk.files.get(of('a', 'log'))).toEqual(bytesOf(0, 3));
   });
 
-  test('keeps the place of the log when not all of it is found there', async () => {
+  test('keeps the log position if the log lacks some of the data', async () => {
     const { w, a } = await failed([0, 1]);
     w.checkpointer.kick();
     await w.checkpointer.run();

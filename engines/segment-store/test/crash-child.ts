@@ -1,6 +1,6 @@
 /**
- * Appends without end to several segments of the directory it is given, and says on stdout what was acknowledged.
- * Killed by the test.
+ * Appends endlessly to several segments in the given directory, and prints each acknowledged offset to stdout. The test
+ * kills it.
  */
 import { lockDirectory, nodeFileSystem, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
-test('what a process acknowledged before it was killed is there, whole and in order, and nothing else in between', async () => {
+test('everything acknowledged before a kill is intact and in order, with nothing in between', async () => {
   const dir = await temporaryDirectory();
   const acknowledged = new Map<string, number>();
   for (let round = 0; round < 3; round++) {
@@ -38,7 +38,7 @@ test('what a process acknowledged before it was killed is there, whole and in or
   await engine.close();
 }, 240_000);
 
-test('a crash at any write of opening and recovering changes nothing about the end', async () => {
+test('a crash at any write during open or recovery does not change the end', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writers = [await create(engine, 'a'), await create(engine, 'b', 5)];
@@ -77,7 +77,7 @@ test('a crash at any write of opening and recovering changes nothing about the e
   }
 }, 240_000);
 
-test('a deleted segment stays deleted, and one made again under its name is its own, whenever the crash comes', async () => {
+test('a deleted segment stays deleted, and its successor of the same name is independent, whenever the crash occurs', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const first = await create(engine, 'a');

@@ -1,6 +1,6 @@
 import type { SyncFileSystem } from '@robustmq/core';
 
-/** The worker's file system, in a thread that ends at the `dieAt`th write. 0: it never begins. */
+/** A file system for the worker that exits the thread at write number `dieAt`. With 0, the thread fails to start. */
 export async function createSyncFileSystem(options: {
   readonly under: { readonly module: string; readonly options: unknown };
   readonly dieAt: number;

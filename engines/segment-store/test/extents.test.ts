@@ -6,7 +6,7 @@ import { LogFile } from '../src/wal/log-reads.ts';
 
 const KIB = 1024;
 
-/** Bytes that tell where they are from; the same for every file of a name. */
+/** File contents that identify their file and position, cached by file name. */
 const contents = new Map<string, Buffer>();
 function contentOf(name: string): Buffer {
   const bytes = contents.get(name) ?? Buffer.alloc(1024 * KIB);
@@ -16,7 +16,7 @@ function contentOf(name: string): Buffer {
   return bytes;
 }
 
-/** A file of the log; each read of it is noted. */
+/** A log file that records its reads. */
 function logFile(name: string) {
   const bytes = contentOf(name);
   const state = { name, bytes, cut: bytes.length, reads: [] as string[], isOpen: true, beforeRead: async () => {} };
@@ -26,7 +26,7 @@ function logFile(name: string) {
       await state.beforeRead();
       return position >= state.cut ? 0 : bytes.copy(into, at, position, Math.min(state.cut, position + length));
     },
-  } as unknown as FileHandle; // nothing else of it is used
+  } as unknown as FileHandle; // only `read` is used
   const file = new LogFile(name, handle, () => {
     state.isOpen = false;
   });
@@ -35,7 +35,7 @@ function logFile(name: string) {
 
 type File = ReturnType<typeof logFile>;
 
-/** Extents from `start` on, and the bytes that they stand for. */
+/** Builds extents from `start` on, and the bytes they should yield. */
 function extentsOf(start: number, pieces: readonly (readonly [File, place: number, length: number])[]) {
   const extents = new Extents(start);
   for (const [{ file }, place, length] of pieces) extents.add(file, place, length);
@@ -43,7 +43,7 @@ function extentsOf(start: number, pieces: readonly (readonly [File, place: numbe
   return { extents, expected };
 }
 
-/** Reads a range to the middle of a buffer, and looks at what is around it, too. */
+/** Reads a range into the middle of a buffer, and also checks that the surrounding bytes are untouched. */
 async function readsAs(extents: Extents, start: number, expected: Buffer, from: number, to: number): Promise<void> {
   const into = Buffer.alloc(to - from + 12, 0xee);
   await extents.read(into, 5, from, to - from);
@@ -55,8 +55,8 @@ async function readsAs(extents: Extents, start: number, expected: Buffer, from: 
   expect(into.equals(wanted), `${from} to ${to}`).toBe(true);
 }
 
-describe('a part of a segment that lies in the log', () => {
-  test.each([1, 2, 3, 4])('is read from wherever its pieces are, each range of it: seed %i', async (seed) => {
+describe('segment data in the log', () => {
+  test.each([1, 2, 3, 4])('can be read at any range, wherever its pieces are: seed %i', async (seed) => {
     const random = new SeededRandom(seed);
     const upTo = (most: number): number => Math.floor(random.next() * most);
     const files = ['a', 'b', 'c'].map((name) => logFile(name));
@@ -66,7 +66,7 @@ describe('a part of a segment that lies in the log', () => {
       for (let i = 0; i < 40; i++) {
         const length = 1 + upTo(i % 10 === 0 ? 20 * KIB : 300);
         pieces.push([file, place, length]);
-        // next to it, near, far, or in front of it
+        // the next piece is adjacent, near, far, or earlier in the file
         const step = upTo(8);
         place += step < 4 ? length : step < 6 ? length + upTo(500) : step < 7 ? length + 17 * KIB : 0;
         if (step === 7) place = upTo(place);
@@ -89,7 +89,7 @@ describe('a part of a segment that lies in the log', () => {
     }
   });
 
-  test('is read at once where pieces lie near each other, with what is in between', async () => {
+  test('is fetched in one read where pieces are close together', async () => {
     const near = 16 * KIB;
     const cases: readonly (readonly [what: string, second: number, length: number, reads: readonly string[]])[] = [
       ['next to each other', 100, 50, ['0 150']],
@@ -113,7 +113,7 @@ describe('a part of a segment that lies in the log', () => {
     }
   });
 
-  test('is read no further than was asked for', async () => {
+  test('is read no further than requested', async () => {
     const file = logFile('a');
     const other = logFile('b');
     const { extents, expected } = extentsOf(10, [
@@ -140,7 +140,7 @@ describe('a part of a segment that lies in the log', () => {
     expect([file.reads, other.reads]).toEqual([['499 1'], ['0 100']]);
   });
 
-  test('holds its files until all of what it has in them is passed, and not a byte longer', async () => {
+  test('holds each file exactly until all its data in that file is released', async () => {
     const a = logFile('a');
     const b = logFile('b');
     const { extents, expected } = extentsOf(0, [
@@ -155,7 +155,7 @@ describe('a part of a segment that lies in the log', () => {
     extents.releaseBefore(199);
     expect(open()).toEqual([true, true]);
     await readsAs(extents, 0, expected, 199, 500);
-    // it comes to it once more
+    // a later piece is in the same file
     extents.releaseBefore(200);
     expect(open()).toEqual([true, true]);
     extents.releaseBefore(300);
@@ -169,7 +169,7 @@ describe('a part of a segment that lies in the log', () => {
     extents.clear();
   });
 
-  test('goes on in one run where it goes on in the file, also after a part was passed', async () => {
+  test('merges pieces that are contiguous in the file, even after a partial release', async () => {
     const a = logFile('a');
     const { extents } = extentsOf(0, [[a, 0, 100]]);
     a.file.release();
@@ -181,7 +181,7 @@ describe('a part of a segment that lies in the log', () => {
     expect(a.isOpen).toBe(false);
   });
 
-  test('is read to the end though it is passed meanwhile', async () => {
+  test('is read completely even if it is released meanwhile', async () => {
     const a = logFile('a');
     const b = logFile('b');
     const { extents, expected } = extentsOf(0, [
@@ -202,7 +202,7 @@ describe('a part of a segment that lies in the log', () => {
       ],
       249,
     ],
-  ] as const)('fails where the file was cut: %s', async (_, pieces, cut) => {
+  ] as const)('fails if the file was truncated: %s', async (_, pieces, cut) => {
     const a = logFile('a');
     const { extents, expected } = extentsOf(
       0,

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { eventually } from '../../../test/support/wait.ts';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
-test('a failed WAL write fails whoever is in flight, keeps what was acknowledged, and the engine goes on in a new file', async () => {
+test('a failed WAL write fails in-flight appends, keeps acknowledged data, and the engine continues in a new file', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs });
@@ -16,7 +16,7 @@ test('a failed WAL write fails whoever is in flight, keeps what was acknowledged
   for (const append of appends) await expect(append).rejects.toMatchObject({ code: 'IO_ERROR', outcome: 'unknown' });
   expect(failed()).toBe(1);
   await expect(busy.append([batch(1)], { base: 1 })).rejects.toMatchObject({ code: 'WRITER_FAILED' });
-  // the other one had nothing on its way, and goes on
+  // the other writer had nothing in flight, and continues
   expect(await quiet.append([batch(1)], { base: 1 })).toEqual({ next: 2 });
   expect(await engine.recover('busy', { epoch: 1 })).toEqual({ end: 1 });
   const next = await create(engine, 'next', 1);
@@ -32,7 +32,7 @@ test('a failed WAL write fails whoever is in flight, keeps what was acknowledged
   }
 });
 
-test('a failed sync of a segment file fails its writer; recover writes the file again from the log', async () => {
+test('a failed sync of a segment file fails its writer; recover rewrites the file from the log', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs, config: { checkpointBytes: 64 * 1024 } });
@@ -64,7 +64,7 @@ test('a failed sync of a segment file fails its writer; recover writes the file 
   await again.engine.close();
 });
 
-test('a full disk is refused before dispatch, is reported, and heals by itself', async () => {
+test('a full disk refuses appends before dispatch, is reported, and recovers automatically', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   plan.budget(3 * 1024 * 1024);
@@ -93,13 +93,13 @@ test('a full disk is refused before dispatch, is reported, and heals by itself',
   await engine.close();
 });
 
-test('a disk that is fuller than it said loses nothing: appends wait in the log for room, and settle when there is', async () => {
+test('an unexpected ENOSPC loses nothing: appends wait and complete once there is space', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine, health } = await open(dir, { fs });
   const writer = await create(engine, 'a');
   await writer.append([batch(0)], { base: 0 });
-  // files may not grow at all, and the figures do not show it
+  // no file can grow, but the reported free space does not show it
   const stuck = plan.fail('write', /\.(wal|log)$/, { code: 'ENOSPC', times: Number.POSITIVE_INFINITY });
   const pending = writer.append([batch(1)], { base: 1 });
   await eventually(() => stuck() > 0 && health.at(-1)?.status === 'full');
@@ -110,7 +110,7 @@ test('a disk that is fuller than it said loses nothing: appends wait in the log 
   await engine.close();
 });
 
-test('closing on a full disk settles what waits for room instead of waiting with it', async () => {
+test('closing on a full disk rejects waiting appends instead of blocking', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine, health } = await open(dir, { fs });
@@ -155,7 +155,7 @@ test('a stalled disk makes writers wait: credit ends, memory does not grow', asy
   await engine.close();
 });
 
-test('a segment file that cannot be written keeps its data in the log: nothing is recycled, credit ends, and it comes back', async () => {
+test('data of an unwritable segment file stays in the log: nothing is recycled, and credit pauses until it recovers', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs, config: { tailBytes: 256 * 1024 } });
@@ -187,7 +187,7 @@ test('a segment file that cannot be written keeps its data in the log: nothing i
   await again.engine.close();
 });
 
-test('small files are written in turns under load, and nothing is lost', async () => {
+test('small log files are rotated under load, and nothing is lost', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writers = await Promise.all(Array.from({ length: 12 }, (_, i) => create(engine, `s${i}`)));
@@ -214,14 +214,14 @@ test('small files are written in turns under load, and nothing is lost', async (
   }
 });
 
-test('a log that fills up while it is being shortened goes on by itself', async () => {
+test('a log that fills up during a checkpoint resumes automatically', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs, config: { walFiles: 3 } });
   const writer = await create(engine, 'a');
   const other = await create(engine, 'b');
   await other.append([batch(0)], { base: 0 });
-  // the round that begins now is held while the log fills up to its last file
+  // stall the next round while the log fills up to its last file
   const held = plan.stall('rename', /checkpoint$/);
   const appends: Promise<unknown>[] = [];
   let base = 0;
@@ -243,10 +243,10 @@ test('a log that fills up while it is being shortened goes on by itself', async 
   await engine.close();
 });
 
-test('checkpoints that a segment file keeps from succeeding are told of by name, and the health is ok when they succeed', async () => {
+test('health names the segment file that blocks checkpoints, and recovers when they succeed', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
-  // a second is twenty: a round is tried again each second
+  // the clock runs twenty times faster; a round is retried every second
   const clock: Clock = Object.assign(Object.create(systemClock), { monotonic: () => systemClock.monotonic() * 20 });
   const { engine, health } = await open(dir, { fs, clock, config: { checkpointBytes: 16 * 1024 } });
   const hurt = await create(engine, 'hurt');

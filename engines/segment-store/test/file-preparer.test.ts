@@ -14,8 +14,8 @@ function world(fileBytes: number, reserveBytes = 0) {
   return { disk, preparer, steps };
 }
 
-describe('a file that is prepared for the log', () => {
-  test('is zeros but for what marks it as prepared, which comes last; and has its name only when all of it is on the disk', async () => {
+describe('a prepared log file', () => {
+  test('is zeroed, then marked as prepared, and renamed only once fully synced', async () => {
     const { disk, preparer, steps } = world(PIECE + 5000);
     disk.files.set(NEW, Buffer.alloc(10, 0xee));
     expect(await preparer.prepare(PATH)).toBe(true);
@@ -42,12 +42,12 @@ describe('a file that is prepared for the log', () => {
     const { disk, preparer, steps } = world(fileBytes);
     expect(await preparer.prepare(PATH)).toBe(true);
     expect(disk.files.get(PATH)?.length).toBe(fileBytes);
-    // and the mark
+    // plus one write for the marker
     const written = Array.from({ length: pieces + 1 }, () => ['write new', 'sync new']).flat();
     expect(steps().slice(1, -2)).toEqual(written);
   });
 
-  test('is made only where as much again and the reserve stay free', async () => {
+  test('is created only if its size plus the reserve remains free afterwards', async () => {
     const { disk, preparer } = world(8192, 1000);
     disk.free = 2 * 8192 + 999;
     expect(await preparer.prepare(PATH)).toBe(false);
@@ -56,7 +56,7 @@ describe('a file that is prepared for the log', () => {
     expect(await preparer.prepare(PATH)).toBe(true);
   });
 
-  test('is not made where nobody can say how much is free', async () => {
+  test('is not created if the free space is unknown', async () => {
     const { disk } = world(8192);
     const fs = { ...disk.fs, freeBytes: () => Promise.reject(coded('EIO')) };
     expect(await new FilePreparer({ fs, dir: '/w', fileBytes: 8192, reserveBytes: 0 }).prepare(PATH)).toBe(false);
@@ -71,13 +71,13 @@ describe('a file that is prepared for the log', () => {
       expect(await preparer.prepare(PATH)).toBe(false);
       expect([...disk.files.keys()]).toEqual([]);
       expect([disk.openHandles, preparer.busy]).toEqual([0, false]);
-      // and the next one is tried
+      // the next attempt works
       disk.fault = () => undefined;
       expect(await preparer.prepare(PATH)).toBe(true);
     },
   );
 
-  test('is given up when that is no longer wanted, and the disk is as it was', async () => {
+  test('is abandoned on stop, leaving the disk unchanged', async () => {
     const { disk, preparer } = world(4 * PIECE);
     let stopped: Promise<void> | undefined;
     disk.hold = (call) => {
@@ -96,7 +96,7 @@ describe('a file that is prepared for the log', () => {
     expect(disk.calls).toEqual([]);
   });
 
-  test('is waited for by whoever stops', async () => {
+  test('is awaited by stop', async () => {
     const { disk, preparer } = world(8192);
     let goOn = (): void => {};
     disk.hold = (call) => (call.startsWith('write') ? new Promise<void>((resolve) => (goOn = resolve)) : undefined);
@@ -115,7 +115,7 @@ describe('a file that is prepared for the log', () => {
     await prepared;
   });
 
-  test('is known by its other name as long as it is not whole', () => {
+  test('is recognised as unfinished by its temporary name', () => {
     expect(isUnfinished('000004.wal.new')).toBe(true);
     for (const name of ['000004.wal', 'new', '000004.new', '000004.wal.new.old'])
       expect(isUnfinished(name)).toBe(false);

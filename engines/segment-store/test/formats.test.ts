@@ -30,7 +30,7 @@ import {
 import { batch } from './batches.ts';
 import { coded } from './scripted-disk.ts';
 
-/** Each single bit of it flipped, one after the other. */
+/** Yields a copy of the bytes for each single-bit flip. */
 function* flips(bytes: Buffer, to = bytes.length): Generator<readonly [number, Buffer]> {
   for (let at = 0; at < to; at++)
     for (let bit = 0; bit < 8; bit++) {
@@ -59,7 +59,7 @@ const FACTS: Descriptor = {
 describe('the descriptor of a segment', () => {
   const state = Buffer.from('a fold');
 
-  test('gives back every field, the uid and the state', () => {
+  test('round-trips every field, the uid and the state', () => {
     for (const [sealed, ingested] of [
       [true, true],
       [true, false],
@@ -74,7 +74,7 @@ describe('the descriptor of a segment', () => {
     expect(decodeBody(encodeDescriptor(FACTS, '', Buffer.alloc(0)))).toEqual({ uid: '', state: Buffer.alloc(0) });
   });
 
-  test('is nothing when a bit of it is flipped, or a byte is missing', () => {
+  test('is rejected when a bit is flipped or a byte is missing', () => {
     const bytes = encodeDescriptor(FACTS, 'uid', state);
     for (const [at, flipped] of flips(bytes)) {
       if (at < 128) expect(decodeDescriptor(flipped), `byte ${at}`).toBeUndefined();
@@ -85,7 +85,7 @@ describe('the descriptor of a segment', () => {
     expect(decodeBody(bytes.subarray(0, bytes.length - 1))).toBeUndefined();
   });
 
-  test('of another format is nothing, whole as it may be', () => {
+  test('of another format is rejected despite a valid CRC', () => {
     for (const [at, value] of [
       [0, 0x53514d53],
       [4, 2],
@@ -112,20 +112,20 @@ describe('an index', () => {
     index.add(offset, position, timestamp);
   const file = Buffer.concat([encodeIndexHeader(10), index.encode(0)]);
 
-  test('has an entry for each interval, with what was largest in front of it', () => {
+  test('has one entry per interval, with the largest preceding timestamp', () => {
     expect(index.entries).toEqual([15, 120, 500, 30, 220, 700, 31, 400, 900]);
     expect(index).toMatchObject({ count: 3, lastPosition: 400, maxTimestamp: 900, unloaded: 0 });
     expect(new SparseIndex(1).maxTimestamp).toBe(NO_TIMESTAMP);
   });
 
-  test('tells where to begin to look', () => {
+  test('returns the position to scan from', () => {
     const places = [10, 14, 15, 29, 30, 31, 99].map((offset) => index.positionOf(offset));
     expect(places).toEqual([0, 0, 120, 120, 220, 400, 400]);
     const times = [-5, 500, 501, 700, 701, 900, 901].map((timestamp) => index.positionOfTimestamp(timestamp));
     expect(times).toEqual([0, 0, 120, 120, 220, 220, 400]);
   });
 
-  test('is read back from its file, whole or in part, and goes on behind it', () => {
+  test('can be read back from its file, fully or partly, and extended', () => {
     expect(decodeIndex(file, 10, 3)).toEqual(index.entries);
     expect(decodeIndex(file, 10, 1)).toEqual([15, 120, 500]);
     expect(decodeIndex(file, 10, 0)).toEqual([]);
@@ -140,7 +140,7 @@ describe('an index', () => {
     expect(later.encode(1)).toEqual(index.encode(1));
   });
 
-  test('is nothing when a bit of it is flipped, a byte is missing, or it is another segment’s', () => {
+  test('is rejected when a bit is flipped, a byte is missing, or it belongs to another segment', () => {
     for (const [at, flipped] of flips(file)) expect(decodeIndex(flipped, 10, 3), `byte ${at}`).toBeUndefined();
     expect(decodeIndex(file.subarray(0, file.length - 1), 10, 3)).toBeUndefined();
     expect(decodeIndex(Buffer.alloc(0), 10, 0)).toBeUndefined();
@@ -150,7 +150,7 @@ describe('an index', () => {
     expect(decodeIndex(Buffer.concat([entry(0), entry(1), entry(1)]), 10, 2)).toBeUndefined();
   });
 
-  test('of another format is nothing, whole as it may be', () => {
+  test('of another format is rejected despite a valid CRC', () => {
     const other = Buffer.from(file);
     other.writeUInt32LE(2, 4);
     other.writeUInt32LE(crc32c(other.subarray(0, 28)), 28);
@@ -170,14 +170,14 @@ describe('a checkpoint', () => {
   };
   const bytes = encodeCheckpoint(checkpoint);
 
-  test('comes back as it was', () => {
+  test('round-trips', () => {
     expect(decodeCheckpoint(bytes, 'x')).toEqual(checkpoint);
     // as every release has written it
     expect(bytes.toString('latin1', 0, 8)).toBe('RMQC\x01\0\0\0');
   });
 
-  test('is nothing when a bit of it is flipped, or a byte is missing or too many', () => {
-    // the version is not under the CRC: one that is higher is taken at its word
+  test('is rejected when a bit is flipped or its length is wrong', () => {
+    // the CRC does not cover the version, so a higher version is believed
     for (const [at, flipped] of flips(bytes))
       if (at < 4 || at >= 8) expect(decodeCheckpoint(flipped, 'x'), `byte ${at}`).toBeUndefined();
     for (const length of [0, 15, 16, bytes.length - 1])
@@ -185,24 +185,24 @@ describe('a checkpoint', () => {
     expect(decodeCheckpoint(Buffer.concat([bytes, Buffer.alloc(1)]), 'x')).toBeUndefined();
   });
 
-  test('of a later release is refused by that name', () => {
+  test('of a later release is refused as FORMAT_TOO_NEW', () => {
     const later = Buffer.from(bytes);
     later.writeUInt32LE(2, 4);
     expect(() => decodeCheckpoint(later, 'x')).toThrow(expect.objectContaining({ code: 'FORMAT_TOO_NEW' }));
   });
 });
 
-describe('frames of the log', () => {
+describe('log frames', () => {
   const writer = new HeaderWriter();
   const group = { generation: 2, fileSequence: 3, start: 2 ** 40 + 8, previousEnd: 2 ** 40, bytes: 500 };
 
-  test('a group says what was written, and nothing when a bit of it is flipped', () => {
+  test('a group header round-trips, and is rejected when a bit is flipped', () => {
     writer.entry(1, 0xffffff, 0xffffffff, 2 ** 50, 0xffffffff, 0xffffffff, 2 ** 50, 0xffffffff, 0xffffffff, 0xffffffff);
     writer.group(group);
     const bytes = Buffer.from(writer.bytes);
     expect(readGroupHeader(Buffer.concat([Buffer.alloc(3), bytes]), 3)).toEqual(group);
     for (const at of [1, 62, 64]) expect(readGroupHeader(bytes, at)).toBeUndefined();
-    // what the buffer held before is not in it
+    // the buffer's previous contents do not leak into it
     expect(bytes.subarray(36, 60).every((byte) => byte === 0)).toBe(true);
     for (const [at, flipped] of flips(bytes)) expect(readGroupHeader(flipped, 0), `byte ${at}`).toBeUndefined();
     bytes.writeUInt32LE(2, 4);
@@ -215,7 +215,7 @@ describe('frames of the log', () => {
     return Buffer.concat([writer.entryBytes, body]);
   };
 
-  test('an entry says what was written at its own position only, and nothing when a bit of it is flipped', () => {
+  test('an entry header is valid only at its own position, and is rejected when a bit is flipped', () => {
     const bytes = entry(KIND.append, 0x123456, Buffer.alloc(0), 0xabcdef01);
     const header = {
       kind: KIND.append,
@@ -237,7 +237,7 @@ describe('frames of the log', () => {
       expect(readEntryHeader(flipped, 0, 2 ** 40, 2), `byte ${at}`).toBeUndefined();
   });
 
-  test('the body of an append is whole when each batch is, and the heads are those that were written', () => {
+  test('an append body is intact if each batch is, and the batch headers match those written', () => {
     const batches = [batch(0, 10), batch(1, 0), batch(2, 33)];
     const body = Buffer.concat(batches);
     const heads = batches.reduce((crc, one) => crc32c(one.subarray(0, 21), crc), 0);
@@ -253,20 +253,20 @@ describe('frames of the log', () => {
       expect(whole(bytes.subarray(0, bytes.length - cut))).toBe(false);
     for (const [at, flipped] of flips(body))
       expect(whole(entry(KIND.append, 3, flipped, heads)), `byte ${at}`).toBe(false);
-    // a batch too many, too few, and half of one: the rest is no batch
+    // one batch too many, one too few, and a partial batch
     expect(whole(entry(KIND.append, 2, body, heads))).toBe(false);
     expect(whole(entry(KIND.append, 4, body, heads))).toBe(false);
     expect(whole(entry(KIND.append, 3, Buffer.concat([body, Buffer.alloc(8)]), heads))).toBe(false);
     expect(whole(entry(KIND.append, 3, body.subarray(0, body.length - 80), heads))).toBe(false);
     expect(whole(entry(KIND.append, 1, Buffer.alloc(20), 0))).toBe(false);
-    // one that claims to end far in front of itself, and that nothing has no CRC
+    // a batch with a hugely negative length and the CRC of empty data
     const before = Buffer.from(body);
     before.writeInt32BE(-(2 ** 31), 8);
     before.writeUInt32BE(0, 17);
     expect(whole(entry(KIND.append, 3, before, heads))).toBe(false);
   });
 
-  test('any other body is whole under its own CRC', () => {
+  test('any other body is verified by its own CRC', () => {
     const body = Buffer.from('a name');
     for (const [, flipped] of flips(body)) {
       const bytes = entry(KIND.create, 0, flipped, crc32c(body));
@@ -278,7 +278,7 @@ describe('frames of the log', () => {
     expect(header !== undefined && isBodyIntact(bytes, 0, header)).toBe(true);
   });
 
-  test('sizes are those of sectors and of eight bytes', () => {
+  test('groups are padded to sectors, and entries to eight bytes', () => {
     expect([0, 1, 4096 - GROUP_HEADER_BYTES, 4097 - GROUP_HEADER_BYTES].map(groupFileBytes)).toEqual([
       4096, 4096, 4096, 8192,
     ]);
@@ -286,7 +286,7 @@ describe('frames of the log', () => {
     expect(getUint64(Buffer.from([1, 0, 0, 0, 2, 0, 0, 0]), 0)).toBe(2 ** 33 + 1);
   });
 
-  test('a file that was prepared and never written is known by its beginning', () => {
+  test('a prepared but unwritten file is recognised by its marker', () => {
     expect(isPrepared(Buffer.concat([encodePrepared(), Buffer.alloc(100)]))).toBe(true);
     for (const [, flipped] of flips(encodePrepared())) expect(isPrepared(flipped)).toBe(false);
     expect(isPrepared(encodePrepared().subarray(0, 11))).toBe(false);
@@ -296,17 +296,17 @@ describe('frames of the log', () => {
   });
 });
 
-describe('names of files', () => {
+describe('file names', () => {
   test.each([
     ['a.log', { id: 'a', kind: 'log', temporary: false }],
     ['a.b.footer', { id: 'a.b', kind: 'footer', temporary: false }],
     ['log.index.tmp', { id: 'log', kind: 'index', temporary: true }],
     ['a.head', { id: 'a', kind: 'head', temporary: false }],
-  ])('%s is a file of a segment', (name, found) => {
+  ])('%s is a segment file', (name, found) => {
     expect(parseSegmentFile(name)).toEqual(found);
   });
 
-  test.each(['a.txt', 'log', '.log', 'a.tmp', 'a.log.bak', ''])('%s is none', (name) => {
+  test.each(['a.txt', 'log', '.log', 'a.tmp', 'a.log.bak', ''])('%s is not a segment file', (name) => {
     expect(parseSegmentFile(name)).toBeUndefined();
   });
 });
@@ -325,7 +325,7 @@ describe('small files', () => {
       write: () => step('write', undefined),
       datasync: () => step('datasync', undefined),
       close: () => step('close', undefined),
-    } as unknown as FileHandle; // all that is asked for here
+    } as unknown as FileHandle; // only these methods are used
     const fs = {
       open: () => step('open', file),
       unlink: () => step('unlink', undefined),
@@ -334,19 +334,19 @@ describe('small files', () => {
     return { fs, calls };
   };
 
-  test('are synced before they get their name', async () => {
+  test('are synced before they are renamed', async () => {
     const { fs, calls } = failing('', 'none');
     await replaceFile(fs, 'x', Buffer.from('x'));
     expect(calls).toEqual(['open', 'write', 'datasync', 'close', 'rename']);
   });
 
-  test('do not get their name when they could not be written, and are closed', async () => {
+  test('are closed and not renamed when the write fails', async () => {
     const { fs, calls } = failing('EIO', 'write');
     await expect(replaceFile(fs, 'x', Buffer.from('x'))).rejects.toMatchObject({ code: 'EIO' });
     expect(calls).toEqual(['open', 'write', 'close']);
   });
 
-  test('that are missing are nothing; that cannot be looked at are a failure', async () => {
+  test('may be missing, but other errors are thrown', async () => {
     const gone = failing('ENOENT', 'open').fs;
     expect(await readFile(gone, 'x')).toBeUndefined();
     expect(await sizeOf(gone, 'x')).toBeUndefined();
@@ -361,7 +361,7 @@ describe('small files', () => {
     expect(calls).toEqual(['open', 'size', 'close']);
   });
 
-  test('are read as far as was asked for', async () => {
+  test('are read up to the requested length', async () => {
     const { fs, calls } = failing('', 'none');
     expect((await readFile(fs, 'x', 3))?.length).toBe(3);
     expect(calls).toEqual(['open', 'size', 'read', 'close']);
@@ -369,7 +369,7 @@ describe('small files', () => {
     expect(await sizeOf(failing('', 'none').fs, 'x')).toBe(5);
   });
 
-  test('fail with the words of the storage layer', () => {
+  test('fail with storage errors', () => {
     const typed = new StorageError('CORRUPT', 'x');
     expect(ioError('it failed', 'here', typed)).toBe(typed);
     for (const code of ['ENOSPC', 'EDQUOT'])
@@ -386,7 +386,7 @@ describe('small files', () => {
   });
 });
 
-test('the body of an entry of the log says of which segment it is, and a creation with which state', () => {
+test("a log entry's body identifies its segment, and includes the state for a creation", () => {
   for (const [id, state] of [
     ['a', Buffer.alloc(0)],
     ['ümlaut-ß', Buffer.from('a fold')],
@@ -396,7 +396,7 @@ test('the body of an entry of the log says of which segment it is, and a creatio
     expect(bytes.length).toBe(8 + Buffer.byteLength(id) + state.length);
     const decoded = decodeEntryBody(bytes);
     expect(decoded).toEqual({ nonce: 0xfedcba98, id, state });
-    // the log's memory is used again
+    // the log's buffer is reused
     bytes.fill(0xee);
     expect(decoded.state).toEqual(state);
   }

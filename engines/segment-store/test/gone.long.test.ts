@@ -15,7 +15,7 @@ async function* chunks(...given: Buffer[]): AsyncGenerator<Uint8Array> {
 
 const ingestion = { base: 0, end: 3, epoch: 1, state: STATE, uid: 'one' };
 
-/** A directory that was closed well, with one segment of `count` records. */
+/** A cleanly closed directory with one segment of `count` records. */
 async function closed(count: number, sealed: boolean): Promise<string> {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
@@ -31,9 +31,9 @@ function dying(dieAt: number): FileSystem {
   return { ...nodeFileSystem, worker: { module, options: { under: nodeFileSystem.worker, dieAt } } };
 }
 
-test('a thread of the log that ends takes all that is in flight with it, and says so to all that comes after', async () => {
+test('when the log thread exits, in-flight appends and all later calls fail', async () => {
   const dir = await temporaryDirectory();
-  // zeros, the creation of each, and then the append
+  // the writes are: zeros, the two creations, then the append
   const { engine, health } = await open(dir, { fs: dying(4), config: { markIdleMs: 600_000 } });
   const [a, b] = [await create(engine, 'a'), await create(engine, 'b')];
   expect(await outcome(a.append([batch(0)], { base: 0 }))).toMatchObject({ code: 'IO_ERROR', outcome: 'unknown' });
@@ -50,14 +50,14 @@ test('a thread of the log that ends takes all that is in flight with it, and say
   await again.engine.close();
 });
 
-test('a thread of the log that never begins is told of', async () => {
+test('a log thread that fails to start is reported', async () => {
   const { engine, health } = await open(await temporaryDirectory(), { fs: dying(0) });
   expect(await outcome(create(engine, 'a'))).toMatchObject({ code: 'IO_ERROR' });
   expect(health.at(-1)).toMatchObject({ status: 'failed' });
   await outcome(engine.close());
 });
 
-test('an open segment whose file is gone is lost, and one whose file was cut is damaged', async () => {
+test('an open segment is lost if its file is missing, and corrupt if it is truncated', async () => {
   for (const [how, code] of [
     ['gone', 'SEGMENT_LOST'],
     ['cut', 'CORRUPT'],
@@ -73,7 +73,7 @@ test('an open segment whose file is gone is lost, and one whose file was cut is 
   }
 });
 
-test('a log that goes while it is read is lost, one that cannot be read is a failure, one that was deleted is unknown', async () => {
+test('a read reports a vanished log as lost, an unreadable one as a failure, and a deleted one as unknown', async () => {
   const dir = await closed(20, true);
   const log = join(dir, 'segments', 'a.log');
   const { fs, plan } = faulty();
@@ -86,7 +86,7 @@ test('a log that goes while it is read is lost, one that cannot be read is a fai
   expect(await outcome(reader.read(0, { maxBytes: 1 }))).toMatchObject({ code: 'SEGMENT_LOST' });
   writeFileSync(log, bytes);
   expect(await readAll(reader, 0, 100_000)).toEqual(bytes);
-  // the log still knows of it: its deletion is heard of by those who read
+  // the segment is in the write-ahead log again, so readers learn of its deletion
   await engine.recover('a', { epoch: 2 });
   const second = await engine.openReader('a');
   await engine.delete('a');
@@ -94,13 +94,13 @@ test('a log that goes while it is read is lost, one that cannot be read is a fai
   await engine.close();
 });
 
-test('a log whose last batch says that it is shorter than it is is damaged', async () => {
+test('a log whose last batch understates its length is corrupt', async () => {
   const dir = await closed(20, true);
   const log = join(dir, 'segments', 'a.log');
   const bytes = readFileSync(log);
   const size = bytes.length / 20;
   bytes.writeInt32BE(size - 12 - 30, 19 * size + 8);
-  bytes.writeBigInt64BE(-5n, 19 * size + 35); // no timestamp to find there
+  bytes.writeBigInt64BE(-5n, 19 * size + 35); // so that the timestamp is not found in this batch
   writeFileSync(log, bytes);
   const { engine } = await open(dir);
   const reader = await engine.openReader('a');
@@ -108,7 +108,7 @@ test('a log whose last batch says that it is shorter than it is is damaged', asy
   await engine.close();
 });
 
-test('a footer that is damaged after the segment was opened is told of when the state is asked for', async () => {
+test('a footer damaged after the segment was opened is reported when the state is read', async () => {
   const dir = await closed(2, true);
   const { engine } = await open(dir);
   const reader = await engine.openReader('a');
@@ -122,7 +122,7 @@ test('a footer that is damaged after the segment was opened is told of when the 
   await engine.close();
 });
 
-test('an ingested segment without a batch is a hole that reaches its end', async () => {
+test('an ingested segment without batches is one gap up to its end', async () => {
   const { engine } = await open(await temporaryDirectory());
   expect(await engine.ingest('a', ingestion, chunks())).toEqual({ bytes: 0, crc: 0 });
   const reader = await engine.openReader('a');
@@ -132,7 +132,7 @@ test('an ingested segment without a batch is a hole that reaches its end', async
   await engine.close();
 });
 
-test('a segment that was ingested under the name of a deleted one outlives the deletion in the log', async () => {
+test('a segment ingested under the name of a deleted one survives the replay of the deletion', async () => {
   const dir = await closed(3, true);
   const { engine } = await open(dir);
   await engine.delete('a');
@@ -145,7 +145,7 @@ test('a segment that was ingested under the name of a deleted one outlives the d
   await again.close();
 });
 
-test('an ingest asks for room piece by piece, and is refused at once while there is none', async () => {
+test('an ingest reserves space piece by piece, and is refused immediately while there is none', async () => {
   const dir = await temporaryDirectory();
   const fs: FileSystem = { ...nodeFileSystem, freeBytes: async () => 400 * 1024 };
   const { engine, health } = await open(dir, { fs });
@@ -158,7 +158,7 @@ test('an ingest asks for room piece by piece, and is refused at once while there
   await engine.close();
 });
 
-test('a checkpoint that does not name the files of the log lets no part of it be forgotten either', async () => {
+test('missing log files are detected even if the checkpoint does not list them', async () => {
   const crashed = async (): Promise<{ dir: string; edit: (change: (old: Checkpoint) => Checkpoint) => void }> => {
     const dir = await temporaryDirectory();
     const { engine } = await open(dir, { config: { checkpointBytes: 64 << 20, walFiles: 8 } });
@@ -196,7 +196,7 @@ test('a checkpoint that does not name the files of the log lets no part of it be
   });
 });
 
-test('credit that comes after the segment was taken over is none', async () => {
+test('a wait for credit fails if the segment was taken over meanwhile', async () => {
   const { fs, plan } = faulty();
   const { engine } = await open(await temporaryDirectory(), { fs, config: { markIdleMs: 600_000 } });
   const writer = await create(engine, 'a');

@@ -36,7 +36,7 @@ const thrown = (run: () => void): unknown => {
 };
 
 describe('a group', () => {
-  test('lies in the file behind its header, padded to a sector, and names the end of what was before it', () => {
+  test('follows its header, is padded to a sector, and records the previous end', () => {
     const { disk, writer, ring } = begin();
     writer.grant({ path: 'a', sequence: 5, zeroedBytes: 0 });
     writer.ensureSpace(100);
@@ -66,7 +66,7 @@ describe('a group', () => {
     expect(thrown(() => writer.ensureSpace(1))).toBeInstanceOf(NoSpaceError);
   });
 
-  test('is gathered from the end and the beginning of the ring', () => {
+  test('can wrap around the end of the ring', () => {
     const { disk, writer, ring } = begin({ ringBytes: 1000 });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (const bytes of [700, 600, 400]) {
@@ -80,7 +80,7 @@ describe('a group', () => {
     expect(body(2, 400)).toEqual(ring.subarray(300, 700));
   });
 
-  test('leaves nothing of what lay in its place', () => {
+  test('fully overwrites the old contents of its sectors', () => {
     const { disk, writer, ring } = begin({ ringBytes: 1000 });
     disk.files.set('a', Buffer.alloc(FILE_BYTES, 0xff));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: FILE_BYTES });
@@ -97,7 +97,7 @@ describe('a group', () => {
     expect(file.subarray(GROUP_HEADER_BYTES).subarray(0, 700)).toEqual(ring.subarray(0, 700));
   });
 
-  test('has no place before there is a file', () => {
+  test('cannot be written before a file is granted', () => {
     const { writer } = begin();
     expect(() => writer.write(10)).toThrow('ensureSpace');
     const error = thrown(() => writer.ensureSpace(10));
@@ -106,8 +106,8 @@ describe('a group', () => {
   });
 });
 
-describe('a file of the log', () => {
-  test('that is new gets its name on the disk, one that was used does not need it again', () => {
+describe('a log file', () => {
+  test('needs a directory sync when it is new, but not when it is reused', () => {
     const { disk, writer } = begin();
     disk.files.set('b', Buffer.alloc(FILE_BYTES));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
@@ -123,7 +123,7 @@ describe('a file of the log', () => {
     expect(writer.takeCompleted()).toBeUndefined();
   });
 
-  test('that a crash has left empty is taken, and its name made sure of again', () => {
+  test('left empty by a crash is reused, and its directory is synced again', () => {
     const { disk, writer } = begin();
     disk.files.set('a', Buffer.alloc(0));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
@@ -131,7 +131,7 @@ describe('a file of the log', () => {
     expect(disk.calls.slice(0, 3)).toEqual(['open wx+ds a', 'open r+ds a', 'syncDirectory wal']);
   });
 
-  test('that cannot be opened fails, and is opened when it is asked for again', () => {
+  test('that fails to open is opened on the next attempt', () => {
     const { disk, writer } = begin();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     disk.fault = (call) => (call.startsWith('open') ? coded('EACCES') : undefined);
@@ -168,7 +168,7 @@ describe('a file of the log', () => {
     expect(disk.files.get('a')?.length).toBe(1.5 * MIB);
   });
 
-  test('that has failed is closed, whatever closing says, and never written again, nor are those that were granted', () => {
+  test('that failed is closed, ignoring close errors, and neither it nor other granted files are written again', () => {
     const { disk, writer } = begin();
     writer.abandonFile();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
@@ -194,9 +194,9 @@ describe('a file of the log', () => {
   });
 });
 
-describe('a disk without room', () => {
+describe('a full disk', () => {
   test.each(['ENOSPC', 'EDQUOT'])(
-    '(%s) is told with its reason, and the same group lands later in the same place',
+    '(%s) is reported with its reason, and the same group is later written at the same position',
     (code) => {
       const { disk, writer } = begin();
       writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
@@ -221,7 +221,7 @@ describe('a disk without room', () => {
     },
   );
 
-  test('is not what any other failure is', () => {
+  test('is distinguished from other failures', () => {
     const { disk, writer } = begin();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.ensureSpace(10);
@@ -232,7 +232,7 @@ describe('a disk without room', () => {
   });
 });
 
-test('after a failure the log goes on at another position, and names the end of what is durable', () => {
+test('after a failure the log resumes at a new position, and records the durable end', () => {
   const { disk, writer, ring } = begin();
   writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
   writer.ensureSpace(100);

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { decodeCheckpoint } from '../src/checkpoint.ts';
 import { batch, create, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
-/** What a kill -9 leaves of one segment with `count` records, none of them in a checkpoint. */
+/** The directory after a kill -9, with one segment of `count` records that are in no checkpoint. */
 async function crashed(count: number, payloadBytes: number, checkpointBytes = 64 << 20): Promise<string> {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config: { checkpointBytes } });
@@ -24,7 +24,7 @@ async function expectAll(dir: string, count: number, payloadBytes: number): Prom
   await engine.close();
 }
 
-/** Each file with the digest of what it holds, but for the lock. */
+/** Maps each file except the lock to the digest of its contents. */
 function contents(dir: string): Record<string, string> {
   const files = readdirSync(dir, { recursive: true, withFileTypes: true }).filter((entry: Dirent) => entry.isFile());
   const named = files.map((entry) => join(entry.parentPath, entry.name)).filter((path) => !/lock/i.test(path));
@@ -46,14 +46,14 @@ async function expectRefused(dir: string, what: RegExp): Promise<void> {
   expect(contents(dir)).toEqual(before);
 }
 
-test('a log file that was moved away is asked for, nothing is written meanwhile, and all is there when it is back', async () => {
+test('a missing log file prevents startup without any writes, and nothing is lost once it is back', async () => {
   const dir = await crashed(20, 300);
   const [path, aside] = [join(dir, 'wal', '000000.wal'), join(dir, 'aside')];
   renameSync(path, aside);
   await expectRefused(dir, /000000\.wal/);
   renameSync(aside, path);
   await expectAll(dir, 20, 300);
-  // the same with the whole directory of the log
+  // the same with the whole log directory
   const other = await crashed(20, 300);
   renameSync(join(other, 'wal'), join(other, 'aside'));
   await expectRefused(other, /000000\.wal/);
@@ -62,7 +62,7 @@ test('a log file that was moved away is asked for, nothing is written meanwhile,
   await expectAll(other, 20, 300);
 });
 
-test('a log file from the middle is asked for: the one behind it tells that it was there', async () => {
+test('a missing log file in the middle is detected from the next one', async () => {
   const dir = await crashed(300, 4000);
   const names = readdirSync(join(dir, 'wal')).sort();
   expect(names.length).toBeGreaterThanOrEqual(3);
@@ -74,7 +74,7 @@ test('a log file from the middle is asked for: the one behind it tells that it w
   await expectAll(dir, 300, 4000);
 });
 
-test('the newest log file is asked for, too: a checkpoint names it as soon as it is there', async () => {
+test('a missing newest log file is detected too, because a checkpoint lists it as soon as it exists', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config: { checkpointBytes: 64 << 20, walFiles: 40 } });
   const writer = await create(engine, 'a');
@@ -87,9 +87,9 @@ test('the newest log file is asked for, too: a checkpoint names it as soon as it
     const { logFiles = [] } = decodeCheckpoint(readFileSync(join(of, 'checkpoint')), '') ?? {};
     return logs(of).every((name) => logFiles.includes(name));
   };
-  // until the worker is in its third file at least, and all are named
+  // until the worker has reached at least its third file, and the checkpoint lists all files
   let copy: string | undefined;
-  // one that is made ahead while it is copied is not named yet
+  // a file prepared during the copy is not listed yet
   while (copy === undefined || !areNamed(copy)) {
     while (end < 400 || !areNamed(dir)) {
       await writer.append([batch(end, 4000)], { base: end });
@@ -110,7 +110,7 @@ test('the newest log file is asked for, too: a checkpoint names it as soon as it
   await expectAll(copy, end - 1, 4000);
 });
 
-test('a log file that is shorter than the checkpoint says is asked for', async () => {
+test('a log file shorter than the checkpoint says prevents startup', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writer = await create(engine, 'a');
@@ -126,7 +126,7 @@ test('a log file that is shorter than the checkpoint says is asked for', async (
   await expectAll(dir, 40, 3000);
 });
 
-test('without a checkpoint a log that holds data is not forgotten: gone, cut or flipped, it is asked for', async () => {
+test('a missing, truncated or corrupt checkpoint prevents startup if the log holds data', async () => {
   const dir = await crashed(20, 300);
   const path = join(dir, 'checkpoint');
   const whole = readFileSync(path);
@@ -140,7 +140,7 @@ test('without a checkpoint a log that holds data is not forgotten: gone, cut or 
   await expectAll(dir, 20, 300);
 });
 
-test('starts that write nothing, little or much, closed well or not, are never taken for a half log', async () => {
+test('restarts never report an incomplete log, whatever was written and however the engine stopped', async () => {
   let dir = await temporaryDirectory();
   let end = 0;
   for (const [round, count] of [0, 0, 1, 0, 200, 0, 3].entries())
@@ -163,7 +163,7 @@ test('starts that write nothing, little or much, closed well or not, are never t
   await engine.close();
 });
 
-test('a log file that ends where the checkpoint says that reading begins is whole, and a byte less is not', async () => {
+test('a log file that ends at the checkpoint position is complete, and one a byte shorter is not', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writer = await create(engine, 'a');

@@ -20,7 +20,7 @@ import { openSegmentStore, type SegmentStoreSettings } from '../src/index.ts';
 
 export { batch } from './batches.ts';
 
-/** Small enough for a test, in the proportions of the real ones. */
+/** Settings scaled down for tests, in the same proportions as the real ones. */
 export const SMALL: Partial<SegmentStoreSettings> = {
   walFileBytes: 512 * 1024,
   walFiles: 4,
@@ -103,12 +103,12 @@ export async function readAll(
   return Buffer.concat(pieces);
 }
 
-/** The directory of an engine that rests, as a kill -9 at this moment would leave it. */
+/** Copies the directory of an idle engine, as a kill -9 at this moment would leave it. */
 export async function snapshot(dir: string): Promise<string> {
   for (;;) {
     const before = await moment(dir);
     const copy = await copyOf(dir);
-    // a crash takes one moment of the disk; a copy takes some time, in which a checkpoint may let go of a log file
+    // a crash is instantaneous, but a copy takes time, during which a checkpoint may release a log file
     if ((await moment(dir)) === before) return copy;
   }
 }
@@ -121,7 +121,7 @@ async function moment(dir: string): Promise<string> {
 async function copyOf(dir: string): Promise<string> {
   const copy = await temporaryDirectory();
   const filter = (path: string): boolean => !path.endsWith('.tmp');
-  // what is older points to what is newer, never the other way round
+  // copied in this order because earlier parts refer to later ones, never the reverse
   for (const part of ['INSTANCE', 'checkpoint', 'wal', 'segments'])
     await cp(join(dir, part), join(copy, part), { recursive: true, filter }).catch((error: { code?: string }) => {
       if (error.code !== 'ENOENT') throw error;

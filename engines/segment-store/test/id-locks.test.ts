@@ -15,7 +15,7 @@ function gates() {
   return { began, ends, work };
 }
 
-test('one at a time is at work on an id, in the order in which they came, whether those before have failed or not', async () => {
+test('work on one id runs serially in arrival order, even after a failure', async () => {
   const locks = new IdLocks();
   const { began, ends, work } = gates();
   const first = locks.run('a', work('1'));
@@ -27,7 +27,7 @@ test('one at a time is at work on an id, in the order in which they came, whethe
   await expect(first).rejects.toThrow('1');
   await later();
   expect(began).toEqual(['1', '2']);
-  // whoever comes now waits for the last, not for the first
+  // a new caller waits for the last one, not the first
   const fourth = locks.run('a', work('4'));
   ends.get('2')?.();
   expect(await second).toBe('2');
@@ -38,7 +38,7 @@ test('one at a time is at work on an id, in the order in which they came, whethe
   await later();
   ends.get('4')?.();
   expect(await fourth).toBe('4');
-  // nobody is left to wait for
+  // nothing is queued any more
   const again = locks.run('a', work('5'));
   await later();
   expect(began.at(-1)).toBe('5');
@@ -46,7 +46,7 @@ test('one at a time is at work on an id, in the order in which they came, whethe
   await again;
 });
 
-test('nobody waits for work on another id', async () => {
+test('work on different ids runs concurrently', async () => {
   const locks = new IdLocks();
   const { began, ends, work } = gates();
   const both = [locks.run('a', work('a')), locks.run('b', work('b'))];

@@ -4,7 +4,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { batch, create, open, temporaryDirectory } from './harness.ts';
 
-/** Bytes that are still referred to. */
+/** The number of bytes in use after garbage collection. */
 function held(): number {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();

@@ -16,7 +16,7 @@ const of = (kind: 'log' | 'index' | 'footer') => paths.of('a', kind);
 const temporary = (kind: 'log' | 'index' | 'footer') => paths.temporary('a', kind);
 const OPTIONS: IngestOptions = { base: 10, end: 30, epoch: 4, state: Buffer.from('a fold'), uid: 'one attempt' };
 
-/** Hands on each chunk in memory of its own, which holds something else as soon as the next is asked for. */
+/** Yields each chunk in its own buffer, which is overwritten as soon as the next is requested. */
 async function* fleeting(chunks: readonly Buffer[]): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) {
     const memory = Buffer.from(chunk);
@@ -39,10 +39,10 @@ function ingest(
 const many = (from: number, to: number, payloadBytes?: number): Buffer[] =>
   Array.from({ length: to - from }, (_, i) => batch(from + i, payloadBytes));
 
-describe('a whole segment', () => {
-  test('is in its files as it came, and is found by footer and index', async () => {
+describe('an ingested segment', () => {
+  test('is stored unchanged, and can be read through its footer and index', async () => {
     const disk = new MemoryDisk();
-    // holes in front, between and behind; and the largest time is not the last
+    // gaps before, between and after the batches; the largest timestamp is not the last
     const batches = [...many(12, 16), batch(16, 900, 3, 99_999), ...many(20, 28)];
     const chunks = [Buffer.concat(batches.slice(0, 3)), Buffer.concat(batches.slice(3, 4)), ...batches.slice(4)];
     const all = Buffer.concat(batches);
@@ -84,7 +84,7 @@ describe('a whole segment', () => {
       const first = batches.findIndex((one) => Number(one.readBigInt64BE(0)) + one.readInt32BE(23) >= offset);
       const { bytes } = await log.read(offset, 1);
       expect(Buffer.from(bytes), `at ${offset}`).toEqual(batches[first] ?? Buffer.alloc(0));
-      // by the index that was written, and none that was made again
+      // uses the stored index, not a rebuilt one
       if (log.index.unloaded === 0) expect(log.indexSaved).toBe(footer.indexCount);
     }
     const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', footer, INTERVAL);
@@ -92,7 +92,7 @@ describe('a whole segment', () => {
     expect(await log.offsetForTimestamp(1014)).toBe(14);
   });
 
-  test('is synced under other names before it has its own, the footer last', async () => {
+  test('is synced under temporary names and then renamed, the footer last', async () => {
     const disk = new MemoryDisk();
     await ingest(disk, many(10, 13));
     expect(disk.calls).toEqual([
@@ -121,12 +121,12 @@ describe('a whole segment', () => {
     expect(await readFooter(disk.fs, paths, 'a')).toMatchObject({ base: 10, end: 30, bytes: 0, indexCount: 0 });
   });
 
-  test('is written in large pieces, and room is asked for before each', async () => {
+  test('is written in large pieces, reserving space before each', async () => {
     const disk = new MemoryDisk();
     const reserved: number[] = [];
     const writes: number[] = [];
     const reserve = (bytes: number): boolean => {
-      // all that was reserved before is written by now
+      // everything reserved earlier has been written by now
       expect(disk.files.get(temporary('log'))?.length).toBe(reserved.reduce((sum, one) => sum + one, 0));
       reserved.push(bytes);
       return true;
@@ -136,7 +136,7 @@ describe('a whole segment', () => {
       return undefined;
     };
     const payload = 64 * KIB - 61;
-    // one by itself, four to a piece, some that go with a large one, and what is left
+    // one batch alone, four in one piece, some joined to a large one, and the remainder
     const batches = [
       batch(10, 256 * KIB - 61),
       ...many(11, 18, payload),
@@ -160,7 +160,7 @@ describe('a whole segment', () => {
   });
 });
 
-describe('what cannot be written leaves nothing behind', () => {
+describe('a failed ingest leaves nothing behind', () => {
   const steps = [
     ...(['log', 'index', 'footer'] as const).flatMap((kind) => [
       `create ${temporary(kind)}`,
@@ -181,7 +181,7 @@ describe('what cannot be written leaves nothing behind', () => {
     },
   );
 
-  test('when its last sync fails: the footer goes first, and no log stays that no footer tells of', async () => {
+  test('when its last sync fails: the footer is removed first, and no orphan log remains', async () => {
     const disk = new MemoryDisk();
     let syncs = 0;
     disk.fault = (call) => (call.startsWith('syncDirectory') && ++syncs === 2 ? coded('EIO') : undefined);
@@ -190,7 +190,7 @@ describe('what cannot be written leaves nothing behind', () => {
     expect(disk.calls.find((call) => call.startsWith('unlink'))).toBe(`unlink ${of('footer')}`);
   });
 
-  test('after a crash in the middle of that the next start knows by the footer’s other name that the log is nobody’s', async () => {
+  test('and removes the temporary footer last, so that after a crash the next start can identify the orphan log', async () => {
     const disk = new MemoryDisk();
     disk.fault = (call) => (call === `rename ${of('footer')}` ? coded('EIO') : undefined);
     await expect(ingest(disk, many(10, 13))).rejects.toMatchObject({ code: 'IO_ERROR' });
@@ -201,7 +201,7 @@ describe('what cannot be written leaves nothing behind', () => {
     );
   });
 
-  test('though one of its files cannot be removed, the others are, and the first error is told', async () => {
+  test('except a file that cannot be removed, and reports the first error', async () => {
     const disk = new MemoryDisk();
     disk.fault = (call) => {
       if (call.startsWith('rename')) return coded('ENOSPC');
@@ -211,7 +211,7 @@ describe('what cannot be written leaves nothing behind', () => {
     expect([...disk.files.keys()]).toEqual([temporary('index')]);
   });
 
-  test('when there is no room', async () => {
+  test('when the disk is full', async () => {
     const disk = new MemoryDisk();
     let left = 1;
     const reserve = (): boolean => left-- > 0;
@@ -220,7 +220,7 @@ describe('what cannot be written leaves nothing behind', () => {
     expect(disk.calls.filter((call) => call.startsWith('write'))).toHaveLength(1);
   });
 
-  test('when whoever sends it fails', async () => {
+  test('when the source fails', async () => {
     const disk = new MemoryDisk();
     async function* broken(): AsyncGenerator<Uint8Array> {
       yield batch(10);
@@ -237,13 +237,13 @@ describe('what cannot be written leaves nothing behind', () => {
     ['over the one before it, in one chunk', [Buffer.concat([batch(10, 100, 3), batch(12)])]],
     ['at the one before it', [batch(10), batch(10)]],
     ['behind the end', [batch(28, 100, 3)]],
-  ])('when a batch lies %s', async (_, batches) => {
+  ])('when a batch is %s', async (_, batches) => {
     const disk = new MemoryDisk();
     await expect(ingest(disk, batches)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
     expect([...disk.files.keys()]).toEqual([]);
   });
 
-  test('but one that ends with the segment is of it', async () => {
+  test('but a batch that ends exactly at the segment end is accepted', async () => {
     const disk = new MemoryDisk();
     await ingest(disk, [batch(10, 100, 3), batch(13), batch(27, 100, 3)]);
     expect(await readFooter(disk.fs, paths, 'a')).toMatchObject({ end: 30 });

@@ -4,9 +4,9 @@ import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
 import type { Ring } from '../src/wal/ring.ts';
 
 /**
- * The log's thread without a thread, for mutation testing (`npm test -- stryker-engine`): it writes the same files
- * through the same `GroupWriter`, in the main thread, so that an engine starts in a few milliseconds. What the thread
- * itself does has tests of its own.
+ * A threadless replacement for the log's worker, for mutation testing (`npm test -- stryker-engine`). It writes the
+ * same files through the same `GroupWriter` on the main thread, so that an engine starts in a few milliseconds. The
+ * real worker has its own tests.
  */
 export class WalWorker {
   readonly #ring: Ring;
@@ -119,7 +119,7 @@ export class WalWorker {
     if (Atomics.exchange(this.#control, CONTROL.told, 1) === 0) this.#say({ kind: 'progress' });
   }
 
-  /** As a message between threads: heard in a turn of its own. */
+  /** Delivers the message in a later event loop turn, like a message between threads. */
   #say(message: FromWorker): void {
     setImmediate(() => {
       if (message.kind === 'left') this.#granted = this.#granted.filter((sequence) => sequence > message.sequence);
@@ -129,7 +129,7 @@ export class WalWorker {
   }
 }
 
-/** As `Atomics.wait`, without stopping the thread: Node has it, the library that the compiler is set to does not. */
+/** The non-blocking form of `Atomics.wait`. Node has it, but the configured TypeScript lib does not declare it. */
 const waiting = Atomics as unknown as {
   waitAsync(ints: Int32Array, index: number, value: number): { readonly value: string | Promise<string> };
 };

@@ -5,8 +5,8 @@ import { coded, MemoryDisk } from './memory-disk.ts';
 
 const UUID = '01234567-89ab-4cde-8f01-23456789abcd';
 
-describe('the file that names a directory', () => {
-  test('is read as it was written, and is durable before it counts', async () => {
+describe('the INSTANCE file', () => {
+  test('round-trips, and is durable before it is used', async () => {
     const disk = new MemoryDisk();
     const written = await writeInstance(disk.fs, '/r', new SeededRandom(1));
     expect(written).toMatch(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
@@ -23,17 +23,17 @@ describe('the file that names a directory', () => {
   });
 
   test.each(['write', 'sync', 'rename', 'syncDirectory'])(
-    'names nothing when it could not be written: %s',
+    'is never left incomplete when a step fails: %s',
     async (step) => {
       const disk = new MemoryDisk();
       disk.fault = (call) => (call.startsWith(step) ? coded('EIO') : undefined);
       await expect(writeInstance(disk.fs, '/r', new SeededRandom(1))).rejects.toMatchObject({ code: 'EIO' });
-      // a file that is there in part would be taken for damage at the next start, and nothing could be opened
+      // the next start would treat a partial file as corruption, and refuse to open
       expect(disk.files.has('/r/INSTANCE')).toBe(step === 'syncDirectory');
     },
   );
 
-  test('is not there in a new directory', async () => {
+  test('is absent in a new directory', async () => {
     expect(await readInstance(new MemoryDisk().fs, '/r')).toBeUndefined();
   });
 
@@ -51,7 +51,7 @@ describe('the file that names a directory', () => {
     ['with something in front', ` RMQL 1\n${UUID}\n`, 'CORRUPT'],
     ['without a version', `RMQL \n${UUID}\n`, 'CORRUPT'],
     ['full of zeros', '\0'.repeat(50), 'CORRUPT'],
-  ])('is understood or refused: %s', async (_, text, expected) => {
+  ])('is parsed or refused: %s', async (_, text, expected) => {
     const disk = new MemoryDisk();
     disk.files.set('/r/INSTANCE', Buffer.from(text));
     if (expected === UUID) expect(await readInstance(disk.fs, '/r')).toBe(UUID);

@@ -1,4 +1,4 @@
-/** What a start finds in the log stays there until it has been copied into segment files: readers must not notice. */
+/** Data found in the log at startup stays there until it is copied into segment files. Readers must not notice. */
 import { type Clock, type FileHandle, type FileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
@@ -10,10 +10,10 @@ const MiB = 1024 * 1024;
 const ROOMY: Partial<SegmentStoreSettings> = { checkpointBytes: 512 * MiB, walFiles: 64 };
 const IDS = ['a', 'b', 'c'] as const;
 
-/** A directory as a kill -9 leaves it: three segments that came in turns, and what is in each. */
+/** The directory after a kill -9, with three interleaved segments, and the expected contents of each. */
 async function crashed(seed: number, bytes: number): Promise<{ dir: string; expected: Map<string, Buffer> }> {
   const dir = await temporaryDirectory();
-  // nothing of it is written into segment files
+  // these settings keep all data out of segment files
   const { engine } = await open(dir, { config: { ...ROOMY, tailBytes: 64 * MiB, writeBackBytes: 64 * MiB } });
   const random = new SeededRandom(seed);
   const below = (most: number): number => Math.floor(random.next() * most);
@@ -38,7 +38,7 @@ async function crashed(seed: number, bytes: number): Promise<{ dir: string; expe
   return { dir: copy, expected: new Map(IDS.map((id, at) => [id, Buffer.concat(batches[at] ?? [])])) };
 }
 
-/** A clock whose long timers wait for a word. */
+/** A clock whose long timers run only when `fire` is called. */
 function patientClock(): { readonly clock: Clock; fire(): void } {
   const waiting = new Set<() => void>();
   const timer: Clock['timer'] = (delayMs, run) => {
@@ -56,7 +56,7 @@ function patientClock(): { readonly clock: Clock; fire(): void } {
   return { clock, fire };
 }
 
-/** Counts the open handles of the log's files, and holds a read of one of them when told to. */
+/** Tracks the open handles of log files, and can block one read on demand. */
 function watched(fs: FileSystem): { readonly fs: FileSystem; readonly open: Set<FileHandle>; hold(): () => void } {
   const opened = new Set<FileHandle>();
   let gate: Promise<void> | undefined;
@@ -113,7 +113,7 @@ async function recoverAll(engine: StorageEngine, epoch: number): Promise<void> {
   for (const id of IDS) await engine.recover(id, { epoch });
 }
 
-test('readers see the same before, while and after it is copied, and when the log has been written over', async () => {
+test('readers see the same data before, during and after the copy, and after the log is overwritten', async () => {
   const { dir, expected } = await crashed(3, 6 * MiB);
   const { fs: faultyFs, plan } = faulty();
   const { fs, open: handles } = watched(faultyFs);
@@ -140,11 +140,11 @@ test('readers see the same before, while and after it is copied, and when the lo
   await again.engine.close();
 });
 
-test('a read that is overtaken by the copying, the checkpoint and new data in the same file gives what it was asked for', async () => {
+test('a read overtaken by the copy, a checkpoint and new writes to the same file returns the right data', async () => {
   const { dir, expected } = await crashed(5, MiB);
   const { fs, open: handles, hold } = watched(faulty().fs);
   const { clock, fire } = patientClock();
-  // few files: what becomes free is written again soon
+  // few files, so that released ones are soon reused
   const { engine } = await open(dir, { fs, clock, config: { walFiles: 8, checkpointBytes: MiB } });
   await recoverAll(engine, 2);
   const reader = await engine.openReader('a');
@@ -166,7 +166,7 @@ test('a read that is overtaken by the copying, the checkpoint and new data in th
   await engine.close();
 });
 
-test('a crash while it is copied, and another one then, change nothing', async () => {
+test('two successive crashes during the copy change nothing', async () => {
   const { dir, expected } = await crashed(7, 5 * MiB);
   for (const after of [0, 1, 3, 5]) {
     let copy = await snapshot(dir);
@@ -189,7 +189,7 @@ test('a crash while it is copied, and another one then, change nothing', async (
   }
 }, 30_000);
 
-test('a start holds a fraction of the log in memory, and a handle a file; deleting and closing let go of all', async () => {
+test('startup holds a fraction of the log in memory and one handle per file; delete and close release them', async () => {
   const config = { ...ROOMY, walFileBytes: 8 * MiB, ringBytes: 4 * MiB };
   const dir = await temporaryDirectory();
   const { engine: first } = await open(dir, { config });
@@ -213,15 +213,15 @@ test('a start holds a fraction of the log in memory, and a handle a file; deleti
   expect(files).toBeGreaterThanOrEqual(8);
   expect(files).toBeLessThanOrEqual(10);
   await engine.delete('a');
-  // the last one has what there is of the other segment
+  // the last file holds the other segment's data
   await eventually(() => handles.size === 1);
-  // nor does it matter that the copying never comes to an end
+  // handles are released even if the copy never finishes
   plan.fail('write', /\.log$/, { code: 'EIO', times: Number.POSITIVE_INFINITY });
   await engine.close();
   expect(handles.size).toBe(0);
 }, 30_000);
 
-test('a start that is refused leaves no file open', async () => {
+test('a failed start leaves no file open', async () => {
   const { dir } = await crashed(9, 3 * MiB);
   const { fs: faultyFs, plan } = faulty();
   const { fs, open: handles } = watched(faultyFs);

@@ -9,7 +9,7 @@ import { coded } from './scripted-disk.ts';
 const MIB = 1024 * 1024;
 const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** Files of the log in memory; reads are held where the test says so. */
+/** In-memory log files whose reads the test can block. */
 function scripted(files: Record<string, Buffer>) {
   const opened: string[] = [];
   const closed: string[] = [];
@@ -35,7 +35,7 @@ function scripted(files: Record<string, Buffer>) {
       if (disk.fault !== undefined) throw disk.fault;
       if (files[path] === undefined) throw coded('ENOENT');
       opened.push(path);
-      return handle(path) as FileHandle; // all that is asked for here
+      return handle(path) as FileHandle; // only these methods are used
     },
   };
   return { disk, reads: new LogReads(fs as FileSystem) }; // as above
@@ -47,7 +47,7 @@ const some = async (reads: LogReads, path = 'a'): Promise<LogFile> => {
   return file;
 };
 
-/** It is closing, and nothing is closed yet. */
+/** Starts closing, and asserts that nothing is closed yet. */
 async function waitsToClose(
   reads: LogReads,
   disk: { readonly closed: readonly string[] },
@@ -61,14 +61,14 @@ async function waitsToClose(
   return { closing };
 }
 
-describe('files of the log that are read', () => {
-  test('are opened once, however many hold them, and closed when the last one lets go', async () => {
+describe('log files opened for reading', () => {
+  test('share one handle, which is closed on the last release', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
     const [first, second] = await Promise.all([some(reads), some(reads)]);
     const third = await some(reads);
     expect([second, third]).toEqual([first, first]);
     expect(reads.open).toBe(1);
-    // of two who came at once one has opened it in vain
+    // one of the two concurrent opens was redundant
     expect(disk.closed).toEqual(['a']);
     first.release();
     second.release();
@@ -87,7 +87,7 @@ describe('files of the log that are read', () => {
     expect(reads.open).toBe(0);
   });
 
-  test('are not closed under a read, and not read once they are closed', async () => {
+  test('are not closed during a read, and not read after close', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abcdef') });
     const file = await some(reads);
     let go = (): void => {};
@@ -108,7 +108,7 @@ describe('files of the log that are read', () => {
     expect(disk.closed).toEqual(['a']);
   });
 
-  test('are closed when closing is done, those that were let go of before, too', async () => {
+  test('are all closed when close resolves, including those released earlier', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
     let go = (): void => {};
     disk.holdClose = new Promise((resolve) => {
@@ -121,7 +121,7 @@ describe('files of the log that are read', () => {
     expect(disk.closed).toEqual(['a']);
   });
 
-  test('are let go of even when closing them fails', async () => {
+  test('are released even if closing them fails', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
     await some(reads);
     disk.fault = coded('EIO');
@@ -130,13 +130,13 @@ describe('files of the log that are read', () => {
   });
 });
 
-describe('a window on a file of the log', () => {
-  // each place is like no other
+describe('a window on a log file', () => {
+  // every position has unique contents
   const bytes = Buffer.from(Uint32Array.from({ length: 1.25 * MIB }, (_, at) => at).buffer);
   const shows = (window: LogWindow, from: number, to: number): boolean =>
     window.base <= from && window.bytes.subarray(from - window.base, to - window.base).equals(bytes.subarray(from, to));
 
-  test('shows what was asked for, wherever it was before', async () => {
+  test('shows the requested range, whatever its previous position', async () => {
     const { reads } = scripted({ a: bytes });
     const window = new LogWindow();
     await window.use(await some(reads));
@@ -155,7 +155,7 @@ describe('a window on a file of the log', () => {
     }
   });
 
-  test('ends where the file does, and where it cannot be read', async () => {
+  test('ends at the end of the file, or where it was truncated', async () => {
     const { reads } = scripted({ a: bytes.subarray(0, 100) });
     const window = new LogWindow();
     expect(window.load(0, 0)).toBeUndefined();
@@ -167,17 +167,17 @@ describe('a window on a file of the log', () => {
     expect(window.load(300, 400)).toBeUndefined();
     const cut = scripted({ a: bytes.subarray(0, 100) });
     const short = await some(cut.reads);
-    short.size = async () => 150; // somebody has cut it since
+    short.size = async () => 150; // the file was truncated after its size was read
     await window.use(short);
     await window.load(80, 140);
     expect(window.bytes.equals(bytes.subarray(80, 100))).toBe(true);
     expect(window.load(90, 140)).toBeUndefined();
-    // what is in front of the cut is there all the same
+    // the data before the truncation is still readable
     await window.load(0, 140);
     expect(window.bytes.equals(bytes.subarray(0, 100))).toBe(true);
   });
 
-  test('shows nothing of what lies behind the end, and asks for nothing there', async () => {
+  test('is empty past the end of the file, and reads nothing there', async () => {
     const { reads } = scripted({ a: bytes });
     const window = new LogWindow();
     await window.use(await some(reads));
@@ -190,7 +190,7 @@ describe('a window on a file of the log', () => {
     }
   });
 
-  test('keeps what it has when it moves on, and knows a cut that it meets there', async () => {
+  test('reuses loaded data when it advances, and detects a truncation there', async () => {
     const cut = 2 * MIB + 50;
     const { reads, disk } = scripted({ a: bytes.subarray(0, cut) });
     const file = await some(reads);
@@ -208,8 +208,8 @@ describe('a window on a file of the log', () => {
   });
 });
 
-describe('those who wait for room in the ring', () => {
-  test('are woken in order, as many as there is room for', async () => {
+describe('writers waiting for space in the ring', () => {
+  test('are woken in order, as many as fit', async () => {
     const ring = new Ring(1000);
     const queue = new ReadyQueue(ring);
     queue.wake();
@@ -233,7 +233,7 @@ describe('those who wait for room in the ring', () => {
     expect(queue.empty).toBe(true);
   });
 
-  test('the ring grows for one that is larger than it, and not for several that are so only together', async () => {
+  test('grow the ring only if a single one is larger than it', async () => {
     const ring = new Ring(1000, 2000);
     const queue = new ReadyQueue(ring);
     const woken: number[] = [];

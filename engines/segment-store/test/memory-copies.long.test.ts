@@ -20,7 +20,7 @@ async function contentOf(engine) {
   return Buffer.from((await reader.read(0, { maxBytes: 1 << 20 })).bytes);
 }
 
-test('a fence ends the writer before it, and the next one goes on behind all that was on its way', async () => {
+test('a fence stops the previous writer, and the next one continues after all in-flight appends', async () => {
   const { engine } = await openInMemory(new MemoryDisk());
   const first = await begin(engine);
   await append(first, 0, 3);
@@ -45,7 +45,7 @@ test('a fence ends the writer before it, and the next one goes on behind all tha
   await engine.close();
 });
 
-test('after a restart a copy goes on where it ended, under the epoch that it has seen', async () => {
+test('after a restart a copy continues at its end, under the latest epoch it has seen', async () => {
   const disk = new MemoryDisk();
   const before = await openInMemory(disk);
   await append(await begin(before.engine), 0, 2);
@@ -66,7 +66,7 @@ test('after a restart a copy goes on where it ended, under the epoch that it has
   }
 });
 
-test('whichever step fails, a copy keeps what was synced and the fences that it has told of, and holds nothing else', async () => {
+test('whichever step fails, a copy keeps its synced data and acknowledged fences, and contains nothing else', async () => {
   for (let failing = 1; ; failing += isWhole ? 1 : 3) {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096, checkpointBytes: 16_384 } });
@@ -100,7 +100,7 @@ test('whichever step fails, a copy keeps what was synced and the fences that it 
   }
 });
 
-/** A copy that is taken over twice, with something on its way each time. */
+/** Writes a copy that is repeatedly taken over, each time with an append in flight. */
 async function live(engine, known) {
   let writer = await begin(engine);
   for (let epoch = 1; epoch < 4; epoch++) {

@@ -1,25 +1,22 @@
 import { dirname } from 'node:path';
 import type { FileHandle, FileSystem, SyncFileSystem } from '@robustmq/core';
 
-/**
- * Files in memory, each step of which is written down, may fail, and may be held up. Steps that only read are not
- * written down.
- */
+/** An in-memory file system whose steps are recorded, and can be failed or blocked. Reads are not recorded. */
 export class MemoryDisk {
   readonly files: Map<string, Buffer> = new Map();
   readonly directories: Set<string> = new Set();
   readonly calls: string[] = [];
-  /** Paths of files that were there, each time one was opened. */
+  /** The path of each existing file that was opened. */
   readonly opened: string[] = [];
-  /** Of the handles that were given, those that were not closed. */
+  /** The number of handles not yet closed. */
   openHandles = 0;
-  /** Of its bytes, how many are said to be free. */
+  /** The reported free space in bytes. */
   free: number = 2 ** 40;
-  /** Asked before each step; what it gives is thrown. */
+  /** Called before each step; a returned value is thrown. */
   fault: (call: string) => unknown = () => undefined;
-  /** Asked before a file is opened to be read, and before a directory is listed; what it gives is thrown. */
+  /** Called before a file is opened for reading or a directory is listed; a returned value is thrown. */
   unreadable: (path: string) => unknown = () => undefined;
-  /** Asked before each step; it goes on when this settles. */
+  /** Called before each step, which waits for the returned promise. */
   hold: (call: string) => Promise<unknown> | undefined = () => undefined;
 
   readonly fs: FileSystem = {
@@ -77,7 +74,7 @@ export class MemoryDisk {
     };
   }
 
-  /** The same files for the log's thread, whose steps are written down and may fail, too. */
+  /** The same files as the log's worker sees them. Its steps are also recorded and can fail. */
   #sync(): SyncFileSystem {
     const paths: string[] = [];
     const of = (fd: number): string => paths[fd] ?? '';
@@ -124,7 +121,7 @@ export class MemoryDisk {
     if (thrown !== undefined) throw thrown;
   }
 
-  /** What a kill -9 at this moment leaves. */
+  /** Returns the state that a kill -9 at this moment would leave. */
   copy(): MemoryDisk {
     const other = new MemoryDisk();
     for (const [path, bytes] of this.files) other.files.set(path, Buffer.from(bytes));

@@ -42,7 +42,7 @@ async function* chunks(...given: Buffer[]): AsyncGenerator<Uint8Array> {
 const INGESTION = { base: 0, end: 3, epoch: 1, state: STATE, uid: 'one' };
 const ofLog = (call: string): boolean => call.startsWith('write /r/wal');
 
-/** An engine, closed well, that has these in files alone. */
+/** The disk of a cleanly closed engine, with these segments stored only in their files. */
 async function closed(sealed: Readonly<Record<string, number>>, open: Readonly<Record<string, number>> = {}) {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
@@ -63,13 +63,13 @@ describe('creating', () => {
     for (const id of ['open', 'sealed', 'left', 'half'])
       await expect(create(engine, id), id).rejects.toMatchObject(none('SEGMENT_EXISTS'));
     expect(disk.calls.filter(ofLog)).toEqual([]);
-    // of two that come at once one is first
+    // only one of two concurrent creates succeeds
     const both = await Promise.allSettled([create(engine, 'twice'), create(engine, 'twice')]);
     expect(both.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
     await engine.close();
   });
 
-  test('keeps the state as it was given, whatever becomes of the caller’s memory', async () => {
+  test("copies the state, so that the caller's buffer can be reused", async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     for (const [id, size] of [
@@ -98,7 +98,7 @@ describe('creating', () => {
     }
   });
 
-  test('many at once gives each a number of its own: none gets the data of another', async () => {
+  test('segments concurrently gives each its own number and data', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const ids = ['a', 'b', 'c', 'd'];
@@ -116,7 +116,7 @@ describe('creating', () => {
     }
   });
 
-  test('keeps a state in a file before the log lets go of it, though nothing was ever appended', async () => {
+  test('persists the state before the log is released, even without appends', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     for (const size of [20, 2000]) await create(engine, `a-${size}`, 1, Buffer.alloc(size, 7));
@@ -142,7 +142,7 @@ describe('creating', () => {
     await engine.close();
   });
 
-  test('gives each segment a nonce of its own: what is said of one is not said of the next of its name', async () => {
+  test('gives each segment its own nonce, which distinguishes it from a later one of the same name', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const nonces = new Set<unknown>();
@@ -162,12 +162,12 @@ describe('creating', () => {
 });
 
 describe('recovering', () => {
-  test('an open segment ends its writer, writes down the epoch and the end, and refuses a lower epoch', async () => {
+  test('an open segment fences its writer, persists the epoch and the end, and refuses a lower epoch', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const writer = await written(engine, 'a', 3);
     await expect(engine.recover('a', { epoch: 0 })).rejects.toMatchObject(none('FENCED'));
-    // the writer goes on until somebody may take over
+    // a refused recovery does not stop the writer
     await append(writer, 3, 4);
     const recovering = engine.recover('a', { epoch: 5 });
     await settle();
@@ -189,7 +189,7 @@ describe('recovering', () => {
     }
   });
 
-  test('in the epoch that the segment has is written down, too: whoever wrote in it before is over', async () => {
+  test("in the segment's current epoch is also persisted, fencing the earlier writer", async () => {
     const disk = await closed({}, { a: 2 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
@@ -198,7 +198,7 @@ describe('recovering', () => {
     await engine.close();
   });
 
-  test('a sealed segment writes down an epoch that is news, and only that', async () => {
+  test('a sealed segment persists only a new epoch', async () => {
     const disk = await closed({ a: 2 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
@@ -219,7 +219,7 @@ describe('recovering', () => {
     }
   });
 
-  test('says what is missing: nothing was there, something was, or the log that the footer tells of', async () => {
+  test('distinguishes unknown, lost and corrupt segments', async () => {
     const disk = await closed({ gone: 2, short: 2 });
     const { engine } = await openInMemory(disk);
     for (const kind of ['log', 'index', 'head']) disk.files.set(`/r/segments/only-${kind}.${kind}`, Buffer.alloc(200));
@@ -243,7 +243,7 @@ describe('recovering', () => {
     await engine.close();
   });
 
-  test('an open segment looks at its file: gone, shorter than it was, or as it should be', async () => {
+  test('an open segment checks whether its file is missing or truncated', async () => {
     const cases: readonly (readonly [file: Buffer | undefined, code: string | undefined])[] = [
       [undefined, 'SEGMENT_LOST'],
       [bytesOf(2).subarray(1), 'CORRUPT'],
@@ -268,7 +268,7 @@ describe('recovering', () => {
     }
   });
 
-  test('an open segment that has nothing in its file needs none', async () => {
+  test('an empty open segment needs no file', async () => {
     const disk = await closed({}, { empty: 0 });
     const { engine } = await openInMemory(disk);
     expect(disk.files.has('/r/segments/empty.log')).toBe(false);
@@ -276,14 +276,14 @@ describe('recovering', () => {
     await engine.close();
   });
 
-  test('after a sync that failed writes the file again from the log first, and fails while it cannot', async () => {
+  test('after a failed sync first rewrites the file from the log, and fails while it cannot', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
     disk.fault = (call) => (call === 'sync /r/segments/a.log' ? coded('EIO') : undefined);
     await written(engine, 'a', 1, 6000);
     await settle();
-    // the page cache calls it clean, and the disk has something else
+    // the page cache considers the file clean, but the disk holds different data
     disk.files.set('/r/segments/a.log', Buffer.alloc(bytesOf(1, 6000).length));
     disk.fault = (call) => (call === 'write /r/segments/a.log' ? coded('EIO') : undefined);
     await expect(engine.recover('a', { epoch: 2 })).rejects.toMatchObject({
@@ -304,7 +304,7 @@ test.each([
   ['was given its name', 'rename /r/segments/a.footer', true],
   ['was made durable', 'syncDirectory /r/segments', true],
   ['became all that there is', 'syncDirectory /r/segments', false],
-])('an epoch that came while the footer %s is not forgotten', async (_, step, waits) => {
+])('an epoch that arrived while the footer %s is not lost', async (_, step, waits) => {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk, { config: { checkpointBytes: 16_384 } });
   await (await written(engine, 'a', 2)).seal();
@@ -315,7 +315,7 @@ test.each([
     disk.hold = () => undefined;
     return new Promise<void>((resolve) => (goOn = resolve));
   };
-  // makes a round begin
+  // triggers a checkpoint round
   await written(engine, 'other', 3, 9000);
   await settle();
   expect(goOn).toBeDefined();
@@ -330,7 +330,7 @@ test.each([
     await expect(engine.recover('a', { epoch: 4 })).rejects.toMatchObject(none('FENCED'));
     expect(await contentOf(engine, 'a')).toEqual(bytesOf(2));
     cuts.push(disk.copy());
-    // and after more rounds, when the log has nothing of it any more
+    // and after more rounds, when the segment is no longer in the log
     await written(engine, `more ${turn}`, 3, 9000);
     await settle();
   }
@@ -344,11 +344,11 @@ test.each([
   }
 });
 
-test('sealed segments stay sealed though a file of one of them cannot be removed', async () => {
+test('sealed segments stay sealed even if one of their files cannot be removed', async () => {
   const disk = new MemoryDisk();
   const clock = new VirtualClock();
   const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 80_000 } });
-  // the first group makes a round begin
+  // the first group triggers a checkpoint round
   await create(engine, 'first');
   await settle();
   const ids = ['a', 'b', 'c'];
@@ -373,7 +373,7 @@ test('sealed segments stay sealed though a file of one of them cannot be removed
 });
 
 describe('reading a sealed segment', () => {
-  test('goes on while it leaves the log, and is refused before it is sealed', async () => {
+  test('works while it is still in the log, and is refused before it is sealed', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const writer = await written(engine, 'a', 2);
@@ -387,7 +387,7 @@ describe('reading a sealed segment', () => {
 });
 
 describe('ingesting', () => {
-  test('twice with one uid is once, wherever the segment is by then; with another it is refused', async () => {
+  test('is idempotent for the same uid at any stage, and refused for another', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const result = await engine.ingest('a', INGESTION, chunks(bytesOf(3)));
@@ -396,7 +396,7 @@ describe('ingesting', () => {
     expect(await engine.ingest('a', INGESTION, never)).toEqual(result);
     await expect(engine.ingest('a', { ...INGESTION, uid: 'two' }, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
     expect(disk.calls).toEqual([]);
-    // in the table, for an epoch that is written down
+    // recording a new epoch puts the segment in the table
     await engine.recover('a', { epoch: 4 });
     expect(await engine.ingest('a', INGESTION, never)).toEqual(result);
     await expect(engine.ingest('a', { ...INGESTION, uid: 'two' }, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
@@ -413,7 +413,7 @@ describe('ingesting', () => {
         await expect(again.engine.ingest(id, { ...INGESTION, uid }, never)).rejects.toMatchObject(
           none('SEGMENT_EXISTS'),
         );
-    // a footer is a segment, though its log is gone
+    // a footer counts as a segment even if its log is missing
     const log = disk.files.get('/r/segments/own.log') as Buffer;
     disk.files.delete('/r/segments/own.log');
     await expect(again.engine.ingest('own', INGESTION, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
@@ -423,7 +423,7 @@ describe('ingesting', () => {
     await again.engine.close();
   });
 
-  test('is not to be seen before it has ended, and can be asked for then', async () => {
+  test('hides the segment until it is complete', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const seen: string[][] = [];
@@ -438,7 +438,7 @@ describe('ingesting', () => {
     expect(seen.length).toBeGreaterThan(3);
     expect(seen.flat()).toEqual([]);
     expect(await engine.list({ prefix: '', limit: 9 })).toEqual(['a']);
-    // one that fails is not hidden when the name is used by another
+    // a failed ingest does not hide a later segment of the same name
     disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
     await expect(engine.ingest('b', INGESTION, chunks(bytesOf(3)))).rejects.toMatchObject({ code: 'IO_ERROR' });
     disk.fault = () => undefined;
@@ -447,7 +447,7 @@ describe('ingesting', () => {
     await engine.close();
   });
 
-  test('of a name that was deleted before gives the new bytes, and no open file of the old ones', async () => {
+  test('under a deleted name serves the new bytes, not a cached handle of the old file', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     for (const end of [3, 2, 1]) {
@@ -474,7 +474,7 @@ describe('ingesting', () => {
 });
 
 describe('deleting', () => {
-  test('an open segment ends its writer, takes all its files, and stays done after a crash', async () => {
+  test('an open segment fences its writer, removes all its files, and survives a crash', async () => {
     const disk = await closed({}, { a: 2 });
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
     const writer = await create(engine, 'b', 1, Buffer.alloc(2000));
@@ -499,7 +499,7 @@ describe('deleting', () => {
     }
   });
 
-  test('what never was is nothing, and writes nothing; what is there in part goes', async () => {
+  test('an unknown segment writes nothing, and a partial one is removed', async () => {
     const disk = await closed({ a: 1 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
@@ -515,7 +515,7 @@ describe('deleting', () => {
     await engine.close();
   });
 
-  test('is in the log before a file goes, and its names are synced by the next checkpoint', async () => {
+  test('is logged before any file is removed, and the next checkpoint syncs the directory', async () => {
     const disk = await closed({ a: 1 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
@@ -529,7 +529,7 @@ describe('deleting', () => {
     expect(names).toBeLessThan(disk.calls.indexOf('rename /r/checkpoint'));
   });
 
-  test('that cannot be written to the log takes nothing', async () => {
+  test('removes nothing if it cannot be logged', async () => {
     const disk = await closed({ a: 2 }, { b: 2 });
     const { engine } = await openInMemory(disk);
     disk.fault = (call) => (call.startsWith('write /r/wal/0') ? coded('EIO') : undefined);
@@ -540,20 +540,20 @@ describe('deleting', () => {
     await engine.close();
   });
 
-  test('is the end of it for a checkpoint that had it on its list, and for whoever reads it', async () => {
+  test('takes effect for a checkpoint in progress and for open readers', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 60_000 } });
     await written(engine, 'first', 1);
     await settle();
-    // as many as are written at once
+    // as many segments as a round writes concurrently
     for (const id of ['x', 'y', 'z']) await written(engine, id, 1);
     await (await written(engine, 'a', 2)).seal();
     await engine.ingest('b', INGESTION, chunks(bytesOf(3)));
     const waiting: (() => void)[] = [];
     disk.hold = (call) =>
       /^sync .*segments.[xyz].log/.test(call) ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined;
-    // makes a round begin
+    // triggers a checkpoint round
     const more = await written(engine, 'more', 5, 12_000);
     await settle();
     expect([waiting.length, disk.files.has('/r/segments/a.log')]).toEqual([3, false]);
@@ -564,13 +564,13 @@ describe('deleting', () => {
     for (const goOn of waiting) goOn();
     await settle();
     expect([...disk.files.keys()].filter((path) => /segments.[ab]\./.test(path))).toEqual([]);
-    // that is not in memory
+    // this segment is not in memory
     await expect(readers[1]?.read(0, { maxBytes: 100 })).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
     await more.close();
     await engine.close();
   });
 
-  test('of an open segment that lies in its file is told to whoever reads it as that, and as no loss', async () => {
+  test('a segment already written to its file is reported to readers as unknown, not lost', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
     const writer = await written(engine, 'a', 1, 5000);
@@ -582,7 +582,7 @@ describe('deleting', () => {
     await engine.close();
   });
 
-  test('is durable before the log lets go of it, though nothing else has to be written', async () => {
+  test('is durable before the log is released, even with nothing else to write', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
     await written(engine, 'a', 1, 5000);
@@ -594,7 +594,7 @@ describe('deleting', () => {
     expect(since.filter((call) => order.includes(call)).slice(-2)).toEqual(order);
   });
 
-  test('in the middle of a checkpoint leaves nothing unknown in the log: what is not found was never there', async () => {
+  test('during a checkpoint leaves no unexplained log entries, so missing segments are unknown, not lost', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 60_000 } });
@@ -608,7 +608,7 @@ describe('deleting', () => {
     await written(engine, 'more', 5, 12_000);
     await settle();
     expect(goOn).toBeDefined();
-    // behind the place that the checkpoint names, which will not know of the segment
+    // these come after the position of the checkpoint, which will not list the segment
     await append(writer, 1, 3);
     await engine.delete('a');
     goOn?.();
@@ -623,7 +623,7 @@ describe('deleting', () => {
     await again.engine.close();
   });
 
-  test('waits for a write of its bytes that is under way, so that it makes no file anew', async () => {
+  test('waits for a write in progress, so that the file is not recreated', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
     let goOn = (): void => {};
@@ -647,7 +647,7 @@ describe('deleting', () => {
 });
 
 describe('listing', () => {
-  test('gives what is open and what is in files, once each, sorted, by prefix and by pages', async () => {
+  test('returns open and stored segments once each, sorted, filtered by prefix and paged', async () => {
     const disk = await closed({ 'x-3': 1, 'x-1': 1, y: 1 }, { 'x-5': 1 });
     const { engine } = await openInMemory(disk);
     await create(engine, 'x-2');
@@ -666,7 +666,7 @@ describe('listing', () => {
 });
 
 describe('closing', () => {
-  test('ends writers, puts all into files, lets go of everything, once', async () => {
+  test('stops writers, flushes everything to files and releases all resources, once', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
@@ -688,7 +688,7 @@ describe('closing', () => {
     expect(checkpoint?.segments).toMatchObject([{ id: 'a', end: 3 }]);
   });
 
-  test('lets go of the lock and of the log though it fails', async () => {
+  test('releases the lock and the log even if it fails', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
@@ -707,7 +707,7 @@ describe('closing', () => {
     await third.engine.close();
   });
 
-  test('while the log waits for room says of what waits that it is in doubt', async () => {
+  test('on a full disk fails waiting appends with an unknown outcome', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
@@ -725,8 +725,8 @@ describe('closing', () => {
   });
 });
 
-describe('when there is room on the disk again', () => {
-  test('what waits in memory is written, and the checkpoint that had failed is tried, without anybody asking', async () => {
+describe('when the disk has space again', () => {
+  test('buffered data is written and the failed checkpoint is retried automatically', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { writeBackBytes: 4096, checkpointBytes: 1 << 20 } });
@@ -742,11 +742,11 @@ describe('when there is room on the disk again', () => {
     await engine.close();
   });
 
-  test('a checkpoint that had failed is tried at once', async () => {
+  test('a failed checkpoint is retried immediately', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 6000 } });
-    // the first group makes a round begin
+    // the first group triggers a checkpoint round
     await create(engine, 'first');
     await settle();
     disk.fault = (call) => (/segments|checkpoint/.test(call) ? coded('ENOSPC') : undefined);
@@ -755,14 +755,14 @@ describe('when there is room on the disk again', () => {
     disk.fault = () => undefined;
     await clock.advance(500);
     await settle();
-    // its own turn would come after a second
+    // the regular retry would come after a second
     const place = decodeCheckpoint(disk.files.get('/r/checkpoint') as Buffer, '')?.place.position;
     expect(place).toBeGreaterThan(9000);
     await engine.close();
   });
 });
 
-test('what it uses is told: segments, files, bytes in memory and in the log', async () => {
+test('usage reports segments, files, and bytes in memory and in the log', async () => {
   const disk = new MemoryDisk();
   const { engine, groups } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
   expect(engine.usage()).toEqual({ walBytes: 0, tailBytes: 0, openSegments: 0, openFiles: 0 });

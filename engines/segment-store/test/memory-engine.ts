@@ -5,7 +5,7 @@ import type { SegmentStoreSettings } from '../src/settings.ts';
 import type { SegmentStore } from '../src/store.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 
-/** Small files, and none of them prepared ahead but when it is asked for. */
+/** Small files, none of which is prepared in advance unless a test asks for it. */
 export const TINY: Partial<SegmentStoreSettings> = {
   walFileBytes: 72 * 1024,
   walFiles: 6,
@@ -20,15 +20,15 @@ export const TINY: Partial<SegmentStoreSettings> = {
 export interface InMemory {
   readonly engine: SegmentStore;
   readonly health: EngineHealth[];
-  /** How many locks of the directory are held. */
+  /** The number of directory locks held. */
   readonly locks: { held: number };
   readonly logged: string[];
   readonly groups: { written: number };
 }
 
 /**
- * The engine on a disk in memory: a start takes a millisecond, every step can fail. The test that uses it writes the
- * log without a thread: `vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'))`.
+ * Opens the engine on an in-memory disk: it starts in a millisecond, and every step can fail. The test must replace the
+ * log's worker thread: `vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'))`.
  */
 export async function openInMemory(
   disk: MemoryDisk,

@@ -7,21 +7,21 @@ import { openInMemory } from './memory-engine.ts';
 
 vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'));
 
-/** In a file of its own. */
+/** Large enough to be stored in its own file. */
 const STATE = Buffer.alloc(700, 3);
 const CONFIG = { writeBackBytes: 4096, checkpointBytes: 16_384 };
 
-/** What was acknowledged of a segment. */
+/** The acknowledged state of a segment. */
 interface Acked {
   readonly payloadBytes: number;
   end: number;
   epoch: number;
   isSealed: boolean;
-  /** `undefined`: that was asked for, and nobody knows. */
+  /** `undefined` if a deletion was requested and its outcome is unknown. */
   isDeleted: boolean | undefined;
 }
 
-/** A life of several segments, which goes on as well as it can whatever fails. */
+/** Runs a workload on several segments, continuing past any failure. */
 async function live(engine: StorageEngine): Promise<Map<string, Acked>> {
   const all = new Map<string, Acked>();
   const fill = async (id: string, count: number, payloadBytes: number): Promise<SegmentWriter | undefined> => {
@@ -89,13 +89,13 @@ async function expectAllOf(all: ReadonlyMap<string, Acked>, disk: MemoryDisk, wh
   expect(disk.openHandles, when).toBe(0);
 }
 
-// one in seven of the steps in turn, half of these in `npm test`: all of them took nothing away either
+// fails every seventh step, or every fourteenth in `npm test`; a run over all steps lost nothing either
 test.each([
   ['EIO', 1],
   ['EIO', 3],
   ['ENOSPC', 1],
 ])(
-  'whichever step fails with %s, %i in a row: what was acknowledged is there after a crash, and after a close',
+  'whichever step fails with %s, %i in a row, acknowledged data survives a crash and a close',
   async (code, times) => {
     for (let failing = times; ; failing += isWhole ? 7 : 14) {
       const disk = new MemoryDisk();

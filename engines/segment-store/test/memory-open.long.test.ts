@@ -39,10 +39,7 @@ function checkpointOf(disk: MemoryDisk): Checkpoint {
   return found;
 }
 
-/**
- * What a kill -9 leaves where much was going on: open, sealed, deleted, ingested, recovered, and things begun and not
- * finished.
- */
+/** The disk after a kill -9, with open, sealed, deleted, ingested and recovered segments, and unfinished operations. */
 async function crashed(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
@@ -89,7 +86,7 @@ async function expectAllOfIt(disk: MemoryDisk): Promise<void> {
 }
 
 describe('a start', () => {
-  test('in a new directory names it, makes its first file and its checkpoint, each durable before the next', async () => {
+  test('in a new directory writes INSTANCE, the first log file and a checkpoint, each durable before the next', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, logged } = await openInMemory(disk, { clock });
@@ -118,7 +115,7 @@ describe('a start', () => {
       logFiles: ['000000.wal'],
       suspect: false,
     });
-    // nothing to be copied from the log
+    // nothing has to be copied from the log
     expect(clock.pending).toBe(0);
     await engine.close();
     disk.calls.length = 0;
@@ -128,11 +125,11 @@ describe('a start', () => {
     await again.engine.close();
   });
 
-  test('finds all that was acknowledged, ends what was begun, and removes what never was', async () => {
+  test('finds all acknowledged data, finishes interrupted operations, and removes leftovers', async () => {
     await expectAllOfIt(await crashed());
   });
 
-  test('that fails at any step forgets nothing, and leaves nothing open', async () => {
+  test('that fails at any step loses nothing, and leaves nothing open', async () => {
     const left = await crashed();
     for (let failing = 0; ; failing++) {
       expect(failing).toBeLessThan(100);
@@ -156,7 +153,7 @@ describe('a start', () => {
     }
   });
 
-  test('that cannot look at something, whatever it is, is refused, and forgets nothing', async () => {
+  test('that cannot read any one file or directory fails, and loses nothing', async () => {
     const left = await crashed();
     for (let failing = 0; ; failing++) {
       expect(failing).toBeLessThan(100);
@@ -178,7 +175,7 @@ describe('a start', () => {
     }
   });
 
-  test('that is cut short at any step forgets nothing', async () => {
+  test('that crashes at any step loses nothing', async () => {
     const left = await crashed();
     const disk = left.copy();
     const cuts: MemoryDisk[] = [];
@@ -193,7 +190,7 @@ describe('a start', () => {
     for (const cut of cuts) await expectAllOfIt(cut);
   });
 
-  test('on a full disk says so', async () => {
+  test('on a full disk fails with DISK_FULL', async () => {
     const disk = new MemoryDisk();
     disk.fault = (call) => (call.startsWith('write') ? coded('ENOSPC') : undefined);
     const locks = { held: 0 };
@@ -201,7 +198,7 @@ describe('a start', () => {
     expect(locks.held).toBe(0);
   });
 
-  test('counts generations and files on from the log, too: a checkpoint may be an old one that somebody put back', async () => {
+  test('also derives the generation and file sequence from the log, in case an old checkpoint was restored', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const old = disk.files.get('/r/checkpoint') as Buffer;
@@ -232,7 +229,7 @@ describe('a start', () => {
     await fourth.engine.close();
   });
 
-  test('after many starts without a write numbers each anew', async () => {
+  test('increments the generation even without writes', async () => {
     const disk = new MemoryDisk();
     for (let generation = 1; generation < 4; generation++) {
       const { engine } = await openInMemory(disk);
@@ -241,7 +238,7 @@ describe('a start', () => {
     }
   });
 
-  test('reads groups as large as any that was written, whatever the settings are by now', async () => {
+  test('reads the largest group ever written, whatever the current settings', async () => {
     const disk = new MemoryDisk();
     const large = { ringBytes: 512 * 1024, walFileBytes: 1024 * 1024 };
     const small = { ringBytes: 32 * 1024, walFileBytes: 64 * 1024 };
@@ -260,7 +257,7 @@ describe('a start', () => {
     }
   });
 
-  test('finds an append that is larger than the ring usually is, with what went through it before and behind', async () => {
+  test('recovers an append larger than the normal ring, and the appends around it', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { ringBytes: 32 * 1024, walFileBytes: 128 * 1024 } });
     const writer = await written(engine, 'a', 3, 9000);
@@ -276,7 +273,7 @@ describe('a start', () => {
     await Promise.all([engine.close(), again.engine.close()]);
   });
 
-  test('copies what it has found in the log into segment files, after those who recover have had their turn', async () => {
+  test('copies data from the log into segment files, after a delay for recoveries', async () => {
     const clock = new VirtualClock();
     const left = await crashed();
     const { engine } = await openInMemory(left, { clock });
@@ -295,7 +292,7 @@ describe('a start', () => {
 });
 
 describe('settings', () => {
-  test('of a directory win over the one that core gives', async () => {
+  test('can override the directory that core provides', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { dir: '/other/place' } });
     await engine.close();
@@ -306,21 +303,21 @@ describe('settings', () => {
   test.each([
     [{ ringBytes: 64 * 1024, walFileBytes: 72 * 1024 - 1 }, 'walFileBytes'],
     [{ ringBytes: 64 * 1024 + 4, walFileBytes: 1 << 20 }, 'multiple'],
-  ])('that cannot work are refused before anything is looked at: %o', async (config, what) => {
+  ])('that are invalid are refused before any disk access: %o', async (config, what) => {
     const disk = new MemoryDisk();
     const refused = openInMemory(disk, { config });
     await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', message: expect.stringContaining(what) });
     expect(disk.calls).toEqual([]);
   });
 
-  test('that just work are taken', async () => {
+  test('at the limit are accepted', async () => {
     const config = { ringBytes: 64 * 1024, walFileBytes: 72 * 1024 };
     const { engine } = await openInMemory(new MemoryDisk(), { config });
     await engine.close();
   });
 });
 
-describe('half a log', () => {
+describe('an incomplete log', () => {
   const refused = async (disk: MemoryDisk, what: string): Promise<void> => {
     const before = disk.copy();
     disk.calls.length = 0;
@@ -331,7 +328,7 @@ describe('half a log', () => {
       message: expect.stringContaining(what),
       hint: expect.stringContaining('/r/checkpoint'),
     });
-    // a checkpoint that is written now would forget what is missing for good
+    // writing a checkpoint now would make the loss permanent
     expect(disk.calls).toEqual([]);
     expect([...disk.files]).toEqual([...before.files]);
     expect([disk.openHandles, locks.held]).toEqual([0, 0]);
@@ -348,7 +345,7 @@ describe('half a log', () => {
     return { left, names };
   };
 
-  test('is refused, and nothing is written, whichever of its files is gone', async () => {
+  test('is refused without any writes, whichever file is missing', async () => {
     const { left, names } = await full();
     for (const name of names) {
       const disk = left.copy();
@@ -357,7 +354,7 @@ describe('half a log', () => {
     }
   });
 
-  test('is refused where the checkpoint does not name the files, by the gap between those that are there', async () => {
+  test('is detected from a sequence gap if the checkpoint does not list the files', async () => {
     const { left, names } = await full();
     const { logFiles: _, ...older } = checkpointOf(left);
     left.files.set('/r/checkpoint', encodeCheckpoint(older));
@@ -372,7 +369,7 @@ describe('half a log', () => {
     await engine.close();
   });
 
-  test('is refused where the file that is read from is gone or shorter than the place in it', async () => {
+  test("is refused if the checkpoint's file is missing or shorter than its position", async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     await written(engine, 'a', 3);
@@ -397,7 +394,7 @@ describe('half a log', () => {
     await again.engine.close();
   });
 
-  test('is refused where that file is gone or cut among others that are whole', async () => {
+  test('is refused if that file is missing or truncated while the others are intact', async () => {
     const { left, names } = await full();
     const { logFiles: _, ...older } = checkpointOf(left);
     const [first = '', second = ''] = names;
@@ -416,7 +413,7 @@ describe('half a log', () => {
     }
   });
 
-  test('is refused where the checkpoint is gone or damaged', async () => {
+  test('is refused if the checkpoint is missing or damaged', async () => {
     const { left } = await full();
     for (const checkpoint of [undefined, Buffer.alloc(20)]) {
       const disk = left.copy();
@@ -428,7 +425,7 @@ describe('half a log', () => {
 });
 
 describe('damage in the log', () => {
-  test('is told of when it is opened', async () => {
+  test('is logged at startup', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     await written(engine, 'a', 3);
@@ -443,7 +440,7 @@ describe('damage in the log', () => {
     await again.engine.close();
   });
 
-  test('that nobody can name is damage of whatever is open, and not of what was sealed since', async () => {
+  test('that cannot be attributed affects all open segments, but not those sealed later', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const [a, b, c] = [await create(engine, 'a'), await create(engine, 'b'), await create(engine, 'c')];
@@ -478,7 +475,7 @@ describe('damage in the log', () => {
       true,
     ],
     ['is gone, and there is nothing else', () => {}, false],
-  ])('tells by whatever is left that there was something when the checkpoint %s', async (_, change, suspect) => {
+  ])('is inferred from the remaining files when the checkpoint %s', async (_, change, suspect) => {
     const disk = new MemoryDisk();
     await (await openInMemory(disk)).engine.close();
     for (const path of disk.files.keys()) if (!path.endsWith('INSTANCE')) disk.files.delete(path);
@@ -489,7 +486,7 @@ describe('damage in the log', () => {
     await engine.close();
   });
 
-  test('is what a directory of segments is that is gone', async () => {
+  test('is assumed if the segments directory is missing', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     await (await written(engine, 'a', 2)).seal();
@@ -507,7 +504,7 @@ describe('damage in the log', () => {
     await again.engine.close();
   });
 
-  test('that nobody can name makes every segment that is not found one that may have been lost, at each start from then on', async () => {
+  test('that cannot be attributed makes every missing segment count as lost, on all later starts too', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     await engine.close();
@@ -522,7 +519,7 @@ describe('damage in the log', () => {
   });
 });
 
-test('what the log says of a segment that was deleted is not done to one that took its name, though its footer is damaged', async () => {
+test('log entries of a deleted segment are not applied to its successor of the same name, even with a damaged footer', async () => {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
   await (await written(engine, 'a', 2)).seal();
@@ -541,17 +538,17 @@ test('what the log says of a segment that was deleted is not done to one that to
   const damaged = await openInMemory(left);
   await expect(damaged.engine.openReader('a')).rejects.toMatchObject({ code: 'CORRUPT' });
   await damaged.engine.close();
-  // somebody has a copy of it
+  // the footer is restored from a copy
   left.files.set('/r/segments/a.footer', footer);
   const again = await openInMemory(left);
   expect(await contentOf(again.engine, 'a')).toEqual(bytesOf(4));
   await again.engine.close();
 });
 
-describe('what the log says of segments that are not open', () => {
+describe('log entries for segments that are not open', () => {
   const NAMES = ['log', 'index', 'head', 'footer'].map((kind) => `/r/segments/a.${kind}`);
 
-  /** An engine on a directory that has a sealed segment in files, and those files. */
+  /** An engine on a directory with one sealed segment, and that segment's files. */
   async function sealed() {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
@@ -562,7 +559,7 @@ describe('what the log says of segments that are not open', () => {
     return { disk, engine: (await openInMemory(disk)).engine, files };
   }
 
-  test('an epoch, and then its deletion, is done though its files came back', async () => {
+  test('replay an epoch and a deletion, even if the files reappeared', async () => {
     const { disk, engine, files } = await sealed();
     await engine.recover('a', { epoch: 5 });
     await engine.delete('a');
@@ -580,7 +577,7 @@ describe('what the log says of segments that are not open', () => {
     await engine.close();
   });
 
-  test('is not said of one that was ingested under the name', async () => {
+  test('are not applied to a segment ingested under the same name', async () => {
     const { disk, engine } = await sealed();
     await engine.recover('a', { epoch: 5 });
     await engine.delete('a');
@@ -591,7 +588,7 @@ describe('what the log says of segments that are not open', () => {
     for (const left of [disk.copy(), disk]) {
       const again = await openInMemory(left);
       expect(await contentOf(again.engine, 'a')).toEqual(bytesOf(4));
-      // its own epoch, not that of the one before it
+      // it has its own epoch, not its predecessor's
       expect(await again.engine.recover('a', { epoch: 2 })).toEqual({ end: 4 });
       await again.engine.close();
       if (left !== disk) await engine.close();
@@ -599,7 +596,7 @@ describe('what the log says of segments that are not open', () => {
   });
 
   test.each([false, true])(
-    'is not said of one that was made again under the name, nor is it told from old files: sealed %s',
+    'are not applied to a recreated segment, which also ignores old files: sealed %s',
     async (isSealed) => {
       const { disk, engine, files } = await sealed();
       await engine.recover('a', { epoch: 5 });
@@ -621,7 +618,7 @@ describe('what the log says of segments that are not open', () => {
     },
   );
 
-  test('is not done to the files of one that was made again, when the log is read from in front of both', async () => {
+  test('do not affect the files of a recreated segment when replay starts before both', async () => {
     const { disk, engine: first } = await sealed();
     await first.close();
     const { engine } = await openInMemory(disk);
@@ -629,7 +626,7 @@ describe('what the log says of segments that are not open', () => {
     await engine.delete('a');
     await written(engine, 'a', 3, 200);
     await engine.close();
-    // as one for the names of the log's files says it when a round has synced this segment, and has failed for another
+    // the state of a checkpoint that only lists log files, after a round synced this segment but failed for another
     const last = checkpointOf(disk);
     expect(last).toMatchObject({ place: { sequence: place.sequence + 1 }, segments: [{ id: 'a', end: 3 }] });
     disk.files.set('/r/checkpoint', encodeCheckpoint({ ...last, place }));
@@ -639,7 +636,7 @@ describe('what the log says of segments that are not open', () => {
     await again.engine.close();
   });
 
-  test('several epochs: the highest counts, and one that the footer has already is no news', async () => {
+  test('apply the highest epoch, and ignore one that the footer already has', async () => {
     const { disk, engine } = await sealed();
     await engine.recover('a', { epoch: 3 });
     await engine.recover('a', { epoch: 5 });
@@ -654,7 +651,7 @@ describe('what the log says of segments that are not open', () => {
     }
   });
 
-  test('files that a crash has left under other names go, and nothing that a segment needs', async () => {
+  test('temporary files left by a crash are removed, but nothing that a segment needs', async () => {
     const { disk, engine } = await sealed();
     await written(engine, 'open', 2);
     await engine.close();
@@ -672,7 +669,7 @@ describe('what the log says of segments that are not open', () => {
   });
 });
 
-describe('how the directory is doing', () => {
+describe('the health of the directory', () => {
   const passes = async (clock: VirtualClock, ms: number): Promise<void> => {
     for (let i = 0; i < ms; i += 500) {
       await clock.advance(500);
@@ -680,7 +677,7 @@ describe('how the directory is doing', () => {
     }
   };
 
-  test('full at the start, and ok when there is room', async () => {
+  test('is full at startup, and ok once there is space', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     disk.free = 10_000_000;
@@ -695,7 +692,7 @@ describe('how the directory is doing', () => {
     expect(clock.pending).toBe(0);
   });
 
-  test('full when a segment file or the log finds no room, and nothing is lost by it', async () => {
+  test('is full when a segment file or the log runs out of space, and nothing is lost', async () => {
     for (const path of [/^write .*a\.log$/, /^write .*00000[1-9]\.wal/]) {
       const disk = new MemoryDisk();
       const clock = new VirtualClock();
@@ -724,7 +721,7 @@ describe('how the directory is doing', () => {
     }
   });
 
-  test('failed while the log cannot be shortened, which is taken back when it can, but for a disk that is full', async () => {
+  test('is failed while checkpoints fail, and then ok unless the disk is full', async () => {
     for (const full of [false, true]) {
       const disk = new MemoryDisk();
       const clock = new VirtualClock();
@@ -755,7 +752,7 @@ describe('how the directory is doing', () => {
     }
   });
 
-  test('failed again when there is room on a full disk, and the log can still not be shortened', async () => {
+  test('returns from full to failed if checkpoints still fail', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, health } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
@@ -774,7 +771,7 @@ describe('how the directory is doing', () => {
     await engine.close();
   });
 
-  test('in words of the log when a write to it fails, after which it goes on in another file', async () => {
+  test('is unchanged by a failed log write, which is logged and continues in another file', async () => {
     const disk = new MemoryDisk();
     const { engine, health, logged } = await openInMemory(disk);
     const writer = await written(engine, 'a', 2);
@@ -799,7 +796,7 @@ describe('how the directory is doing', () => {
     await again.engine.close();
   });
 
-  test('failed when no file of the log can be written any more', async () => {
+  test('is failed when no log file can be written', async () => {
     const disk = new MemoryDisk();
     const { engine, health } = await openInMemory(disk);
     await written(engine, 'a', 2);
@@ -821,7 +818,7 @@ describe('how the directory is doing', () => {
   test.each([
     ['the log is shortened', []],
     ['a full disk has room again', ['ENOSPC']],
-  ])('failed for good once the log is dead, though %s', async (_, faults) => {
+  ])('stays failed once the log is dead, even if %s', async (_, faults) => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, health } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });

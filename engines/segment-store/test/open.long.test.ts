@@ -22,7 +22,7 @@ async function fill(engine: StorageEngine, id: string, count: number, payloadByt
   }
 }
 
-/** A sealed segment whose footer is on the disk and which the log has forgotten. */
+/** A directory with a sealed segment that has its footer on disk and is no longer in the log. */
 async function sealedDirectory(): Promise<string> {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
@@ -32,7 +32,7 @@ async function sealedDirectory(): Promise<string> {
   return dir;
 }
 
-test('opening reads footers, indexes and the tail of the log, however much there is', async () => {
+test('opening reads only footers, indexes and the tail of the log, however much data there is', async () => {
   const dir = await temporaryDirectory();
   const first = await open(dir);
   for (let i = 0; i < 20; i++) {
@@ -52,7 +52,7 @@ test('opening reads footers, indexes and the tail of the log, however much there
   const { fs, plan } = faulty();
   const third = await open(crashed, { fs });
   expect(plan.readBytes(/segments/)).toBe(0);
-  // four files of 512 KiB, of which those since the checkpoint are read
+  // four files of 512 KiB; only those after the checkpoint are read
   expect(plan.readBytes(/./)).toBeLessThan(2.2 * 1024 * 1024);
   expect(await third.engine.recover('open', { epoch: 2 })).toEqual({ end: 40 });
   const reader = await third.engine.openReader('sealed-7');
@@ -62,7 +62,7 @@ test('opening reads footers, indexes and the tail of the log, however much there
   await third.engine.close();
 });
 
-test('a damaged index is made again from the log, and answers as before', async () => {
+test('a damaged index is rebuilt from the log, and gives the same results', async () => {
   const dir = await sealedDirectory();
   const path = join(dir, 'segments', 'a.index');
   const whole = readFileSync(path);
@@ -80,7 +80,7 @@ test('a damaged index is made again from the log, and answers as before', async 
   }
 });
 
-test('a damaged footer, a log that is too short and one that is gone each say so', async () => {
+test('a damaged footer, a truncated log and a missing log are each reported', async () => {
   const dir = await sealedDirectory();
   const log = join(dir, 'segments', 'a.log');
   const footer = join(dir, 'segments', 'a.footer');
@@ -126,7 +126,7 @@ test('damage in the log below a proven end is CORRUPT for the segment it hits, a
   }
 });
 
-test('damage that leaves nobody named is CORRUPT for what is open, and not for what a later seal proves whole', async () => {
+test('unattributable damage is CORRUPT for open segments, but not for those that a later seal proves complete', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const [a, b] = [await create(engine, 'a'), await create(engine, 'b')];
@@ -137,7 +137,7 @@ test('damage that leaves nobody named is CORRUPT for what is open, and not for w
   const crashed = await snapshot(dir);
   await engine.close();
   const wal = join(crashed, 'wal', '000000.wal');
-  // the header of the only entry of b's group: 61 bytes of batch header and 48 of its own in front of the payload
+  // the header of the only entry in b's group: the payload follows its 48 bytes and a 61-byte batch header
   flip(wal, readFileSync(wal).indexOf('payload of 7;') - 61 - 20);
   const again = await open(crashed);
   await expect(again.engine.recover('b', { epoch: 2 })).rejects.toMatchObject({ code: 'CORRUPT' });
@@ -147,7 +147,7 @@ test('damage that leaves nobody named is CORRUPT for what is open, and not for w
   await again.engine.close();
 });
 
-test('a lost checkpoint or a lost directory never makes a segment one that never was', async () => {
+test('after a lost checkpoint or directory, a missing segment is reported as lost, never as unknown', async () => {
   for (const gone of ['checkpoint', 'segments'] as const) {
     const dir = await temporaryDirectory();
     const { engine, health } = await open(dir);
@@ -156,7 +156,7 @@ test('a lost checkpoint or a lost directory never makes a segment one that never
     await engine.recover('sealed', { epoch: 1 });
     await engine.close();
     await rm(join(dir, gone), { recursive: true });
-    // the log would be forgotten: only an operator may say so
+    // this discards the log, which only an operator may decide
     if (gone === 'checkpoint') await rm(join(dir, 'wal'), { recursive: true });
     for (let round = 0; round < 2; round++) {
       const again = await open(dir);
@@ -165,14 +165,14 @@ test('a lost checkpoint or a lost directory never makes a segment one that never
       if (gone === 'segments')
         await expect(again.engine.openReader('sealed')).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
       else expect((await readAll(await again.engine.openReader('sealed'), 0)).length).toBe(3 * 161);
-      // and new ones work
+      // new segments still work
       await fill(again.engine, `new-${round}`, 2, 100);
       await again.engine.close();
     }
   }
 });
 
-test('a directory of a newer release is refused, and one that was wiped has another name', async () => {
+test('a directory of a newer release is refused, and a wiped one gets a new incarnation', async () => {
   const dir = await temporaryDirectory();
   const first = await open(dir);
   await first.engine.close();
@@ -203,7 +203,7 @@ test('a directory in use is refused to another instance and to another process, 
   await (await open(dir)).engine.close();
 });
 
-test('an ingest that was interrupted anywhere is swept, or complete', async () => {
+test('an ingest interrupted at any step is either removed or complete', async () => {
   const dir = await temporaryDirectory();
   const chunks = Array.from({ length: 5 }, (_, i) => Buffer.concat([batch(i * 4, 3000), batch(i * 4 + 1, 3000)]));
   const options = { base: 0, end: 30, epoch: 3, state: Buffer.from('folded'), uid: 'u1' };

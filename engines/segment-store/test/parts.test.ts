@@ -16,7 +16,7 @@ import { coded } from './scripted-disk.ts';
 const MIB = 1024 * 1024;
 const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('room on the disk', () => {
+describe('disk space', () => {
   const begin = async (free: number, reserveBytes = 0) => {
     const clock = new VirtualClock();
     const disk = { free, owed: 0, asked: 0, fails: false };
@@ -27,7 +27,7 @@ describe('room on the disk', () => {
         if (disk.fails) throw coded('EIO');
         return disk.free;
       },
-    } as unknown as FileSystem; // all that is asked for here
+    } as unknown as FileSystem; // only `freeBytes` is used
     const space = new DiskSpace({
       fs,
       dir: 'dir',
@@ -41,7 +41,7 @@ describe('room on the disk', () => {
     return { clock, disk, space, told };
   };
 
-  test('is given until it is used up, then asked for again: it was there all along', async () => {
+  test('is granted until the estimate is used up, and then measured again', async () => {
     const { space, told, disk } = await begin(4 * MIB);
     expect(space.admit(MIB)).toBe(true);
     expect(space.admit(MIB)).toBe(false);
@@ -53,7 +53,7 @@ describe('room on the disk', () => {
     expect(space.admit(MIB)).toBe(true);
   });
 
-  test('that is missing is named with the reserve counted in, and freeing that much is enough', async () => {
+  test('that is missing is reported including the reserve, and freeing that amount is enough', async () => {
     const { space, told, disk, clock } = await begin(16 * MIB, 64 * MIB);
     expect(told).toEqual([expect.stringContaining('Free at least 49 MiB')]);
     disk.free += 49 * MIB;
@@ -62,7 +62,7 @@ describe('room on the disk', () => {
     expect(space.full).toBe(false);
   });
 
-  test('that is not there is told of once, looked for in turns, and comes back when there is enough', async () => {
+  test('running out is reported once, and polled until there is enough', async () => {
     const { space, told, disk, clock } = await begin(2 * MIB, 2 * MIB);
     expect([space.full, told.length]).toEqual([true, 1]);
     expect(told[0]).toContain('Free at least 1 MiB: appends resume without a restart once 3 MiB are free');
@@ -75,7 +75,7 @@ describe('room on the disk', () => {
     expect([space.full, told.at(-1), clock.pending]).toEqual([false, 'room', 0]);
   });
 
-  test('is half of the reserve more for who may use that, until a write finds none', async () => {
+  test('includes half of the reserve for privileged writes, until a write fails with ENOSPC', async () => {
     const { space, disk } = await begin(8 * MIB, 8 * MIB);
     expect([space.admit(0), space.admit(MIB, true), space.admit(MIB, true)]).toEqual([false, true, false]);
     await later();
@@ -87,7 +87,7 @@ describe('room on the disk', () => {
     expect(space.admit(0, true)).toBe(false);
   });
 
-  test('is what the file system says by its errors when it cannot say it in figures', async () => {
+  test('is inferred from write errors when the file system cannot report it', async () => {
     const { space, disk, told, clock } = await begin(4 * MIB);
     disk.fails = true;
     await space.check();
@@ -103,7 +103,7 @@ describe('room on the disk', () => {
     expect(space.full).toBe(false);
   });
 
-  test('is asked for more often when there is little, and by one at a time', async () => {
+  test('is measured more often when it is low, and never concurrently', async () => {
     const { space, disk, clock } = await begin(4 * MIB);
     space.tick();
     expect(disk.asked).toBe(1);
@@ -124,7 +124,7 @@ describe('room on the disk', () => {
     expect(disk.asked).toBe(4);
   });
 
-  test('is nobody’s business once the engine is closed', async () => {
+  test('is no longer monitored after close', async () => {
     const { space, told, clock } = await begin(MIB, 2 * MIB);
     expect(clock.pending).toBe(1);
     const retry = clock.advance(500);
@@ -138,7 +138,7 @@ describe('room on the disk', () => {
   });
 });
 
-describe('open files of segments', () => {
+describe('cached segment files', () => {
   const begin = (limit: number) => {
     const calls: string[] = [];
     const disk = { missing: new Set<string>(), fails: undefined as unknown, calls };
@@ -152,14 +152,14 @@ describe('open files of segments', () => {
           calls.push(`close ${path}`);
           if (path === 'stuck') throw coded('EIO');
         };
-        return { close } as unknown as FileHandle; // all that is asked for here
+        return { close } as unknown as FileHandle; // only `close` is used
       },
-    } as unknown as FileSystem; // as above
+    } as unknown as FileSystem; // a partial stub, as above
     return { cache: new FileCache(fs, limit), disk, calls };
   };
   const nothing = async (): Promise<void> => {};
 
-  test('are opened once, and the one that was used longest ago is closed when there are too many', async () => {
+  test('are opened once, and evicted in LRU order', async () => {
     const { cache, calls } = begin(2);
     for (const path of ['a', 'b', 'a', 'c', 'a']) await cache.with(path, false, nothing);
     await later();
@@ -167,7 +167,7 @@ describe('open files of segments', () => {
     expect(cache.open).toBe(2);
   });
 
-  test('stay open while anybody uses them', async () => {
+  test('stay open while in use', async () => {
     const { cache, calls } = begin(1);
     let go = (): void => {};
     const gate = new Promise<void>((resolve) => {
@@ -182,7 +182,7 @@ describe('open files of segments', () => {
     cache.forget('nobody');
     await later();
     expect(calls).not.toContain('close a');
-    // another one of the name is another file
+    // the same name now opens a new file
     await cache.with('a', false, nothing);
     expect(calls.filter((call) => call === 'open r+ a').length).toBe(2);
     go();
@@ -192,7 +192,7 @@ describe('open files of segments', () => {
     expect(cache.open).toBe(0);
   });
 
-  test('stay open until the last of those who use them has done, and nobody gets one that is replaced', async () => {
+  test('stay open until their last user is done, and a replaced handle is not reused', async () => {
     const { cache, calls } = begin(4);
     const goes: (() => void)[] = [];
     const used = [0, 1].map(() => cache.with('a', false, () => new Promise<void>((resolve) => goes.push(resolve))));
@@ -202,7 +202,7 @@ describe('open files of segments', () => {
     await used[0];
     await later();
     expect(calls).toEqual(['open r+ a']);
-    // one that fails closes the new one as little
+    // a failure on the old handle does not close the new one either
     await cache.with('a', false, nothing);
     const failed = used[1]?.then(() => Promise.reject(new Error('no')));
     goes[1]?.();
@@ -213,10 +213,10 @@ describe('open files of segments', () => {
     expect(calls).toHaveLength(3);
   });
 
-  test('are closed when closing is done, those in use, too', async () => {
+  test('are all closed when close resolves', async () => {
     let goOn = (): void => {};
     const close = () => new Promise<void>((resolve) => (goOn = resolve));
-    const fs = { open: async () => ({ close }) } as unknown as FileSystem; // all that is asked for here
+    const fs = { open: async () => ({ close }) } as unknown as FileSystem; // only `open` and `close` are used
     const cache = new FileCache(fs, 4);
     await cache.with('a', false, nothing);
     let done = false;
@@ -229,7 +229,7 @@ describe('open files of segments', () => {
     await closing;
   });
 
-  test('are opened anew after any failure of theirs', async () => {
+  test('are reopened after any failure', async () => {
     const { cache, calls } = begin(4);
     await expect(cache.with('a', false, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
     await cache.with('a', false, nothing);
@@ -245,7 +245,7 @@ describe('open files of segments', () => {
     expect(cache.open).toBe(0);
   });
 
-  test('are made when they are missing and that was asked for, and only then', async () => {
+  test('are created when missing, but only on request', async () => {
     const { cache, disk, calls } = begin(4);
     disk.missing.add('a');
     await expect(cache.with('a', false, nothing)).rejects.toMatchObject({ code: 'ENOENT' });
@@ -259,14 +259,14 @@ describe('open files of segments', () => {
   });
 });
 
-describe('files of the log', () => {
+describe('log files', () => {
   const begin = (limit = 3) => {
     const removed: string[] = [];
-    const fs = { unlink: async (path: string) => void removed.push(path) } as unknown as FileSystem; // as above
+    const fs = { unlink: async (path: string) => void removed.push(path) } as unknown as FileSystem; // a partial stub
     return { files: new WalFiles(fs, 'wal', limit, [], { generation: 2, nextSequence: 5 }), removed };
   };
 
-  test('are granted in turn, as many as there may be, and again when what they hold is needed no more', async () => {
+  test('are granted in order up to the limit, and reused once released', async () => {
     const { files, removed } = begin(2);
     expect(files.grant()).toBeUndefined();
     expect(files.grantEmpty()).toEqual({ path: 'wal/000000.wal', sequence: 5, zeroedBytes: 0 });
@@ -286,7 +286,7 @@ describe('files of the log', () => {
     expect(removed).toEqual([]);
   });
 
-  test('that have failed are kept while they are needed, never granted again, and bounded', async () => {
+  test('that failed are kept while needed, never granted again, and limited in number', async () => {
     const { files, removed } = begin(2);
     files.grantEmpty();
     files.grantEmpty();
@@ -296,7 +296,7 @@ describe('files of the log', () => {
       [5, 'retired'],
       [6, 'retired'],
     ]);
-    // one that was jumped over may never have been made
+    // a skipped file may never have been created
     expect(files.namesFrom(0)).toEqual(['000000.wal']);
     expect(files.namesFrom(6)).toEqual([]);
     expect(files.grant()).toBeUndefined();
@@ -312,7 +312,7 @@ describe('files of the log', () => {
     expect(left).toBe(false);
   });
 
-  test('that are entered prove those in front of them to have been used', () => {
+  test('count as used once the worker enters a later one', () => {
     const { files } = begin(3);
     files.grantEmpty();
     files.grantEmpty();
@@ -324,7 +324,7 @@ describe('files of the log', () => {
   });
 });
 
-describe('a tail whose first part lies in the log', () => {
+describe('a tail whose first part is in the log', () => {
   const begin = async () => {
     const bytes = Buffer.from(Array.from({ length: 300_000 }, (_, at) => (at * 31) & 0xff));
     const disk = { cut: bytes.length };
@@ -333,17 +333,17 @@ describe('a tail whose first part lies in the log', () => {
       read: async (into: Uint8Array, at: number, length: number, position: number) =>
         bytes.copy(into, at, position, Math.min(disk.cut, position + length)),
       close: async () => {},
-    } as unknown as FileHandle; // as above
-    const reads = new LogReads({ open: async () => handle } as unknown as FileSystem); // as above
+    } as unknown as FileHandle; // a partial stub
+    const reads = new LogReads({ open: async () => handle } as unknown as FileSystem); // a partial stub
     const file = await reads.file('x');
     if (file === undefined) throw new Error('it is there');
     return { bytes, disk, reads, file };
   };
 
-  test('is read and written from there, piece by piece, and lets go of the file at its end', async () => {
+  test('is read and written back from there piece by piece, and then releases the file', async () => {
     const { bytes, reads, file } = await begin();
     const tail = new Tail(1000);
-    // near, next to each other, far, and in front of the one before
+    // near, adjacent, far, and before the previous piece
     const places: readonly (readonly [number, number])[] = [
       [100, 50],
       [200, 70],
@@ -384,7 +384,7 @@ describe('a tail whose first part lies in the log', () => {
     tail.dropInLog();
   });
 
-  test('says when a read of it came too late, and fails when the log was cut meanwhile', async () => {
+  test('reports a read that came too late, and fails if the log was truncated', async () => {
     const { disk, file } = await begin();
     const tail = new Tail(0);
     tail.refer(file, 100, 50);
@@ -392,7 +392,7 @@ describe('a tail whose first part lies in the log', () => {
     disk.cut = 120;
     const failed = await tail.copyFromLog(into, 0, 0, 50).catch((error: unknown) => error);
     expect(isStorageError(failed, 'CORRUPT')).toBe(true);
-    // dropped while it was read: whatever came of it, it is to be read elsewhere
+    // dropped during the read: whatever the result, the data must be read elsewhere
     const late = tail.copyFromLog(into, 0, 0, 50);
     tail.dropInLog();
     expect(await late).toBe(false);
@@ -413,10 +413,11 @@ describe('a tail whose first part lies in the log', () => {
   });
 });
 
-test('a table keeps the one that took the name of another', () => {
+test('the table keeps a segment that replaced another of the same name', () => {
   const table = new SegmentTable();
   const facts = { id: 'a', nonce: 1, base: 0, epoch: 1 };
-  const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog; // as above
+  // a partial stub
+  const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog;
   const [first, second] = [1, 2].map((number) => new OpenSegment({ ...facts, log, number }));
   if (first === undefined || second === undefined) throw new Error('two were made');
   table.add(first);
@@ -431,7 +432,7 @@ test('a table keeps the one that took the name of another', () => {
 });
 
 test('one file is prepared at a time', async () => {
-  const fs = { freeBytes: async () => 0 } as unknown as FileSystem; // as above
+  const fs = { freeBytes: async () => 0 } as unknown as FileSystem; // a partial stub
   const preparer = new FilePreparer({ fs, dir: 'wal', fileBytes: 8192, reserveBytes: 0 });
   const first = preparer.prepare('a');
   expect(() => preparer.prepare('b')).toThrow('already');
@@ -439,7 +440,7 @@ test('one file is prepared at a time', async () => {
   expect(preparer.busy).toBe(false);
 });
 
-test('a directory of a later format is refused by that name', async () => {
+test('a directory of a later format is refused as FORMAT_TOO_NEW', async () => {
   for (const [text, code] of [
     ['RMQL 2\n', 'FORMAT_TOO_NEW'],
     ['RMQL 1\nno uuid', 'CORRUPT'],
@@ -449,8 +450,8 @@ test('a directory of a later format is refused by that name', async () => {
       size: async () => text.length,
       read: async (into: Uint8Array) => Buffer.from(text).copy(into),
       close: async () => {},
-    } as unknown as FileHandle; // as above
-    const fs = { open: async () => handle } as unknown as FileSystem; // as above
+    } as unknown as FileHandle; // a partial stub
+    const fs = { open: async () => handle } as unknown as FileSystem; // a partial stub
     await expect(readInstance(fs, 'dir')).rejects.toMatchObject({ code });
   }
 });

@@ -9,7 +9,7 @@ import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } fr
 
 const FILE_BYTES = 512 * 1024;
 
-/** Appends so many bytes, with many in flight. */
+/** Appends this many bytes, with many appends in flight. */
 async function fill(writer: SegmentWriter, base: number, bytes: number): Promise<number> {
   let at = base;
   const appends: Promise<unknown>[] = [];
@@ -24,7 +24,7 @@ async function fill(writer: SegmentWriter, base: number, bytes: number): Promise
 
 const isNew = (name: string): boolean => name.endsWith('.new');
 
-test('a prepared file is whole and known as empty by its first sector', async () => {
+test('a prepared file has its full size, and its first sector marks it as empty', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const preparer = new FilePreparer({ fs, dir, fileBytes: 3_000_000, reserveBytes: 0 });
@@ -62,7 +62,7 @@ test('a file that cannot be prepared leaves nothing behind', async () => {
   expect(await readdir(dir)).toEqual([]);
 });
 
-test('the log goes on into prepared files, and into others when none can be prepared; either way nothing is lost', async () => {
+test('the log continues into prepared files, or unprepared ones if preparation fails, and loses nothing', async () => {
   for (const failing of [false, true]) {
     const dir = await temporaryDirectory();
     const { fs, plan } = faulty();
@@ -73,7 +73,7 @@ test('the log goes on into prepared files, and into others when none can be prep
     const writer = await create(engine, 'a');
     const end = await fill(writer, 0, 6 * FILE_BYTES);
     expect(failed() > 0).toBe(failing);
-    // the first is made by whoever writes it
+    // the worker creates the first file itself
     expect(plan.writtenBytes(/\.wal\.new$/) > 0).toBe(!failing);
     const all = await readAll(writer, 0, 1 << 20);
     const crashed = await snapshot(dir);
@@ -87,7 +87,7 @@ test('the log goes on into prepared files, and into others when none can be prep
   }
 });
 
-test('closing while a file is prepared leaves none that is half done, and an opening removes what a crash has left', async () => {
+test('closing during preparation leaves no partial file, and opening removes one left by a crash', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs });

@@ -35,7 +35,7 @@ const CHECKPOINT: Checkpoint = {
   place: { position: 0, sequence: 1, offset: 0 },
 };
 
-/** A rebuild that is told what a log says, entry by entry. */
+/** A rebuild that is fed log entries one by one. */
 function rebuilding(checkpoint: Partial<Checkpoint> = {}) {
   const table = new SegmentTable();
   const held: number[] = [];
@@ -80,8 +80,8 @@ function rebuilding(checkpoint: Partial<Checkpoint> = {}) {
   };
 }
 
-describe('the table after a start', () => {
-  test('begins with what the checkpoint knows', () => {
+describe('the table after startup', () => {
+  test('starts from the checkpoint', () => {
     const { table, rebuild } = rebuilding({ suspect: true });
     rebuild.finish();
     expect(table.suspect).toBe(true);
@@ -103,14 +103,14 @@ describe('the table after a start', () => {
     });
   });
 
-  test('knows of damage that was found before, and of states that have a file', () => {
+  test('keeps earlier corruption marks, and handles states stored in a file', () => {
     const { state: _, ...row } = ROW;
     const { table, append } = rebuilding({ segments: [{ ...row, corrupt: 'in these words' }] });
     append(3, 12);
     expect(table.get('a')).toMatchObject({ corrupt: 'in these words', state: undefined, log: { end: 12 } });
   });
 
-  test('takes each append once, at its place, however often it comes', () => {
+  test('applies each append once, even if it is repeated', () => {
     const { table, rebuild, append, held } = rebuilding();
     append(3, 11);
     expect(rebuild.appends).toBe(0);
@@ -124,7 +124,7 @@ describe('the table after a start', () => {
     expect([table.suspect, rebuild.damagedBytes, rebuild.leftovers]).toEqual([false, 0, []]);
   });
 
-  test('calls a segment damaged when an append of it is missing in the middle', () => {
+  test('marks a segment corrupt when an append in the middle is missing', () => {
     const { table, append } = rebuilding();
     append(3, 13);
     expect(table.get('a')).toMatchObject({
@@ -136,7 +136,7 @@ describe('the table after a start', () => {
     expect(table.get('a')?.log.end).toBe(12);
   });
 
-  test('makes a segment of its creation, once', () => {
+  test('creates a segment from its create entry, once', () => {
     const { table, rebuild, create, append } = rebuilding();
     create(9, 'b', 100);
     append(9, 100);
@@ -158,7 +158,7 @@ describe('the table after a start', () => {
     expect(table.get('c')?.log.index.maxTimestamp).toBe(NO_TIMESTAMP);
   });
 
-  test('takes a segment that was made again under a name for the new one', () => {
+  test('replaces a segment that was recreated under the same name', () => {
     const { table, create, append, held } = rebuilding();
     append(3, 12);
     create(9, 'a', 0);
@@ -167,7 +167,7 @@ describe('the table after a start', () => {
     expect(held).toEqual([]);
   });
 
-  test('does not know a number that nobody made, unless what follows says that it is over', () => {
+  test('is suspect after an append to an unknown number, unless a seal or delete follows', () => {
     const unknown = rebuilding();
     unknown.append(77, 0);
     unknown.rebuild.finish();
@@ -184,7 +184,7 @@ describe('the table after a start', () => {
     expect(deleted.table.suspect).toBe(false);
   });
 
-  test('seals a segment at its end, and nowhere else', () => {
+  test('accepts a seal only at the end of the segment', () => {
     const { table, rebuild, append, seal } = rebuilding();
     rebuild.lost(5, 9);
     append(3, 12);
@@ -202,20 +202,20 @@ describe('the table after a start', () => {
     }
   });
 
-  test('has the files of a segment that was sealed written', () => {
+  test('marks a sealed segment dirty, so that its files are written', () => {
     const { table, seal } = rebuilding();
     seal(3, 12);
     expect(table.get('a')).toMatchObject({ sealed: true, dirty: true });
   });
 
-  test('does not seal what is damaged', () => {
+  test('does not seal a corrupt segment', () => {
     const { table, append, seal } = rebuilding();
     append(3, 14);
     seal(3, 12);
     expect(table.get('a')?.sealed).toBe(false);
   });
 
-  test('remembers the highest epoch of a segment that it knows, and leaves others to their footers', () => {
+  test('keeps the highest epoch of a known segment, and defers other fences to the footers', () => {
     const { table, rebuild, fence } = rebuilding();
     fence('a', 33, 3);
     expect(table.get('a')?.fencedEpoch).toBe(4);
@@ -229,7 +229,7 @@ describe('the table after a start', () => {
     ]);
   });
 
-  test('forgets what was deleted, and not another one of the same name', () => {
+  test('removes a deleted segment, but not another of the same name', () => {
     const { table, rebuild, append, remove, held } = rebuilding();
     append(3, 12);
     remove('a', 32);
@@ -245,7 +245,7 @@ describe('the table after a start', () => {
     ]);
   });
 
-  test('has nothing to do with marks, nor with kinds that it does not know', () => {
+  test('ignores marks and unknown entry kinds', () => {
     const { table, rebuild, other } = rebuilding();
     other(KIND.mark);
     other(99);
@@ -255,13 +255,13 @@ describe('the table after a start', () => {
 });
 
 describe('damage in the log', () => {
-  test('of a mark is none', () => {
+  test('is harmless in a mark', () => {
     const { table, rebuild, damaged } = rebuilding();
     damaged(KIND.mark);
     expect([table.get('a')?.corrupt, table.suspect, rebuild.damagedBytes]).toEqual([undefined, false, 7]);
   });
 
-  test('of an append is damage of its segment, unless its files have it', () => {
+  test("in an append corrupts its segment, unless the segment's files have the data", () => {
     const { table, damaged } = rebuilding();
     damaged(KIND.append, { offset: 10, count: 2 });
     expect(table.get('a')?.corrupt).toBeUndefined();
@@ -270,13 +270,13 @@ describe('damage in the log', () => {
     expect(table.suspect).toBe(false);
   });
 
-  test('of an append of a segment that is gone is none', () => {
+  test('is harmless in an append to a segment that is gone', () => {
     const { table, damaged } = rebuilding();
     damaged(KIND.append, { number: 77 });
     expect(table.suspect).toBe(false);
   });
 
-  test('of a seal, a fence or a deletion is damage of its segment, or of one that nobody can name', () => {
+  test('in a seal, fence or delete corrupts its segment, or makes the table suspect if that is unknown', () => {
     for (const kind of [KIND.seal, KIND.fence, KIND.delete]) {
       const { table, damaged } = rebuilding();
       damaged(kind, { offset: 10 });
@@ -287,7 +287,7 @@ describe('damage in the log', () => {
     }
   });
 
-  test('of a creation is damage of nobody knows whom', () => {
+  test('in a create entry makes the table suspect', () => {
     for (const number of [3, 77]) {
       const { table, damaged } = rebuilding();
       damaged(KIND.create, { number });
@@ -295,7 +295,7 @@ describe('damage in the log', () => {
     }
   });
 
-  test('of nobody knows what makes every segment that is open suspect, in the words of the first', () => {
+  test('that cannot be attributed corrupts every open segment, citing the first lost range', () => {
     const { table, rebuild, create, seal } = rebuilding();
     create(9, 'sealed', 0);
     seal(9, 0);

@@ -4,7 +4,8 @@ import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, STATE, snapshot, temporaryDirectory } from './harness.ts';
 
-// Core's wrapper stops most of these before they reach the engine; it promises to say the same by itself.
+// Core's guard stops most of these calls before they reach the engine, but the engine must give the same answers on its
+// own.
 
 const none = (code: string) => ({ code, outcome: 'none' });
 
@@ -24,7 +25,7 @@ async function* chunks(...given: Buffer[]): AsyncGenerator<Uint8Array> {
   yield* given;
 }
 
-test('an append at another base, or that was given up, leaves no trace, and one that is given up later goes on', async () => {
+test('an append with a wrong base or aborted beforehand leaves no trace; one aborted later is still applied', async () => {
   const { engine, writer } = await started();
   expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(none('OFFSET_MISMATCH'));
   const given = { base: 0, signal: AbortSignal.abort() };
@@ -42,7 +43,7 @@ test('an append at another base, or that was given up, leaves no trace, and one 
   await engine.close();
 });
 
-test('a writer that is sealed, closed, fenced or deleted says which, to appends and to those who wait for credit', async () => {
+test('a sealed, closed, fenced or deleted writer reports its state to appends and credit waits', async () => {
   const { engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   expect(await writer.seal()).toEqual({ end: 1 });
@@ -57,12 +58,12 @@ test('a writer that is sealed, closed, fenced or deleted says which, to appends 
   await engine.recover('c', { epoch: 2 });
   for (const call of [fenced.append([batch(0)], { base: 0 }), fenced.ready(1)])
     expect(await outcome(call)).toMatchObject({ code: 'FENCED' });
-  // the end is the same, whoever asks
+  // seal returns the same end as the recovery
   expect(await outcome(fenced.seal())).toEqual({ end: 0 });
   const deleted = await create(engine, 'd');
   const behind = outcome(deleted.append([batch(0)], { base: 0 }));
   await engine.delete('d');
-  // it lies in front of the deletion in the log
+  // the append precedes the deletion in the log
   expect(await behind).toEqual({ next: 1 });
   expect(await outcome(deleted.seal())).toMatchObject({ code: 'FENCED' });
   await engine.close();
@@ -90,7 +91,7 @@ test('a recovery of a sealed segment remembers the highest epoch, before and aft
   }
 });
 
-test('a segment is ingested once by one uid, in small and large pieces, also when it was recovered meanwhile', async () => {
+test('ingest is idempotent per uid, with small and large pieces, even after a recovery', async () => {
   const { engine } = await started();
   const pieces = [batch(0, 300 * 1024), batch(1, 10), batch(2, 20)];
   const result = await engine.ingest('i', ingestion, chunks(...pieces));
@@ -114,7 +115,7 @@ test('a segment is ingested once by one uid, in small and large pieces, also whe
   await engine.close();
 });
 
-test('an ingest of batches out of order, or without room, leaves nothing', async () => {
+test('an ingest of unordered batches, or on a full disk, leaves nothing', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs });
@@ -129,7 +130,7 @@ test('an ingest of batches out of order, or without room, leaves nothing', async
   await engine.close();
 });
 
-test('lists what there is by prefix and by pages, whatever else lies in the directory', async () => {
+test('lists segments by prefix and in pages, ignoring unrelated files', async () => {
   const { dir, engine } = await started();
   await create(engine, 'b');
   await engine.ingest('c', ingestion, chunks(batch(0)));
@@ -145,7 +146,7 @@ test('lists what there is by prefix and by pages, whatever else lies in the dire
   await engine.close();
 });
 
-test('what a sealed segment lacks is asked for by name', async () => {
+test('missing parts of a sealed segment are reported', async () => {
   const { dir, engine, writer } = await started();
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await writer.seal();
@@ -153,7 +154,7 @@ test('what a sealed segment lacks is asked for by name', async () => {
   const files = join(dir, 'segments');
   const second = (await open(dir)).engine;
   const reader = await second.openReader('a');
-  // gone after it was opened, not before
+  // truncated after the file was opened
   await reader.read(0, { maxBytes: 1 });
   truncateSync(join(files, 'a.log'), 5000);
   expect(await outcome(reader.read(20, { maxBytes: 100 }))).toMatchObject({ code: 'CORRUPT' });
@@ -169,7 +170,7 @@ test('what a sealed segment lacks is asked for by name', async () => {
   await third.close();
 });
 
-test('headers that are damaged in a sealed log are told of, whoever meets them', async () => {
+test('damaged batch headers in a sealed log are reported by every kind of read', async () => {
   const { dir, engine, writer } = await started();
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await writer.seal();
@@ -190,14 +191,14 @@ test('headers that are damaged in a sealed log are told of, whoever meets them',
   }
 });
 
-test('settings that cannot work are refused before anything is made', async () => {
+test('invalid settings are refused before anything is created', async () => {
   const dir = await temporaryDirectory();
   for (const config of [{ ringBytes: 512 * 1024, walFileBytes: 512 * 1024 }, { ringBytes: 256 * 1024 + 4 }])
     expect(await outcome(open(dir, { config }))).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(readdirSync(dir)).toEqual([]);
 });
 
-test('a directory that cannot be looked at is a failure, and not an empty one', async () => {
+test('an unreadable directory is an error, and is not treated as empty', async () => {
   const dir = await temporaryDirectory();
   await (await open(dir)).engine.close();
   for (const part of [/wal$/, /segments$/]) {
@@ -212,13 +213,13 @@ test('a directory that cannot be looked at is a failure, and not an empty one', 
   await engine.close();
 });
 
-test('what an ingest that did not end has left is swept, with or without its footer', async () => {
+test('the leftovers of an unfinished ingest are removed, with or without its footer', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   await engine.ingest('whole', ingestion, chunks(batch(0)));
   await engine.close();
   const files = join(dir, 'segments');
-  // renamed up to the index; not renamed at all; one beside a whole one
+  // renamed up to the index; not renamed at all; a temporary file next to a complete segment
   for (const name of [
     'half.log',
     'half.index',
@@ -235,7 +236,7 @@ test('what an ingest that did not end has left is swept, with or without its foo
   await second.close();
 });
 
-test('a segment that was deleted and made again is the new one after a crash, wherever its files were', async () => {
+test('a deleted and recreated segment is the new one after a crash, even if the old files reappear', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
@@ -246,7 +247,7 @@ test('a segment that was deleted and made again is the new one after a crash, wh
   const again = await create(second, 'a', 7);
   await again.append([batch(7)], { base: 7 });
   const after = await snapshot(dir);
-  // as if the files had come back: their removal was not on the disk yet
+  // simulates unlinks that had not reached the disk
   for (const name of readdirSync(join(before, 'segments')))
     writeFileSync(join(after, 'segments', name), readFileSync(join(before, 'segments', name)));
   await second.close();
@@ -256,7 +257,7 @@ test('a segment that was deleted and made again is the new one after a crash, wh
   await third.close();
 });
 
-test('a segment that was deleted is gone after a crash, though its files came back', async () => {
+test('a deleted segment stays deleted after a crash, even if its files reappear', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
@@ -274,7 +275,7 @@ test('a segment that was deleted is gone after a crash, though its files came ba
   await third.close();
 });
 
-test('a segment that was recovered and deleted is gone after a crash, though its files came back', async () => {
+test('a recovered and then deleted segment stays deleted after a crash, even if its files reappear', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
@@ -294,7 +295,7 @@ test('a segment that was recovered and deleted is gone after a crash, though its
   await third.close();
 });
 
-test('a head that is damaged, or gone, says so when the state is asked for', async () => {
+test('the state of a recovered segment is readable without its head file', async () => {
   const { dir, engine, writer } = await started({ checkpointBytes: 16 * 1024 });
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await engine.close();
@@ -310,7 +311,7 @@ test('a head that is damaged, or gone, says so when the state is asked for', asy
   await third.close();
 });
 
-test('the highest of several epochs that recovered a sealed segment outlives a crash, and the start after that', async () => {
+test('the highest recovery epoch of a sealed segment survives a crash and the following restart', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
@@ -326,7 +327,7 @@ test('the highest of several epochs that recovered a sealed segment outlives a c
   }
 });
 
-test('what the log says of a segment that is gone is not said of the one that has its name', async () => {
+test('log entries of a deleted segment do not apply to its successor of the same name', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
@@ -347,10 +348,10 @@ test('what the log says of a segment that is gone is not said of the one that ha
   await fourth.close();
 });
 
-test('a sealing that a crash has cut short leaves the data, and a file without a footer is a matter for a person', async () => {
+test('a seal interrupted by a crash keeps the data, and a log without a footer is left to the operator', async () => {
   const { dir, engine, writer } = await started();
   await writer.append([batch(0)], { base: 0 });
-  // what is appended is in its file, and no longer in the log
+  // moves the appended data from the log to the segment's file
   await engine.close();
   const files = join(dir, 'segments');
   expect(readdirSync(files)).toContain('a.log');
@@ -363,7 +364,7 @@ test('a sealing that a crash has cut short leaves the data, and a file without a
   await second.close();
 });
 
-test('whatever is left where the checkpoint is gone or damaged tells that there was something', async () => {
+test('if the checkpoint is missing or damaged, any remaining file makes missing segments count as lost', async () => {
   for (const left of ['checkpoint', 'segments', 'wal']) {
     const { dir, engine } = await started();
     await engine.delete('a');

@@ -35,7 +35,7 @@ function garble(file: string, at: number): void {
 const ignoring: ReplayVisitor = { entry: () => {}, damaged: () => {}, lost: () => {} };
 
 describe('the survey of a log', () => {
-  test('knows each file by its turn, and which of them are needed', async () => {
+  test("finds each file's sequence, and which files are needed", async () => {
     const { dir } = await threeFiles();
     const survey = await surveyWal(nodeFileSystem, dir, 2);
     const file = { generation: 4, zeroedBytes: 8192, present: true };
@@ -54,7 +54,7 @@ describe('the survey of a log', () => {
     });
   });
 
-  test('puts files in the order of their turns, not of their names', async () => {
+  test('orders files by sequence, not by name', async () => {
     const { dir } = await threeFiles();
     copyFileSync(path(dir, 0), path(dir, 9));
     rmSync(path(dir, 0));
@@ -62,7 +62,7 @@ describe('the survey of a log', () => {
     expect(files.map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
   });
 
-  test('of a directory that is not there is empty, of one that cannot be read a failure', async () => {
+  test('is empty for a missing directory, and fails for an unreadable one', async () => {
     const dir = join(await temporaryDirectory(), 'none');
     const empty = { files: [], replay: [], highestSequence: 0, highestGeneration: 0 };
     expect(await surveyWal(nodeFileSystem, dir, 0)).toEqual(empty);
@@ -73,7 +73,7 @@ describe('the survey of a log', () => {
     await expect(surveyWal(broken, dir, 0)).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  test('takes a file with a damaged beginning for what the newest group behind it says', async () => {
+  test('identifies a file with a damaged start by its newest group', async () => {
     const { dir } = await threeFiles();
     for (const name of [0, 1]) garble(path(dir, name), 20);
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
@@ -81,7 +81,7 @@ describe('the survey of a log', () => {
       { path: path(dir, 0), sequence: 1, generation: 4 },
       { path: path(dir, 1), sequence: 2, generation: 4 },
     ]);
-    // behind a group of this turn may lie one of an earlier turn
+    // a group of the current sequence may be followed by one from an earlier use of the file
     const mixed = Buffer.concat([
       Buffer.from('no group'.padEnd(4096, '-')),
       readFileSync(path(dir, 2)).subarray(4096),
@@ -92,7 +92,7 @@ describe('the survey of a log', () => {
     expect(after).toContainEqual({ path: path(dir, 8), sequence: 3, generation: 4 });
   });
 
-  test('takes a file that is empty, prepared or nothing at all for one that is free', async () => {
+  test('treats an empty, prepared or unrecognisable file as free', async () => {
     const dir = await temporaryDirectory();
     writeFileSync(path(dir, 0), '');
     writeFileSync(path(dir, 1), Buffer.concat([encodePrepared(), Buffer.alloc(8180)]));
@@ -107,7 +107,7 @@ describe('the survey of a log', () => {
     expect(needed).toEqual([]);
   });
 
-  test('leaves what a preparation left, and the sweep takes it', async () => {
+  test('ignores an unfinished prepared file, which the sweep removes', async () => {
     const { dir } = await threeFiles();
     writeFileSync(join(dir, '000007.wal.new'), 'x');
     expect((await surveyWal(nodeFileSystem, dir, 0)).files.length).toBe(3);
@@ -117,7 +117,7 @@ describe('the survey of a log', () => {
 });
 
 describe('a replay', () => {
-  test('begins at its place, and ends behind the last entry', async () => {
+  test('starts at the given position, and ends after the last entry', async () => {
     const { dir, ends } = await threeFiles();
     const position = ends[2] ?? 0;
     const { entries, end, torn } = await replayed(dir, { position, sequence: 2, offset: 4096 });
@@ -135,7 +135,7 @@ describe('a replay', () => {
     expect(at).toEqual({ end: ends[3], torn: false });
   });
 
-  test('tells of a file that is gone from the middle', async () => {
+  test('reports a missing file in the middle', async () => {
     const { dir, ends } = await threeFiles();
     rmSync(path(dir, 1));
     const { gap, lost, entries } = await replayed(dir);
@@ -144,16 +144,16 @@ describe('a replay', () => {
     expect(entries.map(({ offset }) => offset)).toEqual([0, 1, 4, 5]);
   });
 
-  test('tells of a file that is gone from the beginning', async () => {
+  test('reports a missing file at the start', async () => {
     const { dir, ends } = await threeFiles();
     rmSync(path(dir, 0));
     expect((await replayed(dir, { position: 0, sequence: 1, offset: 0 })).gap).toEqual({ after: 0, before: 2 });
-    // not when nothing was in it that is asked for
+    // but not if the file held nothing after the start position
     const position = ends[1] ?? 0;
     expect((await replayed(dir, { position, sequence: 1, offset: 8192 })).gap).toBeUndefined();
   });
 
-  test('takes a file that was granted and never begun for an empty one', async () => {
+  test('treats a granted but unused file as empty', async () => {
     const { dir, ends } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const granted: ReplayFile = { path: path(dir, 7), sequence: 4, generation: 4 };
@@ -162,7 +162,7 @@ describe('a replay', () => {
     expect(reads.open).toBe(0);
   });
 
-  test('is not bounded by a next file that is of another turn by now', async () => {
+  test('is not bounded by a next file that now has another sequence', async () => {
     const { dir, ends } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const [first, second] = files;
@@ -175,12 +175,12 @@ describe('a replay', () => {
     expect(result.end).toBe(ends[1]);
   });
 
-  test('of no file at all ends where it begins', async () => {
+  test('of no files ends where it starts', async () => {
     const from = { position: 77, sequence: 3, offset: 0 };
     expect(await replay(new LogReads(nodeFileSystem), [], from, 8192, ignoring)).toEqual({ end: 77, torn: false });
   });
 
-  test('is bounded by what the next file says of this turn only', async () => {
+  test('is bounded only by a next file with the expected sequence', async () => {
     const { dir } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const [stale, file] = files;
@@ -192,14 +192,14 @@ describe('a replay', () => {
     expect(seen).toEqual([2, 3]);
   });
 
-  test('tells of what lies in front of the place where it was told to begin', async () => {
+  test('reports as lost the entries before the file offset where it starts', async () => {
     const { dir, ends } = await threeFiles();
     const { lost, entries } = await replayed(dir, { position: 0, sequence: 1, offset: 4096 });
     expect(lost).toEqual([{ from: 0, to: ends[0] }]);
     expect(entries.map(({ offset }) => offset)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  test('misses no file where one was jumped over, or where a part of one is gone', async () => {
+  test('reports no missing file for a skipped sequence or a truncated file', async () => {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 8192 });
     for (const [name, sequence] of [
@@ -217,7 +217,7 @@ describe('a replay', () => {
     expect([gap, lost]).toEqual([undefined, [{ from: ends[0], to: ends[1] }]]);
   });
 
-  test('goes on where a file is gone and the beginning of the next one is damaged', async () => {
+  test('continues when a file is missing and the start of the next is damaged', async () => {
     const { dir } = await threeFiles();
     rmSync(path(dir, 0));
     garble(path(dir, 1), 20);
@@ -226,7 +226,7 @@ describe('a replay', () => {
     expect(lost.length).toBe(1);
   });
 
-  test('tells when the end of the log was torn, and when it was not', async () => {
+  test('reports whether the end of the log was torn', async () => {
     const { dir, ends } = await threeFiles();
     garble(path(dir, 2), 4096 + 64 + 60);
     expect(await replayed(dir)).toMatchObject({ torn: true, end: ends[4], damaged: [], lost: [] });
@@ -235,7 +235,7 @@ describe('a replay', () => {
     expect(await replayed(whole.dir)).toMatchObject({ torn: false, end: ends[4] });
   });
 
-  test('reads past a damaged header of a group whose entries are whole', async () => {
+  test('reads past a damaged group header if its entries are intact', async () => {
     const { dir, ends } = await threeFiles();
     for (let file = 0; file < 2; file++) garble(path(dir, file), 4096 + 30);
     const { entries, damaged, lost, end } = await replayed(dir);
@@ -243,7 +243,7 @@ describe('a replay', () => {
     expect([damaged, lost, end]).toEqual([[], [], ends[5]]);
   });
 
-  test('names what was damaged in front of what proves it, in another file too', async () => {
+  test('reports damage before a later group that proves it durable, even across files', async () => {
     const { dir, ends } = await threeFiles();
     garble(path(dir, 0), 4096 + 64 + 60);
     garble(path(dir, 1), 64 + 10);
@@ -254,7 +254,7 @@ describe('a replay', () => {
     expect(end).toBe(ends[5]);
   });
 
-  test('tells what is missing up to where it is told to stop', async () => {
+  test('reports missing data up to the stop position', async () => {
     const { dir, ends } = await threeFiles();
     truncateSync(path(dir, 2), 4096);
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
@@ -264,7 +264,7 @@ describe('a replay', () => {
     expect([result, lost]).toEqual([{ end: ends[5], torn: false }, [[ends[4], ends[5]]]]);
   });
 
-  test('takes what has a damaged header and ends in the middle for torn', async () => {
+  test('treats a last group with a damaged header and incomplete entries as torn', async () => {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 32 * 1024 });
     log.use(0, 1);
@@ -280,7 +280,7 @@ describe('a replay', () => {
     expect([torn, end, lost, damaged]).toEqual([true, 2 * size, [], []]);
   });
 
-  test('misses no file behind one with a damaged header, nor in front of one', async () => {
+  test('reports no missing file before or after one with a damaged header', async () => {
     for (const [file, at] of [
       [0, 20],
       [1, 20],
@@ -297,7 +297,7 @@ describe('a replay', () => {
     }
   });
 
-  test('reads past a damaged header to where the next group says that its entries end', async () => {
+  test('reads past a damaged header up to the end that the next group records', async () => {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 32 * 1024 });
     log.use(0, 1);
@@ -310,11 +310,11 @@ describe('a replay', () => {
     expect([entries.map((one) => one.offset), lost, end]).toEqual([[0, 1, 2, 3], [], log.position]);
   });
 
-  test('hands on each body, and where it lies, however large the file', async () => {
+  test('passes on each body and its position, however large the file', async () => {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 6 * 1024 * 1024 });
     log.use(0, 1);
-    // entries lie across the end of what is read at once: some with their header, some with their body
+    // entries straddle the read window, some with their header and some with their body
     for (let at = 0; at < 12; at++) log.group([0, 1, 2, 3].map((one) => entry(one, 4 * at + one, 100_000 + 997 * at)));
     log.close();
     const bytes = readFileSync(path(dir, 0));
@@ -331,7 +331,7 @@ describe('a replay', () => {
     expect(end).toBe(log.position);
   });
 
-  test('sees an entry whose header lies across the end of what was read at once', async () => {
+  test('finds an entry whose header straddles the read window', async () => {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 6 * 1024 * 1024 });
     log.use(0, 1);
@@ -352,7 +352,7 @@ describe('a replay', () => {
     expect([entries.map((one) => one.offset), end]).toEqual([[0, 1, 2, 3], log.position]);
   });
 
-  test('sees nothing of another turn or another generation behind its end, whatever position that names', async () => {
+  test('ignores groups of another sequence or generation after its end, whatever their position', async () => {
     for (const [generation, sequence] of [
       [4, 7],
       [3, 1],

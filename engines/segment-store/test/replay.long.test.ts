@@ -15,7 +15,7 @@ function garble(path: string, at: number): void {
   closeSync(fd);
 }
 
-test('every log reads back as it was written, over files that were used before', async () => {
+test('every log reads back as written, even in reused files', async () => {
   const group = fc.array(fc.record({ number: fc.nat(5), offset: fc.nat(1e6), payloadBytes: fc.nat(3000) }), {
     minLength: 1,
     maxLength: 5,
@@ -25,7 +25,7 @@ test('every log reads back as it was written, over files that were used before',
       const dir = await temporaryDirectory();
       const fileBytes = 32 * 1024;
       const log = new TestLog(dir, { generation: 1, position: 0, fileBytes });
-      // three files in turns: most of what lies in them is of an earlier turn
+      // three files in rotation, so most of their contents are from an earlier use
       for (let turn = 1; turn <= 60; turn++) log.use(turn % 3, turn);
       const written: { readonly end: number; readonly entries: TestEntry[] }[] = [];
       for (const one of groups) {
@@ -35,10 +35,10 @@ test('every log reads back as it was written, over files that were used before',
       log.close();
       const newest = (await replayed(dir)).entries;
       const all = groups.flat();
-      // what is still there is the end of what was written, without a gap and without anything older
+      // what remains is a suffix of what was written, with no gap and nothing older
       expect(newest).toEqual(all.slice(all.length - newest.length));
       expect(newest.length).toBeGreaterThanOrEqual(Math.min(all.length, groups.at(-1)?.length ?? 0));
-      // a later generation that begins in one of the files sees nothing of the old one
+      // a later generation that reuses one of the files sees nothing of the old one
       const next = new TestLog(dir, { generation: 2, position: log.position, fileBytes });
       next.use(cut % 3, 100);
       next.group([entry(9, 9)]);
@@ -50,7 +50,7 @@ test('every log reads back as it was written, over files that were used before',
   );
 });
 
-test('a last group that is cut or garbled at any byte ends the log at its last whole entry, and is never damage', async () => {
+test('a last group truncated or garbled at any byte ends the log at its last intact entry, and is never damage', async () => {
   const dir = await temporaryDirectory();
   const path = join(dir, '000000.wal');
   const log = new TestLog(dir, { generation: 1, position: 0, fileBytes: 16 * 1024 });
@@ -84,7 +84,7 @@ test('a last group that is cut or garbled at any byte ends the log at its last w
     }
 });
 
-test('damage below a proven end is always told: whose it is when the entry still says so, else that nobody knows', async () => {
+test('damage below a proven end is always reported, with its segment if the entry header is intact', async () => {
   const dir = await temporaryDirectory();
   const path = join(dir, '000000.wal');
   const log = new TestLog(dir, { generation: 1, position: 0, fileBytes: 16 * 1024 });
@@ -100,11 +100,11 @@ test('damage below a proven end is always told: whose it is when the entry still
     garble(path, hit.offset + at);
     const { entries, damaged, lost } = await replayed(dir);
     const name = `byte ${at}`;
-    // the last group is whole, and read whatever happened in front of it
+    // the last group is intact, and is read whatever happened before it
     expect(entries.at(-1), name).toEqual(entry(1, 2));
     const inEntry = at < 64 ? -1 : (at - 64) % size;
     if (inEntry < 0 || inEntry >= 48 + 101) {
-      // the header of a group says nothing that its entries and the next one do not; padding says nothing at all
+      // a group header is redundant with its entries and the next header, and padding carries no information
       expect([entries.length, damaged, lost], name).toEqual([6, [], []]);
     } else if (inEntry >= 48) {
       expect(damaged, name).toEqual([entry(Math.floor((at - 64) / size) + 1, 1)]);
@@ -113,7 +113,7 @@ test('damage below a proven end is always told: whose it is when the entry still
   }
 });
 
-test('a group that is missing as a whole is damage when the next file proves it', async () => {
+test('an entirely missing group is damage when the next file proves that it existed', async () => {
   const dir = await temporaryDirectory();
   const log = new TestLog(dir, { generation: 1, position: 0, fileBytes: 8192 });
   for (let file = 0; file < 3; file++) log.use(file, file + 1);
@@ -128,7 +128,7 @@ test('a group that is missing as a whole is damage when the next file proves it'
   expect(lost).toHaveLength(1);
 });
 
-test('what a new file declares void is not applied, whole as it may be', async () => {
+test('entries that a new file declares void are not applied, even if intact', async () => {
   const dir = await temporaryDirectory();
   const first = new TestLog(dir, { generation: 1, position: 0 });
   first.use(0, 1);

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { CONTROL } from '../src/wal/channel.ts';
 import { type Progress, Ring } from '../src/wal/ring.ts';
 
-const load = Atomics.load as (ints: Int32Array, index: number) => number; // of all there are, the one used here
+const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
 
 function begin(bytes: number, mostBytes?: number) {
   const ring = new Ring(bytes, mostBytes);
@@ -26,7 +26,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-test('what is written lies behind what was written before, and goes on at the front behind the end', () => {
+test('writes are consecutive, and wrap around at the end', () => {
   const { ring, memory } = begin(10);
   ring.write(Buffer.from('abcd'));
   ring.skip(2);
@@ -37,7 +37,7 @@ test('what is written lies behind what was written before, and goes on at the fr
   expect(memory.toString('latin1')).toBe('ijcd\0\0efgh');
   expect([ring.free, ring.mark()]).toEqual([2, { published: 12, ringOffset: 2 }]);
   ring.consumed(0);
-  // one that ends where the ring does
+  // this write ends exactly at the end of the ring
   ring.write(Buffer.from('klmnopqr'));
   expect(memory.toString('latin1')).toBe('ijklmnopqr');
   expect(ring.mark()).toEqual({ published: 20, ringOffset: 0 });
@@ -45,7 +45,7 @@ test('what is written lies behind what was written before, and goes on at the fr
   expect(memory.toString('latin1')).toBe('sjklmnopqr');
 });
 
-test('a large piece is whole wherever it begins, here and where it came from', () => {
+test('a large write is intact at any source and destination alignment', () => {
   const { ring, memory } = begin(200_000);
   const source = Buffer.from(Uint8Array.from({ length: 150_010 }, (_, at) => at % 251));
   for (let start = 0; start < 10; start++) {
@@ -57,7 +57,7 @@ test('a large piece is whole wherever it begins, here and where it came from', (
   }
 });
 
-test('it grows for what is larger than it usually holds, once it is empty, and tells the worker', () => {
+test('the ring grows for an oversized entry once it is empty, and notifies the worker', () => {
   const { ring, ints, memory } = begin(10, 16);
   ring.write(Buffer.from('abcdefgh'));
   expect([ring.fits(2), ring.fits(3), ring.fits(12)]).toEqual([true, false, false]);
@@ -69,14 +69,14 @@ test('it grows for what is larger than it usually holds, once it is empty, and t
   expect([ring.free, ring.mark().ringOffset]).toEqual([4, 4]);
 });
 
-test('what is published is seen by the worker, which wakes up, or does not fall asleep', () => {
+test('published data wakes the worker, or keeps it from sleeping', () => {
   const { ring, ints, asleep } = begin(100);
   ring.write(Buffer.from('abc'));
   expect(ints[CONTROL.published]).toBe(0);
   const before = ints[CONTROL.wake];
   ring.publish();
   expect(ints[CONTROL.published]).toBe(3);
-  // it is just about to sleep on this
+  // the worker may be about to wait on the old value
   expect(ints[CONTROL.wake]).not.toBe(before);
   asleep();
   ring.write(Buffer.from('d'));
@@ -84,14 +84,14 @@ test('what is published is seen by the worker, which wakes up, or does not fall 
   expect([ints[CONTROL.published], woken]).toEqual([4, 1]);
 });
 
-test('mail wakes the worker, and it can tell that there is some', () => {
+test('mail wakes the worker, and increments the mail counter', () => {
   const { ring, ints, asleep } = begin(100);
   asleep();
   ring.mailSent();
   expect([ints[CONTROL.mail], ints[CONTROL.wake], woken]).toEqual([1, 1, 1]);
 });
 
-test('the worker is only waited upon early when it sleeps and there is much', () => {
+test('an early publish is wanted only when the worker sleeps and much data is pending', () => {
   const { ring, ints, asleep } = begin(1024 * 1024);
   const much = 64 * 1024;
   ring.skip(much);
@@ -108,7 +108,7 @@ test('the worker is only waited upon early when it sleeps and there is much', ()
   expect(ring.isWaitedFor).toBe(false);
 });
 
-test('a look at the ring while the worker changes the counters sees nothing', async () => {
+test('a poll sees nothing while the worker is updating the counters', async () => {
   const { ring, ints, progress } = begin(1000);
   expect(ring.look(progress)).toBe(false);
   ints[CONTROL.turn] = 1;
@@ -120,13 +120,13 @@ test('a look at the ring while the worker changes the counters sees nothing', as
   expect(ring.look(progress)).toBe(false);
 });
 
-test('a look during which the counters have changed sees nothing, and the next one sees all', () => {
+test('a poll during which the counters change sees nothing, and the next sees everything', () => {
   const { ring, ints, progress } = begin(1000);
   ring.skip(50);
   ints.set([2, 30, 4, 4096], CONTROL.turn);
   let late = true;
   vi.spyOn(Atomics, 'load').mockImplementation(((_: Int32Array, index: number): number => {
-    // the worker has begun and ended a group between two of its looks
+    // the worker completes a group between two loads
     if (late && index === CONTROL.sequence) {
       late = false;
       ints.set([4, 50, 5, 8192], CONTROL.turn);

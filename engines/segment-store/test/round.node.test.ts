@@ -2,7 +2,7 @@ import { type FileSystem, nodeFileSystem } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { batch, create, open, readAll, STATE, temporaryDirectory } from './harness.ts';
 
-test('what was appended is read, before and after the segment is sealed, and after a restart', async () => {
+test('appended data can be read before and after sealing, and after a restart', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writer = await create(engine, 'a', 10);
@@ -40,7 +40,7 @@ test('a segment that was open when the engine was closed is recovered to its end
   await again.engine.close();
 });
 
-test('a segment that is made again under its name keeps what it gets, though a checkpoint was at its files when the first one was deleted', async () => {
+test('a recreated segment keeps its data, even if its predecessor was deleted while being checkpointed', async () => {
   const dir = await temporaryDirectory();
   let goOn = (): void => {};
   const gate = new Promise<void>((resolve) => {
@@ -64,7 +64,7 @@ test('a segment that is made again under its name keeps what it gets, though a c
   const first = await create(engine, 'a');
   await first.append([batch(0)], { base: 0 });
   await first.seal();
-  // as much as makes a round of checkpoints begin
+  // enough data to trigger a checkpoint round
   const other = await create(engine, 'other');
   for (let i = 0; i < 70; i++) await other.append([batch(i, 10_000)], { base: i });
   await reached;

@@ -1,6 +1,6 @@
 import type { SyncFileSystem } from '@robustmq/core';
 
-/** A worker gets its file system from a module: this one gives it the object that the test holds. */
+/** A worker loads its file system from a module. This one returns the object that the test passes in. */
 export function createSyncFileSystem(disk: SyncFileSystem): SyncFileSystem {
   return disk;
 }
@@ -11,11 +11,11 @@ export interface Written {
   readonly bytes: Buffer;
 }
 
-/** Files in memory, and failures where the test wants them. */
+/** An in-memory file system with scripted failures. */
 export class ScriptedDisk implements SyncFileSystem {
   readonly files: Map<string, Buffer> = new Map();
   readonly calls: string[] = [];
-  /** Asked before each call, with its name and path: what it gives back is thrown. */
+  /** Called before each operation with its name and path; a returned value is thrown. */
   fault: (call: string, path: string) => unknown = () => undefined;
   #fds: string[] = [];
 

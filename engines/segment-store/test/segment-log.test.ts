@@ -24,7 +24,7 @@ interface Stored {
 }
 
 /**
- * Holes between batches, batches of several records, times in no order, and sizes up to more than one step of a scan.
+ * Test data by seed: offset gaps, multi-record batches, unordered timestamps, and a batch larger than one scan step.
  */
 const made = new Map<number, readonly Stored[]>();
 function stored(seed: number): readonly Stored[] {
@@ -53,7 +53,7 @@ function make(seed: number): Stored[] {
 
 const fileOf = (batches: readonly Stored[]): Buffer => Buffer.concat(batches.map(({ bytes }) => bytes));
 
-/** A log all of which is in its file, and its index, too; each read of a file is noted. */
+/** A log stored entirely in its file, with its index. Every file read is recorded. */
 function world(batches: readonly Stored[], { end = batches.at(-1)?.next ?? BASE, file = fileOf(batches) } = {}) {
   const whole = new SparseIndex(INTERVAL);
   for (const { base, position, timestamp } of batches) whole.add(base, position, timestamp);
@@ -73,7 +73,7 @@ function world(batches: readonly Stored[], { end = batches.at(-1)?.next ?? BASE,
           if (position >= bytes.length) return 0;
           return bytes.copy(into, at, position, Math.min(bytes.length, position + length));
         },
-      } as unknown as FileHandle); // nothing else of it is used
+      } as unknown as FileHandle); // only `read` is used
     },
   } as FileCache;
   const bytes = files.get(LOG)?.length ?? 0;
@@ -89,12 +89,12 @@ function world(batches: readonly Stored[], { end = batches.at(-1)?.next ?? BASE,
 const SEEDS = [1, 2, 3];
 
 describe('a segment in its file', () => {
-  test.each(SEEDS)('gives from every offset what lies there, in whole batches: seed %i', async (seed) => {
+  test.each(SEEDS)('returns whole batches from every offset: seed %i', async (seed) => {
     const batches = stored(seed);
     const end = (batches.at(-1)?.next ?? 0) + 3;
     const file = fileOf(batches);
     for (let from = BASE; from <= end + 1; from++) {
-      // a new one each time: where the last read ended helps no other
+      // a new log each time, so that no cached read position helps
       const { log } = world(batches, { end, file });
       for (const maxBytes of [1, 5000, 1 << 20]) {
         const read = await world(batches, { end, file }).log.read(from, maxBytes);
@@ -116,7 +116,7 @@ describe('a segment in its file', () => {
     }
   });
 
-  test.each(SEEDS)('finds the first batch at or after every time: seed %i', async (seed) => {
+  test.each(SEEDS)('finds the first batch at or after every timestamp: seed %i', async (seed) => {
     const batches = stored(seed);
     const file = fileOf(batches);
     for (let timestamp = -1; timestamp <= 1001; timestamp += 7) {
@@ -127,7 +127,7 @@ describe('a segment in its file', () => {
     expect(await world(batches).log.offsetForTimestamp(most)).toBe(batches.find((one) => one.timestamp === most)?.base);
   });
 
-  test('knows without a read that no batch is so late, and that an empty segment has none', async () => {
+  test('needs no read for a timestamp after the last batch, or for an empty segment', async () => {
     const batches = stored(1);
     const { log, reads } = world(batches);
     expect(await log.offsetForTimestamp(5000)).toBeUndefined();
@@ -140,7 +140,7 @@ describe('a segment in its file', () => {
   });
 
   test.each([0, 1, 2, 3, 4])(
-    'goes on where one of the last four reads ended, without looking for it: %i',
+    'resumes without a search where one of the last four reads ended: %i',
     async (which) => {
       const batches = stored(2);
       const { log, reads } = world(batches);
@@ -155,12 +155,12 @@ describe('a segment in its file', () => {
       const { next = 0, position = 0 } = ends[which] ?? {};
       await log.read(next, 1);
       expect(reads.length).toBeGreaterThan(0);
-      // the batch behind it may be larger than its header, which was asked for: one read, and one more of all of it
+      // the next batch may be larger than the header that is read first, so there can be two reads
       expect(reads.every((read) => read.startsWith(`log ${position} `))).toBe(which > 0);
     },
   );
 
-  test('looks at few bytes in front of what it looks for', async () => {
+  test('scans few bytes before the target', async () => {
     const batches = stored(3);
     const last = batches.at(-1);
     const { log, reads } = world(batches);
@@ -171,12 +171,12 @@ describe('a segment in its file', () => {
 });
 
 /**
- * The first `inFile` batches in the file, those up to `inLog` in a file of the log, four at a time, and the others in
+ * Puts the first `inFile` batches in the file, those up to `inLog` in a log file, four per entry, and the rest in
  * memory.
  */
 function spread(batches: readonly Stored[], inFile: number, inLog: number, end = batches.at(-1)?.next ?? BASE) {
   const { log, files } = world(batches.slice(0, inFile));
-  // no file before anything is in it
+  // the file does not exist until something is written to it
   if (inFile === 0) files.delete(LOG);
   const logged = Buffer.concat([Buffer.alloc(1000), ...batches.slice(inFile, inLog).map(({ bytes }) => bytes)]);
   const state = { beforeRead: async (): Promise<void> => {} };
@@ -187,7 +187,7 @@ function spread(batches: readonly Stored[], inFile: number, inLog: number, end =
       await state.beforeRead();
       return logged.copy(into, at, position, position + length);
     },
-  } as unknown as LogFile; // nothing else of it is used
+  } as unknown as LogFile; // only these methods are used
   let place = 1000;
   for (let at = inFile; at < inLog; at += 4) {
     const bytes = Buffer.concat(batches.slice(at, Math.min(inLog, at + 4)).map((one) => one.bytes));
@@ -196,7 +196,7 @@ function spread(batches: readonly Stored[], inFile: number, inLog: number, end =
   }
   for (const { bytes, next } of batches.slice(inLog)) log.commit([bytes], next);
   log.end = end;
-  /** Writes so much of what lies in the log to the file, after which somebody else may have its place in the log. */
+  /** Moves this many bytes from the log to the file, then overwrites them in the log, as reuse would. */
   const move = async (bytes: number): Promise<void> => {
     const { beforeRead } = state;
     state.beforeRead = async () => {};
@@ -236,7 +236,7 @@ describe('a segment in its file, in the log, and in memory', () => {
     expect(log.index.entries).toEqual(world(batches).whole.entries);
     for (const one of batches)
       for (const maxBytes of [1, 9000, 1 << 20]) {
-        // one that no read has been at before, and one that goes on
+        // both a fresh log and one that continues from earlier reads
         for (const of of batches.indexOf(one) % 7 === 0 ? [spread(batches, inFile, inLog).log, log] : [log]) {
           const { bytes, next } = await of.read(one.base, maxBytes);
           expect(all.subarray(one.position, one.position + bytes.length).equals(bytes)).toBe(true);
@@ -250,7 +250,7 @@ describe('a segment in its file, in the log, and in memory', () => {
   });
 
   test.each([1, 2, 5, 1000])(
-    'is read whole though the log is written to the file meanwhile, in %i turns',
+    'is read completely while the log is copied to the file in %i steps',
     async (turns) => {
       const batches = stored(3);
       const all = Buffer.concat(batches.map(({ bytes }) => bytes));
@@ -269,7 +269,7 @@ describe('a segment in its file, in the log, and in memory', () => {
   );
 });
 
-test('where the last read ended, a hole that reaches the end is nothing to read', async () => {
+test('a sequential read into a trailing gap returns no data', async () => {
   const batches = stored(1);
   const last = batches.at(-1);
   if (last === undefined) throw new Error('there are some');
@@ -279,7 +279,7 @@ test('where the last read ended, a hole that reaches the end is nothing to read'
 });
 
 describe('the index of a segment', () => {
-  test('is read once, for all that ask at the same time', async () => {
+  test('is loaded once for concurrent callers', async () => {
     const batches = stored(1);
     const { log, reads, whole } = world(batches);
     await Promise.all([log.loadIndex(), log.loadIndex(), log.offsetForTimestamp(500)]);
@@ -294,7 +294,7 @@ describe('the index of a segment', () => {
     ['is gone', () => undefined],
     ['is cut', (bytes: Buffer) => bytes.subarray(0, -1)],
     ['is damaged', (bytes: Buffer) => bytes.map((byte, at) => (at === 40 ? byte ^ 1 : byte))],
-  ])('is made again from the log when it %s, and saved again from its beginning', async (_, change) => {
+  ])('is rebuilt from the log when it %s, and saved again from the start', async (_, change) => {
     const { log, files, whole } = world(stored(1));
     const changed = change(files.get(INDEX) ?? Buffer.alloc(0));
     if (changed === undefined) files.delete(INDEX);
@@ -305,7 +305,7 @@ describe('the index of a segment', () => {
     expect(log.indexSaved).toBe(0);
   });
 
-  test('is asked for again after it could not be had', async () => {
+  test('is loaded again after a failure', async () => {
     const { log, files, whole } = world(stored(1));
     const bytes = files.get(LOG) ?? Buffer.alloc(0);
     files.delete(INDEX);
@@ -316,7 +316,7 @@ describe('the index of a segment', () => {
     expect(log.index.entries).toEqual(whole.entries);
   });
 
-  test('is made again as far as it was saved only: what came since is in memory', async () => {
+  test('is rebuilt only for the saved part, because later entries are in memory', async () => {
     const batches = stored(2);
     const { log, files } = world(batches.slice(0, 40));
     for (const { bytes, next } of batches.slice(40)) log.commit([bytes], next);
@@ -326,7 +326,7 @@ describe('the index of a segment', () => {
   });
 });
 
-describe('a file that somebody else has changed', () => {
+describe('an externally modified file', () => {
   const lost = async (change: (files: Map<string, Buffer>, log: SegmentLog) => void, from = BASE + 60) => {
     const { log, files } = world(stored(1));
     change(files, log);
@@ -336,7 +336,7 @@ describe('a file that somebody else has changed', () => {
     );
   };
 
-  test('is told when it is gone, unless the segment was deleted', async () => {
+  test('is reported as lost when missing, unless the segment was deleted', async () => {
     expect(await lost((files) => files.delete(LOG))).toMatchObject({
       code: 'SEGMENT_LOST',
       where: expect.stringContaining(LOG),
@@ -355,7 +355,7 @@ describe('a file that somebody else has changed', () => {
     ).toMatchObject({ code: 'SEGMENT_UNKNOWN' });
   });
 
-  test('is told when it is shorter, with the byte up to which it was read', async () => {
+  test('is reported when truncated, with the expected byte position', async () => {
     const { log, files } = world(stored(1));
     files.set(LOG, (files.get(LOG) ?? Buffer.alloc(0)).subarray(0, 70));
     await expect(log.read(BASE, 100)).rejects.toMatchObject({
@@ -364,7 +364,7 @@ describe('a file that somebody else has changed', () => {
     });
   });
 
-  test('is told when a read fails, as the disk says it', async () => {
+  test("passes on the disk's error when a read fails", async () => {
     const broken = { with: () => Promise.reject(Object.assign(new Error('i/o'), { code: 'EIO' })) };
     const index = new SparseIndex(INTERVAL);
     const log = new SegmentLog('a', paths, broken as unknown as FileCache, { base: BASE, end: 20, bytes: 500, index });
@@ -374,7 +374,7 @@ describe('a file that somebody else has changed', () => {
   test.each([
     ['smaller than a header', () => HEADER_BYTES - 13],
     ['larger than what is left', (left: number) => left - 12 + 1],
-  ])('is told when the length of a batch is %s, where it is read and where it is stepped over', async (_, length) => {
+  ])('is reported when a batch length is %s, both when reading and when skipping the batch', async (_, length) => {
     const batches = stored(1);
     for (const at of [0, 25]) {
       const one = batches[at];
@@ -388,7 +388,7 @@ describe('a file that somebody else has changed', () => {
         message: expect.stringContaining(`Expected a batch at byte ${one.position}, but found none`),
       };
       expect(await lost(garble, one.base)).toMatchObject(what);
-      // in the middle of what lies between two entries of the index
+      // between two index entries
       const { log, files } = world(batches);
       garble(files);
       files.delete(INDEX);
@@ -396,7 +396,7 @@ describe('a file that somebody else has changed', () => {
     }
   });
 
-  test('is told when less than a header is left at its end', async () => {
+  test('is reported when it ends with less than a header', async () => {
     const batches = stored(1);
     const last = batches.at(-1);
     if (last === undefined) throw new Error('there are some');
@@ -418,14 +418,14 @@ describe('a file that somebody else has changed', () => {
     await expect(log.read(last.next, 100)).rejects.toMatchObject(what);
   });
 
-  test('is not told of a last batch that is as small as can be', async () => {
+  test('is not suspected for a last batch of minimum size', async () => {
     const [first, small] = [batch(BASE, 300), batch(BASE + 1, 0)];
     const stored = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: first, position: 0 },
       { base: BASE + 1, next: BASE + 2, timestamp: 1001 + BASE, bytes: small, position: first.length },
     ];
     expect((await world(stored).log.read(BASE + 1, 1)).bytes).toEqual(small);
-    // as the first of what a step reads
+    // as the first batch of a scan step
     const cut = 64 * 1024 - 61;
     const large = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: batch(BASE, cut), position: 0 },
@@ -434,7 +434,7 @@ describe('a file that somebody else has changed', () => {
     expect((await world(large).log.read(BASE + 1, 1)).bytes).toEqual(small);
   });
 
-  test('is not told of batches of the smallest and the largest size', async () => {
+  test('is not suspected for batches of the smallest and largest possible size', async () => {
     const [small, last] = [batch(BASE, 0), batch(BASE + 1, 300)];
     const stored = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: small, position: 0 },

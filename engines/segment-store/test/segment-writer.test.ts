@@ -30,7 +30,7 @@ function begin() {
   };
   const may = { hasRoom: true, full: false, admit: true, dead: undefined as StorageError | undefined };
   const wait = { room: undefined as Promise<void> | undefined, writeBack: undefined as Promise<void> | undefined };
-  // all that a writer asks of them
+  // stubs with only the members that a writer uses
   const wal = {
     get dead() {
       return may.dead;
@@ -78,7 +78,7 @@ test('an append is committed when it is on the disk, and not before', async () =
   expect([table.dirtyCount, asked.committed, segment.log.bytes]).toEqual([1, 1, 152]);
 });
 
-test('an append that fails fails its writer, and all that comes after is refused for that', async () => {
+test('a failed append fails its writer, which refuses all later calls with that cause', async () => {
   const { asked, append, writer } = begin();
   const first = append(5);
   asked.appends[0]?.pending.failed(broken);
@@ -89,7 +89,7 @@ test('an append that fails fails its writer, and all that comes after is refused
   expect(asked.appends.length).toBe(1);
 });
 
-test('an append that gets to the disk after its writer has failed is applied, and acknowledged only if that was a takeover', async () => {
+test('an append that becomes durable after its writer failed is applied, but acknowledged only after a takeover', async () => {
   for (const [failure, settled] of [
     [broken, broken],
     [undefined, { next: 6 }],
@@ -103,7 +103,7 @@ test('an append that gets to the disk after its writer has failed is applied, an
   }
 });
 
-test('an append that gets to the disk behind the deletion of its segment is not applied', async () => {
+test("an append that becomes durable after its segment's deletion is not applied", async () => {
   for (const failure of [undefined, broken]) {
     const { segment, asked, append } = begin();
     const appended = append(5);
@@ -115,7 +115,7 @@ test('an append that gets to the disk behind the deletion of its segment is not 
   }
 });
 
-test('where the log cannot be written any more nothing is taken', async () => {
+test('nothing is accepted once the log is dead', async () => {
   const { asked, may, append, writer } = begin();
   may.dead = broken;
   expect(await append(5)).toMatchObject({ ...none('WRITER_FAILED'), cause: broken });
@@ -124,7 +124,7 @@ test('where the log cannot be written any more nothing is taken', async () => {
   expect([asked.appends, asked.seals]).toEqual([[], []]);
 });
 
-test('without room nothing is taken, and what was refused leaves no trace', async () => {
+test('nothing is accepted without capacity, and a refused append leaves no trace', async () => {
   const { asked, may, append, writer } = begin();
   may.hasRoom = false;
   expect(await append(5)).toMatchObject(none('BACKPRESSURE'));
@@ -140,7 +140,7 @@ test('without room nothing is taken, and what was refused leaves no trace', asyn
   expect(asked.appends.length).toBe(1);
 });
 
-test('credit is a promise for one append, kept unless the ring itself is full', async () => {
+test('credit guarantees one append, unless the ring itself is full', async () => {
   const { asked, may, wait, append, writer } = begin();
   expect(writer.ready(1)).toBeUndefined();
   let free = (): void => {};
@@ -155,7 +155,7 @@ test('credit is a promise for one append, kept unless the ring itself is full', 
   });
   free();
   await new Promise((resolve) => setImmediate(resolve));
-  // there is room behind the log, and none in it
+  // write-back has capacity, but the log does not
   expect(told).toEqual([]);
   room();
   await ready;
@@ -170,7 +170,7 @@ test('credit is a promise for one append, kept unless the ring itself is full', 
   expect(await append(6)).toMatchObject(none('BACKPRESSURE'));
 });
 
-test('credit that comes when the writer has failed is none', async () => {
+test('a wait for credit fails if the writer failed meanwhile', async () => {
   const { segment, wait, writer } = begin();
   wait.room = Promise.resolve();
   const ready = writer.ready(1);
@@ -178,7 +178,7 @@ test('credit that comes when the writer has failed is none', async () => {
   await expect(ready).rejects.toMatchObject(none('WRITER_FAILED'));
 });
 
-test('a flush waits when something is on its way', async () => {
+test('a flush waits only when appends are in flight', async () => {
   const { asked, append, writer } = begin();
   await writer.flush();
   expect(asked.flushes).toBe(0);
@@ -190,7 +190,7 @@ test('a flush waits when something is on its way', async () => {
   expect(asked.flushes).toBe(1);
 });
 
-test('a segment is sealed behind what is on its way, once that is on the disk', async () => {
+test('a seal follows in-flight appends, and completes once it is durable', async () => {
   const { segment, table, asked, append, writer } = begin();
   void append(5);
   const sealed = writer.seal();
@@ -204,7 +204,7 @@ test('a segment is sealed behind what is on its way, once that is on the disk', 
   expect([segment.sealed, table.dirtyCount]).toEqual([true, 1]);
 });
 
-test('a seal that fails fails the writer: nobody knows whether it is in the log', async () => {
+test('a failed seal fails the writer, because its outcome is unknown', async () => {
   const { segment, asked, append, writer } = begin();
   asked.sealFails = broken;
   await expect(writer.seal()).rejects.toBe(broken);

@@ -2,7 +2,7 @@ import { nodeFileSystem } from '@robustmq/core';
 import { expect, test } from 'vitest';
 import { batch, create, open, temporaryDirectory } from './harness.ts';
 
-test('every append settles, in order, however the threads run', async () => {
+test('every append settles in order, whatever the thread timing', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const writer = await create(engine, 'a');
@@ -17,7 +17,7 @@ test('every append settles, in order, however the threads run', async () => {
       await writer.ready(bytes);
       appends.push(writer.append([batch(at, bytes - 100)], { base: at }).then(() => settled.push(at)));
     }
-    // the main thread is away while the other one writes, looks around and falls asleep; now long, now not at all
+    // block the main thread for varying times while the worker writes, polls and sleeps
     if (round % 3 === 0) for (const until = performance.now() + (round % 7) / 2; performance.now() < until; );
     if (round % 2 === 0) await Promise.all(appends);
     else if (round % 5 === 0) await new Promise((resolve) => setImmediate(resolve));
@@ -28,7 +28,7 @@ test('every append settles, in order, however the threads run', async () => {
   await engine.close();
 });
 
-test('the event loop has its turn while thousands of appends settle', async () => {
+test('the event loop keeps running while thousands of appends settle', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config: { ringBytes: 4 * 1024 * 1024, walFileBytes: 8 * 1024 * 1024 } });
   const writer = await create(engine, 'a');
@@ -47,7 +47,7 @@ test('the event loop has its turn while thousands of appends settle', async () =
   await engine.close();
 });
 
-test('an append that is overtaken by a close is acknowledged or in doubt, never said to be none', async () => {
+test('an append overtaken by a close is acknowledged or has an unknown outcome, never outcome none', async () => {
   for (let round = 0; round < 4; round++) {
     const dir = await temporaryDirectory();
     const { engine } = await open(dir);

@@ -1,12 +1,12 @@
-/** Core's checkpoints: in the log, in the store's own checkpoint, in a file. */
+/** Tests core's checkpoints, which are stored in the log, in the store's own checkpoint, or in a file. */
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { batch, create, open, snapshot, temporaryDirectory } from './harness.ts';
 
 /**
- * A segment with a checkpoint, then as much in others as has the log written again from its beginning; the process is
- * killed.
+ * Writes a segment with a checkpoint, then `logBytes` to another segment so that log files can be reused, and simulates
+ * a kill.
  */
 async function killedAfter(logBytes, stateBytes) {
   const dir = await temporaryDirectory();
@@ -42,13 +42,13 @@ test.each([
   }
 });
 
-test('without the file of its checkpoint a segment is recovered all the same', async () => {
+test('a segment is recovered even if its checkpoint file is damaged', async () => {
   const { copy } = await killedAfter(8_000_000, 100_000);
   await writeFile(join(copy, 'segments', 'kept.snapshot'), 'damaged');
   expect(await recovered(copy)).toEqual({ end: 3 });
 });
 
-test('nothing of a checkpoint is left of a segment that was sealed, or deleted', async () => {
+test('sealing or deleting a segment removes its checkpoint', async () => {
   const { copy } = await killedAfter(8_000_000, 100_000);
   const { engine } = await open(copy);
   await engine.recover('kept', { epoch: 2 });

@@ -43,13 +43,13 @@ const flipped = (bytes: Buffer, at: number): Buffer => {
   return copy;
 };
 
-/** A file system on which every file fails in this way. */
+/** A file system on which every open fails with this code. */
 function failing(code: string) {
   return { ...new MemoryDisk().fs, open: () => Promise.reject(coded(code)) };
 }
 
-describe('what the files of a segment hold', () => {
-  test('the footer, whole or not at all', async () => {
+describe("a segment's files hold", () => {
+  test('the footer, which is either intact or an error', async () => {
     expect(await readFooter(world({ 'a.footer': FOOTER }).fs, paths, 'a')).toEqual(FACTS);
     expect(await readFooter(world().fs, paths, 'a')).toBeUndefined();
     for (const bytes of [flipped(FOOTER, 40), FOOTER.subarray(0, 127), Buffer.alloc(0)])
@@ -61,7 +61,7 @@ describe('what the files of a segment hold', () => {
     await expect(readFooter(failing('EIO'), paths, 'a')).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  test('uid and state: in the footer, else in the head, and never in what is damaged', async () => {
+  test('the uid and state, in the footer or else the head, and never read from a damaged file', async () => {
     const head = encodeDescriptor({ ...FACTS, sealed: false }, '', Buffer.from('of the head'));
     const bodies = { 'a.footer': FOOTER, 'b.head': head, 'c.footer': FOOTER, 'c.head': head };
     const { fs } = world(bodies);
@@ -69,7 +69,7 @@ describe('what the files of a segment hold', () => {
     expect((await stateOf(fs, paths, 'b')).toString()).toBe('of the head');
     expect((await stateOf(fs, paths, 'c')).toString()).toBe('a fold');
     await expect(bodyOf(fs, paths, 'd')).rejects.toMatchObject({ code: 'SEGMENT_LOST', where: 'segment d' });
-    // in its fields, and in what lies behind them
+    // damage in the fields, and in the body after them
     for (const at of [40, FOOTER.length - 1])
       for (const kind of ['footer', 'head'])
         await expect(stateOf(world({ [`a.${kind}`]: flipped(FOOTER, at) }).fs, paths, 'a')).rejects.toMatchObject({
@@ -79,7 +79,7 @@ describe('what the files of a segment hold', () => {
     await expect(stateOf(failing('EACCES'), paths, 'a')).rejects.toMatchObject({ code: 'EACCES' });
   });
 
-  test('the log, as long as the footer says', async () => {
+  test('the log, at least as long as the footer says', async () => {
     const disk = world({ 'a.log': Buffer.alloc(500) });
     await checkLog(disk.fs, paths, 'a', 500);
     await checkLog(disk.fs, paths, 'a', 499);
@@ -91,13 +91,13 @@ describe('what the files of a segment hold', () => {
       code: 'SEGMENT_LOST',
       where: 'segment b, /r/segments/b.log',
     });
-    // nothing in it: it may have none
+    // an empty segment may have no log file
     await checkLog(disk.fs, paths, 'b', 0);
     expect(disk.openHandles).toBe(0);
     await expect(checkLog(failing('EIO'), paths, 'a', 1)).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  test('a file is there, or is not, or nobody can say', async () => {
+  test('nothing if missing, which is distinguished from an I/O error', async () => {
     const disk = world({ 'a.log': Buffer.alloc(1) });
     expect(await exists(disk.fs, '/r/segments/a.log')).toBe(true);
     expect(await exists(disk.fs, '/r/segments/b.log')).toBe(false);
@@ -106,8 +106,8 @@ describe('what the files of a segment hold', () => {
   });
 });
 
-describe('a segment that is sealed', () => {
-  test('has in its footer what it has in memory, and is made of that again', async () => {
+describe('a sealed segment', () => {
+  test('round-trips through its footer', async () => {
     const disk = world();
     const cache = new FileCache(disk.fs, 4);
     const log = new SegmentLog('a', paths, cache, { base: 10, end: 10, bytes: 0, index: new SparseIndex(300) });
@@ -152,14 +152,14 @@ describe('a segment that is sealed', () => {
       lastPosition: index.lastPosition,
       maxTimestamp: 1019,
     });
-    // written again with another epoch it says the same but for that
+    // rewriting the footer with another epoch changes nothing else
     again.fencedEpoch = 8;
     disk.files.set(paths.of('a', 'footer'), footerOf(again, again.state ?? Buffer.alloc(0)));
     expect(await readFooter(disk.fs, paths, 'a')).toEqual({ ...footer, fencedEpoch: 8 });
     expect((await bodyOf(disk.fs, paths, 'a')).uid).toBe('a uid');
   });
 
-  test('is read from its files when somebody asks, and not before', async () => {
+  test('is read from its files lazily', async () => {
     const disk = world();
     const bytes = Buffer.concat([batch(10), batch(11)]);
     const facts = { ...FACTS, end: 12, bytes: bytes.length, indexCount: 0, lastIndexed: 0 };
@@ -169,7 +169,7 @@ describe('a segment that is sealed', () => {
   });
 });
 
-test('names of a segment’s files say which they are, and other names are none', () => {
+test('segment file names are parsed, and other names are rejected', () => {
   for (const id of ['a', 'a.log', 'x.footer.tmp', 'with.dots'])
     for (const kind of ['log', 'index', 'head', 'footer'] as const) {
       const [own, temporary] = [paths.of(id, kind), paths.temporary(id, kind)];
@@ -193,7 +193,7 @@ test('names of a segment’s files say which they are, and other names are none'
     expect(parseSegmentFile(name), name).toBeUndefined();
 });
 
-test('fields of a batch, at the beginning and behind another, small and large', () => {
+test('batch fields are read at any position, with small and large values', () => {
   const first = batch(5, 33);
   for (const [offset, count, timestamp] of [
     [0, 1, 0],
@@ -222,24 +222,24 @@ test('fields of a batch, at the beginning and behind another, small and large', 
 });
 
 describe('the table of segments', () => {
-  // all of it that is asked for
+  // only these members are used
   const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog;
   const make = (id: string, number: number) => new OpenSegment({ id, number, nonce: number, base: 0, epoch: 1, log });
 
-  test('finds them by name and by number, and never uses a number twice', () => {
+  test('finds segments by name and by number, and never reuses a number', () => {
     const table = new SegmentTable();
     const [a, b, old] = [make('a', 7), make('b', 3), make('c', 0)];
     for (const one of [a, b, old]) table.add(one);
     expect([table.size, table.nextNumber, [...table.all()]]).toEqual([3, 8, [a, b, old]]);
     expect(['a', 'b', 'c', 'd'].map((id) => table.get(id))).toEqual([a, b, old, undefined]);
-    // the log speaks of none by number 0
+    // the log never refers to a segment by number 0
     expect([7, 3, 0, 1].map((number) => table.byNumber(number))).toEqual([a, b, undefined, undefined]);
     table.remove(a);
     expect([table.size, table.get('a'), table.byNumber(7), table.nextNumber]).toEqual([2, undefined, undefined, 8]);
     expect(table.suspect).toBe(false);
   });
 
-  test('one that has the name or the number of another takes neither from it when it goes', () => {
+  test('keeps a segment when another with the same name or number is removed', () => {
     const table = new SegmentTable();
     const [first, second, third] = [make('a', 1), make('a', 2), make('b', 2)];
     for (const one of [first, second]) table.add(one);
@@ -250,7 +250,7 @@ describe('the table of segments', () => {
     expect([table.get('a'), table.get('b'), table.byNumber(2)]).toEqual([undefined, third, third]);
   });
 
-  test('knows which are behind the log, each once, until they are taken or gone', () => {
+  test('tracks each dirty segment once, until it is taken or removed', () => {
     const table = new SegmentTable();
     const [a, b, c] = [make('a', 1), make('b', 2), make('c', 3)];
     for (const one of [a, b, c]) {

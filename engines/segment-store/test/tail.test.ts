@@ -2,7 +2,7 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { Tail } from '../src/segment/tail.ts';
 
-test('a tail gives back the bytes it took, for reading and for the file, whatever the sizes', () => {
+test('a tail returns the appended bytes, for reads and for write-back, at any size', () => {
   const seed = 11;
   const random = new SeededRandom(seed);
   const below = (most: number): number => Math.floor(random.next() * most);
@@ -11,7 +11,7 @@ test('a tail gives back the bytes it took, for reading and for the file, whateve
   const scratch = Buffer.alloc(64 * 1024);
   const tail = new Tail(0);
   while (tail.end < bytes.length) {
-    // most are small; some are larger than a chunk, and some than all that is gathered for one write
+    // most are small; some are larger than a chunk, and some than the buffer for one write
     const size = Math.min(1 + below(below(20) === 0 ? 150_000 : 3000), bytes.length - tail.end);
     tail.append(bytes.subarray(tail.end, tail.end + size));
     if (below(3) === 0) {
@@ -22,7 +22,7 @@ test('a tail gives back the bytes it took, for reading and for the file, whateve
     }
     if (below(20) > 0) continue;
     const piece = tail.oldest(scratch);
-    // what is appended while the disk has the piece is not in it
+    // data appended while a piece is being written is not part of it
     const more = bytes.subarray(tail.end, tail.end + below(5000));
     tail.append(more);
     if (piece === undefined) throw new Error('nothing to write');
@@ -39,7 +39,7 @@ test('a tail gives back the bytes it took, for reading and for the file, whateve
   expect(tail).toMatchObject({ bytes: 0, held: 0 });
 });
 
-test('what is appended while the disk has a piece is not taken for written, however small the piece', () => {
+test('data appended while a piece is being written does not count as written, however small the piece', () => {
   const tail = new Tail(30);
   expect(tail.memoryStart).toBe(30);
   tail.append(Buffer.from('first'));

@@ -18,7 +18,7 @@ function world(limit: number, there: readonly WalFile[] = [], nextSequence = 5) 
   return { disk, files, statesOf };
 }
 
-/** One that makes files, or fails to, when it is told. */
+/** A mock preparer that succeeds or fails as specified. */
 function preparer(done: boolean | (() => boolean)) {
   const asked: string[] = [];
   const prepare = async (at: string): Promise<boolean> => {
@@ -28,14 +28,14 @@ function preparer(done: boolean | (() => boolean)) {
   return { asked, it: { fileBytes: 16_384, prepare } as unknown as FilePreparer };
 }
 
-describe('the files that a start has found', () => {
-  test('are kept as long as they are needed, and new ones get names that none of them has', () => {
+describe('files found at startup', () => {
+  test('are kept while needed, and new files get unused names', () => {
     const { files, statesOf } = world(4, [found(3, 0, 'free'), found(7, 4, 'used'), found(12, 3, 'used')]);
-    // in the order of what they hold
+    // in sequence order
     expect(statesOf()).toEqual(['12 3 used', '7 4 used']);
     expect([3, 4, 5].map((sequence) => files.from(sequence).map((file) => file.sequence))).toEqual([[3, 4], [4], []]);
     expect(files.hasFree).toBe(true);
-    // written before: its blocks are there
+    // written before, so its blocks are allocated
     expect(files.grant()).toEqual({ path: path(3), sequence: 5, zeroedBytes: 8192 });
     expect([files.hasFree, files.grant()]).toEqual([false, undefined]);
     expect(files.grantEmpty()).toEqual({ path: path(13), sequence: 6, zeroedBytes: 0 });
@@ -43,7 +43,7 @@ describe('the files that a start has found', () => {
     expect([files.nextSequence, files.firstGranted, files.spare]).toEqual([7, 5, false]);
   });
 
-  test('are as many as there are, though settings allow fewer by now', () => {
+  test('are all kept, even if the settings now allow fewer', () => {
     const { files } = world(2, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
     expect(files.spare).toBe(true);
     expect(files.grantEmpty()).toBeUndefined();
@@ -51,23 +51,23 @@ describe('the files that a start has found', () => {
     expect(files.spare).toBe(false);
   });
 
-  test('that are wanted no longer are written again, those that were never written stay as they are', async () => {
+  test('are reused once released, and unused ones stay free', async () => {
     const { files, statesOf } = world(4, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
     await files.release(4);
     expect(statesOf()).toEqual(['1 4 used']);
     expect([files.grant()?.path, files.grant()?.path, files.grant()]).toEqual([path(0), path(2), undefined]);
-    // granted: nobody knows yet whether it holds anything
+    // granted files are not released, because they may already hold data
     await files.release(100);
     expect(files.grant()?.path).toBe(path(1));
     expect(files.grant()).toBeUndefined();
   });
 });
 
-describe('a file that is prepared', () => {
-  test('is free, whole, and counts as there', async () => {
+describe('a prepared file', () => {
+  test('is free, has its full size, and counts as present', async () => {
     const { files } = world(2);
     const { it, asked } = preparer(() => {
-      // it has a place already, and is not to be had yet
+      // it already has a slot, but cannot be granted yet
       expect([files.hasFree, files.grant()]).toEqual([false, undefined]);
       expect(files.namesFrom(0)).not.toContain(walFileName(asked.length - 1));
       return true;
@@ -81,7 +81,7 @@ describe('a file that is prepared', () => {
     expect(asked).toEqual([path(0), path(1)]);
   });
 
-  test('has a place only when it is there: one that could not be made leaves it to another of another name', async () => {
+  test('that could not be created frees its slot for a file with another name', async () => {
     const { files } = world(1);
     const failing = preparer(false);
     expect(await files.prepare(failing.it)).toBe(false);
@@ -93,8 +93,8 @@ describe('a file that is prepared', () => {
   });
 });
 
-describe('what a checkpoint names', () => {
-  test('is there first: what is granted is made once, and its name synced', async () => {
+describe('a file that a checkpoint lists', () => {
+  test('exists first: a granted file is created once, and its directory synced', async () => {
     const { disk, files } = world(4, [found(0, 3, 'used')]);
     files.grantEmpty();
     files.grantEmpty();
@@ -109,7 +109,7 @@ describe('what a checkpoint names', () => {
     expect(files.made).toBe(2);
   });
 
-  test('has its name synced when it is there already, and is not touched: who made it may have been killed', async () => {
+  test('gets only a directory sync if it exists, because its creator may have been killed before that', async () => {
     const { disk, files } = world(4, [found(0, 3, 'used'), found(1, 0, 'free')]);
     files.grant();
     await files.makeGranted();
@@ -117,7 +117,7 @@ describe('what a checkpoint names', () => {
     expect(disk.files.get(path(1))?.length).toBe(8192);
   });
 
-  test('is none whose name may be gone after a crash', async () => {
+  test('is never one whose directory entry could be lost in a crash', async () => {
     const { disk, files } = world(4);
     files.grantEmpty();
     disk.fault = (call) => (call.startsWith('syncDirectory') ? coded('EIO') : undefined);
@@ -125,7 +125,7 @@ describe('what a checkpoint names', () => {
     expect([files.namesFrom(0), files.made]).toEqual([[], 0]);
   });
 
-  test('is counted when the thread has made it itself', () => {
+  test('may have been created by the worker itself', () => {
     const { files } = world(4);
     files.grantEmpty();
     files.grantEmpty();
@@ -137,17 +137,17 @@ describe('what a checkpoint names', () => {
     expect([files.namesFrom(0), files.made]).toEqual([[0, 1].map(walFileName), 2]);
   });
 
-  test('does not count what the thread has jumped over', () => {
+  test('is never one that the worker skipped', () => {
     const { files, statesOf } = world(4);
     files.grantEmpty();
     files.grantEmpty();
     files.entered(6);
     expect([files.namesFrom(0), files.made]).toEqual([[walFileName(1)], 1]);
-    // what it may hold is read all the same
+    // the skipped file is still read, in case it holds data
     expect(statesOf()).toEqual(['0 5 used', '1 6 used']);
   });
 
-  test('is not what is being prepared', async () => {
+  test('is never one that is still being prepared', async () => {
     const { disk, files } = world(4);
     let made: Promise<void> | undefined;
     const { it } = preparer(() => {
@@ -159,7 +159,7 @@ describe('what a checkpoint names', () => {
     expect(disk.calls).toEqual(['syncDirectory /w']);
   });
 
-  test('are those that have failed, too, as long as they are read, and free ones always', async () => {
+  test('may be a free one, or a failed one that is still needed', async () => {
     const { files } = world(6, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
     files.retire(3);
     expect(files.namesFrom(3)).toEqual([0, 1, 2].map(walFileName));
@@ -167,8 +167,8 @@ describe('what a checkpoint names', () => {
   });
 });
 
-describe('files whose writes fail', () => {
-  test('are those that are granted and the one that is written: what others hold stays, and may be written again', async () => {
+describe('files retired after a failed write', () => {
+  test('are the current and the granted ones; the others keep their data and can be reused', async () => {
     const { files, statesOf, disk } = world(6, [found(0, 3, 'used'), found(1, 0, 'free')]);
     files.grant();
     files.grantEmpty();
@@ -177,7 +177,7 @@ describe('files whose writes fail', () => {
     files.entered(6);
     expect(files.retire(6)).toBe(true);
     expect(statesOf()).toEqual(['0 3 used', '1 5 used', '2 6 retired', '3 7 retired']);
-    // they do not count
+    // retired files do not count toward the limit
     expect([files.grantEmpty()?.sequence, files.firstGranted]).toEqual([8, 8]);
     await files.release(7);
     expect(disk.calls).toEqual([`unlink ${path(2)}`]);
@@ -188,7 +188,7 @@ describe('files whose writes fail', () => {
     expect(disk.calls).toEqual([]);
   });
 
-  test('are let go of though they cannot be removed', async () => {
+  test('are released even if they cannot be removed', async () => {
     const { files, statesOf, disk } = world(6, [found(0, 3, 'used'), found(1, 4, 'used')]);
     files.retire(3);
     disk.fault = () => coded('EIO');
@@ -196,7 +196,7 @@ describe('files whose writes fail', () => {
     expect(statesOf()).toEqual([]);
   });
 
-  test('are 24 at most: with more there is no point in going on', () => {
+  test('are limited to 24, after which the log gives up', () => {
     const { files } = world(3, [found(0, 3, 'used'), found(1, 4, 'used')]);
     for (let count = 1; count <= 25; count++) {
       const grant = files.grantEmpty();
@@ -206,7 +206,7 @@ describe('files whose writes fail', () => {
   });
 });
 
-test('a file that the thread has left is as long as it was written', async () => {
+test('a file that the worker has left keeps its written length', async () => {
   const { files } = world(2);
   files.grantEmpty();
   files.grantEmpty();
@@ -220,7 +220,7 @@ test('a file that the thread has left is as long as it was written', async () =>
   ]);
 });
 
-test('the next group goes to the first that is granted, or the next that will be', () => {
+test('the next group goes to the first granted file, or the next one to be granted', () => {
   const { files } = world(3, [found(0, 3, 'used')]);
   expect(files.firstGranted).toBe(5);
   files.grantEmpty();
@@ -232,7 +232,7 @@ test('the next group goes to the first that is granted, or the next that will be
   expect(files.firstGranted).toBe(7);
 });
 
-test('names of files of the log have six digits or more, and nothing beside', () => {
+test('log file names have at least six digits, and nothing else', () => {
   for (const name of [0, 999_999, 1_000_000].map(walFileName)) expect(isWalFileName(name), name).toBe(true);
   expect(walFileName(1_000_000)).toBe('1000000.wal');
   for (const name of ['00000.wal', 'x000000.wal', '000000.wal.new', '000000_wal', 'abcdef.wal'])

@@ -45,7 +45,7 @@ export class TestLog {
     this.#writer.grant({ path: join(this.dir, walFileName(name)), sequence, zeroedBytes });
   }
 
-  /** Gives back where the group lies in its file, and how many bytes it has with its header. */
+  /** Writes a group, and returns its offset in the file and its size including the header. */
   group(entries: readonly TestEntry[]): { readonly offset: number; readonly bytes: number } {
     const from = this.position;
     for (const entry of entries) {

@@ -5,7 +5,7 @@ import { CONTROL, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
 import { Ring } from '../src/wal/ring.ts';
 import { WalWorker } from '../src/wal/wal-worker.ts';
 
-/** Threads that were started; none of them runs: the test speaks for it. */
+/** The mock threads that were started. None of them runs; the test sends their messages. */
 const threads = vi.hoisted(() => [] as Thread[]);
 
 interface Thread extends EventEmitter {
@@ -36,7 +36,7 @@ function begin() {
   const worker = new WalWorker(ring, START);
   const thread = threads.at(-1);
   if (thread === undefined) throw new Error('no thread was started');
-  const port = thread.options.workerData.port as MessagePort; // as a channel gives it
+  const port = thread.options.workerData.port as MessagePort; // the port comes from a MessageChannel
   const heard: FromWorker[] = [];
   let hear = (): void => {};
   worker.listen((message) => {
@@ -63,17 +63,18 @@ function begin() {
 }
 
 afterEach(() => {
-  for (const thread of threads.splice(0)) (thread.options.workerData.port as MessagePort).close(); // as above
+  // the port comes from a MessageChannel
+  for (const thread of threads.splice(0)) (thread.options.workerData.port as MessagePort).close();
 });
 
-test('the thread gets the memory that it shares, its end of the channel, and no flags', () => {
+test('the thread gets the shared memory, its end of the channel, and no flags', () => {
   const { ring, thread, port } = begin();
   expect(thread.url.pathname).toMatch(/\/wal\/worker\.ts$/);
   expect(thread.options.workerData).toEqual({ ...START, ring: ring.memory, control: ring.control, port });
   expect(thread.options).toMatchObject({ transferList: [port], execArgv: [] });
 });
 
-test('what is sent arrives in order, and there is mail for each', () => {
+test('messages arrive in order, and each increments the mail counter', () => {
   const { worker, grant, sent, mail } = begin();
   grant(1);
   worker.send({ kind: 'retry' });
@@ -81,7 +82,7 @@ test('what is sent arrives in order, and there is mail for each', () => {
   expect(sent().map(({ kind }) => kind)).toEqual(['file', 'retry']);
 });
 
-test('a file is out from its grant until it was left, a later one was entered, or the thread has failed', async () => {
+test('a grant is outstanding until the file is left, a later one is entered, or the thread fails', async () => {
   const { worker, heard, say, grant } = begin();
   for (const sequence of [1, 2, 3, 4]) grant(sequence);
   worker.send({ kind: 'retry' });
@@ -97,7 +98,7 @@ test('a file is out from its grant until it was left, a later one was entered, o
   expect(heard.map(({ kind }) => kind)).toEqual(['progress', 'left', 'failed']);
 });
 
-test('a thread that ends without being told to is a failure, of the file that it was in, and told of once', () => {
+test('an unexpected thread exit is reported once, as a failure of its current file', () => {
   for (const detail of ['odd', 'the thread ended']) {
     const { worker, thread, heard } = begin();
     worker.entered(7);
@@ -107,7 +108,7 @@ test('a thread that ends without being told to is a failure, of the file that it
   }
 });
 
-test('stopping tells the thread once, is done when it has ended, and lets go of the channel', async () => {
+test('stop notifies the thread once, waits for its exit, and closes the channel', async () => {
   const { worker, thread, heard, port, sent } = begin();
   let done = 0;
   const stops = [worker.stop(), worker.stop()].map((stop) => stop.then(() => done++));
@@ -115,7 +116,7 @@ test('stopping tells the thread once, is done when it has ended, and lets go of 
   expect(sent()).toEqual([{ kind: 'stop' }]);
   expect(done).toBe(0);
   const closed = once(port, 'close');
-  // what goes wrong at its end concerns nobody
+  // errors during shutdown are ignored
   thread.emit('error', new Error('late'));
   thread.emit('exit', 0);
   await Promise.all(stops);
@@ -123,7 +124,7 @@ test('stopping tells the thread once, is done when it has ended, and lets go of 
   expect(heard).toEqual([]);
 });
 
-test('a thread that has ended by itself is told nothing when it is to stop', async () => {
+test('stop sends nothing to a thread that has already exited', async () => {
   const { worker, thread, sent } = begin();
   thread.emit('exit', 1);
   await worker.stop();

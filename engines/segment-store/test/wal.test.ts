@@ -18,7 +18,7 @@ const FILE_BYTES = 16 * 1024;
 const FIELDS = { number: 5, epoch: 2, offset: 9 };
 const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-/** The log's thread, moved by hand: it says what the test has it say. */
+/** A mock of the log's worker, driven by the test. */
 class Thread {
   readonly sent: ToWorker[] = [];
   granted: number[] = [];
@@ -64,7 +64,7 @@ class Thread {
     this.#listener(message);
   }
 
-  /** So many bytes of entries, of all that ever were, are on the disk. */
+  /** Sets the total number of entry bytes that are durable. */
   write(durable: number, sequence = 1, offset = 4096): void {
     Atomics.add(this.#control, CONTROL.turn, 2);
     Atomics.store(this.#control, CONTROL.durable, durable);
@@ -72,7 +72,7 @@ class Thread {
     Atomics.store(this.#control, CONTROL.offset, offset);
   }
 
-  /** As {@link write}, and tells of it, unless it has told and nobody has looked since. */
+  /** Like {@link write}, and also sends a progress message unless one is still unhandled. */
   async wrote(durable: number, sequence = 1, offset = 4096): Promise<void> {
     this.write(durable, sequence, offset);
     if (Atomics.exchange(this.#control, CONTROL.told, 1) === 0) this.say({ kind: 'progress' });
@@ -94,7 +94,7 @@ function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
   const told: string[] = [];
   const hooks = { progress: (): void => {} };
   const made = { count: 0, prepares, finish: (): void => {} };
-  // all that is asked for here
+  // only these members are used
   const preparer = {
     fileBytes: FILE_BYTES,
     busy: false,
@@ -132,7 +132,7 @@ function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
     },
   });
   const settled: string[] = [];
-  /** An append of one batch, which is called by its offset in `settled`. */
+  /** Appends one batch, which appears in `settled` under its offset. */
   const append = (offset: number, payloadBytes = 39): number => {
     const bytes = batch(offset, payloadBytes);
     wal.append(5, 2, offset, 1, [bytes], bytes.length, {
@@ -148,7 +148,7 @@ function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
 /** A body of 100 bytes, with header and padding. */
 const SIZE = entryBytes(100);
 
-test('an append is an entry that reads back whole, at its position, one behind the other', async () => {
+test('appends are consecutive entries that read back intact at their positions', async () => {
   const { ring, wal, append, thread } = begin();
   const batches = [batch(0, 10), batch(1, 22)];
   const bytes = batches.reduce((sum, one) => sum + one.length, 0);
@@ -171,7 +171,7 @@ test('an append is an entry that reads back whole, at its position, one behind t
   const next = readEntryHeader(memory, second - START, second, GENERATION);
   expect(next).toMatchObject({ kind: KIND.append, parts: 1, number: 5, offset: 2, count: 1 });
   expect(next !== undefined && isBodyIntact(memory, second - START, next)).toBe(true);
-  // what comes in one turn is one group
+  // appends in the same event loop turn form one group
   expect(thread.published).toBe(0);
   await later();
   expect(thread.published).toBe(wal.position - START);
@@ -180,7 +180,7 @@ test('an append is an entry that reads back whole, at its position, one behind t
   expect(thread.published).toBe(wal.position - START);
 });
 
-test('any other entry reads back whole, too, and is told of in its turn once it is on the disk', async () => {
+test('other entries also read back intact, and settle in order once durable', async () => {
   const { ring, wal, settled, append, thread } = begin();
   append(0);
   const written = wal.write('seal', FIELDS, Buffer.from('who'), () => void settled.push('seal'));
@@ -195,7 +195,7 @@ test('any other entry reads back whole, too, and is told of in its turn once it 
   expect(settled).toEqual(['0', 'seal']);
 });
 
-test('what is on the disk settles in order, and nothing that is not', async () => {
+test('only durable entries settle, in order', async () => {
   const { wal, settled, append, thread, ring, told } = begin();
   for (const offset of [0, 1, 2]) append(offset);
   await later();
@@ -212,7 +212,7 @@ test('what is on the disk settles in order, and nothing that is not', async () =
   expect(told.filter((one) => one === 'progress').length).toBeGreaterThanOrEqual(3);
 });
 
-test('thousands settle in several turns; the log is durable up to the last of them when all have settled', async () => {
+test('thousands of entries settle over several turns; the durable position advances once all have', async () => {
   const { wal, settled, append, thread, ring } = begin({ ringBytes: 2 * 1024 * 1024 });
   for (let offset = 0; offset < 6000; offset++) append(offset);
   thread.write(5500 * SIZE);
@@ -228,7 +228,7 @@ test('thousands settle in several turns; the log is durable up to the last of th
   expect(settled).toEqual(Array.from({ length: 6000 }, (_, offset) => `${offset}`));
 });
 
-test('a flush waits for what came before it, and for no more', async () => {
+test('a flush waits only for earlier entries', async () => {
   const { wal, settled, append, thread } = begin();
   await wal.settledSoFar();
   append(0);
@@ -243,30 +243,30 @@ test('a flush waits for what came before it, and for no more', async () => {
   expect(settled).toEqual(['0', 'flushed', '1 IO_ERROR']);
 });
 
-test('a failed write fails what is not on the disk, and only that, and the log goes on in another file', async () => {
+test('a failed write fails only the entries that are not durable, and the log continues in another file', async () => {
   const { wal, settled, append, thread, ring, told } = begin();
   append(0);
   append(1);
   append(2);
-  // the first is on the disk, and nobody has looked yet
+  // the first is durable, but the main thread has not polled yet
   thread.write(SIZE);
   thread.say({ kind: 'failed', code: 'EIO', detail: 'gone', sequence: 1 });
   expect(settled).toEqual(['0', '1 IO_ERROR', '2 IO_ERROR']);
   expect(told).toContain('failed EIO gone');
   expect(wal.dead).toBeUndefined();
   expect(ring.free).toBe(4096);
-  // before the thread is woken: what is void must not look like something new
+  // published before the worker wakes, so that void entries do not look new
   expect(thread.published).toBe(3 * SIZE);
   const resume = thread.sent.at(-1);
   expect(resume).toEqual({ kind: 'resume', position: START + 3 * SIZE, published: 3 * SIZE, ringOffset: 3 * SIZE });
-  // a file that is given before: the one that failed and the one behind it are not written again
+  // a new file is granted first; the failed file and the one after it are not written again
   expect(thread.files.slice(-1)).toEqual([2]);
   append(3);
   await thread.wrote(4 * SIZE, 2);
   expect(settled.at(-1)).toBe('3');
 });
 
-test('when the thread ends nothing is written any more, and all that comes after is refused', async () => {
+test('when the thread exits, nothing more is written and all later entries are refused', async () => {
   const { wal, settled, append, thread, told } = begin();
   append(0);
   const waiting = wal.write('fence', FIELDS, Buffer.alloc(8000)).catch((error: StorageError) => error.code);
@@ -279,7 +279,7 @@ test('when the thread ends nothing is written any more, and all that comes after
   await expect(wal.write('seal', FIELDS)).rejects.toBe(wal.dead);
 });
 
-test('files that fail one after the other are the end of the log', () => {
+test('repeated file failures kill the log', () => {
   const { wal, thread, told } = begin();
   for (let sequence = 1; sequence <= 30 && wal.dead === undefined; sequence++)
     thread.say({ kind: 'failed', code: 'EIO', detail: `${sequence}`, sequence });
@@ -287,14 +287,14 @@ test('files that fail one after the other are the end of the log', () => {
   expect(told.at(-1)).toMatch(/^dead 2\d$/);
 });
 
-test('whoever waits for room is served in turn, and nobody overtakes', async () => {
+test('writers waiting for capacity are served in order', async () => {
   const { wal, settled, append, thread } = begin({ ringBytes: 3 * SIZE });
   for (const offset of [0, 1, 2]) append(offset);
   expect([wal.hasRoom(100), wal.hasRoom(0)]).toEqual([false, false]);
   const large = wal.write('seal', FIELDS, Buffer.alloc(100), () => void settled.push('large'));
   await thread.wrote(entryBytes(0), 1);
   expect(settled).toEqual([]);
-  // there would be room for a small one, behind the one that waits
+  // a small entry would fit, but must queue behind the waiting one
   expect(wal.hasRoom(0)).toBe(true);
   const small = wal.room(0);
   expect(small).toBeDefined();
@@ -307,12 +307,12 @@ test('whoever waits for room is served in turn, and nobody overtakes', async () 
   expect(settled).toEqual(['0', '1', '2', 'large']);
 });
 
-test('one that was woken and finds its room taken waits again', async () => {
+test('a woken writer whose capacity was taken waits again', async () => {
   const { wal, settled, append, thread, hooks } = begin({ ringBytes: 2 * SIZE });
   append(0);
   append(1);
   const sealed = wal.write('seal', FIELDS, Buffer.alloc(100), () => void settled.push('seal'));
-  // whoever goes on in the same turn is quicker than those who were woken
+  // an append in the same turn gets ahead of the woken writers
   hooks.progress = () => {
     hooks.progress = () => {};
     append(2);
@@ -325,7 +325,7 @@ test('one that was woken and finds its room taken waits again', async () => {
   expect(settled).toEqual(['0', '1', '2', 'seal']);
 });
 
-test('a disk without room is told of; once the log is told to wait no more, all that waits fails', async () => {
+test('a full disk is reported; after stopWaiting, all waiting entries fail', async () => {
   const { wal, settled, append, thread, told } = begin({ ringBytes: 2 * SIZE });
   append(0);
   append(1);
@@ -333,7 +333,7 @@ test('a disk without room is told of; once the log is told to wait no more, all 
   expect([told.at(-1), settled]).toEqual(['full no room', []]);
   wal.retryRoom();
   expect(thread.sent.at(-1)).toEqual({ kind: 'retry' });
-  // the first got there, and nobody has looked yet; the last has no room in the ring for its size
+  // the first is durable but not yet polled; the last is too large for the ring
   const waiting = wal.room(300);
   thread.write(SIZE);
   await wal.stopWaiting(new StorageError('CLOSED', 'over'));
@@ -341,7 +341,7 @@ test('a disk without room is told of; once the log is told to wait no more, all 
   await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
-test('what was written between two looks is seen, though no message tells of it', async () => {
+test('progress made between two polls is seen without a message', async () => {
   const { settled, append, thread, hooks } = begin();
   append(0);
   append(1);
@@ -354,7 +354,7 @@ test('what was written between two looks is seen, though no message tells of it'
   expect(settled).toEqual(['0', '1']);
 });
 
-test('closing ends when what is on its way fails', async () => {
+test('close completes when in-flight entries fail', async () => {
   const { wal, append, thread, settled, told } = begin();
   append(0);
   const closed = wal.close();
@@ -366,7 +366,7 @@ test('closing ends when what is on its way fails', async () => {
   expect(told.filter((one) => one.startsWith('failed'))).toEqual(['failed EIO gone']);
 });
 
-test('a log that is told to wait no more goes on while there is room, and fails when there is none', async () => {
+test('after stopWaiting the log continues while there is space, and fails when there is none', async () => {
   const { wal, settled, append, thread } = begin();
   append(0);
   thread.say({ kind: 'full', detail: 'no room' });
@@ -382,7 +382,7 @@ test('a log that is told to wait no more goes on while there is room, and fails 
   expect(settled).toEqual(['0', '1', '2 CLOSED', 'stopped']);
 });
 
-test('an entry that comes when a log without room waits no more is refused', async () => {
+test('a new entry is refused after stopWaiting on a full disk', async () => {
   const { wal, append, thread } = begin();
   append(0);
   thread.say({ kind: 'full', detail: 'no room' });
@@ -391,7 +391,7 @@ test('an entry that comes when a log without room waits no more is refused', asy
   await wal.close();
 });
 
-test('those who wait for room can be told that there will be none for them', async () => {
+test('writers waiting for capacity can be failed', async () => {
   const { wal, append } = begin({ ringBytes: SIZE });
   append(0);
   const waiting = wal.room(100);
@@ -399,7 +399,7 @@ test('those who wait for room can be told that there will be none for them', asy
   await expect(waiting).rejects.toMatchObject({ code: 'FENCED' });
 });
 
-test('closing waits for what is on its way, stops the thread, and leaves no timer', async () => {
+test('close waits for in-flight entries, stops the thread, and leaves no timer', async () => {
   const { wal, append, thread, clock, told, settled } = begin();
   append(0);
   await thread.wrote(SIZE);
@@ -413,7 +413,7 @@ test('closing waits for what is on its way, stops the thread, and leaves no time
   expect([settled, thread.stopped, clock.pending]).toEqual([['0', '1'], true, 0]);
 });
 
-test('after a moment of quiet one mark proves the last group, and no more until there is another', async () => {
+test('after an idle period a single mark proves the last group', async () => {
   const { wal, append, thread, clock, ring } = begin();
   append(0);
   await thread.wrote(SIZE);
@@ -426,7 +426,7 @@ test('after a moment of quiet one mark proves the last group, and no more until 
   await thread.wrote(SIZE + ENTRY_HEADER_BYTES);
   await clock.advance(3 * MARK_MS);
   expect([wal.position, clock.pending]).toEqual([START + SIZE + ENTRY_HEADER_BYTES, 0]);
-  // no moment of quiet: what follows proves it
+  // no idle period, so the next group is the proof
   append(1);
   await thread.wrote(2 * SIZE + ENTRY_HEADER_BYTES);
   append(2);
@@ -437,7 +437,7 @@ test('after a moment of quiet one mark proves the last group, and no more until 
   expect(wal.position).toBe(START + 3 * SIZE + 2 * ENTRY_HEADER_BYTES);
 });
 
-test('the thread has a file to write and one to go on with, as many as there may be', async () => {
+test('the thread has a current and a next file, within the limit', async () => {
   const { wal, append, thread, made, files } = begin({ limit: 3 });
   expect([thread.files, made.count]).toEqual([[1], 0]);
   append(0);
@@ -451,7 +451,7 @@ test('the thread has a file to write and one to go on with, as many as there may
   expect(thread.files).toEqual([1, 2]);
   append(2);
   await thread.wrote(3 * SIZE, 1, FILE_BYTES / 2);
-  // another one only when the log moves at all
+  // no further file until the log advances to the next
   expect(made.count).toBe(1);
   append(3);
   thread.say({ kind: 'left', sequence: 1, zeroedBytes: FILE_BYTES });
@@ -467,7 +467,7 @@ test('the thread has a file to write and one to go on with, as many as there may
   append(4);
   thread.say({ kind: 'left', sequence: 2, zeroedBytes: FILE_BYTES });
   await thread.wrote(5 * SIZE, 3, 4096);
-  // the first is written again
+  // the first file is reused
   wal.filesReleased();
   expect(thread.sent.findLast((message) => message.kind === 'file')).toEqual({
     kind: 'file',
@@ -475,7 +475,7 @@ test('the thread has a file to write and one to go on with, as many as there may
   });
 });
 
-test('where no file can be prepared an empty one is given, and the next try waits until something has changed', async () => {
+test('an empty file is granted if preparation fails, and the next attempt waits for a change', async () => {
   const { wal, append, thread, made } = begin({ limit: 3, prepares: false });
   append(0);
   await thread.wrote(SIZE, 1, FILE_BYTES / 2);

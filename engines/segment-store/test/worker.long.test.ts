@@ -3,7 +3,7 @@ import { CONTROL, CONTROL_INTS, type FromWorker, type ToWorker } from '../src/wa
 import { readGroupHeader } from '../src/wal/frames.ts';
 import { coded, ScriptedDisk } from './scripted-disk.ts';
 
-/** What the thread sees of the world, in this thread: each time it falls asleep the next step of the script is done. */
+/** Runs the worker's code on this thread with mocked inputs. Each time it sleeps, the next step of the script runs. */
 const thread = vi.hoisted(() => ({
   data: {} as unknown,
   letters: [] as unknown[],
@@ -85,7 +85,7 @@ afterEach(() => {
   thread.letters.length = 0;
 });
 
-test('what is published is one group, and the counters say so', async () => {
+test('published data is written as one group, and the counters are updated', async () => {
   script.send(script.file('a', 7));
   await script.run(
     () => script.publish(100),
@@ -102,7 +102,7 @@ test('what is published is one group, and the counters say so', async () => {
   expect(readGroupHeader(script.disk.files.get('a') ?? Buffer.alloc(0), 4096)).toMatchObject({ start: 100, bytes: 50 });
 });
 
-test('one message about progress is under way at most, and one more once that was heard', async () => {
+test('at most one progress message is pending at a time', async () => {
   script.send(script.file('a', 1));
   await script.run(
     () => script.publish(10),
@@ -116,7 +116,7 @@ test('one message about progress is under way at most, and one more once that wa
   expect(script.disk.calls.at(-1)).toBe('close a');
 });
 
-test('without a file it waits for one, and says nothing', async () => {
+test('without a file the worker waits silently for one', async () => {
   script.publish(10);
   await script.run(
     () => {
@@ -132,7 +132,7 @@ test('without a file it waits for one, and says nothing', async () => {
   expect(script.said).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
 });
 
-test('without room it says why, and tries again when it is told to, not before', async () => {
+test('on a full disk it reports the reason, and retries only when told to', async () => {
   script.send(script.file('a', 1));
   script.disk.fault = (call) => (call === 'write' ? coded('ENOSPC') : undefined);
   await script.run(
@@ -151,7 +151,7 @@ test('without room it says why, and tries again when it is told to, not before',
   expect(readGroupHeader(script.disk.files.get('a') ?? Buffer.alloc(0), 0)).toMatchObject({ start: 0, bytes: 20 });
 });
 
-test('after a failed write nothing is written until it is told where to go on, in a file that was not written before', async () => {
+test('after a failed write it writes nothing until told where to resume, in a fresh file', async () => {
   script.send(script.file('a', 1), script.file('b', 2));
   await script.run(
     () => script.publish(10),
@@ -183,14 +183,14 @@ test('after a failed write nothing is written until it is told where to go on, i
   expect(script.disk.files.has('b')).toBe(false);
 });
 
-test('a failure without a code is one of input and output', async () => {
+test('a failure without a code is reported as EIO', async () => {
   script.send(script.file('a', 1));
   script.disk.fault = (call) => (call.startsWith('open') ? new Error('odd') : undefined);
   await script.run(() => script.publish(10));
   expect(script.said[0]).toEqual({ kind: 'failed', code: 'EIO', detail: 'odd', sequence: 0 });
 });
 
-test('a file that is full is told of when it has been left, even if the next one fails', async () => {
+test('leaving a full file is reported even if the next one fails', async () => {
   script.send(script.file('a', 1), script.file('b', 2));
   await script.run(
     () => script.publish(3000),
@@ -208,8 +208,9 @@ test('a file that is full is told of when it has been left, even if the next one
   ]);
 });
 
-test('what is published while it falls asleep is not slept through', async () => {
-  const store = Atomics.store as (ints: Int32Array, index: number, value: number) => number; // as below
+test('data published while it goes to sleep is not missed', async () => {
+  // selects the one overload used here
+  const store = Atomics.store as (ints: Int32Array, index: number, value: number) => number;
   let late = true;
   vi.spyOn(Atomics, 'store').mockImplementation(((ints: Int32Array, index: number, value: number): number => {
     const stored = store(ints, index, value);
@@ -224,11 +225,11 @@ test('what is published while it falls asleep is not slept through', async () =>
   expect(late).toBe(false);
 });
 
-test('a message that comes while it falls asleep is not slept through', async () => {
-  const load = Atomics.load as (ints: Int32Array, index: number) => number; // of all there are, the one used here
+test('a message sent while it goes to sleep is not missed', async () => {
+  const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
   let late = true;
   const loadLate = (ints: Int32Array, index: number): number => {
-    // between the last look at what is published and the one at the mail
+    // between its last check for published data and its check for mail
     if (late && index === CONTROL.mail && load(ints, CONTROL.sleeping) === 1) {
       late = false;
       script.send(script.file('a', 1));

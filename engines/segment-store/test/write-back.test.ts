@@ -10,7 +10,7 @@ import { syncLog, WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
 import { coded, MemoryDisk } from './memory-disk.ts';
 
-/** As large as makes a chunk of its own: what is held in memory is just what was committed. */
+/** Large enough to get its own chunk, so that the memory held equals the bytes committed. */
 const BATCH = 20_000;
 const MIB = 1024 * 1024;
 const paths = new SegmentPaths('/r');
@@ -19,7 +19,10 @@ const settle = async () => {
   for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
 };
 
-/** A segment with five batches is written; with more than twenty in all the oldest are, and with forty writers wait. */
+/**
+ * A segment is written at five batches. Above twenty in total the oldest segments are written, and at forty writers
+ * wait.
+ */
 function world(options: { readonly segmentBytes?: number; readonly totalBytes?: number } = {}) {
   const disk = new MemoryDisk();
   const cache = new FileCache(disk.fs, 16);
@@ -47,7 +50,7 @@ function world(options: { readonly segmentBytes?: number; readonly totalBytes?: 
   };
   const written = (id: string): number => (disk.files.get(of(id))?.length ?? 0) / BATCH;
   const writes = (): string[] => disk.calls.filter((call) => call.startsWith('write'));
-  /** Every byte of each segment is in its file or in memory, none in between, and what is held is what is counted. */
+  /** Asserts that every byte of each segment is in its file or in memory, and that the memory accounting is right. */
   const nothingIsLost = async (): Promise<void> => {
     let held = 0;
     for (const one of segments.filter(({ deleted }) => !deleted)) {
@@ -67,7 +70,7 @@ function batchAt(offset: number): Buffer {
 }
 const bytesOf = (end: number): Buffer => Buffer.concat(Array.from({ length: end }, (_, i) => batchAt(i)));
 
-/** Holds up each step that begins like this; `free` lets all of them go on. */
+/** Blocks every step with this prefix until `free` is called. */
 function holding(disk: MemoryDisk, like: string) {
   const waiting: (() => void)[] = [];
   disk.hold = (call) => (call.startsWith(like) ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined);
@@ -79,8 +82,8 @@ function holding(disk: MemoryDisk, like: string) {
   return { waiting, free };
 }
 
-describe('what is committed', () => {
-  test('stays in memory until it is worth a write, then is written as a whole', async () => {
+describe('committed data', () => {
+  test('stays in memory until it is worth a write, and is then written at once', async () => {
     const w = world();
     const a = w.segment('a');
     w.commit(a, 4);
@@ -92,14 +95,14 @@ describe('what is committed', () => {
     expect(w.disk.files.get(of('a'))?.equals(bytesOf(5))).toBe(true);
     expect([w.writeBack.heldBytes, a.unwritten, a.log.tail.bytes]).toEqual([0, false, 0]);
     expect(w.writes()).toHaveLength(1);
-    // what comes after goes behind it
+    // later data is appended
     w.commit(a, 5);
     await settle();
     expect(w.disk.files.get(of('a'))?.equals(bytesOf(10))).toBe(true);
     await w.nothingIsLost();
   });
 
-  test('is written, the oldest first, when there is too much in all, and only until there is not', async () => {
+  test('is written oldest first while the total exceeds the limit', async () => {
     const w = world();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f'].map((id) => w.segment(id));
     for (const one of segments.slice(0, 5)) w.commit(one, 4);
@@ -108,13 +111,13 @@ describe('what is committed', () => {
     const last = segments[5] as OpenSegment;
     w.commit(last, 1);
     await settle();
-    // two at once
+    // two concurrent writes
     expect(w.writes()).toEqual([`write ${of('a')}`, `write ${of('b')}`]);
     expect(w.writeBack.heldBytes).toBe(13 * BATCH);
     await w.nothingIsLost();
   });
 
-  test('while it is written is the next piece, when it is large enough', async () => {
+  test('that arrives during a write becomes the next piece once it is large enough', async () => {
     const w = world();
     const a = w.segment('a');
     const { waiting, free } = holding(w.disk, 'write');
@@ -135,7 +138,7 @@ describe('what is committed', () => {
     await w.nothingIsLost();
   });
 
-  test('is written of two segments at once, no more, and none of them twice', async () => {
+  test('is written for at most two segments at a time, with one write per segment', async () => {
     const w = world();
     const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((id) => w.segment(id)) as [
       OpenSegment,
@@ -146,7 +149,7 @@ describe('what is committed', () => {
     const { waiting, free } = holding(w.disk, 'write');
     w.commit(a, 5);
     await settle();
-    // it does not take the place of another
+    // a second write of the same segment does not take another's slot
     w.commit(a, 6);
     w.commit(b, 5);
     w.commit(c, 5);
@@ -159,7 +162,7 @@ describe('what is committed', () => {
     await w.nothingIsLost();
   });
 
-  test('of one that is being written is not written a second time because there is too much in all', async () => {
+  test('of a segment being written gets no second write when the total exceeds the limit', async () => {
     const w = world();
     const a = w.segment('a');
     const b = w.segment('b');
@@ -195,8 +198,8 @@ describe('what is committed', () => {
   });
 });
 
-describe('whoever waits for room', () => {
-  test('does so from twice as much on, until there is less', async () => {
+describe('a writer waiting for capacity', () => {
+  test('waits from twice the limit until usage drops below that', async () => {
     const w = world({ segmentBytes: 1 << 30 });
     const a = w.segment('a');
     const b = w.segment('b');
@@ -217,10 +220,10 @@ describe('whoever waits for room', () => {
     await w.nothingIsLost();
   });
 
-  test('goes on as soon as so many pieces are written that there is room, and no sooner', async () => {
+  test('resumes exactly when enough pieces have been written', async () => {
     const w = world({ segmentBytes: 1 << 30, totalBytes: 2 * MIB });
     const a = w.segment('a');
-    // full again, and again waited for
+    // the second round fills up and waits again
     for (let round = 0; round < 2; round++) {
       const gates: (() => void)[] = [];
       w.disk.hold = (call) =>
@@ -234,7 +237,7 @@ describe('whoever waits for room', () => {
         gates[piece]?.();
         await settle();
       }
-      // by the second piece: the third was being written then
+      // woken by the second piece, while the third was being written
       expect(woken).toEqual([3]);
       w.disk.hold = () => undefined;
       for (const go of gates) go();
@@ -244,7 +247,7 @@ describe('whoever waits for room', () => {
     }
   });
 
-  test('goes on when a segment is deleted', async () => {
+  test('resumes when a segment is deleted', async () => {
     const w = world({ segmentBytes: 1 << 30 });
     const a = w.segment('a');
     w.disk.fault = () => coded('EIO');
@@ -262,8 +265,8 @@ describe('whoever waits for room', () => {
   });
 });
 
-describe('a write that fails', () => {
-  test('leaves everything in memory, ends the writer, and is not tried again by itself', async () => {
+describe('a failed write', () => {
+  test('leaves everything in memory, fails the writer, and is not retried automatically', async () => {
     const w = world();
     const a = w.segment('a');
     w.disk.fault = (call) => (call.startsWith('write') ? coded('EIO') : undefined);
@@ -284,7 +287,7 @@ describe('a write that fails', () => {
     await w.nothingIsLost();
   });
 
-  test.each(['ENOSPC', 'EDQUOT'])('for want of room ends no writer: %s', async (code) => {
+  test.each(['ENOSPC', 'EDQUOT'])('on a full disk fails no writer: %s', async (code) => {
     const w = world();
     const a = w.segment('a');
     const b = w.segment('b');
@@ -297,14 +300,14 @@ describe('a write that fails', () => {
     w.disk.fault = () => undefined;
     await settle();
     expect(w.written('a')).toBe(0);
-    // somebody has seen that there is room again
+    // simulates noticing that there is space again
     w.writeBack.writeAll();
     await settle();
     expect([w.written('a'), w.written('b')]).toEqual([5, 1]);
     await w.nothingIsLost();
   });
 
-  test('of some does not hold up the others: each has its turn', async () => {
+  test('of some segments does not block the others', async () => {
     const w = world();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f'].map((id) => w.segment(id));
     w.disk.fault = (call) => ([`write ${of('a')}`, `write ${of('b')}`].includes(call) ? coded('EIO') : undefined);
@@ -313,11 +316,11 @@ describe('a write that fails', () => {
     w.commit(last, 1);
     await settle();
     expect([w.written('a'), w.written('b'), w.writeBack.heldBytes]).toEqual([0, 0, 21 * BATCH]);
-    // the next that asks has the others written
+    // the next commit triggers writes of the others
     w.commit(last, 1);
     await settle();
     expect([w.written('c'), w.written('d'), w.writeBack.heldBytes]).toEqual([4, 4, 14 * BATCH]);
-    // and those that have failed are not forgotten
+    // the failed segments are not forgotten
     w.disk.fault = () => undefined;
     w.writeBack.writeAll();
     await settle();
@@ -325,7 +328,7 @@ describe('a write that fails', () => {
     await w.nothingIsLost();
   });
 
-  test('is followed by others when there is too much still, once one has succeeded', async () => {
+  test('is followed by more writes after one succeeds, while the total exceeds the limit', async () => {
     const w = world();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => w.segment(id));
     w.disk.fault = (call) => (call.startsWith('write') ? coded('ENOSPC') : undefined);
@@ -339,7 +342,7 @@ describe('a write that fails', () => {
     await w.nothingIsLost();
   });
 
-  test('in the middle leaves what was not written yet', async () => {
+  test('in the middle keeps the unwritten rest in memory', async () => {
     const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
     const count = Math.ceil((3 * MIB) / BATCH);
@@ -356,7 +359,7 @@ describe('a write that fails', () => {
     await w.nothingIsLost();
   });
 
-  test('to sync makes the file one that is to be written again', async () => {
+  test('during sync marks the file for rewriting', async () => {
     const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
     w.commit(a, Math.ceil((6 * MIB) / BATCH));
@@ -366,17 +369,17 @@ describe('a write that fails', () => {
   });
 });
 
-test('a sync that fails ends the writer, whoever asked for it', async () => {
+test('a failed sync fails the writer, whichever caller requested it', async () => {
   const w = world();
   const a = w.segment('a');
   a.unsynced = 5;
-  const file = { datasync: () => Promise.reject(coded('EIO')) } as unknown as FileHandle; // all that is used of it
+  const file = { datasync: () => Promise.reject(coded('EIO')) } as unknown as FileHandle; // only `datasync` is used
   await expect(syncLog(a, file)).rejects.toMatchObject({ code: 'EIO' });
   expect(a).toMatchObject({ mustRewrite: true, unsynced: 0, failure: { code: 'IO_ERROR', cause: { code: 'EIO' } } });
 });
 
 describe('draining', () => {
-  test('ends when all is in the file that was committed when it began', async () => {
+  test('ends when everything committed before it began is in the file', async () => {
     const w = world();
     const a = w.segment('a');
     const { free } = holding(w.disk, 'write');
@@ -396,7 +399,7 @@ describe('draining', () => {
     await w.nothingIsLost();
   });
 
-  test('has nothing to do for what is there', async () => {
+  test('does nothing if all data is in the file', async () => {
     const w = world();
     const a = w.segment('a');
     await w.writeBack.drain(a);
@@ -426,7 +429,7 @@ describe('draining', () => {
     expect(w.writes()).toHaveLength(1);
   });
 
-  test('takes first what a start has found in the log, and lets go of its file', async () => {
+  test('first writes the data found in the log at startup, and releases the log file', async () => {
     const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
     const old = bytesOf(60);
@@ -444,7 +447,7 @@ describe('draining', () => {
     await w.nothingIsLost();
   });
 
-  test('leaves what lies in the log where it is when it cannot be written', async () => {
+  test('leaves data in the log if it cannot be written', async () => {
     const w = world();
     const a = w.segment('a');
     const old = bytesOf(3);
@@ -462,8 +465,8 @@ describe('draining', () => {
   });
 });
 
-describe('a segment that is deleted', () => {
-  test('is not written when its turn comes, nor is a file made for it', async () => {
+describe('a deleted segment', () => {
+  test('is skipped by a queued write, and gets no file', async () => {
     const w = world();
     const [a, b, c] = ['a', 'b', 'c'].map((id) => w.segment(id)) as [OpenSegment, OpenSegment, OpenSegment];
     const { free } = holding(w.disk, 'write');
@@ -479,7 +482,7 @@ describe('a segment that is deleted', () => {
     expect(w.writeBack.heldBytes).toBe(0);
   });
 
-  test('lets go of the log', async () => {
+  test('releases the log', async () => {
     const w = world();
     const a = w.segment('a');
     const file = { holders: 0, hold: () => file.holders++, release: () => file.holders-- };
@@ -489,7 +492,7 @@ describe('a segment that is deleted', () => {
     expect([file.holders, a.log.tail.isInLog]).toEqual([0, false]);
   });
 
-  test('does not count any more, whatever comes', async () => {
+  test('no longer counts toward memory usage, even after more commits', async () => {
     const w = world();
     const a = w.segment('a');
     w.commit(a, 3);
@@ -501,7 +504,7 @@ describe('a segment that is deleted', () => {
 });
 
 describe('stopping', () => {
-  test('waits for what has begun, and begins nothing more', async () => {
+  test('waits for writes in progress, and starts no more', async () => {
     const w = world();
     const [a, b, c] = ['a', 'b', 'c'].map((id) => w.segment(id)) as [OpenSegment, OpenSegment, OpenSegment];
     const { free } = holding(w.disk, 'write');
@@ -522,12 +525,12 @@ describe('stopping', () => {
     await settle();
     expect(w.written('c')).toBe(0);
     await w.nothingIsLost();
-    // a checkpoint at the end writes what it asks for itself
+    // the final checkpoint can still drain a segment explicitly
     await w.writeBack.drain(c);
     expect(w.written('c')).toBe(25);
   });
 
-  test('does not fail with a write that fails', async () => {
+  test('succeeds even if a write fails', async () => {
     const w = world();
     const a = w.segment('a');
     const { free } = holding(w.disk, 'write');

@@ -5,8 +5,8 @@ const SLOT_BYTES = 512;
 
 /**
  * A file next to the database that records how many commits the database is known to hold. At a damaged frame, SQLite
- * silently ends its write-ahead log and drops all later commits, so damage and a torn tail look the same from inside.
- * This number tells them apart.
+ * silently ends its write-ahead log and drops all later commits, so it cannot distinguish damage from a torn write.
+ * If the database has fewer commits than this file records, it is damaged.
  *
  * Two slots are written alternately, so one is always intact.
  */

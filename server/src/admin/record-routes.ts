@@ -32,7 +32,7 @@ const READ_BYTES = 1024 * 1024;
 /** How often an idle stream checks that its client is still connected. */
 const FOLLOW_WAIT_MS = 10_000;
 
-/** Publishing and reading for people and scripts; applications should use MQTT or Kafka. */
+/** Routes that publish and read records, for manual use and scripts. Applications should use MQTT or Kafka. */
 export function recordRoutes(app: FastifyInstance, context: AdminContext): void {
   app.post<ByName>(
     `${TOPICS}/:name/records`,

@@ -1,10 +1,10 @@
 interface Difference {
-  /** What a node of ours answers. */
+  /** Our node's answer. */
   readonly ours: unknown;
   readonly reason: string;
 }
 
-/** Rows that we answer otherwise than RabbitMQ 3.10, by their names. docs/amqp.md tells users. */
+/** Rows where our answer differs from RabbitMQ 3.10's, by name. docs/amqp.md documents them for users. */
 export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   'an exchange that delays': { ours: 'ok', reason: 'RabbitMQ needs a plug-in for it' },
   'a body of 17 MiB': {

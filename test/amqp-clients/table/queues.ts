@@ -229,7 +229,7 @@ export const QUEUES: readonly Row[] = [
   }, 'connection 540 NOT_IMPLEMENTED'],
 ];
 
-/** What a dead letter tells of its way. */
+/** Summarises a dead letter and its x-death history. */
 function death({ q, q2 }: Asker, [{ content, properties }]: [Message, ...Message[]]): unknown {
   const { 'x-death': deaths = [], 'x-first-death-reason': first } = properties.headers ?? {};
   const lines = deaths.map((one) =>

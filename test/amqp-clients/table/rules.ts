@@ -3,10 +3,7 @@ import { type Asker, type Row, shown } from '../asker.ts';
 const QUORUM = { 'x-queue-type': 'quorum' };
 const locked = async (a: Asker) => (await a.other()).assertQueue(a.q, { exclusive: true });
 
-/**
- * Rules of the specification, RabbitMQ's errata to it (by their numbers) and its extensions, where no other row has
- * them.
- */
+/** Rules that no other row covers, from the specification, RabbitMQ's errata (by number) and its extensions. */
 // biome-ignore format: a table
 export const RULES: readonly Row[] = [
   ['errata 2: recover without requeue', async (a) => { await a.call(60, 110, { requeue: false }); }, 'connection 540 NOT_IMPLEMENTED'],

@@ -3,19 +3,19 @@ import { join } from 'node:path';
 import { othersServe, pick, type Scenario, type Scenarios, type Stage } from '../scenario.ts';
 import { allCopies, JOURNAL, startWithEmptyJournal } from './wipe.ts';
 
-/** A file of the log that is prepared and not in use has a mark, and nothing else. */
+/** The size of the marker, which is all that a prepared but unused log file contains. */
 const MARK_BYTES = 12;
 
 type Harm = 'flip' | 'cut';
 
 interface Target {
   readonly what: string;
-  /** In the data directory. */
+  /** Relative to the data directory. */
   readonly dir: string;
   readonly files: RegExp;
-  /** How many are drawn. */
+  /** How many files are damaged. */
   readonly count: number;
-  /** Where the node may refuse to start: what it must tell the operator, and the operator doing so. */
+  /** Set if the node may refuse to start: the message it must print, and the operator's response to it. */
   readonly refusal?: { readonly says: RegExp; follow(stage: Stage, id: number): Promise<void> };
 }
 
@@ -69,7 +69,7 @@ function damage(harm: Harm, target: Target): Scenario {
       await nodes.node(victim).kill();
       await spoil(stage, harm, target);
       await startDamaged(stage, target);
-      // its disk is read only where it serves
+      // a node's disk is read only for the shards that it owns
       if (nodes.ids.includes(victim)) await workload.moveTo('journal', victim);
       await workload.served();
       await workload.readAgain('journal');
@@ -97,11 +97,11 @@ async function spoil({ nodes, victim, random }: Stage, harm: Harm, { dir, files,
     names.delete(name);
     const path = join(folder, name);
     const bytes = await readFile(path);
-    // logs are filled with zeros ahead and between records, where damage means nothing
+    // logs are padded with zeros at the end and between records, where damage has no effect
     let used = bytes.length;
     while (used > 0 && bytes[used - 1] === 0) used--;
     if (used <= MARK_BYTES) continue;
-    // mostly near the end, which is still needed
+    // biased toward the end, which is still needed
     let at = used - 1 - Math.floor(random.next() ** 3 * used);
     while (bytes[at] === 0) at++;
     bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << Math.floor(random.next() * 8)), at);

@@ -14,7 +14,7 @@ import { RESTARTS } from './restart.ts';
 import { RESTORES } from './restore.ts';
 import { WIPES } from './wipe.ts';
 
-/** `nats-N`: after what Jepsen reported of NATS 2.12.1 as nats-io/nats-server#N. */
+/** Scenarios named `nats-N` are modelled on Jepsen's findings for NATS 2.12.1, reported as nats-io/nats-server#N. */
 export const SCENARIOS: Scenarios = {
   ...KILLS,
   ...PAUSES,

@@ -51,7 +51,7 @@ export const INSTABILITIES: Scenarios = {
       try {
         const [early, late] = [await changesInHalf(), await changesInHalf()];
         console.log(`  owner changes: ${early} in the first half, ${late} in the second`);
-        // one may be the balancer's
+        // one change may come from the balancer
         if (late > 1) throw new Error(`ownership did not settle: ${late} changes in the second half`);
       } finally {
         for (const loop of loops) loop.kill('SIGKILL');

@@ -68,7 +68,7 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
   },
 };
 
-/** With the manual's commands, and none that accepts data loss. */
+/** Uses the commands in the manual, and none that accepts data loss. */
 async function retire({ nodes, workload }: Stage, ids: readonly number[]): Promise<void> {
   for (const id of ids) {
     await nodes.command(id, 'cluster', 'drain', `${id}`, '--decommission');

@@ -2,12 +2,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Cut } from '../network.ts';
 import { othersServe, pick, type Scenario, type Scenarios, type Stage } from '../scenario.ts';
 
-/** Longer than an election and the controller take. */
+/** Longer than an election and the controller's reaction take. */
 const NOTICED_MS = 3000;
 
 /**
- * Clients and the object store reach all nodes all the time, so that a node that is cut off can acknowledge what it
- * must not.
+ * Clients and the object store can always reach all nodes, so that an isolated node has the chance to acknowledge
+ * writes wrongly.
  */
 export const PARTITIONS: Scenarios = {
   'partition-leader': partition('the leader of Meta and the others do not reach each other', (stage, leader) =>

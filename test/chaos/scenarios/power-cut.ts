@@ -6,7 +6,7 @@ export const POWER_CUTS: Scenarios = {
     needs: 'disks',
     async run(stage) {
       const { nodes, random } = stage;
-      // mostly close together: who lives longer has time to sync
+      // biased toward short gaps, because a node that lives longer has time to sync
       const withinMs = 1000 * random.next() ** 3;
       await Promise.all(nodes.ids.map((id) => upTo(random, withinMs).then(() => cutPower(stage, id))));
       await Promise.all(nodes.ids.map((id) => nodes.start(id)));

@@ -48,7 +48,7 @@ export const RESTARTS: Scenarios = {
 };
 
 function drain({ nodes }: Stage, id: number): Promise<void> {
-  // refused while a busy machine makes it look dead
+  // refused while a busy machine makes the node look dead
   return until(`node ${id} to be drained`, () =>
     nodes.admin(id, 'POST', `cluster/nodes/${id}/drain`, { force: true }).then(() => true),
   );

@@ -6,7 +6,7 @@ import { othersServe, pick, type Scenarios, type Stage } from '../scenario.ts';
 import { between } from './partition.ts';
 
 export const JOURNAL = 'engines/journal';
-/** For each node to have looked at its copies again. */
+/** Long enough for each node to check its copies again. */
 const LOOK_MS = 2000;
 /** Clusters that have lost copies. */
 const harmed = new WeakSet<Stage['nodes']>();
@@ -65,12 +65,12 @@ export async function startWithEmptyJournal({ nodes }: Stage, id: number): Promi
 }
 
 /**
- * Before copies are destroyed: until the journal has made good what it lost the last time. A disk that fails sooner is
- * a second failure.
+ * Call this before destroying copies. It waits until the journal has repaired the previous loss, because an earlier
+ * disk failure would be a double fault.
  */
 export async function allCopies({ nodes, workload }: Stage): Promise<void> {
   await workload.served();
-  // on a busy machine replicas lag under load, and new segments lack copies all the time
+  // on a busy machine replicas lag under load, so new segments always lack copies
   if (harmed.has(nodes)) await workload.trickling(() => untilNoneLacks(nodes));
   harmed.add(nodes);
   await workload.served();
@@ -80,7 +80,8 @@ async function untilNoneLacks(nodes: Stage['nodes']): Promise<void> {
   await sleep(LOOK_MS);
   const lacking = async (id: number): Promise<number> =>
     Number(/^robust_journal_lacking_segments\S* (\d+)/m.exec(await nodes.admin(id, 'GET', '/metrics'))?.[1]);
-  // It may take long, as long as it gets on. The node that copies counts anew only at the end, the others meanwhile
+  // There is no deadline as long as the count keeps falling. The copying node recounts only at the end; the others
+  // recount meanwhile.
   for (let least = Infinity; least > 0; )
     await until(`the nodes to miss fewer than ${least} copies`, async () => {
       const count = (await Promise.all(nodes.ids.map(lacking))).reduce((sum, one) => sum + one);

@@ -3,7 +3,7 @@ import { nameOf } from '../../../brokers/kafka/test/transactions/producer.ts';
 
 /** Real nodes or simulated ones. */
 export interface Network {
-  /** To the node of this place among all, counted round. */
+  /** Connects to the node at index `turn`, modulo the number of nodes. */
   connect(turn: number): Promise<Line>;
   pause(ms: number): Promise<void>;
 }
@@ -35,7 +35,7 @@ const ELSEWHERE = [
 ];
 const RETRY_MS = 50;
 
-/** An error that clients hand to their application. */
+/** An error that clients pass to their application. */
 export class Refusal extends Error {
   readonly code: string;
 
@@ -46,11 +46,11 @@ export class Refusal extends Error {
 }
 
 /**
- * Finds who serves one partition, group or transactional id by asking the nodes in turn, former owners too. One request
- * at a time.
+ * Finds the node that serves one partition, group or transactional id by trying the nodes in turn, including former
+ * owners. Sends one request at a time.
  */
 export class Client {
-  /** Requests that had no answer: they may still take effect. */
+  /** The number of unanswered requests, which may still take effect. */
   unanswered = 0;
   readonly #network: Network;
   #line: Line | undefined;
@@ -85,7 +85,7 @@ export class Client {
   }
 }
 
-/** The first at any depth. */
+/** The first error code at any depth. */
 function errorIn(part: unknown): number {
   if (typeof part !== 'object' || part === null || part instanceof Uint8Array) return 0;
   const codes = Object.entries(part).map(([name, value]) => (/errorCode$/i.test(name) ? value : errorIn(value)));

@@ -4,14 +4,14 @@ import { Client, type Network, type Refusal } from './client.ts';
 import type { Partition } from './partition.ts';
 import { outputsOn, Processor, TOPICS } from './processor.ts';
 
-/** A value that may stand among the results, outside of any transaction. */
+/** A value that may appear among the results, outside any transaction. */
 export const PLAIN = 'plain';
 
 const PROCESSORS = 3;
-/** Transactions reach across segments, which are merged, moved and compacted. */
+/** Small, so that transactions span segments, which are merged, moved and compacted. */
 const SEGMENT_BYTES = '4096';
 
-/** Processors, and consumers of their results. What breaks a promise is thrown. */
+/** Processors, and consumers of their results. A violated guarantee is thrown. */
 export class ExactlyOnce {
   readonly processors: readonly Processor[];
   readonly #network: Network;
@@ -23,7 +23,7 @@ export class ExactlyOnce {
     this.processors = Array.from({ length: PROCESSORS }, (_, index) => new Processor(network, random, index));
   }
 
-  /** Transactions by their fate. */
+  /** The number of transactions by outcome. */
   get counts(): Record<string, number> {
     const sums: Record<string, number> = {};
     for (const { counts } of this.processors)
@@ -47,7 +47,7 @@ export class ExactlyOnce {
     client.close();
   }
 
-  /** Resolves after {@link stop}, when no transaction is open and the consumers have had everything. */
+  /** Resolves after {@link stop}, once no transaction is open and the consumers have received everything. */
   async run(pauseMs: number): Promise<void> {
     const work = this.processors.map(async (processor) => {
       for (; !this.#isStopping; await this.#network.pause(pauseMs)) await processor.step();
@@ -63,12 +63,12 @@ export class ExactlyOnce {
     this.#isStopping = true;
   }
 
-  /** From the first offset to the end of the run. */
+  /** Consumes from the first offset until the run ends. */
   async consume(): Promise<void> {
     await Promise.all(outputsOn(this.#network).map((output) => this.#follow(output)));
   }
 
-  /** @returns whether each processor has committed since this call */
+  /** @returns a function that tells whether every processor has committed since this call */
   progress(): () => boolean {
     const before = this.processors.map(({ results }) => results.length);
     return () => this.processors.every(({ results }, index) => results.length !== before[index]);
@@ -81,7 +81,7 @@ export class ExactlyOnce {
     );
   }
 
-  /** Each result once and in order; of a compacted topic the newest. */
+  /** Expects each result once and in order; in a compacted topic, only the newest. */
   expectAll(reader: string, values: readonly string[], isCompacted = false): void {
     const from = isCompacted ? -1 : 0;
     for (const { name, results } of this.processors) {

@@ -11,11 +11,11 @@ import { MQTT_PREFIX, TOPICS } from './processor.ts';
 export const MAPPING = `{match: ${MQTT_PREFIX}/#, topic: ${TOPICS.output}, shards: 2}`;
 const SHARDS = [0, 1];
 
-/** MQTT subscribers and Admin HTTP get the committed results, and no others. */
+/** Checks that MQTT subscribers and the Admin API see exactly the committed results. */
 export class OtherReaders {
   readonly #load: ExactlyOnce;
   readonly #ports: Ports;
-  /** By MQTT name: what the subscriber with a session has got. */
+  /** The values that the subscriber with a session has received, by MQTT name. */
   readonly #delivered = new Map<string, Set<string>>();
   readonly #failure = Promise.withResolvers<never>();
 
@@ -24,18 +24,18 @@ export class OtherReaders {
     this.#ports = ports;
   }
 
-  /** Before the load runs. */
+  /** Call before the load runs. */
   async subscribe(): Promise<void> {
     await this.#subscriber('tx-session', (name, value) => {
       this.#delivered.set(name, (this.#delivered.get(name) ?? new Set<string>()).add(value));
     });
-    // it subscribes again with each connection, and gets what is retained
+    // it resubscribes on each connection, and receives the retained messages
     const visitor = await this.#subscriber('', () => {});
     // a topic retains messages from its first retained PUBLISH on
     await visitor.publishAsync(`${MQTT_PREFIX}/first`, PLAIN, { qos: 1, retain: true });
   }
 
-  /** Rejects when one of them gets what it must not. */
+  /** Rejects when a reader receives an uncommitted value. */
   async watch(signal: AbortSignal): Promise<void> {
     for (let from = 0; !signal.aborted; await Promise.race([this.#failure.promise, sleep(300)]))
       for (const { offset, value } of await this.#overHttp(0, from).catch(() => [])) {
@@ -44,7 +44,7 @@ export class OtherReaders {
       }
   }
 
-  /** After the load has ended. */
+  /** Call after the load has ended. */
   async expectAll(): Promise<void> {
     const retained = new Map<string, string>();
     const late = await this.#subscriber('', (name, value) => retained.set(name, value));
@@ -66,14 +66,14 @@ export class OtherReaders {
     await late.endAsync();
   }
 
-  /** With a client id it keeps its session. */
+  /** With a client id, the session is persistent. */
   async #subscriber(clientId: string, got: (name: string, value: string) => void): Promise<MqttClient> {
     const port = this.#ports.mqtt;
     const secure = trusted(port) && { protocol: 'mqtts' as const, ...trusted(port) };
     const clean = clientId === '';
     const session = { clientId, clean, resubscribe: clean, reconnectPeriod: 100, reconnectOnConnackError: true };
     const client = await mqtt.connectAsync({ host: '127.0.0.1', port, ...secure, ...session });
-    client.on('error', () => {}); // it connects again by itself
+    client.on('error', () => {}); // it reconnects automatically
     client.on('message', (name, payload) => {
       try {
         this.#load.expectCommitted('an MQTT subscriber', String(payload));

@@ -32,8 +32,8 @@ export class Partition {
   }
 
   /**
-   * As Kafka's consumers with read_committed: a producer is skipped from the first offset of an aborted transaction up
-   * to its marker.
+   * Like a Kafka consumer with read_committed, skips a producer from the first offset of an aborted transaction up to
+   * its marker.
    */
   async consume(from: number): Promise<Consumed> {
     const request = fetchOne(this.topic, from, { partition: this.index, isolationLevel: 1, partitionMaxBytes: 30_000 });

@@ -4,7 +4,7 @@ import { Client, type Network, Refusal } from './client.ts';
 import { Partition } from './partition.ts';
 
 export const TOPICS = { input: 'tx-input', output: 'tx-output', table: 'tx-table' } as const;
-/** Records have MQTT names below it, and are retained. */
+/** Records have MQTT names under this prefix, and are retained. */
 export const MQTT_PREFIX = 'crash/tx';
 
 const FATES = [...Array(6).fill('committed'), 'aborted', 'aborted', 'fenced', 'abandoned'];
@@ -17,11 +17,11 @@ interface Instance {
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly sequences: Map<Partition, number>;
-  /** By its time-out, or by its own InitProducerId that comes a second time. */
+  /** It may be fenced by its timeout, or by a duplicate of its own InitProducerId. */
   readonly mayBeFenced: boolean;
 }
 
-/** Every result goes to each of them. */
+/** The output partitions. Every result is written to each of them. */
 export function outputsOn(network: Network): Partition[] {
   return [
     ...[0, 1].map((index) => new Partition(network, TOPICS.output, index)),
@@ -30,16 +30,16 @@ export function outputsOn(network: Network): Partition[] {
 }
 
 /**
- * Consumes a partition of the input, and commits results (`NAME OFFSET ATTEMPT`) together with its group's offset; or
- * fails to, in several ways.
+ * Consumes one input partition, and commits results (`NAME OFFSET ATTEMPT`) together with its group's offset. Some
+ * transactions deliberately fail, in several ways.
  */
 export class Processor {
   readonly name: string;
   readonly groupId: string;
-  /** By offset of the input. */
+  /** Indexed by input offset. */
   readonly results: string[] = [];
   readonly counts: Record<string, number> = {};
-  /** Their commit is asked for, and its outcome not known yet. */
+  /** Results whose commit was requested and whose outcome is not known yet. */
   #committing: readonly string[] = [];
   readonly #random: Random;
   readonly #input: Partition;
@@ -64,7 +64,7 @@ export class Processor {
     return this.results[Number(value.split(' ')[1])] === value || this.#committing.includes(value);
   }
 
-  /** One transaction. */
+  /** Runs one transaction. */
   async step(): Promise<void> {
     const fate = FATES[Math.floor(this.#random.next() * FATES.length)];
     const values = await this.#transform();
@@ -87,7 +87,7 @@ export class Processor {
     assert.equal(position, this.results.length, `${this.name} is at ${position} after ${values} was ${fate}`);
   }
 
-  /** By its coordinators. */
+  /** Whether a transaction is still open, according to its coordinators. */
   async hasOpen(): Promise<boolean> {
     for (const id of this.#ids) {
       const { transactionStates } = await this.#coordinator.ask<{ transactionStates: [{ transactionState: string }] }>(
@@ -165,7 +165,7 @@ export class Processor {
     await this.#group.ask('TxnOffsetCommit', { ...instance, groupId: this.groupId, memberId: '', topics });
   }
 
-  /** Once no transaction can change it. */
+  /** The group's offset, once no transaction can change it. */
   async #position(): Promise<number> {
     const topics = [{ name: TOPICS.input, partitionIndexes: [this.#input.index] }];
     const request = { groupId: this.groupId, requireStable: true, topics };

@@ -5,8 +5,8 @@ import type { Partition } from './partition.ts';
 import { outputsOn, TOPICS } from './processor.ts';
 
 /**
- * Of a snapshot that was taken under `load`, which has ended: each output has exactly the results up to the offset of
- * their group, and no transaction is left open.
+ * Checks a restored snapshot that was taken under `load`, which has since ended. Each output must have exactly the
+ * results up to its group's offset, and no transaction may stay open.
  * @returns these offsets
  */
 export async function expectRestored(load: ExactlyOnce, restored: Network): Promise<number[]> {
@@ -33,7 +33,7 @@ export async function expectRestored(load: ExactlyOnce, restored: Network): Prom
   return positions;
 }
 
-/** All that is committed, once no transaction is open. */
+/** Returns all committed values, once no transaction is open. */
 export async function valuesOf(output: Partition, network: Network): Promise<string[]> {
   const values: string[] = [];
   for (let from = 0; ; ) {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Simulation } from './simulation.ts';
 
-/** `SEEDS=100-500` for others. */
+/** Set `SEEDS=100-500` to run other seeds. */
 const [first = 1, last = first] = (process.env.SEEDS ?? '1-12').split('-').map(Number);
 
 it.each(Array.from({ length: last - first + 1 }, (_, i) => first + i))(

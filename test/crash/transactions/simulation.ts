@@ -14,10 +14,10 @@ import { ExactlyOnce } from './exactly-once.ts';
 
 const NODES = [1, 2, 3];
 const CHAOS_MS = 60_000;
-/** Within so long after the last fault all has ended. */
+/** Everything must finish within this time after the last fault. */
 const CALM_MS = 120_000;
 const PATIENCE_MS = { client: 2500, node: 1000 };
-/** Of messages between nodes: lost; as many late, repeated, or without an answer. */
+/** The share of messages between nodes that are lost. The same share each are late, duplicated or unanswered. */
 const FAULT_SHARE = 0.02;
 const LATE_MS = 6000;
 
@@ -30,8 +30,8 @@ interface SimulatedNode {
 }
 
 /**
- * The load on three nodes in one thread, on a virtual clock. Nodes die and stand still, shards move, and ends and
- * verifications go astray.
+ * Runs the load on three nodes in one thread, on a virtual clock. Nodes are killed and paused, shards move, and
+ * requests to end or verify transactions are lost, delayed or duplicated.
  */
 export class Simulation implements Network {
   readonly #clock = new VirtualClock();
@@ -49,7 +49,7 @@ export class Simulation implements Network {
     this.#bucket = memoryEngine.open({ ...context, health: () => {} });
   }
 
-  /** @returns transactions by their fate. @throws what went wrong */
+  /** @returns the number of transactions by outcome. @throws the first violation */
   async run(): Promise<Record<string, number>> {
     const load = new ExactlyOnce(this, this.#random);
     const done = this.#play(load);
@@ -159,7 +159,7 @@ export class Simulation implements Network {
     });
   }
 
-  /** From node to node. */
+  /** Sends a request between nodes. */
   async #send<T>(from: Process, to: number, handle: (node: SimulatedNode) => Promise<T>): Promise<T> {
     await from.pass();
     const node = this.#reach(to);
@@ -199,6 +199,6 @@ export class Simulation implements Network {
   }
 
   #pick<T>(items: readonly T[]): T {
-    return items[Math.floor(this.#random.next() * items.length)] as T; // never asked of none
+    return items[Math.floor(this.#random.next() * items.length)] as T; // never called with an empty list
   }
 }

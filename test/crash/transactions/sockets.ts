@@ -4,13 +4,13 @@ import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
 import { dial } from '../../support/dial.ts';
 import type { Network } from './client.ts';
 
-/** Then a client tries the next node. */
+/** After this time a client tries the next node. */
 const REQUEST_TIMEOUT_MS = 5000;
 /** A paused node accepts connections, and each new client would wait a whole request timeout for it. */
 const HANDSHAKE_TIMEOUT_MS = 500;
 const API_VERSIONS = 18;
 
-/** Real nodes, by their ports for Kafka. */
+/** A network of real nodes, given their Kafka ports. */
 export function socketsTo(ports: () => readonly number[]): Network {
   return {
     pause: (ms) => sleep(ms),

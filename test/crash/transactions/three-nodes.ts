@@ -1,7 +1,7 @@
 /**
- * `npm test -- crash-cluster [--rounds N] [--seed S]`: transactions on three real servers, with coordinators, groups
- * and partitions spread over them. In a round each node is killed with -9 once and stands still once, until the others
- * commit without it.
+ * `npm test -- crash-cluster [--rounds N] [--seed S]` tests transactions on three real servers, with coordinators,
+ * groups and partitions spread across them. In each round every node is killed with -9 once and paused once, each time
+ * until the others commit without it.
  */
 import { shardOf } from '@robustmq/broker-common';
 import { FaultRunner } from '../../support/fault-runner.ts';

@@ -16,7 +16,7 @@ export class KafkaJs {
   }
 
   async create(topic: string, numPartitions: number): Promise<void> {
-    // Apache Kafka's brokers learn of a topic a moment later, which it takes for an error
+    // Apache Kafka's brokers learn of a topic slightly later, which kafkajs treats as an error
     await this.#admin.createTopics({ waitForLeaders: false, topics: [{ topic, numPartitions }] });
   }
 
@@ -46,9 +46,9 @@ export class KafkaJs {
     await producer.disconnect();
   }
 
-  /** Commits by itself what `eachMessage` is through with. */
+  /** kafkajs automatically commits the records that `eachMessage` has finished. */
   async join(groupId: string, topic: string): Promise<void> {
-    // between two fetches it says its heartbeats, and leaves
+    // kafkajs sends heartbeats and leaves only between fetches
     this.#consumer = this.#kafka.consumer({ groupId, heartbeatInterval: 500, maxWaitTimeInMs: 500 });
     await this.#consumer.connect();
     await this.#consumer.subscribe({ topic, fromBeginning: true });
@@ -73,7 +73,7 @@ export class KafkaJs {
   }
 
   async trim(topic: string, before: number): Promise<void> {
-    // it looks for the leader among the topics that it has heard of
+    // kafkajs looks for the leader only among the topics it already knows
     await this.#admin.fetchTopicOffsets(topic);
     await this.#admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: String(before) }] });
   }

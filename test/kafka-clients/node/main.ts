@@ -5,14 +5,14 @@ import { inspect } from 'node:util';
 
 /** See ../program.ts. */
 
-// only what is asked for is loaded
+// only the requested client is loaded
 const CLIENTS = {
   kafkajs: async () => (await import('./kafkajs.ts')).KafkaJs,
   '@platformatic/kafka': async () => (await import('./platformatic.ts')).Platformatic,
 };
 const POLL_MS = 10;
 
-// clients write their logs there
+// clients log to stdout, which is reserved for answers
 console.log = console.error;
 const [name = '', broker = '', mechanism, username = '', password = '', authority = ''] = process.argv.slice(2);
 const login = mechanism === undefined ? undefined : { mechanism, username, password, ca: readFileSync(authority) };
@@ -26,7 +26,7 @@ export interface Login {
   readonly ca: Buffer;
 }
 
-/** Every step's words: none has all of them. */
+/** The arguments of all steps; no step uses all of them. */
 interface Words {
   readonly topic: string;
   readonly partitions: number;
@@ -64,7 +64,7 @@ for await (const line of createInterface({ input: process.stdin })) {
   try {
     answer = { ok: (await steps[step]?.(words)) ?? null };
   } catch (error) {
-    // some name the reason in a cause of a cause
+    // some clients report the reason in a nested cause
     answer = { error: inspect(error, { depth: null }) };
   }
   process.stdout.write(`${JSON.stringify(answer)}\n`);

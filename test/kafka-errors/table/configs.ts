@@ -50,7 +50,7 @@ function alter(resourceType: number, resourceName: string, ...changes: Change[])
 
 const HOUR: Change = { name: 'retention.ms', value: '3600000' };
 
-/** What is wrong in both ways to change configs. */
+/** Invalid requests common to both APIs for changing configs. */
 function both(api: string, version: number): WrongRequest[] {
   const row = rowsOf(api);
   return [
@@ -143,7 +143,7 @@ export const incrementalAlterConfigs: readonly WrongRequest[] = [
   ),
 ];
 
-/** Our node has two without any configuration, Apache Kafka one. */
+/** By default our node has two log directories, and Apache Kafka has one. */
 const DIRECTORIES = 'each engine instance is a log directory';
 const directoriesRow = rowsOf('DescribeLogDirs');
 

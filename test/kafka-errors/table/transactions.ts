@@ -48,7 +48,7 @@ const [partitions, offsets, commit, end, produce] = [
   'Produce',
 ].map(rowsOf);
 
-/** One transaction from its beginning to its end, with what can go wrong on the way. */
+/** One transaction from start to end, with the errors possible at each step. */
 export const transactions: readonly WrongRequest[] = [
   end(3, 'none has begun', from({ committed: false })),
   partitions(3, 'an unknown transactional id', adding('known', [0], { transactionalId: 'nobody' })),

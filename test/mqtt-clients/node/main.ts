@@ -11,7 +11,7 @@ interface Connection {
   readonly got: Message[];
 }
 
-/** Every step's words: none has all of them. */
+/** The parameters of all steps. No single step uses all of them. */
 interface Words extends Message {
   readonly id: string;
   readonly version: 4 | 5;

@@ -1,4 +1,4 @@
-// Run on a Node that is too old: every entry either loads, or says in one sentence which Node it needs.
+// Runs on a Node that is too old: every entry point either loads or names the required Node version in one sentence.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { createRequire } from 'node:module';
@@ -7,7 +7,7 @@ const SENTENCE = `RobustMQ needs Node 22.18 or newer, but this is Node ${process
 const { exports } = createRequire(import.meta.url)('robustmq/package.json');
 for (const key of Object.keys(exports).filter((each) => each !== './package.json')) {
   const program = `import 'robustmq${key.slice(1)}';`;
-  // a process each, because a module that has failed once fails the same way for every later entry
+  // one process per entry point, because a module that has failed once fails the same way for every later import
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], { encoding: 'utf8' });
   if (status !== 0 || key === '.') assert.ok(stderr.includes(SENTENCE), `${program}\n${stderr}`);
 }

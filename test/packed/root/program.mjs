@@ -1,4 +1,4 @@
-// The root installed as one package: by import, and by its command on the Node that it has brought.
+// Tests the root installed as one package: by import, and by running its command on the bundled Node.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,4 +1,4 @@
-// A third party's engine in TypeScript, which sees only what the published contract exports.
+// A third-party engine in TypeScript, which sees only what the published contract exports.
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, type StorageEngine } from '@robustmq/core/engine';
 import memory, { type MemoryConfig } from '@robustmq/engine-memory';
 

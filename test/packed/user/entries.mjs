@@ -1,4 +1,4 @@
-// Every entry of every installed package of ours can be imported; nothing else of it can.
+// Every entry point of each of our installed packages can be imported, and no other file can.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';

@@ -1,5 +1,5 @@
-// The packed server from its command line: start, create topics, publish, read, stop; one of them on a third party's
-// engine.
+// Tests the packed server from its command line: start, create topics, publish, read, stop. One topic uses a
+// third-party engine.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,7 +32,7 @@ try {
   }
   assert.match(run('topic', 'describe', 'plain', '--json'), /"engine":"local"/);
   assert.match(run('topic', 'describe', 'third.topic', '--json'), /"engine":"mine"/);
-  // the thread and the library of each kind are found only at its first use
+  // the thread and the library for each schema type are resolved only on first use
   const schemas = {
     'a.avsc': '"string"',
     'a.json': '{"$schema":"http://json-schema.org/draft-04/schema#"}',

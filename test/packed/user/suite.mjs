@@ -1,4 +1,4 @@
-// The whole suite on a packed engine, in JavaScript with Node's own test runner.
+// Runs the whole conformance suite on a packed engine, in JavaScript with Node's own test runner.
 import { describe, it } from 'node:test';
 import { engineConformance, openShardWorld, openWorld, shardConformance } from '@robustmq/conformance';
 import engine from '@robustmq/engine-memory';

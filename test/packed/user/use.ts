@@ -1,4 +1,4 @@
-// A program in TypeScript that uses the packages as libraries: batches, the suite, a node.
+// A TypeScript program that uses the packages as libraries: batches, the conformance suite and a node.
 import assert from 'node:assert/strict';
 import { formatScorecard, openWorld, runScorecard, type Scorecard } from '@robustmq/conformance';
 import { decodeRecords, encodeBatch, type StoredRecord, silentLogger } from '@robustmq/core';

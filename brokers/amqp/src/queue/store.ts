@@ -14,7 +14,7 @@ import { rulesOf } from './rules.ts';
 import { wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 
-/** Limit on the bytes of records waiting for one shard. */
+/** Maximum bytes waiting to be appended to one shard. */
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
 /** How long to retry on a shard that is temporarily unavailable. */
 const RETRY_TIMEOUT_MS = 15_000;

@@ -1,7 +1,7 @@
 import { type AppendRoom, type RecordToWrite, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 
 /**
- * Tracks the remaining capacity of size-limited topics during one round of due messages. A batch that does not fit
+ * Tracks the remaining capacity of size-limited topics while due messages are delivered. A batch that does not fit
  * would be refused as a whole.
  */
 export class TopicCapacities {
@@ -12,7 +12,7 @@ export class TopicCapacities {
     this.#storage = storage;
   }
 
-  /** Undefined if the topic has no limit. @throws QUEUE_FULL, or the error from looking up the capacity */
+  /** Reserves space for one record. Returns undefined if the topic has no limit. @throws QUEUE_FULL, lookup errors */
   reserve(topic: Topic, { value }: Pick<RecordToWrite, 'value'>): Promise<void> | undefined {
     const asked = this.#capacities.get(topic.id) ?? this.#storage.roomIn?.(topic)?.then((room) => ({ ...room }));
     if (asked === undefined) return undefined;

@@ -1,6 +1,6 @@
 /**
  * Connection ids in a cluster: `2-1b4e28ba2fa1.17` is the 17th connection of gateway `2-1b4e28ba2fa1`, which is one
- * process of node 2.
+ * broker process on node 2.
  */
 import type { Random } from '@robustmq/core';
 

@@ -5,10 +5,13 @@ import engine from '../../src/index.ts';
 
 const START_MS = 120_000;
 
-/** All checks against a real HDFS. Short waits: what is proven is what is promised, not how patient it is. */
+/**
+ * Runs all conformance checks against a real HDFS. Timeouts are short, because the checks test guarantees, not
+ * timeouts.
+ */
 export function conformOn(start: () => Promise<HdfsServer>): void {
   let server: HdfsServer | undefined;
-  // not within the time that a check may take
+  // started here so that startup does not count toward a check's timeout
   beforeAll(async () => {
     server = await start();
   }, START_MS);
@@ -17,7 +20,7 @@ export function conformOn(start: () => Promise<HdfsServer>): void {
     describe,
     it,
     engine,
-    // in CI what ran at length over a process is not run at length over a container again
+    // CI does not repeat against a container the long runs it did against a process
     quick: process.env.ROBUST_CONFORMANCE_QUICK === 'all',
     service: async () => {
       if (server === undefined) throw new Error('HDFS has not started');

@@ -9,7 +9,7 @@ import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdf
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';
 
-/** One data unit and one of parity: one DataNode is enough to write it. */
+/** One data unit and one parity unit, so that a single DataNode can write it. */
 const POLICY = `<configuration><layoutversion>1</layoutversion>
   <schemas><schema id="one"><codec>xor</codec><k>1</k><m>1</m></schema></schemas>
   <policies><policy><schema>one</schema><cellsize>65536</cellsize></policy></policies></configuration>`;
@@ -23,7 +23,7 @@ beforeAll(async () => {
   const keys = `jceks://file${dir}/keys.jceks`;
   server = await startHdfs({ settings: { 'hadoop.security.key.provider.path': keys, 'fs.trash.interval': 60 } });
   await server.run('org.apache.hadoop.crypto.key.KeyShell', 'create', 'ours', '-provider', keys);
-  // it reads the keys when it starts
+  // the NameNode reads the keys at startup
   await server.nameNode.kill();
   await server.nameNode.start();
   for (const path of ['/coded', '/zone']) await at(server.nameNode, 'PUT', `${path}?op=MKDIRS`);
@@ -40,7 +40,7 @@ afterAll(async () => {
 async function open(path: string) {
   const settings = settingsOf({ nameNodes: [server.nameNode.httpAddress], user: 'root', path });
   const { store, warning } = await backendOf(settings, systemClock);
-  const files = store as FileStore; // it is one of files
+  const files = store as FileStore; // the HDFS backend always returns a FileStore
   files.workIn('c/tmp/1-1/');
   return { store: files, warning };
 }
@@ -64,7 +64,7 @@ async function statusOf(path: string): Promise<Record<string, unknown>> {
   return (JSON.parse(body.toString()) as { FileStatus: Record<string, unknown> }).FileStatus;
 }
 
-test('in an erasure coded directory, which is told, files grow in copies, and whole ones are erasure coded', async () => {
+test('an erasure-coded directory causes a warning; appendable files are replicated and the others erasure coded', async () => {
   const { store, warning } = await open('/coded');
   expect(await warning?.()).toMatch(/^\/coded is erasure coded/);
   await writeAllKinds(store);
@@ -74,7 +74,7 @@ test('in an erasure coded directory, which is told, files grow in copies, and wh
   store.close();
 });
 
-test('as the warning advises, all is in copies again', async () => {
+test('following the advice in the warning makes all new files replicated', async () => {
   await server.run(EC_ADMIN, '-setPolicy', '-replicate', '-path', '/coded');
   const { store, warning } = await open('/coded');
   expect(await warning?.()).toBeUndefined();
@@ -83,13 +83,13 @@ test('as the warning advises, all is in copies again', async () => {
   store.close();
 });
 
-test('in an encryption zone everything is written and read, and what is deleted is gone, not in a trash', async () => {
+test('reads and writes work in an encryption zone, and deletes bypass the trash', async () => {
   const { store, warning } = await open('/zone');
   expect(await warning?.()).toBeUndefined();
   await writeAllKinds(store);
   expect(await statusOf('/zone/c/log/second')).toMatchObject({ encBit: true });
   await store.delete('c/log/second');
-  // a zone is made with a trash of its own
+  // an encryption zone is created with its own trash directory
   for (const trash of ['/user', '/zone/.Trash']) expect(await namesBelow(server.nameNode, trash)).toEqual([]);
   store.close();
 });

@@ -17,7 +17,7 @@ afterAll(() => server?.stop());
 
 async function open(own: Partial<HdfsSettings> = {}, at = server): Promise<FileStore> {
   const settings = settingsOf({ nameNodes: [at.nameNode.httpAddress], user: 'root', ...own });
-  // it is one of files
+  // the HDFS backend always returns a FileStore
   const store = (await backendOf(settings, systemClock)).store as FileStore;
   store.workIn('contract/tmp/1-1/');
   return store;
@@ -29,7 +29,7 @@ async function* chunks(...texts: string[]): AsyncGenerator<Uint8Array> {
 
 storeContract('HDFS as a store of objects', { open, folders: false });
 
-describe('HDFS as a store of files', () => {
+describe('HDFS as a file store', () => {
   let store: FileStore;
   const text = async (key: string, bytes: number): Promise<string> =>
     Buffer.from(await store.getRange(key, 0, bytes)).toString();
@@ -39,7 +39,7 @@ describe('HDFS as a store of files', () => {
   });
   afterAll(() => store.close());
 
-  test('appends, and what was appended can be read', async () => {
+  test('appends data and reads it back', async () => {
     await store.append('c/log/1', 0, [Buffer.from('one,')]);
     await store.append('c/log/1', 4, [Buffer.from('two'), Buffer.from(',')]);
     await store.append('c/log/1', 8, chunks('three', ',', 'four'));
@@ -48,7 +48,7 @@ describe('HDFS as a store of files', () => {
     expect(await troubleOf(store.append('c/log/none', 4, [Buffer.from('x')]))).toBe('not-found');
   });
 
-  test('appends a chunk that is larger than what is sent at once, and chunks that their source uses again', async () => {
+  test('appends a chunk larger than the send size, and chunks whose buffer is reused', async () => {
     const large = Buffer.alloc(3_000_001, 'large');
     async function* reused(): AsyncGenerator<Uint8Array> {
       const buffer = Buffer.alloc(300_000);
@@ -68,7 +68,7 @@ describe('HDFS as a store of files', () => {
       ).toBe(true);
   });
 
-  test('deletes a folder with all that is in it', async () => {
+  test('deletes a folder recursively', async () => {
     const before = await open();
     before.workIn('contract/tmp/1-2/');
     const upload = await before.beginUpload('c/ab12/seg/x', { uid: 'left' });
@@ -81,7 +81,7 @@ describe('HDFS as a store of files', () => {
     before.close();
   });
 
-  test('keeps names few: a directory for two digits of the hash', async () => {
+  test('limits the number of directories to one per two-digit hash prefix', async () => {
     for (const name of ['ab12/seg/one/0', 'ab99/seg/two/1', 'manifest/7', 'medium'])
       await store.put(`names/${name}`, [Buffer.from(name)], { uid: 'u' });
     const answer = await fetch(`${server.nameNode.httpAddress}/webhdfs/v1/robust/names?op=LISTSTATUS&user.name=root`);
@@ -103,7 +103,7 @@ describe('HDFS as a store of files', () => {
     ['cut', async (path: string) => await at(server.nameNode, 'POST', `${path}?op=TRUNCATE&newlength=0`)],
     ['written anew', async (path: string) => await put(server.nameNode, path, 'another', { overwrite: true })],
   ])(
-    'does not say that something was appended where it was not: the file was %s behind its back',
+    'reports a conflict on append if the file was %s externally',
     async (_, change) => {
       const key = `c/log/${randomUUID()}`;
       await store.append(key, 0, [Buffer.from('one,')]);
@@ -112,7 +112,7 @@ describe('HDFS as a store of files', () => {
     },
   );
 
-  test('makes nothing anew where the directory of a cluster was moved away, and goes on when it is back', async () => {
+  test('creates nothing while the cluster directory is moved away, and continues when it is back', async () => {
     const own = await open();
     own.workIn('moved/tmp/1-1/');
     await own.put('moved/medium', [Buffer.from('moved')], { uid: 'u', ifAbsent: true });
@@ -129,7 +129,7 @@ describe('HDFS as a store of files', () => {
         async () => await own.beginUpload(`moved/${name}`, { uid: 'u' }),
       ];
       for (const write of writes) {
-        // the first to notice that its folder is gone tries again
+        // the first write to notice the missing folder retries
         const trouble = await troubleOf(write());
         expect(trouble === 'conflict' ? await troubleOf(write()) : trouble).toBe('gone');
       }
@@ -141,7 +141,7 @@ describe('HDFS as a store of files', () => {
     own.close();
   });
 
-  test('writes, marks and reads below names of all kinds', async () => {
+  test('writes, tags and reads under paths with special characters', async () => {
     const prefix = "team's +%41&?#;= ü/";
     const strange = await open({ path: '/some place', prefix });
     strange.workIn(`${prefix}c/tmp/1-1/`);
@@ -158,7 +158,7 @@ describe('HDFS as a store of files', () => {
   });
 });
 
-test('on a cluster without attributes everything but the mark of who made a file is there', async () => {
+test('without extended attributes, everything works except the uid tag of a file', async () => {
   const plain = await startHdfs({ settings: { 'dfs.namenode.xattrs.enabled': false } });
   try {
     const store = await open({}, plain);

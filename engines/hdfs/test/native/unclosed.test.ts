@@ -6,15 +6,15 @@ import { troubleOf } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';
 
-/** More than sockets on the way hold: the DataNode is in the middle of it. */
+/** Larger than the socket buffers, so the DataNode is in the middle of the write. */
 const IN_FLIGHT = Buffer.alloc(32 * 1024 * 1024, 'in flight');
 /**
- * A minute until the lease of its writer has run out, and another one when the first recovery fails; HDFS alone would
- * take 20 minutes.
+ * The writer's lease expires after a minute, and a failed first recovery adds another. HDFS alone would take 20
+ * minutes.
  */
 const CLOSED_WITHIN_MS = 230_000;
 
-test('what was acknowledged can be read minutes after all of HDFS was killed in the middle of an append to the same file', async () => {
+test('acknowledged data is readable within minutes after HDFS is killed during an append to the same file', async () => {
   const server = await startHdfs();
   try {
     const settings = settingsOf({ nameNodes: [server.nameNode.httpAddress], user: 'root' });

@@ -7,7 +7,7 @@ interface Stored {
   attribute?: string;
 }
 
-/** What a gateway tells of an HDFS behind it. */
+/** A mock gateway and the state of the HDFS behind it. */
 export interface HttpFs {
   readonly server: LittleServer;
   readonly files: ReadonlyMap<string, Stored>;
@@ -15,11 +15,11 @@ export interface HttpFs {
 }
 
 /**
- * An HttpFS as its documentation and Hadoop's sources have it, where it differs from NameNodes: it sends who has data
- * to itself, with `data=true`; takes that as `application/octet-stream` alone; gives the bytes of a file at once; knows
- * neither `renameoptions` nor `createflag` nor `createparent`; tells of a read behind the end in a page.
- * @param isCoded its directories are erasure coded: files can't be appended to. `unless asked`: unless they are made in
- * copies, as NameNodes do when asked
+ * A mock HttpFS, based on its documentation and Hadoop's sources. Unlike a NameNode, it redirects uploads to itself
+ * with `data=true`, accepts them only as `application/octet-stream`, serves file contents directly, supports none of
+ * `renameoptions`, `createflag` and `createparent`, and reports a read past the end with an HTML page.
+ * @param isCoded whether its directories are erasure coded, which prevents appends. With `unless asked`, a file is
+ * replicated instead on request, as on a NameNode
  */
 export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no'): Promise<HttpFs> {
   const files = new Map<string, Stored>();

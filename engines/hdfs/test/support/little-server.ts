@@ -18,10 +18,10 @@ export const KEY_FILE: string = join(import.meta.dirname, 'localhost-key.pem');
 
 export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
 
-/** A server of a test's own that answers as it is told. */
+/** A mock HTTP server with scripted responses. */
 export interface LittleServer {
   readonly address: string;
-  /** `GET GETFILESTATUS /path`, in the order in which they came. */
+  /** The requests in order of arrival, such as `GET GETFILESTATUS /path`. */
   readonly asked: readonly string[];
   readonly requests: readonly IncomingMessage[];
   readonly connections: number;
@@ -29,14 +29,14 @@ export interface LittleServer {
   close(): Promise<void>;
 }
 
-/** @param tls `mutual` asks clients for a certificate, too */
+/** @param tls `mutual` also requires a client certificate */
 export async function littleServer(answer: Answer, tls?: 'server' | 'mutual'): Promise<LittleServer> {
   const little = new Little(answer, tls);
   await little.listen();
   return little;
 }
 
-/** The address of one that is gone. */
+/** Returns the address of a server that has stopped. */
 export async function nowhere(): Promise<string> {
   const little = await littleServer(() => {});
   await little.close();
@@ -74,7 +74,7 @@ class Little implements LittleServer {
           );
     this.#server.on(tls === undefined ? 'connection' : 'secureConnection', (socket: Socket) => {
       this.connections++;
-      socket.on('error', () => {}); // a client that goes away
+      socket.on('error', () => {}); // the client disconnected
     });
   }
 
@@ -113,7 +113,7 @@ export function refusal(status: number, exception: string, message: string): Ans
   return json(status, { RemoteException: { exception, javaClassName: exception, message } });
 }
 
-/** Another answer to each of these operations of WebHDFS. */
+/** Selects the response by WebHDFS operation. */
 export function byOp(answers: Readonly<Record<string, Answer>>, others: Answer): Answer {
   return (request, response) => {
     const op = new URL(request.url ?? '/', `http://${HOST}`).searchParams.get('op') ?? '';
@@ -128,7 +128,7 @@ export const STANDBY: Answer = refusal(
 );
 export const STARTING: Answer = refusal(403, 'RetriableException', 'Namenode is in startup mode');
 
-/** As NameNodes send who has data to the DataNode. */
+/** Redirects the request to a DataNode, as a NameNode does. */
 export function redirectTo(address: () => string): Answer {
   return (request, response) => {
     request.resume();
@@ -136,7 +136,9 @@ export function redirectTo(address: () => string): Answer {
   };
 }
 
-/** Another server's answers, with redirects changed on their way. What breaks there breaks here. */
+/**
+ * Proxies to another server and rewrites its redirects. An upstream connection failure closes the client's connection.
+ */
 export function passOnTo(address: string, redirect: (location: URL) => string = ({ href }) => href): Answer {
   return (asked, response) => {
     const { host: _host, ...headers } = asked.headers;

@@ -66,16 +66,16 @@ async function failureOf(running: Promise<unknown>): Promise<StoreError> {
     (failure: unknown) => failure,
   );
   expect(error).toBeInstanceOf(StoreError);
-  return error as StoreError; // as was just seen
+  return error as StoreError; // asserted above
 }
 
-/** Until a server has got so many requests. */
+/** Waits until the server has received this many requests. */
 async function heard({ asked }: LittleServer, requests: number): Promise<void> {
   while (asked.length < requests) await turn();
 }
 
-describe('of several NameNodes', () => {
-  test('a standby passes the question on, and is not asked again', async () => {
+describe('with several NameNodes', () => {
+  test('a standby is skipped and not asked again', async () => {
     const [standby, active] = [await serve(STANDBY), await serve(THERE)];
     const client = clientOf([standby.address, active.address]);
     for (let i = 0; i < 3; i++) expect(await client.status('/f', {})).toEqual(FILE);
@@ -87,14 +87,14 @@ describe('of several NameNodes', () => {
     ['that starts', STARTING],
     ['that knows no DataNode', refusal(403, 'IOException', 'Failed to find datanode, suggest to check cluster health')],
     ['that answers in its own way', text(500, '<html>')],
-  ])('one %s passes the question on', async (_, answer) => {
+  ])('one %s is skipped', async (_, answer) => {
     const [first, active] = [await serve(answer), await serve(THERE)];
     const client = clientOf([first.address, active.address]);
     expect(await client.status('/f', {})).toEqual(FILE);
     expect(first.asked).toHaveLength(1);
   });
 
-  test('one that is gone is passed over, and so is one that says nothing', async () => {
+  test('an unreachable one and an unresponsive one are skipped', async () => {
     const [asleep, active] = [await serve(silent), await serve(THERE)];
     const client = clientOf([await nowhere(), asleep.address, active.address]);
     const asking = client.status('/f', {});
@@ -104,8 +104,8 @@ describe('of several NameNodes', () => {
     expect(await asking).toEqual(FILE);
   });
 
-  // one that woke up after a failover takes itself for active, and knows nothing of what was made since
-  test('one that says that there is no such file is not believed when another one has it, nor asked again', async () => {
+  // a NameNode that wakes up after a failover believes it is active, and does not know files created since
+  test('one that reports a file missing is ignored and not asked again if another has the file', async () => {
     const [woken, active] = [await serve(NOT_THERE), await serve(THERE)];
     const client = clientOf([woken.address, active.address]);
     for (let i = 0; i < 3; i++) expect(await client.status('/f', {})).toEqual(FILE);
@@ -115,7 +115,7 @@ describe('of several NameNodes', () => {
   test.each([
     ['standby', STANDBY],
     ['of the same mind', NOT_THERE],
-  ])('there is no such file when one says so, and the other one is %s', async (_, answer) => {
+  ])('a file is missing when one says so and the other is %s', async (_, answer) => {
     for (const answers of [
       [NOT_THERE, answer],
       [answer, NOT_THERE],
@@ -126,11 +126,11 @@ describe('of several NameNodes', () => {
     }
   });
 
-  // the other one may have been active since, and have the file
+  // the other NameNode may have been active in the meantime, and have the file
   describe.each([
     ['gone', undefined, 'unreachable'],
     ['starting', STARTING, 'server'],
-  ] as const)('when one says that there is no such file, and the other one is %s', (_, answer, trouble) => {
+  ] as const)('when one reports a file missing and the other is %s', (_, answer, trouble) => {
     const pairs = async (says: Answer): Promise<readonly { client: WebHdfs; asked: LittleServer }[]> => {
       const one = async () => await serve(says);
       const other = async () => (answer === undefined ? await nowhere() : (await serve(answer)).address);
@@ -145,7 +145,7 @@ describe('of several NameNodes', () => {
       ['cannot write', STANDBY],
       ['ends when it writes', ((request) => void request.socket.destroy()) satisfies Answer],
       ['may not write', refusal(403, 'AccessControlException', 'Permission denied')],
-    ])('nothing is known while the first one %s', async (_how, writes) => {
+    ])('the request fails while the first one %s', async (_how, writes) => {
       for (const { client } of await pairs(byOp({ SETTIMES: writes }, NOT_THERE))) {
         expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble });
         expect(await failureOf(client.list('/d', {}))).toMatchObject({ trouble });
@@ -156,7 +156,7 @@ describe('of several NameNodes', () => {
       }
     });
 
-    test('it is believed when it writes, to the first directory that is there', async () => {
+    test('the answer is trusted if a write to the first existing directory succeeds', async () => {
       const writes: Answer = (request, response) =>
         (request.url?.includes('/robust/here?') === true ? NOT_THERE : text(200, ''))(request, response);
       for (const { client, asked } of await pairs(byOp({ SETTIMES: writes }, NOT_THERE))) {
@@ -167,7 +167,7 @@ describe('of several NameNodes', () => {
         expect(await client.rename('/f', '/g', {})).toBe(false);
     });
 
-    test('nothing is known when no directory is there at all', async () => {
+    test('the request fails if no directory exists', async () => {
       for (const { client, asked } of await pairs(NOT_THERE)) {
         expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble });
         expect(asked.asked.at(-1)).toBe('PUT SETTIMES /');
@@ -175,13 +175,13 @@ describe('of several NameNodes', () => {
     });
   });
 
-  test('that there is no such file is not believed when another one would not let us see it', async () => {
+  test('"not found" is not trusted when another one denies access', async () => {
     const denied = await serve(refusal(403, 'AccessControlException', 'Permission denied'));
     const client = clientOf([(await serve(NOT_THERE)).address, denied.address]);
     expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble: 'denied' });
   });
 
-  test('one that has nothing to delete, or to rename, is not believed when another one has', async () => {
+  test('one that finds nothing to delete or rename is ignored if another succeeds', async () => {
     const [woken, active] = [await serve(json(200, { boolean: false })), await serve(json(200, { boolean: true }))];
     expect(await clientOf([woken.address, active.address]).delete('/f', { recursive: false })).toBe(true);
     expect(await clientOf([woken.address, active.address]).rename('/f', '/g', {})).toBe(true);
@@ -193,7 +193,7 @@ describe('of several NameNodes', () => {
     ['denied', refusal(403, 'AccessControlException', 'Permission denied')],
     ['read-only', refusal(403, 'SafeModeException', 'Name node is in safe mode.')],
     ['credentials', text(401, 'Authentication required')],
-  ] as const)('one that refuses (%s) has answered: no other is asked', async (trouble, answer) => {
+  ] as const)('a refusal (%s) is final, and no other is asked', async (trouble, answer) => {
     const [first, other] = [await serve(answer), await serve(THERE)];
     expect(await failureOf(clientOf([first.address, other.address]).makeDirectory('/d', {}))).toMatchObject({
       trouble,
@@ -209,14 +209,14 @@ describe('of several NameNodes', () => {
     ['server', 'one knows what is wrong, the other one is gone', true, [STARTING, undefined]],
     ['server', 'one is gone, the other one knows what is wrong', true, [undefined, STARTING]],
     ['server', 'one knows what is wrong, the other one is standby', true, [STARTING, STANDBY]],
-  ] as const)('%s is said when %s', async (trouble, _, mayBeApplied, answers) => {
+  ] as const)('the error is %s when %s', async (trouble, _, mayBeApplied, answers) => {
     const addresses: string[] = [];
     for (const answer of answers)
       addresses.push(answer === undefined ? await nowhere() : (await serve(answer)).address);
     expect(await failureOf(clientOf(addresses).rename('/a', '/b', {}))).toMatchObject({ trouble, mayBeApplied });
   });
 
-  test('what one of them may have done is not forgotten when another one is asked', async () => {
+  test('an unknown outcome is preserved when the next one is asked', async () => {
     const [asleep, standby] = [await serve(silent), await serve(STANDBY)];
     const failing = failureOf(clientOf([asleep.address, standby.address]).rename('/a', '/b', {}));
     await heard(asleep, 1);
@@ -224,7 +224,7 @@ describe('of several NameNodes', () => {
     expect(await failing).toMatchObject({ trouble: 'timeout', mayBeApplied: true });
   });
 
-  test('none is asked any more when the caller has given up', async () => {
+  test('no more are asked after the caller aborts', async () => {
     const [asleep, other] = [await serve(silent), await serve(THERE)];
     const giveUp = new AbortController();
     const failing = failureOf(clientOf([asleep.address, other.address]).status('/f', { signal: giveUp.signal }));
@@ -239,7 +239,7 @@ describe('of several NameNodes', () => {
 });
 
 describe('a connection', () => {
-  test('is kept for reads, and asked anew when the other side had closed it meanwhile', async () => {
+  test('is reused for reads, which are retried if the server has closed it', async () => {
     const server = await serve(THERE);
     const client = clientOf([server.address]);
     await client.status('/f', {});
@@ -254,14 +254,14 @@ describe('a connection', () => {
     expect(server.asked).toHaveLength(4);
   });
 
-  test('that breaks when it was new is no such case', async () => {
+  test('causes no retry if it was new when it broke', async () => {
     const server = await serve((request) => void request.socket.destroy());
     const error = await failureOf(clientOf([server.address]).status('/f', {}));
     expect(error).toMatchObject({ trouble: 'unreachable', mayBeApplied: true });
     expect(server.asked).toHaveLength(1);
   });
 
-  test('is a new one for each change: of one that breaks nobody knows what was done', async () => {
+  test('is new for each mutation, whose outcome is unknown if it breaks', async () => {
     const server = await serve(json(200, { boolean: true }));
     const client = clientOf([server.address]);
     for (let i = 0; i < 3; i++) await client.makeDirectory('/d', {});
@@ -275,7 +275,7 @@ describe('a connection', () => {
   });
 });
 
-describe('who asks', () => {
+describe('authentication', () => {
   const query = (server: LittleServer): Record<string, string> =>
     Object.fromEntries(new URL(server.requests[0]?.url ?? '', server.address).searchParams);
 
@@ -283,14 +283,14 @@ describe('who asks', () => {
     [{ user: 'robust' }, { 'user.name': 'robust' }],
     [{ token: fixedToken('IAAEcm9v+/=') }, { delegation: 'IAAEcm9v+/=' }],
     [{}, {}],
-  ] as const)('is sent: %j', async (own, sent) => {
+  ] as const)('sends the identity: %j', async (own, sent) => {
     const server = await serve(THERE);
     await clientOf([server.address], own).status('/a b/ü+%', {});
     expect(query(server)).toEqual({ op: 'GETFILESTATUS', ...sent });
     expect(server.asked).toEqual(['GET GETFILESTATUS /a%20b/%C3%BC%2B%25']);
   });
 
-  test("is proved by headers of one's own, to NameNode and DataNode", async () => {
+  test('sends custom headers to both NameNode and DataNode', async () => {
     const dataNode = await serve(text(200, 'abc'));
     const nameNode = await serve(redirectTo(() => dataNode.address));
     const asked: string[] = [];
@@ -309,7 +309,7 @@ describe('who asks', () => {
     expect([sent(nameNode), sent(dataNode)]).toEqual(['Negotiate 3', 'Negotiate 4']);
   });
 
-  test('is told when that fails, and nothing is sent', async () => {
+  test('reports a failing authorizer, and sends nothing', async () => {
     const server = await serve(THERE);
     const authorize: Authorize = () => {
       throw new Error('no ticket');
@@ -324,16 +324,16 @@ describe('who asks', () => {
     ['a line end in it', () => ({ authorization: 'Negotiate a\n' })],
     ['nothing for a header', () => ({ authorization: undefined })],
     ['nothing at all', () => undefined],
-  ])('is told when what it gives is no header: %s', async (_, gives) => {
+  ])('reports an authorizer that returns invalid headers: %s', async (_, gives) => {
     const server = await serve(THERE);
-    // what a module gives is its author's word
+    // the return value of a user's module is not type-checked
     const client = clientOf([server.address], { authorize: gives as unknown as Authorize });
     for (const running of [client.status('/f', {}), client.create('/f', undefined, {})])
       expect(await failureOf(running)).toMatchObject({ trouble: 'credentials', mayBeApplied: false });
     expect(server.asked).toEqual([]);
   });
 
-  test('is waited for no longer than a NameNode, for a DataNode, too', async () => {
+  test('applies the NameNode timeout to the authorizer, also for a DataNode', async () => {
     const nameNode = await serve(redirectTo(() => 'http://127.0.0.1:9'));
     let asked = 0;
     const authorize: Authorize = () => (asked++ === 0 ? {} : new Promise(() => {}));
@@ -352,23 +352,23 @@ describe('https', () => {
     return await store.head('c/medium');
   };
 
-  test('is not spoken with a server that nobody knows', async () => {
+  test('rejects an untrusted server', async () => {
     const server = await serve(THERE, 'server');
     const error = await failureOf(head(server.address, {}));
     expect(error).toMatchObject({ trouble: 'credentials', mayBeApplied: false, code: 'DEPTH_ZERO_SELF_SIGNED_CERT' });
   });
 
-  test('is spoken with one that caFile knows', async () => {
+  test('accepts a server trusted by caFile', async () => {
     const server = await serve(json(200, { FileStatus: FILE, XAttrs: [] }), 'server');
     expect(await head(server.address, { caFile: CERT_FILE })).toEqual({ bytes: 3, uid: undefined });
   });
 
-  test('is still spoken with those that Node knows', async () => {
+  test("still trusts Node's default certificates", async () => {
     expect(withDefaultCertificates('own')).toEqual([...getCACertificates(), 'own']);
     expect(tlsOf(settingsOf({ nameNodes: [] }))).toEqual({});
   });
 
-  test('shows a certificate where the server asks for one', async () => {
+  test('presents a client certificate when the server asks for one', async () => {
     const server = await serve(json(200, { FileStatus: FILE, XAttrs: [] }), 'mutual');
     expect(await failureOf(head(server.address, { caFile: CERT_FILE }))).toMatchObject({ trouble: expect.any(String) });
     const files = { caFile: CERT_FILE, certFile: CERT_FILE, keyFile: KEY_FILE };
@@ -378,14 +378,14 @@ describe('https', () => {
   test.each([
     ['a key that is none', { certFile: CERT_FILE, keyFile: CERT_FILE }],
     ['a certificate that is none', { certFile: KEY_FILE, keyFile: KEY_FILE }],
-  ])('is told when a file of it is something else: %s', async (_, files) => {
+  ])('reports a file with invalid content: %s', async (_, files) => {
     await expect(head('https://127.0.0.1:1', files)).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
       message: expect.stringContaining('cannot be used'),
     });
   });
 
-  test('is told when a file of it cannot be read', async () => {
+  test('reports an unreadable file', async () => {
     const failing = head('https://127.0.0.1:1', { caFile: '/no/such.pem' });
     await expect(failing).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
@@ -393,7 +393,7 @@ describe('https', () => {
     });
   });
 
-  test('is gone over to when a NameNode says so', async () => {
+  test('is used when a NameNode redirects to it', async () => {
     let stored = '';
     const dataNode = await serve((request, response) => {
       if (request.method === 'GET') return text(200, 'abc')(request, response);
@@ -410,7 +410,7 @@ describe('https', () => {
   });
 });
 
-describe('an answer', () => {
+describe('a response', () => {
   test.each([
     ['text', text(200, '<html>It works!</html>')],
     ['nothing', text(200, '')],
@@ -427,7 +427,7 @@ describe('an answer', () => {
         XAttrs: {},
       }),
     ],
-  ])('of %s is none of WebHDFS', async (_, answer) => {
+  ])('containing %s is rejected as not WebHDFS', async (_, answer) => {
     const client = clientOf([(await serve(answer)).address]);
     for (const asking of [
       client.status('/f', {}),
@@ -440,7 +440,7 @@ describe('an answer', () => {
       expect(await failureOf(asking)).toMatchObject({ trouble: 'refused' });
   });
 
-  test('of some text is none to what is answered with nothing', async () => {
+  test('with a body is rejected where an empty one is expected', async () => {
     const client = clientOf([(await serve(text(200, '<html>It works!</html>'))).address]);
     for (const asking of [client.replace('/f', '/g', {}), client.setAttribute('/f', 'user.a', 'b', {})])
       expect(await failureOf(asking)).toMatchObject({ trouble: 'refused' });
@@ -451,13 +451,13 @@ describe('an answer', () => {
     ['nothing', text(201, '')],
     ['a redirect to nowhere', text(307, '', { location: 'http://' })],
     ['a redirect to something else', text(307, '', { location: 'ftp://dn1/f' })],
-  ])('of %s is none where a DataNode should be named', async (_, answer) => {
+  ])('containing %s is rejected where a DataNode redirect is expected', async (_, answer) => {
     const client = clientOf([(await serve(answer)).address]);
     expect(await failureOf(client.create('/f', 1, {}))).toMatchObject({ trouble: 'refused' });
     expect(await failureOf(client.append('/f', {}))).toMatchObject({ trouble: 'refused' });
   });
 
-  test('that is cut is none, and another NameNode may have a whole one', async () => {
+  test('that is truncated fails over to the next NameNode', async () => {
     const cut: Answer = (request, response) => {
       request.resume();
       response.writeHead(200, { 'content-length': 1000 });
@@ -468,7 +468,7 @@ describe('an answer', () => {
     expect(await clientOf([first.address, second.address]).status('/f', {})).toEqual(FILE);
   });
 
-  test('that does not end is given up', async () => {
+  test('that never ends times out', async () => {
     const server = await serve((request, response) => {
       request.resume();
       response.writeHead(200).write('{');
@@ -479,10 +479,10 @@ describe('an answer', () => {
     expect(await failing).toMatchObject({ trouble: 'timeout' });
   });
 
-  test('that is huge is not kept', async () => {
+  test('that is huge is rejected', async () => {
     const flood: Answer = (request, response) => {
       request.resume();
-      response.on('error', () => {}); // nobody listens any more
+      response.on('error', () => {}); // the client has disconnected
       const more = (): void => {
         while (!response.destroyed && response.write(Buffer.alloc(1 << 20, ' ')));
         if (!response.destroyed) response.once('drain', more);
@@ -494,7 +494,7 @@ describe('an answer', () => {
     expect(await failureOf(client.read('/f', 0, 1000, {}))).toMatchObject({ trouble: 'refused' });
   });
 
-  test('that refuses at great length is told by its status', async () => {
+  test('with a huge error body is classified by its status', async () => {
     const client = clientOf([(await serve(refusal(403, 'SafeModeException', 'x'.repeat(1 << 20)))).address]);
     const error = await failureOf(client.makeDirectory('/d', {}));
     expect(error.trouble).toBe('denied');
@@ -509,7 +509,7 @@ describe('data', () => {
     return { client: clientOf([nameNode.address]), dataNode };
   }
 
-  test('is read from the DataNode that is named, or from a gateway that names none', async () => {
+  test('is read from the redirect target, or directly from a gateway', async () => {
     const { client, dataNode } = await withDataNode(text(200, 'abc'));
     expect(Buffer.from(await client.read('/f', 7, 3, {})).toString()).toBe('abc');
     expect(dataNode.requests[0]?.url).toContain('offset=7&length=3');
@@ -525,12 +525,12 @@ describe('data', () => {
     ['no such file', 'not-found', refusal(404, 'FileNotFoundException', 'File does not exist: /f')],
     ['no such block', 'server', refusal(403, 'BlockMissingException', 'Could not obtain block')],
     ['another redirect', 'refused', text(307, '', { location: 'http://127.0.0.1:1/' })],
-  ] as const)('of which the DataNode has %s is %s', async (_, trouble, answer) => {
+  ] as const)('read from a DataNode that has %s fails as %s', async (_, trouble, answer) => {
     const { client } = await withDataNode(answer);
     expect(await failureOf(client.read('/f', 7, 3, {}))).toMatchObject({ trouble });
   });
 
-  test('is not to be had from a DataNode that cannot be reached', async () => {
+  test('cannot be read or written if the DataNode is unreachable', async () => {
     const gone = await nowhere();
     const nameNode = await serve(redirectTo(() => gone));
     const client = clientOf([nameNode.address]);
@@ -546,7 +546,7 @@ describe('data', () => {
     });
   });
 
-  test('is written as it is given, also to one that says "continue" without being asked', async () => {
+  test('is written unchanged, also to a server that sends an unsolicited 100 Continue', async () => {
     const stored: Buffer[] = [];
     const { client } = await withDataNode((request, response) => {
       response.writeContinue();
@@ -566,7 +566,7 @@ describe('data', () => {
     ['reads on', (request: IncomingMessage) => void request.resume()],
     ['hears no more', () => {}],
     ['hangs up', (request: IncomingMessage) => void request.socket.destroySoon()],
-  ])('that is refused in the middle tells why, when the DataNode then %s', async (_, then) => {
+  ])('refused during upload reports the reason, when the DataNode then %s', async (_, then) => {
     const { client } = await withDataNode((request, response) => {
       request.once('data', () => {
         request.pause();
@@ -575,7 +575,7 @@ describe('data', () => {
           'DSQuotaExceededException',
           'The DiskSpace quota of /q is exceeded',
         )(
-          { resume: () => {} } as IncomingMessage, // it is not read any further here
+          { resume: () => {} } as IncomingMessage, // leaves the real request paused
           response,
         );
         response.once('finish', () => then(request));
@@ -591,7 +591,7 @@ describe('data', () => {
     expect(failure).toMatchObject({ trouble: 'full', code: 'DSQuotaExceededException' });
   });
 
-  test('is not written when it was answered before all had been sent, whatever the answer', async () => {
+  test('does not count as written if the response arrives before the upload ends', async () => {
     const { client } = await withDataNode((request, response) => {
       request.once('data', () => {
         request.resume();
@@ -603,7 +603,7 @@ describe('data', () => {
     expect(await failureOf(write.end({}))).toMatchObject({ trouble: 'server', mayBeApplied: true });
   });
 
-  test('that is not taken is given up', async () => {
+  test('that the DataNode does not read times out', async () => {
     const { client, dataNode } = await withDataNode(() => {});
     const write = await client.append('/f', {});
     const failing = failureOf(
@@ -621,7 +621,7 @@ describe('data', () => {
     expect(await failing).toMatchObject({ trouble: 'timeout', mayBeApplied: true });
   });
 
-  test('that is not acknowledged is given up', async () => {
+  test('that is not acknowledged times out', async () => {
     const { client, dataNode } = await withDataNode(silent);
     const write = await client.append('/f', {});
     await write.write(Buffer.from('abc'), {});
@@ -640,7 +640,7 @@ function cutAfter(body: string, bytes: number): Answer {
   };
 }
 
-describe('as NameNodes choose and know', () => {
+describe('DataNode selection and stale NameNodes', () => {
   const excludedBy = ({ url }: IncomingMessage) => new URL(url ?? '', 'http://x').searchParams.get('excludedatanodes');
   const read = async (client: WebHdfs) => `${Buffer.from(await client.read('/f', 3, 3, {}))}`;
   const append = async (client: WebHdfs) => (await client.append('/f', {})).end({});
@@ -648,7 +648,7 @@ describe('as NameNodes choose and know', () => {
   test.each([
     ['read', read, '127.0.0.1'],
     ['append', append, 'localhost'],
-  ])('a DataNode that did not answer a %s is excluded, by its address and for a while', async (_, use, host) => {
+  ])('a DataNode that did not answer a %s is temporarily excluded by address', async (_, use, host) => {
     const [dead, other] = [(await nowhere()).replace('127.0.0.1', host), await serve(text(200, 'def'))];
     const nameNode = await serve((request, response) =>
       redirectTo(() => (excludedBy(request) === '127.0.0.1' ? other.address : dead))(request, response),
@@ -678,7 +678,7 @@ describe('as NameNodes choose and know', () => {
     expect(nameNode.requests.map(excludedBy)).toEqual([null, '127.0.0.1', null, null]);
   });
 
-  test('a file is too short only when each NameNode says so: an Observer may be behind', async () => {
+  test('a file is truncated only if every NameNode says so, because an Observer may lag', async () => {
     const short = refusal(403, 'IOException', 'Offset=3 out of the range [0, 3); OPEN, path=/f');
     const dataNode = await serve(text(200, 'def'));
     const [observer, active] = [await serve(short), await serve(redirectTo(() => dataNode.address))];

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { connectionError } from '../../src/webhdfs/exchange.ts';
 import { remoteError } from '../../src/webhdfs/remote-error.ts';
 
-/** What Hadoop 3.5.0 has answered, without the stack behind it; those of a secured cluster as its source has them. */
+/** Responses of Hadoop 3.5.0, without stack traces. Those of a secured cluster are taken from its source. */
 const ANSWERS = [
   ['not-found', 404, 'FileNotFoundException', 'File does not exist: /d/none'],
   ['not-found', 404, 'FileNotFoundException', 'Path is not a file: /d'],
@@ -155,10 +155,10 @@ const ANSWERS = [
   ],
 ] as const;
 
-/** It has not said that it did nothing. */
+/** Errors after which the operation may have been applied. */
 const UNSURE = new Set(['server', 'timeout', 'unreachable', 'slow-down']);
 
-describe('what a NameNode or a DataNode says', () => {
+describe('a NameNode or DataNode error', () => {
   test.each(ANSWERS)('is %s: %d %s: %s', (trouble, status, exception, message) => {
     const error = remoteError('APPEND /d/f', status, {
       exception,
@@ -168,18 +168,18 @@ describe('what a NameNode or a DataNode says', () => {
     expect(error.message).toBe(`APPEND /d/f: ${exception}: ${message.split('\n')[0]}`);
   });
 
-  test('of an inner class is told by the last part of its name', () => {
+  test('of an inner class is classified by the last part of its name', () => {
     const answer = { exception: 'SecretManager$InvalidToken', message: "can't be found in cache" };
     expect(remoteError('OPEN /d/f', 403, answer).trouble).toBe('credentials');
   });
 
-  test('is no longer than a line of the log', () => {
+  test('is truncated to fit a log line', () => {
     const { message } = remoteError('OPEN /d/f', 403, { exception: 'IOException', message: 'x'.repeat(100_000) });
     expect(message.length).toBeLessThan(400);
   });
 });
 
-describe('an answer that has no word of WebHDFS', () => {
+describe('a response without a WebHDFS error body', () => {
   test.each([
     [302, 'refused'],
     [400, 'refused'],
@@ -192,7 +192,7 @@ describe('an answer that has no word of WebHDFS', () => {
     [502, 'server'],
     [503, 'slow-down'],
     [507, 'full'],
-  ] as const)('of status %d is %s', (status, trouble) => {
+  ] as const)('with status %d is %s', (status, trouble) => {
     const error = remoteError('OPEN /d/f', status, undefined);
     expect(error).toMatchObject({ trouble, status, code: undefined, mayBeApplied: UNSURE.has(trouble) });
     expect(error.message).toBe(`OPEN /d/f: status ${status}`);
@@ -202,6 +202,6 @@ describe('an answer that has no word of WebHDFS', () => {
 test.each([
   ['CERT_HAS_EXPIRED', 'credentials', false],
   ['ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC', 'unreachable', true],
-])('%s of TLS is taken for %s', (code, trouble, mayBeApplied) => {
+])('the TLS error %s is classified as %s', (code, trouble, mayBeApplied) => {
   expect(connectionError('CREATE', Object.assign(new Error(code), { code }))).toMatchObject({ trouble, mayBeApplied });
 });

@@ -16,7 +16,7 @@ let folder: string;
 let file: string;
 let server: LittleServer;
 let clock: VirtualClock;
-/** The token that the server knows, and what it says to every other. */
+/** The token that the server accepts, and its response to any other. */
 let known: string;
 let refuse: Answer;
 beforeEach(async () => {
@@ -40,7 +40,7 @@ const sent = (): (string | null)[] =>
   server.requests.map(({ url = '/' }) => new URL(url, server.address).searchParams.get('delegation'));
 
 describe('a token in a file', () => {
-  test('is sent, without what is around it', async () => {
+  test('is sent without surrounding whitespace', async () => {
     await writeFile(file, '  one\r\n\n');
     const store = await open();
     expect(await store.head('c/medium')).toMatchObject({ bytes: 3 });
@@ -54,7 +54,7 @@ describe('a token in a file', () => {
     ['holds two lines', 'one\ntwo\n', /does not contain a token/],
     ["is one of Hadoop's own", 'HDTS\0\u0001\u0007', /does not contain a token/],
     ['is huge', 'x'.repeat(20_000), /does not contain a token/],
-  ])('that %s is told, and nothing is asked before there is one', async (_, content, message) => {
+  ])('that %s is reported, and no request is sent until there is a token', async (_, content, message) => {
     if (content !== undefined) await writeFile(file, content);
     const store = await open();
     await expect(store.head('c/medium')).rejects.toMatchObject({
@@ -72,7 +72,7 @@ describe('a token in a file', () => {
     ['has expired', () => EXPIRED],
     ['is not known', () => UNKNOWN],
     ['is no proof', () => text(401, 'Authentication required')],
-  ])('is read again when the server says that it %s: the same request goes on with the new one', async (_, answer) => {
+  ])('is reloaded when the server says that it %s, and the request is retried with the new one', async (_, answer) => {
     await writeFile(file, 'one');
     const store = await open();
     [known, refuse] = ['two', answer()];
@@ -82,7 +82,7 @@ describe('a token in a file', () => {
     store.close();
   });
 
-  test('that is refused, and still the same, is told, and asked with again by whoever tries again', async () => {
+  test('that is refused and unchanged is reported, and used again on the next attempt', async () => {
     await writeFile(file, 'one');
     const store = await open();
     known = 'two';
@@ -99,7 +99,7 @@ describe('a token in a file', () => {
     store.close();
   });
 
-  test('is taken up within a second when it changes, before the server refuses the old one', async () => {
+  test('is reloaded within a second of changing, before the server refuses the old one', async () => {
     await writeFile(file, 'one');
     const store = await open();
     await writeFile(file, 'two');
@@ -111,7 +111,7 @@ describe('a token in a file', () => {
     store.close();
   });
 
-  test('is not missed while nobody refuses it: it may be in the middle of being written', async () => {
+  test('may be missing or half written as long as the server accepts the old one', async () => {
     await writeFile(file, 'one');
     const store = await open();
     for (const broken of [async () => await writeFile(file, ''), async () => await rm(file)]) {

@@ -1,6 +1,6 @@
 /**
- * Three processes over TCP: the one that is asked, and two hosts. These serve check after check, since the suite opens
- * an engine a thousand times.
+ * Three processes connected over TCP: the one under test and two hosts. The hosts are reused across checks, because the
+ * suite opens an engine a thousand times.
  */
 import { fork } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,4 +1,6 @@
-/** A process that runs nodes of the journal for its parent, which has their Meta. It dies with the parent, as hard. */
+/**
+ * A child process that runs journal nodes, using its parent's Meta. It kills itself with SIGKILL when the parent dies.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   isStorageError,
@@ -15,12 +17,12 @@ import { openLinked } from './linked.ts';
 
 const LOCK_TRIES = 200;
 const { signal } = new AbortController();
-/** By the key that the parent has given them. */
+/** Keyed by the ID that the parent assigned. */
 const nodes = new Map();
 
 const CALLS = {
   async open(key, { cluster, ...ctx }) {
-    // whoever still has the directory has crashed: it gets nothing to the disk any more
+    // a node that still holds the directory has crashed, so block its writes
     for (const former of nodes.values())
       if (former.dir === ctx.dir) {
         await former.plan.cut();
@@ -65,7 +67,7 @@ process.on('message', ({ id, call, key, argument }) =>
   ),
 );
 
-/** The host of a parent that was killed may take a moment to follow. */
+/** The host of a killed parent may take a moment to exit. */
 async function lockWhenFree(dir) {
   for (let tries = 1; ; tries++)
     try {

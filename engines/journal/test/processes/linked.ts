@@ -2,7 +2,7 @@ import { silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
 import journal from '../../src/index.ts';
 
-/** A journal that reaches the others over TCP. `addresses`: by node, filled in as they come. */
+/** Opens a journal that connects to the others over TCP. `addresses` is keyed by node and filled in as nodes start. */
 export async function openLinked(ctx, cluster, addresses) {
   const links = new NodeLinks({
     self: { cluster, node: ctx.node, session: systemRandom.uuid() },

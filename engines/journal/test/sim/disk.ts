@@ -1,14 +1,14 @@
 import { headerDigest, nextOffset, readHeader, StorageError } from '@robustmq/core';
 
 /**
- * As the segment store gives a disk to a replica, which its own tests prove: what is written becomes durable in order,
- * some time later, or not at all.
+ * Models the segment store as a replica sees it, with the guarantees that the store's own tests verify: writes become
+ * durable in order, after a delay, or not at all.
  */
 export class SimDisk {
   storage;
-  /** What lies on it, by name. */
+  /** The stored copies, by name. */
   copies = new Map();
-  /** A crash makes it forget which terms are over. */
+  /** If set, a crash loses the record of which terms are fenced. */
   forgetsFences = false;
   calm = false;
   /** Added to each sync. `Infinity`: it hangs until this is lowered. */
@@ -30,7 +30,7 @@ export class SimDisk {
     this.storage = random.uuid();
   }
 
-  /** The process is gone: of what was not synced the first part may have come through. */
+  /** Simulates a process crash: a prefix of the unsynced writes may survive. */
   crash() {
     const lasting = Math.floor(this.#random.next() * (this.#written.length + 1));
     for (const { apply } of this.#written.slice(0, lasting)) apply();
@@ -52,13 +52,13 @@ export class SimDisk {
     this.marker.isCopy = true;
   }
 
-  /** What `openOn` takes. */
+  /** Returns the argument for `openOn`. */
   forJournal(process) {
     const store = this.open(process);
     return { store, marker: this.marker, probe: store.probe, close: store.close };
   }
 
-  /** As one process has it. */
+  /** Opens the disk for one process. */
   open(process) {
     const open = new Map();
     const write = (apply) =>
@@ -201,7 +201,7 @@ export class SimDisk {
     this.#isSyncing = true;
     const isSlow = !this.calm && this.#random.next() < 0.003;
     const isHung = this.delayMs === Number.POSITIVE_INFINITY;
-    // on a slow disk, what is written during a sync waits for the next one
+    // on a slow disk, writes issued during a sync wait for the next one
     const count = this.delayMs > 0 ? this.#written.length : Number.POSITIVE_INFINITY;
     this.#clock.timer((isHung ? 100 : this.delayMs) + this.#random.next() * (isSlow ? 2500 : 3), () => {
       this.#isSyncing = false;

@@ -1,4 +1,4 @@
-/** What happens to the nodes of a simulated world, by accident or by an operator's hand. */
+/** Injects a random fault or operator action into the simulated world. */
 
 export async function fault(world) {
   const machine = world.pick(world.machines);
@@ -43,7 +43,7 @@ export async function fault(world) {
   } else await flip(world, disk);
 }
 
-/** A node is drained or stays after all, or a topic gets another replication. */
+/** Starts or cancels a node's drain, or changes a topic's replication. */
 function operate(world, machine) {
   const { configs } = world.layout;
   if (configs.length === 1) return;
@@ -58,7 +58,7 @@ function operate(world, machine) {
   }
 }
 
-/** Several faults that only together could do harm: what is chance is when each of them hits. */
+/** Combinations of faults that are only dangerous together, with random timing. */
 async function scheme(world) {
   const shard = world.pick(world.shards);
   const owner = shard.machine;
@@ -133,7 +133,9 @@ async function scheme(world) {
   if (owner.process.isDead) await world.start(owner.node);
 }
 
-/** How many disks of a row are left without one, whether their nodes run or not, beyond those that it takes. */
+/**
+ * How many replicas a row has beyond the required minimum if the disk `without` is lost. Disks of stopped nodes count.
+ */
 function left(world, { state, replicas, quorum, copy }, without) {
   const others = world.machines.filter(({ disk }) => disk !== without);
   const isThere = ({ storage }) =>
@@ -142,8 +144,8 @@ function left(world, { state, replicas, quorum, copy }, without) {
 }
 
 /**
- * The first disk of a run is lost whatever the rows say: one must never be too many. Others are lost as long as the
- * rows can do without them.
+ * A run's first disk loss happens regardless of the rows, because one loss must always be survivable. Later ones happen
+ * only if every row can tolerate them.
  */
 async function wipe(world, { node, disk }) {
   if (world.losses > 0 && (await world.rows()).some((row) => left(world, row, disk) < 0)) return;
@@ -152,7 +154,7 @@ async function wipe(world, { node, disk }) {
   disk.wipe();
 }
 
-/** Only as the first loss of a run, which must never be too many. */
+/** Happens only as a run's first loss, which must always be survivable. */
 function restore(world, { node, disk, backup }) {
   if (world.losses > 0) return;
   world.say(`the disk of node ${node} is restored from a backup`);
@@ -160,7 +162,7 @@ function restore(world, { node, disk, backup }) {
   disk.restore(backup.copies);
 }
 
-/** A bit of a sealed copy turns. */
+/** Flips a bit in a sealed copy. */
 async function flip(world, disk) {
   for (const row of await world.rows()) {
     const copy = disk.copies.get(row.copy);

@@ -4,7 +4,7 @@ const THREE = { nodes: [{}, {}, {}], configs: [{}] };
 const FEW = [{}, { replicas: 2 }, { replicas: 3, quorum: 3 }];
 const MANY = [{}, ...FEW, { replicas: 4, quorum: 2 }, { replicas: 5 }];
 
-/** Clusters, of which the seed picks one: the traits of each node, and the settings between which its topics change. */
+/** Cluster layouts, selected by seed: the traits of each node, and the settings that topics switch between. */
 export const LAYOUTS = [
   THREE,
   { nodes: [BROKER, BROKER, JOURNAL, JOURNAL, JOURNAL], configs: [{}, ...FEW] },

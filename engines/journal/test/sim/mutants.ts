@@ -1,4 +1,4 @@
-/** Each rule of the journal, broken: some seed must show it. */
+/** Each mutant breaks one rule of the journal, and some seed must detect it. */
 export const MUTANTS = [
   {
     name: 'a takeover reads the replicas and does not fence them',

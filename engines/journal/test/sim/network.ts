@@ -1,14 +1,14 @@
 import { StorageError } from '@robustmq/core';
 
-/** A connection over which nothing comes is cut after so long. */
+/** A silent connection is closed after this time. */
 const CUT_MS = 5000;
 
-/** Between processes: requests and answers are late, get lost, or go one way only. */
+/** A network between processes: requests and responses may be delayed, lost, or blocked in one direction. */
 export class SimNetwork {
-  /** `from>to`: nothing gets through. */
+  /** Blocked directions, as `from>to`. */
   readonly cuts = new Set();
   calm = false;
-  /** Apart from the cuts, a few messages are lost or late. */
+  /** Whether a few messages are randomly lost or delayed, in addition to the cuts. */
   losesAtRandom = true;
   readonly #clock;
   readonly #random;
@@ -19,7 +19,7 @@ export class SimNetwork {
     this.#random = random;
   }
 
-  /** As a process of a node has it. Each `lane` has services of its own. */
+  /** Returns the network as one process of a node sees it. Each `lane` has its own services. */
   of(node, process, lane = '') {
     const services = new Map();
     this.#services.set(`${node}${lane}`, { services, process });

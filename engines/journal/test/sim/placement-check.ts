@@ -1,7 +1,7 @@
 import { hasRole } from '@robustmq/core';
 
 /**
- * What is wrong with where a sealed segment lies once all is calm, as sentences. It shares no code with the engine's
+ * Describes the placement errors of a sealed segment after faults have ended. Shares no code with the engine's
  * placement.
  */
 export function misplacements({ copy, replicas, end }, wanted, machines) {

@@ -3,16 +3,16 @@ import { encodeBatch, sleep } from '@robustmq/core';
 const FOR_A_PERSON = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW'];
 
 /**
- * A log of segments with one owner after the other, as core has it: who owns it has an epoch, writes down a segment
- * before it makes it, and recovers what is not sealed. Whoever was the owner before goes on until somebody tells.
+ * A chain of segments with successive owners, modelled on core. An owner has an epoch, registers a segment before
+ * creating it, and recovers unsealed segments. A previous owner continues until it learns that it was replaced.
  */
 export class SimShard {
   readonly name;
   epoch = 0;
   machine;
-  /** In order. What was appended to each, and what of it was acknowledged. */
+  /** The segments in order, with their appends and which of them were acknowledged. */
   readonly segments = [];
-  /** Recovers only the newest segment, and believes what it sees of the others. */
+  /** Recovers only the newest segment, and trusts the observed ends of the others. */
   fencesNewestOnly = false;
   isSettled = false;
   /** The settings of its topic. */
@@ -28,7 +28,9 @@ export class SimShard {
     return this.segments.flatMap(({ appends }) => appends.filter(({ isAcknowledged }) => isAcknowledged)).length;
   }
 
-  /** Another owner, or the same one again. `isLast`: it writes nothing more. */
+  /**
+   * Assigns the shard to a new owner, or again to the same one. With `isLast`, the owner recovers but does not write.
+   */
   take(machine, isLast = false) {
     this.machine = machine;
     this.isSettled = false;
@@ -45,7 +47,7 @@ export class SimShard {
     const isOwner = () => this.epoch === epoch;
     for (let isNext = false; isOwner(); isNext = true) {
       await process.pass();
-      // whoever failed begins anew, under an epoch of its own
+      // after a failure, the owner restarts with a new epoch
       if (isNext) epoch = ++this.epoch;
       if (!(await this.#recoverAll(machine, epoch, isOwner))) return;
       if (isLast) {
@@ -88,7 +90,7 @@ export class SimShard {
       }
   }
 
-  /** One segment, to its end. @returns false when that has to be found out */
+  /** Writes and seals one segment. @returns false if recovery must determine its end */
   async #write(engine, { clock, process, epoch, isOwner }) {
     const { random } = this.#world;
     const segment = this.segments.find(({ state }) => state === 'PREPARED') ?? this.#prepare();
@@ -103,7 +105,7 @@ export class SimShard {
       return false;
     }
     segment.state = 'OPEN';
-    // the next one is written down before it is needed
+    // the next segment is registered in advance
     this.#prepare();
     const ended = await this.#fill(segment, writer, { clock, process });
     if (ended === undefined || random.next() < 0.2) return false;
@@ -128,7 +130,7 @@ export class SimShard {
     return segment;
   }
 
-  /** @returns the end of what was taken; `undefined` when the writer has failed */
+  /** @returns the end of the accepted appends, or `undefined` if the writer failed */
   async #fill(segment, writer, { clock, process }) {
     const { random } = this.#world;
     let end = segment.base;
@@ -156,7 +158,7 @@ export class SimShard {
           if (!isRefused) hasFailed = true;
         },
       );
-      // a refusal comes at once
+      // a refusal is immediate
       for (let turn = 0; turn < 5; turn++) await null;
       if (isRefused) {
         segment.appends.pop();
@@ -174,7 +176,7 @@ export class SimShard {
       this.#world.violation(`${segment.id} ends at ${segment.end}, and ${append.next} was acknowledged behind that`);
   }
 
-  /** The writer may fail to read, but never reads anything else. */
+  /** The read may fail, but must never return wrong data. */
   async #readBack({ id }, writer, { base, bytes }) {
     const read = await writer.read(base, { maxBytes: bytes.length }).catch(() => undefined);
     if (read !== undefined && !bytes.equals(read.bytes)) this.#world.violation(`${id} is read wrongly at ${base}`);

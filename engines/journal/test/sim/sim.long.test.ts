@@ -4,7 +4,7 @@ import { World } from './world.ts';
 
 const SEEDS = cases(24);
 
-it('nodes that write on the disks of each other lose nothing acknowledged, whatever dies, sleeps, is cut off, wiped or damaged', async () => {
+it('no acknowledged record is lost under crashes, pauses, partitions, wipes and corruption', async () => {
   for (let seed = 1; seed <= SEEDS; seed++)
     expect(await new World(seed).run(), `seed ${seed}: npm run sim:journal -- --seed ${seed}`).toEqual([]);
 });

@@ -13,13 +13,10 @@ import { SimShard } from './shard.ts';
 
 const SHARDS = ['a', 'b'];
 const CHAOS_MS = 12_000;
-/** Within so long after the last fault all is sealed, readable and where it belongs. */
+/** Within this time after the last fault, every segment must be sealed, readable and correctly placed. */
 const CALM_MS = 150_000;
 
-/**
- * Nodes that write segments on each other's disks, in one thread, by a clock that does not run: the same seed gives the
- * same run.
- */
+/** Nodes that replicate segments to each other, in one thread on a virtual clock. The same seed gives the same run. */
 export class World {
   readonly clock = new VirtualClock();
   readonly random;
@@ -30,15 +27,15 @@ export class World {
   readonly network;
   readonly machines = [];
   readonly layout;
-  /** Of topics. */
+  /** The number of changes to topic settings. */
   alterations = 0;
-  /** Disks that were wiped, and bits that have turned. */
+  /** The number of wiped or restored disks and flipped bits. */
   losses = 0;
   readonly shards;
   readonly #source;
   isOver = false;
 
-  /** `using`: the engine that runs, or one that is broken on purpose; `world`: what else is broken. */
+  /** `using` is the engine under test or a mutant of it. The options break other parts of the world. */
   constructor(seed, using = source, { forgetsFences = false, fencesNewestOnly = false } = {}) {
     this.#source = using;
     this.random = new SeededRandom(seed);
@@ -54,7 +51,7 @@ export class World {
     this.shards = SHARDS.map((name) => Object.assign(new SimShard(name, this), { fencesNewestOnly }));
   }
 
-  /** Those that can own a shard now. */
+  /** The nodes that can currently own a shard. */
   get brokers() {
     return this.machines.filter(({ engine, traits }) => engine !== undefined && hasRole(traits, 'broker'));
   }
@@ -68,7 +65,7 @@ export class World {
     this.violations.push(what);
   }
 
-  /** How far any disk has got with a segment. */
+  /** The highest end of the segment on any disk. */
   longest({ id, base }) {
     const ends = this.machines.flatMap(({ disk }) =>
       [...disk.copies].flatMap(([name, { end }]) => (name.startsWith(`${id}.`) ? [end] : [])),
@@ -76,7 +73,7 @@ export class World {
     return Math.max(base, ...ends);
   }
 
-  /** @returns what went wrong, as sentences */
+  /** @returns descriptions of the violations */
   async run() {
     let isDone = false;
     const scenario = this.#scenario().catch((error) => this.violation(`the run failed: ${error?.stack ?? error}`));
@@ -139,7 +136,7 @@ export class World {
     machine.disk.crash();
   }
 
-  /** Gives the shards of dead nodes to others, and has each node look after its copies. */
+  /** Reassigns the shards of dead nodes, and runs maintenance on every node. */
   async #look() {
     for (let round = 0; !this.isOver; round++) {
       await this.pause(500);
@@ -160,7 +157,7 @@ export class World {
     return this.shards.find(({ name }) => id.startsWith(name)).config;
   }
 
-  /** Whoever a row names has all of the segment. */
+  /** Checks that every replica in the row has the complete segment. */
   async checkWhole({ id }) {
     const found = await this.#meta.get(`segment/${id}`);
     const row = found && segmentCodec.decode(found.value, found.key);
@@ -203,7 +200,7 @@ export class World {
     for (const shard of this.shards) for (const segment of shard.segments) await this.#read(segment);
   }
 
-  /** What copies are not as they should be. */
+  /** Describes all misplaced copies. */
   async #wrong() {
     const sealed = (await this.rows()).filter(({ state }) => state === 'SEALED');
     return sealed.flatMap((row) => misplacements(row, this.#configOf(row.copy).replicas ?? 3, this.machines));

@@ -9,7 +9,7 @@ type Attempt = (
   options: { readonly takesNoMore?: () => void },
 ) => Promise<void>;
 
-/** A file on a store whose first appends end as is said, and what became of all. */
+/** A file on a store whose first appends are scripted, with a record of all attempts and events. */
 function world(attempts: Attempt[], patienceMs = 1000) {
   const clock = new VirtualClock();
   const tried: string[] = [];
@@ -22,7 +22,7 @@ function world(attempts: Attempt[], patienceMs = 1000) {
   };
   let files = 0;
   const file = new GrowingFile({
-    // nothing else of it is asked for
+    // only `append` is called
     store: { append } as RetryingStore,
     clock,
     random: new SeededRandom(1),
@@ -35,7 +35,7 @@ function world(attempts: Attempt[], patienceMs = 1000) {
     pin: () => () => {},
     doubt: (object) => told.push(`doubt ${object}`),
   });
-  /** The clock goes on until it has settled. */
+  /** Advances the clock until the promise settles. */
   const settled = async <T>(running: Promise<T>): Promise<T> => {
     let isSettled = false;
     running.then(
@@ -63,8 +63,8 @@ async function* chunks(...texts: string[]): AsyncGenerator<Uint8Array> {
 }
 const four = () => [Buffer.from('four')];
 
-describe('a file that grows', () => {
-  test('takes one append behind the other, until it is full', async () => {
+describe('a growing file', () => {
+  test('accepts consecutive appends until it is full', async () => {
     const { file, tried, told } = world([]);
     const places = [];
     for (let i = 0; i < 4; i++) places.push(await file.append(four, {}));
@@ -78,7 +78,7 @@ describe('a file that grows', () => {
     expect(told).toEqual(['opened file-1', 'closed file-1', 'opened file-2']);
   });
 
-  test('gives way to another one when the store says that it takes no more behind what it took', async () => {
+  test('rolls when the store reports that it accepts no more appends', async () => {
     const { file, tried, told } = world([async (_, { takesNoMore }) => takesNoMore?.()]);
     for (let i = 0; i < 3; i++) await file.append(four, {});
     expect(tried).toEqual(['file-1 at 0', 'file-2 at 0', 'file-2 at 4']);
@@ -86,7 +86,7 @@ describe('a file that grows', () => {
   });
 
   test.each(['STORE_UNAVAILABLE', 'SEGMENT_LOST'] as const)(
-    'gives way to another one after any failure that passes, and after it was deleted: %s',
+    'rolls after a transient failure or its deletion: %s',
     async (code) => {
       const { file, tried, told, settled } = world([well, fails(code)]);
       await file.append(four, {});
@@ -96,13 +96,13 @@ describe('a file that grows', () => {
     },
   );
 
-  test('that may or may not be there is doubted', async () => {
+  test('is marked as doubtful when its creation has an unknown outcome', async () => {
     const { file, told, settled } = world([fails('STORE_UNAVAILABLE')]);
     await settled(file.append(four, {}));
     expect(told).toEqual(['doubt file-1', 'opened file-2']);
   });
 
-  test('that is surely not there leaves its name to the next try', async () => {
+  test('reuses its name on retry if it was definitely not created', async () => {
     const refused: Attempt = async () => {
       throw new StorageError('STORE_UNAVAILABLE', 'standby', { outcome: 'none', retryable: true });
     };
@@ -112,18 +112,18 @@ describe('a file that grows', () => {
     expect(told).toEqual(['opened file-1']);
   });
 
-  test('does not try what will never pass again', async () => {
+  test('does not retry permanent errors', async () => {
     const { file, tried, settled } = world([fails('STORE_MISCONFIGURED')]);
     await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_MISCONFIGURED' });
     expect(tried).toEqual(['file-1 at 0']);
   });
 
-  test('gives up when its patience is over', async () => {
+  test('gives up after the timeout', async () => {
     const { file, settled } = world(Array.from({ length: 100 }, () => fails('STORE_UNAVAILABLE')));
     await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
 
-  test('does not wait for a person as long as for a store that is away', async () => {
+  test('gives up sooner on errors that need an operator than on an outage', async () => {
     const often = Array.from({ length: 100 }, () => fails('STORE_DENIED'));
     const { file, settled, clock } = world([...often], 60_000);
     await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_DENIED' });
@@ -131,7 +131,7 @@ describe('a file that grows', () => {
     expect(clock.monotonic()).toBeLessThan(10_000);
   });
 
-  test('is tried again with a stream of which nothing has been read', async () => {
+  test('retries a stream that has not been read', async () => {
     const { file, tried, settled } = world([fails('STORE_UNAVAILABLE'), fails('STORE_UNAVAILABLE')]);
     const place = await settled(file.stream(chunks('ab', 'cde'), {}));
     expect(place).toMatchObject({ object: 'file-3', from: 0, bytes: 5 });
@@ -139,7 +139,7 @@ describe('a file that grows', () => {
     expect(await file.append(four, {})).toMatchObject({ object: 'file-3', from: 5 });
   });
 
-  test('is not tried again with a stream of which something has been read', async () => {
+  test('does not retry a partly read stream', async () => {
     const { file, tried, settled } = world([
       async (body) => {
         for await (const _ of body) return await fails('STORE_UNAVAILABLE')([]);
@@ -150,7 +150,7 @@ describe('a file that grows', () => {
     expect(await file.append(four, {})).toMatchObject({ object: 'file-2', from: 0 });
   });
 
-  test('takes nothing when it is closed', async () => {
+  test('refuses appends after close', async () => {
     const { file } = world([]);
     await file.append(four, {});
     await file.close();

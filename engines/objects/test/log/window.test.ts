@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Window } from '../../src/log/window.ts';
 
-test('an append that is larger than the window goes alone, and waits for others', async () => {
+test('an append larger than the window waits for the others, and is sent alone', async () => {
   const window = new Window(100);
   expect(window.ready(250, {})).toBeUndefined();
   window.take(250);

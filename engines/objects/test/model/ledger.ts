@@ -1,8 +1,8 @@
-/** What was written into one segment, as far as its writers were told. */
+/** Tracks the writes to one segment and the results that its writers received. */
 export class SegmentLedger {
   readonly id: string;
   readonly base: number;
-  /** Tags by offset: acknowledged, and all that may be there. */
+  /** Tags by offset: the acknowledged one, and all that may be stored. */
   readonly acknowledged = new Map<number, string>();
   readonly possible = new Map<number, Set<string>>();
   end: number | undefined;
@@ -18,12 +18,12 @@ export class SegmentLedger {
     else tags.add(tag);
   }
 
-  /** It was certainly not applied. */
+  /** Records that the append was definitely not applied. */
   refused(offset: number, tag: string): void {
     this.possible.get(offset)?.delete(tag);
   }
 
-  /** @throws Violation when another one was acknowledged there, or the segment has ended below */
+  /** @throws Violation if another tag was acknowledged at this offset, or the segment ended before it */
   acknowledge(offset: number, tag: string): void {
     const known = this.acknowledged.get(offset);
     if (known !== undefined) throw new Violation(`${this.id}: both ${known} and ${tag} were acknowledged at ${offset}`);
@@ -34,7 +34,7 @@ export class SegmentLedger {
     this.acknowledged.set(offset, tag);
   }
 
-  /** Recovery or a seal has settled where it ends. @throws Violation */
+  /** Records the end determined by recovery or a seal. @throws Violation */
   ended(end: number): void {
     if (this.end !== undefined && this.end !== end)
       throw new Violation(`${this.id} ended at ${this.end}, and then at ${end}`);
@@ -43,7 +43,7 @@ export class SegmentLedger {
     this.end = end;
   }
 
-  /** @throws Violation when something acknowledged is missing, or something is there that was never written there */
+  /** @throws Violation if an acknowledged record is missing, or a record was never written at its offset */
   check(found: readonly { readonly offset: number; readonly tag: string }[], what: string): void {
     let next = this.base;
     for (const { offset, tag } of found) {
@@ -62,5 +62,5 @@ export class SegmentLedger {
   }
 }
 
-/** What must never happen. */
+/** A broken invariant. */
 export class Violation extends Error {}

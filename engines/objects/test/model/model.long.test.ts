@@ -9,7 +9,7 @@ const FIRST = Number(process.env.MODEL_SEED ?? 1);
 describe.each(['objects', 'files'] as const)(
   'Two writers, zombies, lost replies, sweepers and compaction over %s',
   (kind) => {
-    it('lose nothing that was acknowledged, and leave nothing behind', async () => {
+    it('lose no acknowledged record and leak nothing', async () => {
       let [acknowledged, inParts] = [0, 0];
       for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
         const result = await runModel(seed, openObjects, kind).catch((error: unknown) => {
@@ -25,7 +25,7 @@ describe.each(['objects', 'files'] as const)(
       if (kind === 'objects') expect(inParts).toBeGreaterThan(0);
     }, 60_000);
 
-    it('repeat themselves from their seed', async () => {
+    it('are reproducible from the seed', async () => {
       expect(await runModel(4711, openObjects, kind)).toEqual(await runModel(4711, openObjects, kind));
     }, 60_000);
   },

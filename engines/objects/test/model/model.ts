@@ -1,8 +1,8 @@
 /**
- * Writers on two nodes, processes that were thought dead, takeovers, copies, deletions, compaction and sweepers over
- * one bucket and one Meta, both of which lose, delay and reorder what they are asked. Virtual time; everything follows
- * from the seed. What was acknowledged must be there, once, where it was said to be, and in the end nothing may lie in
- * the bucket that no row leads to.
+ * Models writers on two nodes, zombie processes, takeovers, copies, deletions, compaction and sweepers on one bucket
+ * and one Meta, both of which lose, delay and reorder requests. Time is virtual, and the seed determines everything.
+ * Every acknowledged record must be stored exactly once at its offset, and at the end the bucket must contain no
+ * unreferenced object.
  */
 import { encodeBatch, isStorageError, type SegmentReader, type SegmentWriter } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
@@ -18,28 +18,28 @@ const STEPS = 70;
 const SHARDS = 3;
 const NODES = [1, 2];
 const HOUR_MS = 3_600_000;
-/** A few appends. */
+/** Enough for a few appends. */
 const FILE_BYTES = 1500;
-/** Everything that was begun ends within this, once the weather is calm. */
+/** Once faults stop, every pending operation must finish within this time. */
 const SETTLE_MS = 30_000;
 
 interface Shard {
   readonly name: string;
   epoch: number;
   segments: number;
-  /** Oldest first; what was deleted is gone from here. */
+  /** Oldest first, without deleted segments. */
   readonly chain: SegmentLedger[];
   open: { readonly ledger: SegmentLedger; readonly writer: SegmentWriter } | undefined;
   owner: Process | undefined;
   isBusy: boolean;
 }
 
-/** Each put makes an object, or is appended to a file. */
+/** Whether each put creates an object or appends to a file. */
 export type StoreKind = 'objects' | 'files';
 
 export interface ModelResult {
   readonly acknowledged: number;
-  /** Objects that were put in more than one part. */
+  /** The number of multipart uploads. */
   readonly inParts: number;
   readonly objects: number;
 }
@@ -58,10 +58,10 @@ class Model {
   readonly #processes: Process[] = [];
   readonly #killed: Process[] = [];
   readonly #shards: Shard[] = [];
-  /** Writers of former owners, who do not know it. */
+  /** Writers of former owners that do not know they were replaced. */
   readonly #former: { readonly ledger: SegmentLedger; readonly writer: SegmentWriter }[] = [];
   readonly #deleted: string[] = [];
-  /** Of those: whose deletion was answered. */
+  /** The deleted segments whose deletion was acknowledged. */
   readonly #gone: string[] = [];
   readonly #running = new Map<Promise<void>, string>();
   #violation: Violation | undefined;
@@ -193,7 +193,7 @@ class Model {
     shard.owner = owner;
   }
 
-  /** As archiving does: a copy under another name takes the segment's place. */
+  /** Replaces a segment with a copy under another name, as archiving does. */
   async #copy(shard: Shard): Promise<void> {
     const ledger = this.#pick(shard.chain.filter(({ end }) => end !== undefined));
     const owner = this.#pick(this.#alive());
@@ -242,7 +242,7 @@ class Model {
     await process?.engine.maintain?.({ requestBudget: 100, signal: new AbortController().signal });
   }
 
-  /** Longer than anybody has patience for. */
+  /** Starts a store outage long enough for retries to time out. */
   #outage(): void {
     this.#bucket.trouble = 'server';
     this.#clock.timer(1000 + this.#random.next() * 3000, () => {
@@ -250,7 +250,7 @@ class Model {
     });
   }
 
-  /** Another process of a node. The one before was killed, or is only thought to be dead and goes on. */
+  /** Starts a new process for a node. The previous one is either killed or left running as a zombie. */
   async #restart(kill: boolean): Promise<void> {
     const before = this.#pick(this.#alive());
     if (before === undefined) return;
@@ -266,14 +266,14 @@ class Model {
     this.#processes.push(await Process.start(this.#world, node));
   }
 
-  // ---- the end
+  // ---- final checks
 
   async #finish(): Promise<void> {
     for (const process of this.#processes) process.calm();
-    // they would wait for Meta for ever; nothing of them gets through any more
+    // killed processes would wait for Meta forever; none of their requests get through
     for (const { engine } of this.#killed) this.#do('close', () => engine.close());
     await this.#settle();
-    // one process for each node, so that every life before is over
+    // one new process per node, which ends all earlier sessions
     const fresh: Process[] = [];
     for (const node of [...NODES, 3])
       await this.#settled(Process.start(this.#world, node, true).then((process) => void fresh.push(process)));
@@ -291,7 +291,7 @@ class Model {
       if ((await this.#meta.get(segmentKey(id))) !== undefined)
         throw new Violation(`${id} was deleted, and is there again`);
     for (const id of this.#deleted) await this.#settled(last.engine.delete(id));
-    // what was on its way has arrived, what is not needed goes, and what is needed stays
+    // let in-flight requests arrive and the sweepers delete garbage; live data must remain
     for (let hours = 0; hours < 8; hours++) {
       for (const { engine } of fresh)
         await this.#settled(
@@ -305,7 +305,7 @@ class Model {
     const segments = this.#shards.flatMap(({ chain }) => chain.map(({ id }) => id));
     const leaks = await leaksOf(this.#meta, this.#bucket, segments);
     if (leaks.length > 0) throw new Violation(`left in the store or in Meta, and of no use: ${leaks.join(', ')}`);
-    // the mark says the same whoever puts it
+    // the marker has the same contents whichever process writes it
     const overwritten = this.#bucket.overwritten.find(({ key }) => !/\/(probe\/.*|medium)$/.test(key));
     if (overwritten !== undefined) throw new Violation(`an object was put again by another writer: ${overwritten.key}`);
     for (const { engine } of fresh) await this.#settled(engine.close());
@@ -323,7 +323,7 @@ class Model {
     if (this.#running.size > 0) throw new Violation(`these did not end: ${[...this.#running.values()].join(', ')}`);
   }
 
-  /** Runs the clock until it is done. */
+  /** Advances the clock until the work is done. */
   async #settled(work: Promise<void>): Promise<void> {
     let outcome: { readonly error?: unknown } | undefined;
     work.then(
@@ -345,7 +345,7 @@ class Model {
   #do(what: string, action: () => Promise<void>): void {
     const running = action()
       .catch((error: unknown) => {
-        // what fails in rough weather is tried again by somebody; what comes to light is told
+        // failures caused by faults are retried later; violations are reported
         if (error instanceof Violation) this.#violation ??= error;
         else if (isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'FORMAT_TOO_NEW'))
           this.#violation ??= new Violation(`while it runs: ${error.message}`, { cause: error });

@@ -17,12 +17,12 @@ import { MemoryStore, type MemoryStoreOptions } from '../support/memory-store.ts
 import { settingsOf } from '../support/settings.ts';
 import { CALM, type Weather } from '../support/weather.ts';
 
-/** How the engine is opened: as it is, or with something wrong in it. */
+/** Opens the real engine or a mutant. */
 export type OpenEngine = (ctx: EngineContext<ObjectSettings>, backend: ObjectBackend) => Promise<StorageEngine>;
 
 export const ORPHAN_GRACE_MS = 120_000;
 
-/** Objects arrive up to so long after everybody has given up: less than orphans are kept. */
+/** Late objects arrive up to `lateMs` after their writer gave up, which is less than the orphan grace period. */
 export const WEATHER: Weather = {
   delayMs: 60,
   turns: 3,
@@ -46,7 +46,7 @@ const SETTINGS: Partial<ObjectSettings> = {
   orphanGraceMs: ORPHAN_GRACE_MS,
 };
 
-/** Of the lives, so many put images in parts where others share objects or put them whole. */
+/** The fraction of processes that upload images in parts, where the others share objects or put them whole. */
 const IN_PARTS = 0.5;
 export const PART_BYTES = 600;
 
@@ -56,9 +56,9 @@ export interface ProcessWorld {
   readonly meta: Meta;
   readonly conditionalCreates: NonNullable<MemoryStoreOptions['conditionalCreates']>;
   readonly open: OpenEngine;
-  /** The store is one of files, which have so many bytes. */
+  /** If set, the store is a file store with files of this size. */
   readonly fileBytes: number | undefined;
-  /** A source of chance of its own for whoever asks. */
+  /** Returns an independent random generator. */
   fork(): SeededRandom;
 }
 
@@ -97,7 +97,7 @@ export class Process {
         node,
         dir: '/nowhere',
         config: settingsOf({ ...SETTINGS, ...(world.fork().next() < IN_PARTS ? { partBytes: PART_BYTES } : {}) }),
-        // it has no files
+        // it uses no files
         fs: undefined as never,
         lock: () => Promise.reject(new Error('it locks nothing')),
         clock,
@@ -114,7 +114,7 @@ export class Process {
     return new Process(node, engine, store, meta);
   }
 
-  /** kill -9: it hears and says nothing more, and what is on its way goes on. */
+  /** Simulates kill -9: the process sends and receives nothing more, but in-flight requests continue. */
   kill(): void {
     this.isDead = true;
     this.#store.down = true;
@@ -128,8 +128,8 @@ export class Process {
 }
 
 /**
- * Meta behind a network: requests and replies get lost, and a request may be carried out long after everybody has given
- * up on it.
+ * Meta behind an unreliable network: requests and replies get lost, and a request may be applied long after its caller
+ * gave up.
  */
 class FlakyMeta implements Meta {
   readonly #inner: Meta;
@@ -162,7 +162,7 @@ class FlakyMeta implements Meta {
     const fate = this.#random.next();
     await this.#pause(this.#random.next() * 12);
     if (this.#isCut || fate < this.#lossy) throw unavailable('the request was lost');
-    // what a caller gave up on may be carried out all the same, later
+    // a request may still be applied after its caller gave up
     if (fate > 1 - this.#lossy / 2) {
       this.#clock.timer(this.#random.next() * 5000, () => void call().catch(() => {}));
       throw unavailable('no answer in time');

@@ -10,7 +10,7 @@ import {
 } from '../../src/meta/rows.ts';
 import type { Bucket } from '../support/bucket.ts';
 
-/** Objects that no row leads to, uploads that nobody goes on with, and rows that are for nothing. */
+/** Finds unreferenced objects, abandoned uploads and obsolete rows. */
 export async function leaksOf(meta: Meta, bucket: Bucket, segments: readonly string[]): Promise<string[]> {
   const leaks: string[] = [];
   const needed = new Set<string>();
@@ -42,7 +42,7 @@ export async function leaksOf(meta: Meta, bucket: Bucket, segments: readonly str
   }
   for (const object of needed)
     if (![...bucket.objects.keys()].some((key) => key.endsWith(`/${object}`))) leaks.push(`MISSING object ${object}`);
-  // one whose beginning was never answered has no part, costs nothing, and nobody knows its name (decision 053)
+  // an upload whose start was never answered has no parts and costs nothing, and its ID is unknown (decision 053)
   for (const { key, parts } of bucket.uploads.values()) if (parts.size > 0) leaks.push(`upload ${key}`);
   return leaks;
 }

@@ -1,8 +1,8 @@
 // Runs seeds of the model: `npm test -- s3-model --seeds 10000`.
-//   --seeds N      how many; 1000 by default
-//   --seed N       the first; ROBUSTMQ_SEED or 1 by default
+//   --seeds N      number of seeds; 1000 by default
+//   --seed N       first seed; ROBUSTMQ_SEED or 1 by default
 //   --kind KIND    objects (S3) by default, or files (HDFS)
-//   --seconds N    stops after so long, and says how many it was
+//   --seconds N    time limit; prints how many seeds ran
 import { parseArgs } from 'node:util';
 import { seed as defaultSeed } from '../../../../test/support/seeds.ts';
 import { openObjects } from '../../src/open.ts';
@@ -16,7 +16,7 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '36000' },
   },
 });
-// a promise that nobody waits for is a fault, too
+// an unhandled rejection is a failure too
 process.on('unhandledRejection', (reason) => {
   console.error('a promise was rejected, and nobody heard it:', reason);
   process.exitCode = 1;

@@ -5,8 +5,8 @@ import { OBJECT_MUTANTS } from './mutants.ts';
 
 const SOURCE = join(import.meta.dirname, '../../src');
 
-test.each(OBJECT_MUTANTS)('the lines that "$name" breaks are there, once each', ({ changes }) => {
-  // the changes of one mutant may build on each other
+test.each(OBJECT_MUTANTS)('each line that "$name" changes occurs exactly once', ({ changes }) => {
+  // a mutant's changes may build on each other
   const files = new Map<string, string>();
   for (const { file, from, to } of changes) {
     const text = files.get(file) ?? readFileSync(join(SOURCE, file), 'utf8');

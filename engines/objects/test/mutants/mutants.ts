@@ -1,13 +1,13 @@
 import type { StoreKind } from '../model/model.ts';
 
-/** One line of the engine broken, as systems elsewhere were. */
+/** A bug injected into the engine, modelled on a bug in another system. */
 export interface ObjectMutant {
   readonly name: string;
-  /** Who lost data, or money, by it. */
+  /** The incident in which this bug lost data or money. */
   readonly incident: string;
-  /** It shows over a store of files. */
+  /** Set if the bug only shows on a file store. */
   readonly kind?: StoreKind;
-  /** Found by few seeds, this one among them: tried first. */
+  /** A seed to try first, for bugs that few seeds find. */
   readonly seed?: number;
   readonly changes: readonly { readonly file: string; readonly from: string; readonly to: string }[];
 }

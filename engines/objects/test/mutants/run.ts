@@ -1,7 +1,7 @@
-// Runs the model over the engine for object stores with one thing wrong at a time: `npm test -- s3-mutants`.
-//   --only TEXT   those with TEXT in their name
-//   --seeds N     until one is caught, at most; 5000 by default
-// Each is a copy of the engine's source beside it, with the change made.
+// Runs the model against the object-store engine with one injected bug at a time: `npm test -- s3-mutants`.
+//   --only TEXT   only mutants with TEXT in their name
+//   --seeds N     maximum seeds per mutant; 5000 by default
+// Each mutant is a modified copy of the engine's source, placed next to the original.
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { withBrokenCopy } from '../../../../test/support/broken-copy.ts';
@@ -14,7 +14,7 @@ const PACKAGE = join(import.meta.dirname, '../..');
 const { values } = parseArgs({
   options: { only: { type: 'string', default: '' }, seeds: { type: 'string', default: '5000' } },
 });
-// a broken engine may well leave a promise alone: what it does to the data is what counts
+// a mutant may leave a rejection unhandled; only its effect on the data counts
 process.on('unhandledRejection', () => {});
 const awake = setInterval(() => {}, 60_000);
 const sound = await catchIt({ name: 'the engine as it is', incident: '', changes: [] }, 100);

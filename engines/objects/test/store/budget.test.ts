@@ -9,7 +9,7 @@ import type { Priority } from '../../src/store/retrying-store.ts';
 const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 
-/** Asks for a request, and keeps when it was let through. */
+/** Takes requests from a budget, and records when each was admitted. */
 class Asking {
   readonly clock: VirtualClock;
   readonly budget: RequestBudget;
@@ -21,7 +21,7 @@ class Asking {
     this.budget = new RequestBudget({ putsPerHour }, this.clock);
   }
 
-  /** With all that may come at once. */
+  /** Starts with the full burst available. */
   static async rested(putsPerHour: number): Promise<Asking> {
     const asking = new Asking(putsPerHour);
     await asking.clock.advance(HOUR_MS);
@@ -31,7 +31,7 @@ class Asking {
   async ask(priority: Priority, signal?: AbortSignal): Promise<void> {
     const number = this.#asked++;
     const wait = this.budget.take('put', priority, signal);
-    // at once is at once: the clock may go on before the next microtask
+    // do not await an immediate grant, because the clock may advance before the next microtask
     if (wait !== undefined) await wait;
     this.passed.push({ at: this.clock.monotonic(), priority, number });
   }
@@ -39,7 +39,7 @@ class Asking {
 
 const priorities = fc.constantFrom<Priority>('hot', 'cold', 'upkeep');
 
-test('in no window of an hour more pass than are set, even when each arrives up to a minute late', async () => {
+test('no one-hour window exceeds the limit, even if each request arrives up to a minute late', async () => {
   const asks = fc.array(
     fc.record({
       priority: priorities,
@@ -68,11 +68,11 @@ test('in no window of an hour more pass than are set, even when each arrives up 
   );
 });
 
-test('those of a priority pass in order, and none waits while one behind it passes', async () => {
+test('requests are admitted by priority, then in order', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(priorities, { minLength: 1, maxLength: 60 }), async (asked) => {
       const asking = new Asking(60);
-      for (let i = 0; i < 6; i++) void asking.ask('hot'); // what may come at once
+      for (let i = 0; i < 6; i++) void asking.ask('hot'); // uses up the burst
       for (const priority of asked) void asking.ask(priority);
       await asking.clock.advance(3 * HOUR_MS);
       const order = ['hot', 'cold', 'upkeep'].flatMap((priority) =>
@@ -84,19 +84,19 @@ test('those of a priority pass in order, and none waits while one behind it pass
   );
 });
 
-describe('a budget that is used up', () => {
-  test('gives live data the next request, although housekeeping has waited for longer and for more', async () => {
+describe('an exhausted budget', () => {
+  test('admits live data next, even if maintenance has waited longer', async () => {
     const asking = await Asking.rested(1000);
     for (let i = 0; i < 100; i++) void asking.ask('hot');
     void asking.ask('upkeep');
     await asking.clock.advance(1000);
     void asking.ask('hot');
-    // 900 an hour are added
+    // refills at 900 per hour
     await asking.clock.advance(4000);
     expect(asking.passed.slice(100).map(({ priority }) => priority)).toEqual(['hot']);
   });
 
-  test('says how long the next one waits, and it waits no longer', async () => {
+  test('predicts how long the next request waits', async () => {
     const asking = await Asking.rested(100);
     expect(asking.budget.delayMs('put')).toBe(0);
     for (let i = 0; i < 14; i++) void asking.ask('hot');
@@ -109,7 +109,7 @@ describe('a budget that is used up', () => {
     expect(asking.passed).toHaveLength(15);
   });
 
-  test('forgets who gives up, at once, and leaves no timer', async () => {
+  test('drops an aborted request immediately, and leaves no timer', async () => {
     const asking = new Asking(60);
     for (let i = 0; i < 6; i++) void asking.ask('hot');
     const giving = new AbortController();
@@ -121,7 +121,7 @@ describe('a budget that is used up', () => {
     expect(asking.clock.pending).toBe(0);
   });
 
-  test('tells who waits that it is closed', async () => {
+  test('rejects waiting requests on close', async () => {
     const asking = new Asking(60);
     for (let i = 0; i < 6; i++) void asking.ask('hot');
     const waiting = [asking.ask('hot'), asking.ask('upkeep')];
@@ -132,7 +132,7 @@ describe('a budget that is used up', () => {
   });
 });
 
-test('housekeeping leaves a quarter of what may come at once to others', async () => {
+test('maintenance leaves a quarter of the burst to others', async () => {
   const asking = await Asking.rested(400);
   for (let i = 0; i < 40; i++) void asking.ask('upkeep');
   await asking.clock.advance(0);
@@ -140,7 +140,7 @@ test('housekeeping leaves a quarter of what may come at once to others', async (
   expect(asking.budget.left('put')).toBe(10);
 });
 
-test('puts and gets have budgets apart, and without one nobody waits', () => {
+test('puts and gets have separate budgets, and nothing waits without one', () => {
   const budget = new RequestBudget({ getsPerHour: 60 }, new VirtualClock());
   expect(budget.left('put')).toBe(Number.POSITIVE_INFINITY);
   expect(budget.left('get')).toBe(6);
@@ -148,7 +148,7 @@ test('puts and gets have budgets apart, and without one nobody waits', () => {
   expect(budget.delayMs('put')).toBe(0);
 });
 
-test('the burst may arrive last and all others first: the hour still has no more', async () => {
+test('the hourly limit holds even if the burst arrives late and all other requests on time', async () => {
   const asking = await Asking.rested(400);
   for (let i = 0; i < 500; i++) void asking.ask('hot');
   await asking.clock.advance(2 * HOUR_MS);
@@ -157,12 +157,12 @@ test('the burst may arrive last and all others first: the hour still has no more
   expect(arrivals.filter((at) => at < late + HOUR_MS).length).toBeLessThanOrEqual(400);
 });
 
-describe('a process that has just started', () => {
+describe('a newly started process', () => {
   test.each([
     [60, 6],
     [600, START_REQUESTS.put],
     [3600, START_REQUESTS.put],
-  ])('with %i an hour has %i at once, and its burst later', async (perHour, atOnce) => {
+  ])('with a budget of %i per hour gets %i immediately, and the full burst later', async (perHour, atOnce) => {
     const asking = new Asking(perHour);
     expect(asking.budget.left('put')).toBe(atOnce);
     expect(asking.budget.burst('put')).toBe(perHour / 10);
@@ -172,7 +172,7 @@ describe('a process that has just started', () => {
     expect(asking.budget.left('put')).toBe(perHour / 10);
   });
 
-  test('adds what a start needs to the hour and no more, however many there are', async () => {
+  test('exceeds the hourly limit by at most the startup requests, however often it restarts', async () => {
     const lives = fc.array(fc.integer({ min: 1, max: 20 * MINUTE_MS }), { minLength: 1, maxLength: 20 });
     await fc.assert(
       fc.asyncProperty(fc.integer({ min: 60, max: 800 }), lives, async (perHour, livesMs) => {
@@ -188,7 +188,7 @@ describe('a process that has just started', () => {
           passed.push(...asking.passed.map(({ at }) => at));
           asking.budget.close();
         };
-        // one that has its whole burst, and then one after another
+        // one process with its full burst, then a series of restarts
         await live(HOUR_MS, 1);
         for (const lifeMs of livesMs) await live(0, lifeMs);
         await live(0, HOUR_MS);

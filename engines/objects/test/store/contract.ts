@@ -3,15 +3,18 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MIN_PART_BYTES, type ObjectStore, type StoreError } from '../../src/store/port.ts';
 
 export interface ContractOptions {
-  /** Opened once. The bucket is there; what the tests put lies below a prefix of their own. */
+  /** Called once. The bucket must exist; the tests write under their own prefix. */
   readonly open: () => Promise<ObjectStore>;
-  /** Of a real server that does not keep them. */
+  /** Set to false for a real server that does not enforce them. */
   readonly conditionalCreates?: boolean;
-  /** Of a store that is asked for folders at its root only. */
+  /** Set to false for a store whose folders are only listed at its root. */
   readonly folders?: boolean;
 }
 
-/** What every client says of every store that is well: run on doubles here, on real servers in `npm test -- native`. */
+/**
+ * The contract of every client on a healthy store. Runs on test doubles here, and on real servers in `npm test --
+ * native`.
+ */
 export function storeContract(
   name: string,
   { open, conditionalCreates = true, folders = true }: ContractOptions,
@@ -27,7 +30,7 @@ export function storeContract(
     });
     afterAll(() => store.close());
 
-    test('gives back what was put, of several chunks, whole and in ranges', async () => {
+    test('returns an object put in several chunks, whole and in ranges', async () => {
       const body = [randomBytes(70_000), new Uint8Array(0), randomBytes(1), randomBytes(200_000)];
       const whole = Buffer.concat(body);
       const key = `${root}ranges`;
@@ -42,7 +45,7 @@ export function storeContract(
         expect(Buffer.compare(await store.getRange(key, at, bytes), whole.subarray(at, at + bytes))).toBe(0);
     });
 
-    test('gives tails, also of objects that are shorter', async () => {
+    test('returns tails, even of shorter objects', async () => {
       await put('tail', '0123456789');
       const tail = async (bytes: number) => {
         const { bytes: found, size } = await store.getTail(`${root}tail`, bytes);
@@ -53,12 +56,12 @@ export function storeContract(
       expect(await tail(1000)).toEqual(['0123456789', 10]);
     });
 
-    test('takes an empty object', async () => {
+    test('accepts an empty object', async () => {
       await put('empty', '');
       expect(await store.head(`${root}empty`)).toEqual({ bytes: 0, uid: 'a' });
     });
 
-    test('says that a range does not lie in the object', async () => {
+    test('reports a range outside the object', async () => {
       await put('short', '0123456789');
       for (const [at, bytes] of [
         [0, 11],
@@ -69,29 +72,29 @@ export function storeContract(
         expect(await troubleOf(store.getRange(`${root}short`, at, bytes))).toBe('truncated');
     });
 
-    test('says that there is no such object', async () => {
+    test('reports a missing object', async () => {
       expect(await store.head(`${root}none`)).toBeUndefined();
       expect(await troubleOf(store.getRange(`${root}none`, 0, 1))).toBe('not-found');
       expect(await troubleOf(store.getTail(`${root}none`, 1))).toBe('not-found');
       await store.delete(`${root}none`);
     });
 
-    test('deletes, again and again', async () => {
+    test('deletes idempotently', async () => {
       await put('deleted', 'x');
       await store.delete(`${root}deleted`);
       await store.delete(`${root}deleted`);
       expect(await store.head(`${root}deleted`)).toBeUndefined();
     });
 
-    test.runIf(conditionalCreates)('creates only what is not there', async () => {
+    test.runIf(conditionalCreates)('refuses a conditional create of an existing object', async () => {
       const create = (uid: string) => store.put(`${root}created`, [Buffer.from(uid)], { uid, ifAbsent: true });
       await create('first');
       await expect(create('second')).rejects.toMatchObject({ trouble: 'exists', mayBeApplied: false });
       expect(await store.head(`${root}created`)).toMatchObject({ uid: 'first' });
     });
 
-    test('lists in the order of UTF-8 bytes, in pages, below a prefix', async () => {
-      // JavaScript's order has the last two the other way round
+    test('lists a prefix in pages, in UTF-8 byte order', async () => {
+      // JavaScript sorts the last two in the opposite order
       const keys = [
         'list/a b',
         'list/a+b',
@@ -125,12 +128,12 @@ export function storeContract(
           objects: [{ key: `${root}tree/a` }, { key: `${root}tree/d` }],
           more: false,
         });
-        // behind all that lies in the first
+        // after all keys in the first folder
         const rest = await store.list({ prefix: `${root}tree/`, limit: 100, delimiter: '/', after: `${root}tree/b0` });
         expect(rest).toMatchObject({ prefixes: [`${root}tree/c/`], objects: [{ key: `${root}tree/d` }], more: false });
       });
 
-    test('stores an object in parts, which is there when it is complete', async () => {
+    test('makes a multipart upload visible once it is complete', async () => {
       const key = `${root}parts`;
       const parts = [randomBytes(MIN_PART_BYTES), randomBytes(1000)];
       const upload = await store.beginUpload(key, { uid: 'u' });
@@ -142,7 +145,7 @@ export function storeContract(
       expect(Buffer.compare(across, Buffer.concat(parts).subarray(MIN_PART_BYTES - 10, MIN_PART_BYTES + 10))).toBe(0);
     });
 
-    test('gives an upload up, again and again, and takes nothing more for it', async () => {
+    test('aborts an upload idempotently, and accepts no more parts for it', async () => {
       const key = `${root}given-up`;
       const upload = await store.beginUpload(key, { uid: 'u' });
       const etag = await store.putPart(key, upload, 1, [Buffer.from('x')]);
@@ -153,7 +156,7 @@ export function storeContract(
       expect(await store.head(key)).toBeUndefined();
     });
 
-    test('sends nothing for one who has given up already', async () => {
+    test('sends nothing if the signal is already aborted', async () => {
       const signal = AbortSignal.abort();
       await expect(store.put(`${root}never`, [Buffer.from('x')], { uid: 'a', signal })).rejects.toMatchObject({
         trouble: 'aborted',

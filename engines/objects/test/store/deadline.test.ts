@@ -5,7 +5,7 @@ import { StoreError } from '../../src/store/port.ts';
 
 const what = 'GET a';
 
-test('a request whose steps hear no signal ends in time all the same', async () => {
+test('a request that ignores the signal still times out', async () => {
   const clock = new VirtualClock();
   let fail = (_error: Error): void => {};
   let seen: AbortSignal | undefined;
@@ -23,12 +23,12 @@ test('a request whose steps hear no signal ends in time all the same', async () 
   await clock.advance(1000);
   await ended;
   expect(seen?.aborted).toBe(true);
-  // nobody waits for it any more
+  // this late failure has no listener
   fail(new Error('late'));
   await clock.advance(0);
 });
 
-test('what ends by itself leaves no timer and no listener', async () => {
+test('a request that settles leaves no timer or listener', async () => {
   const clock = new VirtualClock();
   const { signal } = new AbortController();
   const denied = new StoreError('denied', 'no', { mayBeApplied: false });
@@ -37,7 +37,7 @@ test('what ends by itself leaves no timer and no listener', async () => {
   expect(clock.pending).toBe(0);
 });
 
-test('who gives up is told apart from who is late, and from who never began', async () => {
+test('an abort is distinguished from a timeout, and from an abort before the start', async () => {
   const clock = new VirtualClock();
   const giving = new AbortController();
   const hung = (): Promise<never> => new Promise(() => {});

@@ -16,7 +16,7 @@ function world(seed: number, store: Partial<MemoryStoreOptions> = {}, bucket: Pa
 
 const x = [Buffer.from('x')];
 
-/** What a run of many requests in rough weather comes to. */
+/** Returns the trace of many requests under injected faults. */
 async function trace(seed: number): Promise<string[]> {
   const { clock, bucket, store } = world(seed, { weather: ROUGH });
   const events: string[] = [];
@@ -40,21 +40,21 @@ async function trace(seed: number): Promise<string[]> {
   return [...events, ...[...bucket.objects].map(([key, { uid }]) => `${key} ${uid}`)];
 }
 
-test('the same seed is the same weather, another seed another', async () => {
+test('the seed determines the faults', async () => {
   const first = await trace(7);
   expect(first.length).toBeGreaterThan(200);
   expect(await trace(7)).toEqual(first);
   expect(await trace(8)).not.toEqual(first);
 });
 
-test('rough weather has everything in it', async () => {
+test('the ROUGH profile produces every kind of fault', async () => {
   const seen = new Set((await Promise.all([1, 2, 3].map(trace))).flat().map((event) => event.split(' ')[2]));
   for (const trouble of ['unreachable', 'timeout', 'slow-down', 'server', 'truncated', 'exists', 'done'])
     expect(seen, trouble).toContain(trouble);
 });
 
 describe('a request', () => {
-  test('that is late arrives after the caller was told, after other calls, and after its connection is closed', async () => {
+  test('that is late arrives after its timeout, later calls and the close of its connection', async () => {
     const { clock, bucket, store, connect } = world(1, { requestTimeoutMs: 1000 });
     const zombie = connect({ interfere: () => ({ kind: 'late', byMs: 60_000 }) });
     const putting = troubleOf(zombie.put('a', x, { uid: 'zombie' }));
@@ -67,7 +67,7 @@ describe('a request', () => {
     expect(bucket.get('a').uid).toBe('zombie');
   });
 
-  test('that was sent goes on when its caller gives up', async () => {
+  test('that was sent is still applied after its caller aborts', async () => {
     const { clock, bucket, store } = world(1, { weather: { ...CALM, delayMs: 100 } });
     const giving = new AbortController();
     const putting = troubleOf(store.put('a', x, { uid: 'u', signal: giving.signal }));
@@ -90,7 +90,7 @@ describe('a request', () => {
     expect([...orders].sort()).toEqual(['first', 'second']);
   });
 
-  test('whose body is changed before it has settled is found out', async () => {
+  test('fails if its body is modified before it settles', async () => {
     const { clock, store } = world(1, { weather: { ...CALM, delayMs: 100 } });
     const body = Buffer.from('before');
     const putting = store.put('a', [body], { uid: 'u' });
@@ -102,13 +102,13 @@ describe('a request', () => {
 });
 
 describe('a bucket', () => {
-  test('notes when a name is used for something else', async () => {
+  test('records when a key is overwritten by another uid', async () => {
     const { bucket, store } = world(1);
     for (const uid of ['a', 'a', 'b']) await store.put('k', x, { uid });
     expect(bucket.overwritten).toEqual([{ key: 'k', was: 'a', is: 'b' }]);
   });
 
-  test('with a stale LIST misses what is new and shows what is gone, for a while', async () => {
+  test('with a stale LIST temporarily omits new objects and shows deleted ones', async () => {
     const { clock, store } = world(3, {}, { staleListMs: 60_000 });
     const keys = async () => (await store.list({ prefix: '', limit: 100 })).objects.map(({ key }) => key);
     const all = Array.from({ length: 20 }, (_, i) => `k${10 + i}`);
@@ -123,7 +123,7 @@ describe('a bucket', () => {
     expect(await keys()).toEqual([]);
   });
 
-  test('takes no parts that are too small, out of place or unknown', async () => {
+  test('refuses parts that are too small, out of order or unknown', async () => {
     const { store } = world(1, {}, { minPartBytes: 10 });
     const begin = () => store.beginUpload('a', { uid: 'u' });
     const small = await begin();
@@ -137,7 +137,7 @@ describe('a bucket', () => {
     expect(await troubleOf(store.completeUpload('a', small, parts.slice(0, 1)))).toBe('no-upload');
   });
 
-  test('that is full takes nothing, parts neither, until something is deleted', async () => {
+  test('that is full, counting parts, refuses writes until something is deleted', async () => {
     const { bucket, store } = world(1);
     bucket.limitBytes = 2;
     await store.put('a', x, { uid: 'u' });

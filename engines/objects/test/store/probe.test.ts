@@ -5,7 +5,7 @@ import { Bucket } from '../support/bucket.ts';
 import { MemoryStore, type MemoryStoreOptions } from '../support/memory-store.ts';
 import { CALM } from '../support/weather.ts';
 
-/** Runs the probe on such a store. */
+/** Runs the probe on a store with these options. */
 async function probe(own: Partial<MemoryStoreOptions>, seed = 1) {
   const clock = new VirtualClock();
   const random = new SeededRandom(seed);
@@ -15,7 +15,7 @@ async function probe(own: Partial<MemoryStoreOptions>, seed = 1) {
   return { found, bucket, store };
 }
 
-test('finds creates that are atomic, in as many puts as it says, and leaves nothing', async () => {
+test('detects atomic creates with the declared number of puts, and cleans up', async () => {
   for (let seed = 1; seed <= 50; seed++) {
     const { found, bucket, store } = await probe({ conditionalCreates: 'atomic' }, seed);
     expect(found, `seed ${seed}`).toBe(true);
@@ -24,18 +24,18 @@ test('finds creates that are atomic, in as many puts as it says, and leaves noth
   }
 });
 
-test('finds creates that look first and put a moment later', async () => {
+test('detects non-atomic check-then-put creates', async () => {
   for (let seed = 1; seed <= 50; seed++)
     expect((await probe({ conditionalCreates: 'racy' }, seed)).found, `seed ${seed}`).toBe(false);
 });
 
-test.each(['ignored', 'refused'] as const)('finds that conditions are %s', async (conditionalCreates) => {
+test.each(['ignored', 'refused'] as const)('detects that conditions are %s', async (conditionalCreates) => {
   const { found, bucket } = await probe({ conditionalCreates });
   expect(found).toBe(false);
   expect(bucket.objects.size).toBe(0);
 });
 
-test('takes a conflict for a refusal of this one racer', async () => {
+test('treats a conflict as a lost race', async () => {
   let asked = 0;
   const { found } = await probe({
     interfere: (request) =>
@@ -44,7 +44,7 @@ test('takes a conflict for a refusal of this one racer', async () => {
   expect(found).toBe(true);
 });
 
-test('says what keeps it from finding out', async () => {
+test('reports the error that prevents probing', async () => {
   const { found } = await probe({
     interfere: (request) => (request === 'PUT' ? { kind: 'answered', trouble: 'denied', applied: false } : undefined),
   });

@@ -24,11 +24,11 @@ interface WorldOptions extends Partial<ObjectSettings> {
   readonly seed?: number;
   readonly conditional?: boolean;
   readonly rough?: boolean;
-  /** What happens to the first requests of these names, in turn; then all goes well. */
+  /** The fates of the first requests of each type, in order. Later requests succeed. */
   readonly fates?: Partial<Record<RequestName, Fate[]>>;
 }
 
-/** A retrying store on a bucket in memory, and what it said. */
+/** A retrying store on an in-memory bucket, with its usage and health reports. */
 function world(options: WorldOptions = {}) {
   const { seed = 1, conditional = false, rough = false, fates = {}, ...own } = options;
   const clock = new VirtualClock();
@@ -60,7 +60,7 @@ function world(options: WorldOptions = {}) {
   return { clock, bucket, store, retrying, usage, health };
 }
 
-/** Lets time pass until it is done. */
+/** Advances the clock until the promise settles. */
 async function soon<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
   let done = false;
   const finish = (): void => {
@@ -71,7 +71,7 @@ async function soon<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
   return await promise;
 }
 
-/** In steps: what a timer starts is asked for at the time it is asked. */
+/** Advances the clock in steps, so that requests started by timers are made at the right time. */
 async function pass(clock: VirtualClock, ms: number): Promise<void> {
   for (let passed = 0; passed < ms; passed += 100) await clock.advance(100);
 }
@@ -85,7 +85,7 @@ describe('a put', () => {
     ['lost replies', [REPLY_LOST, REPLY_LOST]],
     ['a request that arrives after its caller has given up', [{ kind: 'late', byMs: 500 }]],
     ['SlowDown, errors of the store and conflicts', [answered('slow-down'), answered('server'), answered('conflict')]],
-  ] as const)('goes on through %s, conditional or not', async (_, fates) => {
+  ] as const)('survives %s, whether conditional or not', async (_, fates) => {
     for (const conditional of [false, true]) {
       const { clock, bucket, retrying, health } = world({ conditional, fates: { PUT: [...fates] } });
       await soon(clock, put(retrying, 'a'));
@@ -96,7 +96,7 @@ describe('a put', () => {
     }
   });
 
-  test('knows its own object when a condition finds it there, and a stranger from it', async () => {
+  test("distinguishes its own object from another writer's when the condition fails", async () => {
     const { clock, bucket, retrying, store } = world({ conditional: true, fates: { PUT: [REPLY_LOST] } });
     bucket.put('strange', Buffer.from('x'), 'theirs');
     await soon(clock, put(retrying, 'own'));
@@ -108,12 +108,12 @@ describe('a put', () => {
     expect(bucket.get('strange').uid).toBe('theirs');
   });
 
-  test('finds that out with a single place in the priority', async () => {
+  test('does so with a concurrency limit of one', async () => {
     const { clock, retrying } = world({ conditional: true, hotRequests: 1, fates: { PUT: [REPLY_LOST, REPLY_LOST] } });
     await soon(clock, Promise.all([put(retrying, 'a'), put(retrying, 'b')]));
   });
 
-  test('says that it may have been carried out when nobody can say', async () => {
+  test('reports an unknown outcome if it may have been applied', async () => {
     const { clock, retrying, store } = world({ patienceMs: 1000, fates: { PUT: [REPLY_LOST] } });
     const putting = put(retrying, 'a');
     await clock.advance(1);
@@ -128,7 +128,7 @@ describe('a put', () => {
 });
 
 describe('a read', () => {
-  test('goes on through lost requests, SlowDown and answers that end too early', async () => {
+  test('survives lost requests, SlowDown and truncated responses', async () => {
     const { clock, bucket, retrying } = world({
       fates: { GET: [LOST, answered('slow-down'), answered('truncated'), REPLY_LOST] },
     });
@@ -136,7 +136,7 @@ describe('a read', () => {
     expect(Buffer.from(await soon(clock, retrying.getRange('a', 2, 3))).toString()).toBe('234');
   });
 
-  test('of an object that is really shorter ends soon, and that is not the trouble of the store', async () => {
+  test("of a short or missing object fails quickly, without affecting the store's health", async () => {
     const { clock, bucket, retrying, store, health } = world();
     bucket.put('a', Buffer.from('0123456789'), 'u');
     await expect(soon(clock, retrying.getRange('a', 8, 3))).rejects.toMatchObject({ code: 'CORRUPT' });
@@ -145,7 +145,7 @@ describe('a read', () => {
     expect(health).toEqual([]);
   });
 
-  test('whose time is over says nothing about the object because its last answer was cut off', async () => {
+  test('that times out after a truncated response does not report the object as corrupt', async () => {
     const { clock, bucket, retrying } = world({ patienceMs: 0, fates: { GET: [answered('truncated')] } });
     bucket.put('a', Buffer.from('0123456789'), 'u');
     await expect(soon(clock, retrying.getRange('a', 0, 1))).rejects.toMatchObject({
@@ -155,7 +155,7 @@ describe('a read', () => {
     });
   });
 
-  test('of archived data waits for its own priority and rate, and live data does not wait for it', async () => {
+  test('of archived data has its own concurrency and rate limits, and does not delay live reads', async () => {
     const { clock, bucket, retrying } = world({ coldRequests: 2, coldGetsPerSecond: 10 });
     bucket.put('a', Buffer.from('0123456789'), 'u');
     const ended: number[] = [];
@@ -165,19 +165,19 @@ describe('a read', () => {
     await retrying.getRange('a', 0, 1);
     expect(ended.length).toBeLessThan(11);
     await soon(clock, Promise.all(cold));
-    // the first second's worth at once, then ten a second
+    // one second's worth immediately, then ten per second
     expect(ended.at(-1)).toBeGreaterThanOrEqual(2900);
   });
 });
 
-describe('an object in parts', () => {
+describe('a multipart upload', () => {
   const chunks = async function* (count: number, bytes: number): AsyncGenerator<Uint8Array> {
     for (let i = 0; i < count; i++) yield Buffer.alloc(bytes, i);
   };
   const MiB = 1024 * 1024;
   const partBytes = 5 * MiB;
 
-  test('is whole after lost replies of every step', async () => {
+  test('completes despite lost replies at every step', async () => {
     const { clock, bucket, retrying } = world({ fates: { POST: [REPLY_LOST], PUT: [LOST, REPLY_LOST] } });
     const begun: string[] = [];
     const whole = Buffer.concat(Array.from({ length: 23 }, (_, i) => Buffer.alloc(MiB / 2, i)));
@@ -193,14 +193,14 @@ describe('an object in parts', () => {
     expect(begun).toHaveLength(1);
   });
 
-  test('is there when the reply to its completion is lost', async () => {
+  test('succeeds when the reply to its completion is lost', async () => {
     const { clock, bucket, retrying, store } = world({ fates: { POST: [{ kind: 'served' }, REPLY_LOST] } });
     await soon(clock, retrying.putStream('a', chunks(12, MiB), 'u', { partBytes }));
     expect(bucket.get('a').bytes.length).toBe(12 * MiB);
     expect(store.counts).toMatchObject({ POST: 3, HEAD: 1 });
   });
 
-  test('leaves no upload when the source fails, or the store', async () => {
+  test('is aborted when the source or the store fails', async () => {
     const { clock, bucket, retrying } = world({ patienceMs: 0, fates: { PUT: [LOST] } });
     const broken = async function* (): AsyncGenerator<Uint8Array> {
       yield* chunks(12, MiB);
@@ -216,7 +216,7 @@ describe('an object in parts', () => {
     expect(bucket.objects.size).toBe(0);
   });
 
-  test('is completed at a second try when the first has failed after longer than the patience', async () => {
+  test('retries its completion even if the first attempt outlasted the retry timeout', async () => {
     const { clock, bucket, retrying, store } = world({ patienceMs: 30_000 });
     const complete = store.completeUpload.bind(store);
     store.completeUpload = async () => {
@@ -230,7 +230,7 @@ describe('an object in parts', () => {
     expect(bucket.get('a').bytes.length).toBe(12 * MiB);
   });
 
-  test('is one put when it fits in a part', async () => {
+  test('is a single put if the data fits in one part', async () => {
     const { clock, bucket, retrying, store } = world();
     expect(await soon(clock, retrying.putStream('a', chunks(3, MiB), 'u', { partBytes }))).toBe(3 * MiB);
     expect(bucket.get('a').bytes.length).toBe(3 * MiB);
@@ -238,8 +238,8 @@ describe('an object in parts', () => {
   });
 });
 
-describe('who gives up', () => {
-  test('is told at once, wherever the request is, and it is nobody else’s trouble', async () => {
+describe('cancellation', () => {
+  test('rejects in-flight and queued requests immediately, without affecting others', async () => {
     const { clock, retrying, health } = world({ hotRequests: 1, fates: { PUT: [{ kind: 'lost', silent: true }] } });
     const giving = new AbortController();
     const options = { signal: giving.signal };
@@ -255,7 +255,7 @@ describe('who gives up', () => {
     await put(retrying, 'next');
   });
 
-  test('by closing everything leaves nothing behind', async () => {
+  test('by close leaves no requests or timers', async () => {
     const { clock, retrying, store, health } = world({
       hotRequests: 1,
       coldGetsPerSecond: 1,
@@ -278,7 +278,7 @@ describe('who gives up', () => {
 });
 
 describe('the budget', () => {
-  test('is spent by tries that fail too, and who has used up that of puts can still read', async () => {
+  test('counts failed attempts, and an exhausted put budget does not block reads', async () => {
     const { clock, bucket, retrying, store } = world({ hotRequests: 1, requestBudget: { putsPerHour: 60 } });
     bucket.put('a', Buffer.from('0123456789'), 'u');
     bucket.trouble = 'server';
@@ -294,7 +294,7 @@ describe('the budget', () => {
 });
 
 describe('usage', () => {
-  test('counts every try for those it was made for, by their shares, at the set prices', async () => {
+  test('attributes every attempt to its segments by share, at the configured prices', async () => {
     const prices = { per1000Puts: 5, per1000Gets: 0.4, perGbMonth: 0, perGbRead: 1e9 };
     const { clock, retrying, usage } = world({ prices, fates: { PUT: [LOST] } });
     const shares = [
@@ -339,7 +339,7 @@ describe('health', () => {
     return made;
   };
 
-  test('fails when the store stays away, says what to do, and is well again by itself without any work', async () => {
+  test('fails with a hint during an outage, and recovers without any traffic', async () => {
     const { clock, store, bucket, health } = await down();
     expect(health).toEqual([
       { status: 'failed', detail: expect.stringMatching(/^STORE_UNAVAILABLE: .* Check the address in the settings/) },
@@ -354,7 +354,7 @@ describe('health', () => {
     expect(store.requests).toBe(requests);
   });
 
-  test('is not well because something else works', async () => {
+  test('does not recover because a different operation succeeds', async () => {
     const { clock, bucket, retrying, health } = world({ patienceMs: 1000 });
     bucket.put('a', Buffer.from('x'), 'u');
     bucket.limitBytes = 5;
@@ -378,7 +378,7 @@ describe('health', () => {
     ['wrong-region', 'STORE_MISCONFIGURED', false],
     ['refused', 'STORE_MISCONFIGURED', false],
   ] as const)(
-    '%s is %s, with nothing done, and does not wait as long as for an outage',
+    '%s is %s with outcome none, and fails sooner than an outage',
     async (trouble, code, retryable) => {
       const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
       bucket.trouble = trouble;
@@ -388,7 +388,7 @@ describe('health', () => {
     },
   );
 
-  test('credentials that are renewed in time are never missed', async () => {
+  test('is unaffected by credentials that are renewed in time', async () => {
     const { clock, bucket, retrying, health } = world();
     bucket.trouble = 'expired';
     const putting = put(retrying, 'a');
@@ -399,7 +399,7 @@ describe('health', () => {
   });
 });
 
-test('in rough weather each put that has ended well is there, whole, and each that failed says so', async () => {
+test('under faults, every successful put is stored intact, and every failure is reported', async () => {
   for (let seed = 1; seed <= 30; seed++) {
     const { clock, bucket, retrying } = world({ seed, rough: true, conditional: seed % 2 === 0, patienceMs: 60_000 });
     const keys = Array.from({ length: 20 }, (_, i) => `${seed}-${i}`);
@@ -410,7 +410,7 @@ test('in rough weather each put that has ended well is there, whole, and each th
         expect(Buffer.from(bucket.get(key).bytes).toString(), `seed ${seed}`).toBe(`body of ${key}`);
       else expect(outcome.reason, `seed ${seed}`).toMatchObject({ code: 'STORE_UNAVAILABLE' });
     });
-    // nothing that arrives later changes that
+    // late requests do not change that
     await clock.advance(3_600_000);
     expect(bucket.overwritten, `seed ${seed}`).toEqual([]);
     const read = await soon(

@@ -5,7 +5,7 @@ import { putStream } from '../../src/store/stream.ts';
 const PART = 1000;
 
 async function* source(chunks: number, bytes: number): AsyncGenerator<Uint8Array> {
-  // it uses its own buffer again, as a source may
+  // reuses its buffer, as a source may
   const chunk = Buffer.alloc(bytes);
   for (let i = 0; i < chunks; i++) yield chunk.fill(i);
 }
@@ -13,7 +13,7 @@ async function* source(chunks: number, bytes: number): AsyncGenerator<Uint8Array
 const sent = (chunks: number, bytes: number): Buffer =>
   Buffer.concat(Array.from({ length: chunks }, (_, i) => Buffer.alloc(bytes, i)));
 
-/** Keeps the bodies themselves, and a copy of each as it was when its part was put. */
+/** Returns the part buffers, and a copy of each taken when it was uploaded. */
 async function put(returnsParts: boolean) {
   const bodies: Uint8Array[] = [];
   const copies: Buffer[] = [];
@@ -25,7 +25,7 @@ async function put(returnsParts: boolean) {
     begin: async () => 'upload',
     part: async (_, part, [body = new Uint8Array(0)]) => {
       bodies[part - 1] = body;
-      // the second is slower than those behind it
+      // the second part is slower than later ones
       for (let turn = 0; turn < (part === 2 ? 20 : 2); turn++) await later();
       copies[part - 1] = Buffer.from(body);
       return String(part);
@@ -36,17 +36,17 @@ async function put(returnsParts: boolean) {
   return { bodies, copies };
 }
 
-describe('a stream in parts', () => {
-  test('uses the memory of parts that were put again, and of no other', async () => {
+describe('a multipart stream', () => {
+  test('reuses only the buffers of uploaded parts', async () => {
     const { bodies, copies } = await put(true);
     expect(Buffer.concat(copies)).toEqual(sent(37, 270));
     const buffers = new Set(bodies.map(({ buffer }) => buffer));
     expect(bodies.length).toBe(10);
-    // three on their way, and one that is being filled
+    // three in flight, and one being filled
     expect(buffers.size).toBeLessThanOrEqual(4);
   });
 
-  test('touches no part again when an earlier try may still be sending it', async () => {
+  test('reuses no buffer if an earlier attempt may still be sending it', async () => {
     const { bodies } = await put(false);
     expect(Buffer.concat(bodies)).toEqual(sent(37, 270));
     expect(new Set(bodies.map(({ buffer }) => buffer)).size).toBe(bodies.length);

@@ -11,7 +11,7 @@ export interface StoredObject {
   readonly bytes: Uint8Array;
   readonly uid: string;
   readonly putAt: number;
-  /** From when on a LIST shows it, by the monotonic clock. */
+  /** The monotonic time from which LIST shows the object. */
   readonly listedFrom: number;
 }
 
@@ -24,10 +24,10 @@ interface Upload {
 export interface BucketOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** How long a LIST may go on without what was put and with what was deleted; 0 by default: not at all. */
+  /** The maximum time that LIST lags behind puts and deletes; 0 by default. */
   readonly staleListMs?: number;
   readonly minPartBytes?: number;
-  /** As S3 answers who may not list: what is not there may not be seen. */
+  /** Answers AccessDenied for missing objects, as S3 does for callers without list permission. */
   readonly hidesMissing?: boolean;
 }
 
@@ -35,20 +35,17 @@ const MAX_KEY_BYTES = 1024;
 const MAX_PARTS = 10_000;
 const MAX_LISTED = 1000;
 
-/**
- * A bucket in memory, as strict as S3 is. Each method is one instant; what happens on the way there and back is the
- * connection's.
- */
+/** An in-memory bucket, as strict as S3. Each method is atomic; the connection simulates network faults. */
 export class Bucket {
   readonly objects: Map<string, StoredObject> = new Map();
   readonly uploads: Map<string, Upload> = new Map();
-  /** Objects that were put in more than one part. */
+  /** The number of objects uploaded in more than one part. */
   inParts = 0;
-  /** Keys that were put again with another uid: what no writer of ours may do. */
+  /** Keys overwritten with a different uid, which the engine must never do. */
   readonly overwritten: { readonly key: string; readonly was: string; readonly is: string }[] = [];
-  /** What every request is answered with, as long as it is set. */
+  /** While set, every request fails with this error. */
   trouble: StoreTrouble | undefined;
-  /** Most bytes of all objects and parts. */
+  /** The maximum total size of objects and parts. */
   limitBytes: number = Number.POSITIVE_INFINITY;
   readonly #options: BucketOptions;
   readonly #deleted = new Map<string, { readonly object: StoredObject; readonly until: number }>();
@@ -77,7 +74,7 @@ export class Bucket {
     this.put(key, bytes, uid);
   }
 
-  /** Behind what is there, however much that is. Without a file: makes one. */
+  /** Appends at the file's actual end, whatever `at` says. If `at` is 0, creates the file. */
   append(key: string, at: number, bytes: Uint8Array): void {
     const object = this.objects.get(key);
     if (at === 0) this.create(key, bytes, key);
@@ -191,7 +188,7 @@ export class Bucket {
     this.objects.set(key, { bytes, uid, putAt: clock.wall(), listedFrom: clock.monotonic() + this.#lag() });
   }
 
-  /** In the order of UTF-8 bytes, which is not that of JavaScript's strings. */
+  /** Sorted by UTF-8 bytes, which differs from JavaScript's string order. */
   #listed(prefix: string): [string, StoredObject][] {
     const now = this.#options.clock.monotonic();
     const shown = [...this.objects].filter(([, { listedFrom }]) => listedFrom <= now);
@@ -218,7 +215,7 @@ function checkKey(key: string): void {
   if (bytes === 0 || bytes > MAX_KEY_BYTES) throw answer('refused', 'KeyTooLongError', 400);
 }
 
-/** What the store answers; it has done nothing then. */
+/** An error response from the store; the request was not applied. */
 export function answer(trouble: StoreTrouble, code: string | undefined, status: number): StoreError {
   return new StoreError(trouble, `the store answers ${code ?? status}`, { mayBeApplied: false, code, status });
 }

@@ -3,11 +3,11 @@ import { StoreError } from '../../src/store/port.ts';
 import type { Bucket } from './bucket.ts';
 import { MemoryStore, type MemoryStoreOptions } from './memory-store.ts';
 
-/** How often an append that fails leaves a part of itself, and a put something in the folder for what is not whole. */
+/** The probabilities that a failed append is partly applied, and that a failed put leaves a file in the work folder. */
 const TORN = 0.3;
 const LEFT = 0.1;
 
-/** A client of a store of files. In rough weather appends are torn, and what puts had begun is left behind. */
+/** A file store client. With faults enabled, appends can be torn and failed puts can leave files behind. */
 export class MemoryFiles extends MemoryStore implements FileStore {
   readonly #files: Bucket;
   readonly #random: MemoryStoreOptions['random'];
@@ -45,7 +45,7 @@ export class MemoryFiles extends MemoryStore implements FileStore {
     options: CallOptions = {},
   ): Promise<void> {
     const chunks: Uint8Array[] = [];
-    // the source may use its chunks again
+    // the source may reuse its chunks
     for await (const chunk of body) chunks.push(Uint8Array.prototype.slice.call(chunk));
     const bytes = Buffer.concat(chunks);
     await this.request('PUT', key, options, () => {

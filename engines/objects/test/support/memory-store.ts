@@ -13,25 +13,25 @@ export interface MemoryStoreOptions {
   /** Can be changed while it runs: {@link MemoryStore.weather}. */
   readonly weather?: Weather;
   /**
-   * `racy`: looks, and puts a moment later whatever has come meanwhile; `ignored`: puts; `refused`: does not know such
-   * requests.
+   * `racy`: checks, then puts a moment later regardless of concurrent writes; `ignored`: always puts; `refused`: does
+   * not support conditional requests.
    */
   readonly conditionalCreates?: 'atomic' | 'racy' | 'ignored' | 'refused';
   readonly requestTimeoutMs?: number;
-  /** Decides what happens to a request, before the weather does. */
+  /** Decides a request's fate, overriding the random faults. */
   readonly interfere?: (request: RequestName, key: string) => Fate | undefined;
 }
 
 /**
- * One client's connection to a {@link Bucket}: several clients, also those of processes that are gone, share a bucket.
- * Whatever it does follows from its `random` and the order of calls; with a virtual clock a run repeats itself.
+ * One client's connection to a {@link Bucket}. Several clients share a bucket, including those of dead processes. Its
+ * behaviour depends only on `random` and the order of calls, so runs on a virtual clock are reproducible.
  */
 export class MemoryStore implements ObjectStore {
   readonly where = 'memory';
   weather: Weather;
-  /** Nothing arrives any more, and the caller knows; what is on its way goes on. */
+  /** While set, new requests are refused; in-flight requests continue. */
   down = false;
-  /** Tries, as a bill counts them. */
+  /** Attempts by request type, as they would be billed. */
   readonly counts: Record<RequestName, number> = { PUT: 0, POST: 0, LIST: 0, GET: 0, HEAD: 0, DELETE: 0 };
   readonly #options: MemoryStoreOptions;
   readonly #bucket: Bucket;
@@ -47,7 +47,7 @@ export class MemoryStore implements ObjectStore {
     return Object.values(this.counts).reduce((sum, count) => sum + count, 0);
   }
 
-  /** Requests whose callers wait. */
+  /** The number of requests whose callers are waiting. */
   get waiting(): number {
     return this.#cuts.size;
   }
@@ -122,7 +122,7 @@ export class MemoryStore implements ObjectStore {
     return this.request('DELETE', key, options, () => this.#bucket.abortUpload(key, upload));
   }
 
-  /** Who waits is told; what was sent may still arrive. */
+  /** Rejects pending calls. Requests already sent may still arrive. */
   close(): void {
     for (const cut of [...this.#cuts]) cut();
   }
@@ -161,7 +161,7 @@ export class MemoryStore implements ObjectStore {
           else if (fate.kind !== 'late' && !(fate.kind !== 'answered' && fate.silent)) cut();
         },
         (error: unknown) => {
-          // one that nobody waits for any more is told to nobody
+          // the error is dropped if the caller no longer waits
           if (fate.kind === 'served' || fate.kind === 'answered') give(() => reject(error));
           else if (fate.kind !== 'late' && !fate.silent) cut();
         },
@@ -185,7 +185,7 @@ export class MemoryStore implements ObjectStore {
     return value;
   }
 
-  /** One way of a request, there or back. */
+  /** Simulates the one-way latency of a request or response. */
   async #way(): Promise<void> {
     const { random } = this.#options;
     const { delayMs, turns } = this.weather;

@@ -1,24 +1,24 @@
 import type { Random } from '@robustmq/core';
 import type { StoreTrouble } from '../../src/store/port.ts';
 
-/** How a network and a store may be. Chances are of 1 and per request. */
+/** The fault profile of a network and a store. Probabilities range from 0 to 1 and apply per request. */
 export interface Weather {
-  /** Most time on the way there, and back again: what lets requests overtake each other. 0: none. */
+  /** The maximum delay in each direction, which lets requests overtake each other. 0 disables it. */
   readonly delayMs: number;
-  /** Most microtask turns on each way beside that: lets requests of one instant overtake each other without a clock. */
+  /** The maximum additional microtask turns in each direction, which reorder simultaneous requests without a clock. */
   readonly turns: number;
   /** The request never arrives. */
   readonly lost: number;
-  /** It is carried out and nobody is told. */
+  /** The request is applied, but the reply is lost. */
   readonly replyLost: number;
-  /** It arrives long after the caller has given up, up to {@link Weather.lateMs} later. */
+  /** The request arrives up to {@link Weather.lateMs} after the caller gave up. */
   readonly late: number;
   readonly lateMs: number;
   /** 503 SlowDown. */
   readonly slowDown: number;
-  /** 500, carried out or not. */
+  /** Status 500, whether or not the request was applied. */
   readonly server: number;
-  /** The answer to a read ends too early. */
+  /** The response to a read is truncated. */
   readonly truncated: number;
 }
 
@@ -49,12 +49,14 @@ export const ROUGH: Weather = {
 /** What happens to one request. */
 export type Fate =
   | { readonly kind: 'served' }
-  /** No answer comes; the connection is cut, or stays silent until the caller's time is over. */
+  /** No response arrives: the connection is reset, or stays silent until the caller times out. */
   | { readonly kind: 'lost' | 'reply-lost'; readonly silent: boolean }
   | { readonly kind: 'late'; readonly byMs: number }
   | { readonly kind: 'answered'; readonly trouble: StoreTrouble; readonly applied: boolean };
 
-/** Draws in the same order for every request, so that one chance more or less leaves the rest of a run alike. */
+/**
+ * Draws the same random numbers for every request, so that changing one probability does not affect the rest of a run.
+ */
 export function fateOf(weather: Weather, random: Random, isRead: boolean): Fate {
   const draw = random.next();
   const second = random.next();

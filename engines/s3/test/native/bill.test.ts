@@ -16,10 +16,10 @@ import engineS3 from '../../src/index.ts';
 import { settingsOf } from '../support/settings.ts';
 
 const BATCHES = 60;
-/** An image of more than one part. */
+/** Large enough for a multipart image. */
 const PAYLOAD_BYTES = 200 * 1024;
 
-/** What the engine says that it has sent, by kind. */
+/** The requests that the engine's metrics report, by kind. */
 class CountedRequests {
   readonly #counters: { readonly kind: string; readonly counter: Counter }[] = [];
   readonly metrics: Metrics = {
@@ -36,7 +36,7 @@ class CountedRequests {
   }
 }
 
-describe.each(['aws', 'minio'] as const)('The bill of real requests to MinIO, through the client %s', (client) => {
+describe.each(['aws', 'minio'] as const)('The count of real requests to MinIO through the %s client', (client) => {
   let server: S3Server;
   let proxy: S3Proxy;
 
@@ -52,7 +52,7 @@ describe.each(['aws', 'minio'] as const)('The bill of real requests to MinIO, th
 
   const seen = (...kinds: S3Kind[]): number => kinds.reduce((sum, kind) => sum + (proxy.count()[kind] ?? 0), 0);
 
-  test('counts what a proxy counts, also what had to be sent twice', async () => {
+  test("matches a proxy's count, including retries", async () => {
     const counted = new CountedRequests();
     const usage = { puts: 0, gets: 0, lists: 0 };
     const { region, accessKeyId, secretAccessKey } = server;
@@ -62,7 +62,7 @@ describe.each(['aws', 'minio'] as const)('The bill of real requests to MinIO, th
       node: 1,
       dir: '/nowhere',
       config: settingsOf({ endpoint, client, region, accessKeyId, secretAccessKey, partBytes: 5 * 1024 * 1024 }),
-      // it has no files
+      // it uses no files
       fs: undefined as never,
       lock: () => Promise.reject(new Error('it locks nothing')),
       clock: systemClock,
@@ -104,7 +104,7 @@ describe.each(['aws', 'minio'] as const)('The bill of real requests to MinIO, th
     expect(usage.puts).toBeCloseTo(seen('PUT', 'PART', 'MULTIPART-BEGIN', 'MULTIPART-END'), 3);
     expect(usage.gets).toBeCloseTo(seen('GET', 'HEAD'), 3);
     expect(usage.lists).toBe(seen('LIST'));
-    // none that is not known
+    // no uncounted kinds of request
     expect(seen('BUCKET', 'DELETE-MANY')).toBe(0);
   });
 });

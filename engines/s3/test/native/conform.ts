@@ -7,9 +7,9 @@ const BUCKET = 'conformance';
 const QUICK = process.env.ROBUST_CONFORMANCE_QUICK;
 
 /**
- * All checks against a real server, through one of the client libraries. Short waits: what is proven is what is
- * promised, not how patient it is.
- * @param isAgain others of these files run all checks through another client, or over another server
+ * Runs all conformance checks against a real server, through one of the client libraries. Timeouts are short, because
+ * the checks test guarantees, not timeouts.
+ * @param isAgain another test file runs the full checks with a different client or server
  */
 export function conformOn(start: () => Promise<S3Server>, client: 'aws' | 'minio', isAgain = false): void {
   let server: Promise<S3Server> | undefined;
@@ -23,7 +23,7 @@ export function conformOn(start: () => Promise<S3Server>, client: 'aws' | 'minio
     describe,
     it,
     engine,
-    // in CI the long checks run once for the engine: through the client that is the default, over a process
+    // CI runs the long checks once per engine: with the default client, against a server process
     quick: QUICK === 'all' || (QUICK === 'again' && isAgain),
     service: () => (server ??= started()),
     settings: ({ host, port, world }) => ({

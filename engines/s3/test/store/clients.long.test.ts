@@ -33,14 +33,14 @@ async function open(own) {
   return store;
 }
 
-test("a time-out of months overflows no timer of AWS's library", async () => {
+test('a timeout of months overflows no timer in the AWS SDK', async () => {
   const warn = vi.spyOn(process, 'emitWarning');
   onTestFinished(() => warn.mockRestore());
   await (await open({ endpoint: http.endpoint, requestTimeoutMs: 2 ** 32 })).head('none');
   expect(warn.mock.calls.filter(([, type]) => type === 'TimeoutOverflowWarning')).toEqual([]);
 });
 
-test('the client minio takes an IPv6 address, and knows the domain of China', async () => {
+test('the minio client accepts an IPv6 address, and knows the AWS China domain', async () => {
   expect((await open({ client: 'minio', endpoint: 'http://[::1]:9000' })).where).toContain('[::1]');
   expect(['eu-west-1', 'cn-northwest-1'].map(awsEndpoint)).toEqual([
     'https://s3.eu-west-1.amazonaws.com',

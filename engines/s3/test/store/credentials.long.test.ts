@@ -15,7 +15,7 @@ import { settingsOf } from '../support/settings.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
-describe('credentials that are looked up', () => {
+describe('resolved credentials', () => {
   const counted = (expiresAfterMs?: number) => {
     const clock = new VirtualClock();
     const found = { count: 0, fails: false };
@@ -30,14 +30,14 @@ describe('credentials that are looked up', () => {
     return { clock, found, source, key };
   };
 
-  test('are looked up once for all who ask', async () => {
+  test('are resolved once for concurrent callers', async () => {
     const { key, found } = counted();
     expect(await Promise.all([key(), key(), key()])).toEqual(['key 1', 'key 1', 'key 1']);
     expect(await key()).toBe('key 1');
     expect(found.count).toBe(1);
   });
 
-  test('are renewed five minutes before they expire, and read again after a minute when they do not say', async () => {
+  test('are renewed five minutes before they expire, or after a minute if they have no expiry', async () => {
     const role = counted(3_600_000);
     expect(await role.key()).toBe('key 1');
     await role.clock.advance(54 * 60_000);
@@ -50,7 +50,7 @@ describe('credentials that are looked up', () => {
     expect(await file.key()).toBe('key 2');
   });
 
-  test('stay as they are when new ones cannot be had, and are missed when there never were any', async () => {
+  test('are kept when renewal fails, and cause an error if there never were any', async () => {
     const { clock, key, found, source } = counted();
     await key();
     found.fails = true;
@@ -69,10 +69,10 @@ describe('credentials that are looked up', () => {
   });
 });
 
-describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
+describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   const inFolder = async (run: (folder: string) => Promise<void>): Promise<void> => {
     const folder = await mkdtemp(join(tmpdir(), 'robust-credentials-'));
-    // nothing of this machine's
+    // ignore this machine's credentials
     vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
     vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(folder, 'credentials'));
     vi.stubEnv('AWS_CONFIG_FILE', join(folder, 'config'));
@@ -92,7 +92,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
       await rm(folder, { recursive: true, force: true });
     }
   };
-  /** The headers of a request that is signed with what these settings and this clock find. */
+  /** Returns the headers of requests signed with the credentials that these settings resolve to. */
   const signed = async (own: Partial<S3Settings>, between: (clock: VirtualClock) => Promise<void> = async () => {}) => {
     const clock = new VirtualClock(systemClock.wall());
     const http = await HttpStore.start({ bucket: new Bucket({ clock, random: systemRandom }) });
@@ -112,7 +112,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     ...(token === undefined ? {} : { 'x-amz-security-token': token }),
   });
 
-  test('signs with the settings’ own', () =>
+  test('signs with the credentials in the settings', () =>
     inFolder(async () => {
       vi.stubEnv('AWS_ACCESS_KEY_ID', 'from-environment');
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'x');
@@ -120,7 +120,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
       expect(headers).toMatchObject(signedBy('own', 'token'));
     }));
 
-  test('signs with those of the environment', () =>
+  test('signs with the credentials in the environment', () =>
     inFolder(async () => {
       vi.stubEnv('AWS_ACCESS_KEY_ID', 'from-environment');
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'x');
@@ -132,7 +132,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
   test.each([
     ['a profile', { profile: 'archive' }],
     ['the default profile', {}],
-  ])('signs with those of %s, and with new ones that are written there', (_, own) =>
+  ])('signs with the credentials of %s, and picks up changes', (_, own) =>
     inFolder(async (folder) => {
       const write = (key: string): Promise<void> => {
         const profile = `aws_access_key_id = ${key}\naws_secret_access_key = x\naws_session_token = of-${key}\n`;
@@ -148,7 +148,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     }),
   );
 
-  /** What hands out the credentials of a role: a new key each time, the first of which is good for an hour. */
+  /** A mock endpoint for role credentials. It returns a new key each time, and the first is valid for an hour. */
   const withRole = async (
     answer: (path: string, credentials: () => object) => unknown,
     run: (url: string, asked: IncomingMessage[]) => Promise<void>,
@@ -179,7 +179,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
   };
   const nearlyAnHour = (clock: VirtualClock): Promise<void> => clock.advance(56 * 60_000);
 
-  test('signs with those of a container’s role, and with new ones before they expire', () =>
+  test("signs with a container role's credentials, and renews them before they expire", () =>
     inFolder(() =>
       withRole(
         (_, credentials) => credentials(),
@@ -197,7 +197,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
       ),
     ));
 
-  test('signs with those of a machine’s role, and with new ones before they expire', () =>
+  test("signs with an instance role's credentials, and renews them before they expire", () =>
     inFolder(() =>
       withRole(
         (path, credentials) => {
@@ -210,14 +210,14 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
           const [first, second] = await signed({}, nearlyAnHour);
           expect(first).toMatchObject(signedBy('role-1', 'of-role-1'));
           expect(second).toMatchObject(signedBy('role-2', 'of-role-2'));
-          // each time with a token of a session, as IMDSv2 wants it
+          // each request carries a session token, as IMDSv2 requires
           const ofRole = asked.filter((request) => request.url?.endsWith('/the-role'));
           expect(ofRole.map(({ headers }) => headers['x-aws-ec2-metadata-token'])).toEqual(['token', 'token']);
         },
       ),
     ));
 
-  test('says that there are none', () =>
+  test('reports missing credentials', () =>
     inFolder(async () => {
       await expect(signed({})).rejects.toMatchObject({
         name: 'StoreError',
@@ -240,7 +240,7 @@ describe('settings', () => {
     ['sessionToken is set without accessKeyId', { sessionToken: 'a' }],
     ['both accessKeyId and profile are set', { accessKeyId: 'a', secretAccessKey: 'b', profile: 'c' }],
     ['kmsKeyId is set and nothing is encrypted with it', { kmsKeyId: 'a' }],
-  ])('that cannot be meant are refused: %s', async (message, own) => {
+  ])('that are invalid are refused: %s', async (message, own) => {
     await expect(openStore(settingsOf(own), systemClock)).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
       message,
@@ -253,7 +253,7 @@ describe('settings', () => {
     { endpoint: 'http://127.0.0.1:9000' },
     { endpoint: 'https://minio.example.org/' },
     { kmsKeyId: 'a', serverSideEncryption: 'aws:kms' },
-  ])('that can be meant are taken: %j', (own) => {
+  ])('that are valid are accepted: %j', (own) => {
     expect(() => checkSettings(settingsOf(own))).not.toThrow();
   });
 });

@@ -49,14 +49,14 @@ async function failureOf(promise: Promise<unknown>): Promise<StoreError> {
 
 const body = [Buffer.from('0123456789')];
 
-describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
+describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   test.each([
     ['nothing', ''],
     ['white space', '<?xml version="1.0" encoding="UTF-8"?>\n   '],
     ['an error and a line break', '<Error><Code>InternalError</Code><Message>later</Message></Error>\n'],
     ['half a document', '<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Ke'],
     ['the page of a proxy', '<html><body>Maintenance</body></html>'],
-  ])('takes status 200 with %s neither for a completed upload nor for an empty bucket', async (_, text) => {
+  ])('treats status 200 with %s as neither a completed upload nor an empty bucket', async (_, text) => {
     const { store } = await open(client, (_request, response) => {
       response.end(text);
       return true;
@@ -66,7 +66,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(await failureOf(store.list({ prefix: '', limit: 10 }))).toMatchObject(retried);
   });
 
-  test('escapes in a query all that signatures want escaped', async () => {
+  test('escapes all query characters that signatures require', async () => {
     let url = '';
     const { store } = await open(client, (_, { req }) => {
       url = req.url ?? '';
@@ -76,7 +76,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(url).toContain('prefix=%28it%27s%29%2A%21');
   });
 
-  test('does not take an empty page for the end of a listing', async () => {
+  test('does not treat an empty page as the end of a listing', async () => {
     const { store } = await open(client, (_, response) => {
       const { url = '' } = response.req;
       if (!url.includes('list-type') || url.includes('continuation-token=on%3D')) return false;
@@ -130,18 +130,18 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     [503, 'slow-down'],
     [429, 'slow-down'],
     [301, 'wrong-region'],
-  ] as const)('goes by the status %d where there is no body', async (status, trouble) => {
+  ] as const)('classifies by status %d when there is no body', async (status, trouble) => {
     const { store } = await open(client, (_, response) => {
       response.writeHead(status).end();
       return true;
     });
-    // all that S3 says to a HEAD with an expired token
+    // a bare 400 is all that S3 answers to a HEAD with an expired token
     const ofHead = status === 400 ? 'expired' : trouble;
     expect(await failureOf(store.head('a'))).toMatchObject({ name: 'StoreError', trouble: ofHead, status });
     expect(await failureOf(store.put('a', body, { uid: 'u' }))).toMatchObject({ name: 'StoreError', trouble, status });
   });
 
-  test('understands an answer that is not the store’s own', async () => {
+  test('handles an error page from a proxy', async () => {
     const { store } = await open(client, (_, response) => {
       response.writeHead(502, { 'Content-Type': 'text/html' }).end('<html><body>Bad Gateway<br></body></html>');
       return true;
@@ -153,7 +153,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(await failureOf(store.getRange('a', 0, 1))).toMatchObject({ trouble: 'server' });
   });
 
-  test('sends each request once, whatever comes of it', async () => {
+  test('never retries a request', async () => {
     const { store, http } = await open(client, (request, response) => {
       if (request.key === 'cut') response.socket?.destroy();
       else sendError(response, 503, 'SlowDown', request.method);
@@ -168,7 +168,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(http.requests.map(({ method }) => method)).toEqual(['PUT', 'GET', 'HEAD', 'GET', 'DELETE', 'PUT']);
   });
 
-  test('knows that nothing was sent where nobody listens', async () => {
+  test('reports a refused connection as not applied', async () => {
     const { http } = await open(client);
     const { endpoint } = http;
     await http.close();
@@ -180,7 +180,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     });
   });
 
-  test('does not know what became of a request whose connection was cut', async () => {
+  test('reports an unknown outcome when the connection is reset', async () => {
     const { store, bucket } = await open(client, (request, response) => {
       bucket.put(request.key, request.body, 'u');
       response.socket?.destroy();
@@ -193,13 +193,13 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(bucket.objects.has('a')).toBe(true);
   });
 
-  test('says that somebody who speaks no HTTP is no store', async () => {
+  test('reports a non-HTTP server as unreachable', async () => {
     const server = createServer((socket) => socket.end('SSH-2.0-OpenSSH_9.2\r\n'));
     const store = await connect(client, await listening(server));
     expect(await failureOf(store.put('a', body, { uid: 'u' }))).toMatchObject({ trouble: 'unreachable' });
   });
 
-  test('gives up in time, whether no answer comes, half of one, or the body stops', async () => {
+  test('times out when the response is missing, or stalls after the headers or in the body', async () => {
     const timing = { requestTimeoutMs: 200 };
     const { store, http } = await open(
       client,
@@ -221,7 +221,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     await expect.poll(() => http.connections()).toBe(0);
   });
 
-  test('ends at once when its caller gives up, in the middle of everything', async () => {
+  test('stops immediately when its caller aborts, at any stage', async () => {
     let arrived = (): void => {};
     const { store, http } = await open(client, ({ key }, response) => {
       if (key === 'body')
@@ -267,7 +267,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     ['the middle in place of the end', 206, { 'Content-Range': 'bytes 2-4/10' }, '234', 'wrong-range'],
     ['the whole object in place of its end', 200, {}, '0123456789', 'wrong-range'],
     ['fewer bytes than it says', 206, { 'Content-Range': 'bytes 7-9/10' }, '78', 'truncated'],
-  ] as const)('refuses as a tail %s', async (_, status, headers, text, trouble) => {
+  ] as const)('refuses a tail response with %s', async (_, status, headers, text, trouble) => {
     const { store } = await open(client, (__, response) => {
       response.writeHead(status, headers).end(text);
       return true;
@@ -275,7 +275,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(await failureOf(store.getTail('a', 3))).toMatchObject({ trouble });
   });
 
-  test('takes the whole object for the tail of one that is shorter', async () => {
+  test('accepts the whole object as the tail of a shorter one', async () => {
     const { store } = await open(client, (_, response) => {
       response.writeHead(200).end('01');
       return true;
@@ -283,7 +283,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(await store.getTail('a', 3)).toMatchObject({ size: 2 });
   });
 
-  test('sees that the connection was cut in the middle of a body', async () => {
+  test('detects a connection reset in the middle of a body', async () => {
     const { store, http } = await open(client, (_, response) => {
       response.writeHead(206, { 'Content-Range': 'bytes 0-9/10', 'Content-Length': 10 });
       response.write('01234', () => response.socket?.destroy());
@@ -293,7 +293,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     await expect.poll(() => http.connections()).toBe(0);
   });
 
-  test('creates a bucket where its region says, and takes one that is ours for created', async () => {
+  test('creates a bucket in its region, and accepts BucketAlreadyOwnedByYou', async () => {
     const { store, http } = await open(
       client,
       ({ body: sent }, response) => {
@@ -307,7 +307,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(http.requests).toMatchObject([{ method: 'PUT', key: '' }]);
   });
 
-  test('is not deceived by a completion that says 200 and then fails', async () => {
+  test('detects a completion that fails after status 200', async () => {
     const { store } = await open(client, ({ query }, response) => {
       if (!query.has('uploadId')) return false;
       response
@@ -321,7 +321,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     });
   });
 
-  test('waits for a completion for longer than for other answers', async () => {
+  test('uses a longer timeout for completing an upload', async () => {
     const { store } = await open(
       client,
       async ({ query }, response) => {
@@ -339,7 +339,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     await store.completeUpload('a', 'upload', ['"1"']);
   });
 
-  test('uses one connection again for what comes after another, also after an error', async () => {
+  test('reuses one connection for sequential requests, even after an error', async () => {
     const { store, http } = await open(client, ({ key, method }, response) => {
       if (key !== 'denied') return false;
       sendError(response, 403, 'AccessDenied', method);
@@ -354,7 +354,7 @@ describe.each(['aws', 'minio'] as const)('the client %s', (client) => {
     expect(await http.connections()).toBe(1);
   });
 
-  test('sends what the settings say with each new object, and no header that costs a turn', async () => {
+  test('sends the configured headers with each new object, and none that cost a round trip', async () => {
     const { store, http } = await open(client, undefined, {
       serverSideEncryption: 'aws:kms',
       kmsKeyId: 'a-key',

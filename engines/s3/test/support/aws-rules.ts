@@ -5,21 +5,21 @@ export interface AwsRulesOptions {
   /** Default retention by Object Lock. */
   readonly isLocked?: boolean;
   readonly keepsVersions?: boolean;
-  /** XML of its rules; without any there is no such configuration. */
+  /** The lifecycle rules as XML. If omitted, the bucket has no lifecycle configuration. */
   readonly lifecycle?: string;
-  /** There is none until it is created. */
+  /** The bucket does not exist until it is created. */
   readonly isMissing?: boolean;
 }
 
-/** What S3 does by its documentation and the servers that the tests run do not: to be asked before a bucket answers. */
+/** Documented S3 behaviour that the test servers lack. Consulted before the bucket answers. */
 export class AwsRules {
   readonly #options: AwsRulesOptions;
   #isMissing: boolean;
   /** Keys that a lifecycle rule has moved to GLACIER. */
   readonly frozen = new Set<string>();
-  /** Checksum that an upload was begun with, by key. */
+  /** The checksum algorithm that each upload announced, by key. */
   readonly #announced = new Map<string, unknown>();
-  /** What the requests so far need a permission for. */
+  /** The permissions required by the requests so far. */
   readonly actions = new Set<string>();
 
   constructor(options: AwsRulesOptions = {}) {
@@ -27,7 +27,7 @@ export class AwsRules {
     this.#isMissing = options.isMissing === true;
   }
 
-  /** @returns true when it has answered */
+  /** @returns true if it sent a response */
   readonly interfere = (request: WireRequest, response: ServerResponse): boolean => {
     const { method, key, query, headers, body } = request;
     for (const action of actionsOf(request)) this.actions.add(action);
@@ -72,7 +72,7 @@ function actionsOf({ method, key, query, headers }: WireRequest): string[] {
   return [
     's3:PutObject',
     ...(headers['x-amz-tagging'] === undefined ? [] : ['s3:PutObjectTagging']),
-    // whatever is read from it needs the second one, too, and so do parts
+    // reads and multipart uploads also need kms:Decrypt
     ...(headers['x-amz-server-side-encryption'] === 'aws:kms' ? ['kms:GenerateDataKey', 'kms:Decrypt'] : []),
   ];
 }

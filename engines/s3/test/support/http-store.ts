@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { StoreError } from '../../../objects/src/store/port.ts';
 import { answer, type Bucket } from '../../../objects/test/support/bucket.ts';
 
-/** A request as the wire has it. */
+/** A request as received on the wire. */
 export interface WireRequest {
   readonly method: string;
   readonly key: string;
@@ -14,13 +14,13 @@ export interface WireRequest {
 
 export interface HttpStoreOptions {
   readonly bucket: Bucket;
-  /** Answers in place of the bucket where it returns true. Called when the request has arrived whole. */
+  /** Called once the request has fully arrived. Returns true if it answered in place of the bucket. */
   readonly interfere?: (request: WireRequest, response: ServerResponse) => boolean | Promise<boolean>;
 }
 
 /**
- * The S3 protocol, as far as our clients speak it, in front of a {@link Bucket}: unsigned, for bodies and errors that
- * no real server gives on demand.
+ * Serves a {@link Bucket} over the subset of the S3 protocol that our clients use, without checking signatures. It
+ * produces bodies and errors that no real server returns on demand.
  */
 export class HttpStore {
   readonly requests: WireRequest[] = [];
@@ -56,7 +56,7 @@ export class HttpStore {
     const url = new URL(message.url ?? '/', 'http://store');
     const [, , ...rest] = url.pathname.split('/');
     const chunks: Buffer[] = [];
-    // a client that goes away in the middle has asked for nothing
+    // ignore a request whose client disconnects midway
     try {
       for await (const chunk of message) chunks.push(chunk as Buffer);
     } catch {
