@@ -15,7 +15,8 @@ const NO_HEADERS: readonly RecordHeader[] = [];
  * false. Allocates nothing per record except the views that are requested.
  *
  *     length varint | attributes int8 | timestampDelta varlong | offsetDelta varint | keyLength varint (-1: null) | key
- *       | valueLength varint (-1: null) | value | headerCount varint | { keyLength varint | key | valueLength varint (-1: null) | value }*
+ *       | valueLength varint (-1: null) | value | headerCount varint
+ *       | { keyLength varint | key | valueLength varint (-1: null) | value }*
  */
 export class RecordCursor {
   readonly header: BatchHeader;

@@ -32,7 +32,8 @@ export interface Will {
 
 /**
  * protocol name string | protocol level u8 | connect flags u8 | keep alive u16 | properties (5)
- *       | client id string | will properties (5), will topic string, will payload binary | user name string | password binary
+ *       | client id string | will properties (5), will topic string, will payload binary
+ *       | user name string | password binary
  *
  * @throws ConnectRefused if a CONNACK should be sent, MqttError if the connection is just closed.
  */
