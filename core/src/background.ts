@@ -56,10 +56,10 @@ export class Background {
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
       loop('upkeep', maintenanceIntervalMs, (topicIds) => (topicIds ? this.#sweep(topicIds) : this.#upkeep())),
-      loop('overdue', 1000, () => this.#giveUpOverdue()),
+      loop('overdue', 1000, () => this.#timeOutOverdue()),
       loop('scan', SCAN_INTERVAL_MS, (topicIds) => this.#scan(topicIds)),
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
-      loop('moves', maintenanceIntervalMs, () => this.#moves()),
+      loop('moves', maintenanceIntervalMs, () => this.#runMoves()),
       loop('engines', maintenanceIntervalMs, () => this.#maintainEngines()),
       // one loop per instance, so that an unresponsive store does not block the others
       ...manifests.instances.map((instance) =>
@@ -93,7 +93,7 @@ export class Background {
   }
 
   /** Has its own loop, because whatever blocks the overdue operations may block upkeep too. */
-  async #giveUpOverdue(): Promise<void> {
+  async #timeOutOverdue(): Promise<void> {
     await this.#pace().map(this.#options.logs(), (log) => log.timeOutOverdue());
   }
 
@@ -103,11 +103,11 @@ export class Background {
    */
   async #reopen(): Promise<void> {
     const retry = async (log: ShardLog): Promise<void> => {
-      if (this.#stopping.signal.aborted || !isWorthReopening(log)) return;
+      if (this.#stopping.signal.aborted || !shouldReopen(log)) return;
       await log.own().catch(() => {}); // it stays unavailable, which the status reports
       this.#loop('reopen')?.progress();
     };
-    await this.#pace().map([...this.#options.logs()].filter(isWorthReopening), retry, REOPEN_CONCURRENCY);
+    await this.#pace().map([...this.#options.logs()].filter(shouldReopen), retry, REOPEN_CONCURRENCY);
   }
 
   async #upkeep(): Promise<void> {
@@ -137,7 +137,7 @@ export class Background {
    * Moves segments to their target instances, several shards at a time, so that a slow engine does not block them all.
    * A shard under constant writes always has more to move, so it yields to the others after a while.
    */
-  async #moves(): Promise<void> {
+  async #runMoves(): Promise<void> {
     const { clock, tuning } = this.#environment;
     const until = clock.monotonic() + tuning.maintenanceIntervalMs;
     const move = async (log: ShardLog) => !this.#stopping.signal.aborted && (await this.#move(log, until));
@@ -168,8 +168,7 @@ export class Background {
       try {
         await engine.maintain?.({ requestBudget: MAINTENANCE_REQUESTS, signal, configs: this.configs(name) });
       } catch (error) {
-        if (!isStorageError(error, 'CLOSED'))
-          logger.warn({ engine: name, err: error }, 'engine maintenance failed');
+        if (!isStorageError(error, 'CLOSED')) logger.warn({ engine: name, err: error }, 'engine maintenance failed');
       }
       this.#loop('engines')?.progress();
     }
@@ -209,6 +208,6 @@ export class Background {
   }
 }
 
-function isWorthReopening({ phase, unavailable }: ShardLog): boolean {
+function shouldReopen({ phase, unavailable }: ShardLog): boolean {
   return (phase === 'new' || phase === 'idle') && unavailable !== undefined && !needsOperator(unavailable);
 }

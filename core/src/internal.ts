@@ -17,4 +17,4 @@ export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';
-export { holdAnnotations, holdOn } from './topics/hold.ts';
+export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';

@@ -546,7 +546,7 @@ class NodeStorage implements Storage {
       clock: this.#machineClock,
       topics,
       topicById: (id) => this.topicById(id),
-      heard: (node, at) => this.#clock?.recordTime(node, at),
+      onWallTime: (node, at) => this.#clock?.recordTime(node, at),
       replaced: (error) => {
         this.#replaced = error;
         for (const log of this.#shards.logs()) log.stop(error);

@@ -54,26 +54,29 @@ describe('mosquitto clients', () => {
     return { lines };
   }
 
-  test.each(['31', '311', '5'])('version %s: a subscriber receives messages published with every version', async (version) => {
-    const { lines } = await subscribe(
-      '-V',
-      version,
-      '-t',
-      `t/${version}/+`,
-      '-q',
-      '1',
-      '-C',
-      '6',
-      '-F',
-      'got %t %q %p',
-    );
-    for (const from of ['31', '311', '5'])
-      for (const qos of ['0', '1'])
-        await publish('-V', from, '-t', `t/${version}/${from}`, '-q', qos, '-m', `by ${from}`);
-    expect(await lines).toEqual(
-      ['31', '311', '5'].flatMap((from) => ['0', '1'].map((qos) => `got t/${version}/${from} ${qos} by ${from}`)),
-    );
-  });
+  test.each(['31', '311', '5'])(
+    'version %s: a subscriber receives messages published with every version',
+    async (version) => {
+      const { lines } = await subscribe(
+        '-V',
+        version,
+        '-t',
+        `t/${version}/+`,
+        '-q',
+        '1',
+        '-C',
+        '6',
+        '-F',
+        'got %t %q %p',
+      );
+      for (const from of ['31', '311', '5'])
+        for (const qos of ['0', '1'])
+          await publish('-V', from, '-t', `t/${version}/${from}`, '-q', qos, '-m', `by ${from}`);
+      expect(await lines).toEqual(
+        ['31', '311', '5'].flatMap((from) => ['0', '1'].map((qos) => `got t/${version}/${from} ${qos} by ${from}`)),
+      );
+    },
+  );
 
   test('a thousand lines, in order', async () => {
     const { lines } = await subscribe('-t', 'lines', '-q', '1', '-C', '1000', '-F', 'got %p');

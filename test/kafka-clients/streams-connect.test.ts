@@ -48,32 +48,36 @@ test('a word count on Kafka Streams counts each word once, through kill -9 of ei
   expect((await valuesOf('counts')).sort()).toEqual(expected.sort());
 });
 
-test('Connect copies each line of a file once to a topic and then to another file, through kill -9 of either side', WHOLE, async () => {
-  const url = `http://127.0.0.1:${await freePort()}`;
-  application = connectWorker(folder, broker.address, url, 1);
-  const [source, sink] = [join(folder, 'source'), join(folder, 'sink')];
-  await broker.create('copied');
-  await application.restart();
-  await addConnector(url, 'FileStreamSink', { file: sink, topics: 'copied' });
-  await addConnector(url, 'FileStreamSource', {
-    file: source,
-    topic: 'copied',
-    'exactly.once.support': 'required',
-    'transaction.boundary': 'interval',
-  });
-  const expected: string[] = [];
-  await throughKills('copied', async (round) => {
-    const lines = Array.from({ length: 200 }, (_, i) => `line ${round}.${i}`);
-    await appendFile(source, `${lines.join('\n')}\n`);
-    expected.push(...lines);
-    return expected;
-  });
-  expect(await valuesOf('copied')).toEqual(expected);
-  // the file sink guarantees only at-least-once delivery
-  await expect
-    .poll(async () => [...new Set((await readFile(sink, 'utf8')).trim().split('\n'))], SOON)
-    .toEqual(expected);
-});
+test(
+  'Connect copies each line of a file once to a topic and then to another file, through kill -9 of either side',
+  WHOLE,
+  async () => {
+    const url = `http://127.0.0.1:${await freePort()}`;
+    application = connectWorker(folder, broker.address, url, 1);
+    const [source, sink] = [join(folder, 'source'), join(folder, 'sink')];
+    await broker.create('copied');
+    await application.restart();
+    await addConnector(url, 'FileStreamSink', { file: sink, topics: 'copied' });
+    await addConnector(url, 'FileStreamSource', {
+      file: source,
+      topic: 'copied',
+      'exactly.once.support': 'required',
+      'transaction.boundary': 'interval',
+    });
+    const expected: string[] = [];
+    await throughKills('copied', async (round) => {
+      const lines = Array.from({ length: 200 }, (_, i) => `line ${round}.${i}`);
+      await appendFile(source, `${lines.join('\n')}\n`);
+      expected.push(...lines);
+      return expected;
+    });
+    expect(await valuesOf('copied')).toEqual(expected);
+    // the file sink guarantees only at-least-once delivery
+    await expect
+      .poll(async () => [...new Set((await readFile(sink, 'utf8')).trim().split('\n'))], SOON)
+      .toEqual(expected);
+  },
+);
 
 /**
  * Each kill happens as soon as the application has written part of a round.

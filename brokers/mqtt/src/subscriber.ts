@@ -77,7 +77,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.inbox = new Inbox(this, services.feed);
     this.#check = new ReadCheck(session);
     this.#retained = new RetainedSender(session, services, {
-      room: () => this.#waitForCapacity(() => this.#hasRoomForRetained()),
+      room: () => this.#waitForCapacity(() => this.#hasCapacityForRetained()),
       take: (outbound) => this.#takeIfAllowed(outbound),
     });
   }
@@ -103,7 +103,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   hasRoom(): boolean {
-    return !this.#retained.isBusy && this.#hasRoomForRetained();
+    return !this.#retained.isBusy && this.#hasCapacityForRetained();
   }
 
   take(delivery: Delivery | Outbound): void {
@@ -300,7 +300,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     return isAllowed;
   }
 
-  #hasRoomForRetained(): boolean {
+  #hasCapacityForRetained(): boolean {
     return !this.#isResuming && this.#session.hasRoom();
   }
 
@@ -379,7 +379,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   async #sendSysValues(messages: readonly Message[], subscription: Subscription): Promise<void> {
     for (const message of messages) {
-      if (!(await this.#waitForCapacity(() => this.#hasRoomForRetained()))) return;
+      if (!(await this.#waitForCapacity(() => this.#hasCapacityForRetained()))) return;
       this.#takeIfAllowed({ message, ...Match.alone(subscription, message), retain: true });
     }
   }

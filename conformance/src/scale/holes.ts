@@ -5,7 +5,7 @@ const ZEROS = Buffer.alloc(BLOCK);
  * The parts of `bytes` that must be written at `position` in a file of `size` bytes. Zeros past the end of the file are
  * skipped, except for the last block, which sets the file's length.
  */
-export function worthWriting(bytes: Uint8Array, position: number, size: number): readonly Part[] {
+export function partsToWrite(bytes: Uint8Array, position: number, size: number): readonly Part[] {
   if (position + bytes.length <= size || bytes.length < BLOCK) return [{ from: 0, to: bytes.length }];
   const parts: Part[] = [];
   let open: number | undefined = position < size ? 0 : undefined;

@@ -1,5 +1,5 @@
 import type { FileHandle, FileSystem } from '@robustmq/core';
-import { worthWriting } from './holes.ts';
+import { partsToWrite } from './holes.ts';
 
 /**
  * A file system that turns zeros written at the end of a file into a hole, so gigabytes of them cost no space or time.
@@ -29,7 +29,7 @@ class SparseFile implements FileHandle {
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
     const size = await this.#under.size();
-    for (const { from, to } of worthWriting(bytes, position, size))
+    for (const { from, to } of partsToWrite(bytes, position, size))
       await this.#under.write(bytes.subarray(from, to), position + from);
   }
 

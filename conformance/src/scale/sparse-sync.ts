@@ -1,6 +1,6 @@
 import { fstatSync } from 'node:fs';
 import type { FileSystem, SyncFileSystem } from '@robustmq/core';
-import { worthWriting } from './holes.ts';
+import { partsToWrite } from './holes.ts';
 
 /** The worker's half of {@link sparseFileSystem}. */
 export async function createSyncFileSystem({ module, options }: FileSystem['worker']): Promise<SyncFileSystem> {
@@ -12,7 +12,7 @@ export async function createSyncFileSystem({ module, options }: FileSystem['work
       const { size } = fstatSync(fd);
       let at = position;
       for (const buffer of buffers) {
-        for (const { from, to } of worthWriting(buffer, at, size))
+        for (const { from, to } of partsToWrite(buffer, at, size))
           under.writev(fd, [buffer.subarray(from, to)], at + from);
         at += buffer.length;
       }

@@ -4,7 +4,7 @@ import type { SegmentRow } from '../shard/chain.ts';
 import { mayMove } from '../shard/moves.ts';
 import { registeredNodes } from './cluster.ts';
 import { storedSegments } from './only-copies.ts';
-import { describeQuorum, healthyOf, quorumsOf, spareOf } from './quorums.ts';
+import { describeQuorum, failuresTolerated, healthyOf, quorumsOf } from './quorums.ts';
 import {
   byTopic,
   type CensusOptions,
@@ -131,7 +131,7 @@ async function risksAmong(
   const staying = stayingOf(nodes, node);
   const quorums = quorumsOf({ nodes, engines, topics: topics(), voters: await voters() });
   return [...quorums.cluster, ...quorums.topics]
-    .filter((quorum) => quorum.members.includes(node) && spareOf(quorum, staying) < 0)
+    .filter((quorum) => quorum.members.includes(node) && failuresTolerated(quorum, staying) < 0)
     .map((quorum) => {
       const others = quorum.members.filter((member) => member !== node && !staying.includes(member));
       const reasons = others.map((other) => `node ${other} is ${conditionOf(nodes.find(({ id }) => id === other))}`);

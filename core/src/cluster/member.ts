@@ -33,7 +33,7 @@ export interface MemberOptions extends NodeHealthOptions {
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
   /** Called when a node reports its wall time. `undefined`: it will never report again. */
-  heard(node: string, at: number | undefined): void;
+  onWallTime(node: string, at: number | undefined): void;
   /** Called when another process runs with this node's id. This process must stop serving. */
   replaced(error: StorageError): void;
 }
@@ -97,7 +97,7 @@ export class Member {
       codec: heartbeatCodec,
       took: (node, known) => {
         if (known !== undefined) health.onHeartbeat(Number(node), known.row);
-        if (Number(node) !== options.cluster.node) options.heard(node, known?.row.at);
+        if (Number(node) !== options.cluster.node) options.onWallTime(node, known?.row.at);
       },
     });
     const member = new Member(options, beats, health);

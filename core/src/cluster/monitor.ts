@@ -3,7 +3,7 @@ import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { namesOf } from './only-copies.ts';
-import { describeQuorum, healthyOf, type Quorum, quorumsOf, spareOf } from './quorums.ts';
+import { describeQuorum, failuresTolerated, healthyOf, type Quorum, quorumsOf } from './quorums.ts';
 import { countSegments, type ReplicaCensus, takeCensus } from './replica-census.ts';
 
 const INTERVAL_MS = 2000;
@@ -51,7 +51,8 @@ export class ClusterMonitor {
     const warnings: StorageProblem[] = [];
     const nodes = this.#options.cluster.registered();
     const healthy = healthyOf(nodes);
-    const tight = nodes.length > 1 ? this.#quorums().find((quorum) => spareOf(quorum, healthy) <= 0) : undefined;
+    const tight =
+      nodes.length > 1 ? this.#quorums().find((quorum) => failuresTolerated(quorum, healthy) <= 0) : undefined;
     if (tight !== undefined) {
       const missing = tight.members.filter((node) => !healthy.includes(node));
       const advice = missing.length > 0 ? `Start or repair node ${missing.join(', ')}` : 'Let more nodes join';
@@ -111,7 +112,7 @@ export class ClusterMonitor {
     );
     metrics.gauge('robust_cluster_tolerated_failures', 'How many more nodes may fail before the cluster stops', () => {
       const healthy = healthyOf(cluster.registered());
-      return Math.max(0, Math.min(...this.#quorums().map((quorum) => spareOf(quorum, healthy))));
+      return Math.max(0, Math.min(...this.#quorums().map((quorum) => failuresTolerated(quorum, healthy))));
     });
     metrics.gauge('robust_cluster_ownerless_shards', 'Shards without an owner that is up', () => {
       let count = 0;

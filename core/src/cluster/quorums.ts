@@ -49,7 +49,7 @@ export function quorumsOf({ nodes, voters, engines, topics }: QuorumOptions): Re
 }
 
 /** How many more of its members may fail while only the nodes in `running` count. Negative: it has too few already. */
-export function spareOf({ members, needed }: Quorum, running: readonly number[]): number {
+export function failuresTolerated({ members, needed }: Quorum, running: readonly number[]): number {
   return members.filter((node) => running.includes(node)).length - needed;
 }
 

@@ -37,7 +37,8 @@ export class Service<Request, Response> {
     const { request, response } = this.#codecs;
     return this.#nodes.serve(
       this.#name,
-      async (bytes, from) => response.encode(await handler(request.decode(bytes) as Request, from)), // encoded by `call`
+      // encoded by `call`
+      async (bytes, from) => response.encode(await handler(request.decode(bytes) as Request, from)),
     );
   }
 

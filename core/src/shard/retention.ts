@@ -4,7 +4,7 @@ import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
 import { ShardState } from '../fold/shard-state.ts';
-import { holdOn } from '../topics/hold.ts';
+import { getTopicHold } from '../topics/hold.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
@@ -44,7 +44,7 @@ export function expiredRows(log: ShardLog, wall: number): SegmentRow[] {
 
 /** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
 export function heldFrom(log: ShardLog): number {
-  const hold = holdOn(log.topic);
+  const hold = getTopicHold(log.topic);
   if (hold === undefined) return Number.POSITIVE_INFINITY;
   const from =
     hold.retention === undefined

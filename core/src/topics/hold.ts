@@ -17,7 +17,7 @@ export interface TopicHold {
   readonly retention?: TopicSettings['retention'];
 }
 
-export function holdOn({ annotations }: Pick<Topic, 'annotations'>): TopicHold | undefined {
+export function getTopicHold({ annotations }: Pick<Topic, 'annotations'>): TopicHold | undefined {
   const text = annotations?.[ANNOTATION];
   return text === undefined ? undefined : JSON.parse(text);
 }

@@ -70,19 +70,16 @@ test('a read past the end of a file over HttpFS is reported as truncated', async
 test.each<[string, (files: FileStore) => Promise<unknown>]>([
   ['a file that grows', (files) => files.append('c/log/2', 0, [Buffer.from('one')])],
   ['a stream', (files) => files.beginUpload('c/tmp/x', { uid: 'a' })],
-])(
-  'HttpFS does not recreate the directories of a moved cluster for %s',
-  async (_, write) => {
-    const hdfs = await startHttpFs();
-    const { files } = await storeOn(hdfs);
-    await files.put('c/medium', [Buffer.from('mark')], { uid: 'a' });
-    await files.delete('c/medium');
-    hdfs.directories.clear();
-    // the first write to notice gets a retryable conflict
-    for (const trouble of ['conflict', 'gone']) await expect(write(files)).rejects.toMatchObject({ trouble });
-    expect([...hdfs.directories]).toEqual([]);
-  },
-);
+])('HttpFS does not recreate the directories of a moved cluster for %s', async (_, write) => {
+  const hdfs = await startHttpFs();
+  const { files } = await storeOn(hdfs);
+  await files.put('c/medium', [Buffer.from('mark')], { uid: 'a' });
+  await files.delete('c/medium');
+  hdfs.directories.clear();
+  // the first write to notice gets a retryable conflict
+  for (const trouble of ['conflict', 'gone']) await expect(write(files)).rejects.toMatchObject({ trouble });
+  expect([...hdfs.directories]).toEqual([]);
+});
 
 test('an erasure-coded directory causes a warning at startup, and appendable files are replicated instead', async () => {
   const hdfs = await startHttpFs('unless asked');

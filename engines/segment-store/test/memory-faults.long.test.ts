@@ -94,27 +94,24 @@ test.each([
   ['EIO', 1],
   ['EIO', 3],
   ['ENOSPC', 1],
-])(
-  'whichever step fails with %s, %i in a row, acknowledged data survives a crash and a close',
-  async (code, times) => {
-    for (let failing = times; ; failing += isWhole ? 7 : 14) {
-      const disk = new MemoryDisk();
-      const { engine } = await openInMemory(disk, { config: CONFIG });
-      let steps = 0;
-      let failed: string | undefined;
-      disk.fault = (call) => {
-        const step = steps++;
-        if (step < failing || step >= failing + times) return undefined;
-        failed ??= call;
-        return coded(code);
-      };
-      const all = await live(engine);
-      disk.fault = () => undefined;
-      const left = disk.copy();
-      await engine.close();
-      if (failed === undefined) break;
-      await expectAllOf(all, left, `crashed after step ${failing}, ${failed}`);
-      await expectAllOf(all, disk, `closed after step ${failing}, ${failed}`);
-    }
-  },
-);
+])('whichever step fails with %s, %i in a row, acknowledged data survives a crash and a close', async (code, times) => {
+  for (let failing = times; ; failing += isWhole ? 7 : 14) {
+    const disk = new MemoryDisk();
+    const { engine } = await openInMemory(disk, { config: CONFIG });
+    let steps = 0;
+    let failed: string | undefined;
+    disk.fault = (call) => {
+      const step = steps++;
+      if (step < failing || step >= failing + times) return undefined;
+      failed ??= call;
+      return coded(code);
+    };
+    const all = await live(engine);
+    disk.fault = () => undefined;
+    const left = disk.copy();
+    await engine.close();
+    if (failed === undefined) break;
+    await expectAllOf(all, left, `crashed after step ${failing}, ${failed}`);
+    await expectAllOf(all, disk, `closed after step ${failing}, ${failed}`);
+  }
+});

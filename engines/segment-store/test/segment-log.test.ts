@@ -139,26 +139,23 @@ describe('a segment in its file', () => {
     expect(empty.reads).toEqual([]);
   });
 
-  test.each([0, 1, 2, 3, 4])(
-    'resumes without a search where one of the last four reads ended: %i',
-    async (which) => {
-      const batches = stored(2);
-      const { log, reads } = world(batches);
-      const ends: { readonly next: number; readonly position: number }[] = [];
-      for (const at of [3, 12, 20, 40, 50]) {
-        const one = batches[at];
-        if (one === undefined) throw new Error('there are fewer');
-        expect((await log.read(one.base, 1)).next).toBe(one.next);
-        ends.push({ next: one.next, position: one.position + one.bytes.length });
-      }
-      reads.length = 0;
-      const { next = 0, position = 0 } = ends[which] ?? {};
-      await log.read(next, 1);
-      expect(reads.length).toBeGreaterThan(0);
-      // the next batch may be larger than the header that is read first, so there can be two reads
-      expect(reads.every((read) => read.startsWith(`log ${position} `))).toBe(which > 0);
-    },
-  );
+  test.each([0, 1, 2, 3, 4])('resumes without a search where one of the last four reads ended: %i', async (which) => {
+    const batches = stored(2);
+    const { log, reads } = world(batches);
+    const ends: { readonly next: number; readonly position: number }[] = [];
+    for (const at of [3, 12, 20, 40, 50]) {
+      const one = batches[at];
+      if (one === undefined) throw new Error('there are fewer');
+      expect((await log.read(one.base, 1)).next).toBe(one.next);
+      ends.push({ next: one.next, position: one.position + one.bytes.length });
+    }
+    reads.length = 0;
+    const { next = 0, position = 0 } = ends[which] ?? {};
+    await log.read(next, 1);
+    expect(reads.length).toBeGreaterThan(0);
+    // the next batch may be larger than the header that is read first, so there can be two reads
+    expect(reads.every((read) => read.startsWith(`log ${position} `))).toBe(which > 0);
+  });
 
   test('scans few bytes before the target', async () => {
     const batches = stored(3);
@@ -249,24 +246,21 @@ describe('a segment in its file, in the log, and in memory', () => {
       expect(await log.offsetForTimestamp(timestamp)).toBe(batches.find((one) => one.timestamp >= timestamp)?.base);
   });
 
-  test.each([1, 2, 5, 1000])(
-    'is read completely while the log is copied to the file in %i steps',
-    async (turns) => {
-      const batches = stored(3);
-      const all = Buffer.concat(batches.map(({ bytes }) => bytes));
-      for (const inFile of [0, 10]) {
-        const { log, state, move } = spread(batches, inFile, 50);
-        let left = turns;
-        state.beforeRead = async () => {
-          if (left-- > 0) await move(turns === 1 ? all.length : 3000);
-        };
-        const { bytes, next } = await log.read(BASE, all.length);
-        expect(all.equals(bytes)).toBe(true);
-        expect(next).toBe(log.end);
-        expect(left).toBeLessThan(turns);
-      }
-    },
-  );
+  test.each([1, 2, 5, 1000])('is read completely while the log is copied to the file in %i steps', async (turns) => {
+    const batches = stored(3);
+    const all = Buffer.concat(batches.map(({ bytes }) => bytes));
+    for (const inFile of [0, 10]) {
+      const { log, state, move } = spread(batches, inFile, 50);
+      let left = turns;
+      state.beforeRead = async () => {
+        if (left-- > 0) await move(turns === 1 ? all.length : 3000);
+      };
+      const { bytes, next } = await log.read(BASE, all.length);
+      expect(all.equals(bytes)).toBe(true);
+      expect(next).toBe(log.end);
+      expect(left).toBeLessThan(turns);
+    }
+  });
 });
 
 test('a sequential read into a trailing gap returns no data', async () => {

@@ -10,7 +10,7 @@ const SLOT_BYTES = 512;
  *
  * Two slots are written alternately, so one is always intact.
  */
-export class Proof {
+export class CommitCountFile {
   readonly #file: number;
   /** The slot that may be overwritten. */
   #free = 0;

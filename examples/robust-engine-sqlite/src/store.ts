@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
 import { DamagedRow } from './damage.ts';
-import { Proof } from './proof.ts';
+import { CommitCountFile } from './proof.ts';
 import { checkedRow, createTables, digestOf, FORMAT, openForWriting, type SegmentRow } from './schema.ts';
 import type { Answer, BatchRow, Done, Group, Published, Refused, Work } from './work.ts';
 
@@ -16,7 +16,7 @@ const EMPTY_RESULT: Done = { key: 0, end: 0, bytes: 0, crc: 0 };
  */
 export class Store {
   readonly #path: string;
-  readonly #proof: Proof;
+  readonly #commitCountFile: CommitCountFile;
   readonly incarnation: string;
   readonly #opening: number;
   #db: DatabaseSync;
@@ -30,11 +30,11 @@ export class Store {
 
   constructor(dir: string, incarnation: string) {
     this.#path = join(dir, 'segments.db');
-    this.#proof = new Proof(join(dir, 'segments.proof'));
+    this.#commitCountFile = new CommitCountFile(join(dir, 'segments.proof'));
     try {
       this.#db = openForWriting(this.#path);
     } catch (error) {
-      this.#proof.close();
+      this.#commitCountFile.close();
       throw error;
     }
     try {
@@ -45,17 +45,17 @@ export class Store {
       this.incarnation = String(medium.incarnation);
       this.#commits = Number(medium.commits);
       this.#keys = Number(medium.keys);
-      if (this.#commits < this.#proof.commits)
+      if (this.#commits < this.#commitCountFile.commits)
         throw new DamagedRow(
-          `${this.#proof.commits} commits were synced and ${this.#commits} are left: segments.db-wal is damaged or gone`,
+          `${this.#commitCountFile.commits} commits were synced and ${this.#commits} are left: segments.db-wal is damaged or gone`,
         );
       this.#opening = Number(medium.opening) + 1;
       // this fences any older instance, and syncs whatever a killed process wrote but did not sync
       this.#transaction((): void => void this.#sql.open.run(this.#opening));
-      this.#proof.write(this.#commits);
+      this.#commitCountFile.write(this.#commits);
     } catch (error) {
       this.#db.close();
-      this.#proof.close();
+      this.#commitCountFile.close();
       throw error;
     }
   }
@@ -63,7 +63,7 @@ export class Store {
   /** @throws SQLite's error, in which case it is unknown whether the group is on disk */
   run({ works, bytes }: Group): Answer[] {
     if (works.length === 1 && works[0]?.kind === 'prove') {
-      this.#proof.write(this.#commits);
+      this.#commitCountFile.write(this.#commits);
       return [EMPTY_RESULT];
     }
     try {
@@ -76,9 +76,9 @@ export class Store {
 
   close(): void {
     try {
-      this.#proof.write(this.#commits);
+      this.#commitCountFile.write(this.#commits);
     } finally {
-      this.#proof.close();
+      this.#commitCountFile.close();
       this.#db.close();
     }
   }

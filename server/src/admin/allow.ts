@@ -25,7 +25,7 @@ export function mayDo({ client, server }: FastifyRequest, operation: Operation, 
 }
 
 /** For a request that waits or streams: the error if its login or one of its permissions has been revoked since. */
-export function revocationOf(request: FastifyRequest): RobustError | undefined {
+export function revocationError(request: FastifyRequest): RobustError | undefined {
   const { client, server, granted } = request;
   if (client !== undefined && !server.access.isValid(client))
     return new RobustError('NOT_AUTHORIZED', `the login of ${client.name} is no longer valid`, {

@@ -11,7 +11,7 @@ import {
 } from '@robustmq/broker-common';
 import { type JsonSchema, Pace, type Shard, systemRandom } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { allow, mayDo, revocationOf } from './allow.ts';
+import { allow, mayDo, revocationError } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
@@ -188,7 +188,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
         visibilityMs: body.visibilityMs,
         signal,
       });
-      const revoked = revocationOf(request);
+      const revoked = revocationError(request);
       if (revoked !== undefined) {
         await Promise.allSettled(received.map(({ shard }) => context.queues().releaseAll(name, shard, consumer)));
         throw revoked;

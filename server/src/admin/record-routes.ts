@@ -3,7 +3,7 @@ import { priorityShardOf } from '@robustmq/broker-common/internal';
 import { Pace, type RecordToWrite, RobustError, type Shard, StorageError, type Topic } from '@robustmq/core';
 import { encodeBatchPaced } from '@robustmq/core/internal';
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { allow, revocationOf } from './allow.ts';
+import { allow, revocationError } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
 import { count } from './query.ts';
@@ -144,7 +144,7 @@ async function stream(
         signal,
       });
       // a permission may have been revoked during the wait
-      const revoked = revocationOf(reply.request);
+      const revoked = revocationError(reply.request);
       if (revoked !== undefined) return out.end(errorLine(revoked));
       const pace = new Pace(context.clock, TIME_SLICE_MS);
       for await (const records of recordsIn(read, at, pace)) {

@@ -7,7 +7,7 @@ const SEARCH_MS = 1000;
 const MAX_RESPONSE_BYTES = 2 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** Values are truncated to this size. */
-const SHOWN_BYTES = 4096;
+const MAX_PREVIEW_BYTES = 4096;
 
 export interface Search {
   readonly shards: readonly Shard[];
@@ -55,7 +55,7 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
           if (records.length === search.most || bytes > MAX_RESPONSE_BYTES) return record.offset;
           scanned++;
           if (matches(record, search)) {
-            records.push(shown(record, shard.index));
+            records.push(toFoundRecord(record, shard.index));
             bytes += JSON.stringify(records.at(-1)).length;
           }
           const turn = pace.turn();
@@ -87,10 +87,10 @@ function matches({ key, value }: StoredRecord, search: Search): boolean {
   return value !== null && Buffer.from(value.buffer, value.byteOffset, value.length).includes(search.contains);
 }
 
-function shown(record: StoredRecord, shard: number): FoundRecord {
+function toFoundRecord(record: StoredRecord, shard: number): FoundRecord {
   const { value } = record;
-  let end = SHOWN_BYTES;
+  let end = MAX_PREVIEW_BYTES;
   // do not cut inside a UTF-8 character, so that text remains valid
-  while (end > SHOWN_BYTES - 3 && ((value?.[end] ?? 0) & 0xc0) === 0x80) end--;
+  while (end > MAX_PREVIEW_BYTES - 3 && ((value?.[end] ?? 0) & 0xc0) === 0x80) end--;
   return { ...toJson({ ...record, value: value?.subarray(0, end) ?? null }, shard), valueBytes: value?.length ?? 0 };
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Clock } from '@robustmq/core';
 import type { FastifyReply } from 'fastify';
-import { revocationOf } from './allow.ts';
+import { revocationError } from './allow.ts';
 
 /** How often a request that waits or streams is checked against the current users and rules. */
 const RECHECK_MS = 500;
@@ -41,7 +41,7 @@ export function whenGone({ raw, request }: FastifyReply, clock: Clock): AbortSig
   if (raw.destroyed) return AbortSignal.abort();
   const gone = new AbortController();
   const recheck = (): void => {
-    const revoked = revocationOf(request);
+    const revoked = revocationError(request);
     if (revoked === undefined) timer = clock.timer(RECHECK_MS, recheck);
     else gone.abort(revoked);
   };

@@ -8,7 +8,7 @@ import type { QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts'
 import type { DeathReason } from './death.ts';
 import type { InFlight } from './in-flight.ts';
 import type { LateClaims } from './late-claims.ts';
-import type { Losses } from './losses.ts';
+import type { LostMessageCounters } from './losses.ts';
 import type { Item, ReadyList } from './ready-list.ts';
 import type { QueueRules } from './rules.ts';
 
@@ -24,7 +24,7 @@ export interface QueueServices
   readonly unfinished: { weight: number };
   /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TurnBudget;
-  readonly losses: Losses;
+  readonly losses: LostMessageCounters;
   readonly claims: LateClaims;
   readonly keepAcknowledgedMs: number;
 }

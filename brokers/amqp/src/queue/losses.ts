@@ -4,7 +4,7 @@ import type { QueueIdentity } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
 
 /** Counts messages that reach no consumer, and logs at most one line per minute for each queue and reason. */
-export class Losses {
+export class LostMessageCounters {
   readonly #logger: Logger;
   readonly #limit: LogLimit;
   readonly #refused: Counter;

@@ -7,7 +7,7 @@ import type { AmqpSettings } from '../settings.ts';
 import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { LateClaims } from './late-claims.ts';
-import { Losses } from './losses.ts';
+import { LostMessageCounters } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
 import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
@@ -32,7 +32,7 @@ class Store implements QueueStore {
   readonly #byTopic = new Map<string, QueueHandle>();
   readonly #stopping = new Map<string, Promise<void>>();
   readonly #abort = new AbortController();
-  readonly #unserve: readonly (() => void)[];
+  readonly #unregisterServices: readonly (() => void)[];
 
   constructor(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks) {
     const { config, metrics } = ctx;
@@ -50,7 +50,7 @@ class Store implements QueueStore {
       queueMemory,
       unfinished: { weight: 0 },
       budget: new TurnBudget(ctx.clock),
-      losses: new Losses(ctx),
+      losses: new LostMessageCounters(ctx),
       claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,
     };
@@ -59,7 +59,7 @@ class Store implements QueueStore {
       'Bytes of messages in in-memory AMQP queues',
       () => queueMemory.used,
     );
-    this.#unserve = [serveRelays, serveCounts].map((serve) =>
+    this.#unregisterServices = [serveRelays, serveCounts].map((serve) =>
       serve(this.#shared, (id) => this.#handles.get(id)?.served),
     );
     this.#watch().catch((err: unknown) => {
@@ -116,7 +116,7 @@ class Store implements QueueStore {
   async close(): Promise<void> {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
-    for (const unserve of this.#unserve) unserve();
+    for (const unserve of this.#unregisterServices) unserve();
     for (const handle of this.#handles.values()) handle.stop();
     await Promise.all(this.#stopping.values());
     await this.#shared.publisher.drain();

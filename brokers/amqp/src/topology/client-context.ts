@@ -71,7 +71,7 @@ export class ClientContext {
   }
 
   /** @throws NOT_ALLOWED */
-  allowHost(): void {
+  checkVhostAccess(): void {
     if (hasRightsIn(this.ctx, this.topology.store, this.principal, this.vhost)) return;
     throw new AmqpError('NOT_ALLOWED', `access to vhost '${this.vhost}' refused for user '${this.user}'`);
   }

@@ -197,7 +197,7 @@ export class Session implements HostSession {
   }
 
   checkHost(): void {
-    this.#client.allowHost();
+    this.#client.checkVhostAccess();
   }
 
   renew(principal: Principal): void {

@@ -71,7 +71,7 @@ export class Topology {
   readonly #binds = new SharedCommits((change) => this.#commit(change));
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
-  #unserve: (() => void) | undefined;
+  #unregisterService: (() => void) | undefined;
   #isClosed = false;
 
   constructor(ctx: BrokerContext, meta: Meta, store: QueueStore) {
@@ -90,7 +90,7 @@ export class Topology {
 
   async open(): Promise<void> {
     await this.#rows.follow(this.#meta, (key, entry) => this.catalog.set(key, entry));
-    this.#unserve = this.#peers?.serve({
+    this.#unregisterService = this.#peers?.serve({
       news: (body, from) => this.#memory.receive(body, from),
       hello: (_, from) => this.#memory.resync(from),
       reach: (revision) => this.#rows.reach(revision),
@@ -107,7 +107,7 @@ export class Topology {
     void this.#peerCheck.stop();
     void this.#repairs.stop();
     this.delays.close();
-    this.#unserve?.();
+    this.#unregisterService?.();
     await this.#rows.close();
   }
 

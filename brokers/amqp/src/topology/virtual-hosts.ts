@@ -55,7 +55,7 @@ export async function openVirtualHosts<Config extends object>(
       const known = principal.name === ANONYMOUS.name ? user : principal.name;
       const client = new ClientContext(ctx, topology, name, principal, known);
       // check this first, so that a user without permissions does not learn whether the virtual host exists
-      client.allowHost();
+      client.checkVhostAccess();
       if ((await topology.find(() => topology.catalog.host(name))) === undefined)
         throw new AmqpError('NOT_ALLOWED', `vhost ${name} not found`);
       return new Session(client);

@@ -68,7 +68,7 @@ export class LaterHost {
   readonly #counters: Readonly<Record<'delivered' | 'postponed' | 'dropped', Counter>>;
   readonly #lateness: Histogram;
   #coordinator: Coordinator<LaterState, LaterCommand, LaterOut> | undefined;
-  #unserve: (() => void) | undefined;
+  #unregisterService: (() => void) | undefined;
   #remote = { count: 0, askAt: Number.NEGATIVE_INFINITY };
   #warnAt = Number.NEGATIVE_INFINITY;
 
@@ -120,7 +120,7 @@ export class LaterHost {
 
   async close(): Promise<void> {
     this.#stop.abort();
-    this.#unserve?.();
+    this.#unregisterService?.();
     for (const { stop } of this.#served.values()) stop.abort();
     await this.#coordinator?.close();
   }
@@ -147,7 +147,7 @@ export class LaterHost {
       'Due messages that are held because their user may no longer write to the topic',
       () => [...this.#served.values()].reduce((sum, { state }) => sum + state.held, 0),
     );
-    this.#unserve = this.#service.serve(async (request) => ({ answer: await this.#handleRequest(request) }));
+    this.#unregisterService = this.#service.serve(async (request) => ({ answer: await this.#handleRequest(request) }));
     void this.#followTopics();
   }
 

@@ -44,7 +44,7 @@ export class LogLimit {
       return undefined;
     }
     this.#lines.delete(key);
-    if (this.#hasRoom(now)) this.#lines.set(key, { at: now, suppressed: 0 });
+    if (this.#tryFreeSlot(now)) this.#lines.set(key, { at: now, suppressed: 0 });
     else if (now - this.#others.at < this.#quietMs) {
       this.#others.suppressed++;
       return undefined;
@@ -60,7 +60,7 @@ export class LogLimit {
   /**
    * Evicts the oldest line if its minute is over. Its suppressed count is reported with the next line of any client.
    */
-  #hasRoom(now: number): boolean {
+  #tryFreeSlot(now: number): boolean {
     if (this.#lines.size < this.#maxLines) return true;
     for (const [key, { at, suppressed }] of this.#lines) {
       if (now - at < this.#quietMs) return false;

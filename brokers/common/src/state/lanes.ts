@@ -59,7 +59,7 @@ export class Lanes<Command extends Asked> {
   readonly #responses = new Map<string, CachedResponse>();
   /** Responses are encoded here, because they are cached as bytes. */
   readonly #service: Service<Request, Uint8Array>;
-  readonly #unserve: () => void;
+  readonly #unregisterService: () => void;
   #isClosed = false;
 
   constructor(options: LanesOptions<Command>) {
@@ -69,7 +69,7 @@ export class Lanes<Command extends Asked> {
       request: VALUE_CODEC,
       response: BYTES_CODEC,
     });
-    this.#unserve = this.#service.serve((request) => this.#handleRequest(request));
+    this.#unregisterService = this.#service.serve((request) => this.#handleRequest(request));
   }
 
   open(id: string): Lane<Command> {
@@ -95,7 +95,7 @@ export class Lanes<Command extends Asked> {
   async close(): Promise<void> {
     await settlesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(this.#running));
     this.#isClosed = true;
-    this.#unserve();
+    this.#unregisterService();
   }
 
   async #call(

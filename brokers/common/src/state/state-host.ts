@@ -43,7 +43,7 @@ export class StateHost<Command> {
   readonly #topic: InternalTopic;
   readonly #coordinator: Lazy<Coordinator<unknown, Command, Answer>>;
   readonly #service: Service<RemoteRequest, RemoteResponse>;
-  readonly #unserve: () => void;
+  readonly #unregisterService: () => void;
   #isClosed = false;
 
   constructor(topic: InternalTopic, machine: Machine<unknown, Command, Answer>, options: HostOptions) {
@@ -52,7 +52,7 @@ export class StateHost<Command> {
     this.#coordinator = new Lazy(() => Coordinator.open({ ...options, topic, machine, deliver: deliverAnswer }));
     // the `kafka.` prefix must stay for all protocols, because nodes of different versions have to agree on the name
     this.#service = valueService(options.nodes, `kafka.${topic}`);
-    this.#unserve = this.#service.serve((request) => this.#handleRequest(request));
+    this.#unregisterService = this.#service.serve((request) => this.#handleRequest(request));
   }
 
   /** False until the first command on any node. Until then there is no state to query. */
@@ -130,7 +130,7 @@ export class StateHost<Command> {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#unserve();
+    this.#unregisterService();
     await (await this.#coordinator.opened())?.close();
   }
 

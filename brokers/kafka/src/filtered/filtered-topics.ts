@@ -45,7 +45,7 @@ export class FilteredTopics {
   readonly #skipped = new Map<string, number>();
   readonly #audiences = new WeakMap<object, number>();
   #audienceCount = 0;
-  #unserve: (() => void) | undefined;
+  #unregisterService: (() => void) | undefined;
 
   constructor(
     storage: StorageAdapter,
@@ -54,7 +54,9 @@ export class FilteredTopics {
     this.#storage = storage;
     this.#cluster = cluster;
     this.#service = valueService(cluster?.nodes, cluster?.service ?? '');
-    this.#unserve = this.#service.serve((uuids) => uuids.flatMap((uuid) => this.#known.get(uuid)?.name ?? []));
+    this.#unregisterService = this.#service.serve((uuids) =>
+      uuids.flatMap((uuid) => this.#known.get(uuid)?.name ?? []),
+    );
   }
 
   /** Returns the filtered view of `source` with this name. @returns FILTER_INVALID if the filter cannot be parsed */
@@ -112,8 +114,8 @@ export class FilteredTopics {
   }
 
   close(): void {
-    this.#unserve?.();
-    this.#unserve = undefined;
+    this.#unregisterService?.();
+    this.#unregisterService = undefined;
   }
 }
 

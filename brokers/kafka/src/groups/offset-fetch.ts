@@ -58,7 +58,7 @@ async function offsetsOf(request: GroupRequest, context: RequestContext) {
   }
   // yield, so that looking up, arranging and encoding thousands of offsets happen in separate turns
   await context.pace.turn();
-  const shown = topics === null ? all(answer, context) : asked(topics, known ?? [], answer);
+  const shown = topics === null ? all(answer, context) : requestedPartitions(topics, known ?? [], answer);
   return { groupId, topics: shown, errorCode: ERRORS.NONE };
 }
 
@@ -98,7 +98,7 @@ function all(found: readonly FetchedOffset[], { services, principal }: RequestCo
 }
 
 /** Returns every requested partition in request order. `found` is in the same order. */
-function asked(
+function requestedPartitions(
   topics: NonNullable<GroupRequest['topics']>,
   known: readonly (Topic | KafkaFailure)[],
   found: readonly FetchedOffset[],

@@ -4,11 +4,11 @@
  */
 import type { Random } from '@robustmq/core';
 
-export function newGateway(node: number, random: Random): string {
+export function newGatewayId(node: number, random: Random): string {
   return `${node}-${random.uuid().slice(-12)}`;
 }
 
-export function connectionOf(gateway: string, count: number): string {
+export function formatConnectionId(gateway: string, count: number): string {
   return `${gateway}.${count}`;
 }
 

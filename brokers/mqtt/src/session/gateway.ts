@@ -18,7 +18,7 @@ import {
 import { EMPTY_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
 import { bytesOfCommand, packCommand, unpackCommand } from './command-codec.ts';
 import type { ClientCommand, ConnectAnswer, LiveGatewaysCommand } from './commands.ts';
-import { connectionOf, newGateway, nodeOf } from './connection-id.ts';
+import { formatConnectionId, newGatewayId, nodeOf } from './connection-id.ts';
 import { OtherGateways } from './other-gateways.ts';
 import { positionsIn } from './records.ts';
 import {
@@ -51,7 +51,7 @@ export interface GatewayOptions {
   readonly broker: string;
   readonly coordinator: LanesOptions<ClientCommand>['coordinator'];
   /** Notifies this node's sessions of the live brokers. @returns false if it has to be repeated */
-  tell(living: LiveGatewaysCommand): boolean;
+  notifySessions(living: LiveGatewaysCommand): boolean;
   /** Called when another node has presumed this one dead, to register its clients again. */
   noteAll(): void;
 }
@@ -79,13 +79,13 @@ export class Gateway {
   /** By connection. */
   readonly #local = new Map<string, LocalConnection>();
   readonly #releases: Service<Release, void>;
-  readonly #unserve: () => void;
+  readonly #unregisterService: () => void;
   #count = 0;
 
   constructor(options: GatewayOptions) {
     const { nodes, node, random, broker } = options;
     this.#options = options;
-    this.#name = newGateway(node, random);
+    this.#name = newGatewayId(node, random);
     this.#lanes = new Lanes({
       ...options,
       service: `${broker}.sessions`,
@@ -95,7 +95,7 @@ export class Gateway {
     });
     this.#others = new OtherGateways({ ...options, own: this.#name });
     this.#releases = new Service(nodes, `${broker}.release`, { request: VALUE_CODEC, response: EMPTY_CODEC });
-    this.#unserve = this.#releases.serve(async ({ connection, hasWill }) => {
+    this.#unregisterService = this.#releases.serve(async ({ connection, hasWill }) => {
       const local = this.#local.get(connection);
       local?.takenOver(hasWill);
       await local?.gone;
@@ -151,7 +151,7 @@ export class Gateway {
   async close(): Promise<void> {
     this.#others.close();
     await this.#lanes.close();
-    this.#unserve();
+    this.#unregisterService();
   }
 
   async #open(way: LocalConnection, request: ConnectRequest, isIn: boolean): Promise<ConnectAnswer> {
@@ -188,7 +188,7 @@ export class Gateway {
   }
 
   #register(client: string, takenOver: TakenOver): LocalConnection {
-    const connection = connectionOf(this.#name, ++this.#count);
+    const connection = formatConnectionId(this.#name, ++this.#count);
     const lane = this.#lanes.open(client);
     // a shard that takes no message for now holds up nothing but messages
     let receiving: Lane<ClientCommand> | undefined;

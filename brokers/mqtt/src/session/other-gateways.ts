@@ -15,7 +15,7 @@ export interface OtherGatewaysOptions {
   readonly node: number;
   readonly broker: string;
   readonly own: string;
-  tell(living: LiveGatewaysCommand): boolean;
+  notifySessions(living: LiveGatewaysCommand): boolean;
   noteAll(): void;
 }
 
@@ -34,13 +34,13 @@ export class OtherGateways {
   #lastReported = '';
   #timer: Timer | undefined;
   #isClosed = false;
-  readonly #unserve: () => void;
+  readonly #unregisterService: () => void;
 
   constructor(options: OtherGatewaysOptions) {
     const { nodes, broker, own, noteAll } = options;
     this.#options = options;
     this.#service = new Service(nodes, `${broker}.gateway`, { request: VALUE_CODEC, response: TEXT_CODEC });
-    this.#unserve = this.#service.serve(({ lost }) => {
+    this.#unregisterService = this.#service.serve(({ lost }) => {
       if (lost.includes(own)) noteAll();
       return own;
     });
@@ -54,7 +54,7 @@ export class OtherGateways {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.#unserve();
+    this.#unregisterService();
   }
 
   async #round(): Promise<void> {
@@ -69,7 +69,7 @@ export class OtherGateways {
     const text = [...gateways, ...silent].join();
     if (text !== this.#lastReported) {
       this.#lastReported = text; // set before the call, which may reset it to request another notification
-      if (!this.#options.tell({ type: 'living', gateways, silent })) this.#lastReported = '';
+      if (!this.#options.notifySessions({ type: 'living', gateways, silent })) this.#lastReported = '';
     }
     this.#timer = clock.timer(INTERVAL_MS, () => void this.#round());
   }

@@ -9,7 +9,7 @@ import type { Session } from './session.ts';
  * Limits the total length of the filters that a stored session lists as awaiting retained messages, since the session
  * is one record.
  */
-const MAX_OWED_LENGTH = 65_536;
+const MAX_UNFINISHED_LENGTH = 65_536;
 const TIME_SLICE_MS = 2;
 
 export interface RetainedSink {
@@ -42,7 +42,7 @@ export class RetainedSender {
   readonly #sink: RetainedSink;
   readonly #waiting: Job[] = [];
   /** The unfinished jobs of a persistent session, by filter, in sending order. */
-  readonly #owed = new Map<string, Job>();
+  readonly #unfinishedJobs = new Map<string, Job>();
   #isSending = false;
 
   constructor(session: Session, services: Pick<MqttServices, 'retained' | 'clock' | 'logger'>, sink: RetainedSink) {
@@ -73,7 +73,7 @@ export class RetainedSender {
   }
 
   unsubscribed(filter: string): void {
-    this.#owed.delete(filter);
+    this.#unfinishedJobs.delete(filter);
   }
 
   start(): void {
@@ -82,12 +82,12 @@ export class RetainedSender {
 
   /** The progress that a persistent session stores. Only the first filter can be partly sent. */
   owed(): Pick<Positions, 'retainedOwed' | 'retainedSent'> | undefined {
-    const [first] = this.#owed.values();
+    const [first] = this.#unfinishedJobs.values();
     if (first === undefined) return undefined;
     let length = 0;
-    const retainedOwed = [...this.#owed.keys()].filter((filter) => {
+    const retainedOwed = [...this.#unfinishedJobs.keys()].filter((filter) => {
       length += filter.length;
-      return length <= MAX_OWED_LENGTH;
+      return length <= MAX_UNFINISHED_LENGTH;
     });
     return {
       retainedOwed,
@@ -98,8 +98,8 @@ export class RetainedSender {
   #add(job: Job): void {
     const { filter } = job.subscription;
     this.#waiting.push(job);
-    this.#owed.delete(filter);
-    if (job.sent !== undefined) this.#owed.set(filter, job);
+    this.#unfinishedJobs.delete(filter);
+    if (job.sent !== undefined) this.#unfinishedJobs.set(filter, job);
   }
 
   async #run(): Promise<void> {
@@ -115,7 +115,7 @@ export class RetainedSender {
     } catch (err) {
       logger.warn({ err, client: this.#session.clientId }, 'retained messages could not be sent');
       this.#waiting.length = 0; // or live messages would wait for ever
-      this.#owed.clear();
+      this.#unfinishedJobs.clear();
     } finally {
       this.#isSending = false;
       if (!this.#session.closed) this.#session.pump();
@@ -156,6 +156,6 @@ export class RetainedSender {
 
   #settle(job: Job): void {
     const { filter } = job.subscription;
-    if (job.isRead && job.queued === 0 && this.#owed.get(filter) === job) this.#owed.delete(filter);
+    if (job.isRead && job.queued === 0 && this.#unfinishedJobs.get(filter) === job) this.#unfinishedJobs.delete(filter);
   }
 }

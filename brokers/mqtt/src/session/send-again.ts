@@ -22,7 +22,7 @@ export interface ResendOptions {
 export async function resend(
   session: Session,
   { clock, logger, retained }: Pick<MqttServices, 'clock' | 'logger' | 'retained'>,
-  { inbox, room, resumed }: ResendOptions,
+  { inbox, room: waitForCapacity, resumed }: ResendOptions,
 ): Promise<void> {
   const { outbox, port } = session;
   const find = async (flight: InFlight): Promise<Outbound | undefined> => {
@@ -30,7 +30,7 @@ export async function resend(
     return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
   };
   const send = (flights: readonly InFlight[]): Promise<InFlight[]> =>
-    sendAgain(session, flights, { find, room }).catch((err: unknown) => {
+    sendAgain(session, flights, { find, room: waitForCapacity }).catch((err: unknown) => {
       logger.error({ err, client: session.clientId }, 'failed to resend the unacknowledged messages of a client');
       return [];
     });
@@ -74,7 +74,7 @@ interface SendAgainOptions extends Pick<ResendOptions, 'room'> {
 async function sendAgain(
   session: Session,
   flights: readonly InFlight[],
-  { find, room }: SendAgainOptions,
+  { find, room: waitForCapacity }: SendAgainOptions,
 ): Promise<InFlight[]> {
   const { outbox, port } = session;
   /** Shards on a node that is down. */
@@ -98,7 +98,7 @@ async function sendAgain(
     });
     if (unavailable.has(flight.shard)) continue;
     unread.delete(flight);
-    await room();
+    await waitForCapacity();
     if (!session.connected) return [];
     if (outbound !== undefined) outbox.again(outbound, packetId);
     else if (flight.qos === 1) outbox.done(packetId);

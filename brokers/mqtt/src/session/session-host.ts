@@ -209,7 +209,7 @@ export class SessionHost {
         ...rest,
         ...cluster,
         coordinator,
-        tell: (living) => this.#notifyShards(coordinator, living),
+        notifySessions: (living) => this.#notifyShards(coordinator, living),
         noteAll: () => {
           for (const connected of this.#connected) this.markDirty(connected);
         },

@@ -13,7 +13,7 @@ export interface NodeService<Request, Answer> {
 /** Calls other nodes about clients that only they are connected to. Requests and responses are plain values. */
 export class OtherNodes {
   readonly #ctx: BrokerContext;
-  readonly #unserve: (() => void)[] = [];
+  readonly #unregisterServices: (() => void)[] = [];
 
   constructor(ctx: BrokerContext) {
     this.#ctx = ctx;
@@ -22,7 +22,7 @@ export class OtherNodes {
   serve<Request, Answer>(name: string, answer: (request: Request) => Answer): NodeService<Request, Answer> {
     const { nodes, node: self, storage } = this.#ctx;
     const service = valueService<Request, [Answer]>(nodes, `rocketmq.${name}`);
-    this.#unserve.push(service.serve((request) => [answer(request)]));
+    this.#unregisterServices.push(service.serve((request) => [answer(request)]));
     return {
       nodes: () =>
         reachableNodes(storage)
@@ -40,6 +40,6 @@ export class OtherNodes {
   }
 
   close(): void {
-    for (const unserve of this.#unserve.splice(0)) unserve();
+    for (const unserve of this.#unregisterServices.splice(0)) unserve();
   }
 }

@@ -9,7 +9,7 @@ export const OPERATOR_MUTANTS = [
     'false',
   ),
   mutant("remove ignores the node's own disk", 'departure.ts', 'if (isDurable) lost.add(id);', ';'),
-  mutant('drain ignores quorums', 'departure.ts', 'spareOf(quorum, staying) < 0', 'false'),
+  mutant('drain ignores quorums', 'departure.ts', 'failuresTolerated(quorum, staying) < 0', 'false'),
   mutant(
     'a decommission does not wait for copies',
     'departure.ts',

@@ -102,15 +102,12 @@ describe('HDFS as a file store', () => {
   test.each([
     ['cut', async (path: string) => await at(server.nameNode, 'POST', `${path}?op=TRUNCATE&newlength=0`)],
     ['written anew', async (path: string) => await put(server.nameNode, path, 'another', { overwrite: true })],
-  ])(
-    'reports a conflict on append if the file was %s externally',
-    async (_, change) => {
-      const key = `c/log/${randomUUID()}`;
-      await store.append(key, 0, [Buffer.from('one,')]);
-      await change(`/robust/${key}`);
-      expect(await troubleOf(store.append(key, 4, [Buffer.from('two')]))).toBe('conflict');
-    },
-  );
+  ])('reports a conflict on append if the file was %s externally', async (_, change) => {
+    const key = `c/log/${randomUUID()}`;
+    await store.append(key, 0, [Buffer.from('one,')]);
+    await change(`/robust/${key}`);
+    expect(await troubleOf(store.append(key, 4, [Buffer.from('two')]))).toBe('conflict');
+  });
 
   test('creates nothing while the cluster directory is moved away, and continues when it is back', async () => {
     const own = await open();

@@ -377,16 +377,13 @@ describe('health', () => {
     ['no-bucket', 'STORE_MISCONFIGURED', false],
     ['wrong-region', 'STORE_MISCONFIGURED', false],
     ['refused', 'STORE_MISCONFIGURED', false],
-  ] as const)(
-    '%s is %s with outcome none, and fails sooner than an outage',
-    async (trouble, code, retryable) => {
-      const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
-      bucket.trouble = trouble;
-      await expect(soon(clock, put(retrying, 'a'))).rejects.toMatchObject({ code, retryable, outcome: 'none' });
-      expect(clock.monotonic()).toBeLessThan(10_000);
-      expect(health).toEqual([{ status: 'failed', detail: expect.stringContaining(code) }]);
-    },
-  );
+  ] as const)('%s is %s with outcome none, and fails sooner than an outage', async (trouble, code, retryable) => {
+    const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
+    bucket.trouble = trouble;
+    await expect(soon(clock, put(retrying, 'a'))).rejects.toMatchObject({ code, retryable, outcome: 'none' });
+    expect(clock.monotonic()).toBeLessThan(10_000);
+    expect(health).toEqual([{ status: 'failed', detail: expect.stringContaining(code) }]);
+  });
 
   test('is unaffected by credentials that are renewed in time', async () => {
     const { clock, bucket, retrying, health } = world();

@@ -68,7 +68,7 @@ export class ClusterGroups {
   /** By group and member. */
   readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
   readonly #service: GroupService;
-  readonly #unserve: () => void;
+  readonly #unregisterService: () => void;
 
   constructor(options: ClusterGroupsOptions) {
     const { nodes, node, service, random } = options;
@@ -81,7 +81,7 @@ export class ClusterGroups {
       isUp: (other) => this.#hosts.isUp(other),
     });
     this.#service = valueService(nodes, service);
-    this.#unserve = this.#service.serve((asked, from) => {
+    this.#unregisterService = this.#service.serve((asked, from) => {
       if (asked.forget !== undefined)
         options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
       if (asked.leave !== undefined) this.#hosted.leave(asked.leave);
@@ -132,7 +132,7 @@ export class ClusterGroups {
   close(): void {
     for (const memberships of this.#memberships.values()) for (const seat of memberships.values()) seat.stop();
     this.#hosted.close();
-    this.#unserve();
+    this.#unregisterService();
   }
 }
 

@@ -83,7 +83,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   take(delivery: Delivery): void {
-    if (this.#given.size === 0 || this.#isOwed(delivery)) this.#give(delivery);
+    if (this.#given.size === 0 || this.#needsDelivery(delivery)) this.#dispatch(delivery);
   }
 
   beganAtEnd(): void {
@@ -158,7 +158,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     for (const other of this.#away.values()) this.until = Math.max(this.until, other);
   }
 
-  #isOwed({ tail: { shard }, offset, qos }: Delivery): boolean {
+  #needsDelivery({ tail: { shard }, offset, qos }: Delivery): boolean {
     const given = this.#given.get(shard);
     if (given === undefined) return true;
     if (offset < given.to) return offset < given.from && qos > 0;
@@ -166,7 +166,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     return true;
   }
 
-  #give(delivery: SharedDelivery): void {
+  #dispatch(delivery: SharedDelivery): void {
     for (let tries = 0; tries < this.#members.length; tries++) {
       const entry = this.#members[this.#next++ % this.#members.length];
       if (entry === undefined || !entry.member.hasRoom()) continue;
@@ -180,14 +180,14 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     if (this.#isRedelivering) return;
     this.#isRedelivering = true;
     try {
-      await this.#giveReturned();
+      await this.#dispatchReturned();
     } catch {
       // the shard is unavailable; retried when a member asks for more
     }
     this.#isRedelivering = false;
   }
 
-  async #giveReturned(): Promise<void> {
+  async #dispatchReturned(): Promise<void> {
     for (let place = this.#returned[0]; place !== undefined; place = this.#returned[0]) {
       const { shard, offset, hasFailed } = place;
       if (hasFailed === true) {
@@ -202,7 +202,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
       const found = await this.inbox.again(shard, offset);
       if (found !== undefined && !this.hasRoom()) break;
       this.#returned.shift();
-      if (found !== undefined) this.#give({ ...found, offset, tail: { shard } });
+      if (found !== undefined) this.#dispatch({ ...found, offset, tail: { shard } });
     }
   }
 }
