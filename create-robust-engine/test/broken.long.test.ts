@@ -23,7 +23,7 @@ it.each([
     text: '    this.#dispatched = next;\n',
     instead: '',
     caughtBy: 'SHARD-010',
-    seen: /OFFSET_MISMATCH: 0 is next/,
+    seen: /OFFSET_MISMATCH: expected offset 0/,
     at: /^Writer\.append \(.*\/src\/writer\.ts:41:\d+\)$/,
   },
   {
