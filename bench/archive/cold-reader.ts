@@ -1,5 +1,5 @@
 /**
- * `node archive-cold-reader.ts PORT TOPIC END...`: reads all partitions from start to end repeatedly until standard
+ * `node cold-reader.ts PORT TOPIC END...`: reads all partitions from start to end repeatedly until standard
  * input is closed, then prints the rate in MB/s. It runs in its own process so that it does not delay the producer
  * whose sends are timed.
  */
