@@ -94,6 +94,8 @@ test('a topic that was never used or configured takes the retention of a queue, 
     expect(await retention()).toEqual({ ms: -1, bytes: -1 });
     await (await channelOn(node)).deleteQueue('unused');
     await expect.poll(retention).toEqual(before);
+    await app.assertQueue('unused', { arguments: { 'x-queue-type': 'stream', 'x-max-age': '1s' } });
+    expect(await retention()).toEqual(before);
     await expect(app.assertQueue('used')).rejects.toThrow(/403.*needs alter-configs/);
   }));
 

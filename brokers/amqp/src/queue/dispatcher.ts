@@ -13,6 +13,11 @@ import { NEVER } from './rules.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
 /**
+ * Messages handled between two checks of the time budget. A queue with fewer never waits for busy ones, and deliveries
+ * share socket writes even when the budget is spent.
+ */
+const STEPS_PER_SLICE = 32;
+/**
  * If a consumer is already waiting, a message that expired on its way through the log is still delivered, up to this
  * long after its expiry.
  */
@@ -190,8 +195,7 @@ export class QueueDispatcher {
     const { backing } = this;
     const now = this.#shared.clock.wall();
     for (let steps = 1; !this.#isStopped && this.#paused === undefined && this.#step(now); steps++)
-      // a queue with a single message to deliver never waits for busy ones
-      if (steps > 1)
+      if (steps % STEPS_PER_SLICE === 0)
         this.#paused = this.#shared.budget.turn()?.then(() => {
           this.#paused = undefined;
           this.work();

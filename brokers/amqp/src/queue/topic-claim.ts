@@ -58,7 +58,8 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
 /** Idempotent. */
 export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
   if (isClaimedBy(topic, spec.identity)) return;
-  const replacesRetention = isNew && (await isUnused(storage, topic));
+  // a stream's limits could be shorter than the retention that an operator's rule gives the topic
+  const replacesRetention = isNew && spec.rules.type !== 'stream' && (await isUnused(storage, topic));
   const retention = replacesRetention ? retentionOf(spec.rules) : suspendedRetention(topic, spec);
   const suspended = { queue: spec.identity.id, ...retention, own: { ms: null, bytes: null } };
   const annotations = {

@@ -138,6 +138,7 @@ export class ShardPublisher {
    */
   #failQueuedAfter(failed: readonly PendingRecord[], error: StorageError): void {
     const ended = new Set(failed.map(({ sink }) => sink).filter((sink) => sink?.hasEnded === true));
+    if (ended.size === 0) return;
     const isBehind = ({ sink }: PendingRecord): boolean => sink !== undefined && ended.has(sink);
     const behind = this.#waiting.filter(isBehind);
     if (behind.length === 0) return;
