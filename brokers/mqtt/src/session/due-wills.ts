@@ -1,7 +1,8 @@
 /**
  * A will that is due moves from its session to a row of its own. One transaction then publishes it and deletes that
  * row, so it is published exactly once, whenever the node crashes and whatever happens to the session meanwhile. An
- * earlier release reads the row as an ended session whose will is due.
+ * earlier release reads the row as an ended session whose will is due, and routes its commands by the row's key. The
+ * key must therefore hash to the client's shard.
  */
 import type { Reply } from '@robustmq/broker-common';
 import type { RobustError } from '@robustmq/core';
@@ -10,15 +11,23 @@ import { type StoredWill, sessionRecord } from './records.ts';
 import type { Sessions } from './sessions.ts';
 import { StepContext } from './step-context.ts';
 
+export interface WillCallbacks {
+  /** The host responds with the `will` command. */
+  readonly willIsDue: Reply<DueWill>;
+  /** The shard of `__sessions` that a key hashes to. */
+  shardOf(key: string): number;
+}
+
 /** The caller removes the will from its session in the same step. */
 export function storeDueWill(
   sessions: Sessions,
   { client, will: given }: { readonly client: string; readonly will: StoredWill },
   now: number,
   context: StepContext,
-  willIsDue: Reply<DueWill>,
+  { willIsDue, shardOf }: WillCallbacks,
 ): void {
-  const id = sessions.newWillId(now);
+  const shard = shardOf(client);
+  const id = sessions.newWillId(now, (key) => shardOf(key) === shard);
   const filters = [...(sessions.get(client)?.filters ?? []), ...(sessions.extras(client)?.filters.values() ?? [])];
   const will: StoredWill = filters.some(({ noLocal }) => noLocal) ? { ...given, isNoLocal: true } : given;
   context.put(id, {

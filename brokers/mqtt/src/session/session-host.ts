@@ -193,6 +193,7 @@ export class SessionHost {
     const { wills: _, cluster, isDeleted, ...rest } = this.#options;
     const machine = sessionMachine({
       willIsDue: { answered: (due) => this.cleanups.add(due.client, this.#publishWill(due)), failed: () => {} },
+      shardOf: (key) => coordinator.shardOf(key),
       ended: { answered: (ended) => this.cleanups.add(ended.client, this.#leaveGroups(ended)), failed: () => {} },
       restored: cluster && (() => this.#gateway?.restored()),
       afterCleanup: (client, to) => this.#afterCleanup(client, to),

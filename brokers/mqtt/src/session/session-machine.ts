@@ -15,7 +15,6 @@ import type {
   Command,
   ConnectAnswer,
   ConnectCommand,
-  DueWill,
   EndedSession,
   LeaveCommand,
   LiveGatewaysCommand,
@@ -25,7 +24,7 @@ import type {
   SubscribeCommand,
 } from './commands.ts';
 import { gatewayOf, nodeOf } from './connection-id.ts';
-import { dueWills, publishWill, storeDueWill } from './due-wills.ts';
+import { dueWills, publishWill, storeDueWill, type WillCallbacks } from './due-wills.ts';
 import { listSessions } from './listing.ts';
 import {
   doneRecord,
@@ -54,9 +53,7 @@ const TICK_BYTES = 256 * 1024;
 /** After a crash, clients that are still alive get this long to reconnect before their wills are published. */
 const WILL_GRACE_MS = 30_000;
 
-export interface SessionCallbacks {
-  /** The host responds with the `will` command. */
-  readonly willIsDue: Reply<DueWill>;
+export interface SessionCallbacks extends WillCallbacks {
   /** Notified only of sessions with shared subscriptions. */
   readonly ended: Reply<EndedSession>;
   /**
@@ -130,7 +127,7 @@ function advance(
   if (isOwnerless(session, callbacks)) remove(sessions, client, context, callbacks);
   else if (session.away === undefined) context.put(client, awaySince(session, now, WILL_GRACE_MS));
   else if (will !== undefined && willAt <= now) {
-    storeDueWill(sessions, { client, will }, now, context, callbacks.willIsDue);
+    storeDueWill(sessions, { client, will }, now, context, callbacks);
     context.put(client, { ...rest, due: session.away + session.expiry * 1000 });
   } else if (session.away + session.expiry * 1000 <= now) remove(sessions, client, context, callbacks);
   else if (session.due !== null) sessions.wake(client, Math.max(session.due, now + 1)); // it was woken early
@@ -203,7 +200,7 @@ function connect(
   const isLeftNow = known?.due === null && !isRepeated;
   const { will: lastWill, willAt = isLeftNow ? now + WILL_GRACE_MS : undefined } = known ?? {};
   if (lastWill !== undefined && !isIn && willAt !== undefined && (isOver || willAt <= now))
-    storeDueWill(sessions, { client, will: lastWill }, now, context, callbacks.willIsDue);
+    storeDueWill(sessions, { client, will: lastWill }, now, context, callbacks);
   if (known !== undefined && cleanStart) remove(sessions, client, context, callbacks);
   const isStored = expiry > 0 || left !== undefined;
   if (isStored || isCluster) {

@@ -124,11 +124,11 @@ export class Sessions {
     for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_AT)) yield client;
   }
 
-  /** A key that no row has. */
-  newWillId(now: number): string {
+  /** An acceptable key that no row has. */
+  newWillId(now: number, isAcceptable: (id: string) => boolean): string {
     for (;;) {
       const id = `${WILL_PREFIX}${now}.${++this.#wills}`;
-      if (!this.#rows.has(id)) return id;
+      if (!this.#rows.has(id) && isAcceptable(id)) return id;
     }
   }
 

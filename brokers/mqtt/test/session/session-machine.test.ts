@@ -1,7 +1,10 @@
+import { shardOf } from '@robustmq/broker-common';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
 import { sessionMachine } from '../../src/session/session-machine.ts';
+
+const shardOfKey = (key) => shardOf(Buffer.from(key), 16);
 
 /** Runs the state machine on a shard that keeps every record, with a clock controlled by the test. */
 class Shard {
@@ -16,6 +19,7 @@ class Shard {
     const willIsDue = { answered: (due) => this.wills.push(due), failed: () => {} };
     this.machine = sessionMachine({
       willIsDue,
+      shardOf: shardOfKey,
       ended: { answered: () => {}, failed: () => {} },
       restored: isCluster ? () => {} : undefined,
       afterCleanup: (_, to) => to,
@@ -296,6 +300,16 @@ test('a due will that was not published is handed over after a restart, and publ
   expect(after).toEqual(before);
   const publish = () => shard.machine.handle(shard.state, { type: 'will', id: after.id, message: {} }, 0).publish;
   expect([publish()?.messages.length, publish()]).toEqual([1, undefined]);
+});
+
+test("the key of a due will hashes to its client's shard, where release 015ad3f6 sends the will command", () => {
+  const shard = new Shard();
+  const clients = Array.from({ length: 50 }, (_, at) => `device-${at}`);
+  for (const client of clients) {
+    shard.run(connect({ client, will }));
+    shard.run(connect({ client, connection: 'two', cleanStart: true, expiry: 0 }));
+  }
+  expect(shard.wills.map(({ id }) => shardOfKey(id))).toEqual(clients.map(shardOfKey));
 });
 
 test('the sessions of a deleted user are removed, whether offline, connected or not loaded yet', () => {
