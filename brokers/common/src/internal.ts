@@ -7,7 +7,7 @@ export { type StoredPrincipal, storedPrincipal } from './access/stored-principal
 export { withAuthor } from './delayed/intake-author.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
-export { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd } from './mqtt/bridge.ts';
+export { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd, type OnSkipped } from './mqtt/bridge.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';
 export { ClientSocket } from './net/client-socket.ts';
 export { ConnectionGate } from './net/connection-gate.ts';

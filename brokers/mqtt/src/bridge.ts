@@ -145,7 +145,7 @@ class BridgedPublishing implements PublishPath {
     if (principal === undefined || isDelayed(message)) return undefined;
     let amqp = from && this.#senders.get(from);
     if (amqp === undefined) {
-      amqp = this.#bridge.senderFor(principal);
+      amqp = this.#bridge.senderFor(principal, (name, error) => this.#counts.refused(name, error));
       // the node is still starting, and the bindings are not known yet
       if (amqp === undefined) return this.#bridge.joined.then(() => this.#prepareCopy(message, principal, from));
       if (from !== undefined) this.#senders.set(from, amqp);

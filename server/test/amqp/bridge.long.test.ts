@@ -226,10 +226,34 @@ test('a queue on the topic of an MQTT name gets each message once', () =>
   ));
 
 test.each([
-  ['topic', 'q'],
-  ['topic', 'amq.topic'],
-  ['mqtt-topic', 'a/b'],
-])('a publisher that loses permission for the %s %s stores nothing on either side', (resource, name) =>
+  ['q', ['3', '1', '2', 'will']],
+  ['amq.topic', []],
+])('an MQTT message skips only the queues that need the lost permission for %s', (name, inOther) =>
+  withBridge(async (node, operator) => {
+    await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+    for (const queue of ['q', 'other']) await bound(operator, queue, '#');
+    const subscriber = await mqttOn(node, 's', { filter: 'a/#' });
+    const will = { topic: 'a/b', payload: Buffer.from('will'), qos: 1 };
+    const device = await mqttOn(node, 'd', { user: 'app', ...KEPT, will });
+    const old = await mqttOn(node, 'old', { user: 'app', version: 4 });
+    await publish(device, 'a/b', 'before');
+    await http(node, 'POST v1/rules', { effect: 'deny', user: 'app', operations: ['write'], resource: 'topic', name });
+    expect(await publish(old, 'a/b', '3')).toBe(0);
+    for (const qos of [1, 2]) expect(await publish(device, 'a/b', `${qos}`, { qos })).toBe(0);
+    device.drop();
+    expect(await subscriber.take(5)).toEqual(['before', '3', '1', '2', 'will']);
+    expect(await counts(node, 'amqp')).toEqual([1 + inOther.length, 4]);
+    const channel = await channelOn(node, { user: 'app' });
+    channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
+    expect(await channel.failed).toContain('ACCESS_REFUSED');
+    await send(operator, 'amq.topic', 'a.b', 'after');
+    expect(await subscriber.take(1)).toEqual(['after']);
+    expect(await texts(operator, 'q')).toEqual(['before', 'after']);
+    expect(await texts(operator, 'other')).toEqual(['before', ...inOther, 'after']);
+  }),
+);
+
+test('a publisher that loses permission for the MQTT topic name stores nothing on either side', () =>
   withBridge(async (node, operator) => {
     await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
     await bound(operator, 'q', 'a.b');
@@ -239,7 +263,8 @@ test.each([
     const channel = await channelOn(node, { user: 'app' });
     await publish(device, 'a/b', 'up');
     await send(channel, 'amq.topic', 'a.b', 'down');
-    await http(node, 'POST v1/rules', { effect: 'deny', user: 'app', operations: ['write'], resource, name });
+    const rule = { effect: 'deny', user: 'app', operations: ['write'], resource: 'mqtt-topic', name: 'a/b' };
+    await http(node, 'POST v1/rules', rule);
     for (const qos of [1, 2]) expect(await publish(device, 'a/b', 'denied', { qos })).toBe(NOT_AUTHORIZED);
     channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
     expect(await channel.failed).toContain('ACCESS_REFUSED');
@@ -247,8 +272,7 @@ test.each([
     expect(await publish(await mqttOn(node, 'd', { user: 'app', ...KEPT }), 'a/unbound', 'unbound')).toBe(0);
     expect(await subscriber.take(3)).toEqual(['up', 'down', 'unbound']);
     expect(await texts(operator, 'q')).toEqual(['up', 'down']);
-  }),
-);
+  }));
 
 test('a message beyond a limit of either side is stored on neither', () =>
   withBridge(

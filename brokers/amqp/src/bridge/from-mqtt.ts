@@ -1,5 +1,11 @@
 import type { Message as MqttMessage } from '@robustmq/broker-common';
-import { type AmqpSender, type Bridge, type BridgeCopy, TurnBudget } from '@robustmq/broker-common/internal';
+import {
+  type AmqpSender,
+  type Bridge,
+  type BridgeCopy,
+  type OnSkipped,
+  TurnBudget,
+} from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
@@ -18,15 +24,26 @@ import { toAmqp } from './convert.ts';
 /** Bytes reserved in a content header frame for all properties except the headers. */
 const PROPERTY_BYTES = 1024;
 
-/** Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. */
+/**
+ * Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. Forbidden queues
+ * are skipped. Refusing the message would let any binding discard it, since MQTT 3 acknowledges a forbidden message.
+ */
 export class FromMqtt implements AmqpSender {
   readonly #settings: AmqpSettings;
   readonly #bridge: Bridge;
   readonly #client: ClientContext;
   readonly #budget: TurnBudget;
+  readonly #onSkipped: OnSkipped;
   #publishing: Publishing | undefined;
 
-  constructor(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge, principal: Principal) {
+  constructor(
+    ctx: BrokerContext<AmqpSettings>,
+    topology: Topology,
+    bridge: Bridge,
+    principal: Principal,
+    onSkipped: OnSkipped,
+  ) {
+    this.#onSkipped = onSkipped;
     this.#settings = ctx.config;
     this.#bridge = bridge;
     this.#client = new ClientContext(ctx, topology, bridge.virtualHost, principal, principal.name);
@@ -39,28 +56,31 @@ export class FromMqtt implements AmqpSender {
     const host = topology.catalog.host(vhost);
     const exchange = host?.exchanges.get(message.exchange);
     if (host === undefined || exchange === undefined) return undefined;
-    const found = this.#budget.run(route(topology.catalog, host, exchange, message, mayWrite));
-    if (!(found instanceof Promise) && found.queues.length === 0 && found.forbidden === undefined) return undefined;
-    return this.#copyOf(message, found, given.topic).catch((error: unknown) => Promise.reject(toStorageError(error)));
+    const skipped = new Set<KnownQueue>();
+    const found = this.#budget.run(route(topology.catalog, host, exchange, message, mayWrite, skipped));
+    if (!(found instanceof Promise) && found.queues.length === 0 && skipped.size === 0) return undefined;
+    return this.#copyOf(message, found, skipped, given.topic).catch((error: unknown) =>
+      Promise.reject(toStorageError(error)),
+    );
   }
 
   async #copyOf(
     message: Message,
     found: Destinations | Promise<Destinations>,
+    skipped: ReadonlySet<KnownQueue>,
     name: string,
   ): Promise<BridgeCopy | undefined> {
-    const client = this.#client;
-    const { queues: routed, forbidden } = await found;
-    if (forbidden !== undefined) {
-      // records the denial in the audit log
-      client.allow('write', 'queue', forbidden.name, forbidden.resource);
-      throw client.refusal('queue', forbidden.name);
-    }
-    const queues = withoutQueueOn(this.#bridge.mqtt.topicOf(name), routed);
+    const { queues: routed } = await found;
+    const topic = this.#bridge.mqtt.topicOf(name);
+    const queues = withoutQueueOn(topic, routed);
+    if (queues.length > 0 && message.exchange !== '' && !this.#authorize(name, 'exchange', message.exchange))
+      return undefined;
+    // an exclusive queue can be forbidden through one exchange and permitted through another
+    const forbidden = withoutQueueOn(topic, [...skipped]).find((queue) => !queues.includes(queue));
+    if (forbidden !== undefined) this.#authorize(name, 'queue', forbidden.name);
     if (queues.length === 0) return undefined;
-    if (message.exchange !== '') client.allow('write', 'exchange', message.exchange);
     checkSize(message, this.#settings);
-    this.#publishing ??= new Publishing(client);
+    this.#publishing ??= new Publishing(this.#client);
     const enqueue = await this.#publishing.prepare(message, queues);
     return {
       store: (done) =>
@@ -69,6 +89,17 @@ export class FromMqtt implements AmqpSender {
             done(outcome === 'stored' || outcome === 'unroutable' ? undefined : toStorageError(outcome)),
         }),
     };
+  }
+
+  /** A denial is written to the audit log and reported to the bridge. */
+  #authorize(topicName: string, kind: 'exchange' | 'queue', name: string): boolean {
+    try {
+      this.#client.allow('write', kind, name);
+      return true;
+    } catch (error) {
+      this.#onSkipped(topicName, toStorageError(error));
+      return false;
+    }
   }
 }
 

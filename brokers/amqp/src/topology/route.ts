@@ -22,7 +22,7 @@ type MayWrite = (resource: Resource) => boolean;
 
 /**
  * The queues that a message reaches from `first`. Each exchange is visited once, so bindings and alternate exchanges
- * may form cycles.
+ * may form cycles. A forbidden queue refuses the whole message, unless `skipped` is given to collect such queues.
  */
 export function* route(
   catalog: Catalog,
@@ -30,13 +30,16 @@ export function* route(
   first: KnownExchange,
   message: Message,
   mayWrite: MayWrite,
+  skipped?: Set<KnownQueue>,
 ): Steps<Destinations> {
   const { headers = NO_FIELDS } = message.properties;
   const keys = keysOf(message.routingKey, headers);
   if (first.name === '' && keys.length === 1) {
     const queue = host.queues.get(message.routingKey);
     if (queue === undefined) return { queues: [] };
-    return mayEnter(queue, first, mayWrite) ? { queues: [queue] } : { queues: [], forbidden: queue };
+    if (mayEnter(queue, first, mayWrite)) return { queues: [queue] };
+    skipped?.add(queue);
+    return skipped === undefined ? { queues: [], forbidden: queue } : { queues: [] };
   }
   const queues = new Set<KnownQueue>();
   // a Set iterator also visits elements added during iteration
@@ -55,7 +58,8 @@ export function* route(
       isRouted = true;
       if (destination.kind === 'exchange') exchanges.add(destination);
       else if (queues.has(destination) || mayEnter(destination, exchange, mayWrite)) queues.add(destination);
-      else return { queues: [], forbidden: destination };
+      else if (skipped === undefined) return { queues: [], forbidden: destination };
+      else skipped.add(destination);
     }
     const alternate = isRouted || exchange.alternate === undefined ? undefined : host.exchanges.get(exchange.alternate);
     if (alternate !== undefined) exchanges.add(alternate);

@@ -18,9 +18,14 @@ export interface MqttEnd {
 
 /** The route of one MQTT publisher into AMQP queues. */
 export interface AmqpSender {
-  /** Undefined if the message reaches no queue. Rejects as {@link MqttEnd.prepare} does. */
+  /** Undefined if the message reaches no permitted queue. Rejects with a StorageError. */
   prepare(message: Message): Promise<BridgeCopy | undefined> | undefined;
 }
+
+/** Called once for a message that skips queues because its publisher lacks a permission. */
+export type OnSkipped = (name: string, error: StorageError) => void;
+
+type OpenSender = (principal: Principal, onSkipped: OnSkipped) => AmqpSender;
 
 const bridges: WeakMap<StorageAdapter, Bridge> = new WeakMap();
 
@@ -33,7 +38,7 @@ export class Bridge {
   readonly mqtt: MqttEnd;
   /** Resolves when the AMQP broker has joined. */
   readonly joined: Promise<void>;
-  #openSender: ((principal: Principal) => AmqpSender) | undefined;
+  #openSender: OpenSender | undefined;
   #onJoined: (() => void) | undefined;
 
   private constructor(virtualHost: string, mqtt: MqttEnd) {
@@ -53,13 +58,13 @@ export class Bridge {
     return bridges.get(storage);
   }
 
-  join(openSender: (principal: Principal) => AmqpSender): void {
+  join(openSender: OpenSender): void {
     this.#openSender = openSender;
     this.#onJoined?.();
   }
 
   /** Undefined until the AMQP broker has joined. */
-  senderFor(principal: Principal): AmqpSender | undefined {
-    return this.#openSender?.(principal);
+  senderFor(principal: Principal, onSkipped: OnSkipped): AmqpSender | undefined {
+    return this.#openSender?.(principal, onSkipped);
   }
 }
