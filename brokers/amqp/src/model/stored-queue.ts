@@ -38,6 +38,11 @@ export interface QueueStore {
   open(queue: QueueIdentity): StoredQueue;
   /** Removes its messages. Idempotent. */
   destroy(queue: QueueIdentity): Promise<void>;
+  /**
+   * Releases the topics that deleted queues still claim. `readQueueIds` must include every queue whose declaration
+   * began before it was called, unless the queue is deleted.
+   */
+  releaseAbandoned(readQueueIds: () => Promise<ReadonlySet<string>>): Promise<void>;
   close(): Promise<void>;
 }
 

@@ -32,6 +32,8 @@ export interface QueueServices
 export interface QueueSpec {
   readonly identity: QueueIdentity;
   readonly rules: QueueRules;
+  /** The name of the broker whose topology has the queue. A node can run several AMQP brokers. */
+  readonly broker?: string;
 }
 
 export interface Backing {

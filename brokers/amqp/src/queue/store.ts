@@ -4,7 +4,8 @@ import { type BrokerContext, MemoryShare } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import type { AmqpSettings } from '../settings.ts';
-import type { QueueServices } from './backing.ts';
+import { releaseAbandonedClaims } from './abandoned-claims.ts';
+import type { QueueServices, QueueSpec } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { LateClaims } from './late-claims.ts';
 import { LostMessageCounters } from './losses.ts';
@@ -27,6 +28,7 @@ export function openQueueStore(ctx: BrokerContext<StoreSettings>, surroundings: 
 
 class Store implements QueueStore {
   readonly #shared: QueueServices;
+  readonly #broker: string;
   /** Handles by queue id, and by topic name. */
   readonly #handles = new Map<string, QueueHandle>();
   readonly #byTopic = new Map<string, QueueHandle>();
@@ -36,6 +38,7 @@ class Store implements QueueStore {
 
   constructor(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks) {
     const { config, metrics } = ctx;
+    this.#broker = ctx.instance;
     const queueMemory = new MemoryShare('amqp-queues', config.maxQueueMemoryBytes);
     this.#shared = {
       ...ctx,
@@ -86,14 +89,14 @@ class Store implements QueueStore {
 
   async create(identity: QueueIdentity): Promise<void> {
     if (identity.node !== undefined) return;
-    await this.#withRetries(() => createTopic(this.#shared, { identity, rules: rulesOf(identity) }));
+    await this.#withRetries(() => createTopic(this.#shared, this.#specOf(identity)));
   }
 
   open(identity: QueueIdentity): StoredQueue {
     const { id } = identity;
     const known = this.#handles.get(id);
     if (known !== undefined) return known;
-    const handle: QueueHandle = new QueueHandle(this.#shared, { identity, rules: rulesOf(identity) }, (stopped) => {
+    const handle: QueueHandle = new QueueHandle(this.#shared, this.#specOf(identity), (stopped) => {
       this.#handles.delete(id);
       if (this.#byTopic.get(handle.topicName) === handle) this.#byTopic.delete(handle.topicName);
       this.#stopping.set(id, stopped);
@@ -113,6 +116,10 @@ class Store implements QueueStore {
       await this.#withRetries(() => progressOf(this.#shared, identity).delete());
   }
 
+  releaseAbandoned(readQueueIds: () => Promise<ReadonlySet<string>>): Promise<void> {
+    return releaseAbandonedClaims(this.#shared, this.#broker, readQueueIds);
+  }
+
   async close(): Promise<void> {
     if (this.#abort.signal.aborted) return;
     this.#abort.abort();
@@ -121,6 +128,10 @@ class Store implements QueueStore {
     await Promise.all(this.#stopping.values());
     await this.#shared.publisher.drain();
     await this.#shared.queues.release();
+  }
+
+  #specOf(identity: QueueIdentity): QueueSpec {
+    return { identity, rules: rulesOf(identity), broker: this.#broker };
   }
 
   async #watch(): Promise<void> {

@@ -15,9 +15,12 @@ const LARGE_MESSAGES = 'robust.large-messages';
 const MAX_PRIORITY = 'amqp.max-priority';
 /** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
 const SUSPENDED = 'amqp.suspended-retention';
+/** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
+const BROKER = 'amqp.broker';
 const LIMITS = ['ms', 'bytes'] as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
+type Retention = NonNullable<TopicOverrides['retention']>;
 
 /** Whether the topic was created for this queue. Otherwise it existed before, and outlives the queue. */
 export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
@@ -39,7 +42,7 @@ export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules
 }
 
 /** `isNew`: the queue is being declared. Queues from earlier releases keep accepting records in any shard. */
-export function claimOf({ identity, rules }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
+export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
   const isStream = rules.type === 'stream';
   const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
   const checksPriority = isNew && rules.maxPriority > 0;
@@ -47,7 +50,7 @@ export function claimOf({ identity, rules }: QueueSpec, isNew: boolean, isOwnTop
     ...holdAnnotations({ id: identity.id, name, ...(isStream && { retention: retentionOf(rules) }) }),
     [GUARDED]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
     [MAX_PRIORITY]: checksPriority ? String(rules.maxPriority) : null,
-    ...(isOwnTopic && { [LARGE_MESSAGES]: 'true' }),
+    ...(isOwnTopic ? { [LARGE_MESSAGES]: 'true' } : { [BROKER]: broker ?? null }),
   };
 }
 
@@ -73,8 +76,24 @@ export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSp
 export async function release(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<void> {
   const retention = suspendedRetention(topic, spec);
   if (!isClaimedBy(topic, spec.identity) && Object.keys(retention).length === 0) return;
-  const annotations = { ...holdAnnotations(undefined), [GUARDED]: null, [MAX_PRIORITY]: null, [SUSPENDED]: null };
-  await storage.alterTopic(topic.name, { retention, annotations });
+  await removeClaim(storage, topic, retention);
+}
+
+/** The id of this broker's queue that claims the topic, unless the topic was created for that queue. */
+export function claimantOf(topic: Topic, broker: string): string | undefined {
+  return topic.annotations?.[BROKER] === broker ? holdOn(topic)?.id : undefined;
+}
+
+/** For a queue whose declaration is no longer known. Does nothing if the queue has no claim on the topic. */
+export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, queueId: string): Promise<void> {
+  const hold = holdOn(topic);
+  if (hold?.id !== queueId) return;
+  await removeClaim(storage, topic, retentionToRestore(topic, queueId, hold.retention ?? { ms: -1, bytes: -1 }));
+}
+
+async function removeClaim(storage: StorageAdapter, topic: Topic, retention: Retention): Promise<void> {
+  const annotations = { [GUARDED]: null, [MAX_PRIORITY]: null, [SUSPENDED]: null, [BROKER]: null };
+  await storage.alterTopic(topic.name, { retention, annotations: { ...holdAnnotations(undefined), ...annotations } });
 }
 
 /** Lets the topic's settings apply below `floors`. Writes to Meta only if they would remove something. */
@@ -108,11 +127,14 @@ function removesEarly({ cleanup, retention, messageTtlMs = -1 }: TopicSettings, 
   return isShorter || cleanup !== 'delete' || messageTtlMs >= 0;
 }
 
-/** The retention limits to restore. A limit that an operator has changed since is left alone. */
-function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): NonNullable<TopicOverrides['retention']> {
+function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): Retention {
+  return retentionToRestore(topic, identity.id, retentionOf(rules));
+}
+
+/** A limit that an operator has changed since the queue replaced it is left alone. */
+function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings['retention']): Retention {
   const suspended = JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null');
-  if (suspended?.queue !== identity.id) return {};
-  const needed = retentionOf(rules);
+  if (suspended?.queue !== queueId) return {};
   const untouched = LIMITS.filter((limit) =>
     [needed[limit], suspended[limit]].includes(topic.settings.retention[limit]),
   );

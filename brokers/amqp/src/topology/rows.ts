@@ -4,6 +4,7 @@ import {
   META_LIMITS,
   type Meta,
   type MetaGuard,
+  Pace,
   RetryingMeta,
   rowCodec,
   StorageError,
@@ -84,6 +85,15 @@ export class TopologyRows {
 
   *entries(): IterableIterator<[string, Entry]> {
     for (const [key, row] of this.#rows?.entries() ?? []) if (row.kind !== 'head') yield [key, row];
+  }
+
+  /** Catches up first, and includes unfinished queues. @throws META_UNAVAILABLE, also when closed */
+  async readQueueIds(): Promise<ReadonlySet<string>> {
+    if (!(await this.#head.catchUp())) throw timedOut();
+    const ids = new Set<string>();
+    await new Pace(this.#world.clock).map(this.entries(), ([, row]) => row.kind === 'queue' && ids.add(row.id));
+    if (this.#head.isClosed) throw timedOut();
+    return ids;
   }
 
   /**

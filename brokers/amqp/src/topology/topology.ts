@@ -267,7 +267,7 @@ export class Topology {
     if (binding !== undefined) await this.#drop([binding]);
   }
 
-  /** Finishes operations that a crash interrupted. */
+  /** Finishes operations that a crash interrupted, or that an earlier release left incomplete. */
   async repair(): Promise<void> {
     await this.catchUp();
     const pace = new Pace(this.#ctx.clock);
@@ -280,6 +280,7 @@ export class Topology {
       ([key, row]) => row.kind === 'queue' && row.unfinished && unfinished.push(key),
     );
     await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#finish(key))));
+    await this.store.releaseAbandoned(() => this.#rows.readQueueIds());
   }
 
   /** Creates or deletes the topic of a queue whose row is marked unfinished, then records the completion in Meta. */

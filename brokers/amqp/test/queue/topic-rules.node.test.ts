@@ -109,6 +109,30 @@ test('the topic of a length-limited queue rejects appends until AMQP has started
   expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
 });
 
+test("the claim of a deleted queue is released, but not that of a new queue or another broker's queue", async () => {
+  const { storage } = await site();
+  const [own, other] = ['own', 'other'].map((instance) => storeOn({ storage, node: { id: 1 }, instance }));
+  const before = await storage.createTopic('gone');
+  for (const name of ['kept', 'foreign', 'new', 'again']) await storage.createTopic(name);
+  const { queue } = await own.declare('gone', { ...REJECT, 'x-max-length': 1 });
+  await own.declare('kept');
+  await other.declare('foreign');
+  // this is all that happens on an upgraded node when release 015ad3f6 deletes a queue
+  queue.close();
+  (await own.declare('again')).queue.close();
+  const shard = storage.shard(before, 0);
+  expect(await codeOf(shard.append(batchOf('ab')))).toBe('NODE_DOWN');
+  await own.store.releaseAbandoned(async () => {
+    await own.declare('new');
+    await own.declare('again', {}, { id: 'second' });
+    return new Set(['kept']);
+  });
+  expect(storage.topic('gone')).toEqual(before);
+  expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
+  const holders = ['kept', 'foreign', 'new', 'again'].map((name) => holdOn(storage.topic(name))?.id);
+  expect(holders).toEqual(['kept', 'foreign', 'new', 'second']);
+});
+
 test('a record is accepted only by the shard for its priority', async () => {
   const { declare, storage } = await site();
   const q = await declare('q', { 'x-max-priority': 2 });

@@ -17,6 +17,9 @@ async function open(meta, topics, step = (write) => write()) {
     create: ({ id }) => step(async () => topics.add(id)),
     destroy: ({ id }) => step(async () => topics.delete(id)),
     open: () => ({ counts: async () => ({ messages: 0, consumers: 0 }), close: () => {} }),
+    releaseAbandoned: async (readQueueIds) => {
+      store.queueIds = await readQueueIds();
+    },
     close: async () => {},
   };
   const ctx = {
@@ -79,6 +82,16 @@ test('after a crash at any write, a restart leaves either the complete queue or 
     'binding,exchange,queue',
     ...Array(4).fill('exchange'),
   ]);
+});
+
+test('a repair tells the store which queues exist', async () => {
+  const { hosts, session } = await open(new MemoryMeta(), new Set());
+  for (const name of ['kept', 'deleted']) await session.declareQueue({ ...QUEUE, name });
+  await session.deleteQueue('deleted', {});
+  const { topology } = hosts;
+  await topology.repair();
+  expect([...topology.store.queueIds]).toEqual([topology.catalog.host('/').queues.get('kept').id]);
+  await hosts.close();
 });
 
 test('a queue whose topic cannot be created releases its name', async () => {
