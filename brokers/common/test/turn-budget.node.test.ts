@@ -33,3 +33,17 @@ test('connections that have spent their budget all continue in the next turn', a
   expect(continued).toBe(1000);
   expect(budgets[0].betweenRequests()).toBeUndefined();
 });
+
+test('the free steps of a turn never wait, although other work has spent the budget', async () => {
+  let now = 0;
+  const budget = new TurnBudget({ monotonic: () => now });
+  for (let turn = 0; turn < 2; turn++) {
+    expect(budget.step(3)).toBeUndefined();
+    now += 10;
+    expect([budget.step(3), budget.step(3)]).toEqual([undefined, undefined]);
+    const wait = budget.step(3);
+    expect(wait).toBeInstanceOf(Promise);
+    await wait;
+    await nextTurn();
+  }
+});

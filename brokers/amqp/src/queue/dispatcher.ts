@@ -12,11 +12,8 @@ import type { Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
-/**
- * Messages handled between two checks of the time budget. A queue with fewer never waits for busy ones, and deliveries
- * share socket writes even when the budget is spent.
- */
-const STEPS_PER_SLICE = 32;
+/** Messages that all queues together handle in one event loop turn before they check their time budget. */
+const FREE_STEPS = 1024;
 /**
  * If a consumer is already waiting, a message that expired on its way through the log is still delivered, up to this
  * long after its expiry.
@@ -195,8 +192,9 @@ export class QueueDispatcher {
     const { backing } = this;
     const now = this.#shared.clock.wall();
     for (let steps = 1; !this.#isStopped && this.#paused === undefined && this.#step(now); steps++)
-      if (steps % STEPS_PER_SLICE === 0)
-        this.#paused = this.#shared.budget.turn()?.then(() => {
+      // a queue with a single message to deliver never waits for busy ones
+      if (steps > 1)
+        this.#paused = this.#shared.budget.step(FREE_STEPS)?.then(() => {
           this.#paused = undefined;
           this.work();
         });

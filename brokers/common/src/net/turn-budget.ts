@@ -15,6 +15,7 @@ const started = new Map<TurnBudget, number>();
  */
 export class TurnBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
+  #steps = 0;
 
   constructor(clock: Pick<Clock, 'monotonic'>) {
     this.#clock = clock;
@@ -54,6 +55,15 @@ export class TurnBudget {
     }
   }
 
+  /**
+   * Like {@link turn}, but the first `freeSteps` calls in a turn never wait. The budget also runs during other work, so
+   * on a busy node a job of cheap steps would otherwise be cut into tiny pieces.
+   */
+  step(freeSteps: number): Promise<void> | undefined {
+    if (!started.has(this)) this.#start();
+    return ++this.#steps > freeSteps ? this.turn() : undefined;
+  }
+
   #isSpent(): boolean {
     const since = started.get(this);
     if (since === undefined) this.#start();
@@ -62,6 +72,7 @@ export class TurnBudget {
 
   #start(): void {
     if (started.size === 0) setImmediate(() => started.clear());
+    this.#steps = 0;
     started.set(this, this.#clock.monotonic());
   }
 }
