@@ -1,7 +1,9 @@
 /** A queue's rules hold for every protocol, for delayed messages, and through kill -9 and a failover. */
+
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeBatch } from '@robustmq/core';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
@@ -207,3 +209,18 @@ async function expectTurns(channel, got) {
   };
   await expect.poll(step, { ...SOON, interval: 5 }).toBeGreaterThanOrEqual(20);
 }
+
+test('a dead letter that a full queue refuses is not delivered to it later', () =>
+  withNode({ sets }, async (node) => {
+    const channel = await channelOn(node);
+    await channel.assertQueue('target', { arguments: { 'x-max-length-bytes': 7, 'x-overflow': 'reject-publish' } });
+    await channel.assertQueue('source', { maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: 'target' });
+    for (const body of ['aaaa', 'bbbb', 'cccc', 'dddd']) channel.sendToQueue('source', Buffer.from(body));
+    await channel.waitForConfirms();
+    // a passive declaration waits for the queue's dead letters
+    await channel.checkQueue('source');
+    expect(await texts(channel, 'target')).toEqual(['aaaa']);
+    // longer than the delay before a failed dead letter is retried
+    await sleep(1500);
+    expect(await texts(channel, 'target')).toEqual([]);
+  }));

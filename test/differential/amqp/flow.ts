@@ -55,6 +55,10 @@ export class Flow {
   settle(client: number, deliveries: readonly Delivery[], outcome: Outcome, action: string): void {
     const channel = this.state.channels[client];
     const wasFull = this.#isChannelFull(client);
+    // RabbitMQ may use the channel's new credit for a waiting message before the requeued or rejected one has moved
+    const isMoving = ({ queue }: Delivery): boolean => outcome === 'requeue' || queue.deadLetterExchange !== undefined;
+    if (wasFull && outcome !== 'ack' && deliveries.some(isMoving))
+      need(queuesOf(this.state, client).every(({ ready }) => ready.length === 0));
     channel.held = channel.held.filter((each) => !deliveries.includes(each));
     const queues = new Set(deliveries.map(({ queue }) => queue).filter((queue) => this.#exists(queue)));
     for (const { queue, message } of deliveries.filter(({ queue }) => queues.has(queue)))
@@ -67,6 +71,8 @@ export class Flow {
       need(parts.size === 1 || (!hasLetters && queue.consumers.length <= (outcome === 'requeue' ? 0 : 1)));
       // it sorts the dead letters of one nack by priority
       need(!(hasLetters && queue.maxPriority && outcome === 'reject' && deliveries.length > 1));
+      // a dead letter that returns to its priority queue may or may not overtake the next delivery
+      need(!(hasLetters && queue.maxPriority && queue.consumers.length > 0 && queue.ready.length > 0));
     }
     // RabbitMQ drops the head before it offers requeued messages to consumers
     for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));

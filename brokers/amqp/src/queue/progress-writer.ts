@@ -6,7 +6,7 @@
 import type { DispatchedQueue, Forwarded, QueueAdvance } from '@robustmq/broker-common';
 import type { Steps } from '@robustmq/broker-common/internal';
 import { validateRecord } from '@robustmq/broker-common/internal';
-import { StorageError, sleep, type Timer } from '@robustmq/core';
+import { RobustError, StorageError, sleep, type Timer } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
@@ -44,6 +44,7 @@ interface PendingDeadLetter {
   /** Monotonic ms. */
   notBefore: number;
   wasRefused: boolean;
+  foundTargetFull?: boolean;
 }
 
 /**
@@ -237,11 +238,14 @@ export class ProgressWriter {
     if (own.length === 0) return;
     const messages = own.map(([{ offset }, , letters]) => ({ offset, letters }));
     const { ended, error } = await this.#progress.forward(line.shard, messages);
-    if (error !== undefined) this.#failed(error);
+    const isFull = error instanceof RobustError && error.code === 'QUEUE_FULL';
+    if (error !== undefined && !isFull) this.#failed(error);
     const isEnded = new Set(ended);
     for (const [item, letter] of own) {
       const dying = this.#pendingDeadLetters.get(item);
       if (isEnded.has(item.offset)) await budget.run(this.#finishDeadLetter(item, letter));
+      // the target filled up after it was counted: the next write counts it again, and applies its `x-overflow`
+      else if (dying !== undefined && isFull && !dying.foundTargetFull) dying.foundTargetFull = true;
       else if (dying !== undefined) dying.notBefore = clock.monotonic() + retryDelayMs(this.#pendingDeadLetters.size);
     }
   }
