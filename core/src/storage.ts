@@ -1,5 +1,7 @@
 import type {
   AlterTopicOptions,
+  AppendGuard,
+  AppendRoom,
   ClusterNode,
   CreateTopicOptions,
   InternalTopic,
@@ -14,7 +16,6 @@ import type {
   TopicOverrides,
   TopicReplication,
 } from './adapter.ts';
-import type { AppendGuard, AppendRoom } from './append-guard.ts';
 import { Manifests } from './archive/manifests.ts';
 import { type ArchiveStatus, archiveStatusOf } from './archive/status.ts';
 import { Pace } from './async/pace.ts';

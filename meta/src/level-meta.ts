@@ -34,7 +34,7 @@ import { Backoff } from '@robustmq/core/internal';
 import { Level } from 'level';
 import { causeOf, isDamage, openError } from './level-errors.ts';
 import { type Database, LevelRows } from './level-rows.ts';
-import type { MetaMember } from './raft/options.ts';
+import type { MetaMember } from './meta-member.ts';
 
 /** Maximum mutations and bytes per batch. A single mutation may exceed the byte limit. */
 const MAX_GROUP = 256;

@@ -2,8 +2,9 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { hasRole, type Random } from '@robustmq/core';
 import type { LevelMeta } from './level-meta.ts';
+import type { MetaMember } from './meta-member.ts';
 import type { FormerClusterOptions } from './raft/former-cluster.ts';
-import type { Beginning, MetaMember, RaftMetaOptions } from './raft/options.ts';
+import type { Beginning, RaftMetaOptions } from './raft/options.ts';
 import type { Recovery } from './raft/recover.ts';
 
 export type { Beginning, MetaMember, RaftMetaOptions, Recovery };

@@ -1,6 +1,7 @@
 import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
-import { OneFileEngine, type Segment } from '../one-file/one-file-engine.ts';
+import { OneFileEngine } from '../one-file/one-file-engine.ts';
+import type { Segment } from '../one-file/one-file-segment.ts';
 import { OneFileWriter } from '../one-file/one-file-writer.ts';
 
 class BrokenWriter extends OneFileWriter {

@@ -13,25 +13,8 @@ import {
 } from '@robustmq/core';
 import type { Frame, OneFileLog, Step } from './one-file-log.ts';
 import { OneFileReader } from './one-file-reader.ts';
+import type { Entry, Segment } from './one-file-segment.ts';
 import { OneFileWriter } from './one-file-writer.ts';
-
-/**
- * One batch's offsets, file position, size and largest timestamp. It is a tuple of numbers because it is stored in
- * frames.
- */
-export type Entry = readonly [base: number, next: number, position: number, bytes: number, maxTimestamp: number];
-
-export interface Segment {
-  readonly id: string;
-  readonly base: number;
-  readonly state: Uint8Array;
-  readonly entries: Entry[];
-  epoch: number;
-  end: number;
-  sealed: boolean;
-  gone: boolean;
-  readonly taken: ({ readonly uid: string } & IngestResult) | undefined;
-}
 
 /**
  * A minimal correct engine, used as the base for mutants. All data is in one append-only file and the index is in

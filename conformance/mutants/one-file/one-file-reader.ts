@@ -1,6 +1,6 @@
 import { type SegmentOffsets, type SegmentRead, type SegmentReader, StorageError } from '@robustmq/core';
-import type { Segment } from './one-file-engine.ts';
 import type { OneFileLog } from './one-file-log.ts';
+import type { Segment } from './one-file-segment.ts';
 
 export class OneFileReader implements SegmentReader {
   protected readonly segment: Segment;

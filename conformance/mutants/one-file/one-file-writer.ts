@@ -1,13 +1,18 @@
 import { isStorageError, readHeader, type SegmentOffsets, type SegmentWriter, StorageError } from '@robustmq/core';
-import type { OneFileEngine, Segment } from './one-file-engine.ts';
-import type { OneFileLog } from './one-file-log.ts';
+import type { OneFileLog, Step } from './one-file-log.ts';
 import { OneFileReader } from './one-file-reader.ts';
+import type { Segment } from './one-file-segment.ts';
+
+/** The part of the engine that a writer uses. */
+export interface StepWriter {
+  write(step: Step, ...payload: readonly Uint8Array[]): Promise<number>;
+}
 
 export const MAX_BATCH_BYTES: number = 1024 * 1024;
 const WINDOW_BYTES = 4 * MAX_BATCH_BYTES;
 
 export class OneFileWriter extends OneFileReader implements SegmentWriter {
-  protected readonly engine: OneFileEngine;
+  protected readonly engine: StepWriter;
   /** One past the last dispatched offset. */
   protected dispatched: number;
   protected failure: StorageError | undefined;
@@ -16,7 +21,7 @@ export class OneFileWriter extends OneFileReader implements SegmentWriter {
   #inFlight: Promise<unknown> = Promise.resolve();
   #waiting: (() => void)[] = [];
 
-  constructor(segment: Segment, engine: OneFileEngine, log: OneFileLog) {
+  constructor(segment: Segment, engine: StepWriter, log: OneFileLog) {
     super(segment, log);
     this.engine = engine;
     this.dispatched = segment.end;

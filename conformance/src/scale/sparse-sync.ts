@@ -4,7 +4,7 @@ import { partsToWrite } from './holes.ts';
 
 /** The worker's half of {@link sparseFileSystem}. */
 export async function createSyncFileSystem({ module, options }: FileSystem['worker']): Promise<SyncFileSystem> {
-  const { createSyncFileSystem: create }: typeof import('./sparse-sync.ts') = await import(module);
+  const { createSyncFileSystem: create }: { createSyncFileSystem: typeof createSyncFileSystem } = await import(module);
   const under = await create(options as FileSystem['worker']); // the wrapped file system's own options
   return {
     ...under,

@@ -1,6 +1,7 @@
 import type { EngineDefinition, SegmentWriter } from '@robustmq/core';
 import { oneFile } from '../../mutants/one-file/one-file.ts';
-import { OneFileEngine, type Segment } from '../../mutants/one-file/one-file-engine.ts';
+import { OneFileEngine } from '../../mutants/one-file/one-file-engine.ts';
+import type { Segment } from '../../mutants/one-file/one-file-segment.ts';
 import { OneFileWriter } from '../../mutants/one-file/one-file-writer.ts';
 
 /** An engine whose recovery returns an end offset but lets the former writer keep appending after it. */

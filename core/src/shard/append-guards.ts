@@ -1,5 +1,4 @@
-import type { Topic } from '../adapter.ts';
-import type { AppendGuard } from '../append-guard.ts';
+import type { AppendGuard, Topic } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
 
 const GUARDED = 'robust.guarded';

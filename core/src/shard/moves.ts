@@ -11,7 +11,7 @@ import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';
 import { Backoffs } from './backoffs.ts';
 import type { SegmentRow } from './chain.ts';
 import { asStorageError } from './failure.ts';
-import type { ShardLog } from './log.ts';
+import type { LogView } from './log-view.ts';
 import { heldFrom } from './retention.ts';
 import { type RewriteOptions, rewrite } from './rewrite.ts';
 import { keptUntil, nextMove } from './tiering.ts';
@@ -37,11 +37,11 @@ export interface MoveFailure {
 export class Moves {
   moving: Moving | undefined;
   failure: MoveFailure | undefined;
-  readonly #log: ShardLog;
+  readonly #log: LogView;
   /** Backoffs for unreadable segments and unwritable instances. */
   readonly #backoffs = new Backoffs();
 
-  constructor(log: ShardLog) {
+  constructor(log: LogView) {
     this.#log = log;
   }
 
@@ -123,7 +123,7 @@ export class Moves {
  * without parsing records. In a compacted topic, expired records are left to compaction, which knows about older
  * values.
  */
-function withoutExpired(log: ShardLog, rows: readonly SegmentRow[]): Pick<RewriteOptions, 'transform'> {
+function withoutExpired(log: LogView, rows: readonly SegmentRow[]): Pick<RewriteOptions, 'transform'> {
   const { settings } = log.topic;
   const last = rows.at(-1);
   if ((settings.messageTtlMs ?? -1) < 0 || settings.cleanup !== 'delete' || last === undefined) return {};

@@ -1,12 +1,12 @@
 import type { SegmentRow } from './chain.ts';
-import type { ShardLog } from './log.ts';
+import type { LogView } from './log-view.ts';
 
 /**
  * Turns a sealed segment into an offset gap: its row becomes LOST and its offsets are never reused. The caller deletes
  * the data from the engine.
  * @returns false if the row has been replaced in the meantime
  */
-export async function leaveOffsetGap(log: ShardLog, row: SegmentRow): Promise<boolean> {
+export async function leaveOffsetGap(log: LogView, row: SegmentRow): Promise<boolean> {
   const lost: SegmentRow = { ...row, state: 'LOST' };
   const changed = await log.change(() => (log.rows.includes(row) ? { puts: [lost] } : undefined));
   if (!changed) return false;

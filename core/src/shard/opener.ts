@@ -5,8 +5,8 @@ import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';
 import { asStorageError } from './failure.ts';
-import type { ShardLog } from './log.ts';
-import type { LogParts, LogState } from './phase.ts';
+import type { LogParts, PhaseHost } from './log-parts.ts';
+import type { LogState } from './phase.ts';
 import { needsRecovery, takeOver } from './take-over.ts';
 
 const FIRST_RETRY_MS = 50;
@@ -14,7 +14,7 @@ const MAX_OPEN_RETRY_MS = 30_000;
 
 /** Loads a shard's chain, and takes the shard over when something must be sealed or appended. */
 export class Opener {
-  readonly #log: ShardLog;
+  readonly #log: PhaseHost;
   readonly #state: LogState;
   readonly #chain: ChainRows;
   readonly #dispatcher: Dispatcher;

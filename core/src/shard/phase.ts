@@ -7,19 +7,8 @@
  *     any -> stopped
  */
 import { Condition } from '../async/condition.ts';
-import type { ChainRows } from './chain-rows.ts';
-import type { Dispatcher } from './dispatcher.ts';
-import type { ShardLog } from './log.ts';
 
 export type Phase = 'new' | 'loading' | 'idle' | 'acquiring' | 'ready' | 'rolling' | 'recovering' | 'stopped';
-
-/** The internals that a log shares only with the classes that drive its phases. */
-export interface LogParts {
-  readonly log: ShardLog;
-  readonly state: LogState;
-  readonly chain: ChainRows;
-  readonly dispatcher: Dispatcher;
-}
 
 export class LogState {
   #phase: Phase = 'new';

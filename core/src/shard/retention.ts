@@ -6,7 +6,7 @@ import { StorageError } from '../errors.ts';
 import { ShardState } from '../fold/shard-state.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import type { SegmentRow } from './chain.ts';
-import type { ShardLog } from './log.ts';
+import type { LogView } from './log-view.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 
 /** Maximum rows changed per commit. */
@@ -15,7 +15,7 @@ const MAX_ROWS = 100;
 const MAX_DELETED = 50;
 
 /** Advances the log start to `before`, never backwards. Whole segments below it are deleted after the grace period. */
-export async function trimTo(log: ShardLog, before: number): Promise<number> {
+export async function trimTo(log: LogView, before: number): Promise<number> {
   if (!Number.isSafeInteger(before) || before < 0)
     throw new StorageError('INVALID_ARGUMENT', `${before} is not a valid offset`, { where: log.where });
   if (before > log.committed)
@@ -35,7 +35,7 @@ export async function trimTo(log: ShardLog, before: number): Promise<number> {
 }
 
 /** Rows at the front of the chain that its topic's retention no longer covers. */
-export function expiredRows(log: ShardLog, wall: number): SegmentRow[] {
+export function expiredRows(log: LogView, wall: number): SegmentRow[] {
   const { cleanup, retention } = log.topic.settings;
   if (cleanup === 'compact') return leadingBelow(log, log.logStart);
   const held = heldFrom(log);
@@ -43,7 +43,7 @@ export function expiredRows(log: ShardLog, wall: number): SegmentRow[] {
 }
 
 /** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
-export function heldFrom(log: ShardLog): number {
+export function heldFrom(log: LogView): number {
   const hold = getTopicHold(log.topic);
   if (hold === undefined) return Number.POSITIVE_INFINITY;
   const from =
@@ -53,7 +53,7 @@ export function heldFrom(log: ShardLog): number {
   return Math.max(from ?? 0, log.logStart);
 }
 
-function rowsBeyond(log: ShardLog, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
+function rowsBeyond(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
   const open = log.open?.stats.bytes ?? 0;
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const expired: SegmentRow[] = [];
@@ -68,7 +68,7 @@ function rowsBeyond(log: ShardLog, retention: TopicSettings['retention'], wall: 
   return expired;
 }
 
-export async function applyRetention(log: ShardLog): Promise<void> {
+export async function applyRetention(log: LogView): Promise<void> {
   const { environment } = log;
   const { retention, cleanup } = log.topic.settings;
   const wall = deletionTime(environment.clock);
@@ -95,7 +95,7 @@ export async function applyRetention(log: ShardLog): Promise<void> {
  * restart would be stored twice. The log start may move past it. It is deleted once the next segment has data or the
  * producers have expired.
  */
-function neededForProducerState(log: ShardLog): SegmentRow | undefined {
+function neededForProducerState(log: LogView): SegmentRow | undefined {
   const newest = log.rows.at(-1);
   if (newest?.state !== 'SEALED' || (log.open?.stats.batches ?? 0) > 0) return undefined;
   if (newest.endState === undefined) return newest;
@@ -109,7 +109,7 @@ function neededForProducerState(log: ShardLog): SegmentRow | undefined {
  * another engine, only this one is dropped, leaving an offset gap.
  * @returns whether there was one
  */
-export async function dropOldest(log: ShardLog, instance: string): Promise<boolean> {
+export async function dropOldest(log: LogView, instance: string): Promise<boolean> {
   if (await dropKept(log, instance)) return true;
   const index = log.rows.findIndex((row) => row.instance === instance && row.state === 'SEALED');
   const row = log.rows[index];
@@ -128,7 +128,7 @@ export async function dropOldest(log: ShardLog, instance: string): Promise<boole
 }
 
 /** Drops the local copy of an archived segment early, which loses no data. @returns whether there was one */
-export async function dropKept(log: ShardLog, instance: string): Promise<boolean> {
+export async function dropKept(log: LogView, instance: string): Promise<boolean> {
   const copy = log.deleting.find((row) => row.kept === true && row.instance === instance);
   if (copy === undefined) return false;
   await sweepDeleting(log, copy);
@@ -136,7 +136,7 @@ export async function dropKept(log: ShardLog, instance: string): Promise<boolean
 }
 
 /** Deletes `unwanted` and the segments that have been DELETING for long enough, first in the engine, then in Meta. */
-export async function sweepDeleting(log: ShardLog, unwanted?: SegmentRow): Promise<void> {
+export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promise<void> {
   const { environment } = log;
   const wall = deletionTime(environment.clock);
   // a local copy is not needed once the archived segment has expired
@@ -175,18 +175,18 @@ export async function sweepDeleting(log: ShardLog, unwanted?: SegmentRow): Promi
   environment.counters.deletedSegments.value += done.length;
 }
 
-function leadingBelow(log: ShardLog, logStart: number): SegmentRow[] {
+function leadingBelow(log: LogView, logStart: number): SegmentRow[] {
   const firstKept = log.rows.findIndex((row) => row.end > logStart);
   return firstKept < 0 ? [...log.rows] : log.rows.slice(0, firstKept);
 }
 
 /** Advances the log start and removes the rows below it from the chain, except the one that `kept` returns. */
 async function dropRows(
-  log: ShardLog,
+  log: LogView,
   candidates: readonly SegmentRow[],
   logStart: number,
   graceMs: number,
-  kept: (log: ShardLog) => SegmentRow | undefined = neededForProducerState,
+  kept: (log: LogView) => SegmentRow | undefined = neededForProducerState,
 ): Promise<void> {
   const deleteAfter = Math.floor(deletionTime(log.environment.clock) + graceMs);
   await log.change(() => {

@@ -17,7 +17,7 @@ import { type AbortedTransaction, abortedIn, type BegunTransaction } from '../tr
 import { copyPrefix, epochStarts, type SegmentRow, SegmentStats } from './chain.ts';
 import { ownDisk } from './environment.ts';
 import { appendedFrom } from './grouping.ts';
-import type { ShardLog } from './log.ts';
+import type { LogView } from './log-view.ts';
 import { useSegment } from './reading.ts';
 
 const READ_BYTES: number = 1024 * 1024;
@@ -61,7 +61,7 @@ export interface RewriteOptions {
  * Replaces `rows`, which must be adjacent and sealed, with one segment.
  * @returns false if the chain has changed meanwhile
  */
-export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], options: RewriteOptions): Promise<boolean> {
+export async function rewrite(log: LogView, rows: readonly SegmentRow[], options: RewriteOptions): Promise<boolean> {
   const first = rows[0];
   const last = rows.at(-1);
   if (first === undefined || last === undefined) return false;
@@ -114,7 +114,7 @@ export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], option
     compacted: options.compacted ?? false,
     archived: options.keepUntil !== undefined,
   });
-  const swap = (): ReturnType<ShardLog['change']> =>
+  const swap = (): ReturnType<LogView['change']> =>
     log.change(() => {
       if (environment.pause.keepsSegmentsOf(log)) return undefined;
       const at = log.rows.indexOf(first);
@@ -129,7 +129,7 @@ export async function rewrite(log: ShardLog, rows: readonly SegmentRow[], option
 }
 
 /** The row's uncommitted transactions, without those committed since the segment was sealed. */
-function stillUncommitted(log: ShardLog, row: SegmentRow): readonly BegunTransaction[] {
+function stillUncommitted(log: LogView, row: SegmentRow): readonly BegunTransaction[] {
   const { uncommitted = [], end } = row;
   if (uncommitted.length === 0 || !log.isDecided(row)) return uncommitted;
   const aborted = abortedIn(log.rows, log.open?.stats.aborted ?? [], { from: end - 1, to: end });
@@ -173,7 +173,7 @@ async function readBack(
 }
 
 /** Deletes what unfinished copies of this or an earlier process have left behind. */
-export async function sweepCopies(log: ShardLog): Promise<void> {
+export async function sweepCopies(log: LogView): Promise<void> {
   const { meta } = log.environment;
   const { entries } = await meta.list({ prefix: copyPrefix(log.topic.id, log.index), limit: 100 });
   // confirm ownership: a former owner could mistake the new owner's copy, about to be swapped in, for an orphan
@@ -181,7 +181,7 @@ export async function sweepCopies(log: ShardLog): Promise<void> {
   for (const entry of entries) await dropCopy(log, intentCodec.decode(entry.value, entry.key), entry.key);
 }
 
-async function dropCopy(log: ShardLog, intent: CopyIntent, key: string): Promise<void> {
+async function dropCopy(log: LogView, intent: CopyIntent, key: string): Promise<void> {
   const left = delegateDeletion(log.environment, intent);
   if (left !== undefined) return log.store.commit({ otherDeletes: [key], otherPuts: [left] });
   const instance = log.environment.engines.get(intent.instance);
@@ -192,7 +192,7 @@ async function dropCopy(log: ShardLog, intent: CopyIntent, key: string): Promise
 
 /** The batches of the rows in order. */
 export async function* readRows(
-  log: ShardLog,
+  log: LogView,
   rows: readonly SegmentRow[],
   options: { readonly from?: number; readonly unreadable?: RewriteOptions['unreadable'] | undefined },
 ): AsyncGenerator<Uint8Array> {
@@ -209,7 +209,7 @@ export async function* readRows(
 }
 
 async function readSegment<T>(
-  log: ShardLog,
+  log: LogView,
   row: SegmentRow,
   read: (reader: SegmentReader) => Promise<T>,
   unreadable: RewriteOptions['unreadable'],

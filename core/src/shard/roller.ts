@@ -5,17 +5,17 @@ import type { ChainRows } from './chain-rows.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { instanceOf } from './environment.ts';
 import { asStorageError } from './failure.ts';
-import type { ShardLog } from './log.ts';
+import type { LogParts, PhaseHost } from './log-parts.ts';
 import { openNextSegment } from './next-segment.ts';
 import type { OpenSegment } from './open-segment.ts';
-import type { LogParts, LogState } from './phase.ts';
+import type { LogState } from './phase.ts';
 import { sealedRow } from './recovery.ts';
 
 const RETRY_MS = 200;
 
 /** Rolls a shard from one segment to the next. */
 export class Roller {
-  readonly #log: ShardLog;
+  readonly #log: PhaseHost;
   readonly #state: LogState;
   readonly #chain: ChainRows;
   readonly #dispatcher: Dispatcher;

@@ -3,9 +3,9 @@ import { sleep } from '../async/sleep.ts';
 import { StorageError } from '../errors.ts';
 import type { Dispatcher } from './dispatcher.ts';
 import { asStorageError, needsOperator } from './failure.ts';
-import type { ShardLog } from './log.ts';
+import type { LogParts, PhaseHost } from './log-parts.ts';
 import type { OpenSegment } from './open-segment.ts';
-import type { LogParts, LogState } from './phase.ts';
+import type { LogState } from './phase.ts';
 import type { Roller } from './roller.ts';
 
 const FIRST_RETRY_MS = 50;
@@ -15,7 +15,7 @@ const MAX_RETRY_MS = 5000;
  * Recovers from a writer failure: fences the segment, finds its end, and has the appends after that dispatched again.
  */
 export class WriterRecovery {
-  readonly #log: ShardLog;
+  readonly #log: PhaseHost;
   readonly #state: LogState;
   readonly #dispatcher: Dispatcher;
   readonly #roller: Roller;

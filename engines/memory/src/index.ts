@@ -1,17 +1,14 @@
 /** Stores segments in process memory, for data that may be lost when the process ends. See README.md. */
+
 import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
+import type { MemoryConfig } from './config.ts';
 import { MemoryEngine } from './memory-engine.ts';
+
+export type { MemoryConfig } from './config.ts';
 
 const MiB = 1024 * 1024;
 const MAX_BATCH_BYTES = 16 * MiB;
 const PER_GB_MONTH = 4.9;
-
-export interface MemoryConfig {
-  /** Limit for the total bytes of all segments of the instance. */
-  readonly limitBytes: number;
-  /** Used for cost forecasts. */
-  readonly prices?: { readonly perGbMonth?: number };
-}
 
 const engine: EngineDefinition<MemoryConfig> = defineEngine<MemoryConfig>({
   name: 'memory',

@@ -11,7 +11,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { Budget } from './budget.ts';
-import type { MemoryConfig } from './index.ts';
+import type { MemoryConfig } from './config.ts';
 import { MemoryReader } from './memory-reader.ts';
 import { MemoryWriter } from './memory-writer.ts';
 import { Segment, SLAB_BYTES } from './segment.ts';

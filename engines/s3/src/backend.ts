@@ -2,7 +2,8 @@ import type { Clock } from '@robustmq/core';
 import { type Hints, type ObjectBackend, StoreError } from '@robustmq/engine-objects';
 import type { S3Settings } from './settings.ts';
 import { deletesOldVersions } from './store/lifecycle.ts';
-import { openStore, type S3Store } from './store/store.ts';
+import type { S3Store } from './store/s3-store.ts';
+import { openStore } from './store/store.ts';
 
 /** @throws STORE_MISCONFIGURED */
 export async function backendOf(settings: S3Settings, clock: Clock): Promise<ObjectBackend> {

@@ -1,7 +1,7 @@
 import { type SegmentId, StorageError } from '@robustmq/core';
 import { ioError, sizeOf } from './durable-file.ts';
+import type { EngineParts } from './engine-parts.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
-import type { EngineParts } from './store.ts';
 import { encodeBody } from './wal/bodies.ts';
 
 /** Writes a fence for lower epochs to the WAL. All earlier writes have settled when this resolves. */

@@ -1,10 +1,10 @@
 import { type CreateOptions, type SegmentId, type SegmentReader, StorageError } from '@robustmq/core';
+import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corrupted, fenceInLog, higherEpoch } from './fence.ts';
 import type { IdLocks } from './id-locks.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 import { SealedReader } from './segment/segment-reader.ts';
 import { type CopyWriter, fenced, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
-import type { EngineParts } from './store.ts';
 
 export interface CopyFacts {
   readonly base: number;

@@ -1,58 +1,33 @@
-import type {
-  CreateOptions,
-  EngineContext,
-  EngineHealth,
-  IngestOptions,
-  IngestResult,
-  Recovered,
-  SegmentId,
-  SegmentReader,
-  SegmentState,
-  SegmentWriter,
-  StorageEngine,
+import {
+  type CreateOptions,
+  type EngineHealth,
+  type IngestOptions,
+  type IngestResult,
+  type Recovered,
+  type SegmentId,
+  type SegmentReader,
+  type SegmentState,
+  type SegmentWriter,
+  type StorageCode,
+  type StorageEngine,
+  StorageError,
 } from '@robustmq/core';
-import { type StorageCode, StorageError } from '@robustmq/core';
-import type { Checkpointer } from './checkpointer.ts';
-import type { DiskSpace } from './disk-space.ts';
 import { removeFile } from './durable-file.ts';
+import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corrupted, fenceInLog, higherEpoch } from './fence.ts';
-import type { FileCache } from './file-cache.ts';
 import { IdLocks } from './id-locks.ts';
 import { ingestSegment } from './ingest.ts';
 import { openStored, sealedLog } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { OpenSegment } from './segment/open-segment.ts';
-import { KINDS, parseSegmentFile, type SegmentPaths } from './segment/segment-files.ts';
+import { KINDS, parseSegmentFile } from './segment/segment-files.ts';
 import { SegmentLog } from './segment/segment-log.ts';
 import { SealedReader } from './segment/segment-reader.ts';
 import { fenced, StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
 import { SparseIndex } from './segment/sparse-index.ts';
 import { bodyOf, checkLog, exists, readFooter, snapshotOf, stateOf } from './segment/stored.ts';
 import { SegmentCopies } from './segment-copies.ts';
-import type { SegmentTable } from './segment-table.ts';
-import type { SegmentStoreSettings } from './settings.ts';
 import { encodeBody } from './wal/bodies.ts';
-import type { LogReads } from './wal/log-reads.ts';
-import type { Wal } from './wal/wal.ts';
-import type { WriteBack } from './write-back.ts';
-
-export interface EngineParts {
-  readonly ctx: EngineContext<unknown>;
-  readonly dir: string;
-  readonly settings: SegmentStoreSettings;
-  readonly paths: SegmentPaths;
-  readonly lock: { release(): Promise<void> };
-  readonly incarnation: string;
-  readonly table: SegmentTable;
-  readonly cache: FileCache;
-  readonly space: DiskSpace;
-  readonly writeBack: WriteBack;
-  readonly wal: Wal;
-  readonly checkpointer: Checkpointer;
-  readonly logReads: LogReads;
-  /** Called after each WAL group. */
-  onGroup(): void;
-}
 
 export interface StoreUsage {
   /** WAL bytes that are not yet in synced segment files. */

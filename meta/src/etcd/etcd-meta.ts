@@ -15,10 +15,10 @@ import {
   StorageError,
   sleep,
 } from '@robustmq/core';
-import type { EtcdMetaOptions } from '../etcd.ts';
 import type { MetaHealth } from '../level-meta.ts';
 import { EtcdConnection } from './connection.ts';
 import { GRPC, grpcCode } from './errors.ts';
+import type { EtcdMetaOptions } from './options.ts';
 import type { KeyValue, WatchResponse } from './schema.ts';
 import { groupsOf, type Keys, transactionOf, verdictsOf } from './transaction.ts';
 

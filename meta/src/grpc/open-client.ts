@@ -1,10 +1,11 @@
 import { isBeating, NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
+import type { MetaMember } from '../meta-member.ts';
 import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../raft/begin.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
 import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
-import type { MetaMember, RaftMetaOptions } from '../raft/options.ts';
+import type { RaftMetaOptions } from '../raft/options.ts';
 import { Failover, RETRY_MS } from './failover.ts';
 import { duplicateNodeError } from './handlers.ts';
 import { RemoteMeta } from './remote-meta.ts';

@@ -2,12 +2,13 @@ import type { SecureContextOptions } from 'node:tls';
 import { MessageChannel, Worker } from 'node:worker_threads';
 import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
+import type { MetaMember } from '../meta-member.ts';
 import { joinWith, refuseOtherId, seedsOf, untilReady } from './begin.ts';
 import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
-import type { Beginning, MetaMember, RaftMetaOptions } from './options.ts';
+import type { Beginning, RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 

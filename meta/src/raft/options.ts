@@ -1,7 +1,7 @@
 import type { SecureContextOptions } from 'node:tls';
 import type { Clock, Logger, NodeRole, Random, RestoreCheck } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
-import type { MemberStatus } from './member-status.ts';
+import type { MetaMember } from '../meta-member.ts';
 
 /** How a data directory becomes a member. It has no effect on an existing member. */
 export type Beginning =
@@ -44,29 +44,4 @@ export interface RaftMetaOptions {
   readonly renewable?: (useTls: MetaMember['useTls']) => void;
   /** Ends the wait for the other members. */
   readonly signal?: AbortSignal;
-}
-
-/** This node's cluster membership, and the operator's commands for managing members. */
-export interface MetaMember {
-  /** The node id, which the cluster may have assigned. */
-  readonly nodeId: number;
-  /** Whether this node founded the cluster. */
-  readonly isFounder: boolean;
-  /**
-   * It was recovered alone after a majority was lost, so Meta may lack the last commits. Stays set across restarts
-   * until `passed` is called.
-   */
-  readonly isRecovered: boolean;
-  passed(): Promise<void>;
-  /** Starts accepting join requests. */
-  letIn(): void;
-  /** Applies to new connections. Has no effect if the member was started without TLS. */
-  useTls(tls: SecureContextOptions): void;
-  status(): Promise<MemberStatus>;
-  /** Removes a member permanently. @throws INVALID_ARGUMENT if there is no such member, or no other one */
-  remove(id: number): Promise<void>;
-  /** Transfers leadership to `to`, or to the most up-to-date member. */
-  transfer(to?: number): Promise<void>;
-  /** Anyone with the token in this file can join. */
-  readonly tokenFile: string;
 }

@@ -12,7 +12,7 @@ import { type Credentials, credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
 import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
-import type { S3Store } from './store.ts';
+import type { S3Store } from './s3-store.ts';
 import { wholeOf } from './whole.ts';
 import { textOf, textsOf, unescapeXml } from './xml.ts';
 

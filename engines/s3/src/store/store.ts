@@ -1,15 +1,6 @@
 import type { Clock } from '@robustmq/core';
-import type { ObjectStore } from '@robustmq/engine-objects';
 import { checkSettings, type S3Settings } from '../settings.ts';
-import type { LifecycleRule } from './lifecycle.ts';
-
-export interface S3Store extends ObjectStore {
-  /** Whether responses so far have shown that deleted objects remain as old versions. */
-  readonly keepsVersions: boolean;
-  /** Succeeds if this account already owns the bucket. */
-  createBucket(): Promise<void>;
-  lifecycle(): Promise<readonly LifecycleRule[]>;
-}
+import type { S3Store } from './s3-store.ts';
 
 /**
  * Creates the configured store with the configured client library, without sending a request.

@@ -6,7 +6,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { StoreError } from '../../../objects/src/store/port.ts';
 import { Bucket } from '../../../objects/test/support/bucket.ts';
 import type { S3Settings } from '../../src/settings.ts';
-import { openStore, type S3Store } from '../../src/store/store.ts';
+import type { S3Store } from '../../src/store/s3-store.ts';
+import { openStore } from '../../src/store/store.ts';
 import { HttpStore, sendError, type WireRequest } from '../support/http-store.ts';
 import { settingsOf } from '../support/settings.ts';
 

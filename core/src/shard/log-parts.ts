@@ -1,0 +1,24 @@
+import type { StorageError } from '../errors.ts';
+import type { WaitSet } from '../wait/waiter.ts';
+import type { ChainRows } from './chain-rows.ts';
+import type { Dispatcher } from './dispatcher.ts';
+import type { LogView } from './log-view.ts';
+import type { OpenSegment } from './open-segment.ts';
+import type { LogState } from './phase.ts';
+
+/** The internals that a log shares only with the classes that drive its phases. */
+export interface LogParts {
+  readonly log: PhaseHost;
+  readonly state: LogState;
+  readonly chain: ChainRows;
+  readonly dispatcher: Dispatcher;
+}
+
+/** The log as those classes see it. They also replace its open segment and decide whether it is available. */
+export interface PhaseHost extends LogView {
+  open: OpenSegment | undefined;
+  unavailable: StorageError | undefined;
+  readonly waiters: WaitSet;
+  refusal(): StorageError | undefined;
+  lostOwnership(error: unknown): void;
+}

@@ -1,0 +1,37 @@
+import type { Isolation, Topic } from '../adapter.ts';
+import type { StorageError } from '../errors.ts';
+import type { SegmentRow } from './chain.ts';
+import type { ChainRecorder } from './chain-recorder.ts';
+import type { ChainRows } from './chain-rows.ts';
+import type { ChainChange, ChainStore } from './chain-store.ts';
+import type { ShardEnvironment } from './environment.ts';
+import type { OpenSegment } from './open-segment.ts';
+import type { Phase } from './phase.ts';
+
+/** The part of a `ShardLog` that reads, retention, moves and rewrites use. `ShardLog` documents the members. */
+export interface LogView {
+  readonly topic: Topic;
+  readonly index: number;
+  readonly where: string;
+  readonly environment: ShardEnvironment;
+  readonly store: ChainStore;
+  readonly recorder: ChainRecorder;
+  readonly phase: Phase;
+  readonly epoch: number;
+  readonly unavailable: StorageError | undefined;
+  readonly open: OpenSegment | undefined;
+  readonly rows: readonly SegmentRow[];
+  readonly deleting: readonly SegmentRow[];
+  readonly gaps: ChainRows['gaps'];
+  readonly logStart: number;
+  readonly committed: number;
+  readonly lastStable: number;
+  rewriting: boolean;
+  endFor(isolation: Isolation | undefined): number;
+  isDecided(row: SegmentRow): boolean;
+  own(): Promise<void>;
+  confirm(): Promise<void> | undefined;
+  rollNow(): Promise<void>;
+  change(plan: () => ChainChange | undefined): Promise<boolean>;
+  damaged(row: SegmentRow, error: StorageError): void;
+}
