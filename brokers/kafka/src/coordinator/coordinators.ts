@@ -2,7 +2,8 @@ import { type HostOptions, Queues, StateHost } from '@robustmq/broker-common';
 import { openWhenUsed } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Timer } from '@robustmq/core';
 import { committedIn } from '../filtered/filtered-topics.ts';
-import { type GroupCommand, groupMachine } from '../groups/group-machine.ts';
+import type { GroupCommand } from '../groups/commands.ts';
+import { groupMachine } from '../groups/group-machine.ts';
 import type { KafkaSettings } from '../settings.ts';
 import { TransactionHost } from '../transactions/transaction-host.ts';
 

@@ -5,11 +5,8 @@ import { coordinatorFailure } from '../coordinator/failure.ts';
 import { validateId } from '../coordinator/records.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { groupInTenant } from '../tenant.ts';
-import type { GroupCommand } from './group-machine.ts';
+import type { GroupCommand } from './commands.ts';
 import type { Reply } from './step-context.ts';
-
-/** The state host of `__groups`. */
-export type GroupCoordinator = StateHost<GroupCommand>;
 
 /** Authorizes the operation and returns the group's internal id. */
 export function groupFor(

@@ -1,23 +1,17 @@
 /** The periodic cleanup that deletes offsets of deleted topics, expired offsets, and groups without offsets. */
+import type { CleanupCommand } from './commands.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
-import { forget, forgetMembers, MAX_TOMBSTONES } from './offsets.ts';
+import { forget, forgetMembers } from './offsets.ts';
 import { type Committed, headRecord } from './records.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
+import { MAX_TOMBSTONES } from './step-context.ts';
 
 /** How long an empty group without offsets is kept, so that it can still be inspected just after it ends. */
 const EMPTY_GROUP_RETENTION_MS = 10 * 60 * 1000;
 /** The maximum number of groups and offsets scanned in one step. */
 const MAX_SCANNED = 5000;
-
-export interface CleanupCommand {
-  readonly type: 'tidy';
-  /** Returns a topic's name, or undefined if the topic does not exist. */
-  readonly topics: { nameOf(topicId: string): string | undefined };
-  /** Whether the cleanup pass is complete. */
-  readonly to: Reply<boolean>;
-}
 
 export function cleanUp(groups: Groups, { topics, to }: CleanupCommand, turn: StepContext): void {
   groups.pending.tidy(turn);

@@ -12,12 +12,9 @@ import {
 import type { ErrorName } from '../error-codes.ts';
 import { committedIn } from '../filtered/filtered-topics.ts';
 import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';
-import type { GroupCoordinator } from './call-group.ts';
+import type { DescribedGroup, FetchedOffset, GroupCoordinator, ListedGroup } from './commands.ts';
 import { assignedPartitions, CONSUMER } from './consumer-protocol.ts';
-import type { DescribedGroup } from './describe-groups.ts';
-import type { ListedGroup } from './list-groups.ts';
 import { inSteps } from './offset-commit.ts';
-import type { FetchedOffset } from './offsets.ts';
 
 /** How many end offsets are fetched concurrently. Each may require opening a shard. */
 const MAX_CONCURRENT_END_LOOKUPS = 100;

@@ -5,10 +5,11 @@ import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { deleteGroupsRequest, deleteGroupsResponse } from '../schema/delete-groups.ts';
 import { queueFailure } from '../share/queue-for.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { DeleteCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
 import { forget, forgetMembers } from './offsets.ts';
 import { headRecord } from './records.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const deleteGroups: Api = defineApi({
   key: 42,
@@ -50,13 +51,6 @@ function removeShareGroup(queue: string, context: RequestContext): Promise<Error
       return told === 'INVALID_REQUEST' ? 'GROUP_ID_NOT_FOUND' : told;
     },
   );
-}
-
-export interface DeleteCommand {
-  readonly type: 'delete';
-  readonly group: string;
-  /** `more`: the group has too many offsets for one step, so repeat the command. */
-  readonly to: Reply<ErrorName | 'more'>;
 }
 
 export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, turn: StepContext): void {

@@ -5,9 +5,9 @@ import { ERRORS } from '../error-codes.ts';
 import { describeGroupsRequest, describeGroupsResponse } from '../schema/describe-groups.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { DescribeCommand, DescribedGroup } from './commands.ts';
 import type { Groups } from './groups.ts';
-import type { DescribedMember, Phase } from './members.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const describeGroups: Api = defineApi({
   key: 15,
@@ -63,20 +63,6 @@ function refused(failed: KafkaFailure, groupState: string, { services }: Request
   services.metrics.error(failed.code);
   const nothing = { protocolType: '', protocolData: '', members: [] };
   return { errorCode: failed.code, errorMessage: failed.message, groupState, ...nothing };
-}
-
-export interface DescribedGroup {
-  readonly phase: Phase;
-  readonly protocolType: string;
-  readonly protocol: string | null;
-  readonly members: readonly DescribedMember[];
-}
-
-export interface DescribeCommand {
-  readonly type: 'describe';
-  readonly group: string;
-  /** `null`: there is no such group. */
-  readonly to: Reply<DescribedGroup | null>;
 }
 
 export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, turn: StepContext): void {

@@ -4,7 +4,7 @@
  */
 import type { DeadReason } from '@robustmq/broker-common';
 import type { RequestContext } from '../api/api.ts';
-import type { CommitCommand } from './offsets.ts';
+import type { CommitCommand } from './commands.ts';
 
 type Offset = CommitCommand['offsets'][number];
 

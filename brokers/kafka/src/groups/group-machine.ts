@@ -1,44 +1,18 @@
-/**
- * Consumer groups under Kafka's classic protocol, as a pure state machine that turns a command into records and
- * replies. `rebalance.ts` implements the group phases, and each API's logic is next to its handler.
- */
 import type { Machine } from '@robustmq/broker-common';
-import { type CleanupCommand, cleanUp } from './cleanup.ts';
-import { type DeleteCommand, deleteGroup } from './delete-groups.ts';
-import { type DescribeCommand, describeGroup } from './describe-groups.ts';
+import { cleanUp } from './cleanup.ts';
+import type { GroupCommand } from './commands.ts';
+import { deleteGroup } from './delete-groups.ts';
+import { describeGroup } from './describe-groups.ts';
 import { Groups } from './groups.ts';
-import { type HeartbeatCommand, handleHeartbeat } from './heartbeat.ts';
-import { type JoinCommand, join } from './join-group.ts';
-import { type LeaveCommand, leave } from './leave-group.ts';
-import { type ListCommand, list } from './list-groups.ts';
-import { type DeleteOffsetsCommand, deleteOffsets } from './offset-delete.ts';
-import { type CommitCommand, commit, fetchOffsets, type OffsetsCommand } from './offsets.ts';
-import type { EndOffsetsCommand } from './pending-offsets.ts';
+import { handleHeartbeat } from './heartbeat.ts';
+import { join } from './join-group.ts';
+import { leave } from './leave-group.ts';
+import { list } from './list-groups.ts';
+import { deleteOffsets } from './offset-delete.ts';
+import { commit, fetchOffsets } from './offsets.ts';
 import { applyTimeouts, hangUp } from './rebalance.ts';
 import { type GroupSettings, type Out, type Reply, StepContext } from './step-context.ts';
-import { type SyncCommand, sync } from './sync-group.ts';
-
-export type GroupCommand =
-  | JoinCommand
-  | SyncCommand
-  | HeartbeatCommand
-  | LeaveCommand
-  | CommitCommand
-  | OffsetsCommand
-  | EndOffsetsCommand
-  | DescribeCommand
-  | DeleteCommand
-  | DeleteOffsetsCommand
-  | ListCommand
-  | CleanupCommand
-  | HangUpCommand;
-
-/** A client with a pending request in the group has disconnected. */
-export interface HangUpCommand {
-  readonly type: 'hangUp';
-  readonly group: string;
-  readonly to: Reply<never>;
-}
+import { sync } from './sync-group.ts';
 
 /** The maximum number of groups processed per tick. */
 const MAX_DUE = 200;

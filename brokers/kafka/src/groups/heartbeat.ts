@@ -3,9 +3,10 @@ import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { heartbeatRequest, heartbeatResponse } from '../schema/heartbeat.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { HeartbeatCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
 import { renewSession } from './rebalance.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const heartbeat: Api = defineApi({
   key: 12,
@@ -32,15 +33,6 @@ export const heartbeat: Api = defineApi({
     return { errorCode: ERRORS[reported] };
   },
 });
-
-export interface HeartbeatCommand {
-  readonly type: 'heartbeat';
-  readonly group: string;
-  readonly generation: number;
-  readonly memberId: string;
-  readonly instanceId: string | null;
-  readonly to: Reply<ErrorName>;
-}
 
 export function handleHeartbeat(groups: Groups, command: HeartbeatCommand, turn: StepContext): void {
   turn.answer(command.to, checkHeartbeat(groups, command, turn));

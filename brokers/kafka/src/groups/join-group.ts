@@ -3,6 +3,7 @@ import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { joinGroupRequest, joinGroupResponse } from '../schema/join-group.ts';
 import { callGroupAndWait, groupFor } from './call-group.ts';
+import type { JoinCommand } from './commands.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
 import { type Group, type JoinAnswer, type Member, metadataOf, NOTHING, type Protocol } from './members.ts';
@@ -18,7 +19,7 @@ import {
   renewSession,
 } from './rebalance.ts';
 import { headRecord, memberRecord } from './records.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 /**
  * The limit for all members of a group combined. Their metadata is held in memory and sent to the leader in one
@@ -81,29 +82,6 @@ export const joinGroup: Api = defineApi({
     };
   },
 });
-
-export interface JoinCommand {
-  readonly type: 'join';
-  readonly group: string;
-  /** Empty for a client that has none yet. */
-  readonly memberId: string;
-  readonly instanceId: string | null;
-  readonly clientId: string;
-  readonly clientHost: string;
-  readonly sessionTimeoutMs: number;
-  readonly rebalanceTimeoutMs: number;
-  readonly protocolType: string;
-  readonly protocols: readonly Protocol[];
-  /** The id to assign if the member needs a new one. */
-  readonly freshId: string;
-  /**
-   * The client first receives its id and then joins with it, so a client that gives up early leaves no member behind.
-   */
-  readonly takesIdFirst: boolean;
-  /** The client supports being the leader without computing an assignment. */
-  readonly canSkipAssignment: boolean;
-  readonly to: Reply<JoinAnswer>;
-}
 
 export function join(groups: Groups, command: JoinCommand, turn: StepContext): void {
   const { memberId, instanceId, freshId, to } = command;

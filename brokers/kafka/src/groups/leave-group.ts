@@ -3,10 +3,11 @@ import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { leaveGroupRequest, leaveGroupResponse } from '../schema/leave-group.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { LeaveAnswer, LeaveCommand, LeavingMember } from './commands.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { completeIfAllJoined, rebalance, remove } from './rebalance.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const leaveGroup: Api = defineApi({
   key: 13,
@@ -38,25 +39,6 @@ export const leaveGroup: Api = defineApi({
     };
   },
 });
-
-export interface LeaveAnswer {
-  readonly error: ErrorName;
-  /** In the order of the request. */
-  readonly members: readonly ErrorName[];
-}
-
-export interface LeavingMember {
-  /** Empty when an administrator removes a static member by its instance id. */
-  readonly memberId: string;
-  readonly instanceId: string | null;
-}
-
-export interface LeaveCommand {
-  readonly type: 'leave';
-  readonly group: string;
-  readonly members: readonly LeavingMember[];
-  readonly to: Reply<LeaveAnswer>;
-}
 
 export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, turn: StepContext): void {
   if (id === '') {

@@ -7,9 +7,9 @@ import { listGroupsRequest, listGroupsResponse } from '../schema/list-groups.ts'
 import { stateOf } from '../share/share-group-describe.ts';
 import type { KafkaFailure } from '../storage-errors.ts';
 import { clientGroup } from '../tenant.ts';
+import type { ListCommand, ListedGroup } from './commands.ts';
 import type { Groups } from './groups.ts';
-import type { Phase } from './members.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const listGroups: Api = defineApi({
   key: 16,
@@ -64,18 +64,6 @@ async function allGroups(context: RequestContext): Promise<readonly TypedGroup[]
 }
 
 type TypedGroup = ListedGroup & { readonly groupType: string };
-
-export interface ListedGroup {
-  readonly group: string;
-  readonly protocolType: string;
-  readonly phase: Phase;
-  readonly members: number;
-}
-
-export interface ListCommand {
-  readonly type: 'list';
-  readonly to: Reply<readonly ListedGroup[]>;
-}
 
 export function list(groups: Groups, { to }: ListCommand, turn: StepContext): void {
   const listed: ListedGroup[] = [];

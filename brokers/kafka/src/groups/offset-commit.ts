@@ -9,8 +9,8 @@ import type { Decoded, Encodable } from '../schema/table.ts';
 import type { txnOffsetCommitRequest } from '../schema/txn-offset-commit.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { CommitCommand } from './commands.ts';
 import { isGivenBack, pastDeadLetter } from './give-back.ts';
-import type { CommitCommand } from './offsets.ts';
 
 export type Committer = Omit<CommitCommand, 'type' | 'offsets' | 'to'>;
 /** The shape shared by OffsetCommit and TxnOffsetCommit. */

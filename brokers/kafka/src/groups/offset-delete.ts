@@ -7,10 +7,12 @@ import { offsetDeleteRequest, offsetDeleteResponse } from '../schema/offset-dele
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
+import type { DeleteOffsetsAnswer, DeleteOffsetsCommand } from './commands.ts';
 import { CONSUMER } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
-import { keepWithoutOffsets, MAX_TOMBSTONES, type Position, tombstoneOf } from './offsets.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import { keepWithoutOffsets, tombstoneOf } from './offsets.ts';
+import type { StepContext } from './step-context.ts';
+import { MAX_TOMBSTONES } from './step-context.ts';
 
 export const offsetDelete: Api = defineApi({
   key: 47,
@@ -75,19 +77,6 @@ async function deleteAll(
     for (const topic of answer.subscribed) subscribed.add(topic);
   }
   return { error: 'NONE', subscribed };
-}
-
-export interface DeleteOffsetsAnswer {
-  readonly error: ErrorName;
-  /** Topics that the group subscribes to. Their offsets are not deleted. */
-  readonly subscribed: ReadonlySet<string>;
-}
-
-export interface DeleteOffsetsCommand {
-  readonly type: 'deleteOffsets';
-  readonly group: string;
-  readonly positions: readonly (Position & { readonly topic: string })[];
-  readonly to: Reply<DeleteOffsetsAnswer>;
 }
 
 export function deleteOffsets(

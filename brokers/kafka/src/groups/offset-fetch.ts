@@ -9,7 +9,8 @@ import type { KafkaFailure } from '../storage-errors.ts';
 import { clientName } from '../tenant.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
-import type { FetchedOffset, Position } from './offsets.ts';
+import type { FetchedOffset } from './commands.ts';
+import type { Position } from './records.ts';
 
 export const offsetFetch: Api = defineApi({
   key: 9,

@@ -1,38 +1,15 @@
 /** Committed offsets: who may commit them and when they are deleted. */
+
 import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
+import type { CommitCommand, FetchedOffset, OffsetsCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { renewSession } from './rebalance.ts';
+import type { Position } from './records.ts';
 import { type Committed, headRecord, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
-import type { Reply, StepContext } from './step-context.ts';
-
-export interface Position {
-  readonly topicId: string;
-  readonly partition: number;
-}
-
-export interface CommitCommand {
-  readonly type: 'commit';
-  readonly group: string;
-  /** -1: the client is not a member and assigns partitions manually. */
-  readonly generation: number;
-  readonly memberId: string;
-  readonly instanceId: string | null;
-  /** -1: use the configured retention. */
-  readonly retentionMs: number;
-  /** If set, the offsets take effect when this transaction commits. */
-  readonly transaction?: { readonly producerId: number; readonly number: number };
-  readonly offsets: readonly (Position & {
-    readonly offset: number;
-    readonly leaderEpoch: number;
-    readonly metadata: string;
-    /** As {@link Committed.topic}. */
-    readonly topic?: string;
-  })[];
-  /** An error for each offset, in their order. */
-  readonly to: Reply<readonly ErrorName[]>;
-}
+import type { StepContext } from './step-context.ts';
+import { MAX_TOMBSTONES } from './step-context.ts';
 
 export function commit(groups: Groups, command: CommitCommand, turn: StepContext): void {
   const refusal = refusalOf(groups, command);
@@ -89,21 +66,6 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
   return group.phase === 'CompletingRebalance' && !transaction ? 'REBALANCE_IN_PROGRESS' : undefined;
 }
 
-export interface FetchedOffset extends Position {
-  readonly committed: Committed;
-  /** An open transaction may change the offset, so `committed` is meaningless. */
-  readonly isUnstable?: true;
-}
-
-export interface OffsetsCommand {
-  readonly type: 'offsets';
-  readonly group: string;
-  readonly to: Reply<readonly FetchedOffset[]>;
-  /** `null`: all positions. */
-  readonly positions: readonly Position[] | null;
-  readonly requireStable?: boolean;
-}
-
 /** Returns committed offsets in request order, omitting positions that have none. */
 export function fetchOffsets(
   groups: Groups,
@@ -129,9 +91,6 @@ export function fetchOffsets(
 }
 
 const UNKNOWN: Committed = { offset: -1, leaderEpoch: -1, metadata: '', at: -1 };
-
-/** The maximum number of tombstones per step. The rest follow in later steps. */
-export const MAX_TOMBSTONES = 500;
 
 /** Deletes the offsets for which `isGone` is true. @returns false if more remain than fit in one step */
 export function forget(

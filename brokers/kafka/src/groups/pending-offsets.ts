@@ -1,8 +1,9 @@
 /** Offsets committed inside a transaction. They take effect when it commits. */
-import type { Position } from './offsets.ts';
-import { MAX_TOMBSTONES } from './offsets.ts';
+import type { EndOffsetsCommand } from './commands.ts';
+import type { Position } from './records.ts';
 import { type Ended, endedRecord, offsetRecord, type Pending, pendingRecord } from './records.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
+import { MAX_TOMBSTONES } from './step-context.ts';
 
 /**
  * How long the end of a transaction is remembered: much longer than an offset commit accepted into it can be in flight.
@@ -10,16 +11,6 @@ import type { Reply, StepContext } from './step-context.ts';
 const ENDED_MS = 3_600_000;
 /** The limit for the records of one step. */
 const STEP_BYTES = 256 * 1024;
-
-export interface EndOffsetsCommand {
-  readonly type: 'endOffsets';
-  readonly group: string;
-  readonly producerId: number;
-  readonly transaction: number;
-  readonly isCommit: boolean;
-  /** False: there are too many offsets for one step, so repeat the command. */
-  readonly to: Reply<boolean>;
-}
 
 interface Partition extends Position {
   /** In the order in which they were sent. */

@@ -12,7 +12,6 @@ import type { StateRecord } from '@robustmq/broker-common';
 import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/internal';
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import { expectNumbers } from '../coordinator/records.ts';
-import type { Position } from './offsets.ts';
 
 const TOPIC_HEADER = 'topic';
 
@@ -36,6 +35,11 @@ export interface StoredMember {
   readonly metadata: string;
   /** Base64. */
   readonly assignment: string;
+}
+
+export interface Position {
+  readonly topicId: string;
+  readonly partition: number;
 }
 
 export interface Committed {

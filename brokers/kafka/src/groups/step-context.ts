@@ -13,6 +13,9 @@ export type GroupSettings = Pick<
   | 'offsetsRetentionMs'
 >;
 
+/** The maximum number of tombstones per step. The rest follow in later steps. */
+export const MAX_TOMBSTONES = 500;
+
 /** Collects the records and replies that one command or timeout produces. */
 export class StepContext implements Step<Answer> {
   readonly now: number;

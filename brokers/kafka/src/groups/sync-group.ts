@@ -3,10 +3,11 @@ import { isFailure } from '../api/partition.ts';
 import { ERRORS, type ErrorName } from '../error-codes.ts';
 import { syncGroupRequest, syncGroupResponse } from '../schema/sync-group.ts';
 import { callGroupAndWait, groupFor } from './call-group.ts';
+import type { SyncCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
 import type { Group, SyncAnswer } from './members.ts';
 import { answerSync, assign, notSynced, renewSession, synced } from './rebalance.ts';
-import type { Reply, StepContext } from './step-context.ts';
+import type { StepContext } from './step-context.ts';
 
 export const syncGroup: Api = defineApi({
   key: 14,
@@ -50,20 +51,6 @@ export const syncGroup: Api = defineApi({
 /** The Java consumer throws from `poll()` if SyncGroup finds the coordinator loading, but it retries JoinGroup. */
 function knownToConsumers(error: ErrorName): ErrorName {
   return error === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'REBALANCE_IN_PROGRESS' : error;
-}
-
-export interface SyncCommand {
-  readonly type: 'sync';
-  readonly group: string;
-  readonly generation: number;
-  readonly memberId: string;
-  readonly instanceId: string | null;
-  /** `null`: older clients do not send it. */
-  readonly protocolType: string | null;
-  readonly protocol: string | null;
-  /** Keyed by member id. Only the leader sends them. */
-  readonly assignments: ReadonlyMap<string, Uint8Array>;
-  readonly to: Reply<SyncAnswer>;
 }
 
 export function sync(groups: Groups, command: SyncCommand, turn: StepContext): void {

@@ -1,7 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { cases } from '../../../../test/support/seeds.ts';
-import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.ts';
+import type { GroupCommand } from '../../src/groups/commands.ts';
+import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';

@@ -6,10 +6,10 @@
 import type { Step } from '@robustmq/broker-common';
 import { SeededRandom } from '@robustmq/core/testing';
 import type { ErrorName } from '../../src/error-codes.ts';
-import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.ts';
+import type { FetchedOffset, GroupCommand } from '../../src/groups/commands.ts';
+import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
-import type { FetchedOffset } from '../../src/groups/offsets.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
 import { speaks, storedIn } from './group-script.ts';

@@ -1,8 +1,8 @@
 import type { Step } from '@robustmq/broker-common';
 import type { ErrorName } from '../../src/error-codes.ts';
-import { type GroupCommand, groupMachine } from '../../src/groups/group-machine.ts';
+import type { GroupCommand, JoinCommand } from '../../src/groups/commands.ts';
+import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
-import type { JoinCommand } from '../../src/groups/join-group.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS, type KafkaSettings } from '../../src/settings.ts';

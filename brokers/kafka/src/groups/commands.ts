@@ -1,0 +1,197 @@
+/** The commands that the group state machine accepts, and their answers. */
+import type { StateHost } from '@robustmq/broker-common';
+import type { ErrorName } from '../error-codes.ts';
+import type { DescribedMember, JoinAnswer, Phase, Protocol, SyncAnswer } from './members.ts';
+import type { Committed, Position } from './records.ts';
+import type { Reply } from './step-context.ts';
+
+/** The state host of `__groups`. */
+export type GroupCoordinator = StateHost<GroupCommand>;
+
+export type GroupCommand =
+  | JoinCommand
+  | SyncCommand
+  | HeartbeatCommand
+  | LeaveCommand
+  | CommitCommand
+  | OffsetsCommand
+  | EndOffsetsCommand
+  | DescribeCommand
+  | DeleteCommand
+  | DeleteOffsetsCommand
+  | ListCommand
+  | CleanupCommand
+  | HangUpCommand;
+
+export interface JoinCommand {
+  readonly type: 'join';
+  readonly group: string;
+  /** Empty for a client that has none yet. */
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly sessionTimeoutMs: number;
+  readonly rebalanceTimeoutMs: number;
+  readonly protocolType: string;
+  readonly protocols: readonly Protocol[];
+  /** The id to assign if the member needs a new one. */
+  readonly freshId: string;
+  /**
+   * The client first receives its id and then joins with it, so a client that gives up early leaves no member behind.
+   */
+  readonly takesIdFirst: boolean;
+  /** The client supports being the leader without computing an assignment. */
+  readonly canSkipAssignment: boolean;
+  readonly to: Reply<JoinAnswer>;
+}
+
+export interface SyncCommand {
+  readonly type: 'sync';
+  readonly group: string;
+  readonly generation: number;
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  /** `null`: older clients do not send it. */
+  readonly protocolType: string | null;
+  readonly protocol: string | null;
+  /** Keyed by member id. Only the leader sends them. */
+  readonly assignments: ReadonlyMap<string, Uint8Array>;
+  readonly to: Reply<SyncAnswer>;
+}
+
+export interface HeartbeatCommand {
+  readonly type: 'heartbeat';
+  readonly group: string;
+  readonly generation: number;
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  readonly to: Reply<ErrorName>;
+}
+
+export interface LeaveCommand {
+  readonly type: 'leave';
+  readonly group: string;
+  readonly members: readonly LeavingMember[];
+  readonly to: Reply<LeaveAnswer>;
+}
+
+export interface LeavingMember {
+  /** Empty when an administrator removes a static member by its instance id. */
+  readonly memberId: string;
+  readonly instanceId: string | null;
+}
+
+export interface LeaveAnswer {
+  readonly error: ErrorName;
+  /** In the order of the request. */
+  readonly members: readonly ErrorName[];
+}
+
+export interface CommitCommand {
+  readonly type: 'commit';
+  readonly group: string;
+  /** -1: the client is not a member and assigns partitions manually. */
+  readonly generation: number;
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  /** -1: use the configured retention. */
+  readonly retentionMs: number;
+  /** If set, the offsets take effect when this transaction commits. */
+  readonly transaction?: { readonly producerId: number; readonly number: number };
+  readonly offsets: readonly (Position & {
+    readonly offset: number;
+    readonly leaderEpoch: number;
+    readonly metadata: string;
+    /** As {@link Committed.topic}. */
+    readonly topic?: string;
+  })[];
+  /** An error for each offset, in their order. */
+  readonly to: Reply<readonly ErrorName[]>;
+}
+
+export interface OffsetsCommand {
+  readonly type: 'offsets';
+  readonly group: string;
+  readonly to: Reply<readonly FetchedOffset[]>;
+  /** `null`: all positions. */
+  readonly positions: readonly Position[] | null;
+  readonly requireStable?: boolean;
+}
+
+export interface FetchedOffset extends Position {
+  readonly committed: Committed;
+  /** An open transaction may change the offset, so `committed` is meaningless. */
+  readonly isUnstable?: true;
+}
+
+export interface EndOffsetsCommand {
+  readonly type: 'endOffsets';
+  readonly group: string;
+  readonly producerId: number;
+  readonly transaction: number;
+  readonly isCommit: boolean;
+  /** False: there are too many offsets for one step, so repeat the command. */
+  readonly to: Reply<boolean>;
+}
+
+export interface DescribeCommand {
+  readonly type: 'describe';
+  readonly group: string;
+  /** `null`: there is no such group. */
+  readonly to: Reply<DescribedGroup | null>;
+}
+
+export interface DescribedGroup {
+  readonly phase: Phase;
+  readonly protocolType: string;
+  readonly protocol: string | null;
+  readonly members: readonly DescribedMember[];
+}
+
+export interface DeleteCommand {
+  readonly type: 'delete';
+  readonly group: string;
+  /** `more`: the group has too many offsets for one step, so repeat the command. */
+  readonly to: Reply<ErrorName | 'more'>;
+}
+
+export interface DeleteOffsetsCommand {
+  readonly type: 'deleteOffsets';
+  readonly group: string;
+  readonly positions: readonly (Position & { readonly topic: string })[];
+  readonly to: Reply<DeleteOffsetsAnswer>;
+}
+
+export interface DeleteOffsetsAnswer {
+  readonly error: ErrorName;
+  /** Topics that the group subscribes to. Their offsets are not deleted. */
+  readonly subscribed: ReadonlySet<string>;
+}
+
+export interface ListCommand {
+  readonly type: 'list';
+  readonly to: Reply<readonly ListedGroup[]>;
+}
+
+export interface ListedGroup {
+  readonly group: string;
+  readonly protocolType: string;
+  readonly phase: Phase;
+  readonly members: number;
+}
+
+export interface CleanupCommand {
+  readonly type: 'tidy';
+  /** Returns a topic's name, or undefined if the topic does not exist. */
+  readonly topics: { nameOf(topicId: string): string | undefined };
+  /** Whether the cleanup pass is complete. */
+  readonly to: Reply<boolean>;
+}
+
+/** A client with a pending request in the group has disconnected. */
+export interface HangUpCommand {
+  readonly type: 'hangUp';
+  readonly group: string;
+  readonly to: Reply<never>;
+}
