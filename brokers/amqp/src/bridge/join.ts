@@ -7,6 +7,6 @@ import { addMqtt } from './to-mqtt.ts';
 
 /** Connects `amq.topic` of the bridge's virtual host with MQTT, in both directions. */
 export function joinBridge(ctx: BrokerContext<AmqpSettings>, topology: Topology, bridge: Bridge): void {
-  topology.addMqtt = (client, routed, passed) => addMqtt(bridge, client, routed, passed);
+  topology.addMqtt = (client, routed, passed) => addMqtt(bridge, topology.catalog, client, routed, passed);
   bridge.join((principal, onSkipped) => new FromMqtt(ctx, topology, bridge, principal, onSkipped));
 }

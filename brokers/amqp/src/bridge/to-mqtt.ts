@@ -2,10 +2,9 @@ import { LATER_HEADERS, type Message as MqttMessage } from '@robustmq/broker-com
 import type { Bridge, BridgeCopy } from '@robustmq/broker-common/internal';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
-import { DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
-import type { ClientContext } from '../topology/client-context.ts';
-import type { Routed } from '../topology/publishing.ts';
+import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
 import { asAmqpError } from '../topology/refusals.ts';
+import type { PublishingClient, Routed } from '../topology/routed.ts';
 import { swapSeparators, toMqtt } from './convert.ts';
 import { withoutQueueOn } from './from-mqtt.ts';
 import { TOPIC_EXCHANGE } from './names.ts';
@@ -13,7 +12,8 @@ import { TOPIC_EXCHANGE } from './names.ts';
 /** Adds MQTT to the destinations of a message that has passed `amq.topic`. */
 export function addMqtt(
   bridge: Bridge,
-  client: ClientContext,
+  catalog: Catalog,
+  client: PublishingClient,
   routed: Routed,
   passed: ReadonlySet<KnownExchange>,
 ): Routed {
@@ -23,7 +23,7 @@ export function addMqtt(
   if (/\p{Surrogate}/u.test(name) || !bridge.mqtt.accepts(name)) return routed;
   const topic = bridge.mqtt.topicOf(name);
   // this MQTT name is a queue's topic: a copy would enter the queue, bound or not
-  const queue = topic === name ? client.topology.catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
+  const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
   if (queue !== undefined && queue.identity.node === undefined) return routed;
 
   const message = delayed(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delayMs);
@@ -50,7 +50,7 @@ function delayed(message: MqttMessage, delayMs: number): MqttMessage {
 }
 
 /** A permanent error closes the channel; a retryable error becomes a nack. */
-function refusalOf(error: unknown, name: string, { user }: ClientContext): Error {
+function refusalOf(error: unknown, name: string, { user }: PublishingClient): Error {
   if (!isStorageError(error)) return asAmqpError(error);
   if (error.cause instanceof RobustError && error.cause.code === 'NOT_AUTHORIZED')
     return new AmqpError('ACCESS_REFUSED', `access to MQTT topic '${name}' refused for user '${user}'`);

@@ -1,16 +1,14 @@
-/** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
 import type { Publisher, Queues } from '@robustmq/broker-common';
 import type { TurnBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import type { QueueIdentity, TopologyCallbacks } from '../model/stored-queue.ts';
+import type { TopologyCallbacks } from '../model/stored-queue.ts';
 import type { DeathReason } from './death.ts';
 import type { InFlight } from './in-flight.ts';
 import type { LateClaims } from './late-claims.ts';
 import type { LostMessageCounters } from './losses.ts';
 import type { Item, ReadyList } from './ready-list.ts';
-import type { QueueRules } from './rules.ts';
 
 /** What all queues of a node share. */
 export interface QueueServices
@@ -27,13 +25,6 @@ export interface QueueServices
   readonly losses: LostMessageCounters;
   readonly claims: LateClaims;
   readonly keepAcknowledgedMs: number;
-}
-
-export interface QueueSpec {
-  readonly identity: QueueIdentity;
-  readonly rules: QueueRules;
-  /** The name of the broker whose topology has the queue. A node can run several AMQP brokers. */
-  readonly broker?: string;
 }
 
 export interface Backing {

@@ -1,7 +1,7 @@
 import { AmqpError } from '../errors.ts';
 import type { Consumer } from '../model/port.ts';
-import type { QueueSpec } from './backing.ts';
 import { Arguments } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 export interface ConsumerEntry {
   readonly consumer: Consumer;

@@ -6,10 +6,11 @@ import type { Timer } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
-import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import type { Backing, QueueServices } from './backing.ts';
 import { Consumers } from './consumers.ts';
 import type { Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
 /** Messages that all queues together handle in one event loop turn before they check their time budget. */

@@ -9,7 +9,7 @@ import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import type { StoredQueue } from '../model/stored-queue.ts';
 import { toRecord } from '../record/record.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { QueueMovedError, type QueueServer } from './dispatcher.ts';
 import { InFlight } from './in-flight.ts';
 import { LogBacking } from './log-backing.ts';
@@ -20,6 +20,7 @@ import { Relay } from './relay.ts';
 import { countsAt } from './remote-counts.ts';
 import { consumerTimeoutIn, refusesWhenFull } from './rules.ts';
 import { ServedQueue } from './served.ts';
+import type { QueueSpec } from './spec.ts';
 import { Stream } from './stream.ts';
 import { topicNameOf } from './topics.ts';
 

@@ -2,9 +2,9 @@ import { recordOf } from '@robustmq/broker-common';
 import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type StoredRecord } from '@robustmq/core';
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
-import type { QueueSpec } from './backing.ts';
 import { ITEM_BYTES, type Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 /** Everything in a record except its value. */
 interface Envelope {

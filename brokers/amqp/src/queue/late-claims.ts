@@ -1,5 +1,5 @@
-import { isStorageError, sleep, type Topic } from '@robustmq/core';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import { type BrokerContext, isStorageError, sleep, type Topic } from '@robustmq/core';
+import type { QueueSpec } from './spec.ts';
 import { claim, isClaimedBy } from './topic-claim.ts';
 
 const RETRY_MS = 1000;
@@ -9,10 +9,10 @@ const RETRY_MS = 1000;
  * at a time, since after an upgrade every queue needs a commit to Meta.
  */
 export class LateClaims {
-  readonly #ctx: Pick<QueueServices, 'storage' | 'clock' | 'logger'>;
+  readonly #ctx: Pick<BrokerContext, 'storage' | 'clock' | 'logger'>;
   #last: Promise<void> = Promise.resolve();
 
-  constructor(ctx: Pick<QueueServices, 'storage' | 'clock' | 'logger'>) {
+  constructor(ctx: Pick<BrokerContext, 'storage' | 'clock' | 'logger'>) {
     this.#ctx = ctx;
   }
 

@@ -7,7 +7,7 @@ import { Pace, type Shard, sleep, type Topic } from '@robustmq/core';
 import { Backoff } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import type { Backing, QueueServices } from './backing.ts';
 import type { DeathReason } from './death.ts';
 import { queueMovedError } from './dispatcher.ts';
 import type { InFlight } from './in-flight.ts';
@@ -17,6 +17,7 @@ import { Ownership } from './ownership.ts';
 import { ProgressWriter } from './progress-writer.ts';
 import type { Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 import { initProgress, progressOf } from './topics.ts';
 
 /** Per-queue limits on the count and memory of messages that are delivered but not finished. */

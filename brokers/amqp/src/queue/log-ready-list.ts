@@ -10,12 +10,12 @@
 import { type QueueAdvance, type QueueChange, recordsAt } from '@robustmq/broker-common';
 import type { Clock, Shard } from '@robustmq/core';
 import { copyOf } from '../record/record.ts';
-import type { QueueSpec } from './backing.ts';
 import { ItemReader } from './item-reader.ts';
 import type { Ownership } from './ownership.ts';
 import { readLog } from './read-log.ts';
 import { type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 const READ_BYTES = 256 * 1024;
 const COUNT_BYTES = 1024 * 1024;

@@ -5,8 +5,9 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { toRecord } from '../record/record.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { Fifo } from './fifo.ts';
+import type { QueueSpec } from './spec.ts';
 import { shardFor, topicNameOf } from './topics.ts';
 
 /** A node may learn of a queue before it learns of its topic. */

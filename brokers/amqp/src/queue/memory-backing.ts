@@ -3,13 +3,14 @@ import { Pace, type Timer } from '@robustmq/core';
 import { type Message, sizeInMemory } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import { copyOf, ttlOf } from '../record/record.ts';
-import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import type { Backing, QueueServices } from './backing.ts';
 import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDelayMs } from './dead-letters.ts';
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { Fifo } from './fifo.ts';
 import { InFlight } from './in-flight.ts';
 import { ITEM_BYTES, type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 /**
  * A queue may hold at most this multiple of the memory that remains free, so one backlog never starves other queues.

@@ -12,8 +12,9 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { QueueCounts } from '../model/port.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { NEVER, refusesWhenFull } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 /** Applies `reject-publish` and priorities to every append to a queue's topic, whichever protocol it comes from. */
 export class QueueGuard implements AppendGuard {

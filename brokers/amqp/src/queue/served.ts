@@ -2,12 +2,13 @@ import type { Steps } from '@robustmq/broker-common/internal';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { Message } from '../model/message.ts';
 import type { PublishSink, QueueCounts } from '../model/port.ts';
-import type { Backing, QueueServices, QueueSpec } from './backing.ts';
+import type { Backing, QueueServices } from './backing.ts';
 import { enqueueDeadLetter, isAccessRefused } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
 import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
 import { ITEM_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 /** Bytes of messages that may wait for admission before publishers are paused. */
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;

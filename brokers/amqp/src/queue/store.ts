@@ -5,13 +5,14 @@ import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
 import type { AmqpSettings } from '../settings.ts';
 import { releaseAbandonedClaims } from './abandoned-claims.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { QueueHandle } from './handle.ts';
 import { LateClaims } from './late-claims.ts';
 import { LostMessageCounters } from './losses.ts';
 import { serveRelays } from './relay-host.ts';
 import { serveCounts } from './remote-counts.ts';
 import { rulesOf } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 import { wouldRestrict } from './topic-claim.ts';
 import { createTopic, destroyTopic, progressOf, topicNameOf } from './topics.ts';
 

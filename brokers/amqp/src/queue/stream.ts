@@ -5,11 +5,12 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { Consumer, PublishSink, QueueCounts, Subscription } from '../model/port.ts';
 import { toMessage } from '../record/record.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import type { QueueServer } from './dispatcher.ts';
 import type { LogWriter } from './log-writer.ts';
 import { readLog } from './read-log.ts';
 import { Arguments, ageOf, integerIn, textIn } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 const OFFSET = 'x-stream-offset';
 const READ_BYTES = 256 * 1024;

@@ -5,8 +5,8 @@
 import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
-import type { QueueSpec } from './backing.ts';
 import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 
 /** Set on a topic that was created for a queue. The value is the queue's id. */
 export const MADE_FOR = 'amqp.queue';

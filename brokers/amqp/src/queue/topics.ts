@@ -6,8 +6,9 @@ import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
 import { bytesOf } from '../v091/codec/text.ts';
-import type { QueueServices, QueueSpec } from './backing.ts';
+import type { QueueServices } from './backing.ts';
 import { NEVER, rulesOf } from './rules.ts';
+import type { QueueSpec } from './spec.ts';
 import { claim, claimOf, isMadeFor, MADE_FOR, release, retentionOf } from './topic-claim.ts';
 
 /** Prefix of derived topic names. No other queue's topic starts with it. */

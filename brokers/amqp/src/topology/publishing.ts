@@ -14,6 +14,7 @@ import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts'
 import { integerOf, textOf } from './fields.ts';
 import { asAmqpError, named, notFound } from './refusals.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
+import type { Routed } from './routed.ts';
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
@@ -34,18 +35,6 @@ const COPY_OVERHEAD_BYTES = 1024;
  * against its budget.
  */
 const QUEUES_PER_MICROTASK = 64;
-
-export interface Routed {
-  readonly message: Message;
-  readonly queues: readonly KnownQueue[];
-  readonly delayMs: number;
-  /** Pending schema checks of the queues. */
-  readonly checks: Promise<unknown> | undefined;
-  /** Stores the copy for MQTT subscribers, as a queue's `enqueue` does. */
-  readonly toMqtt?: (sink: PublishSink, token: number) => Promise<void> | undefined;
-}
-
-export type AddMqtt = (client: ClientContext, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
 
 /** Routes one connection's messages into queues, in order. Most messages are enqueued synchronously. */
 export class Publishing {

@@ -29,8 +29,8 @@ import { type SavedTable, saveTable } from './fields.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
-import type { AddMqtt } from './publishing.ts';
 import { hostGone, inUse } from './refusals.ts';
+import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 

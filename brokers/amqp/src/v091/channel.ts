@@ -2,57 +2,23 @@
  * One channel: runs its commands in order and tracks its deliveries. It has no direct access to the socket or the
  * clock.
  */
-import type { Steps, TurnBudget } from '@robustmq/broker-common/internal';
-import type { MemoryShare } from '@robustmq/core';
-import { AmqpError } from '../errors.ts';
+
+import type { Steps } from '@robustmq/broker-common/internal';
 import { STEPS_PER_YIELD } from '../limits.ts';
 import type { Message } from '../model/message.ts';
-import type { Delivery, HostSession, PublishSink } from '../model/port.ts';
-import type { AmqpSettings } from '../settings.ts';
-import { onBasic, onPublish } from './classes/basic.ts';
-import { onChannel } from './classes/channel.ts';
-import { onConfirm } from './classes/confirm.ts';
-import type { Client } from './classes/connection.ts';
-import { onExchange } from './classes/exchange.ts';
-import { onQueue } from './classes/queue.ts';
-import { onTx, type Transaction } from './classes/tx.ts';
-import { closeFields, endsOnlyChannel, unexpectedMethod } from './closing.ts';
-import type { Method, MethodName, MethodOf } from './codec/method.ts';
+import type { Delivery } from '../model/port.ts';
+import type { ChannelPort } from './channel-port.ts';
+import { closeFields, endsOnlyChannel } from './closing.ts';
+import type { Method, MethodName } from './codec/method.ts';
 import type { Command } from './commands.ts';
 import type { ChannelConsumer } from './consumer.ts';
 import { Publishes } from './publishes.ts';
+import type { Transaction } from './transaction.ts';
+import type { Outcome } from './unacked.ts';
 import { Unacked, type UnackedEntry } from './unacked.ts';
 
-export type Outcome = Parameters<Delivery['settle']>[0];
-
-/** What a channel needs from its connection. */
-export interface ChannelPort {
-  readonly host: HostSession;
-  readonly client: Client;
-  readonly uncommitted: MemoryShare;
-  readonly budget: TurnBudget;
-  readonly isWritable: boolean;
-  /** While this is set, no channel publishes. It never rejects. */
-  readonly backpressure: Promise<void> | undefined;
-  /** Totals over all channels of the connection. */
-  readonly used: { consumers: number; transactionBytes: number; waitingBytes: number };
-  readonly limits: Pick<AmqpSettings, 'maxConsumers' | 'maxTransactionBytes' | 'consumerTimeoutMs'>;
-  /** The earliest time at which a delivery can exceed its acknowledgement timeout. */
-  overdueAt: number;
-  /** Monotonic ms. */
-  now(): number;
-  send(channel: number, method: Method, content?: Message): void;
-  publish(message: Message, sink: PublishSink, token: number): void;
-  newConsumerTag(): string;
-  /** Calls {@link Channel.flush} after the current event. */
-  flushSoon(channel: Channel): void;
-  /** Called when waiting commands have completed. */
-  progressed(): void;
-  /** The channel number is free again. `rest` holds the commands that arrived after the close. */
-  ended(channel: Channel, rest: readonly Command[]): void;
-  refused(error: AmqpError): void;
-  fail(error: unknown, cause?: MethodName): void;
-}
+/** Runs one command. Returns a promise if the channel's later commands must wait for it. */
+type Dispatch = (channel: Channel, command: Command) => Promise<void> | undefined;
 
 export class Channel {
   readonly id: number;
@@ -80,8 +46,10 @@ export class Channel {
   /** Settled deliveries that still count in `held` until their credit is offered to the consumers round-robin. */
   #freed = 0;
   readonly #credited = new Set<ChannelConsumer>();
+  readonly #dispatch: Dispatch;
 
-  constructor(id: number, port: ChannelPort) {
+  constructor(id: number, port: ChannelPort, dispatch: Dispatch) {
+    this.#dispatch = dispatch;
     this.id = id;
     this.port = port;
     this.unacked = new Unacked(port);
@@ -255,25 +223,12 @@ export class Channel {
       return false;
     }
     try {
-      const work = this.#handle(command);
+      const work = this.#dispatch(this, command);
       if (work !== undefined) this.#waitFor(work, name);
     } catch (error) {
       this.fail(error, name);
     }
     return true;
-  }
-
-  #handle({ method, content, bytes }: Command): Promise<void> | undefined {
-    if (method.name === 'basic.publish' && content !== undefined) return onPublish(this, method, content, bytes);
-    if (isOf('basic.', method)) return onBasic(this, method);
-    if (isOf('queue.', method)) return onQueue(this, method);
-    if (isOf('exchange.', method)) return onExchange(this, method);
-    if (isOf('tx.', method)) return onTx(this, method);
-    if (isOf('confirm.', method)) return onConfirm(this, method);
-    if (isOf('channel.', method) || isOf('access.', method)) return onChannel(this, method);
-    throw method.name.startsWith('connection.')
-      ? new AmqpError('COMMAND_INVALID', `'${method.name}' belongs on channel 0`)
-      : unexpectedMethod(method);
   }
 
   #waitFor(work: Promise<void>, cause: MethodName): void {
@@ -305,8 +260,4 @@ export class Channel {
     for (const { bytes } of waiting) this.port.used.waitingBytes -= bytes;
     return waiting;
   }
-}
-
-function isOf<Class extends string>(prefix: `${Class}.`, method: Method): method is MethodOf<Class> {
-  return method.name.startsWith(prefix);
 }

@@ -3,11 +3,13 @@ import type { MemoryShare, Random } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { HostSession, PublishSink } from '../model/port.ts';
-import { Channel, type ChannelPort } from './channel.ts';
+import { Channel } from './channel.ts';
+import type { ChannelHandle, ChannelPort } from './channel-port.ts';
 import type { Client } from './classes/connection.ts';
 import type { Method, MethodName } from './codec/method.ts';
 import type { Command } from './commands.ts';
-import type { Transport } from './session.ts';
+import { dispatch } from './dispatch.ts';
+import type { Transport } from './transport.ts';
 
 export interface ChannelsOptions
   extends Pick<ChannelPort, 'host' | 'client' | 'uncommitted' | 'budget' | 'now' | 'fail'> {
@@ -29,7 +31,7 @@ export class Channels implements ChannelPort {
   readonly #options: ChannelsOptions;
   readonly #transport: Transport;
   readonly #channels = new Map<number, Channel>();
-  readonly #unflushed = new Set<Channel>();
+  readonly #unflushed = new Set<ChannelHandle>();
 
   constructor(options: ChannelsOptions) {
     this.#options = options;
@@ -70,7 +72,7 @@ export class Channels implements ChannelPort {
       const why = `number of channels opened (${maxChannels}) has reached the negotiated channel_max (${maxChannels})`;
       this.fail(new AmqpError('NOT_ALLOWED', why), name);
     } else {
-      this.#channels.set(id, new Channel(id, this));
+      this.#channels.set(id, new Channel(id, this, dispatch));
       this.send(id, { name: 'channel.open-ok' });
     }
   }
@@ -141,7 +143,7 @@ export class Channels implements ChannelPort {
     return `amq.ctag-${Buffer.from(this.#options.random.uuid().replaceAll('-', ''), 'hex').toString('base64url')}`;
   }
 
-  flushSoon(channel: Channel): void {
+  flushSoon(channel: ChannelHandle): void {
     if (this.#unflushed.size === 0) queueMicrotask(() => this.flush());
     this.#unflushed.add(channel);
   }
@@ -160,7 +162,7 @@ export class Channels implements ChannelPort {
     this.#transport.progressed();
   }
 
-  ended(channel: Channel, rest: readonly Command[]): void {
+  ended(channel: ChannelHandle, rest: readonly Command[]): void {
     if (this.#channels.get(channel.id) === channel) this.#channels.delete(channel.id);
     for (const command of rest) this.receive(channel.id, command);
   }

@@ -9,7 +9,8 @@ import type { AmqpServices, ClientConnection } from '../services.ts';
 import { HEARTBEAT, writeFrames } from './codec/frame-writer.ts';
 import { Framer } from './codec/framer.ts';
 import type { Method } from './codec/method.ts';
-import { Session, type Transport } from './session.ts';
+import { Session } from './session.ts';
+import type { Transport } from './transport.ts';
 
 /** Deliveries stop while more than this waits for the socket. */
 const SOFT_BACKLOG_BYTES = 262_144;

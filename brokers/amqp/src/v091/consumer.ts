@@ -1,10 +1,23 @@
-import type { FieldTable } from '../model/message.ts';
+import type { FieldTable, Message } from '../model/message.ts';
 import type { Consumer, Delivery, PublishSink, Subscription } from '../model/port.ts';
-import type { Channel } from './channel.ts';
+import type { ChannelPort } from './channel-port.ts';
 import type { Method } from './codec/method.ts';
 
 /** The credit of a consumer without a prefetch limit. Only its socket limits it. */
 const UNLIMITED_CREDIT = 65_535;
+
+/** What a consumer needs from its channel. */
+interface ConsumerChannel {
+  readonly port: ChannelPort;
+  readonly isOpen: boolean;
+  readonly publishes: PublishSink;
+  readonly consumerPrefetch: number;
+  readonly prefetch: number;
+  readonly held: number;
+  send(method: Method, content?: Message): void;
+  hold(delivery: Delivery, noAck: boolean, timeoutMs: number | undefined, consumer: ChannelConsumer): number;
+  remove(consumer: ChannelConsumer): boolean;
+}
 
 /** One `basic.consume`. */
 export class ChannelConsumer implements Consumer {
@@ -21,11 +34,11 @@ export class ChannelConsumer implements Consumer {
   /** Deliveries that are not settled. */
   held = 0;
   lastDeliveryTag = 0;
-  readonly #channel: Channel;
+  readonly #channel: ConsumerChannel;
   readonly #prefetch: number;
   #isCancelled = false;
 
-  constructor(channel: Channel, tag: string, queue: string, method: Method<'basic.consume'>) {
+  constructor(channel: ConsumerChannel, tag: string, queue: string, method: Method<'basic.consume'>) {
     this.#channel = channel;
     this.#prefetch = channel.consumerPrefetch;
     this.channel = channel.publishes;

@@ -2,13 +2,21 @@ import { Condition } from '@robustmq/core/internal';
 import { AmqpError, REPLY } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
-import type { Channel } from './channel.ts';
+import type { ChannelHandle, ChannelPort } from './channel-port.ts';
+import type { Method, MethodName } from './codec/method.ts';
+
+/** What publishing needs from its channel. */
+interface PublisherChannel extends ChannelHandle {
+  readonly port: ChannelPort;
+  send(method: Method, content?: Message): void;
+  fail(error: unknown, cause?: MethodName): void;
+}
 
 /** Tracks a channel's in-flight publishes, and sends their returns and confirms. */
 export class Publishes implements PublishSink {
   /** How many messages a queue refused. */
   refused = 0;
-  readonly #channel: Channel;
+  readonly #channel: PublisherChannel;
   /** By token. The value is the message if it is mandatory. */
   readonly #pending = new Map<number, Message | undefined>();
   #newest = 0;
@@ -20,7 +28,7 @@ export class Publishes implements PublishSink {
   #done: number[] = [];
   readonly #allAnswered = new Condition();
 
-  constructor(channel: Channel) {
+  constructor(channel: PublisherChannel) {
     this.#channel = channel;
   }
 

@@ -1,10 +1,9 @@
 /** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
-import type { Peer } from '@robustmq/broker-common';
+
 import { TurnBudget } from '@robustmq/broker-common/internal';
-import { type Logger, RobustError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
-import type { Message } from '../model/message.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices } from '../services.ts';
 import { Channels } from './channels.ts';
@@ -14,25 +13,12 @@ import { FRAME } from './codec/frame.ts';
 import { type Method, type MethodName, readMethod } from './codec/method.ts';
 import type { Reader } from './codec/reader.ts';
 import { CommandAssembler } from './commands.ts';
+import type { Transport } from './transport.ts';
 
 export type SessionServices = Pick<
   AmqpServices,
   'settings' | 'hosts' | 'clusterId' | 'clock' | 'random' | 'identify' | 'uncommitted'
 >;
-
-/** What a session needs from its I/O layer. */
-export interface Transport {
-  readonly peer: Peer;
-  readonly log: Logger;
-  readonly isWritable: boolean;
-  send(channel: number, method: Method, content?: Message): void;
-  /** Called when a complete message has arrived. */
-  received(bytes: number): void;
-  /** Publishing is held back until the promise resolves. */
-  heldBack(until: Promise<void>): void;
-  /** Called when something that the session waited for has completed, or its state has changed. */
-  progressed(): void;
-}
 
 /** Limit on the queued commands of busy channels. Above it, no frame is read. */
 const MAX_WAITING_BYTES = 262_144;

@@ -2,6 +2,8 @@ import { AmqpError } from '../errors.ts';
 import type { Delivery } from '../model/port.ts';
 import type { ChannelConsumer } from './consumer.ts';
 
+export type Outcome = Parameters<Delivery['settle']>[0];
+
 export interface UnackedEntry {
   readonly tag: number;
   readonly delivery: Delivery;

@@ -5,8 +5,9 @@ import type { FieldValue } from '../model/message.ts';
 import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';
 import { ConditionError } from './condition.ts';
 import { toFieldValue } from './field-values.ts';
+import type { LinkSession } from './link.ts';
 import { attachStart, type Link, SETTLED, type Transport, terminusStart } from './link.ts';
-import type { Session } from './session.ts';
+import type { Outgoing } from './outgoing.ts';
 import { Terminus } from './terminus.ts';
 import { CODE, composite, entriesOf, type Fields, type Typed, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
@@ -24,6 +25,10 @@ const DRAIN_CHECK_MS = 20;
  */
 const DRAIN_CHECKS = 50;
 
+interface ConsumingSession extends LinkSession {
+  readonly outgoing: Outgoing;
+}
+
 export class ConsumingLink implements Link, Consumer {
   readonly #terminus: Terminus;
   readonly handle: number;
@@ -34,7 +39,7 @@ export class ConsumingLink implements Link, Consumer {
   readonly noAck = false;
   readonly exclusive = false;
   readonly arguments: Map<string, FieldValue> = new Map();
-  readonly #session: Session;
+  readonly #session: ConsumingSession;
   readonly #wantsCopies: boolean;
   readonly #transport: Transport;
   readonly #start: readonly Typed[];
@@ -53,7 +58,7 @@ export class ConsumingLink implements Link, Consumer {
   #isCheckingDrain = false;
   #isClosed = false;
 
-  constructor(session: Session, transport: Transport, attach: Fields) {
+  constructor(session: ConsumingSession, transport: Transport, attach: Fields) {
     const source = attach.fields(5);
     this.#session = session;
     this.#transport = transport;

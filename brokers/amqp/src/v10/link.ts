@@ -38,6 +38,19 @@ export interface Link {
   close(): Promise<void>;
 }
 
+/** What a link needs from its session. */
+export interface LinkSession {
+  writeFlow(link: LinkFlow): void;
+  fail(handle: number, link: Link, error: unknown): void;
+}
+
+export interface LinkFlow {
+  readonly handle: number;
+  readonly deliveryCount: number;
+  readonly credit: number;
+  readonly drain?: boolean;
+}
+
 export const SETTLED = 1;
 export const MIXED = 2;
 /** The receiver waits for the sender to settle. */

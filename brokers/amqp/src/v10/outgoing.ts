@@ -2,7 +2,6 @@
  * The sending side of a session: writes deliveries as frames within the client's window, and tracks the unsettled ones.
  */
 import type { Delivery } from '../model/port.ts';
-import type { ConsumingLink } from './consuming-link.ts';
 import type { Transport } from './link.ts';
 import { CODE, composite, type Fields, types } from './values.ts';
 
@@ -11,8 +10,14 @@ const TRANSFER_BYTES = 64;
 /** Needed because a stream has no limit of its own. */
 const MAX_UNSETTLED = 65_536;
 
+/** A link on which the broker sends deliveries. */
+interface SendingLink {
+  readonly handle: number;
+  readonly isPresettled: boolean;
+}
+
 interface Sending {
-  readonly link: ConsumingLink;
+  readonly link: SendingLink;
   /** Only the function is kept, so that a sent message can be garbage collected. */
   readonly settle: Delivery['settle'];
   readonly payload: Uint8Array[];
@@ -43,11 +48,11 @@ export class Outgoing {
     return isOpen && this.#transport.canSend();
   }
 
-  isSending(link: ConsumingLink): boolean {
+  isSending(link: SendingLink): boolean {
     return this.#sending.some((sending) => sending.link === link);
   }
 
-  send(link: ConsumingLink, delivery: Delivery, payload: Uint8Array[], bytes: number): void {
+  send(link: SendingLink, delivery: Delivery, payload: Uint8Array[], bytes: number): void {
     const settle: Sending['settle'] = (outcome) => delivery.settle(outcome);
     this.#sending.push({ link, settle, payload, bytesLeft: bytes, id: undefined });
     this.#transport.delivered(bytes);
@@ -95,7 +100,7 @@ export class Outgoing {
   }
 
   /** Requeues the link's unsettled and unsent deliveries. */
-  release(link: ConsumingLink): void {
+  release(link: SendingLink): void {
     const unsent = this.#sending.filter((sending) => sending.link === link);
     this.#sending = this.#sending.filter((sending) => sending.link !== link);
     for (const [id, held] of this.#unsettled)

@@ -5,9 +5,9 @@ import type { PublishSink } from '../model/port.ts';
 import { type Address, parseAddress } from './address.ts';
 import { ConditionError, decodeError } from './condition.ts';
 import { isShortString } from './field-values.ts';
+import type { LinkSession } from './link.ts';
 import { attachStart, errorOf, type Link, SECOND, type Transport, terminusStart } from './link.ts';
 import { readMessage } from './read-message.ts';
-import type { Session } from './session.ts';
 import { Terminus } from './terminus.ts';
 import { CODE, composite, type Fields, type Typed, types } from './values.ts';
 
@@ -28,9 +28,13 @@ interface Incomplete {
   length: number;
 }
 
+interface PublishingSession extends LinkSession {
+  confirm(id: number, state: Typed, settles: boolean): void;
+}
+
 export class PublishingLink implements Link, PublishSink {
   readonly #terminus: Terminus;
-  readonly #session: Session;
+  readonly #session: PublishingSession;
   readonly #transport: Transport;
   readonly #handle: number;
   readonly #start: readonly Typed[];
@@ -43,7 +47,7 @@ export class PublishingLink implements Link, PublishSink {
   #partial: Incomplete | undefined;
   #isClosed = false;
 
-  constructor(session: Session, transport: Transport, attach: Fields) {
+  constructor(session: PublishingSession, transport: Transport, attach: Fields) {
     this.#session = session;
     this.#transport = transport;
     this.#handle = attach.requiredUint(1);

@@ -1,7 +1,9 @@
 /** A session and its links (2.5 to 2.7). Channels and handles use the client's numbers in both directions. */
+
 import { RobustError } from '@robustmq/core';
 import { ConditionError } from './condition.ts';
 import { ConsumingLink } from './consuming-link.ts';
+import type { LinkFlow } from './link.ts';
 import { errorOf, type Link, type Transport } from './link.ts';
 import { Outgoing } from './outgoing.ts';
 import { PublishingLink } from './publishing-link.ts';
@@ -9,13 +11,6 @@ import { CODE, composite, type Fields, optional, type Typed, types } from './val
 
 /** Link credit and the socket already limit a sender, so the window need not. Each flow renews it. */
 const WINDOW = 0x7fff_ffff;
-
-export interface LinkFlow {
-  readonly handle: number;
-  readonly deliveryCount: number;
-  readonly credit: number;
-  readonly drain?: boolean;
-}
 
 export class Session {
   readonly outgoing: Outgoing;

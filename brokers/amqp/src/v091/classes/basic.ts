@@ -1,10 +1,11 @@
 import { AmqpError } from '../../errors.ts';
 import type { Message } from '../../model/message.ts';
 import { consumerTimeoutIn } from '../../queue/rules.ts';
-import type { Channel, Outcome } from '../channel.ts';
+import type { Channel } from '../channel.ts';
 import { unexpectedMethod } from '../closing.ts';
 import type { Method, MethodOf } from '../codec/method.ts';
 import { ChannelConsumer } from '../consumer.ts';
+import type { Outcome } from '../unacked.ts';
 import { queueName } from './names.ts';
 
 export function onPublish(

@@ -1,0 +1,26 @@
+/** A message whose destinations are known, and the hook by which the MQTT bridge adds its own. */
+import type { BrokerContext, Principal } from '@robustmq/core';
+import type { Message } from '../model/message.ts';
+import type { PublishSink } from '../model/port.ts';
+import type { KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
+
+export interface Routed {
+  readonly message: Message;
+  readonly queues: readonly KnownQueue[];
+  readonly delayMs: number;
+  /** Pending schema checks of the queues. */
+  readonly checks: Promise<unknown> | undefined;
+  /** Stores the copy for MQTT subscribers, as a queue's `enqueue` does. */
+  readonly toMqtt?: (sink: PublishSink, token: number) => Promise<void> | undefined;
+}
+
+export type AddMqtt = (client: PublishingClient, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
+
+/** The client that published a message. */
+export interface PublishingClient {
+  readonly ctx: BrokerContext;
+  readonly vhost: string;
+  readonly host: KnownHost;
+  readonly user: string;
+  readonly principal: Principal;
+}

@@ -1,0 +1,44 @@
+import type { TurnBudget } from '@robustmq/broker-common/internal';
+import type { MemoryShare } from '@robustmq/core';
+import type { AmqpError } from '../errors.ts';
+import type { Message } from '../model/message.ts';
+import type { HostSession, PublishSink } from '../model/port.ts';
+import type { AmqpSettings } from '../settings.ts';
+import type { Client } from './classes/connection.ts';
+import type { Method, MethodName } from './codec/method.ts';
+import type { Command } from './commands.ts';
+
+/** What a channel needs from its connection. */
+export interface ChannelPort {
+  readonly host: HostSession;
+  readonly client: Client;
+  readonly uncommitted: MemoryShare;
+  readonly budget: TurnBudget;
+  readonly isWritable: boolean;
+  /** While this is set, no channel publishes. It never rejects. */
+  readonly backpressure: Promise<void> | undefined;
+  /** Totals over all channels of the connection. */
+  readonly used: { consumers: number; transactionBytes: number; waitingBytes: number };
+  readonly limits: Pick<AmqpSettings, 'maxConsumers' | 'maxTransactionBytes' | 'consumerTimeoutMs'>;
+  /** The earliest time at which a delivery can exceed its acknowledgement timeout. */
+  overdueAt: number;
+  /** Monotonic ms. */
+  now(): number;
+  send(channel: number, method: Method, content?: Message): void;
+  publish(message: Message, sink: PublishSink, token: number): void;
+  newConsumerTag(): string;
+  /** Calls {@link ChannelHandle.flush} after the current event. */
+  flushSoon(channel: ChannelHandle): void;
+  /** Called when waiting commands have completed. */
+  progressed(): void;
+  /** The channel number is free again. `rest` holds the commands that arrived after the close. */
+  ended(channel: ChannelHandle, rest: readonly Command[]): void;
+  refused(error: AmqpError): void;
+  fail(error: unknown, cause?: MethodName): void;
+}
+
+/** A channel, as its port sees it. */
+export interface ChannelHandle {
+  readonly id: number;
+  flush(): void;
+}
