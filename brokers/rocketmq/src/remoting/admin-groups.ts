@@ -1,7 +1,7 @@
 /** Handlers for the group commands of `mqadmin`. */
 import type { Caller, GroupSettings, Model, Queue } from '../model/port.ts';
 import { queuesIn } from './admin-topics.ts';
-import { except, Request, Status } from './codes.ts';
+import { except, malformed, Request, Status } from './codes.ts';
 import type { Command } from './frame.ts';
 import { storedBefore } from './pull.ts';
 import { metadataOf } from './registrations.ts';
@@ -12,7 +12,6 @@ import {
   integer,
   json,
   jsonIn,
-  malformed,
   offsetTable,
   type Response,
   text,

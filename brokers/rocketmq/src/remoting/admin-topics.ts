@@ -1,20 +1,11 @@
 /** Handlers for the topic and broker commands of `mqadmin`. */
 import type { Queue, Route } from '../model/port.ts';
-import { except, Request } from './codes.ts';
+import { except, malformed, Request } from './codes.ts';
 import { VERSION } from './frame.ts';
 import { queuesOf } from './name-server.ts';
+import { BROKER_NAME, CLUSTER_NAME } from './names.ts';
 import { storedBefore } from './pull.ts';
-import {
-  BROKER_NAME,
-  CLUSTER_NAME,
-  DONE,
-  type Handlers,
-  integer,
-  json,
-  malformed,
-  offsetTable,
-  text,
-} from './request.ts';
+import { DONE, type Handlers, integer, json, offsetTable, text } from './request.ts';
 
 const READ_WRITE = 6;
 

@@ -1,8 +1,7 @@
 import type { BrokerContext } from '@robustmq/core';
 import { type NodeService, OtherNodes } from '../model/other-nodes.ts';
 import { Request } from './codes.ts';
-import type { ClientInfo } from './registrations.ts';
-import type { Client } from './request.ts';
+import type { ClientInfo, RegisteredClient } from './registrations.ts';
 import { type Reply, type ReplyOutcome, Requesters } from './requesters.ts';
 
 interface Reset {
@@ -21,7 +20,7 @@ export class AllClients {
   readonly requesters: Requesters = new Requesters();
   readonly #others: OtherNodes;
 
-  constructor(ctx: BrokerContext, clients: Iterable<Client>) {
+  constructor(ctx: BrokerContext, clients: Iterable<RegisteredClient>) {
     this.#others = new OtherNodes(ctx);
     this.producers = this.#everywhere('remoting.producers', ({ group }) =>
       [...clients].flatMap(({ registrations: each }) => (each.isProducerOf(group) && each.info) || []),

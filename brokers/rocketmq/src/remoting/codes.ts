@@ -131,3 +131,7 @@ export function except(...refusals: readonly Refusal[]): (error: unknown) => und
     throw error;
   };
 }
+
+export function malformed(what: string): Refused {
+  return new Refused(Status.SYSTEM_ERROR, what);
+}

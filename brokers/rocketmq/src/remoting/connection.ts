@@ -13,8 +13,9 @@ import { Refused, Request, Status, statusOf } from './codes.ts';
 import { Commits } from './commits.ts';
 import { credentialsIn } from './credentials.ts';
 import { type Command, encodeHead, type Fields, FrameError, FrameReader, ONE_WAY, RESPONSE } from './frame.ts';
+import { addressOf } from './names.ts';
 import { Registrations, SESSION_TIMEOUT_MS } from './registrations.ts';
-import { addressOf, type Client, type Handlers, type Response } from './request.ts';
+import type { Client, Handlers, Response } from './request.ts';
 import { StoreHost } from './stored.ts';
 
 /** Above these limits, reading pauses until requests complete or the client reads its responses. */

@@ -5,20 +5,18 @@
 import { Pace } from '@robustmq/core';
 import { TIME_SLICE_MS } from '../model/map-paced.ts';
 import type { Caller, Queue } from '../model/port.ts';
-import { except, Request, Status } from './codes.ts';
+import { except, malformed, Request, Status } from './codes.ts';
 import { type Command, isObject } from './frame.ts';
+import { addressOf, RETRY_PREFIX } from './names.ts';
 import { filterOf, type Subscription } from './registrations.ts';
 import {
-  addressOf,
   type Client,
   DONE,
   type Handlers,
   json,
   jsonIn,
-  malformed,
   messageQueue,
   objectsIn,
-  RETRY_PREFIX,
   type Response,
   text,
 } from './request.ts';

@@ -1,19 +1,8 @@
 /** Name server requests. The node reports itself as the only broker. */
 import type { Caller, Route } from '../model/port.ts';
 import { except, Request, Status } from './codes.ts';
-import {
-  addressOf,
-  BROKER_NAME,
-  CLUSTER_NAME,
-  type Client,
-  DONE,
-  type Handler,
-  type Handlers,
-  json,
-  REPLY_TOPIC,
-  RETRY_PREFIX,
-  text,
-} from './request.ts';
+import { addressOf, BROKER_NAME, CLUSTER_NAME, REPLY_TOPIC, RETRY_PREFIX } from './names.ts';
+import { type Client, DONE, type Handler, type Handlers, json, text } from './request.ts';
 
 /** A producer that finds no route for its topic falls back to the route of this one. */
 const TEMPLATE_TOPIC = 'TBW102';

@@ -1,7 +1,7 @@
 /** A message's properties are sent as one string: `name U+0001 value U+0002`, repeated. */
 import type { Outgoing, Stored } from '../model/port.ts';
 import { Refused, Status } from './codes.ts';
-import { CLUSTER_NAME } from './request.ts';
+import { CLUSTER_NAME } from './names.ts';
 
 /** The length of the properties is a signed 16-bit integer. */
 const MAX_BYTES = 32_767;

@@ -1,7 +1,7 @@
 import type { Caller, Filter, Member, Membership, Stored } from '../model/port.ts';
-import { Refused, Request, Status } from './codes.ts';
+import type { ClientConnection } from './client-connection.ts';
+import { malformed, Refused, Request, Status } from './codes.ts';
 import { property } from './properties.ts';
-import { type Client, malformed } from './request.ts';
 import { encodeStored } from './stored.ts';
 
 /** Clients send a heartbeat every 30 s. */
@@ -32,6 +32,11 @@ export interface ConsumerMetadata {
   readonly subscriptions: readonly Subscription[];
 }
 
+/** A connection together with the groups that its client belongs to. */
+export interface RegisteredClient extends ClientConnection {
+  readonly registrations: Registrations;
+}
+
 export function metadataOf({ about }: Member): ConsumerMetadata {
   return JSON.parse(about) as ConsumerMetadata; // written by `addConsumer`
 }
@@ -54,12 +59,12 @@ interface Consumer {
 export class Registrations {
   /** Set by the first heartbeat. */
   info: ClientInfo | undefined;
-  readonly #client: Client;
+  readonly #client: ClientConnection;
   readonly #consumers = new Map<string, Consumer>();
   readonly #producers = new Set<string>();
   #checkRegistration: { readonly caller: Caller; readonly end: () => void } | undefined;
 
-  constructor(client: Client) {
+  constructor(client: ClientConnection) {
     this.#client = client;
   }
 

@@ -1,29 +1,19 @@
 /** Handler types and helpers for reading requests. */
-import type { Peer } from '@robustmq/broker-common';
-import type { Services } from '../frontend.ts';
+
 import type { Caller, Queue } from '../model/port.ts';
 import type { AllClients } from './all-clients.ts';
-import { Refused, Status } from './codes.ts';
-import type { Commits } from './commits.ts';
+import { malformed } from './codes.ts';
 import { type Command, type Fields, isObject } from './frame.ts';
-import type { Registrations } from './registrations.ts';
-import type { StoreHost } from './stored.ts';
+import { BROKER_NAME } from './names.ts';
+import type { RegisteredClient } from './registrations.ts';
 
 /** A connection, as handlers see it. */
-export interface Client extends Services {
-  readonly peer: Peer;
-  readonly storeHost: StoreHost;
-  readonly registrations: Registrations;
-  readonly commits: Commits;
+export interface Client extends RegisteredClient {
   readonly cluster: AllClients;
   /** Aborted when long polls must end. */
   readonly signal: AbortSignal;
-  /** Whether the client has too much unread output. */
-  readonly isBehind: boolean;
   /** Pauses further requests until the returned function is called. Call it exactly once. */
   hold(): () => void;
-  /** Sends a one-way request to the client. */
-  sendOneWay(code: number, fields: Fields, body?: Uint8Array): void;
 }
 
 export interface Response {
@@ -38,17 +28,6 @@ export type Handler = (request: Command, caller: Caller, client: Client) => Resp
 export type Handlers = Readonly<Record<number, Handler>>;
 
 export const DONE: Response = {};
-
-/** Clients see the whole cluster as one broker, at the address of the node they query. */
-export const BROKER_NAME = 'robustmq';
-export const CLUSTER_NAME = 'DefaultCluster';
-/** Clients address replies to it. Nothing is stored there. */
-export const REPLY_TOPIC: string = `${CLUSTER_NAME}_REPLY_TOPIC`;
-export const RETRY_PREFIX = '%RETRY%';
-
-export function malformed(what: string): Refused {
-  return new Refused(Status.SYSTEM_ERROR, what);
-}
 
 export function text(fields: Readonly<Record<string, unknown>>, name: string): string {
   const value = fields[name];
@@ -112,8 +91,4 @@ export function messageQueue({ topic, queue }: Queue): object {
 export function offsetTable(rows: readonly (readonly [Queue, unknown])[]): Buffer {
   const entries = rows.map(([queue, value]) => `${JSON.stringify(messageQueue(queue))}:${JSON.stringify(value)}`);
   return Buffer.from(`{"offsetTable":{${entries.join(',')}}}`);
-}
-
-export function addressOf({ host, port }: { readonly host: string; readonly port: number }): string {
-  return `${host}:${port}`;
 }

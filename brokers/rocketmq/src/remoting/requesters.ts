@@ -2,7 +2,8 @@ import { lruSet } from '@robustmq/broker-common/internal';
 import type { Caller, Outgoing } from '../model/port.ts';
 import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';
-import { addressOf, type Client } from './request.ts';
+import { addressOf } from './names.ts';
+import type { RegisteredClient } from './registrations.ts';
 
 /** The limit per connection. Above it, the oldest request is dropped. */
 const MAX_OPEN_REQUESTS = 10_000;
@@ -22,7 +23,7 @@ export interface Reply extends ReplyAddress {
 export type ReplyOutcome = 'delivered' | 'late' | 'refused';
 
 interface Requester {
-  readonly client: Client;
+  readonly client: RegisteredClient;
   readonly clientId: string;
   /** By correlation id. */
   readonly open: Map<string, { readonly caller: Caller; readonly topic: string }>;
@@ -41,10 +42,10 @@ export function replyAddressOf({ properties }: Outgoing): ReplyAddress | undefin
  * a connection that sent the matching request.
  */
 export class Requesters {
-  readonly #byClient = new Map<Client, Requester>();
+  readonly #byClient = new Map<RegisteredClient, Requester>();
   readonly #byId = new Map<string, Set<Requester>>();
 
-  add(client: Client, caller: Caller, topic: string, { clientId, correlationId }: ReplyAddress): void {
+  add(client: RegisteredClient, caller: Caller, topic: string, { clientId, correlationId }: ReplyAddress): void {
     // a client that forwards another's request does not wait for the reply
     if ((client.registrations.info?.clientId ?? clientId) !== clientId) return;
     let requester = this.#byClient.get(client);
@@ -57,7 +58,7 @@ export class Requesters {
     lruSet(requester.open, correlationId, { caller, topic }, MAX_OPEN_REQUESTS);
   }
 
-  delete(client: Client): void {
+  delete(client: RegisteredClient): void {
     const requester = this.#byClient.get(client);
     if (requester === undefined) return;
     this.#byClient.delete(client);

@@ -3,18 +3,9 @@ import { mapPaced } from '../model/map-paced.ts';
 import type { Caller, Outgoing, Sent } from '../model/port.ts';
 import { Refused, Request, Status, SysFlag } from './codes.ts';
 import type { Command } from './frame.ts';
+import { addressOf, REPLY_TOPIC } from './names.ts';
 import { type Envelope, property, toOutgoing } from './properties.ts';
-import {
-  addressOf,
-  type Client,
-  DONE,
-  type Handlers,
-  integer,
-  optionalInteger,
-  REPLY_TOPIC,
-  type Response,
-  text,
-} from './request.ts';
+import { type Client, DONE, type Handlers, integer, optionalInteger, type Response, text } from './request.ts';
 import { replyAddressOf } from './requesters.ts';
 
 export const sending: Handlers = {
