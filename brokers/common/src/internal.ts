@@ -24,5 +24,5 @@ export { openWhenUsed } from './state/open-when-used.ts';
 export { checkedCodec, keyOf, SEPARATOR, unknownRecord } from './state/record-format.ts';
 export { validateRecord } from './state/target.ts';
 export { VALUE_CODEC, valueService } from './state/values.ts';
-export { priorityShardOf } from './topics/priority-shard.ts';
+export { MAX_PRIORITY_ANNOTATION, priorityShardOf } from './topics/priority-shard.ts';
 export { waitForTopic } from './topics/wait-for-topic.ts';

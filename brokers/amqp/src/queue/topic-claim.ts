@@ -2,6 +2,7 @@
  * The annotations by which a queue claims its topic: a hold on the messages that it still needs, and a guard for the
  * rules that all writers must obey. The settings of a topic that is in use stay as they are.
  */
+import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { holdAnnotations, holdOn } from '@robustmq/core/internal';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -12,7 +13,6 @@ import type { QueueSpec } from './spec.ts';
 export const MADE_FOR = 'amqp.queue';
 const GUARDED = 'robust.guarded';
 const LARGE_MESSAGES = 'robust.large-messages';
-const MAX_PRIORITY = 'amqp.max-priority';
 /** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
 const SUSPENDED = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
@@ -49,7 +49,7 @@ export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, 
   return {
     ...holdAnnotations({ id: identity.id, name, ...(isStream && { retention: retentionOf(rules) }) }),
     [GUARDED]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
-    [MAX_PRIORITY]: checksPriority ? String(rules.maxPriority) : null,
+    [MAX_PRIORITY_ANNOTATION]: checksPriority ? String(rules.maxPriority) : null,
     ...(isOwnTopic ? { [LARGE_MESSAGES]: 'true' } : { [BROKER]: broker ?? null }),
   };
 }
@@ -92,7 +92,7 @@ export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, qu
 }
 
 async function removeClaim(storage: StorageAdapter, topic: Topic, retention: Retention): Promise<void> {
-  const annotations = { [GUARDED]: null, [MAX_PRIORITY]: null, [SUSPENDED]: null, [BROKER]: null };
+  const annotations = { [GUARDED]: null, [MAX_PRIORITY_ANNOTATION]: null, [SUSPENDED]: null, [BROKER]: null };
   await storage.alterTopic(topic.name, { retention, annotations: { ...holdAnnotations(undefined), ...annotations } });
 }
 

@@ -1,6 +1,7 @@
 import type { RecordToWrite, Topic } from '@robustmq/core';
 
-const MAX_PRIORITY = 'amqp.max-priority';
+/** Set on the topic of an AMQP queue with priorities. The value is the highest priority. */
+export const MAX_PRIORITY_ANNOTATION = 'amqp.max-priority';
 const PRIORITY_HEADER = 'robust.amqp.priority';
 
 /** The shard that a record must go to if its topic holds an AMQP queue with priorities; undefined for other topics. */
@@ -8,7 +9,7 @@ export function priorityShardOf(
   { annotations }: Pick<Topic, 'annotations'>,
   { headers }: Pick<RecordToWrite, 'headers'>,
 ): number | undefined {
-  const max = annotations?.[MAX_PRIORITY];
+  const max = annotations?.[MAX_PRIORITY_ANNOTATION];
   if (max === undefined) return undefined;
   const value = headers?.findLast(({ key }) => key === PRIORITY_HEADER)?.value;
   const text = value && value.length <= 3 ? String.fromCharCode(...value) : '';
