@@ -18,9 +18,16 @@ const SUSPENDED = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
 const BROKER = 'amqp.broker';
 const LIMITS = ['ms', 'bytes'] as const;
+const UNLIMITED = { ms: -1, bytes: -1 } as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
 type Retention = NonNullable<TopicOverrides['retention']>;
+
+/** The value of {@link SUSPENDED}. `own` holds the topic's overrides to restore; null means that it had none. */
+interface Suspension extends Readonly<TopicSettings['retention']> {
+  readonly queue: string;
+  readonly own: { readonly ms: number | null; readonly bytes: number | null };
+}
 
 /** Whether the topic was created for this queue. Otherwise it existed before, and outlives the queue. */
 export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
@@ -61,13 +68,10 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
 /** Idempotent. */
 export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
   if (isClaimedBy(topic, spec.identity)) return;
-  // a stream's limits could be shorter than the retention that an operator's rule gives the topic
-  const replacesRetention = isNew && spec.rules.type !== 'stream' && (await isUnused(storage, topic));
-  const retention = replacesRetention ? retentionOf(spec.rules) : suspendedRetention(topic, spec);
-  const suspended = { queue: spec.identity.id, ...retention, own: { ms: null, bytes: null } };
+  const { retention, suspended } = await retentionChange(storage, topic, spec, isNew);
   const annotations = {
     ...claimOf(spec, isNew, isMadeFor(topic, spec.identity)),
-    [SUSPENDED]: replacesRetention ? JSON.stringify(suspended) : null,
+    [SUSPENDED]: suspended === undefined ? null : JSON.stringify(suspended),
   };
   await storage.alterTopic(topic.name, { retention, annotations });
 }
@@ -88,7 +92,7 @@ export function claimantOf(topic: Topic, broker: string): string | undefined {
 export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, queueId: string): Promise<void> {
   const hold = holdOn(topic);
   if (hold?.id !== queueId) return;
-  await removeClaim(storage, topic, retentionToRestore(topic, queueId, hold.retention ?? { ms: -1, bytes: -1 }));
+  await removeClaim(storage, topic, retentionToRestore(topic, queueId, hold.retention ?? UNLIMITED));
 }
 
 async function removeClaim(storage: StorageAdapter, topic: Topic, retention: Retention): Promise<void> {
@@ -107,6 +111,27 @@ export async function moveHold(
   if (hold?.id !== identity.id || !removesEarly(topic.settings, rules)) return;
   if (floors.every((floor, shard) => floor === (hold.from?.[shard] ?? 0))) return;
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, from: floors }) });
+}
+
+/** The retention that a new claim sets, and the value of {@link SUSPENDED} if the topic's own retention is replaced. */
+async function retentionChange(
+  storage: StorageAdapter,
+  topic: Topic,
+  spec: QueueSpec,
+  isNew: boolean,
+): Promise<{ readonly retention: Retention; readonly suspended?: Suspension }> {
+  const queue = spec.identity.id;
+  const needed = retentionOf(spec.rules);
+  // a stream's limits could be shorter than the retention that an operator's rule gives the topic
+  const mayReplace = spec.rules.type !== 'stream';
+  if (isNew && mayReplace && (await isUnused(storage, topic)))
+    return { retention: needed, suspended: { queue, ...needed, own: { ms: null, bytes: null } } };
+  const earlier = suspensionOf(topic);
+  if (earlier === undefined || earlier.queue === queue) return { retention: suspendedRetention(topic, spec) };
+  // An older node deleted the previous queue without releasing its claim. The new queue inherits the replaced
+  // retention, which also protects its messages on nodes that ignore holds.
+  if (mayReplace) return { retention: {}, suspended: { ...earlier, queue } };
+  return { retention: retentionToRestore(topic, earlier.queue, UNLIMITED) };
 }
 
 /**
@@ -133,10 +158,14 @@ function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): Reten
 
 /** A limit that an operator has changed since the queue replaced it is left alone. */
 function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings['retention']): Retention {
-  const suspended = JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null');
+  const suspended = suspensionOf(topic);
   if (suspended?.queue !== queueId) return {};
   const untouched = LIMITS.filter((limit) =>
     [needed[limit], suspended[limit]].includes(topic.settings.retention[limit]),
   );
   return Object.fromEntries(untouched.map((limit) => [limit, suspended.own[limit]]));
+}
+
+function suspensionOf(topic: Topic): Suspension | undefined {
+  return JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null') ?? undefined;
 }

@@ -144,3 +144,28 @@ test('a record is accepted only by the shard for its priority', async () => {
   await Promise.all([send(0, 'a'), send(1, 'b', '1'), send(2, 'c', '9')]);
   expect(await q.drain()).toEqual(['c', 'b', 'a']);
 });
+
+test.each([
+  ['queue', {}, -1],
+  ['stream', { 'x-queue-type': 'stream', 'x-max-age': '1h' }, 60_000],
+])("a topic gets its retention back if a %s takes over a deleted queue's claim", async (_, args, retentionMs) => {
+  const { declare, storage, store } = await site({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
+  const before = await storage.createTopic('q');
+  // release 015ad3f6 deletes a queue without releasing its claim
+  (await declare('q')).queue.close();
+  expect(storage.topic('q').settings.retention).toEqual({ ms: -1, bytes: -1 });
+  const { identity } = await declare('q', args, { id: 'second' });
+  expect(holdOn(storage.topic('q')).id).toBe('second');
+  expect(storage.topic('q').settings.retention.ms).toBe(retentionMs);
+  await store.destroy(identity);
+  expect(storage.topic('q')).toEqual(before);
+});
+
+test("a retention limit that an operator set stays when a queue takes over a deleted queue's claim", async () => {
+  const { declare, storage, store } = await site({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
+  await storage.createTopic('q');
+  (await declare('q')).queue.close();
+  await storage.alterTopic('q', { retention: { ms: 5000 } });
+  await store.destroy((await declare('q', {}, { id: 'second' })).identity);
+  expect(storage.topic('q').settings.retention).toEqual({ ms: 5000, bytes: 1 << 30 });
+});
