@@ -1,3 +1,4 @@
+/** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
 import type { Publisher, Queues } from '@robustmq/broker-common';
 import type { TurnBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';

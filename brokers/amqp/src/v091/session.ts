@@ -1,5 +1,4 @@
 /** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
-
 import { TurnBudget } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';

@@ -1,5 +1,4 @@
 /** A session and its links (2.5 to 2.7). Channels and handles use the client's numbers in both directions. */
-
 import { RobustError } from '@robustmq/core';
 import { ConditionError } from './condition.ts';
 import { ConsumingLink } from './consuming-link.ts';

@@ -1,3 +1,7 @@
+/**
+ * Consumer groups under Kafka's classic protocol, as a pure state machine that turns a command into records and
+ * replies. `rebalance.ts` implements the group phases, and each API's logic is next to its handler.
+ */
 import type { Machine } from '@robustmq/broker-common';
 import { cleanUp } from './cleanup.ts';
 import type { GroupCommand } from './commands.ts';

@@ -1,5 +1,4 @@
 /** Committed offsets: who may commit them and when they are deleted. */
-
 import { filteredName, type StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import type { CommitCommand, FetchedOffset, OffsetsCommand } from './commands.ts';

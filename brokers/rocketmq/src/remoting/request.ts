@@ -1,5 +1,4 @@
 /** Handler types and helpers for reading requests. */
-
 import type { Caller, Queue } from '../model/port.ts';
 import type { AllClients } from './all-clients.ts';
 import { malformed } from './codes.ts';
