@@ -19,7 +19,7 @@ export interface RocketShape {
 /** Time for the client's JIT to warm up. It is not counted. */
 const WARM_SECONDS = 2;
 /** Extra time allowed for startup and the first message. */
-const PATIENCE_SECONDS = 90;
+const GRACE_SECONDS = 90;
 let runs = 0;
 
 /**
@@ -35,7 +35,7 @@ export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds
   const flags = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
   const [file = '', ...command] = java(protocol === 'grpc' ? 'Load5' : 'Load4', home, flags);
   const words = [`127.0.0.1:${ports[protocol]}`, topic, bytes, underWay, WARM_SECONDS, seconds].map(String);
-  const timeout = (seconds + PATIENCE_SECONDS) * 1000;
+  const timeout = (seconds + GRACE_SECONDS) * 1000;
   const running = promisify(execFile)(file, [...command, ...words], { timeout, killSignal: 'SIGKILL' });
   const { stdout } = await running.finally(() => rm(home, { recursive: true }));
   const [acknowledged = 0, received = 0, all = 0] = stdout.split('counted ')[1]?.split(' ').map(Number) ?? [];

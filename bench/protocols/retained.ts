@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { RetainedMessages, TopicMapping, TopicRouter, toRecord } from '@robustmq/broker-common';
-import { encodeBatch, type RecordToWrite, silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { encodeBatch, noopMetrics, type RecordToWrite, silentLogger, systemClock } from '@robustmq/core';
 import type { RunningNode } from '@robustmq/server';
 import { machineFacts } from '../support/machine.ts';
 import { storageNode } from '../support/node.ts';
@@ -53,13 +53,13 @@ function nameOf(number: number): string {
 
 function open({ storage }: RunningNode): Promise<RetainedMessages> {
   const mapping = new TopicMapping([], 'mqtt');
-  return RetainedMessages.open({ storage, mapping, clock: systemClock, logger: silentLogger, metrics: unreadMetrics });
+  return RetainedMessages.open({ storage, mapping, clock: systemClock, logger: silentLogger, metrics: noopMetrics });
 }
 
 async function publish({ storage }: RunningNode, messages: RetainedMessages): Promise<void> {
   const router = new TopicRouter(storage, new TopicMapping([], 'mqtt'));
   const { topic, destination } = await router.route(nameOf(0));
-  await messages.takePart(topic);
+  await messages.enroll(topic);
   for (let number = 0; number < count; ) {
     const batch: RecordToWrite[] = [];
     for (; batch.length < A_BATCH && number < count; number++) {

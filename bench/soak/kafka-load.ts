@@ -4,7 +4,7 @@ import type { Tally } from './tally.ts';
 
 const VALUE_BYTES = 1024;
 const GROUP = 'soak';
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /**
  * Producers write each record's offset as its value, and a consumer group reads the records while members join and
@@ -40,7 +40,7 @@ export class KafkaLoad {
     const passing = this.#membersThatPass(memberMs, signal);
     await Promise.all(this.#topics.map((topic) => this.#produce(topic, perSecond / this.#topics.length, signal)));
     await passing;
-    const end = performance.now() + PATIENCE_MS;
+    const end = performance.now() + TIMEOUT_MS;
     while (this.#unread() > 0 && performance.now() < end) await sleep(100);
     this.#tally.lost('kafka', this.#unread());
     await stays.disconnect();
@@ -71,7 +71,7 @@ export class KafkaLoad {
         }
       },
     });
-    const end = performance.now() + PATIENCE_MS;
+    const end = performance.now() + TIMEOUT_MS;
     const isRead = (): boolean => ends.every((count, at) => (next[at] ?? 0) >= count);
     while (!isRead() && performance.now() < end) await sleep(50);
     if (!isRead()) this.#tally.failed('kafka read again', `${next} of ${ends}`);

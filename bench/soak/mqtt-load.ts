@@ -4,7 +4,7 @@ import type { Tally } from './tally.ts';
 
 const PAYLOAD_BYTES = 200;
 const RETAINED_NAMES = 100;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const LEVELS = [0, 1, 2] as const;
 type Qos = (typeof LEVELS)[number];
 
@@ -47,7 +47,7 @@ export class MqttLoad {
       this.#look(awayMs, signal),
     ]);
     await coming;
-    const end = performance.now() + PATIENCE_MS;
+    const end = performance.now() + TIMEOUT_MS;
     const unread = (): number => stays.missing(this.#written) + sleeps.missing(this.#written);
     while (unread() > 0 && performance.now() < end) await sleep(100);
     this.#tally.lost('mqtt', unread());
@@ -114,7 +114,7 @@ export class MqttLoad {
       });
       await client.subscribeAsync('soak/retained/#', { qos: 1 });
       const stale = (): number => least.filter((number, at) => (found.get(at) ?? -1) < number).length;
-      const end = performance.now() + PATIENCE_MS;
+      const end = performance.now() + TIMEOUT_MS;
       while (stale() > 0 && performance.now() < end) await sleep(20);
       this.#tally.lost('mqtt, retained values that are missing or old', stale());
       await client.endAsync();

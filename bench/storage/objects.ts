@@ -14,13 +14,13 @@ import { settingsOf } from '@robustmq/conformance';
 import {
   encodeBatch,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   type StorageEngine,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { install } from '../../tools/install/install.ts';
@@ -192,7 +192,7 @@ async function openEngine(meta = new MemoryMeta(), puts: (count: number) => void
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta,
     usage: (used) => puts(used.puts),
     signal: new AbortController().signal,

@@ -4,6 +4,7 @@ import {
   encodeBatch,
   lockDirectory,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   patchOffsetAndEpoch,
@@ -11,7 +12,6 @@ import {
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import type { Send } from './closed-loop.ts';
@@ -35,7 +35,7 @@ export async function bareEngine(
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     signal: new AbortController().signal,
   });

@@ -10,7 +10,7 @@ import {
 } from '@robustmq/conformance';
 import type { EngineDefinition, SegmentReader, SegmentWriter, Shard, StorageEngine } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
-import type { Workshop } from '../src/check.ts';
+import type { EngineFactory } from '../src/check.ts';
 
 /** An engine or shard with one deliberate bug. Mutants show that the suite detects such bugs. */
 export interface Mutant {
@@ -130,7 +130,7 @@ function wrapped({ wrapper }: Mutant, sound: EngineHarness): EngineHarness {
   });
 }
 
-function wrapping(workshop: Workshop, wrap: (engine: StorageEngine) => StorageEngine): Workshop {
+function wrapping(workshop: EngineFactory, wrap: (engine: StorageEngine) => StorageEngine): EngineFactory {
   return override(workshop, {
     open: async (options) => {
       const { instance, unlock } = await workshop.open(options);

@@ -35,7 +35,7 @@ export type Area =
   | 'chains';
 
 /** The human-readable description of a check. promises.md is generated from these. */
-export interface Promised {
+export interface Requirement {
   /** For example `SHARD-017`. An id never changes, and the id of a removed promise is not reused. */
   readonly id: string;
   readonly level: 'MUST' | 'SHOULD';
@@ -129,7 +129,7 @@ export interface Facts {
  * The subject says what a check runs against. `engine`: an engine alone. `log`: anything that appends and reads, so it
  * runs once against an engine's segments and once against a shard on top of them. `shard`: a shard alone.
  */
-export type Check = Promised &
+export type Check = Requirement &
   (
     | { readonly subject: 'engine'; readonly claimed?: Claim; run(trial: EngineTrial): Promise<void> }
     | { readonly subject: 'log'; readonly claimed?: Claim; run(trial: LogTrial): Promise<void> }
@@ -202,7 +202,7 @@ export interface EngineHarness extends ServiceControl {
    * For checks that open their own instances. With a `link`, these store their data in the service and bypass the link,
    * so `dir` alone does not identify the data.
    */
-  readonly workshop?: Workshop;
+  readonly workshop?: EngineFactory;
   /**
    * For an engine that talks to a service. All its connections go through this link, and the I/O fault checks inject
    * faults into its requests. They retry a `reopen` that fails because of an injected fault.
@@ -211,7 +211,7 @@ export interface EngineHarness extends ServiceControl {
 }
 
 /** Opens the engine under test on storage other than the harness's own. */
-export interface Workshop {
+export interface EngineFactory {
   readonly definition: EngineDefinition;
   /** The settings that `open` gives an instance on this Meta, for callers that open an instance elsewhere. */
   configOn(meta: Meta): unknown;

@@ -2,13 +2,17 @@
 export type {
   Area,
   Check,
+  EngineFactory,
+  /** @deprecated Use `EngineFactory`. */
+  EngineFactory as Workshop,
   EngineHarness,
   Facts,
   Log,
-  Promised,
+  Requirement,
+  /** @deprecated Use `Requirement`. */
+  Requirement as Promised,
   ServiceControl,
   ShardHarness,
-  Workshop,
 } from './check.ts';
 export { defaultJobs } from './cli/arguments.ts';
 export { formatFailure } from './cli/card.ts';
@@ -28,7 +32,9 @@ export {
   openServiceShardWorld,
   openServiceWorld,
   type ServiceAddress,
-  type ServiceCorner,
+  type ServiceNamespace,
+  /** @deprecated Use `ServiceNamespace`. */
+  type ServiceNamespace as ServiceCorner,
   type ServiceWorldOptions,
 } from './service-world.ts';
 export { type Settings, settingsOf } from './settings.ts';

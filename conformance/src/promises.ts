@@ -1,4 +1,4 @@
-import type { Check, Promised } from './check.ts';
+import type { Check, Requirement } from './check.ts';
 import { abortChecks } from './checks/aborts.ts';
 import { acceptedLossChecks } from './checks/accepted-loss.ts';
 import { agingChecks } from './checks/aging.ts';
@@ -95,7 +95,7 @@ export const checks: readonly Check[] = [
 ];
 
 /** Every promise that is checked, with the reason for it. */
-export const promises: readonly (Promised & { readonly subject: Check['subject'] })[] = checks.map(
+export const promises: readonly (Requirement & { readonly subject: Check['subject'] })[] = checks.map(
   ({ id, level, area, promise, why, subject }) => ({ id, level, area, promise, why, subject }),
 );
 

@@ -19,7 +19,7 @@ export interface ServiceAddress {
 }
 
 /** The service's address, and the name that separates this instance's data from others. */
-export interface ServiceCorner extends ServiceAddress {
+export interface ServiceNamespace extends ServiceAddress {
   /**
    * 32 hexadecimal digits, the same for all instances that share storage. Use it for a separate prefix, bucket or
    * database.
@@ -34,7 +34,7 @@ export interface ServiceWorldOptions extends Omit<WorldOptions, 'config'> {
    * Returns the instance's settings, which must connect only to the given address: the suite puts a proxy there to
    * inject faults. The address changes with each reopen. Missing settings default to the engine's schema.
    */
-  settings(corner: ServiceCorner): Settings;
+  settings(corner: ServiceNamespace): Settings;
 }
 
 /**

@@ -1,6 +1,7 @@
 import {
   type EngineDefinition,
   NO_ARCHIVE,
+  noopMetrics,
   openStorage,
   type Shard,
   type Storage,
@@ -8,7 +9,6 @@ import {
   systemClock,
   systemRandom,
   type TopicSettings,
-  unreadMetrics,
 } from '@robustmq/core';
 import type { ShardHarness } from './check.ts';
 import { Lifeline } from './lifeline.ts';
@@ -65,7 +65,7 @@ class ShardWorld implements ShardHarness {
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
     });
     const topic = await storage.ensureTopic('proven');
     this.#running = { storage, meta, shard: storage.shard(topic, 0) };

@@ -10,16 +10,16 @@ import {
   type Meta,
   metaOfInstance,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   type StorageEngine,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
-import type { EngineHarness, ServiceControl, Workshop } from './check.ts';
+import type { EngineFactory, EngineHarness, ServiceControl } from './check.ts';
 import type { FlakyLink } from './faults-net/flaky-link.ts';
 import { Lifeline } from './lifeline.ts';
 
@@ -137,7 +137,7 @@ class World implements EngineWorld {
     return this.#options.restartServiceAhead;
   }
 
-  get workshop(): Workshop {
+  get workshop(): EngineFactory {
     return {
       definition: this.#definition,
       configOn: (meta) => this.#store.configOn(meta),
@@ -191,7 +191,7 @@ class World implements EngineWorld {
       },
       random: systemRandom,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       signal: new AbortController().signal,
       ...given,
     };

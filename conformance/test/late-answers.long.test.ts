@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { openServiceWorld, runCheck, type ServiceCorner } from '@robustmq/conformance';
+import { openServiceWorld, runCheck, type ServiceNamespace } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Facts } from '../src/check.ts';
@@ -32,7 +32,7 @@ async function late({ fences = true, timeoutMs = 500, effort, seed = 1 }: Late):
   const open = () =>
     openServiceWorld(engine, {
       service: { host: '127.0.0.1', port: server.port },
-      settings: ({ host, port, world }: ServiceCorner) => ({ host, port, dir: join(root, world), timeoutMs }),
+      settings: ({ host, port, world }: ServiceNamespace) => ({ host, port, dir: join(root, world), timeoutMs }),
     });
   const onFacts = (more: Facts): void => void Object.assign(facts, more);
   const ran = await runCheck(check, engine, { kind: 'engine', open }, { effort, seed, onFacts });

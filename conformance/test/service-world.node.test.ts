@@ -6,7 +6,7 @@ import {
   openServiceShardWorld,
   openServiceWorld,
   runCheck,
-  type ServiceCorner,
+  type ServiceNamespace,
 } from '@robustmq/conformance';
 import type { EngineContext, EngineDefinition } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -28,7 +28,7 @@ async function service() {
   });
   const options = {
     service: { host: '127.0.0.1', port: server.port },
-    settings: ({ host, port, world }: ServiceCorner) => ({ host, port, dir: join(root, world) }),
+    settings: ({ host, port, world }: ServiceNamespace) => ({ host, port, dir: join(root, world) }),
   };
   return { server, root, options };
 }
@@ -108,7 +108,7 @@ test('a lazily resolved address works, but settings that ignore the address are 
   expect(await later.shard.offsets()).toMatchObject({ logStart: 0 });
   await later.dispose();
   const { host, port } = options.service;
-  const settings = ({ world: name }: ServiceCorner) => ({ ...options.settings({ host, port, world: name }) });
+  const settings = ({ world: name }: ServiceNamespace) => ({ ...options.settings({ host, port, world: name }) });
   await expect(openServiceWorld(engine, { ...options, settings })).rejects.toThrow('the same for every port');
 });
 

@@ -1,7 +1,13 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Facts, openServiceWorld, runCheck, type ServiceControl, type ServiceCorner } from '@robustmq/conformance';
+import {
+  type Facts,
+  openServiceWorld,
+  runCheck,
+  type ServiceControl,
+  type ServiceNamespace,
+} from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { serviceControlFor } from '../src/cli/restart-service.ts';
@@ -33,7 +39,7 @@ async function ask(id: string, onStart?: (root: string, days: number) => Promise
   const facts: Facts[] = [];
   const world = {
     service: () => ({ host: '127.0.0.1', port: server.port }),
-    settings: ({ host, port, world: name }: ServiceCorner) => ({ host, port, dir: join(root, name) }),
+    settings: ({ host, port, world: name }: ServiceNamespace) => ({ host, port, dir: join(root, name) }),
     ...control,
   };
   const stage = { kind: 'engine', open: () => openServiceWorld(engine, world) } as const;

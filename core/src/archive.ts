@@ -17,4 +17,4 @@ export {
   restoreArchive,
 } from './archive/restore.ts';
 export type { Amount, ArchiveStatus, ShardArchiveStatus } from './archive/status.ts';
-export { type Finding, type StrayObject, verifyArchive } from './archive/verify.ts';
+export { type Finding, type OrphanObject, verifyArchive } from './archive/verify.ts';

@@ -1,5 +1,13 @@
 /** Kafka record batch v2, the one format of data on the wire, in memory, on disk and in objects. */
-export { checkBatch, checkShape, forEachBatch, headerDigest, MAX_OFFSET, writeCrc } from './batch/check.ts';
+export {
+  checkBatch,
+  checkShape,
+  forEachBatch,
+  headerDigest,
+  /** @deprecated */
+  MAX_OFFSET,
+  writeCrc,
+} from './batch/check.ts';
 export { MAX_DECOMPRESSED_BYTES } from './batch/codec/codec.ts';
 export { decompressLz4 } from './batch/codec/lz4.ts';
 export { int32At, int64At } from './batch/fields.ts';
@@ -10,8 +18,10 @@ export {
   type BatchHeader,
   CODECS,
   type Codec,
+  /** @deprecated */
   CRC_FROM,
   codecOf,
+  /** @deprecated */
   hasDeleteHorizon,
   isControl,
   isLogAppendTime,
@@ -20,23 +30,39 @@ export {
   nextOffset,
   patchMaxTimestamp,
   patchOffsetAndEpoch,
+  /** @deprecated */
   patchProducer,
   readHeader,
+  /** @deprecated */
   viewOf,
+  /** @deprecated */
   writeHeader,
 } from './batch/header.ts';
 export type { RecordHeader, RecordToWrite } from './batch/record-types.ts';
 export {
+  /** @deprecated */
   type BatchFields,
   type DecodeOptions,
   decodeRecords,
-  decodeRecordsAside,
+  decodeRecordsAsync,
+  /** @deprecated Use `decodeRecordsAsync`. */
+  decodeRecordsAsync as decodeRecordsAside,
   type EncodeOptions,
   encodeBatch,
   firstRecordAtOrAfter,
+  /** @deprecated */
   packBatch,
   RecordCursor,
   type StoredRecord,
 } from './batch/records.ts';
-export { someRecords } from './batch/some-records.ts';
-export { type RecordTimes, type ValidRecords, validateRecords, validateRecordsAside } from './batch/validate.ts';
+export {
+  /** @deprecated */
+  filterRecords as someRecords,
+} from './batch/some-records.ts';
+export {
+  type RecordTimes,
+  type ValidRecords,
+  validateRecords,
+  /** @deprecated */
+  validateRecordsAsync as validateRecordsAside,
+} from './batch/validate.ts';

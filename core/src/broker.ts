@@ -116,7 +116,7 @@ export interface HttpRoute {
   readonly path: string;
   readonly summary: string;
   /** The client is already authenticated. The handler must check its permissions. */
-  handle(request: HttpRequest): Promise<HttpAnswer>;
+  handle(request: HttpRequest): Promise<HttpResponse>;
 }
 
 export interface HttpRequest {
@@ -127,12 +127,15 @@ export interface HttpRequest {
   readonly body: unknown;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string>>;
   /** Sent as JSON. */
   readonly body?: object;
 }
+
+/** @deprecated Use {@link HttpResponse}. */
+export type HttpAnswer = HttpResponse;
 
 export interface ConnectedClients {
   list(): Iterable<ConnectedClient>;
@@ -143,6 +146,7 @@ export interface ConnectedClients {
 }
 
 export interface SessionQuery {
+  /** The maximum number of sessions to return. */
   readonly most: number;
   /** A substring of the client id. */
   readonly search: string;

@@ -5,7 +5,7 @@
  */
 import type { Clock } from './world.ts';
 
-/** The wall time against which age-based deletion is evaluated. The stored timestamps come from {@link datedTime}. */
+/** The wall time against which age-based deletion is evaluated. The stored timestamps come from {@link timeToStore}. */
 export function deletionTime(clock: Clock): number {
   return clock.deletion?.() ?? clock.wall();
 }
@@ -14,7 +14,7 @@ export function deletionTime(clock: Clock): number {
  * The wall time to store with data that is later deleted by age. With a system clock that is years behind, as before
  * NTP has synchronized, the data would expire as soon as the clock was corrected.
  */
-export function datedTime(clock: Clock): number {
+export function timeToStore(clock: Clock): number {
   return clock.dated?.() ?? clock.wall();
 }
 
@@ -22,11 +22,11 @@ export function datedTime(clock: Clock): number {
  * For code that both stores timestamps and deletes by them. Never far ahead of or behind the time when the data was
  * last in use.
  */
-export function believedTime(clock: Clock): number {
+export function trustedTime(clock: Clock): number {
   // read first, so that a tick between the two readings does not look like a clock that is ahead
   const wall = clock.wall();
   const deletion = deletionTime(clock);
-  return deletion < wall ? deletion : datedTime(clock);
+  return deletion < wall ? deletion : timeToStore(clock);
 }
 
 export interface HeldDeletion {

@@ -37,9 +37,14 @@ export class MemoryShare {
   }
 
   /** Resolves when `bytes` fit, or when any bytes are released. Call {@link tryTake} again then. */
-  room(bytes = 1): Promise<void> {
+  waitForCapacity(bytes = 1): Promise<void> {
     if (this.#used === 0 || this.#used + bytes <= this.limit) return Promise.resolve();
     return this.#released.wait();
+  }
+
+  /** @deprecated Use {@link waitForCapacity}. */
+  room(bytes = 1): Promise<void> {
+    return this.waitForCapacity(bytes);
   }
 
   give(bytes: number): void {

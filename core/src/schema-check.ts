@@ -19,7 +19,7 @@ export type SchemaClient = Pick<Principal, 'name' | 'host'>;
 
 export type CheckedRecord = Pick<RecordToWrite, 'key' | 'value' | 'headers'>;
 
-export interface Misfit {
+export interface SchemaViolation {
   /** The record's index among those checked together. */
   readonly index: number;
   readonly reason: string;
@@ -27,9 +27,9 @@ export interface Misfit {
 
 /** SCHEMA_MISMATCH, with the nonconforming records in order. */
 export class SchemaMismatch extends StorageError {
-  readonly misfits: readonly Misfit[];
+  readonly misfits: readonly SchemaViolation[];
 
-  constructor(topic: string, misfits: readonly Misfit[]) {
+  constructor(topic: string, misfits: readonly SchemaViolation[]) {
     super('SCHEMA_MISMATCH', `topic ${topic} refuses record ${misfits[0]?.index}: ${misfits[0]?.reason}`, {
       hint: 'Send what fits the schema, or register a version that allows it',
     });

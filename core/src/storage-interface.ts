@@ -3,7 +3,7 @@ import type { ArchiveStatus } from './archive/status.ts';
 import type { Listener } from './broker.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import type { Peer } from './cluster/peer.ts';
-import type { PauseAnswer, PauseRequest } from './snapshot/pause.ts';
+import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
 import type { Appended, StorageStatus } from './storage-options.ts';
 import type { TopicPolicy } from './topics/policy.ts';
 
@@ -53,7 +53,7 @@ export interface Storage extends StorageAdapter, Peer {
   /** Like `setPolicy`, for all nodes of a cluster. They follow one policy regardless of their configurations. */
   sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void>;
   /** Handles this node's part of a snapshot, whichever node takes it. */
-  pauseForSnapshot?(request: PauseRequest): PauseAnswer;
+  pauseForSnapshot?(request: PauseRequest): PauseResponse;
   /** Call when the node is about to stop. Reads that are waiting for their turn proceed immediately. */
   release?(): void;
   /** @deprecated Use {@link release}. */

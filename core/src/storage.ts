@@ -1,7 +1,7 @@
 import type {
   AlterTopicOptions,
+  AppendCapacity,
   AppendGuard,
-  AppendRoom,
   ClusterNode,
   CreateTopicOptions,
   InternalTopic,
@@ -46,7 +46,7 @@ import { ReaderCache } from './shard/reader-cache.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
-import { type PauseAnswer, type PauseRequest, SnapshotPause } from './snapshot/pause.ts';
+import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot/pause.ts';
 import type { MoveOptions, PolicyOptions, Storage } from './storage-interface.ts';
 import { registerStorageGauges } from './storage-metrics.ts';
 import type { Appended, StorageOptions, StorageProblem, StorageStatus } from './storage-options.ts';
@@ -259,8 +259,8 @@ class NodeStorage implements Storage {
     return this.#environment.guards.add(topic, guard);
   }
 
-  roomIn(topic: Topic): Promise<AppendRoom> | undefined {
-    return this.#environment.guards.of(topic)?.room();
+  appendCapacity(topic: Topic): Promise<AppendCapacity> | undefined {
+    return this.#environment.guards.of(topic)?.capacity();
   }
 
   outlivesNode({ settings }: Topic): boolean {
@@ -481,7 +481,7 @@ class NodeStorage implements Storage {
     return this.#environment.cluster?.owns(topic.id, index) ?? true;
   }
 
-  pauseForSnapshot(request: PauseRequest): PauseAnswer {
+  pauseForSnapshot(request: PauseRequest): PauseResponse {
     const owned = (): ShardLog[] => [...this.#shards.logs()].filter((log) => log.isOpen && this.#owns(log));
     return this.#environment.pause.answer(request, owned);
   }

@@ -52,7 +52,7 @@ export const silentLogger: Logger = {
 };
 
 /** Metrics that are never exported. */
-export const unreadMetrics: Metrics = {
+export const noopMetrics: Metrics = {
   counter: (): Counter => ({ value: 0 }),
   gauge: () => {},
   histogram: (): Histogram => ({ observe: () => {} }),

@@ -10,7 +10,7 @@ export interface Clock {
   wall(): number;
   /**
    * The wall time to store with data that is later deleted by age, if it differs from `wall()`. Call it through
-   * `datedTime`.
+   * `timeToStore`.
    */
   dated?(): number;
   /** The wall time for age-based deletion, if it differs from `wall()`. Call it through `deletionTime`. */

@@ -8,12 +8,13 @@ export { openEtcdMeta } from './etcd.ts';
 export { type LevelMeta, type LevelMetaOptions, type MetaHealth, openLevelMeta } from './level-meta.ts';
 export type { MemberStatus } from './raft/member-status.ts';
 export {
-  type Beginning,
+  type Bootstrap,
+  /** @deprecated Use `Bootstrap`. */
+  type Bootstrap as Beginning,
   isRaftMember,
   type MetaMember,
   openRaftMeta,
   type RaftMetaOptions,
   type Recovery,
   recoverRaftMember,
-  refuseFormerCluster,
 } from './raft.ts';

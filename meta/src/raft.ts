@@ -4,10 +4,10 @@ import { hasRole, type Random } from '@robustmq/core';
 import type { LevelMeta } from './level-meta.ts';
 import type { MetaMember } from './meta-member.ts';
 import type { FormerClusterOptions } from './raft/former-cluster.ts';
-import type { Beginning, RaftMetaOptions } from './raft/options.ts';
+import type { Bootstrap, RaftMetaOptions } from './raft/options.ts';
 import type { Recovery } from './raft/recover.ts';
 
-export type { Beginning, MetaMember, RaftMetaOptions, Recovery };
+export type { Bootstrap, MetaMember, RaftMetaOptions, Recovery };
 
 /**
  * Whether `dir`, inside a data directory, belongs to a cluster node, with or without the role meta. Does not load Raft

@@ -88,7 +88,7 @@ export function decodeHello(bytes: Uint8Array): Hello {
 }
 
 /** Validates a peer's `hello`. Returns the reason to reject it, if any. */
-export function objection(own: Identity, hello: Hello): Refusal | undefined {
+export function validateHello(own: Identity, hello: Hello): Refusal | undefined {
   if (hello.cluster !== own.cluster)
     return {
       message: `node ${hello.node} is of cluster ${hello.cluster}, node ${own.node} of another one`,

@@ -11,9 +11,9 @@ import {
   type Identity,
   isProof,
   NO_SECRET,
-  objection,
   proofOf,
   type Refusal,
+  validateHello,
   versionWith,
 } from './hello.ts';
 import { CREDIT_BYTES, IncomingCall } from './incoming-call.ts';
@@ -81,7 +81,7 @@ export class InboundLink {
       return;
     }
     this.#options.called?.(hello);
-    const wrong = objection(self, hello);
+    const wrong = validateHello(self, hello);
     if (wrong !== undefined) {
       this.#refuse(wrong);
       return;

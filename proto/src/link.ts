@@ -13,8 +13,8 @@ import {
   encodeHello,
   type Identity,
   isProof,
-  objection,
   proofOf,
+  validateHello,
   versionWith,
 } from './hello.ts';
 import { encodeRequest } from './request.ts';
@@ -277,7 +277,7 @@ export class Link {
     if (kind === KIND.refusal) throw refused(body);
     if (kind !== KIND.hello) throw new Error('it did not begin with a hello');
     const hello = decodeHello(body);
-    const wrong = objection(self, hello);
+    const wrong = validateHello(self, hello);
     if (wrong !== undefined) throw new Error(`${wrong.message}. ${wrong.hint}`);
     if (to !== undefined && hello.node !== to) throw new Error(`node ${hello.node} answers at its address`);
     connection.open(versionWith(hello));

@@ -185,8 +185,13 @@ export class NodeLinks implements Nodes {
   }
 
   /** Why the last connection to a node failed, until there is a new one. */
-  troubleWith(node: number): string | undefined {
+  lastError(node: number): string | undefined {
     return this.#links.get(nameOf(node, 'main'))?.lastError;
+  }
+
+  /** @deprecated Use {@link lastError}. */
+  troubleWith(node: number): string | undefined {
+    return this.lastError(node);
   }
 
   serve(service: string, handler: Handler): () => void {

@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { encodeBatch, foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { encodeBatch, silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
@@ -17,7 +18,7 @@ async function startCluster(size) {
     await Promise.all(nodes.map((node) => node.stop()));
     await rm(folder, { recursive: true, force: true });
   });
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const sets = [
     `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
     'storage.maintenanceIntervalMs=200',

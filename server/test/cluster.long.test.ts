@@ -2,7 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
@@ -22,7 +23,7 @@ const SOON = { timeout: 20_000 };
 const clients = [];
 
 beforeAll(async () => {
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   for (const id of [1, 2]) {
     const config = await configIn(folder, [
       `node.id=${id}`,

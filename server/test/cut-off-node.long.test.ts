@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
@@ -21,7 +22,7 @@ test('a node that advertises a wrong data port is excluded, even from shared sub
     for (const node of nodes.toReversed()) await node.stop();
     await rm(folder, { recursive: true, force: true });
   });
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const sets = [
     `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
     'defaults.engine=journal',

@@ -3,8 +3,9 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { silentLogger, systemRandom } from '@robustmq/core';
 import { loadConfig } from '@robustmq/core/config';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { FIRST_PARTY_BROKERS, FIRST_PARTY_ENGINES, startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
@@ -21,7 +22,7 @@ async function reload(node, folder, yaml) {
 function withCluster(run) {
   return inFolder(async (folder) => {
     const meta = new MemoryMeta();
-    await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+    await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
     const nodes = [];
     try {
       for (const [id, ...sets] of [[1, 'engines.extra.use=memory'], [2]]) {

@@ -6,7 +6,8 @@ import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { encodeBatch, foundCluster, systemRandom } from '@robustmq/core';
+import { encodeBatch, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import amqp from 'amqplib';
@@ -34,7 +35,7 @@ let isIsolated = false;
 
 beforeAll(async () => {
   const meta = new MemoryMeta();
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   for (const id of [1, 2]) {
     const config = await configIn(folder, [`node.id=${id}`, `data=./${id}`, ...SETS]);
     nodes.push(await startNode(config, { logger, wrapMeta: () => meta }));

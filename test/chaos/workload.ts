@@ -79,7 +79,7 @@ export class Workload {
       abort();
       throw error;
     });
-    const common = { topic: name, random: this.#random, patienceMs: REQUEST_TIMEOUT_MS };
+    const common = { topic: name, random: this.#random, timeoutMs: REQUEST_TIMEOUT_MS };
     const publisher = new MqttLoad(this.#history, `${name}-mqtt`, {
       ...common,
       port: router?.mqttPorts() ?? this.#inTurn('mqtt'),

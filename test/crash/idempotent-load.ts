@@ -20,7 +20,7 @@ export interface IdempotentTarget {
   /** The average pause after each acknowledgement. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
   /** Leaves a server that is silent for this long. By default it waits indefinitely. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 const MAX_RECORDS = 4;
@@ -75,7 +75,7 @@ export class IdempotentLoad implements Load {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#inFlight.length === 0)) {
-      const wire = await KafkaWire.open(this.#to.port(), this.#to.patienceMs).catch(() => undefined);
+      const wire = await KafkaWire.open(this.#to.port(), this.#to.timeoutMs).catch(() => undefined);
       this.#wire = wire;
       if (wire !== undefined) {
         // the connection is gone, or the server returned an error, so resend

@@ -19,7 +19,7 @@ export interface MqttTarget {
   /** The average pause between an acknowledgement and the next send. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
   /** Leaves a server that is silent for this long. By default it waits indefinitely. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 const PACKET_IDS = 65_535;
 
@@ -51,7 +51,7 @@ export class MqttLoad implements Load {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#inFlight.length === 0)) {
-      const socket = dial(this.#to.port(), this.#to.patienceMs);
+      const socket = dial(this.#to.port(), this.#to.timeoutMs);
       const closed = once(socket, 'close').catch(() => undefined);
       socket.on('error', () => {}); // 'close' follows
       const abort = () => socket.destroy();

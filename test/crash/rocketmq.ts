@@ -16,7 +16,7 @@ const PRODUCERS = 'rocket-producers';
  * The same timeout as the Java client. While a group loads, the broker stays silent instead of giving an answer that
  * would be read as "no offset".
  */
-const QUERY_PATIENCE_MS = 5000;
+const QUERY_TIMEOUT_MS = 5000;
 const PULLERS = 'rocket-pullers';
 const RECEIVERS = 'rocket-receivers';
 const KINDS = ['plain', 'plain', 'commit', 'commit', 'rollback'] as const;
@@ -177,7 +177,7 @@ export class RocketLoad {
     for (const [queue, committed] of this.#committed.entries()) {
       if (committed < 0) continue;
       const asked = wire.ask(CODES.queryOffset, of(queue));
-      const answer = await Promise.race([asked, sleep(QUERY_PATIENCE_MS, undefined, { ref: false })]);
+      const answer = await Promise.race([asked, sleep(QUERY_TIMEOUT_MS, undefined, { ref: false })]);
       if (answer === undefined) throw new Error('the query of an offset has timed out');
       const { code, extFields } = answer;
       if (!(Number(extFields?.offset) >= committed))

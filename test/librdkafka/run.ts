@@ -1,8 +1,8 @@
 /**
- * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--patience 3] [--logs DIRECTORY] [--apache]` runs
- * all of librdkafka's tests that need a broker against our node. Each test must pass or be listed in exceptions.ts with
- * a reason; a listed test that passes also fails the run. `--apache` runs them against a real Apache Kafka instead, and
- * compares with the results that exceptions.ts records for it.
+ * `npm test -- librdkafka [--quick | --tests 0012,0030] [--jobs 4] [--timeout-factor 3] [--logs DIRECTORY] [--apache]`
+ * runs all of librdkafka's tests that need a broker against our node. Each test must pass or be listed in exceptions.ts
+ * with a reason; a listed test that passes also fails the run. `--apache` runs them against a real Apache Kafka
+ * instead, and compares with the results that exceptions.ts records for it.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -19,7 +19,7 @@ const { values: flags } = parseArgs({
     quick: { type: 'boolean', default: false },
     tests: { type: 'string' },
     jobs: { type: 'string', default: '4' },
-    patience: { type: 'string', default: '3' },
+    'timeout-factor': { type: 'string', default: '3' },
     logs: { type: 'string' },
     apache: { type: 'boolean', default: false },
   },
@@ -100,9 +100,9 @@ async function withCluster<Result>(
 ): Promise<Result> {
   const data = await mkdtemp(join(directory, 'data-'));
   const broker = await (flags.apache ? startApache(scenario) : startOurs(scenario, data, setup));
-  const patience = Number(flags.patience);
+  const timeoutFactor = Number(flags['timeout-factor']);
   try {
-    return await work({ port: broker.port, version: '4.1.1', scenario, commandLine, patience });
+    return await work({ port: broker.port, version: '4.1.1', scenario, commandLine, timeoutFactor });
   } finally {
     await broker.stop();
   }

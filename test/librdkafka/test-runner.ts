@@ -27,7 +27,7 @@ export interface Cluster {
   /** A directory with `bin/kafka-topics.sh` and similar tools, for tests that call them. */
   readonly commandLine: string;
   /** The multiplier applied to all timeouts in the tests. */
-  readonly patience: number;
+  readonly timeoutFactor: number;
 }
 
 /** A test still running after this time is considered hung. The slowest takes ten minutes. */
@@ -83,7 +83,7 @@ export class TestRunner {
       BROKERS: address,
       CI: 'yes',
     };
-    const config = `metadata.broker.list=${address}\ntest.timeout.multiplier=${cluster.patience}\n`;
+    const config = `metadata.broker.list=${address}\ntest.timeout.multiplier=${cluster.timeoutFactor}\n`;
     const { tests, output } = await this.#spawn(number, settings, directory, config);
     return this.#names
       .filter((name) => name.startsWith(number))

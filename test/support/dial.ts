@@ -11,11 +11,11 @@ export const TLS = { certificate: pem('server'), key: pem('server-key') };
 export const TLS_PORTS: Set<number> = new Set();
 const ca = readFileSync(pem('authority'));
 
-/** @param patienceMs closes the connection after this much idle time; 0 disables the timeout */
-export function dial(port: number, patienceMs = 0): Socket {
+/** @param timeoutMs closes the connection after this much idle time; 0 disables the timeout */
+export function dial(port: number, timeoutMs = 0): Socket {
   const to = { port, host: '127.0.0.1' };
   const socket = TLS_PORTS.has(port) ? connectTls({ ...to, ca }).setNoDelay() : connect({ ...to, noDelay: true });
-  return socket.setTimeout(patienceMs, () => socket.destroy(new Error(`silent for ${patienceMs} ms`)));
+  return socket.setTimeout(timeoutMs, () => socket.destroy(new Error(`silent for ${timeoutMs} ms`)));
 }
 
 /** For client libraries: the CA to trust, if this port uses TLS. */

@@ -21,8 +21,8 @@ export class KafkaWire {
   #nextId = 1;
   #isDeaf = false;
 
-  static async open(port: number, patienceMs?: number): Promise<KafkaWire> {
-    const socket = dial(port, patienceMs);
+  static async open(port: number, timeoutMs?: number): Promise<KafkaWire> {
+    const socket = dial(port, timeoutMs);
     await once(socket, 'connect');
     return new KafkaWire(socket);
   }

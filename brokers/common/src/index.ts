@@ -47,12 +47,16 @@ export { DelayedMessages, type DelayedMessagesOptions } from './delayed/delayed-
 export { intakeRefusal } from './delayed/intake-topic.ts';
 export type { ListQuery, WaitingMessage, WaitingPage } from './delayed/listing.ts';
 export {
+  /** @deprecated */
+  DELAY_HEADERS as LATER_HEADERS,
   type IntakeRequest,
-  LATER_HEADERS,
+  /** @deprecated */
+  parseIntakeRequest as requestIn,
   parseIsoTime,
   parseWhen,
-  requestIn,
-  type WhenTexts,
+  type WhenStrings,
+  /** @deprecated Use `WhenStrings`. */
+  type WhenStrings as WhenTexts,
 } from './delayed/when.ts';
 export { type FilteredName, filteredName, topicReadAs } from './filter/filtered-name.ts';
 export {
@@ -63,7 +67,14 @@ export {
   MAX_FILTER_CONDITIONS,
   RecordFilter,
 } from './filter/record-filter.ts';
-export { type About, type IndexedRecord, KeyIndex, type KeyIndexOptions } from './log/key-index.ts';
+export {
+  type IndexedRecord,
+  KeyIndex,
+  type KeyIndexOptions,
+  type RecordIdentity,
+  /** @deprecated Use `RecordIdentity`. */
+  type RecordIdentity as About,
+} from './log/key-index.ts';
 export {
   /** @deprecated */
   type EntrySlice,
@@ -88,6 +99,7 @@ export {
   type GroupMembership,
   /** @deprecated Use `GroupMembership`. */
   type GroupMembership as GroupSeat,
+  /** @deprecated */
   groupId,
   type ShardOffset,
   /** @deprecated Use `ShardOffset`. */
@@ -102,7 +114,8 @@ export {
   /** @deprecated */
   NO_FIELDS,
   type Subscription,
-  wants,
+  /** @deprecated */
+  subscriptionWants as wants,
 } from './mqtt/fanout/subscription.ts';
 export { type Destination, type MappingRule, type NamedTopic, TopicMapping } from './mqtt/mapping/mapping.ts';
 export {
@@ -120,7 +133,6 @@ export {
 } from './mqtt/mapping/names.ts';
 export { type Route, TopicRouter } from './mqtt/mapping/router.ts';
 export { SubscriptionTrie } from './mqtt/mapping/trie.ts';
-export { KnownTexts } from './mqtt/message/known-texts.ts';
 export {
   type Message,
   type MessageProperties,
@@ -131,19 +143,34 @@ export {
   /** @deprecated */
   withExpiry,
 } from './mqtt/message/message.ts';
-export { type Envelope, fromHeaders, RESERVED_PREFIX, toHeaders } from './mqtt/message/properties-to-headers.ts';
 export {
+  /** @deprecated */
+  type Envelope,
+  /** @deprecated */
+  fromHeaders,
+  RESERVED_PREFIX,
+  /** @deprecated */
+  toHeaders,
+} from './mqtt/message/properties-to-headers.ts';
+export {
+  /** @deprecated */
   fromRecord,
+  /** @deprecated */
   KEY,
   /** @deprecated */
   KEY_BASE64,
   /** @deprecated */
   KEY_NULL,
+  /** @deprecated */
   type RecordAsMessage,
   /** @deprecated */
   TOMBSTONE,
   toRecord,
 } from './mqtt/message/record.ts';
+export {
+  /** @deprecated */
+  StringCache as KnownTexts,
+} from './mqtt/message/string-cache.ts';
 export { utf8Text } from './mqtt/message/utf8.ts';
 export { RetainedMessages, type RetainedMessagesOptions } from './mqtt/retained/retained-messages.ts';
 export type { RetainedMessage } from './mqtt/retained/retained-records.ts';
@@ -165,7 +192,12 @@ export {
   /** @deprecated */
   PacketReservation as PacketRoom,
 } from './net/packet-reservation.ts';
-export { TcpListener, type TcpListenerOptions } from './net/tcp-listener.ts';
+export {
+  /** @deprecated */
+  TcpListener,
+  /** @deprecated */
+  type TcpListenerOptions,
+} from './net/tcp-listener.ts';
 export {
   /** @deprecated */
   TickBudget as FewATurn,
@@ -224,20 +256,36 @@ export {
 } from './state/ask-owner.ts';
 export { Coordinator, type CoordinatorOptions } from './state/coordinator.ts';
 export { DueTimes } from './state/due-times.ts';
-export { inTime } from './state/in-time.ts';
-export type { Asked, Lane } from './state/lane.ts';
+export {
+  /** @deprecated */
+  inTime,
+} from './state/in-time.ts';
+export type {
+  CommandWithReply,
+  /** @deprecated Use `CommandWithReply`. */
+  CommandWithReply as Asked,
+  Lane,
+} from './state/lane.ts';
 export { Lanes, type LanesOptions } from './state/lanes.ts';
 export { Lazy } from './state/lazy.ts';
 export type { Machine, Publication, Publish, StateRecord, Step } from './state/machine.ts';
 export { type Answer, answerTo, deliverAnswer, type Reply } from './state/reply.ts';
-export { retried } from './state/retried.ts';
+export {
+  /** @deprecated */
+  retryUntil as retried,
+} from './state/retry-until.ts';
 export { type HostOptions, StateHost, type Where } from './state/state-host.ts';
 export {
   sizeOf,
   /** @deprecated */
   validateRecord as mistakeIn,
 } from './state/target.ts';
-export { decodeValue, encodeValue } from './state/values.ts';
+export {
+  /** @deprecated */
+  decodeValue,
+  /** @deprecated */
+  encodeValue,
+} from './state/values.ts';
 export {
   /** @deprecated */
   murmur2,

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
-import { silentLogger, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
@@ -31,7 +31,7 @@ async function openEcho(listener, clock = new VirtualClock()) {
     clock,
     logger: { ...silentLogger, info: ({ why }) => reasons.push(why) },
     metrics: {
-      ...unreadMetrics,
+      ...noopMetrics,
       counter: (name) => {
         const counter = { value: 0 };
         counters.set(name, counter);

@@ -3,10 +3,10 @@ import {
   BATCH_HEADER_BYTES,
   CRC_FROM,
   encodeBatch,
+  noopMetrics,
   StorageError,
   silentLogger,
   systemClock,
-  unreadMetrics,
 } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -26,7 +26,7 @@ function start(clock = systemClock): { feed: LiveFeed; storage: FakeStorage } {
     mapping: new TopicMapping([{ match: 'sensors/#', topic: 'sensors' }], 'mqtt'),
     clock,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     readBytes: 4096,
     maxDecompressedBytes: 1_000_000,
   });

@@ -1,4 +1,4 @@
-import { decodeRecords, MemoryShare, StorageError, systemClock, unreadMetrics } from '@robustmq/core';
+import { decodeRecords, MemoryShare, noopMetrics, StorageError, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { Publisher, type PublishSink } from '../src/index.ts';
@@ -20,7 +20,7 @@ async function setup(limits: { pending?: number; memory?: number; clock?: Virtua
     protocol: 'test',
     clock: limits.clock ?? systemClock,
     memory,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     maxPendingBytes: limits.pending ?? 100_000,
     retryForMs: 1000,
   });

@@ -306,7 +306,7 @@ export class Connection implements Receiver {
 
   #awaitMemory(): void {
     this.#waitsForMemory = true;
-    void this.#services.memory.room(this.#frames.expectedBytes).then(() => {
+    void this.#services.memory.waitForCapacity(this.#frames.expectedBytes).then(() => {
       this.#waitsForMemory = false;
       this.#pump();
     });

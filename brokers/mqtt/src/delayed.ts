@@ -1,12 +1,13 @@
 /** How MQTT clients request delayed delivery: with the name `$delayed/SECONDS/name`, or with a user property. */
-import { LATER_HEADERS, type Message, parseWhen, type UserProperty } from '@robustmq/broker-common';
+import { type Message, parseWhen, type UserProperty } from '@robustmq/broker-common';
+import { DELAY_HEADERS } from '@robustmq/broker-common/internal';
 import { StorageError, type When } from '@robustmq/core';
 
 const PREFIX = '$delayed/';
 /** The target may not begin with `$`: such names are reserved for the server, or not matched by `#`. */
 const DELAYED_NAME = /^\$delayed\/(\d{1,10})\/([^$].*)$/s;
 const FIELD_OF: ReadonlyMap<string, string> = new Map(
-  (['delay', 'at', 'cron', 'timeZone'] as const).map((field) => [LATER_HEADERS[field], field]),
+  (['delay', 'at', 'cron', 'timeZone'] as const).map((field) => [DELAY_HEADERS[field], field]),
 );
 
 export function isDelayedName(name: string): boolean {

@@ -34,7 +34,7 @@ export class Publishing {
   schemas: SchemaCheck | undefined;
   readonly #router: TopicRouter;
   readonly #publisher: Publisher;
-  readonly #retained: Pick<RetainedMessages, 'takePart'>;
+  readonly #retained: Pick<RetainedMessages, 'enroll'>;
   readonly #unroutable: Counter;
   readonly #delayed: DelayedDelivery | undefined;
   /** Messages not yet handed to the publisher, because they wait for their topic, a schema check or memory. */
@@ -43,7 +43,7 @@ export class Publishing {
   constructor(
     router: TopicRouter,
     publisher: Publisher,
-    retained: Pick<RetainedMessages, 'takePart'>,
+    retained: Pick<RetainedMessages, 'enroll'>,
     unroutable: Counter,
     delayed?: DelayedDelivery,
   ) {
@@ -130,11 +130,11 @@ export class Publishing {
     const route = this.#router.route(message.topic, principal);
     if (!message.retain) return route;
     if (!(route instanceof Promise)) {
-      const waiting = this.#retained.takePart(route.topic, message);
+      const waiting = this.#retained.enroll(route.topic, message);
       return waiting === undefined ? route : waiting.then(() => route);
     }
     return route.then(async (found) => {
-      await this.#retained.takePart(found.topic, message);
+      await this.#retained.enroll(found.topic, message);
       return found;
     });
   }

@@ -24,11 +24,11 @@ export class Retained {
     return this.#messages.value?.count ?? 0;
   }
 
-  /** See {@link RetainedMessages.takePart}. */
-  takePart(topic: Topic, message: Message): Promise<void> | undefined {
+  /** See {@link RetainedMessages.enroll}. */
+  enroll(topic: Topic, message: Message): Promise<void> | undefined {
     const { value } = this.#messages;
-    if (value !== undefined) return value.takePart(topic, message);
-    return this.#messages.get().then((messages) => messages.takePart(topic, message));
+    if (value !== undefined) return value.enroll(topic, message);
+    return this.#messages.get().then((messages) => messages.enroll(topic, message));
   }
 
   /** See {@link RetainedMessages.find}. */

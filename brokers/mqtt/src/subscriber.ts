@@ -6,10 +6,10 @@ import {
   Inbox,
   Match,
   type Message,
-  retried,
   type ShardOffset,
   type Subscription,
 } from '@robustmq/broker-common';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
@@ -137,7 +137,7 @@ export class Subscriber implements DeliverySink, GroupMember {
    */
   reject(group: GroupMembership, { shard, offset }: ShardOffset, then: () => void): void {
     const { queues, clock, logger } = this.#services;
-    retried(clock, clock.monotonic() + REJECT_TIMEOUT_MS, () =>
+    retryUntil(clock, clock.monotonic() + REJECT_TIMEOUT_MS, () =>
       queues.giveBack('subscription', group.id, shard, offset, 'rejected'),
     ).then(then, (err: unknown) =>
       logger.warn({ err, client: this.clientId }, 'a refused message stays with its client'),

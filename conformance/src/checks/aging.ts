@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type Clock, isStorageError, type OpenEngineInstance, type StorageEngine, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { type Check, durable, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { type Check, durable, type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { FAILURES, isFailure, withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
@@ -152,7 +152,7 @@ async function summariesWhenBack(engine: StorageEngine): Promise<SegmentSummarie
   }
 }
 
-async function openWhenBack(open: () => ReturnType<Workshop['open']>): Promise<OpenEngineInstance> {
+async function openWhenBack(open: () => ReturnType<EngineFactory['open']>): Promise<OpenEngineInstance> {
   const until = systemClock.monotonic() + BACK_WITHIN_MS;
   for (;;)
     try {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { nodeFileSystem, type StorageEngine } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
 import { batch } from '../batches.ts';
-import { appends, type Check, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { appends, type Check, type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { refused, settled } from '../expect.ts';
 import { activeResources, CountedClock, eventually, heldBytes, openFileNames, openFiles, pause } from '../resources.ts';
 import { chunks, fill, open, singleRecordBatches, storeSegment } from './segments.ts';
@@ -204,7 +204,7 @@ const KEEPS_ALIVE = /Wrap$|^MessagePort$|^Worker$|^Timeout$|^Immediate$/;
 
 async function withTempDir(
   { harness }: EngineTrial,
-  run: (dir: string, workshop: Workshop) => Promise<void>,
+  run: (dir: string, workshop: EngineFactory) => Promise<void>,
 ): Promise<void> {
   if (harness.workshop === undefined) throw new NotClaimed('the harness has no workshop');
   const dir = await mkdtemp(join(tmpdir(), 'robust-leaks-'));
@@ -237,7 +237,7 @@ async function useAll({ definition }: EngineTrial, engine: StorageEngine, prefix
  * Fails the disk under writers, aborts calls and closes the engine in the middle of it. Every call's rejection is
  * handled here, so any unhandled one is the engine's.
  */
-async function failAbortAndClose(dir: string, workshop: Workshop): Promise<void> {
+async function failAbortAndClose(dir: string, workshop: EngineFactory): Promise<void> {
   const plan = new FaultPlan();
   const { instance } = await workshop.open({
     dir,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type EngineCapabilities, isStorageError, nodeFileSystem, type StorageEngine } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
 import { batch, bodyOf, logOf, readAll } from '../batches.ts';
-import { type Check, durable, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { type Check, durable, type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
@@ -35,7 +35,7 @@ export const mediaChecks: readonly Check[] = [
         await before.unlock();
         await skipIfDirectoryUnused(dir);
         for (const name of await readdir(dir)) await rm(join(dir, name), { recursive: true, force: true });
-        let opened: Awaited<ReturnType<Workshop['open']>>;
+        let opened: Awaited<ReturnType<EngineFactory['open']>>;
         try {
           opened = await withTimeout('open', workshop.open({ dir, meta }));
         } catch (error) {
@@ -116,12 +116,12 @@ export const mediaChecks: readonly Check[] = [
 
 /** @returns false if the engine opened despite the fault */
 async function failsToOpen(
-  workshop: Workshop,
+  workshop: EngineFactory,
   { dir, nth, clock, again }: { dir: string; nth: number; clock: CountedClock; again: boolean },
 ): Promise<boolean> {
   const plan = new FaultPlan();
   plan.failStep(nth, { how: 'error' });
-  let opened: Awaited<ReturnType<Workshop['open']>>;
+  let opened: Awaited<ReturnType<EngineFactory['open']>>;
   try {
     const fs = faultyFileSystem(nodeFileSystem, plan);
     opened = await withTimeout('open', workshop.open({ dir, meta: new MemoryMeta(), fs, clock }));
@@ -142,7 +142,10 @@ function ownsItsDirectory({ durability, placement }: EngineCapabilities): boolea
   return placement === 'node' && durability !== 'none';
 }
 
-function inDirectory({ harness }: EngineTrial, run: (dir: string, workshop: Workshop) => Promise<void>): Promise<void> {
+function inDirectory(
+  { harness }: EngineTrial,
+  run: (dir: string, workshop: EngineFactory) => Promise<void>,
+): Promise<void> {
   const { workshop } = harness;
   if (workshop === undefined) throw new NotClaimed('the harness has no workshop');
   return withScratch((dir) => run(dir, workshop));

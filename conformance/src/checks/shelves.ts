@@ -13,7 +13,7 @@ import {
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { bodyOf, logOf, readAll } from '../batches.ts';
-import { type Check, type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { type Check, type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
@@ -173,7 +173,7 @@ async function assertShelved(archive: ArchiveReader, { id, base, end, place, sta
 }
 
 interface ShelfFixture {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   /** Runs `use` with an open instance. Pass `meta` to use a different Meta than the earlier instances. */
   alive<T>(use: (engine: StorageEngine, shelf: ArchiveShelf) => Promise<T>, meta?: MemoryMeta): Promise<T>;
   /** Runs `use` with only the store, without an engine instance. */

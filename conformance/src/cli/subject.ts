@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { EngineDefinition } from '@robustmq/core';
 import { loadEngine } from '@robustmq/core/config';
-import type { ServiceAddress, ServiceCorner } from '../service-world.ts';
+import type { ServiceAddress, ServiceNamespace } from '../service-world.ts';
 import { readSettings, readSettingsFor, type Settings, settingsOf } from '../settings.ts';
 import { UsageError } from './arguments.ts';
 
@@ -25,7 +25,7 @@ export interface Subject {
 
 export interface SubjectService {
   readonly address: ServiceAddress;
-  settings(corner: ServiceCorner): Settings;
+  settings(corner: ServiceNamespace): Settings;
 }
 
 export interface SubjectOptions {

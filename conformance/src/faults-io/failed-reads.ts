@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { nodeFileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { type DiskImage, FaultPlan, faultyFileSystem, READS, RecordedLog } from '@robustmq/core/testing';
-import { type EngineTrial, NotClaimed, type Workshop } from '../check.ts';
+import { type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { inParallel } from '../faults/in-parallel.ts';
 import { RecordedMeta } from '../faults/recorded-meta.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -139,7 +139,11 @@ function linkStart({ definition, harness }: EngineTrial, link: FlakyLink): Start
 }
 
 /** Writes the directory once and copies it for each run. */
-async function directoryStart({ definition, harness }: EngineTrial, workshop: Workshop, dir: string): Promise<Start> {
+async function directoryStart(
+  { definition, harness }: EngineTrial,
+  workshop: EngineFactory,
+  dir: string,
+): Promise<Start> {
   const plan = new FaultPlan();
   const meta = new RecordedMeta(new RecordedLog());
   const root = join(dir, 'instance');

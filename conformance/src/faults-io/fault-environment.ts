@@ -16,7 +16,7 @@ import {
   type StepFault,
   type StepKind,
 } from '@robustmq/core/testing';
-import type { EngineHarness, Workshop } from '../check.ts';
+import type { EngineFactory, EngineHarness } from '../check.ts';
 import { writeImage } from '../faults/write-image.ts';
 import type { FlakyLink, LinkFault } from '../faults-net/flaky-link.ts';
 import { withTimeout } from './ledger.ts';
@@ -49,13 +49,13 @@ export interface Medium {
 export class DirectoryEnvironment implements FaultEnvironment {
   readonly prefix = '';
   readonly plan: FaultPlan = new FaultPlan();
-  readonly #workshop: Workshop;
+  readonly #workshop: EngineFactory;
   readonly #meta: Meta;
   readonly #dir: Promise<string>;
   #first: Opened | undefined;
   readonly #all: OpenEngineInstance[] = [];
 
-  constructor(workshop: Workshop, medium?: Medium) {
+  constructor(workshop: EngineFactory, medium?: Medium) {
     this.#workshop = workshop;
     this.#meta = medium?.meta ?? new MemoryMeta();
     this.#dir = makeDirectory(workshop.definition.name, medium?.image);
@@ -150,7 +150,7 @@ async function makeDirectory(name: string, image?: DiskImage): Promise<string> {
   return dir;
 }
 
-type Opened = Awaited<ReturnType<Workshop['open']>>;
+type Opened = Awaited<ReturnType<EngineFactory['open']>>;
 
 const LINK_FAULTS: Readonly<Record<StepFault['how'], LinkFault['how']>> = {
   error: 'refuse',

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type Random, systemClock } from '@robustmq/core';
 import { type DiskImage, RecordedDisk, SparseBytes } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
@@ -11,7 +11,7 @@ import { everything } from './survivors.ts';
 import { type Known, verifyDamage } from './verify.ts';
 
 export interface FlipOptions {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   readonly recording: Recording;
   readonly dir: string;
   readonly random: Random;

@@ -10,7 +10,7 @@ import {
   SeededRandom,
   VirtualClock,
 } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { describeCause } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { type Act, Actor } from './acts.ts';
@@ -61,7 +61,7 @@ const CUTS = [nothing, namesOnly, dataOnly];
  * @throws an error that names the problem and the point
  */
 export async function cutAfterKills(
-  workshop: Workshop,
+  workshop: EngineFactory,
   recording: Recording,
   { seed, forMs, appends, dir }: CutsAfterKillsOptions,
 ): Promise<{ readonly tried: number; readonly of: number }> {
@@ -135,7 +135,7 @@ interface SuccessorRun {
 
 /** Runs the next process once on what the killed one left. */
 async function runSuccessor(
-  workshop: Workshop,
+  workshop: EngineFactory,
   recording: Recording,
   kill: Kill,
   { dir, works }: { readonly dir: string; readonly works: boolean },

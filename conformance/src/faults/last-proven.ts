@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { type Random, systemClock } from '@robustmq/core';
 import { RecordedDisk, SparseBytes } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
@@ -13,7 +13,7 @@ import type { TornTail } from './torn-tails.ts';
 import { verifyDamage } from './verify.ts';
 
 export interface LastProvenOptions {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   readonly recording: Recording;
   /** What the last append wrote. */
   readonly tail: TornTail;

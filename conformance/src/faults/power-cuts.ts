@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
 import { type DiskImage, type RecordedCall, RecordedDisk, type RecordedEvent } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { Progress } from './progress.ts';
 import type { Recording } from './recording.ts';
@@ -46,7 +46,7 @@ export interface PowerCutsResult {
  * @throws an error that names the problem and the point
  */
 export async function cutEverywhere(
-  workshop: Workshop,
+  workshop: EngineFactory,
   recording: Recording,
   options: PowerCutsOptions,
 ): Promise<PowerCutsResult> {

@@ -10,7 +10,7 @@ import {
   RecordedLog,
   recordedFileSystem,
 } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { type Act, Actor } from './acts.ts';
 import { RecordedMeta } from './recorded-meta.ts';
 import { everything } from './survivors.ts';
@@ -34,7 +34,7 @@ export interface Stage {
 
 /** @returns undefined if the engine does not do all its I/O through `ctx.fs`, since its disk cannot be rebuilt then */
 export async function record(
-  workshop: Workshop,
+  workshop: EngineFactory,
   dir: string,
   workload: (stage: Stage) => Promise<void>,
 ): Promise<Recording | undefined> {
@@ -45,7 +45,7 @@ export async function record(
 
 /** @returns true if, after `workload`, the directory holds something that was not written through `ctx.fs` */
 export async function bypassesCtxFs(
-  workshop: Workshop,
+  workshop: EngineFactory,
   dir: string,
   workload: (stage: Stage) => Promise<void>,
 ): Promise<boolean> {
@@ -54,7 +54,7 @@ export async function bypassesCtxFs(
 }
 
 async function recordAll(
-  workshop: Workshop,
+  workshop: EngineFactory,
   dir: string,
   workload: (stage: Stage) => Promise<void>,
 ): Promise<Recording> {

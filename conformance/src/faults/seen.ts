@@ -13,7 +13,7 @@ import {
 } from '@robustmq/core';
 import type { DiskImage } from '@robustmq/core/testing';
 import { type Stored, stored } from '../batches.ts';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { writeImage } from './write-image.ts';
 
 /** What an engine reports when it is opened on a disk image. */
@@ -70,7 +70,7 @@ export function causeOf(seen: Seen, wrong: string): { readonly cause?: unknown }
 }
 
 export interface InspectOptions {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   readonly image: DiskImage;
   readonly meta: Meta;
   /** Must not exist yet. */
@@ -115,7 +115,7 @@ async function openAndInspect(options: InspectOptions): Promise<Seen> {
 }
 
 async function opened<T>(
-  workshop: Workshop,
+  workshop: EngineFactory,
   dir: string,
   meta: Meta,
   use: (engine: StorageEngine) => Promise<T>,

@@ -8,7 +8,7 @@ import {
   SparseBytes,
   type UnsyncedWrite,
 } from '@robustmq/core/testing';
-import type { Workshop } from '../check.ts';
+import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
 import { meaningful } from './meaningful.ts';
 import { Progress } from './progress.ts';
@@ -130,7 +130,7 @@ export function someSectors({ writes }: TornTail, random: Random, count: number)
 }
 
 export interface TearOptions {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   readonly recording: Recording;
   readonly tail: TornTail;
   readonly dir: string;

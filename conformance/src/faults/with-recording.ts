@@ -1,9 +1,9 @@
-import { type EngineTrial, type Facts, NotClaimed, type Workshop } from '../check.ts';
+import { type EngineFactory, type EngineTrial, type Facts, NotClaimed } from '../check.ts';
 import { type Recording, record, type Stage } from './recording.ts';
 import { withScratch } from './scratch.ts';
 
 export interface Recorded {
-  readonly workshop: Workshop;
+  readonly workshop: EngineFactory;
   readonly recording: Recording;
   /** Scratch directory for disk images; removed afterwards. */
   readonly dir: string;

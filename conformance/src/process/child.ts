@@ -9,13 +9,13 @@ import {
   isStorageError,
   lockDirectory,
   nodeFileSystem,
+  noopMetrics,
   openInstance,
   type SegmentWriter,
   type StorageEngine,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import type { ChildEvent, Fingerprint } from './history.ts';
@@ -61,7 +61,7 @@ async function runUnderLoad(start: ChildStart): Promise<void> {
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta,
     signal: new AbortController().signal,
   });

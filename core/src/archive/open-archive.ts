@@ -7,7 +7,7 @@ import type { ArchiveContext, ArchiveReader, EngineDefinition } from '../engine.
 import { RobustError, StorageError } from '../errors.ts';
 import { GuardContext } from '../guard/guard-context.ts';
 import { GuardedReader } from '../guard/guarded-reader.ts';
-import { unreadMetrics } from '../system.ts';
+import { noopMetrics } from '../system.ts';
 import { type ArchiveManifest, decodeDocument, joinTopics } from './manifest.ts';
 
 const PAGE = 1000;
@@ -27,7 +27,7 @@ export async function openArchive(
       },
     );
   const context = new GuardContext(
-    { instance, clock: ctx.clock, metrics: unreadMetrics },
+    { instance, clock: ctx.clock, metrics: noopMetrics },
     definition.capabilities.maxBatchBytes,
   );
   const inner = await definition.openArchive(ctx);

@@ -23,7 +23,7 @@ import {
   restoreUnfinishedError,
 } from './restore-marker.ts';
 import { type RestoredChain, restoredChain } from './restored-chain.ts';
-import { compareObjects, type StrayObject } from './verify.ts';
+import { compareObjects, type OrphanObject } from './verify.ts';
 
 export interface RestoreOptions {
   readonly meta: Meta;
@@ -41,7 +41,7 @@ export interface RestoreOptions {
    * Called for each segment object that the manifest does not list, whether older or newer than the manifest. Such an
    * object is not restored to any topic.
    */
-  readonly stray?: (object: StrayObject) => void;
+  readonly stray?: (object: OrphanObject) => void;
   /** Segments are adopted first, then topics are created. */
   readonly progress?: (what: 'segments' | 'topics', done: number, of: number) => void;
 }

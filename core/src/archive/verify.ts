@@ -17,9 +17,9 @@ export type Finding =
       readonly error: StorageError | undefined;
     }
   /** An object that the manifest does not list. Do not rely on it. */
-  | { readonly kind: 'unlisted'; readonly object: StrayObject };
+  | { readonly kind: 'unlisted'; readonly object: OrphanObject };
 
-export interface StrayObject {
+export interface OrphanObject {
   readonly name: string;
   readonly bytes: number;
   readonly putAt: number;
@@ -55,14 +55,14 @@ export async function* verifyArchive(reader: ArchiveReader, manifest: ArchiveMan
 export function compareObjects(
   reader: ArchiveReader,
   manifest: ArchiveManifest,
-): { readonly strays: AsyncIterable<StrayObject>; readonly missing: ReadonlySet<string> } {
+): { readonly strays: AsyncIterable<OrphanObject>; readonly missing: ReadonlySet<string> } {
   const named = new Set(
     manifest.topics.flatMap(({ shards }) =>
       shards.flatMap(({ segments }) => segments.map(({ place }) => reader.objectOf(place))),
     ),
   );
   const missing = new Set(named);
-  async function* strays(): AsyncGenerator<StrayObject> {
+  async function* strays(): AsyncGenerator<OrphanObject> {
     for await (const { name, bytes, putAt } of reader.objects()) {
       missing.delete(name);
       if (!named.has(name)) yield { name, bytes, putAt, isLater: putAt + MAX_CLOCK_SKEW_MS > manifest.writtenAt };

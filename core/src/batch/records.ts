@@ -36,7 +36,7 @@ export function decodeRecords(batch: Uint8Array, options: DecodeOptions = {}, at
  * Like `decodeRecords`, for large batches: decompressing gzip and zstd does not block the event loop.
  * @throws BATCH_INVALID
  */
-export async function decodeRecordsAside(
+export async function decodeRecordsAsync(
   batch: Uint8Array,
   options: DecodeOptions = {},
   at = 0,

@@ -13,7 +13,7 @@ const CODEC_BITS = 0x7;
  * the original.
  * @throws BATCH_INVALID
  */
-export async function someRecords(
+export async function filterRecords(
   batch: Uint8Array,
   cursor: RecordCursor,
   keeps: (record: RecordCursor) => boolean,

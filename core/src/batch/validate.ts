@@ -40,7 +40,7 @@ export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number)
 }
 
 /** Like `validateRecords`, for a batch of any size. Works in steps, and runs slow codecs on other threads. */
-export async function validateRecordsAside(batch: Uint8Array, pace: Pace): Promise<ValidRecords> {
+export async function validateRecordsAsync(batch: Uint8Array, pace: Pace): Promise<ValidRecords> {
   const codec = codecOf(readHeader(batch)) ?? 'none';
   const stored = batch.subarray(BATCH_HEADER_BYTES);
   const plain = await (codec === 'lz4'

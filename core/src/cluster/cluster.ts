@@ -66,7 +66,7 @@ function impairmentOf(row: NodeRow | undefined): Impairment | undefined {
 }
 
 /** Allows several nodes to use this Meta from now on. Existing segments belong to `founder`. Idempotent. */
-export async function foundCluster(
+export async function initCluster(
   meta: Meta,
   options: { readonly id: string; readonly founder: number; readonly random: Random },
 ): Promise<void> {

@@ -15,7 +15,7 @@ import { sleep } from '../async/sleep.ts';
 import { checkBatch, writeCrc } from '../batch/check.ts';
 import { patchProducer } from '../batch/header.ts';
 import { isStorageError, StorageError } from '../errors.ts';
-import { REMEMBERED_BATCHES } from '../fold/producers.ts';
+import { REMEMBERED_BATCHES } from '../producer-state/producers.ts';
 import type { ShardCounters } from '../shard/environment.ts';
 import { asStorageError } from '../shard/failure.ts';
 import type { Clock } from '../world.ts';
@@ -212,7 +212,7 @@ export class ForwardedAppends {
 
   /** Decides which failed appends to resend. Never rejects. */
   async #handleFailures(): Promise<void> {
-    const { clock, timeoutMs: patienceMs, signal } = this.#options;
+    const { clock, timeoutMs, signal } = this.#options;
     this.#isBusy = true;
     this.#window = 1;
     const failed = this.#failed.sort((a, b) => a.entry.order - b.entry.order);
@@ -220,7 +220,7 @@ export class ForwardedAppends {
     const again: Entry[] = [];
     let hasGap = false;
     for (const { entry, error } of failed) {
-      const isLate = clock.monotonic() - entry.since > patienceMs;
+      const isLate = clock.monotonic() - entry.since > timeoutMs;
       // the owner missed an earlier batch
       const isBehind = error.code === 'SEQUENCE_GAP' && !entry.isAlone;
       const mayRetry = entry.by === 'nobody' ? error.retryable && !entry.isOutcomeUnknown : isTransient(error);

@@ -32,7 +32,7 @@ const COMMIT_BATCH_SIZE = 64;
  * Must run before any shard is opened. Running it twice leaves two lost ranges, which is harmless.
  * @returns the number of shards
  */
-export async function passLostCommits(meta: Meta, random: Random): Promise<number> {
+export async function skipLostCommits(meta: Meta, random: Random): Promise<number> {
   let count = 0;
   let mutations: MetaMutation[] = [];
   for await (const { key, value, revision } of rowsOf(meta, OWNERS)) {

@@ -241,7 +241,7 @@ export class Member {
  * Whether a process is currently running as this node. Two heartbeats are required, because the last one of a killed
  * process may arrive late.
  */
-export async function isBeating(meta: Meta, node: number, clock: Clock): Promise<boolean> {
+export async function isSendingHeartbeats(meta: Meta, node: number, clock: Clock): Promise<boolean> {
   const found = await meta.get(`${NODES}${node}`);
   if (found === undefined || nodeCodec.decode(found.value, found.key).state !== 'up') return false;
   const lastBeat = async (): Promise<number | undefined> => (await meta.get(`${HEARTBEATS}${node}`))?.revision;

@@ -10,7 +10,7 @@ import { checkShape } from '../batch/check.ts';
 import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { isControl, nextOffset } from '../batch/header.ts';
 import { RecordCursor } from '../batch/records-cursor.ts';
-import { someRecords } from '../batch/some-records.ts';
+import { filterRecords } from '../batch/some-records.ts';
 import { isStorageError } from '../errors.ts';
 import { expiresAt } from '../expiry.ts';
 import type { AbortedIndex } from '../transactions/aborted.ts';
@@ -58,7 +58,7 @@ async function unexpired(
     (isLast && record.end === record.bytes.length) ||
     expiresAt({ timestamp: record.timestamp, headers: record.headers() }, settings) > nowMs;
   try {
-    return await someRecords(batch, await RecordCursor.open(batch, 0, MAX_DECOMPRESSED_BYTES), stays, pace);
+    return await filterRecords(batch, await RecordCursor.open(batch, 0, MAX_DECOMPRESSED_BYTES), stays, pace);
   } catch (error) {
     if (isStorageError(error, 'BATCH_INVALID')) return batch;
     throw error;

@@ -1,6 +1,6 @@
 import type { JsonSchema } from '../plugin/schema.ts';
 import { isObject } from './draft.ts';
-import { twoMeanings, type Unit } from './units.ts';
+import { ambiguityHint, type Unit } from './units.ts';
 
 /** Guesses the mistake behind a value whose type does not match the schema. */
 export function mismatchHint(
@@ -15,7 +15,7 @@ export function mismatchHint(
   if (data === null) return 'Write a value or remove the line; in YAML ~ means null';
   if (types.includes('string') && (typeof data === 'number' || typeof data === 'boolean')) return 'Put it in quotes';
   if (typeof data !== 'string') return undefined;
-  if (types.includes('integer') || types.includes('number')) return twoMeanings(data, unit);
+  if (types.includes('integer') || types.includes('number')) return ambiguityHint(data, unit);
   if (!types.includes('object')) return undefined;
   if (/^\w+[:：]/.test(data)) return 'Write a colon and a space after the name';
   const names = isObject(properties) ? Object.keys(properties) : [];

@@ -73,7 +73,7 @@ export function parseNumber(text: string): number | undefined {
 }
 
 /** A hint for text that looks like a number, duration or size but is rejected as ambiguous. */
-export function twoMeanings(text: string, unit?: Unit): string | undefined {
+export function ambiguityHint(text: string, unit?: Unit): string | undefined {
   const [, first = '', rest = ''] = /^([0-9]{1,3})((?:[.,][0-9]{3})+)(?![0-9.,])/.exec(text.trim()) ?? [];
   if (rest !== '') {
     const [digits, decimals] = [first + rest.replaceAll(/[.,]/g, ''), Number(`${first}.${rest.slice(1)}`)];

@@ -9,7 +9,7 @@ import type { ConfigIssue } from './issue.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { withVariableIssues } from './variables.ts';
 
-export function unusable(
+export function findUnusableSettings(
   config: Pick<Config, 'draft' | 'engines' | 'policy'> & Partial<Pick<Config, 'brokers' | 'data' | 'snapshots'>>,
 ): ConfigIssue[] {
   const { draft, engines, brokers = [] } = config;

@@ -26,7 +26,7 @@ const MISSING: AppendGuard = {
     if (first !== undefined) shard.expectAgain?.(first);
     return Promise.reject(shard.unavailable ?? notStarted());
   },
-  room: () => Promise.reject(notStarted()),
+  capacity: () => Promise.reject(notStarted()),
 };
 
 function notStarted(): StorageError {

@@ -1,6 +1,6 @@
 import { deletionTime } from '../deletion-clock.ts';
 import type { SegmentWriter } from '../engine.ts';
-import type { ShardState } from '../fold/shard-state.ts';
+import type { ShardState } from '../producer-state/shard-state.ts';
 import type { Clock } from '../world.ts';
 import type { SegmentStats } from './chain.ts';
 import { encodeSegmentCheckpoint } from './segment-checkpoint.ts';

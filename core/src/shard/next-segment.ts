@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Topic } from '../adapter.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { SegmentWriter } from '../engine.ts';
-import type { ShardState } from '../fold/shard-state.ts';
+import type { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { reserveFor } from '../topics/internal.ts';
 import { type SegmentRow, SegmentStats } from './chain.ts';

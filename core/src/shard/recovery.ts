@@ -6,10 +6,10 @@
 import { forEachBatch } from '../batch/check.ts';
 import { type BatchHeader, nextOffset } from '../batch/header.ts';
 import { nodeDown } from '../cluster/errors.ts';
-import { datedTime, deletionTime } from '../deletion-clock.ts';
+import { deletionTime, timeToStore } from '../deletion-clock.ts';
 import type { SegmentReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
-import { ShardState } from '../fold/shard-state.ts';
+import { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { MAX_ABORTED } from '../transactions/aborted.ts';
 import { type HeadRow, isUnsealed, type SegmentRow, SegmentStats } from './chain.ts';
@@ -193,7 +193,7 @@ async function seal(
   try {
     const { base } = reader.offsets();
     if (base === end) return mayBeShort ? { ...row, state: 'LOST', end: -1 } : undefined;
-    const now = datedTime(environment.clock);
+    const now = timeToStore(environment.clock);
     const folded = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
     const { state, stats } = await replaySegment(reader, row.id, { from: base, end }, now, folded);
     folds.set(row.id, state);
@@ -273,7 +273,7 @@ export async function stateAtEnd(
   const reader = await openSealed(environment, newest);
   try {
     const range = { from: newest.base, end: newest.end };
-    return (await replaySegment(reader, newest.id, range, datedTime(environment.clock))).state;
+    return (await replaySegment(reader, newest.id, range, timeToStore(environment.clock))).state;
   } finally {
     await reader.close();
   }

@@ -3,7 +3,7 @@ import type { TopicSettings } from '../adapter.ts';
 import { delegateDeletion } from '../cluster/drops.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import { StorageError } from '../errors.ts';
-import { ShardState } from '../fold/shard-state.ts';
+import { ShardState } from '../producer-state/shard-state.ts';
 import { getTopicHold } from '../topics/hold.ts';
 import type { SegmentRow } from './chain.ts';
 import type { LogView } from './log-view.ts';

@@ -6,7 +6,7 @@
  */
 import { crc32c } from '@node-rs/crc32';
 import { MAX_STATE_BYTES, type SegmentCheckpoint } from '../engine.ts';
-import { ShardState } from '../fold/shard-state.ts';
+import { ShardState } from '../producer-state/shard-state.ts';
 import { SegmentStats } from './chain.ts';
 
 const VERSION = 1;

@@ -2,7 +2,7 @@
  * Makes this node the owner of a shard: commits a new epoch to Meta and seals everything that an earlier owner left
  * open.
  */
-import type { ShardState } from '../fold/shard-state.ts';
+import type { ShardState } from '../producer-state/shard-state.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isUnsealed, liveSegments, type SegmentRow } from './chain.ts';
 import type { ChainRecorder } from './chain-recorder.ts';

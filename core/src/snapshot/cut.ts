@@ -12,10 +12,10 @@
  * uncommitted records, or between a committed record and its marker.
  */
 import { RobustError } from '../errors.ts';
-import type { PauseAnswer, PauseRequest, ShardEnd } from './pause.ts';
+import type { PauseRequest, PauseResponse, ShardEnd } from './pause.ts';
 
 /** Sends a request to every live node. */
-export type AskNodes = (request: PauseRequest) => Promise<readonly PauseAnswer[]>;
+export type AskNodes = (request: PauseRequest) => Promise<readonly PauseResponse[]>;
 
 /** Keyed by {@link shardKey}. */
 export type Cut = ReadonlyMap<string, ShardEnd>;
@@ -55,7 +55,7 @@ export function disturbed(what: string): RobustError {
 }
 
 /** Picks the newest end of each shard, since a former owner may not know yet that it was replaced. */
-function newest(answers: readonly PauseAnswer[]): Cut {
+function newest(answers: readonly PauseResponse[]): Cut {
   const cut = new Map<string, ShardEnd>();
   for (const one of answers.flatMap(({ ends = [] }) => ends)) {
     const key = shardKey(one.topicId, one.shard);

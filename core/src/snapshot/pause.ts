@@ -21,7 +21,7 @@ export type PauseRequest = { readonly holder: string } & (
   | { readonly type: 'ends'; readonly internalOnly: boolean }
 );
 
-export interface PauseAnswer {
+export interface PauseResponse {
   /** Another snapshot is being taken: nothing was done. */
   readonly isBusy?: true;
   /** The ends of the node's open shards, all read at the same instant. */
@@ -71,7 +71,7 @@ export class SnapshotPause {
   }
 
   /** `owned`: the open shards of this node. */
-  answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseAnswer {
+  answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseResponse {
     const { holder } = request;
     if (this.keepsRetention && this.#lease?.holder !== holder) return { isBusy: true };
     switch (request.type) {

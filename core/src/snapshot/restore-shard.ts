@@ -9,7 +9,7 @@ import { isControl, nextOffset, patchOffsetAndEpoch } from '../batch/header.ts';
 import { decodeRecords } from '../batch/records.ts';
 import { encodeBatch } from '../batch/records-encode.ts';
 import { StorageError } from '../errors.ts';
-import { ShardState } from '../fold/shard-state.ts';
+import { ShardState } from '../producer-state/shard-state.ts';
 import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId } from '../shard/chain.ts';
 import { sealedRow } from '../shard/recovery.ts';
 import type { EngineInstance } from '../storage-options.ts';

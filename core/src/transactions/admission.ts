@@ -1,6 +1,6 @@
 import { type BatchHeader, isTransactional } from '../batch/header.ts';
 import { StorageError } from '../errors.ts';
-import type { ShardState } from '../fold/shard-state.ts';
+import type { ShardState } from '../producer-state/shard-state.ts';
 import { MAX_OPEN_TRANSACTIONS } from './open.ts';
 
 /** Checks a producer's new batch against the shard's transaction state. @throws TRANSACTION_STATE, BACKPRESSURE */

@@ -6,7 +6,7 @@ import { belongsTo } from './aborted.ts';
  * Whether a batch from a read with isolation `stable` is visible to readers: it is neither a marker nor part of an
  * aborted transaction.
  */
-export function isForReaders(header: BatchHeader, { aborted }: Pick<ShardRead, 'aborted'>): boolean {
+export function isVisibleToReaders(header: BatchHeader, { aborted }: Pick<ShardRead, 'aborted'>): boolean {
   if (isControl(header)) return false;
   return !isTransactional(header) || !aborted.some((one) => belongsTo(header, one));
 }

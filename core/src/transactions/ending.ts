@@ -1,6 +1,6 @@
 import type { TransactionEnd } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
-import type { ShardState } from '../fold/shard-state.ts';
+import type { ShardState } from '../producer-state/shard-state.ts';
 import type { Ending } from './control-batch.ts';
 
 /**

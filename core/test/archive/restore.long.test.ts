@@ -4,11 +4,11 @@ import {
   type ArchiveReader,
   type Finding,
   type Meta,
+  type OrphanObject,
   type RestoreReport,
   refuseHalfRestored,
   restoreArchive,
   StorageError,
-  type StrayObject,
   systemClock,
   systemRandom,
   verifyArchive,
@@ -32,7 +32,7 @@ async function archived(): Promise<ShelfWorld> {
 async function restore(
   meta: Meta,
   own: Partial<ArchiveReader> = {},
-  stray: (object: StrayObject) => void = () => {},
+  stray: (object: OrphanObject) => void = () => {},
 ): Promise<RestoreReport> {
   const reader = { ...(await world.archive()), ...own };
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
@@ -137,7 +137,7 @@ describe('A restore', () => {
     await put('just-before', -14);
     await put('long-before', -16);
     await world.loseAllButArchive();
-    const strays: StrayObject[] = [];
+    const strays: OrphanObject[] = [];
     const [shard] = (await restore(world.meta, {}, (object) => void strays.push(object))).topics[0]?.shards ?? [];
     expect(strays.map(({ name, isLater }) => [name, isLater]).sort()).toEqual([
       ['seg/after', true],

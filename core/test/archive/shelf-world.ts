@@ -7,6 +7,7 @@ import {
   type EngineDefinition,
   type EngineInstance,
   type Meta,
+  noopMetrics,
   openArchive,
   openInstance,
   readManifest,
@@ -15,7 +16,6 @@ import {
   systemClock,
   systemRandom,
   type TopicSettings,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
@@ -63,7 +63,7 @@ export class ShelfWorld {
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       meta: this.meta,
       signal: new AbortController().signal,
     });

@@ -3,7 +3,7 @@ import {
   decodeRecords,
   encodeBatch,
   forEachBatch,
-  isForReaders,
+  isVisibleToReaders,
   restoreArchive,
   systemClock,
   systemRandom,
@@ -51,7 +51,7 @@ it('an archive that ends before the transaction markers exposes only committed r
   const bytes = Buffer.concat(chunks);
   const values: string[] = [];
   forEachBatch(bytes, (header, at) => {
-    if (isForReaders(header, { aborted }))
+    if (isVisibleToReaders(header, { aborted }))
       values.push(String(Buffer.from(decodeRecords(bytes.subarray(at, at + header.bytes))[0].value)));
   });
   expect(values).toEqual(['committed']);

@@ -1,13 +1,13 @@
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, it } from 'vitest';
 import { ClusterClock } from '../../src/cluster/cluster-clock.ts';
-import { DeletionClock, datedTime } from '../../src/deletion-clock.ts';
+import { DeletionClock, timeToStore } from '../../src/deletion-clock.ts';
 
 it("a node whose clock is years behind and that has no peers timestamps new records with its data's last-seen time", () => {
   const lastSeen = Date.UTC(2026, 0, 1);
   const behind = Object.assign(new VirtualClock(), { wall: () => 0 });
   const clock = new ClusterClock(new DeletionClock(behind, { lastSeen, maxStepMs: 1000 }));
-  expect(datedTime(clock)).toBe(lastSeen);
+  expect(timeToStore(clock)).toBe(lastSeen);
 });
 
 it('only the node with the skewed clock reports skew', () => {

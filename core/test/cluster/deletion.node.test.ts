@@ -1,4 +1,5 @@
-import { foundCluster, systemRandom } from '@robustmq/core';
+import { systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { batch, readAll, shardOf } from '../storage/harness.ts';
 import { lastingMemory } from '../storage/lasting-memory.ts';
@@ -29,7 +30,7 @@ it('a node that joins with a shorter retention deletes nothing, even of shards t
 });
 
 it('deleting a topic on one node frees disk space on another', async () => {
-  await foundCluster(nodes.meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(nodes.meta, { id: 'test', founder: 1, random: systemRandom });
   const diskOf = (node) => openEngine({ ...lastingMemory(), name: 'hot' }, nodes.meta, { node });
   const disk = await diskOf(1);
   const one = await nodes.start(1, { more: [['hot', disk]] });

@@ -1,6 +1,6 @@
 import { systemRandom } from '@robustmq/core';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { passLostCommits } from '../../src/cluster/lost-commits.ts';
+import { skipLostCommits } from '../../src/cluster/lost-commits.ts';
 import { batch, readAll } from '../storage/harness.ts';
 import { Nodes } from './nodes.ts';
 
@@ -17,7 +17,7 @@ it.each(['stop', 'kill'])(
     const topic = await before.storage.createTopic('t', { overrides: { shards: 2 } });
     await before.storage.shard(topic, 0).append([batch(['a', 'b'])]);
     await nodes[end](1);
-    expect(await passLostCommits(nodes.meta, systemRandom)).toBeGreaterThanOrEqual(2);
+    expect(await skipLostCommits(nodes.meta, systemRandom)).toBeGreaterThanOrEqual(2);
     const { storage } = await nodes.start(1);
     for (const shard of [0, 1]) await storage.shard(storage.topic('t'), shard).append([batch(['c'])]);
     const [full, empty] = await Promise.all([0, 1].map((shard) => readAll(storage.shard(storage.topic('t'), shard))));

@@ -1,10 +1,11 @@
-import { foundCluster, openInstance, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, openInstance, silentLogger, systemClock, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { openNode } from '../storage/harness.ts';
 import { lastingMemory } from '../storage/lasting-memory.ts';
 
-const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: unreadMetrics };
+const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
 
 export function openEngine(definition, meta, options = {}) {
   const instance = definition.name;
@@ -34,7 +35,7 @@ export class Nodes {
   readonly #disks = new Map();
 
   async start(nodeId, options = {}) {
-    await foundCluster(this.meta, { id: 'test', founder: 1, random: systemRandom });
+    await initCluster(this.meta, { id: 'test', founder: 1, random: systemRandom });
     this.#bucket ??= await openEngine(bucket, this.meta);
     if (!this.#disks.has(nodeId)) this.#disks.set(nodeId, await openEngine(disk, this.meta, { node: nodeId }));
     const memory = await openEngine(memoryEngine, this.meta, { node: nodeId });

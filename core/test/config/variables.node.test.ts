@@ -1,11 +1,12 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: references as they are written in a file
-import { configLines, configValues, describeIssue, unusable } from '@robustmq/core/config';
+import { configLines, configValues, describeIssue } from '@robustmq/core/config';
+import { findUnusableSettings } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
 import { load, refusal } from './fixture.ts';
 
 async function password(written, env = {}) {
   const config = await load({ yaml: `access:\n  adminPassword: ${written}\n`, env });
-  return { value: config.access.adminPassword, issues: unusable(config).map(describeIssue) };
+  return { value: config.access.adminPassword, issues: findUnusableSettings(config).map(describeIssue) };
 }
 
 test.each([
@@ -48,7 +49,7 @@ brokers: { kafka: { port: \${PORT} }, mqtt: { enabled: \${AUTO}, port: \${UNSET}
     policy: { autoCreate: false, defaults: { retention: { ms: 7_200_000 } } },
     brokers: [{ name: 'kafka', config: { port: 9093 } }],
   });
-  expect(unusable(config)).toEqual([]);
+  expect(findUnusableSettings(config)).toEqual([]);
 });
 
 test('an unset variable keeps its text and is reported with its position', async () => {
@@ -72,7 +73,7 @@ test('$NAME is kept, with a warning that quotes nothing if that variable is set'
   expect(config.access.adminPassword).toBe('$hunter');
   expect(config.warnings).toEqual([expect.stringMatching(/^robust.yaml:1:26: access.adminPassword: .* literally/)]);
   expect(config.warnings.join()).not.toContain('hunter');
-  expect(unusable(config)).toEqual([]);
+  expect(findUnusableSettings(config)).toEqual([]);
   expect((await load({ yaml })).warnings).toEqual([]);
 });
 
@@ -97,7 +98,7 @@ test('overridden values, unused anchors, flags and the environment are not expan
     sets: ['node.zone=${PORT}'],
   });
   expect(config).toMatchObject({ admin: { port: 1 }, node: { zone: '${PORT}' }, access: { adminPassword: '${PORT}' } });
-  expect(unusable(config)).toEqual([]);
+  expect(findUnusableSettings(config)).toEqual([]);
 });
 
 test('secrets from variables are not printed', async () => {
@@ -107,7 +108,9 @@ access: { adminPassword: *shared, tokens: { keys: "\${URL}", issuer: "\${MY_SECR
 brokers: { other: { enabled: false, secretKeys: { ann: "\${A}" } } }`,
     env: { A: 'hunter2', MY_SECRET: 'hunter2', URL: 'https://a:hunter2@example.com', PLAIN: 'shown' },
   });
-  expect(JSON.stringify([configValues(config), configLines(config), unusable(config)])).not.toContain('hunter2');
+  expect(JSON.stringify([configValues(config), configLines(config), findUnusableSettings(config)])).not.toContain(
+    'hunter2',
+  );
   expect(configValues(config).access).toMatchObject({ tokens: { issuer: '${MY_SECRET}', audience: 'shown' } });
 });
 

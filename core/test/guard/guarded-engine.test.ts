@@ -1,5 +1,5 @@
 import { crc32c } from '@node-rs/crc32';
-import { BATCH_HEADER_BYTES, guardEngine, type IngestOptions, StorageError, unreadMetrics } from '@robustmq/core';
+import { BATCH_HEADER_BYTES, guardEngine, type IngestOptions, noopMetrics, StorageError } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
 import { batch, guarded, openWriter, outcome, ScriptedEngine, TestMetrics, tick } from './scripted-engine.ts';
@@ -26,7 +26,7 @@ describe('create on a guarded engine', () => {
   it('is rejected if the engine lacks the append capability', async () => {
     const inner = new ScriptedEngine();
     const capabilities = { durability: 'fsync', placement: 'node', append: false, maxBatchBytes: 1024 * 1024 } as const;
-    const options = { instance: 'cold', clock: new VirtualClock(), metrics: unreadMetrics };
+    const options = { instance: 'cold', clock: new VirtualClock(), metrics: noopMetrics };
     const engine = guardEngine(inner, { name: 'tape', capabilities }, options);
     expect(await outcome(engine.create('s', creation))).toMatchObject({ code: 'NOT_SUPPORTED', outcome: 'none' });
   });

@@ -6,11 +6,11 @@ import {
   type EngineCapabilities,
   type EngineContext,
   type EngineDefinition,
+  noopMetrics,
   type OpenInstanceOptions,
   openInstance,
   StorageError,
   silentLogger,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
@@ -325,7 +325,7 @@ function newWorld(): OpenInstanceOptions & { readonly clock: VirtualClock } {
     clock: new VirtualClock(),
     random: new SeededRandom(7),
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     signal: new AbortController().signal,
   };

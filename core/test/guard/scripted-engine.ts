@@ -7,11 +7,11 @@ import {
   guardEngine,
   type Histogram,
   type Metrics,
+  noopMetrics,
   patchOffsetAndEpoch,
   type SegmentOffsets,
   type SegmentWriter,
   type StorageEngine,
-  unreadMetrics,
 } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 
@@ -180,7 +180,7 @@ export function guarded(
       name: 'scripted',
       capabilities: { durability: 'none', placement: 'node', append: true, maxBatchBytes: 1024 * 1024 },
     },
-    { instance: 'hot', clock, metrics: unreadMetrics, ...options },
+    { instance: 'hot', clock, metrics: noopMetrics, ...options },
   );
   return { inner, engine, clock };
 }

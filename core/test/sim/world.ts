@@ -7,7 +7,7 @@ import { lastingEngine } from './disks.ts';
 import { MetaWeather } from './faulty-meta.ts';
 import { Process } from './process.ts';
 
-const { silentLogger, sleep, StorageError, unreadMetrics } = core;
+const { silentLogger, sleep, StorageError, noopMetrics } = core;
 const NODES = [1, 2, 3, 4, 5];
 const SHARDS = 4;
 const PRODUCERS = 6;
@@ -85,7 +85,7 @@ export class World {
   // ---- nodes
 
   async #medium() {
-    const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: unreadMetrics };
+    const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: noopMetrics };
     return memoryEngine.open({ ...context, health: () => {} });
   }
 
@@ -99,7 +99,7 @@ export class World {
     this.#say(`node ${node} starts`);
     const clock = process.clock(this.clock, machine.skewMs);
     const meta = this.weather.of(this.meta, process);
-    const world = { clock, random: this.random, logger: silentLogger, metrics: unreadMetrics, meta };
+    const world = { clock, random: this.random, logger: silentLogger, metrics: noopMetrics, meta };
     const engines = new Map();
     for (const [name, placement, engine] of [
       ['bucket', 'cluster', this.#bucket],

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { cutLogs } from '../../src/snapshot/cut.ts';
-import { type PauseAnswer, type PauseRequest, SnapshotPause } from '../../src/snapshot/pause.ts';
+import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/snapshot/pause.ts';
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 /**
@@ -12,14 +12,14 @@ test('however the answers are timed, a cut has no state ahead of its log and no 
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);
     let writes = 0;
-    const endOf = (topicId: 'state' | 'log'): PauseAnswer => {
+    const endOf = (topicId: 'state' | 'log'): PauseResponse => {
       while (random.next() < 0.4) writes++;
       const decided = Math.floor((writes + 1) / 3);
       return {
         ends: [{ topicId, shard: 0, logStart: 0, epoch: 1, end: topicId === 'state' ? decided : writes - decided }],
       };
     };
-    const ask = async (request: PauseRequest): Promise<PauseAnswer[]> => {
+    const ask = async (request: PauseRequest): Promise<PauseResponse[]> => {
       if (request.type !== 'ends') return [];
       if (request.internalOnly) return [endOf('state')];
       return random.next() < 0.5 ? [endOf('state'), endOf('log')] : [endOf('log'), endOf('state')];
@@ -35,7 +35,7 @@ test('however the answers are timed, a cut has no state ahead of its log and no 
 test('if a snapshot is abandoned, a node applies its held appends in order and joins the next snapshot', async () => {
   const clock = new VirtualClock();
   const pause = new SnapshotPause(clock);
-  const answer = (request: PauseRequest): PauseAnswer => pause.answer(request, () => []);
+  const answer = (request: PauseRequest): PauseResponse => pause.answer(request, () => []);
   answer({ type: 'pause', holder: 'killed', compaction: true });
   answer({ type: 'hold', holder: 'killed' });
   const appended: number[] = [];

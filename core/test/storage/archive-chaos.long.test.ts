@@ -8,6 +8,7 @@ import {
   lockDirectory,
   type Meta,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   StorageError,
@@ -15,7 +16,6 @@ import {
   systemClock,
   systemRandom,
   type TopicOverrides,
-  unreadMetrics,
 } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
@@ -87,7 +87,7 @@ class World {
         clock: systemClock,
         random: systemRandom,
         logger: silentLogger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
         meta: this.meta,
         signal: new AbortController().signal,
       });

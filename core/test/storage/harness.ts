@@ -3,6 +3,7 @@ import {
   type EngineInstance,
   encodeBatch,
   type Meta,
+  noopMetrics,
   openInstance,
   openStorage,
   type Shard,
@@ -14,7 +15,6 @@ import {
   type Topic,
   type TopicPolicy,
   type TopicSettings,
-  unreadMetrics,
 } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta } from '@robustmq/core/testing';
@@ -60,7 +60,7 @@ export function openInstanceOf(
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta,
     signal: new AbortController().signal,
   });
@@ -83,7 +83,7 @@ export async function openNode(
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     ...rest,
     meta,
     engines,

@@ -1,6 +1,6 @@
 import { readHeader } from '@robustmq/core';
 import { expect, it } from 'vitest';
-import { Producers } from '../../src/fold/producers.ts';
+import { Producers } from '../../src/producer-state/producers.ts';
 import { PendingSequences } from '../../src/shard/pending-sequences.ts';
 import { batch } from './harness.ts';
 

@@ -1,4 +1,4 @@
-import { encodeBatch, isForReaders, isStorageError, nextOffset } from '@robustmq/core';
+import { encodeBatch, isStorageError, isVisibleToReaders, nextOffset } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -38,7 +38,7 @@ async function seen(shard) {
     const read = await shard.read(at, { maxBytes: 500, isolation: 'stable' });
     for (const chunk of read.chunks)
       forEachBatch(chunk, (header, from) => {
-        if (nextOffset(header) <= at || !isForReaders(header, read)) return;
+        if (nextOffset(header) <= at || !isVisibleToReaders(header, read)) return;
         for (const { value } of decodeRecords(chunk.subarray(from, from + header.bytes))) found.push(`${value}`);
       });
     if (read.next === at) return found;

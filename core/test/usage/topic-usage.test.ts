@@ -1,4 +1,4 @@
-import { type Counter, type Metrics, type SegmentUsage, type Topic, TopicUsage, unreadMetrics } from '@robustmq/core';
+import { type Counter, type Metrics, noopMetrics, type SegmentUsage, type Topic, TopicUsage } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { segmentId } from '../../src/shard/chain.ts';
@@ -58,7 +58,7 @@ function report(segment: string, part: Partial<SegmentUsage>): SegmentUsage {
 function usageOf(topics: readonly Topic[]) {
   const series = new Map<string, Counter>();
   const metrics: Metrics = {
-    ...unreadMetrics,
+    ...noopMetrics,
     counter: (name, _help, labels = {}) => {
       const key = `${name}|${Object.values(labels).join(' ')}`;
       const counter = series.get(key) ?? { value: 0 };

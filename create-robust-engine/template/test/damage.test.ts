@@ -8,13 +8,13 @@ import {
   encodeBatch,
   isStorageError,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   patchOffsetAndEpoch,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import engine from '../src/index.ts';
@@ -59,7 +59,7 @@ function open(dir: string): Promise<OpenEngineInstance> {
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     signal: new AbortController().signal,
   });

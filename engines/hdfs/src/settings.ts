@@ -1,5 +1,5 @@
 import { type JsonSchema, StorageError } from '@robustmq/core';
-import { duration, OBJECT_PROPERTIES, type ObjectSettings, size, text, whole } from '@robustmq/engine-objects';
+import { duration, OBJECT_PROPERTIES, type ObjectSettings, size, text, wholeNumber } from '@robustmq/engine-objects';
 
 const MiB = 1024 * 1024;
 
@@ -95,8 +95,8 @@ export const SETTINGS_SCHEMA: JsonSchema = {
     idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
     pieceBytes: size('Size of the aligned pieces that files are read in', 8 * MiB, 64 * 1024),
     // streaming a file takes one request while another one reads its source
-    hotRequests: whole('Maximum concurrent requests for live data', 16, 2, 512),
-    coldRequests: whole('Maximum concurrent reads of sealed segments', 8, 1, 512),
+    hotRequests: wholeNumber('Maximum concurrent requests for live data', 16, 2, 512),
+    coldRequests: wholeNumber('Maximum concurrent reads of sealed segments', 8, 1, 512),
     prices: {
       type: 'object',
       additionalProperties: false,

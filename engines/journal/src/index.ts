@@ -1,7 +1,13 @@
 /**
  * Replicates segments to the disks of several nodes. An append is acknowledged once a majority of them has synced it.
  */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
+import {
+  defineEngine,
+  ENGINE_API_VERSION,
+  type EngineDefinition,
+  retainedBytes,
+  storageForecast,
+} from '@robustmq/core';
 import { MAX_BATCH_BYTES } from './limits.ts';
 import { openJournal } from './open.ts';
 import {
@@ -28,7 +34,7 @@ export const journal: EngineDefinition<Partial<JournalSettings>> = defineEngine<
   forecast: (config, load) => {
     const { replicas, walFileBytes, walFiles, prices } = { ...DEFAULT_SETTINGS, ...config };
     const copies = Math.min(replicas, load.nodes);
-    return roomForecast(copies * keptBytes(load) + load.nodes * walFiles * walFileBytes, prices.perGbMonth);
+    return storageForecast(copies * retainedBytes(load) + load.nodes * walFiles * walFileBytes, prices.perGbMonth);
   },
 });
 

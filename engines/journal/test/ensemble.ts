@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { unreadMetrics } from '@robustmq/core';
+import { noopMetrics } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import journal from '../src/index.ts';
 
@@ -47,7 +47,7 @@ async function openAll(ctx, network, members) {
     const node = ctx.node + 100 * member;
     const dir = join(ctx.dir, `${node}`);
     await ctx.fs.mkdir(dir);
-    const metrics = member === 0 ? ctx.metrics : unreadMetrics;
+    const metrics = member === 0 ? ctx.metrics : noopMetrics;
     return await network.open({ ...ctx, node, dir, traits, metrics, isGone: undefined }, member);
   };
   const opening = members.map(open);

@@ -5,10 +5,10 @@ import {
   encodeBatch,
   lockDirectory,
   nodeFileSystem,
+  noopMetrics,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { openDirectoryMarker } from '@robustmq/core/internal';
 import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
@@ -56,7 +56,7 @@ export class Nodes {
       lock: lockDirectory,
       clock,
       random: systemRandom,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       meta: this.meta,
       logger: { ...silentLogger, warn, error: warn },
       ...(!isAlone && { nodes: this.network.of(node) }),

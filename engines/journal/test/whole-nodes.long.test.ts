@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { foundCluster, metaOfInstance, silentLogger, systemRandom } from '@robustmq/core';
+import { metaOfInstance, silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
@@ -54,7 +55,7 @@ async function startCluster(meta, settings) {
     await Promise.all(nodes.map((node) => node.stop()));
     await rm(folder, { recursive: true, force: true });
   });
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const shared = [
     `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
     'storage.maintenanceIntervalMs=200',

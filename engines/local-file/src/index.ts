@@ -1,5 +1,11 @@
 /** Stores segments on a local disk of this node, in a dedicated segment store. */
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
+import {
+  defineEngine,
+  ENGINE_API_VERSION,
+  type EngineDefinition,
+  retainedBytes,
+  storageForecast,
+} from '@robustmq/core';
 import { checkSettings, MAX_BATCH_BYTES } from '@robustmq/engine-segment-store';
 import { openLocalFile } from './open.ts';
 import { DEFAULT_SETTINGS, type LocalFileSettings, SETTINGS_SCHEMA } from './settings.ts';
@@ -16,7 +22,7 @@ export const localFile: EngineDefinition<Partial<LocalFileSettings>> = defineEng
   open: openLocalFile,
   forecast: (config, load) => {
     const { walFileBytes, walFiles, prices } = { ...DEFAULT_SETTINGS, ...config };
-    return roomForecast(keptBytes(load) + load.nodes * walFiles * walFileBytes, prices.perGbMonth);
+    return storageForecast(retainedBytes(load) + load.nodes * walFiles * walFileBytes, prices.perGbMonth);
   },
 });
 

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { lockDirectory, nodeFileSystem, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { lockDirectory, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import localFile from '../src/index.ts';
@@ -21,7 +21,7 @@ test('an instance reports its write groups and resource usage', async () => {
     random: systemRandom,
     logger: silentLogger,
     metrics: {
-      ...unreadMetrics,
+      ...noopMetrics,
       gauge: (metric, _, now, labels) => void read.set(name(metric, labels), now),
       counter: (metric, _, labels) => {
         const counter = { value: 0 };

@@ -1,6 +1,12 @@
 /** Stores segments in process memory, for data that may be lost when the process ends. See README.md. */
 
-import { defineEngine, ENGINE_API_VERSION, type EngineDefinition, keptBytes, roomForecast } from '@robustmq/core';
+import {
+  defineEngine,
+  ENGINE_API_VERSION,
+  type EngineDefinition,
+  retainedBytes,
+  storageForecast,
+} from '@robustmq/core';
 import type { MemoryConfig } from './config.ts';
 import { MemoryEngine } from './memory-engine.ts';
 
@@ -46,7 +52,7 @@ const engine: EngineDefinition<MemoryConfig> = defineEngine<MemoryConfig>({
   open: async (ctx) => new MemoryEngine(ctx),
   // data beyond the limit is not retained
   forecast: ({ limitBytes, prices }, load) =>
-    roomForecast(Math.min(keptBytes(load), load.nodes * limitBytes), prices?.perGbMonth ?? PER_GB_MONTH),
+    storageForecast(Math.min(retainedBytes(load), load.nodes * limitBytes), prices?.perGbMonth ?? PER_GB_MONTH),
 });
 
 export default engine;

@@ -2,10 +2,10 @@ import { crc32c } from '@node-rs/crc32';
 import {
   type EngineHealth,
   guardEngine,
+  noopMetrics,
   patchOffsetAndEpoch,
   type StorageEngine,
   silentLogger,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import memory from '@robustmq/engine-memory';
@@ -27,14 +27,14 @@ export async function open(limitBytes: number, seed = 1): Promise<{ engine: Stor
     clock,
     random,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     health: (report) => void health.push(report),
     signal: new AbortController().signal,
     node: 1,
     usage: () => {},
   });
-  return { engine: guardEngine(engine, memory, { instance: 'ram', clock, metrics: unreadMetrics }), health };
+  return { engine: guardEngine(engine, memory, { instance: 'ram', clock, metrics: noopMetrics }), health };
 }
 
 export const create = { epoch: 1, config: {}, state: new Uint8Array(0) };

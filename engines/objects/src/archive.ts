@@ -10,11 +10,11 @@ import {
   isStorageError,
   type Meta,
   type MetaMutation,
+  noopMetrics,
   type Random,
   type SegmentReader,
   type ShelvedSegment,
   StorageError,
-  unreadMetrics,
 } from '@robustmq/core';
 import type { ObjectBackend } from './backend.ts';
 import { openImage } from './image/image-reader.ts';
@@ -83,7 +83,7 @@ export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: Obje
     settings,
     hints: backend.hints,
     budget: new RequestBudget({}, clock),
-    meter: new Meter('archive', unreadMetrics, settings.prices, () => {}),
+    meter: new Meter('archive', noopMetrics, settings.prices, () => {}),
     clock,
     random,
     isConditional: () => false,

@@ -1,4 +1,4 @@
-import type { ObjectStore, StoreTrouble } from './store/port.ts';
+import type { ObjectStore, StoreErrorKind } from './store/port.ts';
 
 /** A store and the properties specific to its kind. */
 export interface ObjectBackend {
@@ -26,4 +26,4 @@ export interface ObjectBackend {
   readonly hints: Hints;
 }
 
-export type Hints = Readonly<Partial<Record<StoreTrouble, string>>>;
+export type Hints = Readonly<Partial<Record<StoreErrorKind, string>>>;

@@ -3,7 +3,7 @@
  * Write-ahead objects are simulated with `pace.ts` and the request budget, images use the sizes in `images.ts` and
  * `compaction.ts`, and prices come from `meter.ts`. Retries, failovers and readers are not included.
  */
-import { type Clock, type EngineForecast, type ForecastLoad, keptBytes, roomForecast } from '@robustmq/core';
+import { type Clock, type EngineForecast, type ForecastLoad, retainedBytes, storageForecast } from '@robustmq/core';
 import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
 import { SHARE_AFTER_MS, SHARE_BYTES } from './compaction.ts';
 import { SMALL_IMAGE_BYTES } from './images.ts';
@@ -42,7 +42,7 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
   const perGbRead = prices.perGbRead + lasting.read * prices.perGbMonth;
   const readGb = (images.readBytes * load.nodes) / 1e9;
   return {
-    ...roomForecast(keptBytes(load), prices.perGbMonth),
+    ...storageForecast(retainedBytes(load), prices.perGbMonth),
     storagePerMonth: (billedBytes(load, images, lasting) / 1e9) * prices.perGbMonth * lasting.month,
     putsPerHour: Math.round(putsPerHour),
     getsPerHour: Math.round(getsPerHour),
@@ -55,7 +55,7 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
 
 /** Applies the storage class's minimum billed object size and minimum storage duration. */
 function billedBytes(load: ForecastLoad, images: HourlyImages, { minBytes, minMs }: ClassBill): number {
-  const kept = keptBytes({ ...load, retentionMs: Math.max(load.retentionMs, minMs) });
+  const kept = retainedBytes({ ...load, retentionMs: Math.max(load.retentionMs, minMs) });
   const replaced = (images.replacedBytes * load.nodes * minMs) / HOUR_MS;
   return (kept + replaced) * Math.max(1, minBytes / images.objectBytes);
 }

@@ -17,7 +17,9 @@ export {
   type Prices,
   size,
   text,
-  whole,
+  wholeNumber,
+  /** @deprecated Use `wholeNumber`. */
+  wholeNumber as whole,
 } from './settings.ts';
 export { withDeadline } from './store/deadline.ts';
 export {
@@ -32,6 +34,8 @@ export {
   type ObjectStore,
   type PutOptions,
   StoreError,
-  type StoreTrouble,
+  type StoreErrorKind,
+  /** @deprecated Use `StoreErrorKind`. */
+  type StoreErrorKind as StoreTrouble,
   wasNeverSent,
 } from './store/port.ts';

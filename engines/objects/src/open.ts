@@ -84,7 +84,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         clock,
         random,
         limitBytes,
-        patienceMs: settings.patienceMs,
+        timeoutMs: settings.patienceMs,
         keyOf,
         next,
         opened: (object) => objects.opened(object),
@@ -99,7 +99,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       clock,
       random,
       place: backend.place,
-      patienceMs: settings.patienceMs,
+      retryTimeoutMs: settings.patienceMs,
       onError: (error) => {
         health.update('ownership', error);
         if (error?.code === 'INSTANCE_CHANGED') lost(error);

@@ -37,7 +37,7 @@ const MiB = 1024 * KiB;
 export const MAX_BATCH_BYTES: number = 16 * MiB;
 
 export const text = (description: string): JsonSchema => ({ type: 'string', minLength: 1, description });
-export const whole = (description: string, fallback: number, minimum: number, maximum: number): JsonSchema => ({
+export const wholeNumber = (description: string, fallback: number, minimum: number, maximum: number): JsonSchema => ({
   type: 'integer',
   minimum,
   maximum,
@@ -77,17 +77,17 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   flushBytes: size('Put a write-ahead object at this size', 8 * MiB, 64 * KiB),
   flushIntervalMs: duration('Time between two write-ahead objects of a busy node', 250, 1),
   idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
-  uploads: whole('Maximum concurrent uploads of write-ahead objects', 8, 1, 64),
+  uploads: wholeNumber('Maximum concurrent uploads of write-ahead objects', 8, 1, 64),
   windowBytes: size('Memory for appends that are not durable yet; when it is full, writers wait', 64 * MiB, 16 * MiB),
   cacheBytes: size('Cache for pieces of objects that were written or read recently', 128 * MiB, 8 * MiB),
   pieceBytes: size('Size of the aligned pieces that objects are read in', 4 * MiB, 64 * KiB),
-  readAheadPieces: whole('Largest read-ahead, in pieces', 8, 0, 64),
+  readAheadPieces: wholeNumber('Largest read-ahead, in pieces', 8, 0, 64),
   blockBytes: size('Bytes of batches per index entry of a sealed segment', 256 * KiB, 4 * KiB),
   partBytes: size('Size of the parts that large objects are uploaded in', 16 * MiB, 5 * MiB),
-  partsAtOnce: whole('Maximum concurrent part uploads of one object', 3, 1, 16),
-  hotRequests: whole('Maximum concurrent requests for live data', 32, 1, 512),
-  coldRequests: whole('Maximum concurrent reads of sealed segments', 16, 1, 512),
-  coldGetsPerSecond: whole('Limit for reads of sealed segments per second', 200, 1, 100_000),
+  partsAtOnce: wholeNumber('Maximum concurrent part uploads of one object', 3, 1, 16),
+  hotRequests: wholeNumber('Maximum concurrent requests for live data', 32, 1, 512),
+  coldRequests: wholeNumber('Maximum concurrent reads of sealed segments', 16, 1, 512),
+  coldGetsPerSecond: wholeNumber('Limit for reads of sealed segments per second', 200, 1, 100_000),
   orphanGraceMs: duration('Delete the orphan objects left by a crash after this long', 86_400_000, 1000),
   requestBudget: {
     type: 'object',

@@ -60,7 +60,7 @@ export interface OwnershipOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly place: ObjectBackend['place'];
-  readonly patienceMs: number;
+  readonly retryTimeoutMs: number;
   /** Called when the store has answered for the first time. */
   prepare(): Promise<void>;
   /** Called with the error when ownership cannot be confirmed, and with `undefined` once it is confirmed. */
@@ -97,7 +97,7 @@ export class StoreOwnership {
   /** Makes the first ownership check. @throws INSTANCE_CHANGED, but none of the store's other errors */
   async open(): Promise<void> {
     try {
-      await this.#check({ patienceMs: Math.min(FIRST_TIMEOUT_MS, this.#options.patienceMs) });
+      await this.#check({ retryTimeoutMs: Math.min(FIRST_TIMEOUT_MS, this.#options.retryTimeoutMs) });
       this.#confirmed = Promise.resolve();
     } catch (error) {
       if (!(error instanceof StorageError) || isFinal(error)) throw error;

@@ -5,11 +5,11 @@ import {
   type EngineContext,
   type EngineHealth,
   type Meta,
+  noopMetrics,
   type Random,
   type StorageEngine,
   silentLogger,
   systemClock,
-  unreadMetrics,
   verifyArchive,
 } from '@robustmq/core';
 import { forEachBatch } from '@robustmq/core/batch';
@@ -43,7 +43,7 @@ function open(bucket: Bucket, meta: Meta, own: Partial<EngineContext> = {}): Pro
     clock: systemClock,
     random,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta,
     health: () => {},
     usage: () => {},

@@ -2,11 +2,11 @@ import {
   encodeBatch,
   type ForecastLoad,
   isStorageError,
+  noopMetrics,
   type SegmentUsage,
   type SegmentWriter,
   type StorageEngine,
   silentLogger,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
@@ -69,7 +69,7 @@ class Hour {
         clock: this.clock,
         random: new SeededRandom(2),
         logger: silentLogger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
         meta: new MemoryMeta(),
         health: () => {},
         usage: ({ puts, gets, lists }: SegmentUsage) => {

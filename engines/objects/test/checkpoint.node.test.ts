@@ -1,4 +1,4 @@
-import { silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 import { openObjects } from '../src/open.ts';
@@ -25,7 +25,7 @@ async function world() {
         random,
         meta,
         logger: silentLogger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
         health: () => {},
         usage: () => {},
         config: settingsOf({ flushIntervalMs: 1, idleFlushMs: 1 }),

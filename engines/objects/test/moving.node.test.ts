@@ -1,10 +1,10 @@
 import {
   type EngineContext,
   type Meta,
+  noopMetrics,
   type StorageEngine,
   silentLogger,
   systemClock,
-  unreadMetrics,
 } from '@robustmq/core';
 import { forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
@@ -37,7 +37,7 @@ async function open(node: number, itsMeta: Meta): Promise<StorageEngine> {
     clock: systemClock,
     random,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: itsMeta,
     health: () => {},
     usage: () => {},

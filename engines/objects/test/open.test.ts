@@ -1,4 +1,4 @@
-import { type EngineContext, type EngineHealth, type StorageError, silentLogger, unreadMetrics } from '@robustmq/core';
+import { type EngineContext, type EngineHealth, noopMetrics, type StorageError, silentLogger } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import type { ObjectBackend } from '../src/backend.ts';
@@ -51,7 +51,7 @@ function worldOn<S extends MemoryStore>(
     clock,
     random,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     health: (report) => health.push(report),
     usage: () => {},

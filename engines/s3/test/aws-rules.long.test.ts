@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test } from 'vitest';
 import { batch } from '../../objects/test/batches.ts';
@@ -37,7 +37,7 @@ async function world(client, rules, own = {}, ofBucket = {}) {
     clock: systemClock,
     random: systemRandom,
     logger: { ...silentLogger, warn: (_, message) => warnings.push(message) },
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     health: (report) => health.push(report),
     usage: () => {},

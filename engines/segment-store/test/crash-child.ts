@@ -2,7 +2,7 @@
  * Appends endlessly to several segments in the given directory, and prints each acknowledged offset to stdout. The test
  * kills it.
  */
-import { lockDirectory, nodeFileSystem, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { lockDirectory, nodeFileSystem, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/index.ts';
 import { batch } from './batches.ts';
@@ -17,7 +17,7 @@ const ctx = {
   clock: systemClock,
   random: systemRandom,
   logger: silentLogger,
-  metrics: unreadMetrics,
+  metrics: noopMetrics,
   meta: new MemoryMeta(),
   health: () => {},
   signal: new AbortController().signal,

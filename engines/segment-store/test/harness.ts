@@ -7,12 +7,12 @@ import {
   type FileSystem,
   lockDirectory,
   nodeFileSystem,
+  noopMetrics,
   type SegmentWriter,
   type StorageEngine,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
 import { onTestFinished } from 'vitest';
@@ -62,7 +62,7 @@ export async function open(
     clock: options.clock ?? systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     health: (report) => health.push(report),
     signal: new AbortController().signal,

@@ -1,4 +1,4 @@
-import { type Clock, type EngineHealth, silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { type Clock, type EngineHealth, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/open.ts';
 import type { SegmentStoreSettings } from '../src/settings.ts';
@@ -56,7 +56,7 @@ export async function openInMemory(
     clock,
     random: new SeededRandom(options.seed ?? 1),
     logger: { ...silentLogger, error: log('error'), warn: log('warn'), info: log('info') },
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     health: (report) => health.push(report),
     signal: new AbortController().signal,

@@ -2,6 +2,7 @@ import { settingsOf } from '@robustmq/conformance';
 import {
   encodeBatch,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   patchOffsetAndEpoch,
@@ -9,7 +10,6 @@ import {
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import engine from '../src/index.ts';
@@ -23,7 +23,7 @@ export function open(dir: string): Promise<OpenEngineInstance> {
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     signal: new AbortController().signal,
   });

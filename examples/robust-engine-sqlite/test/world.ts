@@ -8,13 +8,13 @@ import {
   encodeBatch,
   type FileSystem,
   nodeFileSystem,
+  noopMetrics,
   type OpenEngineInstance,
   openInstance,
   patchOffsetAndEpoch,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import engine from '../src/index.ts';
@@ -36,7 +36,7 @@ export function open(dir: string, fs: FileSystem = nodeFileSystem): Promise<Open
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     meta: new MemoryMeta(),
     signal: new AbortController().signal,
   });

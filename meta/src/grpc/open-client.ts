@@ -1,4 +1,5 @@
-import { isBeating, NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robustmq/core';
+import { isSendingHeartbeats } from '@robustmq/core/internal';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../raft/begin.ts';
@@ -41,7 +42,7 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
       await refuseForeignDirectory(meta, id, disk);
       // this returns once the member's node has started, which must happen first after a recovery
       await members.call('Join', { id, disk, address: '', roles });
-      if (await isBeating(meta, id, clock)) throw duplicateNodeError(id);
+      if (await isSendingHeartbeats(meta, id, clock)) throw duplicateNodeError(id);
       await members.call('BeginSession', { session });
     });
     while (!meta.isFollowing && members.ended === undefined) await sleep({ clock }, RETRY_MS);

@@ -8,7 +8,7 @@ import {
   status,
 } from '@grpc/grpc-js';
 import { type Random, RobustError } from '@robustmq/core';
-import { type Identity, isProof, objection, proofOf, versionWith } from '@robustmq/proto';
+import { type Identity, isProof, proofOf, validateHello, versionWith } from '@robustmq/proto';
 import { otherToken } from '../raft/join.ts';
 import { type CallName, HEADERS, METHODS, type Request, type Response, statusOfFailure } from './schema.ts';
 
@@ -61,7 +61,7 @@ export class GrpcServer {
   #hello(request: Request<'Hello'>, peer: string): Response<'Hello'> {
     if (request.cluster !== this.#self.cluster) throw otherToken('there');
     const hello = { ...request, session: '' };
-    const wrong = objection(this.#self, hello);
+    const wrong = validateHello(this.#self, hello);
     if (wrong !== undefined) throw new RobustError('JOIN_REFUSED', wrong.message, wrong);
     const nonce = this.#nonceFor(peer);
     const proof = proofOf(this.#self.secret, 'who answers', [request.nonce, nonce]);

@@ -389,7 +389,7 @@ export class MemberHost {
     if (this.#marker === undefined || this.#isRemoved) return; // not yet checked for a duplicate, or already removed
     const others = [...new Set([...this.#others().map(({ id }) => id), ...Object.keys(this.#peers).map(Number)])];
     const hasLeader = (this.#member?.status().leader ?? 0) !== 0;
-    if (!hasLeader || others.some((id) => this.#links.troubleWith(id) !== undefined))
+    if (!hasLeader || others.some((id) => this.#links.lastError(id) !== undefined))
       this.#addresses.search(others, hasLeader);
   }
 
@@ -442,7 +442,7 @@ export class MemberHost {
   }
 
   #describeLinkError(id: number): string {
-    const trouble = this.#links.troubleWith(id) ?? 'no error';
+    const trouble = this.#links.lastError(id) ?? 'no error';
     // /readyz is public, and the cluster name is derived from the token
     return trouble.includes('is of cluster')
       ? 'it has another token: if its cluster was recovered, join it with an empty data directory'

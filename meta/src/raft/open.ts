@@ -8,7 +8,7 @@ import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
-import type { Beginning, RaftMetaOptions } from './options.ts';
+import type { Bootstrap, RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
@@ -85,7 +85,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
 }
 
 /** The flags that it joined with may stay on the command line, but flags for another cluster are an error. */
-async function refuseOtherCluster(directory: MemberDirectory, begin: Beginning | undefined): Promise<void> {
+async function refuseOtherCluster(directory: MemberDirectory, begin: Bootstrap | undefined): Promise<void> {
   if (begin?.kind !== 'join') return;
   const asked = await readToken(begin.tokenFile).catch(() => undefined); // the token file may have been removed
   if (asked === undefined || asked === (await directory.token())) return;

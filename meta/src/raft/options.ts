@@ -4,7 +4,7 @@ import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
 
 /** How a data directory becomes a member. It has no effect on an existing member. */
-export type Beginning =
+export type Bootstrap =
   /** Found a cluster with this node's metadata. A token is generated if none is given. */
   | { readonly kind: 'init'; readonly tokenFile?: string | undefined }
   /** Join a cluster with an empty directory. `at` is the `host:port` of a member. */
@@ -31,7 +31,7 @@ export interface RaftMetaOptions {
    * All roles by default. Without `meta` the node is not a member, does not listen, and calls the members over gRPC.
    */
   readonly roles?: readonly NodeRole[];
-  readonly begin?: Beginning | undefined;
+  readonly begin?: Bootstrap | undefined;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger: Logger;

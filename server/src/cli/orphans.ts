@@ -1,4 +1,4 @@
-import type { StrayObject } from '@robustmq/core';
+import type { OrphanObject } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 
 /**
@@ -10,9 +10,9 @@ export class Orphans {
   #count = 0;
   #later = 0;
   #bytes = 0;
-  readonly #some: StrayObject[] = [];
+  readonly #some: OrphanObject[] = [];
 
-  add(object: StrayObject): void {
+  add(object: OrphanObject): void {
     this.#count++;
     if (object.isLater) this.#later++;
     this.#bytes += object.bytes;

@@ -1,12 +1,13 @@
 /** Settings that match their schema but cannot work: `check` fails on them, and `start` warns and continues. */
 import { filterCovers, type MappingRule, rulesOf } from '@robustmq/broker-common';
-import { type Config, type ConfigIssue, describeIssue, dotted, type Path, unusable } from '@robustmq/core/config';
+import { type Config, type ConfigIssue, describeIssue, dotted, type Path } from '@robustmq/core/config';
+import { findUnusableSettings } from '@robustmq/core/internal';
 import { ruleProblem } from '../access/rule-problem.ts';
 import { ruleUserWarning } from '../access/rule-user.ts';
 import { createsBridge, isAmqp } from './broker-order.ts';
 
 export function configIssues(config: Config): ConfigIssue[] {
-  const issues = unusable(config);
+  const issues = findUnusableSettings(config);
   // a rule with an unset variable is reported once, with that cause
   const isReported = (issue: ConfigIssue): boolean => issues.some(({ path }) => path.startsWith(`${issue.path}.`));
   const more = [...accessRuleIssues(config), ...mappingIssues(config), ...bridgeIssues(config)];

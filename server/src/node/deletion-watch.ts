@@ -1,4 +1,4 @@
-import { believedTime, type Clock, DeletionClock, type Logger, type Timer } from '@robustmq/core';
+import { type Clock, DeletionClock, type Logger, type Timer, trustedTime } from '@robustmq/core';
 import { readClockMark, writeClockMark } from './clock-mark.ts';
 import type { Problem } from './readiness.ts';
 
@@ -68,7 +68,7 @@ export class DeletionWatch {
 
   /** One write at a time: they share a temporary file. */
   #mark(): Promise<void> {
-    const write = (): Promise<void> => writeClockMark(this.#options.dataDir, believedTime(this.clock));
+    const write = (): Promise<void> => writeClockMark(this.#options.dataDir, trustedTime(this.clock));
     this.#marking = this.#marking.then(write, write);
     return this.#marking;
   }

@@ -1,7 +1,8 @@
 import { readTlsFiles } from '@robustmq/broker-common';
 import { RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
-import { isRaftMember, refuseFormerCluster } from '@robustmq/meta';
+import { isRaftMember } from '@robustmq/meta';
+import { refuseFormerCluster } from '@robustmq/meta/internal';
 import { clusterDataIn, hasFiles } from './data-directory.ts';
 import type { MetaWorld } from './open-meta.ts';
 

@@ -1,6 +1,6 @@
 /** The usage and cost of an engine instance, as far as the node can determine from outside the engine. */
 import { statfs } from 'node:fs/promises';
-import { keptBytes } from '@robustmq/core';
+import { retainedBytes } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 
@@ -31,7 +31,7 @@ const REFERENCE_LOAD = {
 /** The monthly cost of a GB of records, including all copies, according to the engine's forecast. */
 export function perGbMonthOf({ definition, config }: ConfiguredEngine, nodes: number): number | undefined {
   const forecast = definition.forecast?.(config, { ...REFERENCE_LOAD, nodes });
-  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, keptBytes(REFERENCE_LOAD));
+  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, retainedBytes(REFERENCE_LOAD));
 }
 
 export async function fillOf(engine: NodeEngine, metrics: PrometheusMetrics): Promise<Fill | undefined> {

@@ -5,7 +5,6 @@ import {
   type ConnectedClients,
   type ConsumerGroups,
   type EngineInstance,
-  foundCluster,
   founderOf,
   hasRole,
   type Listener,
@@ -14,7 +13,6 @@ import {
   type Meta,
   NODE_ROLES,
   openStorage,
-  passLostCommits,
   type Random,
   refuseHalfRestored,
   systemClock,
@@ -23,8 +21,8 @@ import {
   traitsOf,
 } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
-import { openDirectoryMarker, scopedMeta } from '@robustmq/core/internal';
-import type { Beginning, MetaMember } from '@robustmq/meta';
+import { initCluster, openDirectoryMarker, scopedMeta, skipLostCommits } from '@robustmq/core/internal';
+import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import { accessOf, reportingAuthorizer } from '../access/access.ts';
 import { AuditLog } from '../access/audit-log.ts';
 import { makeFirstAdmin, watchAdmins } from '../access/first-admin.ts';
@@ -71,7 +69,7 @@ export interface NodeWorld {
   /** Wraps the node's Meta, so that tests can inject delays and faults. */
   readonly wrapMeta?: (meta: Meta) => Meta;
   /** Creates or joins a cluster, if the node is not a member yet. */
-  readonly begin?: Beginning | undefined;
+  readonly begin?: Bootstrap | undefined;
   /** Abort it to stop the node during startup. */
   readonly signal?: AbortSignal;
 }
@@ -217,7 +215,7 @@ export async function startNode(
     await refuseOtherCluster(config.data, clusterId);
     // must run before any offset is assigned
     if (member?.isRecovered === true) {
-      const shards = await steps.take('shards of a recovered cluster', () => passLostCommits(meta, random));
+      const shards = await steps.take('shards of a recovered cluster', () => skipLostCommits(meta, random));
       logger.warn(
         { shards },
         'the other members are lost: shards continue beyond any offsets that those may have assigned',
@@ -226,7 +224,7 @@ export async function startNode(
     }
     // other nodes may share this etcd, or join this member
     if (config.meta.use === 'etcd' || member?.isFounder === true)
-      await foundCluster(meta, { id: clusterId, founder: nodeId, random });
+      await initCluster(meta, { id: clusterId, founder: nodeId, random });
     member?.letIn();
 
     await steps.take('users', () => access.open(meta));

@@ -3,7 +3,7 @@ import { readTlsFiles, watchTlsFiles } from '@robustmq/broker-common';
 import { type Clock, hasRole, type Logger, NODE_ROLES, type Random, RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import {
-  type Beginning,
+  type Bootstrap,
   isRaftMember,
   type LevelMeta,
   openEtcdMeta,
@@ -23,7 +23,7 @@ export interface MetaWorld {
   /** Receives an object for checking Meta's health while it opens, where opening may take long. */
   readonly opening?: (meta: Pick<LevelMeta, 'health'>) => void;
   /** Makes the node a member of a cluster, if it is not one yet. */
-  readonly begin?: Beginning | undefined;
+  readonly begin?: Bootstrap | undefined;
 }
 
 /**

@@ -4,8 +4,8 @@ import {
   type Meta,
   type Metrics,
   type Nodes,
-  type PauseAnswer,
   type PauseRequest,
+  type PauseResponse,
   type Random,
   RobustError,
   registeredNodes,
@@ -38,7 +38,7 @@ export interface NodeSnapshotsOptions {
 /** Takes snapshots on request, and does this node's part when another node takes one. */
 export class NodeSnapshots {
   readonly #options: NodeSnapshotsOptions;
-  readonly #service: Service<PauseRequest, PauseAnswer>;
+  readonly #service: Service<PauseRequest, PauseResponse>;
   #takenAt = 0;
 
   constructor(options: NodeSnapshotsOptions) {
@@ -75,7 +75,7 @@ export class NodeSnapshots {
   }
 
   /** Waits for all nodes, even if one fails, so that the next request cannot overtake this one. */
-  async #callAll(request: PauseRequest): Promise<PauseAnswer[]> {
+  async #callAll(request: PauseRequest): Promise<PauseResponse[]> {
     const { storage, meta, nodes, node } = this.#options;
     if (nodes === undefined) return [this.#handle(request)];
     // read the nodes from Meta: the local view may lag and miss a node that has just received shards
@@ -88,7 +88,7 @@ export class NodeSnapshots {
     return [own, ...(await Promise.all(asked))];
   }
 
-  #handle(request: PauseRequest): PauseAnswer {
+  #handle(request: PauseRequest): PauseResponse {
     return this.#options.storage.pauseForSnapshot?.(request) ?? {};
   }
 }

@@ -1,12 +1,12 @@
 /** Restores a snapshot into the data directory and the engines of a configuration, as those of a single node. */
 import { readdir } from 'node:fs/promises';
 import {
+  noopMetrics,
   type OpenEngineInstance,
   silentLogger,
   systemClock,
   systemRandom,
   TopicUsage,
-  unreadMetrics,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
 import { notEmpty, type RestoreSnapshotOptions, restoreSnapshot, type TopicRestored } from '@robustmq/core/snapshot';
@@ -34,8 +34,8 @@ export async function restoreData(
       ? openEtcdMeta({ ...config.meta, ...world })
       : openLevelMeta({ ...world, dir: data.metaDir }));
     try {
-      const common = { ...world, meta, metrics: unreadMetrics, signal: options.signal, node: config.node.id };
-      const usage = new TopicUsage(unreadMetrics, () => []);
+      const common = { ...world, meta, metrics: noopMetrics, signal: options.signal, node: config.node.id };
+      const usage = new TopicUsage(noopMetrics, () => []);
       return await restoreSnapshot({
         ...options,
         ...world,

@@ -1,7 +1,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -20,7 +21,7 @@ async function start(id) {
 }
 
 beforeAll(async () => {
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   for (const id of [1, 2, 3]) await start(id);
 });
 

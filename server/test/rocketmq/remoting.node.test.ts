@@ -3,7 +3,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deflateSync } from 'node:zlib';
-import { foundCluster, silentLogger, systemRandom } from '@robustmq/core';
+import { silentLogger, systemRandom } from '@robustmq/core';
+import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -18,7 +19,7 @@ const errors = [];
 
 beforeAll(async () => {
   const meta = new MemoryMeta();
-  await foundCluster(meta, { id: 'test', founder: 1, random: systemRandom });
+  await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const logger = { ...silentLogger, error: (fields, message) => errors.push([message, fields]), child: () => logger };
   for (const id of [1, 2]) {
     const rocketmq = JSON.stringify({

@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { decodeRecords, encodeBatch, forEachBatch, isForReaders, type Meta, silentLogger } from '@robustmq/core';
+import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders, type Meta, silentLogger } from '@robustmq/core';
 import { type RunningNode, startNode } from '@robustmq/server';
 import { expect, onTestFinished } from 'vitest';
 import { type CommandResult, command, configIn } from '../node-fixture.ts';
@@ -91,7 +91,7 @@ export async function recordsOf(node: RunningNode, topic: string, index = 0): Pr
     const read = await shard.read(at, { maxBytes: 1 << 20, isolation: 'stable' });
     for (const chunk of read.chunks)
       forEachBatch(chunk, (header, from) => {
-        if (!isForReaders(header, read)) return;
+        if (!isVisibleToReaders(header, read)) return;
         for (const { offset, value } of decodeRecords(chunk, {}, from))
           if (offset >= at) found.push(`${offset} ${Buffer.from(value ?? [])}`);
       });

@@ -16,7 +16,7 @@ const NODES = [1, 2, 3];
 const CHAOS_MS = 60_000;
 /** Everything must finish within this time after the last fault. */
 const CALM_MS = 120_000;
-const PATIENCE_MS = { client: 2500, node: 1000 };
+const TIMEOUT_MS = { client: 2500, node: 1000 };
 /** The share of messages between nodes that are lost. The same share each are late, duplicated or unanswered. */
 const FAULT_SHARE = 0.02;
 const LATE_MS = 6000;
@@ -45,7 +45,7 @@ export class Simulation implements Network {
     const random = new SeededRandom(seed);
     this.#random = random;
     this.#weather = new MetaWeather(random, this.#clock);
-    const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: core.unreadMetrics };
+    const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: core.noopMetrics };
     this.#bucket = memoryEngine.open({ ...context, health: () => {} });
   }
 
@@ -74,7 +74,7 @@ export class Simulation implements Network {
     return {
       call: (...request) =>
         this.#within(
-          PATIENCE_MS.client,
+          TIMEOUT_MS.client,
           this.#runOn(node, () => client.call(...request)),
         ),
       close: () => void this.#runOn(node, async () => client.connection.close('shutdown')),
@@ -116,7 +116,7 @@ export class Simulation implements Network {
     const process = new Process();
     const clock = process.clock(this.#clock, 0);
     const meta = this.#weather.of(this.#meta, process);
-    const world = { clock, meta, random: this.#random, logger: core.silentLogger, metrics: core.unreadMetrics };
+    const world = { clock, meta, random: this.#random, logger: core.silentLogger, metrics: core.noopMetrics };
     const storage = await this.#openStorage(id, world, process).catch((error: unknown) => {
       if (!core.isStorageError(error, 'META_UNAVAILABLE')) throw error;
       process.kill();
@@ -168,7 +168,7 @@ export class Simulation implements Network {
     const deliver = (ms: number): Promise<T> => this.#upTo(ms).then(() => this.#runOn(node, () => handle(node)));
     if (happens()) deliver(LATE_MS).catch(() => {});
     const answer = happens() ? never : deliver(happens() ? LATE_MS : 3).then((told) => (happens() ? never : told));
-    const heard = this.#within(PATIENCE_MS.node, answer);
+    const heard = this.#within(TIMEOUT_MS.node, answer);
     await Promise.allSettled([heard]);
     await from.pass();
     return heard;

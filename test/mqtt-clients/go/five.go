@@ -17,7 +17,7 @@ type five struct {
 var sessions = map[string]*state.State{}
 
 func openFive(w words, take func(message)) (connection, bool, error) {
-	conn, err := net.DialTimeout("tcp", broker, patience)
+	conn, err := net.DialTimeout("tcp", broker, timeout)
 	if err != nil {
 		return nil, false, err
 	}
@@ -27,7 +27,7 @@ func openFive(w words, take func(message)) (connection, bool, error) {
 	client := paho.NewClient(paho.ClientConfig{
 		Conn:          conn,
 		Session:       sessions[w.ID],
-		PacketTimeout: patience,
+		PacketTimeout: timeout,
 		OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(r paho.PublishReceived) (bool, error) {
 			take(message{r.Packet.Topic, string(r.Packet.Payload), r.Packet.QoS, r.Packet.Retain})
 			return true, nil

@@ -32,7 +32,7 @@ type words struct {
 	Messages           []message
 }
 
-const patience = 30 * time.Second
+const timeout = 30 * time.Second
 
 var broker = os.Args[2]
 var connections = map[string]connection{}

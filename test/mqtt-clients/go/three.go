@@ -22,7 +22,7 @@ func openThree(w words, take func(message)) (connection, bool, error) {
 		take(message{m.Topic(), string(m.Payload()), m.Qos(), m.Retained()})
 	})
 	options.SetCustomOpenConnectionFn(func(*url.URL, mqtt.ClientOptions) (conn net.Conn, err error) {
-		c.conn, err = net.DialTimeout("tcp", broker, patience)
+		c.conn, err = net.DialTimeout("tcp", broker, timeout)
 		return c.conn, err
 	})
 	if w.Will != nil {
@@ -30,19 +30,19 @@ func openThree(w words, take func(message)) (connection, bool, error) {
 	}
 	c.client = mqtt.NewClient(options)
 	token := c.client.Connect().(*mqtt.ConnectToken)
-	token.WaitTimeout(patience)
+	token.WaitTimeout(timeout)
 	return c, token.SessionPresent(), token.Error()
 }
 
 func (c *three) subscribe(filter string) (byte, error) {
 	token := c.client.Subscribe(filter, 2, nil).(*mqtt.SubscribeToken)
-	token.WaitTimeout(patience)
+	token.WaitTimeout(timeout)
 	return token.Result()[filter], token.Error()
 }
 
 func (c *three) publish(m message) error {
 	token := c.client.Publish(m.Topic, m.Qos, m.Retain, m.Payload)
-	if !token.WaitTimeout(patience) {
+	if !token.WaitTimeout(timeout) {
 		return errors.New("not acknowledged")
 	}
 	return token.Error()

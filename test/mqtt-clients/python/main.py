@@ -9,7 +9,7 @@ from paho.mqtt import client as mqtt
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties
 
-PATIENCE_S = 30
+TIMEOUT_S = 30
 
 
 class Connection:
@@ -36,21 +36,21 @@ class Connection:
         properties.SessionExpiryInterval = 0 if clean else 600
         self.client.connect(host, port, **({"clean_start": clean, "properties": properties} if five else {}))
         self.client.loop_start()
-        flags, code = self.answers.get(timeout=PATIENCE_S)
+        flags, code = self.answers.get(timeout=TIMEOUT_S)
         if code.is_failure:
             raise RuntimeError(code)
         self.present = flags.session_present
 
     def subscribe(self, filter):
         self.client.subscribe(filter, qos=2)
-        return self.answers.get(timeout=PATIENCE_S)[0].value
+        return self.answers.get(timeout=TIMEOUT_S)[0].value
 
     def publish(self, topic, payload, qos, retain):
-        self.client.publish(topic, payload, qos, retain).wait_for_publish(PATIENCE_S)
+        self.client.publish(topic, payload, qos, retain).wait_for_publish(TIMEOUT_S)
 
     def burst(self, messages):
         for sent in [self.client.publish(**message) for message in messages]:
-            sent.wait_for_publish(PATIENCE_S)
+            sent.wait_for_publish(TIMEOUT_S)
             if not sent.is_published():
                 raise TimeoutError("not acknowledged")
             if (code := self.codes.pop(sent.mid)).is_failure:

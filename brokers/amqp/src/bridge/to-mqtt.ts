@@ -1,5 +1,6 @@
-import { LATER_HEADERS, type Message as MqttMessage } from '@robustmq/broker-common';
+import type { Message as MqttMessage } from '@robustmq/broker-common';
 import type { Bridge, BridgeCopy } from '@robustmq/broker-common/internal';
+import { DELAY_HEADERS } from '@robustmq/broker-common/internal';
 import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
@@ -46,7 +47,7 @@ export function addMqtt(
 function delayed(message: MqttMessage, delayMs: number): MqttMessage {
   if (delayMs <= 0) return message;
   const { user = [] } = message.properties;
-  return { ...message, properties: { ...message.properties, user: [...user, [LATER_HEADERS.delay, String(delayMs)]] } };
+  return { ...message, properties: { ...message.properties, user: [...user, [DELAY_HEADERS.delay, String(delayMs)]] } };
 }
 
 /** A permanent error closes the channel; a retryable error becomes a nack. */

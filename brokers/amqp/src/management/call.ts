@@ -1,7 +1,7 @@
 import {
   type BrokerContext,
-  type HttpAnswer,
   type HttpRequest,
+  type HttpResponse,
   type HttpRoute,
   type Operation,
   Pace,
@@ -22,7 +22,7 @@ export interface ManagementContext {
 }
 
 export interface Endpoint extends Omit<HttpRoute, 'handle'> {
-  handle(call: Call): Promise<HttpAnswer>;
+  handle(call: Call): Promise<HttpResponse>;
 }
 
 export function endpoint(
@@ -34,13 +34,13 @@ export function endpoint(
   return { method, path: `/api/${path}`, summary, handle };
 }
 
-export const DONE: HttpAnswer = { status: 204 };
+export const DONE: HttpResponse = { status: 204 };
 
-export function ok(body: object): HttpAnswer {
+export function ok(body: object): HttpResponse {
   return { status: 200, body };
 }
 
-export function createdOrDone(isNew: boolean): HttpAnswer {
+export function createdOrDone(isNew: boolean): HttpResponse {
   return isNew ? { status: 201 } : DONE;
 }
 

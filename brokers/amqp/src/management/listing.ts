@@ -1,4 +1,4 @@
-import type { HttpAnswer } from '@robustmq/core';
+import type { HttpResponse } from '@robustmq/core';
 import { badRequest, type Call, ok } from './call.ts';
 import type { Json } from './json.ts';
 import { matches } from './patterns.ts';
@@ -16,7 +16,7 @@ export async function listing<T extends { readonly name: string }>(
   call: Call,
   all: readonly T[],
   show: (item: T) => Json | Promise<Json>,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const { query } = call.request;
   const filtered = filterByName(all, query['name'], query['use_regex'] === 'true');
   const columns = query['columns']?.split(',').map((column) => column.split('.')[0]);

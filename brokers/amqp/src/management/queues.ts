@@ -1,4 +1,4 @@
-import type { HttpAnswer, Shard } from '@robustmq/core';
+import type { HttpResponse, Shard } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
@@ -65,7 +65,7 @@ export async function queueOut(known: KnownQueue): Promise<Json> {
   };
 }
 
-function listQueues(call: Call): Promise<HttpAnswer> {
+function listQueues(call: Call): Promise<HttpResponse> {
   return listing(call, visibleQueues(call), (known) => queueWithRate(call, known));
 }
 

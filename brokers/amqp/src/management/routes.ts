@@ -1,7 +1,7 @@
 /**
  * The subset of RabbitMQ's management HTTP API that tools need most, with the same response shapes and status codes.
  */
-import type { HttpAnswer, HttpRoute } from '@robustmq/core';
+import type { HttpResponse, HttpRoute } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { bindingEndpoints } from './bindings.ts';
 import { Call, type ManagementContext } from './call.ts';
@@ -33,7 +33,7 @@ export function managementRoutes(managed: ManagementContext): HttpRoute[] {
   }));
 }
 
-function refusal({ reply, message: reason }: AmqpError): HttpAnswer {
+function refusal({ reply, message: reason }: AmqpError): HttpResponse {
   if (reply === 'NOT_FOUND') return { status: 404, body: { error: 'Object Not Found', reason } };
   if (reply === 'ACCESS_REFUSED' || reply === 'NOT_ALLOWED')
     return { status: 401, body: { error: 'not_authorised', reason } };

@@ -175,7 +175,7 @@ export class LogBacking implements Backing {
   #endEpoch(): Promise<void> | undefined {
     if (this.#epoch === undefined) return undefined;
     const turn = { number: this.#epoch.number, untouched: this.lines.map(({ untouched }) => untouched) };
-    return progressOf(this.#shared, this.#spec.identity).endTurn(this.#firstShard.topic, turn);
+    return progressOf(this.#shared, this.#spec.identity).endEpoch(this.#firstShard.topic, turn);
   }
 
   #account(weight: number): void {
@@ -269,11 +269,11 @@ export class LogBacking implements Backing {
   async #beginEpoch(): Promise<{ readonly number: number; untouched(shard: number): number }> {
     const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    let turn = await progress.takeTurn(topic);
+    let turn = await progress.beginEpoch(topic);
     const isNew = turn === null;
     if (isNew && !this.#isStopped) {
       await initProgress(this.#shared, this.#spec, topic);
-      turn = await progress.takeTurn(topic);
+      turn = await progress.beginEpoch(topic);
     }
     if (turn === null) throw queueMovedError(this.#spec);
     const { number, untouched } = turn;

@@ -1,9 +1,9 @@
 import { openBatch, recordOf } from '@robustmq/broker-common';
 import { priorityShardOf } from '@robustmq/broker-common/internal';
 import {
+  type AppendCapacity,
   type AppendGuard,
   type AppendResult,
-  type AppendRoom,
   checkShape,
   isStorageError,
   Pace,
@@ -45,7 +45,7 @@ export class QueueGuard implements AppendGuard {
     return await (await started).appended;
   }
 
-  room(): Promise<AppendRoom> | undefined {
+  capacity(): Promise<AppendCapacity> | undefined {
     const { rules } = this.#spec;
     if (!refusesWhenFull(rules)) return undefined;
     return this.#counts().then(({ messages, bytes = 0 }) => ({
@@ -65,7 +65,7 @@ export class QueueGuard implements AppendGuard {
   }
 
   /** @throws PRIORITY_MISMATCH, BATCH_INVALID */
-  async #measure(shard: Shard, batches: readonly Uint8Array[]): Promise<AppendRoom> {
+  async #measure(shard: Shard, batches: readonly Uint8Array[]): Promise<AppendCapacity> {
     const { maxPriority, maxBytes } = this.#spec.rules;
     const pace = new Pace(this.#shared.clock);
     const needed = { records: 0, bytes: 0 };
@@ -85,10 +85,10 @@ export class QueueGuard implements AppendGuard {
   }
 
   /** The queue cannot see records at or after an open transaction, so each of those offsets counts as a message. */
-  async #fits(shard: Shard, needed: AppendRoom): Promise<boolean> {
+  async #fits(shard: Shard, needed: AppendCapacity): Promise<boolean> {
     for (;;) {
       const { committed, lastStable } = await shard.offsets();
-      const room = await this.room();
+      const room = await this.capacity();
       if (room === undefined) return true;
       if (room.records - (committed - lastStable) >= needed.records && room.bytes >= needed.bytes) return true;
       // a transaction that has ended meanwhile was counted twice

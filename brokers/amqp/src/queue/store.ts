@@ -1,5 +1,5 @@
-import { Publisher, Queues, retried } from '@robustmq/broker-common';
-import { TurnBudget } from '@robustmq/broker-common/internal';
+import { Publisher, Queues } from '@robustmq/broker-common';
+import { retryUntil, TurnBudget } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MemoryShare } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
@@ -142,6 +142,6 @@ class Store implements QueueStore {
 
   #withRetries(call: () => Promise<void>): Promise<void> {
     const { clock } = this.#shared;
-    return retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
+    return retryUntil(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
   }
 }

@@ -1,4 +1,4 @@
-import { encodeBatch, silentLogger, unreadMetrics } from '@robustmq/core';
+import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
@@ -214,7 +214,7 @@ test('positions in a deleted topic are removed, and those in the recreated topic
   await q.ready();
   await q.put('kept');
   const queues = Queues.acquire({ storage });
-  expect([await queues.tidy(), await queues.tidy()]).toEqual([1, 0]);
+  expect([await queues.cleanUp(), await queues.cleanUp()]).toEqual([1, 0]);
   await queues.release();
   expect(await q.drain()).toEqual(['kept']);
 });
@@ -353,7 +353,7 @@ test('an in-memory backlog leaves capacity for other queues, and lost messages a
       storage,
       node: { id: 1 },
       logger: { ...silentLogger, info: log, warn: log },
-      metrics: { ...unreadMetrics, counter: (name) => (counters[name] = { value: 0 }) },
+      metrics: { ...noopMetrics, counter: (name) => (counters[name] = { value: 0 }) },
     },
     { maxQueueMemoryBytes: 100_000 },
   );

@@ -1,4 +1,4 @@
-import { MemoryShare, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { MemoryShare, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openQueueStore } from '../../src/queue/store.ts';
 
@@ -36,7 +36,7 @@ export function storeOn(node, config = {}, steps = { crashed: false }) {
       clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
       random: systemRandom,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       memory: new MemoryShare('test', 1 << 24),
       config: { maxQueueMemoryBytes: 1 << 26, keepAcknowledgedMs: -1, ...config },
       ...node,

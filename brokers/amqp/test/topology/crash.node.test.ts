@@ -1,4 +1,4 @@
-import { silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { AmqpError } from '../../src/errors.ts';
@@ -27,7 +27,7 @@ async function open(meta, topics, step = (write) => write()) {
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     node: { id: 1 },
     authorizer: { authorize: () => true },
     meta: {

@@ -23,7 +23,7 @@ import { storedPrincipal } from '../access/stored-principal.ts';
 import { smallBatches } from '../mqtt/retained/small-batches.ts';
 import { Lazy } from '../state/lazy.ts';
 import { openWhenUsed } from '../state/open-when-used.ts';
-import { retried } from '../state/retried.ts';
+import { retryUntil } from '../state/retry-until.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import { INTAKE_ANNOTATION, openIntake } from './intake-topic.ts';
@@ -249,7 +249,7 @@ export class DelayedMessages implements DelayedDelivery {
       pace,
     );
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
-    const appended = await retried(clock, clock.monotonic() + APPEND_TIMEOUT_MS, async () => {
+    const appended = await retryUntil(clock, clock.monotonic() + APPEND_TIMEOUT_MS, async () => {
       for (let credit = shard.ready(bytes); credit !== undefined; credit = shard.ready(bytes)) await credit;
       return shard.append(batches).catch((error: unknown) => {
         if (isStorageError(error) && error.outcome === 'none') throw error;

@@ -8,7 +8,7 @@ import { followShard } from './follow-shard.ts';
 import { authorOf } from './intake-author.ts';
 import { COPIED, encodeMessage, MESSAGE, numberRecord } from './later-records.ts';
 import type { ShardPort } from './shard-port.ts';
-import { firstDue, requestIn } from './when.ts';
+import { firstDue, parseIntakeRequest } from './when.ts';
 
 /** A step is stored as one batch, and reading one message reads its whole batch. */
 const STEP_BYTES = 15 * 1024;
@@ -65,7 +65,7 @@ async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<Aut
 function messageOf(stored: Authored, source: Shard, port: ShardPort): StateRecord | undefined {
   const { storage, clock, random, logger, dropped } = port;
   try {
-    const { to, when, record } = requestIn(stored);
+    const { to, when, record } = parseIntakeRequest(stored);
     const topicId = storage.topic(to)?.id;
     const address = {
       topic: to,

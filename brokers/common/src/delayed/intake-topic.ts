@@ -1,5 +1,5 @@
 import { type Clock, isStorageError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
-import { retried } from '../state/retried.ts';
+import { retryUntil } from '../state/retry-until.ts';
 
 /** Set on the topic of `later.topic` while it is empty, which guarantees that all its records were validated. */
 export const INTAKE_ANNOTATION = 'later.intake';
@@ -27,7 +27,7 @@ export async function openIntake(
   name: string,
 ): Promise<void> {
   const overrides = { annotations: { [INTAKE_ANNOTATION]: 'true' }, cleanup: 'delete' } as const;
-  await retried(clock, clock.monotonic() + TIMEOUT_MS, async () => {
+  await retryUntil(clock, clock.monotonic() + TIMEOUT_MS, async () => {
     try {
       const topic = storage.topic(name) ?? (await storage.createTopic(name, { overrides }));
       if (topic.annotations?.[INTAKE_ANNOTATION] !== undefined) return;

@@ -13,7 +13,7 @@ import { reachableNodes } from '../net/reachable-nodes.ts';
 import { Coordinator } from '../state/coordinator.ts';
 import { notCoordinator } from '../state/errors.ts';
 import { deliverAnswer, type Reply } from '../state/reply.ts';
-import { retried } from '../state/retried.ts';
+import { retryUntil } from '../state/retry-until.ts';
 import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
@@ -257,7 +257,7 @@ export class LaterHost {
     const { storage, nodes, node, clock } = this.#options;
     const shard = storage.shard(this.topic, question.shard);
     const owner = (): number => shard.owner;
-    return retried(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
+    return retryUntil(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
       if (nodes === undefined || owner() === node) return this.#handleRequest(question);
       const response = await this.#service.callOwner(clock, owner, question).catch((error: unknown) => {
         // that node does not know of `__later` yet

@@ -65,7 +65,7 @@ export async function listMessages(
   const read = new Map<string, WaitingMessage>();
   for (const shard of shards) {
     const offsets = first.filter((one) => one.shard === shard.index).map(({ offset }) => offset);
-    for await (const message of messagesAt(shard, offsets, { clock, patienceMs: READ_TIMEOUT_MS }))
+    for await (const message of messagesAt(shard, offsets, { clock, timeoutMs: READ_TIMEOUT_MS }))
       read.set(idOf(shard.index, message.offset), toWaitingMessage(shard.index, message));
   }
   const messages = first.flatMap(({ shard, offset, dueAt, held }) => {
@@ -85,7 +85,7 @@ export async function findMessage(
   const [shard = -1, offset = 0] = /^\d{1,2}-\d{1,15}$/.test(id) ? id.split('-').map(Number) : [];
   if (shard < 0 || shard >= host.topic.shards) return undefined;
   try {
-    const options = { clock, patienceMs: READ_TIMEOUT_MS };
+    const options = { clock, timeoutMs: READ_TIMEOUT_MS };
     for await (const found of messagesAt(storage.shard(host.topic, shard), [offset], options))
       return { message: toWaitingMessage(shard, found), shard, offset, key: found.key };
   } catch (error) {

@@ -16,7 +16,7 @@ export interface ReadMessage extends StoredMessage {
 export async function* messagesAt(
   shard: Shard,
   offsets: readonly number[],
-  options: { readonly clock: Clock; readonly signal?: AbortSignal; readonly patienceMs?: number },
+  options: { readonly clock: Clock; readonly signal?: AbortSignal; readonly timeoutMs?: number },
 ): AsyncGenerator<ReadMessage> {
   const ascending = [...offsets].sort((a, b) => a - b);
   for await (const records of recordsAt(shard, ascending, { ...options, gone: () => {} }))

@@ -1,20 +1,21 @@
-import { type AppendRoom, type RecordToWrite, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
+import { type AppendCapacity, type RecordToWrite, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 
 /**
  * Tracks the remaining capacity of size-limited topics while due messages are delivered. A batch that does not fit
  * would be refused as a whole.
  */
 export class TopicCapacities {
-  readonly #storage: Pick<StorageAdapter, 'roomIn'>;
-  readonly #capacities = new Map<string, Promise<{ -readonly [Key in keyof AppendRoom]: number }>>();
+  readonly #storage: Pick<StorageAdapter, 'appendCapacity'>;
+  readonly #capacities = new Map<string, Promise<{ -readonly [Key in keyof AppendCapacity]: number }>>();
 
-  constructor(storage: Pick<StorageAdapter, 'roomIn'>) {
+  constructor(storage: Pick<StorageAdapter, 'appendCapacity'>) {
     this.#storage = storage;
   }
 
   /** Reserves space for one record. Returns undefined if the topic has no limit. @throws QUEUE_FULL, lookup errors */
   reserve(topic: Topic, { value }: Pick<RecordToWrite, 'value'>): Promise<void> | undefined {
-    const asked = this.#capacities.get(topic.id) ?? this.#storage.roomIn?.(topic)?.then((room) => ({ ...room }));
+    const asked =
+      this.#capacities.get(topic.id) ?? this.#storage.appendCapacity?.(topic)?.then((room) => ({ ...room }));
     if (asked === undefined) return undefined;
     this.#capacities.set(topic.id, asked);
     return asked.then((room) => {

@@ -5,7 +5,7 @@ import { cronTimes } from './cron.ts';
 import { AUTHOR_HEADER } from './intake-author.ts';
 
 /** Names of headers, and of MQTT's user properties. None of them is delivered. */
-export const LATER_HEADERS = {
+export const DELAY_HEADERS = {
   to: 'robust.to',
   delay: 'robust.delay',
   at: 'robust.at',
@@ -16,7 +16,7 @@ export const LATER_HEADERS = {
 /** A time further ahead is treated as a mistake, such as microseconds instead of milliseconds. */
 const MAX_AHEAD_MS = 3660 * 86_400_000;
 
-export interface WhenTexts {
+export interface WhenStrings {
   /** `90s`, `1h30m`, or milliseconds. */
   readonly delay?: string | undefined;
   /** ISO 8601, or milliseconds since 1970. */
@@ -26,7 +26,7 @@ export interface WhenTexts {
 }
 
 /** @throws INVALID_ARGUMENT */
-export function parseWhen({ delay, at, cron, timeZone }: WhenTexts): When {
+export function parseWhen({ delay, at, cron, timeZone }: WhenStrings): When {
   if ([delay, at, cron].filter((text) => text !== undefined).length !== 1)
     throw invalid(
       'a delayed message needs exactly one of delay, at and cron',
@@ -69,11 +69,11 @@ export interface IntakeRequest {
 }
 
 const FIELD_OF: ReadonlyMap<string, string> = new Map(
-  Object.entries(LATER_HEADERS).map(([field, name]) => [name, field]),
+  Object.entries(DELAY_HEADERS).map(([field, name]) => [name, field]),
 );
 
 /** Parses the scheduling request in a record of the intake topic. @throws INVALID_ARGUMENT */
-export function requestIn({ key, value, headers = [] }: Omit<RecordToWrite, 'timestamp'>): IntakeRequest {
+export function parseIntakeRequest({ key, value, headers = [] }: Omit<RecordToWrite, 'timestamp'>): IntakeRequest {
   const texts: Record<string, string> = {};
   const kept: RecordHeader[] = [];
   for (const header of headers) {
@@ -85,7 +85,7 @@ export function requestIn({ key, value, headers = [] }: Omit<RecordToWrite, 'tim
   }
   const { to, ...times } = texts;
   if (to === undefined)
-    throw invalid(`the header ${LATER_HEADERS.to} is missing`, 'It names the topic that the record is delivered to');
+    throw invalid(`the header ${DELAY_HEADERS.to} is missing`, 'It names the topic that the record is delivered to');
   return { to, when: parseWhen(times), record: { key, value, headers: kept } };
 }
 

@@ -31,10 +31,10 @@ export interface KeyIndexOptions {
    * Extracts a record's name and source, by default its key and its shard. Returns `undefined` for a record that is not
    * indexed.
    */
-  about?(record: StoredRecord, shard: Shard): About | undefined;
+  about?(record: StoredRecord, shard: Shard): RecordIdentity | undefined;
 }
 
-export interface About {
+export interface RecordIdentity {
   /** The name's UTF-8 bytes, one per character; see {@link nameIn}. */
   readonly name: string;
   /**
@@ -117,7 +117,7 @@ export class KeyIndex {
   }
 
   /** The offset of the name's latest record from this source. */
-  offsetOf({ name, source }: About): number | undefined {
+  offsetOf({ name, source }: RecordIdentity): number | undefined {
     const known = this.#sourceOf.get(source);
     return known && this.#names.get(`${name}\0${known.tag}`);
   }
@@ -128,7 +128,7 @@ export class KeyIndex {
   }
 
   /** The names that the wanted sources have records for, in slices. */
-  async *namesOf(isWanted: (source: string) => boolean): AsyncGenerator<readonly About[]> {
+  async *namesOf(isWanted: (source: string) => boolean): AsyncGenerator<readonly RecordIdentity[]> {
     const wanted = new Set(this.#sources.filter(({ id }) => isWanted(id)));
     if (wanted.size === 0) return;
     for await (const { entries } of this.#names.all(NAMES_SLICE, new Pace(this.#options.clock))) {
@@ -311,8 +311,8 @@ export class KeyIndex {
 
   #read(shard: Shard, offsets: ArrayLike<number>, gone: Set<number>): AsyncGenerator<readonly StoredRecord[]> {
     const { clock } = this.#options;
-    const patienceMs = this.#tails.get(shard)?.isLost ? 0 : MOVE_TIMEOUT_MS;
-    const options = { clock, signal: this.#stop.signal, patienceMs, gone: (offset: number) => void gone.add(offset) };
+    const timeoutMs = this.#tails.get(shard)?.isLost ? 0 : MOVE_TIMEOUT_MS;
+    const options = { clock, signal: this.#stop.signal, timeoutMs, gone: (offset: number) => void gone.add(offset) };
     return recordsAt(shard, offsets, options);
   }
 
@@ -341,7 +341,7 @@ export function nameIn(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 
-function byKey({ key }: StoredRecord, shard: Shard): About | undefined {
+function byKey({ key }: StoredRecord, shard: Shard): RecordIdentity | undefined {
   return key === null ? undefined : { name: nameIn(key), source: String(shard.index) };
 }
 

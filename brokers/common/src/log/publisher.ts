@@ -54,7 +54,7 @@ export class Publisher {
     const own = this.#shards.get(shard);
     if (own !== undefined && own.pendingBytes > 0 && own.pendingBytes + bytes > this.#options.maxPendingBytes)
       return own.waitForCapacity();
-    return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.room(bytes);
+    return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.waitForCapacity(bytes);
   }
 
   /**

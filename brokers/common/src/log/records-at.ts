@@ -1,5 +1,5 @@
 import { type Clock, checkShape, nextOffset, Pace, type Shard, type StoredRecord } from '@robustmq/core';
-import { retried } from '../state/retried.ts';
+import { retryUntil } from '../state/retry-until.ts';
 import { readSkippingTrimmed } from './read-shard.ts';
 import { openBatch, recordOf } from './records-in.ts';
 
@@ -15,6 +15,8 @@ export interface ReadBackOptions {
   readonly clock: Clock;
   readonly signal?: AbortSignal;
   /** How long to wait for a temporarily unreadable shard. Defaults to 0. */
+  readonly timeoutMs?: number;
+  /** @deprecated Use {@link timeoutMs}. */
   readonly patienceMs?: number;
   /** Called for each offset whose record was removed by compaction or retention. */
   gone(offset: number): void;
@@ -24,7 +26,7 @@ export interface ReadBackOptions {
 export async function* recordsAt(
   shard: Shard,
   offsets: ArrayLike<number>,
-  { clock, signal, gone, patienceMs = 0 }: ReadBackOptions,
+  { clock, signal, gone, patienceMs = 0, timeoutMs = patienceMs }: ReadBackOptions,
 ): AsyncGenerator<readonly StoredRecord[]> {
   const pace = new Pace(clock);
   const wanted = (at: number): number => offsets[at] ?? Number.POSITIVE_INFINITY;
@@ -36,7 +38,9 @@ export async function* recordsAt(
     const from = wanted(at);
     const isDense = wanted(at + DENSE_RECORDS - 1) - from < DENSE_SPAN;
     const options = { maxBytes: isDense ? READ_BYTES : 1, ...(signal && { signal }) };
-    const read = await retried(clock, clock.monotonic() + patienceMs, () => readSkippingTrimmed(shard, from, options));
+    const read = await retryUntil(clock, clock.monotonic() + timeoutMs, () =>
+      readSkippingTrimmed(shard, from, options),
+    );
     const found: StoredRecord[] = [];
     for (const chunk of read.chunks)
       for (let position = 0; position < chunk.length; ) {

@@ -1,7 +1,7 @@
 import {
   type BatchHeader,
   checkShape,
-  isForReaders,
+  isVisibleToReaders,
   type Logger,
   MAX_DECOMPRESSED_BYTES,
   nextOffset,
@@ -29,7 +29,7 @@ export function* batchesIn(
   for (const chunk of read.chunks)
     for (let at = 0; at < chunk.length; ) {
       const header = checkShape(chunk, at);
-      if (nextOffset(header) > from && isForReaders(header, read)) yield { chunk, at, header };
+      if (nextOffset(header) > from && isVisibleToReaders(header, read)) yield { chunk, at, header };
       at += header.bytes;
     }
 }

@@ -9,7 +9,7 @@ import {
   sleep,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
-import { ShardOutage } from '../state/retried.ts';
+import { ShardOutage } from '../state/retry-until.ts';
 import { offsetAfterTrim } from './read-shard.ts';
 import { RecordReader, sliceEnd } from './records-in.ts';
 

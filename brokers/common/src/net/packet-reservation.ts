@@ -45,7 +45,7 @@ export class PacketReservation {
   }
 
   async #wait(bytes: number): Promise<void> {
-    do await this.#memory.room(bytes);
+    do await this.#memory.waitForCapacity(bytes);
     while (!this.#closed && !this.#take(bytes));
   }
 

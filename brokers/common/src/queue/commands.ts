@@ -5,9 +5,9 @@
 import type { RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../state/reply.ts';
 import type { Member } from './queue-state.ts';
-import type { Source, Turn } from './records.ts';
+import type { DispatcherEpoch, Source } from './records.ts';
 import type { QueueChanges, QueueSettings } from './settings.ts';
-import type { Advance, DeadReason, Outcome, Stretch, Taken } from './window.ts';
+import type { Advance, DeadReason, DeliverableRange, Outcome, Taken } from './window.ts';
 
 interface Commands {
   /** Creates the queue if it does not exist. */
@@ -30,8 +30,8 @@ interface Commands {
    * This and the next four are for queues with a single dispatcher. Returns the new dispatcher epoch and what the
    * previous one left, or null if the queue has not started in the topic.
    */
-  takeTurn: [{ readonly topicId: string }, Turn | null];
-  endTurn: [{ readonly topicId: string; readonly turn: Turn }, null];
+  takeTurn: [{ readonly topicId: string }, DispatcherEpoch | null];
+  endTurn: [{ readonly topicId: string; readonly turn: DispatcherEpoch }, null];
   resume: [Source, Resumed | null];
   /** Returns the ack floor. */
   advance: [Source & Advance, number | null];
@@ -43,7 +43,7 @@ interface Commands {
     readonly number[] | RobustError,
   ];
   /** A null `topics` keeps the previous ones. Returns the member's topics. */
-  heartbeat: [{ readonly member: Omit<Member, 'topics'>; readonly topics: Member['topics'] | null }, Heard];
+  heartbeat: [{ readonly member: Omit<Member, 'topics'>; readonly topics: Member['topics'] | null }, HeartbeatResult];
   leave: [{ readonly member: string }, null];
   describe: [object, QueueDetails | null];
   /** Lists all queues of a shard. */
@@ -107,7 +107,7 @@ export interface Resumed {
 }
 
 export interface TakeRequest extends Source {
-  readonly stretch: Stretch;
+  readonly stretch: DeliverableRange;
   readonly consumer: string;
   readonly max: number;
   readonly maxDeliveries: number;
@@ -133,7 +133,7 @@ export interface HandleRequest extends Source {
   readonly logStart: number;
 }
 
-export type Heard = Member['topics'] | 'unknown' | 'full';
+export type HeartbeatResult = Member['topics'] | 'unknown' | 'full';
 
 export interface QueueSummary {
   readonly name: string;

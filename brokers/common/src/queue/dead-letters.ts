@@ -67,7 +67,7 @@ export class DeadLetters {
   }
 
   /** Never rejects. Messages that fail stay in their queue, and are requested again. */
-  async bury(dying: PendingDeadLetters): Promise<void> {
+  async write(dying: PendingDeadLetters): Promise<void> {
     const key = keyOf(dying.queue, dying.topicId, dying.shard);
     const isBusy = this.#writing.has(key);
     this.#writing.set(key, dying);
@@ -77,6 +77,11 @@ export class DeadLetters {
       await this.#writeDeadLetters(next).catch((err: unknown) => this.#failed(dying.queue, err));
     }
     this.#writing.delete(key);
+  }
+
+  /** @deprecated Use {@link write}. */
+  bury(pending: PendingDeadLetters): Promise<void> {
+    return this.write(pending);
   }
 
   /** A shard's dead letters that were neither retried nor dropped, from an offset to its current end. */

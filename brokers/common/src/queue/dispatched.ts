@@ -2,7 +2,7 @@ import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { Publish } from '../state/machine.ts';
 import { type Ask, idOf, type Resumed } from './commands.ts';
 import { sourceOf } from './receive.ts';
-import { PAGE, type Turn } from './records.ts';
+import { type DispatcherEpoch, PAGE } from './records.ts';
 import type { Advance } from './window.ts';
 
 /**
@@ -44,13 +44,23 @@ export class DispatchedQueue {
    * Starts a new dispatcher epoch. Call this before delivering anything. Null if the queue has not started in the
    * topic.
    */
-  takeTurn(topic: Topic): Promise<Turn | null> {
+  beginEpoch(topic: Topic): Promise<DispatcherEpoch | null> {
     return this.#ask(this.#id, 'takeTurn', { topicId: topic.id });
   }
 
+  /** @deprecated Use {@link beginEpoch}. */
+  takeTurn(topic: Topic): Promise<DispatcherEpoch | null> {
+    return this.beginEpoch(topic);
+  }
+
   /** Call this when the dispatcher stops delivering. */
-  async endTurn(topic: Topic, turn: Turn): Promise<void> {
+  async endEpoch(topic: Topic, turn: DispatcherEpoch): Promise<void> {
     await this.#ask(this.#id, 'endTurn', { topicId: topic.id, turn });
+  }
+
+  /** @deprecated Use {@link endEpoch}. */
+  endTurn(topic: Topic, epoch: DispatcherEpoch): Promise<void> {
+    return this.endEpoch(topic, epoch);
   }
 
   /** Null if the queue has not started in the topic. */

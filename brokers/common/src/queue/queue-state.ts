@@ -3,7 +3,7 @@
 import { DueTimes } from '../state/due-times.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { keyOf } from '../state/record-format.ts';
-import { nextRecord, pageRecord, readRecord, type Source, type Turn } from './records.ts';
+import { type DispatcherEpoch, nextRecord, pageRecord, readRecord, type Source } from './records.ts';
 import { DEFAULT_QUEUE_SETTINGS, type QueueSettings } from './settings.ts';
 import { Window } from './window.ts';
 
@@ -22,7 +22,7 @@ export class Queue {
   own: Partial<QueueSettings> | undefined;
   /** By topic id. */
   readonly starts: Map<string, readonly number[]> = new Map();
-  readonly turns: Map<string, Turn> = new Map();
+  readonly turns: Map<string, DispatcherEpoch> = new Map();
   readonly windows: Map<string, QueueWindow> = new Map();
   readonly #members = new Map<string, Member & { readonly until: number }>();
 

@@ -5,7 +5,7 @@ import { openWhenUsed } from '../state/open-when-used.ts';
 import { type HostOptions, StateHost } from '../state/state-host.ts';
 import {
   type Ask,
-  type Heard,
+  type HeartbeatResult,
   idOf,
   type Outlook,
   type QueueCommand,
@@ -80,12 +80,12 @@ export class Queues {
     const { metrics, clock, logger } = options;
     this.#options = options;
     const round = async (): Promise<void> => {
-      await this.tidy().catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'));
+      await this.cleanUp().catch((err: unknown) => logger.debug({ err }, 'cannot clean up queues now'));
     };
     this.#cleanup = new Loop({ name: 'queue-cleanup', intervalMs: CLEANUP_INTERVAL_MS, clock, logger, round });
     this.deadLetters = new DeadLetters({ ...options, ask: this.#ask });
     const machine = queueMachine({
-      host: { answered: (dying) => void this.deadLetters.bury(dying), failed() {} },
+      host: { answered: (dying) => void this.deadLetters.write(dying), failed() {} },
       shardAt: (source) => this.shardAt(source),
     });
     this.#host = new StateHost<QueueCommand>('__queues', machine, options);
@@ -191,7 +191,11 @@ export class Queues {
   }
 
   /** Registers a live consumer that reads `topics`. Null keeps its previous topics. */
-  async heartbeat(name: string, member: Omit<Member, 'topics'>, topics: Member['topics'] | null): Promise<Heard> {
+  async heartbeat(
+    name: string,
+    member: Omit<Member, 'topics'>,
+    topics: Member['topics'] | null,
+  ): Promise<HeartbeatResult> {
     return await this.#ask(queueId(name), 'heartbeat', { member, topics });
   }
 
@@ -240,7 +244,7 @@ export class Queues {
    * Removes the positions and marks of deleted topics from the shards that this node coordinates.
    * @returns how many it found
    */
-  async tidy(): Promise<number> {
+  async cleanUp(): Promise<number> {
     const { storage } = this.#options;
     let found = 0;
     for (const shard of await this.#host.shards()) {
@@ -260,6 +264,11 @@ export class Queues {
     return found;
   }
 
+  /** @deprecated Use {@link cleanUp}. */
+  tidy(): Promise<number> {
+    return this.cleanUp();
+  }
+
   /** For a broker that dispatches a queue's messages itself. */
   dispatched(name: string): DispatchedQueue {
     return new DispatchedQueue(this.#ask, name);
@@ -274,8 +283,8 @@ export class Queues {
   // `Ask` pairs each type with its request and response
   readonly #ask: Ask = (queue, type, request) => {
     this.#scheduleCleanup();
-    const patienceMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;
-    return this.#host.requestOwner(queue, { ...request, type, queue } as never, patienceMs);
+    const timeoutMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;
+    return this.#host.requestOwner(queue, { ...request, type, queue } as never, timeoutMs);
   };
 
   async #status(queue: string, shards: readonly Shard[], defaults?: ReceiveOptions['defaults']): Promise<Outlook> {

@@ -21,7 +21,7 @@ import { murmur2 } from '../topics/partitioner.ts';
 import type { Ask, Outlook } from './commands.ts';
 import type { Source } from './records.ts';
 import { DEFAULT_MAX_DELIVERIES, type QueueSettings } from './settings.ts';
-import { type Stretch, WINDOW_SIZE } from './window.ts';
+import { type DeliverableRange, WINDOW_SIZE } from './window.ts';
 
 /**
  * How often a waiting consumer checks whether messages held by others were released. New messages wake it immediately.
@@ -156,7 +156,7 @@ async function takeFrom(
       if (!matches(record)) found.delete(offset);
       await pace.step();
     }
-  const messages = [...found.values()].map(({ record }): Stretch['messages'][number] => ({
+  const messages = [...found.values()].map(({ record }): DeliverableRange['messages'][number] => ({
     offset: record.offset,
     ...(settings.order === 'key' && record.key !== null && { key: murmur2(record.key) }),
     ...(expiresAt(record, shard.topic.settings) <= now && { isExpired: true }),

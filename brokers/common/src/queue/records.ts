@@ -29,7 +29,7 @@ export function queueRecord(queue: string, settings: Partial<QueueSettings> | nu
 }
 
 /** The dispatcher epoch of a queue with a single dispatcher. */
-export interface Turn {
+export interface DispatcherEpoch {
   /** Incremented for each new dispatcher. */
   readonly number: number;
   /** Set after a clean stop: for each shard, the offset from which nothing was ever delivered. */
@@ -40,7 +40,7 @@ export function topicRecord(
   queue: string,
   topicId: string,
   starts: readonly number[] | null,
-  turn?: Turn,
+  turn?: DispatcherEpoch,
 ): StateRecord {
   return { key: keyOf('t', queue, topicId), value: starts && topicCodec.encode({ starts, ...(turn && { turn }) }) };
 }
@@ -80,7 +80,7 @@ export type ReadRecord =
       readonly queue: string;
       readonly topicId: string;
       readonly starts: readonly number[] | null;
-      readonly turn: Turn | undefined;
+      readonly turn: DispatcherEpoch | undefined;
     }
   | { readonly kind: 'next'; readonly queue: string; readonly source: Source; readonly next: number | null }
   | {
@@ -148,8 +148,9 @@ function entryOf(page: number, [inPage, stored, deliveries, until, text, key, is
 }
 
 const queueCodec = checkedCodec<Partial<QueueSettings>>('q', () => true);
-const topicCodec = checkedCodec<{ readonly starts: readonly number[]; readonly turn?: Turn }>('t', ({ starts }) =>
-  Array.isArray(starts),
+const topicCodec = checkedCodec<{ readonly starts: readonly number[]; readonly turn?: DispatcherEpoch }>(
+  't',
+  ({ starts }) => Array.isArray(starts),
 );
 const nextCodec = checkedCodec<{ readonly next: number }>('n', ({ next }) => Number.isSafeInteger(next));
 const pageCodec = checkedCodec<{ readonly entries: readonly StoredEntry[] }>('w', ({ entries }) =>

@@ -33,7 +33,7 @@ export interface Entry {
 }
 
 /** The deliverable messages in the log from `from` up to `to`. Other offsets in that range have nothing to deliver. */
-export interface Stretch {
+export interface DeliverableRange {
   readonly from: number;
   readonly to: number;
   /** Ascending. */
@@ -129,7 +129,7 @@ export class Window {
 
   /** Assigns the range's available messages to the consumer, oldest first. */
   take(
-    { from, to, messages }: Stretch,
+    { from, to, messages }: DeliverableRange,
     terms: TakeTerms,
   ): { readonly taken: readonly Taken[]; readonly expired: number } {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));

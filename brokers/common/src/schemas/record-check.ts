@@ -1,10 +1,10 @@
 import {
   type CheckedRecord,
   type Clock,
-  type Misfit,
   Pace,
   type SchemaClient,
   SchemaMismatch,
+  type SchemaViolation,
   type Topic,
 } from '@robustmq/core';
 import { type SchemaCatalog, versionsIn } from './catalog.ts';
@@ -67,10 +67,14 @@ export class RecordCheck {
     await this.#thread.close();
   }
 
-  async #mismatches(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
+  async #mismatches(
+    topic: Topic,
+    records: readonly CheckedRecord[],
+    client?: SchemaClient,
+  ): Promise<SchemaViolation[]> {
     if (records.length <= JOB.payloads) return await this.#mismatchesOfSlice(topic, records, client);
     const pace = new Pace(this.#clock);
-    const misfits: Misfit[] = [];
+    const misfits: SchemaViolation[] = [];
     for (let first = 0; first < records.length; first += JOB.payloads) {
       const found = await this.#mismatchesOfSlice(topic, records.slice(first, first + JOB.payloads), client);
       for (const { index, reason } of found) misfits.push({ index: first + index, reason });
@@ -79,7 +83,11 @@ export class RecordCheck {
     return misfits;
   }
 
-  async #mismatchesOfSlice(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<Misfit[]> {
+  async #mismatchesOfSlice(
+    topic: Topic,
+    records: readonly CheckedRecord[],
+    client?: SchemaClient,
+  ): Promise<SchemaViolation[]> {
     const reasons = new Map<number, string>();
     let parts: Part[] = [];
     for (const side of SIDES) {

@@ -1,5 +1,4 @@
 import {
-  believedTime,
   type Clock,
   type InternalTopic,
   type Logger,
@@ -9,6 +8,7 @@ import {
   type StorageAdapter,
   type Timer,
   type Topic,
+  trustedTime,
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import { shardOf } from '../topics/partitioner.ts';
@@ -68,7 +68,7 @@ export class Coordinator<State, Command, Out> {
     this.#topic = topic;
     const { storage, clock, metrics } = options;
     // a jump of the wall clock must not expire sessions
-    const start = believedTime(clock) - clock.monotonic();
+    const start = trustedTime(clock) - clock.monotonic();
     this.#now = options.followsWallClock ? () => clock.wall() : () => Math.floor(start + clock.monotonic());
     const labels = { topic: topic.name };
     const counters = {

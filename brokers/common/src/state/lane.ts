@@ -13,7 +13,7 @@ const MAX_OUTAGE_RETRY_MS = 5000;
 const MAX_REQUEST_BYTES = 1024 * 1024;
 const MAX_REQUEST_COMMANDS = 100;
 
-export interface Asked {
+export interface CommandWithReply {
   readonly to: Reply<unknown>;
 }
 
@@ -39,7 +39,7 @@ export interface LanePort<Command> {
  * An ordered stream of commands for one id from one sender. They take effect in order and each gets one reply, however
  * often the shard moves between nodes: one request is in flight at a time, and is retried until it gets a response.
  */
-export class Lane<Command extends Asked> {
+export class Lane<Command extends CommandWithReply> {
   readonly #port: LanePort<Command>;
   #waiting: Command[] = [];
   #number = 0;
@@ -130,7 +130,7 @@ export class Lane<Command extends Asked> {
 }
 
 /** Runs commands in order, each with its own reply. */
-export function runAll<Command extends Asked>(
+export function runAll<Command extends CommandWithReply>(
   commands: readonly Omit<Command, 'to'>[],
   run: (command: Command) => void,
 ): Promise<readonly Outcome[]> {

@@ -10,7 +10,7 @@
 import { type Clock, isStorageError, type Logger, type Nodes, type Random, StorageError } from '@robustmq/core';
 import { BYTES_CODEC, Service, settlesWithin } from '@robustmq/core/internal';
 import type { Coordinator } from './coordinator.ts';
-import { type Asked, Lane, type Outcome, runAll } from './lane.ts';
+import { type CommandWithReply, Lane, type Outcome, runAll } from './lane.ts';
 import { decodeValue, encodeValue, VALUE_CODEC } from './values.ts';
 
 /** How long commands wait for state to load before they are resent. */
@@ -19,7 +19,7 @@ const LOAD_TIMEOUT_MS = 10_000;
 const RESPONSE_CACHE_MS = 60_000;
 const CLOSE_TIMEOUT_MS = 5000;
 
-export interface LanesOptions<Command extends Asked> {
+export interface LanesOptions<Command extends CommandWithReply> {
   readonly coordinator: Pick<Coordinator<unknown, Command, unknown>, 'loading' | 'owner' | 'run' | 'shardOf'>;
   readonly nodes: Nodes;
   /** This node's id. */
@@ -50,7 +50,7 @@ interface CachedResponse {
   readonly until: number;
 }
 
-export class Lanes<Command extends Asked> {
+export class Lanes<Command extends CommandWithReply> {
   readonly #options: LanesOptions<Command>;
   readonly #process: string;
   #count = 0;

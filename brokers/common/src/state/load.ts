@@ -3,8 +3,8 @@ import {
   type Clock,
   forEachBatch,
   isControl,
-  isForReaders,
   isTransactional,
+  isVisibleToReaders,
   Pace,
   RecordCursor,
   type Shard,
@@ -87,7 +87,11 @@ function* cursorsOf(read: ShardRead, lastStable: number): Generator<RecordCursor
   for (const chunk of read.chunks) {
     const batches: number[] = [];
     forEachBatch(chunk, (header, at) => {
-      if (header.baseOffset < lastStable ? isForReaders(header, read) : !isTransactional(header) && !isControl(header))
+      if (
+        header.baseOffset < lastStable
+          ? isVisibleToReaders(header, read)
+          : !isTransactional(header) && !isControl(header)
+      )
         batches.push(at);
     });
     for (const at of batches) yield new RecordCursor(chunk, at);

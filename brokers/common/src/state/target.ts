@@ -9,7 +9,7 @@ import {
 import { intakeRefusal } from '../delayed/intake-topic.ts';
 import { whereOf } from './errors.ts';
 import type { Publish } from './machine.ts';
-import { retried } from './retried.ts';
+import { retryUntil } from './retry-until.ts';
 import type { TargetNote } from './target-notes.ts';
 
 /**
@@ -53,7 +53,7 @@ export class Target {
    */
   async write(records: readonly RecordToWrite[], giveUpAt: number): Promise<void> {
     for (const batch of inBatches(records, this.shard.topic.settings.maxMessageBytes)) {
-      const { base } = await retried(this.#clock, giveUpAt, () => this.#append(batch));
+      const { base } = await retryUntil(this.#clock, giveUpAt, () => this.#append(batch));
       if (!this.#isOpen) this.#from = base;
       this.#isOpen = true;
       this.#sequence = (this.#sequence + batch.length) % 2 ** 31;

@@ -24,7 +24,7 @@ import {
 import { settlesWithin } from '@robustmq/core/internal';
 import { whereOf } from './errors.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
-import { retried, ShardBackoff } from './retried.ts';
+import { retryUntil, ShardBackoff } from './retry-until.ts';
 import { endNoted, sizeOf, Target, validateRecord } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 
@@ -223,7 +223,11 @@ export class TransactionalPublisher<Out> {
       throw shardTimeout(part.shard);
     part.target =
       this.#targets.get(part.key) ??
-      new Target(part.shard, await retried(clock, since + SHARD_TIMEOUT_MS, () => storage.allocateProducerId()), clock);
+      new Target(
+        part.shard,
+        await retryUntil(clock, since + SHARD_TIMEOUT_MS, () => storage.allocateProducerId()),
+        clock,
+      );
   }
 
   #remainingMs(since: number): number {

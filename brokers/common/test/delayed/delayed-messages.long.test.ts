@@ -1,4 +1,4 @@
-import { encodeBatch, Pace, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { encodeBatch, noopMetrics, Pace, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { afterEach, expect, test, vi } from 'vitest';
 import { DelayedMessages } from '../../src/delayed/delayed-messages.ts';
 import { RecordReader } from '../../src/log/records-in.ts';
@@ -24,7 +24,7 @@ async function start(world, options = {}) {
   const host = await world.host();
   const { storage } = host.node;
   const topic = await storage.ensureTopic('target');
-  const common = { clock, random: systemRandom, logger: silentLogger, metrics: unreadMetrics, node: 1 };
+  const common = { clock, random: systemRandom, logger: silentLogger, metrics: noopMetrics, node: 1 };
   const later = new DelayedMessages({ ...common, storage, ...options });
   opened.push(later);
   const message = (value, when) => ({ topic, when, record: { key: Buffer.from('k'), value: Buffer.from(value) } });

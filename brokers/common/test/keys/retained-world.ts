@@ -1,4 +1,4 @@
-import { encodeBatch, silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { encodeBatch, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { TopicMapping } from '../../src/mqtt/mapping/mapping.ts';
 import { TopicRouter } from '../../src/mqtt/mapping/router.ts';
 import { toRecord } from '../../src/mqtt/message/record.ts';
@@ -15,7 +15,7 @@ export class Retained {
 
   static async open(storage, options = {}) {
     const mapping = new TopicMapping(options.rules ?? [], 'mqtt');
-    const services = { storage, mapping, clock: systemClock, logger: silentLogger, metrics: unreadMetrics, ...options };
+    const services = { storage, mapping, clock: systemClock, logger: silentLogger, metrics: noopMetrics, ...options };
     return new Retained(storage, new TopicRouter(storage, mapping), await RetainedMessages.open(services));
   }
 
@@ -25,10 +25,10 @@ export class Retained {
     this.messages = messages;
   }
 
-  async publish(topic, text, { retain = true, takePart = retain, timestamp = Date.now(), ...properties } = {}) {
+  async publish(topic, text, { retain = true, enroll = retain, timestamp = Date.now(), ...properties } = {}) {
     const route = await this.#router.route(topic);
     const message = { topic, payload: Buffer.from(text), qos: 1, retain, timestamp, properties };
-    if (takePart) await this.messages.takePart(route.topic, message);
+    if (enroll) await this.messages.enroll(route.topic, message);
     const record = toRecord(message, route.destination);
     await this.#router.shard(route, record).append([encodeBatch([record])]);
   }

@@ -96,7 +96,7 @@ describe('A retained message', () => {
     const day = 86_400_000;
     await retained.storage.createTopic('mqtt');
     // as in a topic copied from another cluster
-    await retained.publish('old', 'x', { timestamp: Date.now() - 2 * day, takePart: false });
+    await retained.publish('old', 'x', { timestamp: Date.now() - 2 * day, enroll: false });
     await retained.publish('new', 'x');
     expect(await retained.find()).toEqual({ new: 'x' });
     await retained.messages.close();
@@ -111,7 +111,7 @@ describe('A retained message', () => {
     await retained.publish('n/1', 'changed');
     await retained.publish('n/2', '');
     // bypass the limit check, as Kafka producers do
-    for (let i = 0; i < 50; i++) await retained.publish(`more/${i}`, 'x', { takePart: false });
+    for (let i = 0; i < 50; i++) await retained.publish(`more/${i}`, 'x', { enroll: false });
     const found = await retained.find();
     expect([found['n/1'], found['n/2'], found['n/3']]).toEqual(['changed', undefined, 'here']);
     await retained.messages.close();

@@ -1,4 +1,4 @@
-import { silentLogger, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test, vi } from 'vitest';
 import { Queues } from '../../src/queue/queues.ts';
@@ -11,7 +11,7 @@ test('a dispatcher waits for slow-loading state without having to retry every se
     const offsets = await shard.offsets();
     vi.spyOn(shard, 'offsets').mockImplementation(() => isRead.promise.then(() => offsets));
   }
-  const queues = Queues.acquire({ storage, clock, node: { id: 1 }, logger: silentLogger, metrics: unreadMetrics });
+  const queues = Queues.acquire({ storage, clock, node: { id: 1 }, logger: silentLogger, metrics: noopMetrics });
   const shard = storage.shard(await storage.createTopic('jobs'), 0);
   const resumed = queues.dispatched('jobs').resume(shard).catch(String);
   for (let second = 0; second < 10; second++) {

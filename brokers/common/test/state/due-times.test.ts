@@ -1,4 +1,4 @@
-import { silentLogger, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, silentLogger } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Coordinator } from '../../src/state/coordinator.ts';
@@ -66,7 +66,7 @@ describe('A machine', () => {
       machine: alarms,
       clock,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       deliver: (out) => rung.push(out),
     });
     open.push(coordinator);

@@ -1,4 +1,4 @@
-import { isForReaders, nextOffset } from '@robustmq/core';
+import { isVisibleToReaders, nextOffset } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 
 /** The keys that readers see in each shard, once every transaction has ended. */
@@ -21,7 +21,7 @@ async function seenIn(shard) {
     const read = await shard.read(at, { maxBytes: 100_000, isolation: 'stable' });
     for (const chunk of read.chunks)
       forEachBatch(chunk, (header, from) => {
-        if (nextOffset(header) <= at || !isForReaders(header, read)) return;
+        if (nextOffset(header) <= at || !isVisibleToReaders(header, read)) return;
         for (const { key } of decodeRecords(chunk.subarray(from, from + header.bytes))) found.push(`${key}`);
       });
     if (read.next === at) return found;

@@ -1,4 +1,4 @@
-import { RobustError, silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { noopMetrics, RobustError, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Steps } from '../../../../core/test/storage/archive-world.ts';
 import { openInstanceOf, openNode } from '../../../../core/test/storage/harness.ts';
@@ -70,7 +70,7 @@ class Host {
       machine,
       clock,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       deliver: (out, failure) => {
         if (!this.steps.crashed) this.answers.push(failure === undefined ? out : { ...out, failure: failure.code });
       },

@@ -1,4 +1,5 @@
-import { type RecordCursor, someRecords } from '@robustmq/core';
+import type { RecordCursor } from '@robustmq/core';
+import { filterRecords } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 import { OffsetsTranslation } from '../offsets-topic/translation.ts';
 import { isFiltered } from './filtered-topics.ts';
@@ -12,7 +13,7 @@ export function batchMapper(view: TopicView, context: RequestContext): BatchMapp
       const matches = (record: RecordCursor): boolean =>
         record.offset >= from &&
         filter.matches({ key: record.key, headers: filter.readsHeaders ? record.headers() : [] });
-      const some = await someRecords(batch, cursor, matches, context.pace);
+      const some = await filterRecords(batch, cursor, matches, context.pace);
       return some === undefined ? [] : [some];
     },
   };

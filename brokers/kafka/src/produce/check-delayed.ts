@@ -2,8 +2,8 @@
  * Checks batches for the `later.topic` intake topic. Each record is a message for another topic, which must authorize
  * and accept it.
  */
-import { type IntakeRequest, intakeRefusal, requestIn } from '@robustmq/broker-common';
-import { RecordReader, withAuthor } from '@robustmq/broker-common/internal';
+import { type IntakeRequest, intakeRefusal } from '@robustmq/broker-common';
+import { parseIntakeRequest, RecordReader, withAuthor } from '@robustmq/broker-common/internal';
 import {
   type DelayedDelivery,
   isStorageError,
@@ -76,7 +76,7 @@ async function requestsIn(
   { pace }: RequestContext,
 ): Promise<ReadonlyMap<string, readonly IntakeRequest[]>> {
   const byTarget = new Map<string, IntakeRequest[]>();
-  for (const request of await pace.map(records, requestIn)) {
+  for (const request of await pace.map(records, parseIntakeRequest)) {
     const others = byTarget.get(request.to);
     if (others === undefined) byTarget.set(request.to, [request]);
     else others.push(request);

@@ -1,4 +1,4 @@
-import { believedTime } from '@robustmq/core';
+import { trustedTime } from '@robustmq/core';
 import { type Api, defineApi } from '../api/api.ts';
 import { isFailure } from '../api/partition.ts';
 import { coordinatorFailure } from '../coordinator/failure.ts';
@@ -22,7 +22,7 @@ export const listTransactions: Api = defineApi({
       .catch((error: unknown) => coordinatorFailure(error, context).error);
     const [states, producers] = [new Set(stateFilters), new Set(producerIdFilters)];
     const mayListAll = services.authorizer.authorize(principal, 'describe', { type: 'cluster' });
-    const now = believedTime(services.clock);
+    const now = trustedTime(services.clock);
     const shown = await pace.map(typeof all === 'string' ? [] : all, ([id, { state, producerId, begunAt }]) => {
       const name = clientGroup(principal, id);
       const isWanted =

@@ -1,4 +1,5 @@
-import { type HostOptions, retried, StateHost } from '@robustmq/broker-common';
+import { type HostOptions, StateHost } from '@robustmq/broker-common';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { type Counter, Pace, StorageError } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { ErrorName } from '../error-codes.ts';
@@ -77,7 +78,7 @@ export class TransactionHost {
   ): Promise<number | ErrorName> {
     const { clock } = this.#options;
     const command = { type: 'verify', id, producer: { producerId, producerEpoch }, participants } as const;
-    const answer = await retried(clock, clock.monotonic() + VERIFY_TIMEOUT_MS, () =>
+    const answer = await retryUntil(clock, clock.monotonic() + VERIFY_TIMEOUT_MS, () =>
       this.state.requestOwner<VerifyCommand, number | ErrorName>(id, command),
     );
     gone.throwIfAborted();

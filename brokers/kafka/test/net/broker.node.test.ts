@@ -1,4 +1,4 @@
-import { type Counter, type Logger, MemoryShare, type Metrics, unreadMetrics } from '@robustmq/core';
+import { type Counter, type Logger, MemoryShare, type Metrics, noopMetrics } from '@robustmq/core';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { KafkaSettings } from '../../src/index.ts';
 import { makeBatch } from '../support/batch.ts';
@@ -17,7 +17,7 @@ function readable() {
   const gauges = new Map<string, () => number>();
   const counters = new Map<string, Counter>();
   const metrics: Metrics = {
-    ...unreadMetrics,
+    ...noopMetrics,
     gauge: (name, _, read) => void gauges.set(name, read),
     counter: (name, _, labels) => {
       const counter = { value: 0 };

@@ -4,10 +4,10 @@ import {
   type Clock,
   type Logger,
   MemoryShare,
+  noopMetrics,
   type StorageAdapter,
   silentLogger,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
@@ -72,7 +72,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
         settings,
         clock: this.clock,
         logger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
       });
     this.services = {
       apis,
@@ -91,7 +91,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       transactions: this.coordinators.transactions,
       queues: this.coordinators.queues,
       logger,
-      metrics: createMetrics(unreadMetrics, { connections: () => 1, outputBytes: () => output.held }),
+      metrics: createMetrics(noopMetrics, { connections: () => 1, outputBytes: () => output.held }),
     };
     this.connection = new Connection(this.services, this, {
       identity: new Identity({ name: 'anonymous', tenant: 'default' }, {}),

@@ -2,11 +2,11 @@ import {
   type Broker,
   type BrokerContext,
   MemoryShare,
+  noopMetrics,
   type StorageAdapter,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
@@ -35,7 +35,7 @@ export function contextFor<S extends StorageAdapter>(
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     signal: new AbortController().signal,
     ...rest,
   };

@@ -1,4 +1,4 @@
-import { decodeRecords, encodeBatch, forEachBatch, isForReaders } from '@robustmq/core';
+import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders } from '@robustmq/core';
 import { ERRORS } from '../../src/error-codes.ts';
 import { produceTo } from '../support/requests.ts';
 
@@ -85,7 +85,7 @@ export async function committedValues(shard) {
   const values = [];
   for (const chunk of read.chunks)
     forEachBatch(chunk, (header, at) => {
-      if (isForReaders(header, read))
+      if (isVisibleToReaders(header, read))
         values.push(`${Buffer.from(decodeRecords(chunk.subarray(at, at + header.bytes))[0].value)}`);
     });
   return values;

@@ -1,4 +1,5 @@
-import { KnownTexts, topicFilterProblem, topicNameProblem, utf8Text } from '@robustmq/broker-common';
+import { topicFilterProblem, topicNameProblem, utf8Text } from '@robustmq/broker-common';
+import { StringCache } from '@robustmq/broker-common/internal';
 import { malformed } from '../errors.ts';
 
 /** Reads the fields of one packet's body. A missing or invalid field makes the packet malformed. */
@@ -119,5 +120,5 @@ export class ByteReader {
 }
 
 /** Cache of topic names that were already validated. */
-const topicNames = new KnownTexts();
+const topicNames = new StringCache();
 export const FORBIDDEN_CHARACTERS: RegExp = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;

@@ -1,4 +1,5 @@
-import { type Filterable, Match, type RetainedMessage, type Subscription, wants } from '@robustmq/broker-common';
+import { type Filterable, Match, type RetainedMessage, type Subscription } from '@robustmq/broker-common';
+import { subscriptionWants } from '@robustmq/broker-common/internal';
 import { Pace } from '@robustmq/core';
 import type { MqttServices } from '../services.ts';
 import type { Outbound } from './outbox.ts';
@@ -126,7 +127,7 @@ export class RetainedSender {
   async #send(job: Job): Promise<boolean> {
     const { subscription, inFlight } = job;
     const { filter, where } = subscription;
-    const keeps = where === undefined ? undefined : (record: Filterable) => wants(subscription, record);
+    const keeps = where === undefined ? undefined : (record: Filterable) => subscriptionWants(subscription, record);
     for await (const messages of this.#services.retained.find(filter, keeps, job.sent))
       for (const message of messages) {
         if (inFlight !== undefined && (message.qos === 0 || inFlight.has(message.topic))) continue;

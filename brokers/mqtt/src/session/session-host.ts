@@ -6,8 +6,8 @@ import {
   type Message,
   type Publish,
   type Reply,
-  retried,
 } from '@robustmq/broker-common';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   isStorageError,
@@ -144,7 +144,7 @@ export class SessionHost {
     for (const shard of coordinator?.shards() ?? []) {
       const run = async (): Promise<void> => coordinator?.runOn(shard, { type: 'users' });
       // a shard that is loading or has moved checks its users when it is loaded
-      await retried(clock, clock.monotonic() + LOAD_TIMEOUT_MS, run).catch((err) =>
+      await retryUntil(clock, clock.monotonic() + LOAD_TIMEOUT_MS, run).catch((err) =>
         logger.debug({ shard, err }, 'sessions of deleted users are removed later'),
       );
       await pace.turn();
@@ -269,7 +269,7 @@ export class SessionHost {
             failed(error);
           }
         };
-        retried(clock, Number.POSITIVE_INFINITY, run).catch(failed);
+        retryUntil(clock, Number.POSITIVE_INFINITY, run).catch(failed);
       });
       if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
     } catch (err) {

@@ -2,7 +2,8 @@
  * Consumer groups. Their settings are those of the queue with the same name. Offsets and locks are stored in the
  * broker's own state machine.
  */
-import { MAX_DELIVERIES, type QueueSettings, retried } from '@robustmq/broker-common';
+import { MAX_DELIVERIES, type QueueSettings } from '@robustmq/broker-common';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { whenLoaded } from './loading.ts';
@@ -151,7 +152,7 @@ export class Groups {
 
   #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
     const { clock } = this.#parts.ctx;
-    return retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
+    return retryUntil(clock, clock.monotonic() + RETRY_TIMEOUT_MS, call);
   }
 }
 

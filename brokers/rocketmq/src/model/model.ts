@@ -1,7 +1,7 @@
 /** Assembles the model from its components. */
 
-import { ClientLog, LogLimit, Queues, retried, StateHost } from '@robustmq/broker-common';
-import { openWhenUsed } from '@robustmq/broker-common/internal';
+import { ClientLog, LogLimit, Queues, StateHost } from '@robustmq/broker-common';
+import { openWhenUsed, retryUntil } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
@@ -41,7 +41,9 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const host = new StateHost<Command>(STATE_TOPIC, machine, ctx);
   // `StateCall` pairs each command type with its request and response. Every command is safe to retry.
   const ask: StateCall = (where, type, request) =>
-    retried(clock, clock.monotonic() + RETRY_TIMEOUT_MS, () => host.requestOwner(where, { ...request, type } as never));
+    retryUntil(clock, clock.monotonic() + RETRY_TIMEOUT_MS, () =>
+      host.requestOwner(where, { ...request, type } as never),
+    );
   const callers = new Callers(ctx);
   const topics = new Topics(ctx, callers);
   const parts: Parts = {

@@ -2,7 +2,8 @@
  * Consumers that acknowledge each message. A group is the queue of the same name. Each `receive` acts as a separate
  * consumer, so a handle is valid for only one delivery.
  */
-import { MAX_VISIBILITY_MS, type Received, retried, type Settlement, sizeOf } from '@robustmq/broker-common';
+import { MAX_VISIBILITY_MS, type Received, type Settlement, sizeOf } from '@robustmq/broker-common';
+import { retryUntil } from '@robustmq/broker-common/internal';
 import { Pace, type Topic } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { DEFAULT_MAX_RETRIES } from './groups.ts';
@@ -54,7 +55,7 @@ export class Receiving {
       return received;
     };
     const received = await whenLoaded({ clock: ctx.clock, giveUpAt: endsAt, signal }, () =>
-      retried(ctx.clock, began + RETRY_TIMEOUT_MS, poll),
+      retryUntil(ctx.clock, began + RETRY_TIMEOUT_MS, poll),
     ).catch((error: unknown) => {
       // an empty poll makes the client ask again; an error would reach the application
       if (isLoading(error)) return [];
@@ -130,7 +131,7 @@ export class Receiving {
       async ({ consumer, queue, all }) => {
         const settlements = [...new Set(all.map(({ offset }) => offset))].map((offset) => ({ ...how, offset }));
         const settle = () => queues.settle(group, ctx.storage.shard(topic, queue), consumer, settlements);
-        const notHeld = new Set(await retried(ctx.clock, giveUpAt, settle));
+        const notHeld = new Set(await retryUntil(ctx.clock, giveUpAt, settle));
         for (const { at, offset } of all) held[at] = !notHeld.has(offset);
       },
       64,

@@ -1,5 +1,5 @@
 import { DelayedMessages } from '@robustmq/broker-common';
-import { MemoryShare, silentLogger, systemClock, systemRandom, unreadMetrics } from '@robustmq/core';
+import { MemoryShare, noopMetrics, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect } from 'vitest';
 import { closeWorlds, World } from '../../../common/test/state/world.ts';
 import { openModel } from '../../src/model/model.ts';
@@ -32,7 +32,7 @@ export async function modelOn({ config, ...node }, life = { crashed: false }) {
     clock: { monotonic: () => systemClock.monotonic(), wall: () => systemClock.wall(), timer },
     random: systemRandom,
     logger: silentLogger,
-    metrics: unreadMetrics,
+    metrics: noopMetrics,
     memory: new MemoryShare('test', 1 << 24),
     authorizer: { authorize: () => true },
     config: {

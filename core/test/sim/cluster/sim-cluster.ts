@@ -10,7 +10,7 @@ import { lastingEngine } from '../disks.ts';
 import { MetaWeather } from '../faulty-meta.ts';
 import { Process } from '../process.ts';
 
-const { silentLogger, sleep, StorageError, unreadMetrics } = coreSource;
+const { silentLogger, sleep, StorageError, noopMetrics } = coreSource;
 const REQUEST_TIMEOUT_MS = 3000;
 
 /**
@@ -100,7 +100,7 @@ export class SimCluster {
   /** @returns the new node's id */
   async join() {
     const node = ++this.#lastId;
-    const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: unreadMetrics };
+    const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: noopMetrics };
     const ownDisk = await memoryEngine.open({ ...context, health: () => {} });
     const disk = Object.assign(new SimDisk(this), { calm: true });
     this.machines.set(node, { node, disk, ownDisk, isCutOffFromMeta: false, isStarting: false });
@@ -226,7 +226,7 @@ function readableMetrics(machine) {
   const readers = new Map();
   machine.metric = (name) => readers.get(name)();
   return {
-    ...unreadMetrics,
+    ...noopMetrics,
     gauge: (name, _help, read) => readers.set(name, read),
     counter: (name) => {
       const counter = { value: 0 };

@@ -1,4 +1,4 @@
-import { StoreError, type StoreTrouble } from '@robustmq/engine-objects';
+import { StoreError, type StoreErrorKind } from '@robustmq/engine-objects';
 
 /** The `RemoteException` in a WebHDFS error response. */
 export interface RemoteException {
@@ -7,7 +7,7 @@ export interface RemoteException {
 }
 
 /** Error kinds by Hadoop exception class. */
-const BY_EXCEPTION: Readonly<Record<string, StoreTrouble>> = {
+const BY_EXCEPTION: Readonly<Record<string, StoreErrorKind>> = {
   FileNotFoundException: 'not-found',
   FileAlreadyExistsException: 'exists',
   StandbyException: 'not-active',
@@ -36,7 +36,7 @@ const BY_EXCEPTION: Readonly<Record<string, StoreTrouble>> = {
 };
 
 /** Errors that mean the request was rejected before it had any effect. */
-const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
+const NOT_APPLIED: ReadonlySet<StoreErrorKind> = new Set([
   'not-found',
   'exists',
   'not-active',
@@ -62,7 +62,7 @@ export function remoteError(what: string, status: number, remote: RemoteExceptio
   });
 }
 
-function errorKindOf({ exception, message }: RemoteException, status: number): StoreTrouble {
+function errorKindOf({ exception, message }: RemoteException, status: number): StoreErrorKind {
   const name = exception.slice(exception.lastIndexOf('$') + 1);
   if (/is expired|has expired/.test(message) && BY_EXCEPTION[name] === 'credentials') return 'expired';
   // for a proxy user, the StandbyException is wrapped in another exception
@@ -87,7 +87,7 @@ function errorKindOf({ exception, message }: RemoteException, status: number): S
   return status === 403 ? 'server' : byStatus(status);
 }
 
-function byStatus(status: number): StoreTrouble {
+function byStatus(status: number): StoreErrorKind {
   if (status === 401) return 'credentials';
   if (status === 403) return 'denied';
   if (status === 429 || status === 503) return 'slow-down';

@@ -6,10 +6,10 @@ import {
   isStorageError,
   lockDirectory,
   nodeFileSystem,
+  noopMetrics,
   silentLogger,
   systemClock,
   systemRandom,
-  unreadMetrics,
 } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
 import { RemoteMeta } from '../../../../conformance/src/process/remote-meta.ts';
@@ -40,7 +40,7 @@ const CALLS = {
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,
-      metrics: unreadMetrics,
+      metrics: noopMetrics,
       lock: async (dir) => Object.assign(node, { lock: await lockWhenFree(dir) }).lock,
     };
     return Object.assign(node, await openLinked({ ...ctx, ...world }, cluster, node.addresses)).address;

@@ -1,4 +1,4 @@
-import { hasRole, readHeader, silentLogger, sleep, unreadMetrics } from '@robustmq/core';
+import { hasRole, noopMetrics, readHeader, silentLogger, sleep } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { MetaWeather } from '../../../../core/test/sim/faulty-meta.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
@@ -118,7 +118,7 @@ export class World {
         clock,
         random: this.random,
         logger: silentLogger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
         registeredNodes: async () =>
           this.machines.map(({ node: id, isDraining, engine }) => ({ id, isDraining, isUp: engine !== undefined })),
         nodes: this.network.of(node, process),

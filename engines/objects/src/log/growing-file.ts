@@ -13,7 +13,7 @@ export interface GrowingFileOptions {
   readonly random: Random;
   /** The file rolls once it has this many bytes. */
   readonly limitBytes: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   keyOf(object: string): string;
   /** Allocates the name of the next file. When this resolves, Meta records that the file may exist. */
   next(): Promise<{ readonly object: string; readonly number: number }>;
@@ -101,7 +101,7 @@ export class GrowingFile {
   }
 
   async #retry(attempt: () => Promise<Appended>, mayRetry: () => boolean): Promise<Appended> {
-    const { clock, random, patienceMs: timeoutMs } = this.#options;
+    const { clock, random, timeoutMs } = this.#options;
     const backoff = new RequestBackoff(clock, random, timeoutMs);
     for (;;) {
       try {

@@ -1,4 +1,4 @@
-import { type Clock, datedTime, type MetaGuard, type Random, type RetryingMeta, StorageError } from '@robustmq/core';
+import { type Clock, type MetaGuard, type Random, type RetryingMeta, StorageError, timeToStore } from '@robustmq/core';
 import { logObject } from '../keys.ts';
 import { deadCodec, deadKey, reservationCodec, reservationKey, sessionCodec, sessionKey } from './rows.ts';
 
@@ -115,7 +115,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
                 uid: before.uid,
                 reserved: rooms?.life === before.life ? rooms.reserved : 0,
                 settled: rooms?.life === before.life ? rooms.settled : 0,
-                fencedAt: Math.floor(datedTime(clock)),
+                fencedAt: Math.floor(timeToStore(clock)),
               }),
             },
           ];

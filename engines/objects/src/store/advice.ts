@@ -1,6 +1,6 @@
 import { type StorageCode, StorageError } from '@robustmq/core';
 import type { Hints } from '../backend.ts';
-import { StoreError, type StoreTrouble } from './port.ts';
+import { StoreError, type StoreErrorKind } from './port.ts';
 
 interface Advice {
   readonly code: StorageCode;
@@ -9,7 +9,7 @@ interface Advice {
 }
 
 /** The error code and the operator's hint for each kind of store error. */
-const ADVICE: Readonly<Record<StoreTrouble, Advice>> = {
+const ADVICE: Readonly<Record<StoreErrorKind, Advice>> = {
   'not-found': {
     code: 'SEGMENT_LOST',
     retryable: false,
@@ -135,16 +135,16 @@ export function asStorageError(
 }
 
 /** Returns the kind of store error that caused `error`, if any. */
-export function storeErrorKindOf(error: unknown): StoreTrouble | undefined {
+export function storeErrorKindOf(error: unknown): StoreErrorKind | undefined {
   return error instanceof StorageError && error.cause instanceof StoreError ? error.cause.trouble : undefined;
 }
 
 /** Whether the same request may succeed if it is retried shortly. */
-export function isTransient(trouble: StoreTrouble): boolean {
+export function isTransient(trouble: StoreErrorKind): boolean {
   return TRANSIENT.has(trouble);
 }
 
-const TRANSIENT: ReadonlySet<StoreTrouble> = new Set([
+const TRANSIENT: ReadonlySet<StoreErrorKind> = new Set([
   'gone',
   'conflict',
   'slow-down',

@@ -134,7 +134,7 @@ export interface ListedObject {
 }
 
 /** The kinds of store error, distinguished as far as they need different handling. */
-export type StoreTrouble =
+export type StoreErrorKind =
   /** No such object. */
   | 'not-found'
   /** 412: a conditional create found an existing object. */
@@ -205,7 +205,8 @@ const BRAND = Symbol.for('robustmq.store-error');
 
 /** Branded, so that `instanceof` works across two copies of this package. */
 export class StoreError extends Error {
-  readonly trouble: StoreTrouble;
+  /** The kind of failure, which determines whether the request is retried. */
+  readonly trouble: StoreErrorKind;
   /** False if the request certainly had no effect. */
   readonly mayBeApplied: boolean;
   /** The store's own error code (`NoSuchKey`) and HTTP status, if it returned them. */
@@ -213,7 +214,7 @@ export class StoreError extends Error {
   readonly status: number | undefined;
 
   constructor(
-    trouble: StoreTrouble,
+    trouble: StoreErrorKind,
     message: string,
     details: {
       readonly mayBeApplied: boolean;

@@ -12,7 +12,7 @@ export interface RetryingOptions {
   readonly for?: Shares;
   readonly signal?: AbortSignal;
   /** How long to keep retrying, in ms. Defaults to the configured timeout. */
-  readonly patienceMs?: number;
+  readonly retryTimeoutMs?: number;
   /**
    * `hot` (the default) is for reads and writes of live data. `cold` reads have their own connections and rate limit,
    * so that they delay nothing else. `upkeep` is for compaction and sweeping.

@@ -12,7 +12,7 @@ import {
   type ObjectInfo,
   type ObjectStore,
   StoreError,
-  type StoreTrouble,
+  type StoreErrorKind,
 } from './port.ts';
 import { Priorities } from './priorities.ts';
 import type { RetryingOptions, RetryingStore } from './retrying-store.ts';
@@ -150,7 +150,7 @@ class Retrying implements RetryingStore {
         yield chunk;
       }
     };
-    await this.#request('PUT', key, { ...options, patienceMs: 0, bytesOut: () => sent }, (signal) =>
+    await this.#request('PUT', key, { ...options, retryTimeoutMs: 0, bytesOut: () => sent }, (signal) =>
       files.append(key, at, counted(), { signal, takesNoMore }),
     );
   }
@@ -187,7 +187,7 @@ class Retrying implements RetryingStore {
           await begun(upload);
         } catch (error) {
           // the upload's id was not recorded, so nothing else could abort it
-          await this.abortUpload(key, upload, { ...retrying, patienceMs: 0 }).catch(() => {});
+          await this.abortUpload(key, upload, { ...retrying, retryTimeoutMs: 0 }).catch(() => {});
           throw error;
         }
         return upload;
@@ -199,7 +199,7 @@ class Retrying implements RetryingStore {
         );
       },
       complete: (upload, parts) => this.#complete(key, upload, parts, uid, retrying),
-      abort: (upload) => this.abortUpload(key, upload, { ...retrying, patienceMs: DENIED_TIMEOUT_MS }),
+      abort: (upload) => this.abortUpload(key, upload, { ...retrying, retryTimeoutMs: DENIED_TIMEOUT_MS }),
     });
   }
 
@@ -276,8 +276,8 @@ class Retrying implements RetryingStore {
     const { clock, random, settings } = this.#parts;
     const signal =
       options.signal === undefined ? this.#closing.signal : AbortSignal.any([this.#closing.signal, options.signal]);
-    const patienceMs = options.patienceMs ?? settings.patienceMs;
-    const beginBackoff = (): RequestBackoff => new RequestBackoff(clock, random, patienceMs);
+    const retryTimeoutMs = options.retryTimeoutMs ?? settings.patienceMs;
+    const beginBackoff = (): RequestBackoff => new RequestBackoff(clock, random, retryTimeoutMs);
     let backoff = options.isSlow === true ? undefined : beginBackoff();
     const access = ACCESS[request];
     let damaged = 0;
@@ -303,7 +303,7 @@ class Retrying implements RetryingStore {
       const isOver =
         !isTransient(trouble) ||
         damaged >= MAX_TRUNCATED_READS ||
-        (isAuthError(trouble) && backoff.elapsedMs >= Math.min(patienceMs, DENIED_TIMEOUT_MS));
+        (isAuthError(trouble) && backoff.elapsedMs >= Math.min(retryTimeoutMs, DENIED_TIMEOUT_MS));
       if (!isOver && (await backoff.wait(signal))) continue;
       if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, failure);
       if (signal.aborted) throw ended('ABORTED', 'The request was aborted', mayBeApplied, failure);
@@ -360,7 +360,7 @@ class Retrying implements RetryingStore {
 
   /** Sends one request of a kind that has failed, to see whether it still fails. */
   async #check(access: Access): Promise<void> {
-    const options: RetryingOptions = { patienceMs: 0, priority: 'upkeep' };
+    const options: RetryingOptions = { retryTimeoutMs: 0, priority: 'upkeep' };
     const key = this.#parts.checkKey(access);
     if (access === 'read') await this.head(key, options);
     else if (access === 'list') await this.list({ ...options, prefix: key, limit: 1 });
@@ -394,7 +394,7 @@ function kindOf(request: Request): RequestKind | undefined {
   return request === 'GET' || request === 'HEAD' ? 'get' : 'put';
 }
 
-function isAuthError(trouble: StoreTrouble): boolean {
+function isAuthError(trouble: StoreErrorKind): boolean {
   return trouble === 'denied' || trouble === 'credentials' || trouble === 'expired' || trouble === 'clock-skew';
 }
 

@@ -1,6 +1,6 @@
 import { type Clock, describeError, type EngineHealth, type StorageError, type Timer } from '@robustmq/core';
 import { Backoff } from '@robustmq/core/internal';
-import type { StoreTrouble } from './port.ts';
+import type { StoreErrorKind } from './port.ts';
 
 /**
  * Groups of requests that fail and recover together. For example, a user who may not write may still be able to read.
@@ -18,7 +18,7 @@ const FIRST_CHECK_MS = 2000;
 const MAX_CHECK_MS = 60_000;
 
 /** Errors that concern the whole store rather than one object or request. */
-const STORE_WIDE_ERRORS: ReadonlySet<StoreTrouble> = new Set([
+const STORE_WIDE_ERRORS: ReadonlySet<StoreErrorKind> = new Set([
   'slow-down',
   'unreachable',
   'timeout',
@@ -64,7 +64,7 @@ export class StoreHealth {
   }
 
   /** Records a request that has failed after all retries. */
-  recordFailure(access: Access, trouble: StoreTrouble, error: StorageError): void {
+  recordFailure(access: Access, trouble: StoreErrorKind, error: StorageError): void {
     if (!STORE_WIDE_ERRORS.has(trouble) || this.#closed) return;
     this.#errors.set(access, error);
     this.#report();

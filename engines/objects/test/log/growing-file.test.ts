@@ -10,7 +10,7 @@ type Attempt = (
 ) => Promise<void>;
 
 /** A file on a store whose first appends are scripted, with a record of all attempts and events. */
-function world(attempts: Attempt[], patienceMs = 1000) {
+function world(attempts: Attempt[], timeoutMs = 1000) {
   const clock = new VirtualClock();
   const tried: string[] = [];
   const told: string[] = [];
@@ -27,7 +27,7 @@ function world(attempts: Attempt[], patienceMs = 1000) {
     clock,
     random: new SeededRandom(1),
     limitBytes: 10,
-    patienceMs,
+    timeoutMs,
     keyOf: (object) => object,
     next: async () => ({ object: `file-${++files}`, number: files }),
     opened: (object) => told.push(`opened ${object}`),

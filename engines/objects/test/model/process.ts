@@ -2,10 +2,10 @@ import {
   type Clock,
   type EngineContext,
   type Meta,
+  noopMetrics,
   type StorageEngine,
   StorageError,
   silentLogger,
-  unreadMetrics,
 } from '@robustmq/core';
 import type { SeededRandom } from '@robustmq/core/testing';
 import type { ObjectBackend } from '../../src/backend.ts';
@@ -103,7 +103,7 @@ export class Process {
         clock,
         random: world.fork(),
         logger: silentLogger,
-        metrics: unreadMetrics,
+        metrics: noopMetrics,
         meta,
         health: () => {},
         usage: () => {},

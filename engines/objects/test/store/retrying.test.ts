@@ -1,4 +1,4 @@
-import { type EngineHealth, isStorageError, type SegmentUsage, unreadMetrics } from '@robustmq/core';
+import { type EngineHealth, isStorageError, noopMetrics, type SegmentUsage } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import type { ObjectSettings } from '../../src/settings.ts';
@@ -50,7 +50,7 @@ function world(options: WorldOptions = {}) {
     settings,
     hints: {},
     budget: new RequestBudget(settings.requestBudget, clock),
-    meter: new Meter('cold', unreadMetrics, settings.prices, (report) => usage.push(report)),
+    meter: new Meter('cold', noopMetrics, settings.prices, (report) => usage.push(report)),
     clock,
     random,
     isConditional: () => conditional,

@@ -4,7 +4,7 @@ import {
   type ListOptions,
   MIN_PART_BYTES,
   StoreError,
-  type StoreTrouble,
+  type StoreErrorKind,
 } from '../../src/store/port.ts';
 
 export interface StoredObject {
@@ -44,7 +44,7 @@ export class Bucket {
   /** Keys overwritten with a different uid, which the engine must never do. */
   readonly overwritten: { readonly key: string; readonly was: string; readonly is: string }[] = [];
   /** While set, every request fails with this error. */
-  trouble: StoreTrouble | undefined;
+  trouble: StoreErrorKind | undefined;
   /** The maximum total size of objects and parts. */
   limitBytes: number = Number.POSITIVE_INFINITY;
   readonly #options: BucketOptions;
@@ -216,6 +216,6 @@ function checkKey(key: string): void {
 }
 
 /** An error response from the store; the request was not applied. */
-export function answer(trouble: StoreTrouble, code: string | undefined, status: number): StoreError {
+export function answer(trouble: StoreErrorKind, code: string | undefined, status: number): StoreError {
   return new StoreError(trouble, `the store answers ${code ?? status}`, { mayBeApplied: false, code, status });
 }

@@ -1,5 +1,5 @@
 import type { Random } from '@robustmq/core';
-import type { StoreTrouble } from '../../src/store/port.ts';
+import type { StoreErrorKind } from '../../src/store/port.ts';
 
 /** The fault profile of a network and a store. Probabilities range from 0 to 1 and apply per request. */
 export interface Weather {
@@ -52,7 +52,7 @@ export type Fate =
   /** No response arrives: the connection is reset, or stays silent until the caller times out. */
   | { readonly kind: 'lost' | 'reply-lost'; readonly silent: boolean }
   | { readonly kind: 'late'; readonly byMs: number }
-  | { readonly kind: 'answered'; readonly trouble: StoreTrouble; readonly applied: boolean };
+  | { readonly kind: 'answered'; readonly trouble: StoreErrorKind; readonly applied: boolean };
 
 /**
  * Draws the same random numbers for every request, so that changing one probability does not affect the rest of a run.

@@ -1,4 +1,4 @@
-import { StoreError, type StoreTrouble, wasNeverSent } from '@robustmq/engine-objects';
+import { StoreError, type StoreErrorKind, wasNeverSent } from '@robustmq/engine-objects';
 
 /** What a client library knows of a failed request. */
 export interface Failure {
@@ -10,7 +10,7 @@ export interface Failure {
 }
 
 /** Error kinds by the store's error code, regardless of the HTTP status. */
-const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
+const BY_CODE: Readonly<Record<string, StoreErrorKind>> = {
   NoSuchKey: 'not-found',
   NoSuchLifecycleConfiguration: 'not-found',
   NotFound: 'not-found',
@@ -73,7 +73,7 @@ const BY_CODE: Readonly<Record<string, StoreTrouble>> = {
 };
 
 /** Used if the store returned no known error code. A HEAD response has no body to carry one. */
-function byStatus(status: number): StoreTrouble {
+function byStatus(status: number): StoreErrorKind {
   if (status === 404) return 'not-found';
   if (status === 412) return 'exists';
   if (status === 409) return 'conflict';
@@ -89,7 +89,7 @@ function byStatus(status: number): StoreTrouble {
 }
 
 /** Error kinds by Node's socket error code. */
-const BY_ERRNO: Readonly<Record<string, StoreTrouble>> = {
+const BY_ERRNO: Readonly<Record<string, StoreErrorKind>> = {
   ETIMEDOUT: 'timeout',
   ESOCKETTIMEDOUT: 'timeout',
   ECONNREFUSED: 'unreachable',
@@ -107,7 +107,7 @@ const BY_ERRNO: Readonly<Record<string, StoreTrouble>> = {
  * Errors after which the request certainly had no effect. SlowDown is not one of them: it may mean a write that too few
  * of the store's drives accepted, or come from a proxy that gave up waiting for the store.
  */
-const NOT_APPLIED: ReadonlySet<StoreTrouble> = new Set([
+const NOT_APPLIED: ReadonlySet<StoreErrorKind> = new Set([
   'not-found',
   'exists',
   'conflict',
@@ -141,7 +141,7 @@ export function noResult(what: string): StoreError {
   return new StoreError('server', `${what}: the response has status 200, but no result`, { mayBeApplied: true });
 }
 
-function errorKindOf(code: string | undefined, status: number | undefined): StoreTrouble {
+function errorKindOf(code: string | undefined, status: number | undefined): StoreErrorKind {
   const known = code === undefined ? undefined : (BY_CODE[code] ?? BY_ERRNO[code]);
   if (known !== undefined) return known;
   // a success status with a truncated or unparsable body is not a rejection

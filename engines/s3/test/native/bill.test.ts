@@ -1,11 +1,4 @@
-import {
-  type Counter,
-  type Metrics,
-  type SegmentUsage,
-  silentLogger,
-  systemClock,
-  unreadMetrics,
-} from '@robustmq/core';
+import { type Counter, type Metrics, noopMetrics, type SegmentUsage, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type S3Proxy, s3Proxy } from '../../../../test/support/servers/s3-proxy.ts';
@@ -23,7 +16,7 @@ const PAYLOAD_BYTES = 200 * 1024;
 class CountedRequests {
   readonly #counters: { readonly kind: string; readonly counter: Counter }[] = [];
   readonly metrics: Metrics = {
-    ...unreadMetrics,
+    ...noopMetrics,
     counter: (name, _help, labels) => {
       const counter = { value: 0 };
       if (name === 'robust_objects_requests_total') this.#counters.push({ kind: labels?.kind ?? '', counter });

@@ -1,8 +1,8 @@
 import {
+  type OrphanObject,
   type RestoredTopic,
   type RestoreReport,
   restoreArchive,
-  type StrayObject,
   silentLogger,
   systemClock,
   systemRandom,
@@ -58,7 +58,7 @@ export const archiveRestore: Command = {
 
 async function restore(
   { config, reader, manifest, instance }: Store,
-  stray: (object: StrayObject) => void,
+  stray: (object: OrphanObject) => void,
   showProgress: (text: string) => void,
 ): Promise<RestoreReport> {
   const data = await openDataDirectory(config.data);

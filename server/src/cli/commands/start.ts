@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import type { Beginning } from '@robustmq/meta';
+import type { Bootstrap } from '@robustmq/meta';
 import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
 import { configure } from '../configure.ts';
 import { usage } from '../parse.ts';
@@ -77,7 +77,7 @@ export const start: Command = {
 };
 
 /** @throws USAGE */
-function parseBootstrap(flags: Flags, cwd: string): Beginning | undefined {
+function parseBootstrap(flags: Flags, cwd: string): Bootstrap | undefined {
   const [cluster, at, file] = [flags.get('cluster'), flags.get('join'), flags.get('token-file')];
   const tokenFile = file === undefined ? undefined : resolve(cwd, file);
   if (cluster !== undefined && cluster !== 'init')

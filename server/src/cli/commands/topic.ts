@@ -1,4 +1,5 @@
-import { didYouMean, formatUnit, type Json, parseUnit, twoMeanings } from '@robustmq/core/config';
+import { didYouMean, formatUnit, type Json, parseUnit } from '@robustmq/core/config';
+import { ambiguityHint } from '@robustmq/core/internal';
 import type { RecordJson } from '../../admin/record-json.ts';
 import { type ShardJson, TOPICS } from '../../admin/topic-routes.ts';
 import { AdminClient } from '../admin-client.ts';
@@ -285,7 +286,7 @@ function settingFrom(flag: string, text: string, command: Command): Json {
   const isCount = flag === 'shards' || flag === 'max-deliveries';
   const value = isCount ? (/^[0-9]+$/.test(text) ? Number(text) : undefined) : parseUnit(unit, text);
   if (value === undefined)
-    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, twoMeanings(text, unit) ?? EXAMPLES[flag]);
+    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, ambiguityHint(text, unit) ?? EXAMPLES[flag]);
   return value;
 }
 

@@ -1,7 +1,7 @@
 import type { Subscription } from './subscription.ts';
 
 /** The initial state of a subscriber that starts to read behind the tail. */
-export interface BehindStart {
+export interface CatchUpStart {
   readonly cursor: number;
   /** As {@link CatchUpCursor.ahead}. */
   readonly ahead?: boolean;
@@ -25,7 +25,7 @@ export class CatchUpCursor {
   #reader: { readonly position: number } | undefined;
   #cursor: number;
 
-  constructor({ cursor, ahead = false, full = false, since = new Map(), awayUntil = 0 }: BehindStart) {
+  constructor({ cursor, ahead = false, full = false, since = new Map(), awayUntil = 0 }: CatchUpStart) {
     this.#cursor = cursor;
     this.ahead = ahead;
     this.full = full;
@@ -47,12 +47,22 @@ export class CatchUpCursor {
     return this.awayUntil <= this.cursor;
   }
 
-  getOn(reader: { readonly position: number }): void {
+  attach(reader: { readonly position: number }): void {
     this.#reader = reader;
   }
 
-  getOff(cursor: number): void {
+  /** @deprecated Use {@link attach}. */
+  getOn(reader: { readonly position: number }): void {
+    this.attach(reader);
+  }
+
+  detach(cursor: number): void {
     this.#cursor = cursor;
     this.#reader = undefined;
+  }
+
+  /** @deprecated Use {@link detach}. */
+  getOff(cursor: number): void {
+    this.detach(cursor);
   }
 }

@@ -1,7 +1,7 @@
 import { type Counter, deletionTime, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { RecordReader, sliceEnd } from '../../log/records-in.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
-import { retried } from '../../state/retried.ts';
+import { retryUntil } from '../../state/retry-until.ts';
 import { secondsLeft, withExpiry } from '../message/message.ts';
 import { fromRecord } from '../message/record.ts';
 import type { FeedRecord, LiveFeedOptions } from './live-feed.ts';
@@ -101,7 +101,7 @@ export class FeedReader {
     const signal = this.#signal;
     const maxBytes = this.#recent.isContinuedBy(shard, offset) ? READ_AHEAD_BYTES : 1;
     const options = { maxBytes, isolation: 'stable' as const, signal };
-    const read = await retried(clock, clock.monotonic() + RECORD_TIMEOUT_MS, () => shard.read(offset, options));
+    const read = await retryUntil(clock, clock.monotonic() + RECORD_TIMEOUT_MS, () => shard.read(offset, options));
     const reader = new RecordReader(read, offset, this.#options);
     const stored = await reader.take(new Pace(clock));
     if (!signal.aborted) this.#recent.keep(shard, stored, reader.next ?? read.next);

@@ -3,9 +3,9 @@ import type { Filterable } from '../../filter/record-filter.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../mapping/names.ts';
 import type { Message } from '../message/message.ts';
-import { type BehindStart, CatchUpCursor } from './catch-up-cursor.ts';
+import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
 import type { LiveFeed } from './live-feed.ts';
-import { type Delivery, Match, type Subscription, wants } from './subscription.ts';
+import { type Delivery, Match, type Subscription, subscriptionWants } from './subscription.ts';
 
 /** The consumer of an inbox: a protocol's session with a bounded queue. */
 export interface DeliverySink {
@@ -157,11 +157,12 @@ export class Inbox {
   matching(message: Message, stored?: Filterable): Pick<Delivery, 'qos' | 'retain' | 'identifiers'> {
     const match = new Match();
     for (const each of this.subscriptions.values())
-      if (filterMatches(each.filter, message.topic) && (stored === undefined || wants(each, stored))) match.add(each);
+      if (filterMatches(each.filter, message.topic) && (stored === undefined || subscriptionWants(each, stored)))
+        match.add(each);
     return match.of(message);
   }
 
-  #fallBehind(tail: TailReader, start: BehindStart): void {
+  #fallBehind(tail: TailReader, start: CatchUpStart): void {
     // nothing is read for the subscriber until the tail has started
     const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
     this.#behind.set(tail, behind);

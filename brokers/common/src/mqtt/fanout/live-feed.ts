@@ -21,7 +21,7 @@ import { FeedTails } from './feed-tails.ts';
 import type { Inbox } from './inbox.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
 import { SharedScan } from './shared-scan.ts';
-import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
+import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
 
 export interface LiveFeedOptions {
   readonly protocol: string;
@@ -314,7 +314,7 @@ export class LiveFeed {
     for (const [inbox, { plain, subscriptions }] of filtered) {
       let match: Match | undefined;
       for (const subscription of subscriptions) {
-        if (!wants(subscription, record.stored ?? NO_FIELDS)) continue;
+        if (!subscriptionWants(subscription, record.stored ?? NO_FIELDS)) continue;
         match ??= plain?.copy() ?? new Match();
         match.add(subscription);
       }

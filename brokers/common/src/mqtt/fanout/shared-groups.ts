@@ -11,6 +11,7 @@ export type SharedDelivery = Omit<Delivery, 'tail'> & { readonly tail: { readonl
 export interface GroupMember {
   /** Identifies a member that leaves and comes back. */
   readonly clientId?: string | undefined;
+  /** Whether the member has capacity for another message. Called before each {@link takeShared}. */
   hasRoom(): boolean;
   takeShared(delivery: SharedDelivery, group: GroupMembership): void;
   /** The member's unacknowledged messages, which go to others if it leaves. */

@@ -6,7 +6,7 @@ import type { CatchUpCursor } from './catch-up-cursor.ts';
 import type { Inbox } from './inbox.ts';
 import type { FeedRecord } from './live-feed.ts';
 import type { NextMatch } from './name-index.ts';
-import { Match, NO_FIELDS, type Subscription, wants } from './subscription.ts';
+import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
 
 export interface SharedScanOptions {
   readonly clock: Clock;
@@ -343,7 +343,7 @@ export class SharedScan {
         const behind = this.#behind.get(inbox);
         if (behind === undefined || !takes(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
         if (subscription.noLocal && client === inbox.sink.clientId) return;
-        if (!wants(subscription, stored)) return;
+        if (!subscriptionWants(subscription, stored)) return;
         let match = this.#matches.get(inbox);
         if (match === undefined) {
           match = new Match();
@@ -367,13 +367,13 @@ export class SharedScan {
       if (behind.cursor < from || behind.cursor > next) continue;
       this.#waiting.delete(inbox);
       reader.detached.delete(inbox);
-      behind.getOn(reader);
+      behind.attach(reader);
       reader.attached.add(inbox);
     }
     if (next < this.#tail.position) return;
     for (const inbox of reader.attached) {
       const behind = this.#behind.get(inbox);
-      behind?.getOff(next);
+      behind?.detach(next);
       if (behind !== undefined) behind.ahead = true; // the tail delivers the rest
       if (next === this.#tail.position) inbox.caughtUp(this.#tail);
     }
@@ -399,7 +399,7 @@ export class SharedScan {
 
   #detach(reader: Reader, inbox: Inbox, cursor: number): void {
     const behind = this.#behind.get(inbox);
-    behind?.getOff(cursor);
+    behind?.detach(cursor);
     reader.attached.delete(inbox);
     if (behind === undefined || behind.full) this.#waiting.delete(inbox);
     else this.#waiting.set(inbox, behind);

@@ -18,7 +18,7 @@ export interface Subscription {
 }
 
 /** Whether the subscription wants a record whose name it matches. */
-export function wants(subscription: Subscription, record: Filterable): boolean {
+export function subscriptionWants(subscription: Subscription, record: Filterable): boolean {
   const { where } = subscription;
   if (where === undefined) return true;
   let filter = filters.get(subscription);

@@ -6,9 +6,9 @@
  */
 import type { RecordToWrite, StoredRecord } from '@robustmq/core';
 import type { Destination, NamedTopic, TopicMapping } from '../mapping/mapping.ts';
-import { KnownTexts } from './known-texts.ts';
 import type { Message, UserProperty } from './message.ts';
 import { fromHeaders, toHeaders } from './properties-to-headers.ts';
+import { StringCache } from './string-cache.ts';
 import { utf8Text } from './utf8.ts';
 
 export const TOMBSTONE = 'robust.tombstone';
@@ -84,7 +84,7 @@ export function fromRecord(
 }
 
 const NO_BYTES = new Uint8Array(0);
-const keys = new KnownTexts();
+const keys = new StringCache();
 /** The previous record's key, since consecutive records often share it. */
 let lastKey = { text: '', bytes: Buffer.alloc(0) };
 

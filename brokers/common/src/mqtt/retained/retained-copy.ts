@@ -1,6 +1,6 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
-import { type About, type KeyIndex, nameIn } from '../../log/key-index.ts';
-import { ShardOutage } from '../../state/retried.ts';
+import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
+import { ShardOutage } from '../../state/retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
 import { type KeyedRecord, messageRecord, reachedRecord, sourceText } from './retained-records.ts';
 import { RetainedSource, type RetainedSourceOptions } from './retained-source.ts';
@@ -52,7 +52,7 @@ interface Removal {
 export interface RemovedKey {
   readonly key: Uint8Array;
   /** The record's location in the index. Absent for a key that is not indexed. */
-  readonly place?: { readonly about: About; readonly offset: number };
+  readonly place?: { readonly about: RecordIdentity; readonly offset: number };
 }
 
 /**

@@ -17,7 +17,7 @@ import {
 } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
 import type { Filterable } from '../../filter/record-filter.ts';
-import { type About, KeyIndex, nameIn } from '../../log/key-index.ts';
+import { KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
 import { recordsAt } from '../../log/records-at.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
 import { shardOf } from '../../topics/partitioner.ts';
@@ -147,7 +147,7 @@ export class RetainedMessages {
    * @throws BACKPRESSURE if the message would exceed the limit on names; replacing or deleting a message is always
    * allowed
    */
-  takePart(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
+  enroll(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
     if (
       this.count >= this.#maxNames &&
       message !== undefined &&
@@ -162,6 +162,11 @@ export class RetainedMessages {
       this.#joining.set(topic.id, joining);
     }
     return joining;
+  }
+
+  /** @deprecated Use {@link enroll}. */
+  takePart(topic: Topic, message?: Pick<Message, 'topic' | 'payload'>): Promise<void> | undefined {
+    return this.enroll(topic, message);
   }
 
   /**
@@ -217,7 +222,7 @@ export class RetainedMessages {
   async at([home, offset]: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
     const { storage, clock } = this.#options;
     const shard = storage.shard(this.#topic, home);
-    for await (const [record] of recordsAt(shard, [offset], { clock, patienceMs: FAILOVER_MS, gone: () => {} }))
+    for await (const [record] of recordsAt(shard, [offset], { clock, timeoutMs: FAILOVER_MS, gone: () => {} }))
       if (record !== undefined) return retainedMessage(record, () => home)?.message;
     return undefined;
   }
@@ -288,7 +293,7 @@ export class RetainedMessages {
   }
 
   /** Called for each record of `__retained`, in order. */
-  #about(record: StoredRecord): About | undefined {
+  #about(record: StoredRecord): RecordIdentity | undefined {
     const { value } = record;
     const key = nameIn(record.key ?? NO_BYTES);
     const meaning = parseRetainedKey(key);

@@ -1,5 +1,5 @@
 import type { StorageAdapter } from '@robustmq/core';
-import { type About, type KeyIndex, nameIn } from '../../log/key-index.ts';
+import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import { messageKey, parseRetainedKey, reachedKey, type SourceId, sourceIn } from './retained-records.ts';
 
@@ -35,7 +35,7 @@ export async function sweepRetained(options: SweepOptions): Promise<void> {
 }
 
 interface Place {
-  readonly about: About;
+  readonly about: RecordIdentity;
   readonly offset: number;
 }
 
@@ -54,7 +54,7 @@ async function superseded({ index, deleted }: SweepOptions, key: string): Promis
   return source ? places.filter(({ about }) => about.source !== source) : [];
 }
 
-function locationsOf(index: KeyIndex, abouts: readonly About[]): Place[] {
+function locationsOf(index: KeyIndex, abouts: readonly RecordIdentity[]): Place[] {
   return abouts.flatMap((about) => {
     const offset = index.offsetOf(about);
     return offset === undefined ? [] : [{ about, offset }];

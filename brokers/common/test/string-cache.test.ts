@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { KnownTexts } from '../src/index.ts';
+import { StringCache } from '../src/mqtt/message/string-cache.ts';
 
 describe('known texts', () => {
   test('are found by their bytes until another string evicts them', () => {
-    const known = new KnownTexts();
+    const known = new StringCache();
     const bytes = Buffer.from('..a/ü..');
     known.add('a/ü', bytes, 2, 6);
     bytes.fill(0); // simulates reuse of a socket buffer

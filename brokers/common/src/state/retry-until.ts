@@ -22,7 +22,7 @@ export class ShardBackoff {
 }
 
 /** @throws an error that is not retryable, or the last error once `giveUpAt` is reached */
-export async function retried<Result>(clock: Clock, giveUpAt: number, call: () => Promise<Result>): Promise<Result> {
+export async function retryUntil<Result>(clock: Clock, giveUpAt: number, call: () => Promise<Result>): Promise<Result> {
   const backoff = new ShardBackoff();
   for (;;) {
     try {

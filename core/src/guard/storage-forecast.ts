@@ -6,7 +6,7 @@ const GB = 1e9;
  * The cost forecast for an engine that pays for capacity but not for requests. `perGbMonth` is the price of 1 GB for a
  * month.
  */
-export function roomForecast(storedBytes: number, perGbMonth: number): EngineForecast {
+export function storageForecast(storedBytes: number, perGbMonth: number): EngineForecast {
   return {
     putsPerHour: 0,
     getsPerHour: 0,
@@ -18,7 +18,7 @@ export function roomForecast(storedBytes: number, perGbMonth: number): EngineFor
 }
 
 /** The steady-state size of a load, once retention applies. */
-export function keptBytes({
+export function retainedBytes({
   bytesPerSecond,
   retentionMs,
 }: Pick<ForecastLoad, 'bytesPerSecond' | 'retentionMs'>): number {

@@ -9,7 +9,7 @@ interface Known {
 }
 
 /** Caches frequent strings, such as topic names, by their bytes, to avoid decoding and validating them again. */
-export class KnownTexts {
+export class StringCache {
   readonly #slots: (Known | undefined)[] = new Array(SLOTS);
 
   /** The string for `bytes[from, to)`, if it was {@link add added} and has not been evicted. */
