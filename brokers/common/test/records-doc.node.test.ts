@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { fromRecord, type Message, type MessageProperties, TopicMapping, toRecord } from '../src/index.ts';
 
 const page = readFileSync(join(import.meta.dirname, '../../../docs/records.md'), 'utf8');
+const edgeCases = readFileSync(join(import.meta.dirname, 'records-examples.md'), 'utf8');
 const mapping = new TopicMapping(
   [
     { match: 'sensors/#', topic: 'sensors' },
@@ -32,7 +33,7 @@ interface Example {
   };
 }
 
-const examples = [...page.matchAll(/```json records\n([\s\S]*?)```/g)].map(
+const examples = [...(page + edgeCases).matchAll(/```json records\n([\s\S]*?)```/g)].map(
   ([, text]) => JSON.parse(text ?? '') as Example,
 );
 
