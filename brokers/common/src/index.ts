@@ -8,8 +8,9 @@ export {
   /** @deprecated */
   expiresAt,
 } from '@robustmq/core';
-export { Access, type UserChange, userUnknown } from './access/access.ts';
+export { Access } from './access/access.ts';
 export type { AccessOptions, AccessSettings, ExternalAuthenticator } from './access/access-options.ts';
+export { type UserChange, userUnknown } from './access/access-store.ts';
 export type { AuditEvent } from './access/audit-event.ts';
 export {
   /** @deprecated */
@@ -43,7 +44,8 @@ export {
   /** @deprecated */
   Semaphore as Turns,
 } from './access/semaphore.ts';
-export { DelayedMessages, type DelayedMessagesOptions } from './delayed/delayed-messages.ts';
+export { DelayedMessages } from './delayed/delayed-messages.ts';
+export type { DelayedMessagesOptions } from './delayed/delayed-options.ts';
 export { intakeRefusal } from './delayed/intake-topic.ts';
 export type { ListQuery, WaitingMessage, WaitingPage } from './delayed/listing.ts';
 export {
@@ -92,8 +94,10 @@ export type {
   CatchUpCursor as Behind,
 } from './mqtt/fanout/catch-up-cursor.ts';
 export { ClusterGroups, type ClusterGroupsOptions } from './mqtt/fanout/cluster-groups.ts';
+export type { FeedRecord } from './mqtt/fanout/feed-reader.ts';
 export { type DeliverySink, Inbox } from './mqtt/fanout/inbox.ts';
-export { type FeedRecord, type HistoryStart, LiveFeed, type LiveFeedOptions } from './mqtt/fanout/live-feed.ts';
+export { type HistoryStart, LiveFeed } from './mqtt/fanout/live-feed.ts';
+export type { LiveFeedOptions } from './mqtt/fanout/live-feed-options.ts';
 export {
   type GroupMember,
   type GroupMembership,

@@ -30,11 +30,10 @@ import {
 import { wouldAllow } from '@robustmq/core/internal';
 import { withBridge } from './bridge.ts';
 import { REASON } from './codec/reason-codes.ts';
-import { Connection, TAKEN_OVER } from './connection.ts';
+import { Connection, type ConnectionServices, TAKEN_OVER } from './connection.ts';
 import { targetName } from './delayed.ts';
 import { Publishing } from './publishing.ts';
 import { Retained } from './retained.ts';
-import type { MqttServices } from './services.ts';
 import { SessionHost } from './session/session-host.ts';
 import type { MqttSettings } from './settings.ts';
 import { sysTopics } from './sys-names.ts';
@@ -58,7 +57,7 @@ export class MqttBroker implements Broker {
   readonly #ctx: BrokerContext<MqttSettings>;
   readonly #feed: LiveFeed;
   readonly #sweep: DeadlineSweep;
-  readonly #services: MqttServices;
+  readonly #services: ConnectionServices;
   readonly #connections = new ConnectionSet<Connection>();
   readonly #clients = new Map<string, Connection>();
   readonly #retained: Retained;

@@ -45,9 +45,16 @@ import { Transport, type TransportOwner } from './transport.ts';
 const OWN_MESSAGES_MS = 5000;
 export const TAKEN_OVER = 'another connection uses this client id';
 
+export interface ConnectionServices extends MqttServices {
+  /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
+  attach(clientId: string, connection: Connection): void;
+  detach(clientId: string, connection: Connection): void;
+  closed(connection: Connection): void;
+}
+
 export class Connection implements SessionPort, TransportOwner {
   readonly session: Session;
-  readonly #services: MqttServices;
+  readonly #services: ConnectionServices;
   readonly #log: ClientLog;
   readonly #peer: Peer;
   /** Set once its CONNECT is authenticated. */
@@ -65,7 +72,7 @@ export class Connection implements SessionPort, TransportOwner {
   #shards: Set<Shard> | undefined;
   #ended = false;
 
-  constructor(stream: Duplex, services: MqttServices, log: ClientLog, peer: Peer) {
+  constructor(stream: Duplex, services: ConnectionServices, log: ClientLog, peer: Peer) {
     const { settings, clock } = services;
     this.#services = services;
     this.#log = log;

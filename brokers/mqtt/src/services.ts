@@ -1,7 +1,6 @@
 import type { ClusterGroups, DeadlineSweep, LiveFeed, Queues, SharedGroups } from '@robustmq/broker-common';
 import type { TickBudget } from '@robustmq/broker-common/internal';
 import type { Clock, Logger, Login, MemoryShare, Principal, QuotaMeter, StorageAdapter } from '@robustmq/core';
-import type { Connection } from './connection.ts';
 import type { PublishPath } from './publishing.ts';
 import type { Retained } from './retained.ts';
 import type { SessionHost } from './session/session-host.ts';
@@ -31,9 +30,6 @@ export interface MqttServices {
   /** Limits the received bytes processed per event loop iteration. */
   readonly reading: TickBudget;
   readonly traffic: Traffic;
-  /** Disconnects the connection that has this client id now, if there is one [MQTT-3.1.4-3]. */
-  attach(clientId: string, connection: Connection): void;
-  detach(clientId: string, connection: Connection): void;
   /** Undefined if the login is refused. Synchronous if no authenticator has to be called. */
   identify(login: Login): Principal | undefined | Promise<Principal | undefined>;
   /** Whether a connected client's login is still valid. */
@@ -45,5 +41,4 @@ export interface MqttServices {
   /** Like `authorize`, but without an audit log entry. */
   mayRead(principal: Principal, name: string): boolean;
   newClientId(): string;
-  closed(connection: Connection): void;
 }

@@ -1,21 +1,13 @@
 import {
-  type Authorizer,
-  type Clock,
   type Counter,
   type DelayedDelivery,
   type DelayedMessage,
   type HeldMessage,
   isStorageError,
-  type Logger,
-  type Metrics,
-  type Nodes,
   Pace,
-  type Random,
   type RecordToWrite,
   type ScheduledMessage,
-  type SchemaCheck,
   type Shard,
-  type StorageAdapter,
   StorageError,
   type Topic,
 } from '@robustmq/core';
@@ -26,6 +18,7 @@ import { openWhenUsed } from '../state/open-when-used.ts';
 import { retryUntil } from '../state/retry-until.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
+import type { DelayedMessagesOptions } from './delayed-options.ts';
 import { INTAKE_ANNOTATION, openIntake } from './intake-topic.ts';
 import type { LaterHost } from './later-host.ts';
 import { encodeMessage, MESSAGE } from './later-records.ts';
@@ -39,24 +32,6 @@ const WRAPPING_BYTES = 4096;
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 512 * 1024;
 const APPEND_TIMEOUT_MS = 10_000;
-
-export interface DelayedMessagesOptions {
-  readonly storage: StorageAdapter;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  /** This node's id and, in a cluster, the transport to the other nodes. */
-  readonly node: number;
-  readonly nodes?: Nodes | undefined;
-  readonly schemas?: SchemaCheck | undefined;
-  /** Checks the author of each message when it is due. */
-  readonly authorizer?: Authorizer | undefined;
-  /** The name of the intake topic. */
-  readonly topic?: string | undefined;
-  /** Maximum waiting messages in the cluster. Defaults to 10 million. */
-  readonly maxMessages?: number | undefined;
-}
 
 /** One of several messages that are scheduled together, as a record of `__later`. */
 interface Entry {

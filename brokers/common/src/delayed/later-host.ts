@@ -17,7 +17,7 @@ import { retryUntil } from '../state/retry-until.ts';
 import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
-import type { DelayedMessagesOptions } from './delayed-messages.ts';
+import type { DelayedMessagesOptions } from './delayed-options.ts';
 import { DueMessageLoader } from './due-message-loader.ts';
 import { copiedKey, copyIntake } from './intake-copy.ts';
 import { INTAKE_ANNOTATION } from './intake-topic.ts';

@@ -2,8 +2,9 @@ import { RobustError, type Shard, type Topic } from '@robustmq/core';
 import type { Publish } from '../state/machine.ts';
 import { type Ask, idOf, type Resumed } from './commands.ts';
 import { sourceOf } from './receive.ts';
-import { type DispatcherEpoch, PAGE } from './records.ts';
+import type { DispatcherEpoch } from './records.ts';
 import type { Advance } from './window.ts';
+import { PAGE } from './window.ts';
 
 /**
  * Maximum pages changed by a plain step and by a publishing step, so that they fit in its records and take only a few

@@ -13,9 +13,8 @@
 import type { StateRecord } from '../state/machine.ts';
 import { checkedCodec, keyOf, SEPARATOR, unknownRecord } from '../state/record-format.ts';
 import type { QueueSettings } from './settings.ts';
-import type { DeadReason, Entry } from './window.ts';
+import { type DeadReason, type Entry, PAGE } from './window.ts';
 
-export const PAGE = 64;
 export const HANDLED_PAGE = 1024;
 
 /** Identifies a shard that a queue reads. */

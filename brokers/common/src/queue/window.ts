@@ -8,7 +8,9 @@
  * `dying` means waiting to be dead-lettered. An offset below `next` without an entry is done, so one stuck message
  * blocks no other.
  */
-import { PAGE } from './records.ts';
+
+/** Entries are stored in pages of this many offsets. */
+export const PAGE = 64;
 
 /** Maximum entries in a window. When it is full, no new message is delivered until one is done. */
 export const WINDOW_SIZE = 2000;

@@ -1,10 +1,11 @@
 import { type Counter, deletionTime, isStorageError, Pace, type Shard, type StoredRecord } from '@robustmq/core';
+import type { Filterable } from '../../filter/record-filter.ts';
 import { RecordReader, sliceEnd } from '../../log/records-in.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { retryUntil } from '../../state/retry-until.ts';
-import { secondsLeft, withExpiry } from '../message/message.ts';
+import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { fromRecord } from '../message/record.ts';
-import type { FeedRecord, LiveFeedOptions } from './live-feed.ts';
+import type { LiveFeedOptions } from './live-feed-options.ts';
 import { RecentReads } from './recent-reads.ts';
 
 /** How long to wait for a shard that another node is taking over. */
@@ -13,6 +14,15 @@ const RECORD_TIMEOUT_MS = 15_000;
 const RECORDS_PER_CLOCK_CHECK = 64;
 /** For redelivered messages. */
 const READ_AHEAD_BYTES = 32 * 1024;
+
+/** A record converted for delivery over MQTT. */
+export interface FeedRecord {
+  readonly offset: number;
+  readonly message: Message;
+  readonly client: string | undefined;
+  /** Key and headers, for filters. */
+  readonly stored?: Filterable;
+}
 
 interface Counters {
   readonly unnamed: Counter;

@@ -1,7 +1,8 @@
 import type { Shard, StoredRecord, Topic, TopicEvent } from '@robustmq/core';
 import { TailReader, type TailStart } from '../../log/tail-reader.ts';
 import { hasWildcard } from '../mapping/names.ts';
-import type { FeedRecord, LiveFeedOptions } from './live-feed.ts';
+import type { FeedRecord } from './feed-reader.ts';
+import type { LiveFeedOptions } from './live-feed-options.ts';
 import { NameIndex, NameIndexes } from './name-index.ts';
 
 interface FilterUse {

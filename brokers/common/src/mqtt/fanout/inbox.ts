@@ -1,10 +1,10 @@
-import type { Shard } from '@robustmq/core';
+import type { Counter, Shard } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../mapping/names.ts';
 import type { Message } from '../message/message.ts';
 import { CatchUpCursor, type CatchUpStart } from './catch-up-cursor.ts';
-import type { LiveFeed } from './live-feed.ts';
+import type { FeedRecord } from './feed-reader.ts';
 import { type Delivery, Match, type Subscription, subscriptionWants } from './subscription.ts';
 
 /** The consumer of an inbox: a protocol's session with a bounded queue. */
@@ -16,6 +16,22 @@ export interface DeliverySink {
   take(delivery: Delivery): void;
 }
 
+/** The part of the live feed that an inbox uses. */
+export interface InboxFeed {
+  readonly fellBehind: Counter;
+  scan(tail: TailReader): InboxScan;
+  recordAt(shard: Shard, offset: number): Promise<FeedRecord | undefined>;
+}
+
+/** The part of a shard's shared scan that an inbox uses. */
+export interface InboxScan {
+  join(inbox: Inbox, behind: CatchUpCursor): void;
+  leave(inbox: Inbox): void;
+  subscribed(inbox: Inbox, subscription: Subscription): void;
+  unsubscribed(inbox: Inbox, filter: string): void;
+  hasRoom(inbox: Inbox): void;
+}
+
 /**
  * One subscriber's side of the live feed. While its queue has capacity it is fed from the shared tail. When the queue
  * is full it falls back to a cursor in that shard, and reads from the log as capacity returns ({@link pump}) until it
@@ -24,11 +40,11 @@ export interface DeliverySink {
 export class Inbox {
   readonly sink: DeliverySink;
   readonly subscriptions: Map<string, Subscription> = new Map();
-  readonly #feed: LiveFeed;
+  readonly #feed: InboxFeed;
   readonly #behind = new Map<TailReader, CatchUpCursor>();
   #closed = false;
 
-  constructor(sink: DeliverySink, feed: LiveFeed) {
+  constructor(sink: DeliverySink, feed: InboxFeed) {
     this.sink = sink;
     this.#feed = feed;
   }

@@ -1,53 +1,18 @@
-import {
-  type Clock,
-  type Counter,
-  type Logger,
-  type Metrics,
-  Pace,
-  type Shard,
-  type StorageAdapter,
-  type StoredRecord,
-  sleep,
-} from '@robustmq/core';
-import type { Filterable } from '../../filter/record-filter.ts';
+import { type Counter, Pace, type Shard, type StoredRecord, sleep } from '@robustmq/core';
 import { offsetAfterTrim } from '../../log/read-shard.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
-import type { TopicMapping } from '../mapping/mapping.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
-import type { Message } from '../message/message.ts';
-import { FeedReader } from './feed-reader.ts';
+import { FeedReader, type FeedRecord } from './feed-reader.ts';
 import { FeedTails } from './feed-tails.ts';
 import type { Inbox } from './inbox.ts';
+import type { LiveFeedOptions } from './live-feed-options.ts';
 import { type LastMatch, MatchCache } from './match-cache.ts';
 import { SharedScan } from './shared-scan.ts';
 import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
 
-export interface LiveFeedOptions {
-  readonly protocol: string;
-  readonly storage: StorageAdapter;
-  readonly mapping: TopicMapping;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Metrics;
-  /** Size of one read, at the tail or at a subscriber's own cursor. */
-  readonly readBytes: number;
-  readonly maxDecompressedBytes: number;
-  /** A subscriber that lags by more than this loses QoS 0 messages. Defaults to one minute. */
-  readonly maxLagMs?: number;
-}
-
 /** Where a subscription starts to read existing messages: an offset in each shard, or a wall time in ms. */
 export type HistoryStart = { readonly offset: number } | { readonly timestamp: number };
-
-/** A record converted for delivery over MQTT. */
-export interface FeedRecord {
-  readonly offset: number;
-  readonly message: Message;
-  readonly client: string | undefined;
-  /** Key and headers, for filters. */
-  readonly stored?: Filterable;
-}
 
 /**
  * Feeds this node's live subscribers. Each shard has one tail reader, which starts with the first subscription that may

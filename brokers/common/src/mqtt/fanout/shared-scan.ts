@@ -1,11 +1,12 @@
-import { type Clock, Pace, type Timer } from '@robustmq/core';
+import { type Clock, Pace } from '@robustmq/core';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { SubscriptionTrie } from '../mapping/trie.ts';
 import type { Message } from '../message/message.ts';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
+import type { FeedRecord } from './feed-reader.ts';
 import type { Inbox } from './inbox.ts';
-import type { FeedRecord } from './live-feed.ts';
 import type { NextMatch } from './name-index.ts';
+import { type ReaderKind, ScanScheduler } from './scan-scheduler.ts';
 import { Match, NO_FIELDS, type Subscription, subscriptionWants } from './subscription.ts';
 
 export interface SharedScanOptions {
@@ -36,22 +37,6 @@ interface Reader {
   readonly newFrom: number;
 }
 
-/**
- * Two readers, so that a subscriber that was just passed does not wait for a scan of the whole log. One more is allowed
- * for connected subscribers that just fell behind.
- */
-const MAX_READERS = 2;
-/**
- * Subscribers often reconnect in bursts. A second reader, or one with a long backlog, waits until none has joined for
- * this long.
- */
-const QUIET_PERIOD_MS = 1000;
-/** The longest wait for such a burst to end. */
-const MAX_GATHER_MS = 30_000;
-/** A reader that finished within this time was not worth sharing, so the waiting subscribers start early. */
-const QUICK_MS = 50;
-/** They start after this multiple of that reader's duration, which is enough to notice a burst. */
-const PAUSE_FACTOR = 5;
 /** Records delivered without yielding. */
 const RECORDS_PER_PIECE = 8;
 /**
@@ -91,20 +76,23 @@ export class SharedScan {
   readonly #matches = new Map<Inbox, Match>();
   /** Wakes the readers that are waiting for a subscriber to have capacity. */
   readonly #wake = new Set<() => void>();
-  /** When a subscriber last reconnected. */
-  #joinedAt = 0;
-  /** Since when a reconnected subscriber has been waiting for a reader. */
-  #waitingSince: number | undefined;
-  #timer: Timer | undefined;
+  readonly #scheduler: ScanScheduler;
 
   constructor(tail: TailReader, options: SharedScanOptions) {
     this.#tail = tail;
     this.#options = options;
+    this.#scheduler = new ScanScheduler({
+      clock: options.clock,
+      readers: this.#readers,
+      waiting: this.#waiting,
+      isLong: (from) => this.#isLong(from),
+      start: (from, kind) => void this.#run(from, kind),
+    });
   }
 
   join(inbox: Inbox, behind: CatchUpCursor): void {
     this.#behind.set(inbox, behind);
-    if (!behind.isLive) this.#joinedAt = this.#options.clock.monotonic();
+    this.#scheduler.subscriberJoined(behind);
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
     if (!behind.full && !behind.ahead) this.#wait(inbox, behind);
   }
@@ -142,66 +130,13 @@ export class SharedScan {
 
   /** Called when the tail stops. */
   close(): void {
-    this.#timer?.cancel();
+    this.#scheduler.close();
     for (const wake of this.#wake) wake();
   }
 
   #wait(inbox: Inbox, behind: CatchUpCursor): void {
     this.#waiting.set(inbox, behind);
-    if (behind.isLive) this.#readForLive();
-    else this.#readForReconnected();
-  }
-
-  /**
-   * Starts a reader immediately for connected subscribers that fell behind, unless an existing reader will reach them.
-   */
-  #readForLive(): void {
-    if (this.#readers.size >= MAX_READERS && this.#count(true) > 0) return;
-    const from = this.#lowestUnserved(true);
-    if (from !== undefined) void this.#run(from, 'live');
-  }
-
-  /** Starts a reader for reconnected subscribers, once a burst of reconnections has ended. */
-  #readForReconnected(): void {
-    if (this.#timer !== undefined || this.#count(false) >= MAX_READERS) return;
-    const from = this.#lowestUnserved(false);
-    if (from === undefined) return;
-    const { clock } = this.#options;
-    const now = clock.monotonic();
-    this.#waitingSince ??= now;
-    const calmAt = Math.min(this.#joinedAt + QUIET_PERIOD_MS, this.#waitingSince + MAX_GATHER_MS);
-    const isCalm = now >= calmAt;
-    if (isCalm || (this.#readers.size === 0 && !this.#isLong(from))) {
-      this.#waitingSince = undefined;
-      void this.#run(from, isCalm ? 'away' : 'few');
-    } else this.#recheckIn(calmAt - now);
-  }
-
-  #recheckIn(ms: number): void {
-    this.#timer?.cancel();
-    this.#timer = this.#options.clock.timer(ms, () => {
-      this.#timer = undefined;
-      this.#readForReconnected();
-    });
-  }
-
-  #count(isForLive: boolean): number {
-    let count = 0;
-    for (const reader of this.#readers) if (reader.isForLive === isForLive) count++;
-    return count;
-  }
-
-  /**
-   * The lowest cursor that no reader will reach, among connected subscribers that fell behind (`isLive`) or among
-   * reconnected ones.
-   */
-  #lowestUnserved(isLive: boolean): number | undefined {
-    let reached = Number.POSITIVE_INFINITY;
-    for (const { position } of this.#readers) reached = Math.min(reached, position);
-    let lowest = reached;
-    for (const behind of this.#waiting.values())
-      if (behind.cursor < lowest && behind.isLive === isLive) lowest = behind.cursor;
-    return lowest < reached ? lowest : undefined;
+    this.#scheduler.subscriberWaiting(behind);
   }
 
   /** Whether the scan would be long, and so is worth delaying for more subscribers. */
@@ -211,11 +146,9 @@ export class SharedScan {
     return !isAlone && at < this.#tail.position;
   }
 
-  /** `few`: the reconnected subscribers have little to read, and more may be about to reconnect. */
-  async #run(from: number, who: 'live' | 'away' | 'few'): Promise<void> {
-    const { clock } = this.#options;
-    const began = clock.monotonic();
-    const isForLive = who === 'live';
+  async #run(from: number, kind: ReaderKind): Promise<void> {
+    const began = this.#options.clock.monotonic();
+    const isForLive = kind === 'live';
     const newFrom = isForLive ? 0 : this.#tail.position;
     const reader: Reader = { position: from, attached: new Set(), detached: new Set(), isForLive, newFrom };
     this.#readers.add(reader);
@@ -224,7 +157,7 @@ export class SharedScan {
       if (next === undefined) break;
       // many have reconnected and would need another reader, so stop and let one reader serve them all
       if (
-        who === 'few' &&
+        kind === 'few' &&
         this.#behind.size > MANY_SUBSCRIBERS &&
         this.#tail.position - reader.position >= LONG_BACKLOG
       )
@@ -243,11 +176,7 @@ export class SharedScan {
     }
     this.#readers.delete(reader);
     for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
-    if (this.#tail.stopped) return;
-    this.#readForLive();
-    const tookMs = clock.monotonic() - began;
-    if (this.#timer !== undefined && tookMs < QUICK_MS) this.#recheckIn(PAUSE_FACTOR * tookMs);
-    else this.#readForReconnected();
+    if (!this.#tail.stopped) this.#scheduler.readerEnded(began);
   }
 
   /** Whether this reader has caught up with another one, which then takes over. */

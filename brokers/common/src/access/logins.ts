@@ -1,0 +1,171 @@
+import type { Login, Principal, ScramKeys, ScramMechanism } from '@robustmq/core';
+import { DEFAULT_TENANT } from '../topics/tenancy.ts';
+import type { AccessOptions, ExternalAuthenticator } from './access-options.ts';
+import { type AccessStore, ANONYMOUS_NAME, type KnownPrincipal } from './access-store.ts';
+import { canonicalHost } from './canonical-host.ts';
+import { FailedLogins } from './failed-logins.ts';
+import { PasswordCache } from './password-cache.ts';
+import type { UserRow } from './rows.ts';
+import { fits, keysOfNobody } from './scram.ts';
+import { secretBytes } from './secrets.ts';
+import { Semaphore } from './semaphore.ts';
+import { hasAllKeys } from './user-keys.ts';
+
+/** Maximum concurrent password checks. Each occupies a pool thread that file I/O also needs. */
+const MAX_CONCURRENT_DERIVATIONS = 2;
+
+export interface LoginsOptions {
+  readonly access: AccessOptions;
+  readonly store: AccessStore;
+  readonly externals: readonly ExternalAuthenticator[];
+  mayConnect(principal: Principal): boolean;
+}
+
+/** Authenticates clients by password, certificate, token or hook, and audits their logins. */
+export class Logins {
+  readonly #options: AccessOptions;
+  readonly #store: AccessStore;
+  readonly #isAllowedToConnect: LoginsOptions['mayConnect'];
+  readonly #failedLogins: FailedLogins;
+  readonly #passwordCache = new PasswordCache();
+  readonly #deriving = new Semaphore(MAX_CONCURRENT_DERIVATIONS);
+  /** Used to derive dummy keys for unknown users. Stable until the node restarts. */
+  readonly #secret = secretBytes(32);
+  readonly #externals: readonly ExternalAuthenticator[];
+  /** The keys that a principal's user had when it logged in with a password. */
+  readonly #loginKeys = new WeakMap<Principal, UserRow['keys']>();
+
+  constructor({ access, store, externals, mayConnect }: LoginsOptions) {
+    this.#options = access;
+    this.#store = store;
+    this.#externals = externals;
+    this.#isAllowedToConnect = mayConnect;
+    this.#failedLogins = new FailedLogins(access.clock);
+  }
+
+  unnamed(login: Login): Principal | undefined {
+    const principal = this.#unnamed(login);
+    // anonymous logins are too many and too uninformative to audit
+    if (login.certificate !== undefined) this.#auditLogin(login, principal);
+    return principal;
+  }
+
+  #unnamed(login: Login): Principal | undefined {
+    if (login.certificate !== undefined) return this.#external(login, { name: login.certificate });
+    return this.#options.settings.anonymous === 'refused' ? undefined : this.#principal(login, ANONYMOUS_NAME);
+  }
+
+  /**
+   * The principal identified by a certificate, a token or the hook. A deleted user is refused rather than given
+   * `access.external`.
+   */
+  #external(
+    login: Login,
+    { name, role, until }: Pick<Principal, 'name' | 'role' | 'until'>,
+  ): KnownPrincipal | undefined {
+    const principal = { ...this.#principal(login, name), ...(until !== undefined && { until }) };
+    // the principal gets no role of its own, so it loses all rights when the user is deleted
+    if (this.#store.hasUser(name)) return principal;
+    if (!this.#store.isDeletedPrincipal(principal))
+      return { ...principal, role: role ?? this.#options.settings.external };
+    return role === undefined ? undefined : { ...principal, role, isReadmitted: true };
+  }
+
+  async login(login: Login): Promise<Principal | undefined> {
+    const principal = await this.#login(login);
+    this.#auditLogin(login, principal);
+    return principal;
+  }
+
+  async #login(login: Login): Promise<Principal | undefined> {
+    const { user, password, host } = login;
+    for (const external of this.#externals) {
+      const found = await external.authenticate(login);
+      if (found === undefined) continue;
+      const principal = found === 'refused' ? undefined : this.#external(login, found);
+      return principal === undefined ? this.#refuse(host) : this.#mayConnect(principal);
+    }
+    if (login.token !== undefined) return this.#refuse(host);
+    // Clients send a user name out of habit, so it is ignored while the cluster has no users. It is also ignored if
+    // there is no password and the name is empty or comes with a certificate.
+    const isNameIgnored = !password?.length && (user === '' || login.certificate !== undefined);
+    if (user === undefined || isNameIgnored || this.#store.hasNoUsers) {
+      const unnamed = this.#unnamed(login);
+      return unnamed === undefined ? this.#refuse(host) : this.#mayConnect(unnamed);
+    }
+    const keys = this.#store.user(user)?.keys;
+    const isRight = await this.#isPassword(user, password ?? '');
+    // the password may have changed while it was checked
+    return this.#proved(login, isRight && hasAllKeys(this.#store.user(user)?.keys ?? {}, keys ?? {}));
+  }
+
+  async proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
+    const principal = await this.#proved(login, isRight);
+    this.#auditLogin(login, principal);
+    return principal;
+  }
+
+  #auditLogin({ protocol, host, clientId, user }: Login, principal: Principal | undefined): void {
+    // programs authenticate with every Admin API request, so only failures are audited
+    if (principal !== undefined && protocol === 'admin') return;
+    const name = principal?.name ?? user;
+    this.#options.audit?.({
+      event: 'login',
+      allowed: principal !== undefined,
+      protocol,
+      host,
+      ...(name !== undefined && { user: name }),
+      ...(clientId !== undefined && { clientId }),
+    });
+  }
+
+  async #proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
+    const { user, host } = login;
+    if (!isRight || user === undefined) return this.#refuse(host);
+    const principal = this.#principal(login, user);
+    this.#loginKeys.set(principal, this.#store.user(user)?.keys ?? {});
+    return this.#mayConnect(principal);
+  }
+
+  scramKeys(user: string, mechanism: ScramMechanism): ScramKeys {
+    return this.#store.user(user)?.keys[mechanism] ?? keysOfNobody(mechanism, user, this.#secret);
+  }
+
+  /** Whether the principal logged in with a password that has since been changed or removed. */
+  hasStalePassword(principal: Principal): boolean {
+    const keys = this.#loginKeys.get(principal);
+    return keys !== undefined && !hasAllKeys(this.#store.user(principal.name)?.keys ?? {}, keys);
+  }
+
+  async #isPassword(user: string, password: Uint8Array | string): Promise<boolean> {
+    // Kafka's tools may have set only one of the mechanisms
+    const has = this.#store.user(user)?.keys;
+    const mechanism =
+      has?.['SCRAM-SHA-256'] === undefined && has?.['SCRAM-SHA-512'] ? 'SCRAM-SHA-512' : 'SCRAM-SHA-256';
+    const keys = this.scramKeys(user, mechanism);
+    if (this.#passwordCache.has(user, password, keys.storedKey)) return true;
+    const isRight = await this.#deriving.run(() => fits(mechanism, keys, password));
+    if (isRight) this.#passwordCache.add(user, password, keys.storedKey);
+    return isRight;
+  }
+
+  /** The principal has no role: a user's role is looked up on each request. */
+  #principal({ host, clientId }: Login, name: string): Principal {
+    return {
+      name,
+      tenant: DEFAULT_TENANT,
+      host: canonicalHost(host),
+      ...(clientId !== undefined && { clientId }),
+    };
+  }
+
+  async #mayConnect(principal: Principal): Promise<Principal | undefined> {
+    if (this.#isAllowedToConnect(principal)) return principal;
+    return this.#refuse(principal.host ?? '');
+  }
+
+  async #refuse(host: string): Promise<undefined> {
+    await this.#failedLogins.pause(host);
+    return undefined;
+  }
+}

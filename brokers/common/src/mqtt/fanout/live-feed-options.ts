@@ -1,0 +1,16 @@
+import type { Clock, Logger, Metrics, StorageAdapter } from '@robustmq/core';
+import type { TopicMapping } from '../mapping/mapping.ts';
+
+export interface LiveFeedOptions {
+  readonly protocol: string;
+  readonly storage: StorageAdapter;
+  readonly mapping: TopicMapping;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  /** Size of one read, at the tail or at a subscriber's own cursor. */
+  readonly readBytes: number;
+  readonly maxDecompressedBytes: number;
+  /** A subscriber that lags by more than this loses QoS 0 messages. Defaults to one minute. */
+  readonly maxLagMs?: number;
+}

@@ -1,0 +1,88 @@
+/** The step of the session state machine that creates, resumes or takes over a session. */
+
+import { advanceDone } from './change-steps.ts';
+import type { ConnectCommand, ResumedSession } from './commands.ts';
+import { remove, WILL_GRACE_MS } from './disconnect-steps.ts';
+import { storeDueWill } from './due-wills.ts';
+import { positionsIn, type StoredSession } from './records.ts';
+
+import type { SessionCallbacks } from './session-callbacks.ts';
+import type { Sessions } from './sessions.ts';
+import type { StepContext } from './step-context.ts';
+
+export function connect(
+  sessions: Sessions,
+  command: ConnectCommand,
+  now: number,
+  context: StepContext,
+  callbacks: SessionCallbacks,
+): void {
+  const isCluster = callbacks.restored !== undefined;
+  const { client, connection, expiry, will, to, isForced = false, waitsUntil = 0 } = command;
+  const isIn = command.isIn === true && now >= waitsUntil;
+  const known = sessions.get(client);
+  const { user = known?.user } = command;
+  // a retry, because the response was lost
+  const isRepeated = known?.by === connection;
+  const isOtherUser = known?.user !== undefined && known.user !== user;
+  const cleanStart = command.cleanStart || isOtherUser || (!isRepeated && hasExpired(known, now));
+  const heldBy = isCluster && !isForced && !isRepeated ? sessions.connections.get(client) : undefined;
+  if (heldBy !== undefined) {
+    sessions.newest.set(client, connection);
+    context.answer(to, { isStored: false, found: undefined, heldBy });
+    return;
+  }
+  const newest = sessions.newest.get(client) ?? connection;
+  if (isForced && !isRepeated && newest !== connection) {
+    context.refuse(to);
+    return;
+  }
+  if (isForced) sessions.newest.delete(client);
+  else if (newest !== connection) sessions.newest.set(client, connection);
+  const isOver = cleanStart || known?.isBrief === true;
+  const left = isOver || (isRepeated && known?.isNew === true) ? undefined : known;
+  // a session that ends publishes its will at once; one that is resumed in time cancels it [MQTT-3.1.2-8, 3.1.3-9]
+  const isLeftNow = known?.due === null && !isRepeated;
+  const { will: lastWill, willAt = isLeftNow ? now + WILL_GRACE_MS : undefined } = known ?? {};
+  if (lastWill !== undefined && !isIn && willAt !== undefined && (isOver || willAt <= now))
+    storeDueWill(sessions, { client, will: lastWill }, now, context, callbacks);
+  if (known !== undefined && cleanStart) remove(sessions, client, context, callbacks);
+  const isStored = expiry > 0 || left !== undefined;
+  if (isStored || isCluster) {
+    sessions.connections.set(client, connection);
+    context.put(client, {
+      due: null,
+      ...(isCluster && {
+        by: connection,
+        ...(left === undefined && { isNew: true }),
+        ...(!isStored && { isBrief: true }),
+      }),
+      ...positionsIn(left ?? { next: [], sent: [] }),
+      expiry,
+      filters: left?.filters ?? [],
+      ...(will && { will }),
+      ...(typeof user === 'string' && { user }),
+      ...(command.isReadmitted && { isReadmitted: true }),
+    });
+    // otherwise late commands from an earlier connection would be stored without a session
+  } else sessions.connections.delete(client);
+  context.answer(to, { isStored, found: left && resumedSession(sessions, client, left) });
+}
+
+/** A tick removes an expired session, but its client may reconnect before that, or take it over [MQTT-3.1.2-23]. */
+function hasExpired(session: StoredSession | undefined, now: number): boolean {
+  return session !== undefined && (session.away ?? now) + session.expiry * 1000 <= now;
+}
+
+function resumedSession(sessions: Sessions, client: string, session: StoredSession): ResumedSession {
+  const extras = sessions.extras(client);
+  const done = new Map(extras?.done);
+  for (const { place } of extras?.flights.values() ?? []) if (place !== undefined) advanceDone(done, place);
+  return {
+    ...positionsIn(session),
+    filters: [...session.filters, ...(extras?.filters.values() ?? [])],
+    received: [...(extras?.received ?? [])],
+    flights: [...(extras?.flights ?? [])].map(([packetId, flight]) => ({ packetId, flight })),
+    done: [...done.values()],
+  };
+}

@@ -1,0 +1,16 @@
+import type { Reply } from '@robustmq/broker-common';
+import type { ConnectAnswer, EndedSession } from './commands.ts';
+import type { WillCallbacks } from './due-wills.ts';
+
+export interface SessionCallbacks extends WillCallbacks {
+  /** Notified only of sessions with shared subscriptions. */
+  readonly ended: Reply<EndedSession>;
+  /**
+   * Set in a cluster. Called after loading sessions whose clients may be connected elsewhere; the host responds with
+   * the `living` command.
+   */
+  readonly restored?: (() => void) | undefined;
+  /** Delays the response to a CONNECT until the client's will is published and its old session has left its groups. */
+  afterCleanup(client: string, to: Reply<ConnectAnswer>): Reply<ConnectAnswer>;
+  isDeleted(user: string): boolean;
+}
