@@ -1,5 +1,6 @@
 import {
   isStorageError,
+  packError,
   STORAGE_CODES,
   type StorageCode,
   StorageError,
@@ -12,10 +13,10 @@ import { errorMessage } from '@robustmq/core/internal';
  */
 export function encodeError(error: unknown): Uint8Array {
   const known = isStorageError(error) ? error : new StorageError('IO_ERROR', errorMessage(error));
-  const { code, message, hint, retryable, outcome, where, offsets, owner } = known;
+  const { message, where, offsets, owner } = known;
   const suffix = where === undefined ? '' : ` (${where})`;
   const text = message.endsWith(suffix) ? message.slice(0, message.length - suffix.length) : message;
-  return Buffer.from(JSON.stringify({ code, message: text, hint, retryable, outcome, where, offsets, owner }));
+  return Buffer.from(JSON.stringify({ ...packError(known), message: text, where, offsets, owner }));
 }
 
 /** Decodes the output of {@link encodeError} from any version. */

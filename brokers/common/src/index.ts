@@ -259,6 +259,7 @@ export {
   type OwnerQuestion,
 } from './state/ask-owner.ts';
 export { Coordinator, type CoordinatorOptions } from './state/coordinator.ts';
+export type { Where } from './state/coordinator-host.ts';
 export { DueTimes } from './state/due-times.ts';
 export {
   /** @deprecated */
@@ -278,7 +279,7 @@ export {
   /** @deprecated */
   retryUntil as retried,
 } from './state/retry-until.ts';
-export { type HostOptions, StateHost, type Where } from './state/state-host.ts';
+export { type HostOptions, StateHost } from './state/state-host.ts';
 export {
   sizeOf,
   /** @deprecated */

@@ -1,5 +1,5 @@
 import type { ClientLog } from '@robustmq/broker-common';
-import { TurnBudget } from '@robustmq/broker-common/internal';
+import { TimeBudget } from '@robustmq/broker-common/internal';
 import { describeError, type Timer } from '@robustmq/core';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
@@ -69,7 +69,7 @@ export class Connection implements Receiver {
   readonly #host: RequestHost;
   readonly #dispatcher: RequestDispatcher;
   readonly #frames: Frames;
-  readonly #budget: TurnBudget;
+  readonly #budget: TimeBudget;
   #slots: Slot[] = [];
   #holds = 0;
   #cheapRequests = 0;
@@ -125,7 +125,7 @@ export class Connection implements Receiver {
       fail: (error) => this.#fail(error),
     });
     this.#frames = new Frames(services.settings.maxRequestBytes, services.frames);
-    this.#budget = new TurnBudget(services.clock);
+    this.#budget = new TimeBudget(services.clock);
     this.#lastActive = services.clock.monotonic();
   }
 

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
 import type { Deadline, Peer } from '@robustmq/broker-common';
-import { ClientSocket, PacketReservation, TurnBudget } from '@robustmq/broker-common/internal';
+import { ClientSocket, PacketReservation, TimeBudget } from '@robustmq/broker-common/internal';
 import { type Principal, type QuotaMeter, sleep } from '@robustmq/core';
 import { Framer } from './codec/framer.ts';
 import type { Version } from './codec/packet/connect.ts';
@@ -38,7 +38,7 @@ export class Transport implements Deadline {
   readonly #socket: ClientSocket;
   readonly #framer: Framer;
   readonly #reservation: PacketReservation;
-  #budget: TurnBudget | undefined;
+  #budget: TimeBudget | undefined;
   #meter: QuotaMeter | undefined;
   #idleDeadline: number;
   /** When its token expires. */
@@ -229,7 +229,7 @@ export class Transport implements Deadline {
     this.#blocked = false;
     if (this.#owner.hasEnded) return;
     // the wait may have ended within the same event loop iteration
-    this.#budget ??= new TurnBudget(this.#services.clock);
+    this.#budget ??= new TimeBudget(this.#services.clock);
     const turn = this.#framer.hasUnread ? this.#budget.betweenRequests() : undefined;
     if (turn === undefined) this.#read();
     else this.block(turn);

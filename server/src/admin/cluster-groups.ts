@@ -6,9 +6,11 @@ import {
   type ErrorJson,
   type GroupPosition,
   type Nodes,
+  packError,
   RobustError,
+  unpackError,
 } from '@robustmq/core';
-import { errorToJson, JSON_CODEC, Service } from '@robustmq/core/internal';
+import { JSON_CODEC, Service } from '@robustmq/core/internal';
 
 const SERVICE = 'admin.groups';
 /** Timeout for a call to another node. */
@@ -33,6 +35,7 @@ type GroupRequest =
   | { readonly what: 'delete'; readonly group: string }
   | { readonly what: 'reset'; readonly group: string; readonly positions: readonly GroupPosition[] };
 
+/** `refused` is a `SerializedError`. Release 015ad3f6 sends only its code, message and hint. */
 type GroupResponse = { readonly value: unknown } | { readonly refused: ErrorJson };
 
 /** The consumer groups of a cluster. Each node coordinates some of them. */
@@ -47,7 +50,7 @@ export class ClusterGroups implements ConsumerGroups {
       this.#handleLocally(question).then(
         (value) => ({ value }),
         (error: unknown) => {
-          if (error instanceof RobustError) return { refused: errorToJson(error as RobustError) };
+          if (error instanceof RobustError) return { refused: packError(error as RobustError) };
           throw error;
         },
       ),
@@ -123,7 +126,7 @@ export class ClusterGroups implements ConsumerGroups {
     // the request determines the type
     if (node === this.#options.node) return (await this.#handleLocally(question)) as Answer;
     const answer = await this.#service.call(node, question, { timeoutMs: TIMEOUT_MS });
-    if ('refused' in answer) throw new RobustError(answer.refused.code, answer.refused.message, answer.refused);
+    if ('refused' in answer) throw unpackError({ retryable: false, ...answer.refused });
     return answer.value as Answer;
   }
 }

@@ -4,7 +4,7 @@ import {
   type Bridge,
   type BridgeCopy,
   type OnSkipped,
-  TurnBudget,
+  TimeBudget,
 } from '@robustmq/broker-common/internal';
 import { type BrokerContext, isStorageError, type Principal, RobustError, StorageError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
@@ -32,7 +32,7 @@ export class FromMqtt implements AmqpSender {
   readonly #settings: AmqpSettings;
   readonly #bridge: Bridge;
   readonly #client: ClientContext;
-  readonly #budget: TurnBudget;
+  readonly #budget: TimeBudget;
   readonly #onSkipped: OnSkipped;
   #publishing: Publishing | undefined;
 
@@ -47,7 +47,7 @@ export class FromMqtt implements AmqpSender {
     this.#settings = ctx.config;
     this.#bridge = bridge;
     this.#client = new ClientContext(ctx, topology, bridge.virtualHost, principal, principal.name);
-    this.#budget = new TurnBudget(ctx.clock);
+    this.#budget = new TimeBudget(ctx.clock);
   }
 
   prepare(given: MqttMessage): Promise<BridgeCopy | undefined> | undefined {

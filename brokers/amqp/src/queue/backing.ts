@@ -1,6 +1,6 @@
 /** The two dependencies of a queue's dispatcher: its message storage, and the node's shared services. */
 import type { Publisher, Queues } from '@robustmq/broker-common';
-import type { TurnBudget } from '@robustmq/broker-common/internal';
+import type { TimeBudget } from '@robustmq/broker-common/internal';
 import type { BrokerContext, MemoryShare } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
@@ -22,7 +22,7 @@ export interface QueueServices
   /** Memory used by the unfinished messages of all topic-backed queues. */
   readonly unfinished: { weight: number };
   /** Time budget for deliveries, expiry and dead-lettering. */
-  readonly budget: TurnBudget;
+  readonly budget: TimeBudget;
   readonly losses: LostMessageCounters;
   readonly claims: LateClaims;
   readonly keepAcknowledgedMs: number;

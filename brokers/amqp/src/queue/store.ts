@@ -1,5 +1,5 @@
 import { Publisher, Queues } from '@robustmq/broker-common';
-import { retryUntil, TurnBudget } from '@robustmq/broker-common/internal';
+import { retryUntil, TimeBudget } from '@robustmq/broker-common/internal';
 import { type BrokerContext, MemoryShare } from '@robustmq/core';
 import type { QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore, StoredQueue, TopologyCallbacks } from '../model/stored-queue.ts';
@@ -53,7 +53,7 @@ class Store implements QueueStore {
       }),
       queueMemory,
       unfinished: { weight: 0 },
-      budget: new TurnBudget(ctx.clock),
+      budget: new TimeBudget(ctx.clock),
       losses: new LostMessageCounters(ctx),
       claims: new LateClaims(ctx),
       keepAcknowledgedMs: config.keepAcknowledgedMs,

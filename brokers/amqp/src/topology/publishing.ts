@@ -1,5 +1,5 @@
 import { hasSchema } from '@robustmq/broker-common';
-import { type Steps, TurnBudget } from '@robustmq/broker-common/internal';
+import { type Steps, TimeBudget } from '@robustmq/broker-common/internal';
 import { isStorageError, SchemaMismatch } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
@@ -42,7 +42,7 @@ export class Publishing {
   settled: Promise<void> | undefined;
   readonly #client: ClientContext;
   readonly #replies: DirectReplies | undefined;
-  readonly #budget: TurnBudget;
+  readonly #budget: TimeBudget;
   /** True while routing the last message spans more than one event loop iteration. */
   #isRouting = false;
   #copyBytes = 0;
@@ -55,7 +55,7 @@ export class Publishing {
   constructor(client: ClientContext, replies?: DirectReplies) {
     this.#client = client;
     this.#replies = replies;
-    this.#budget = new TurnBudget(client.ctx.clock);
+    this.#budget = new TimeBudget(client.ctx.clock);
   }
 
   publish(given: Message, sink: PublishSink, token: number): Promise<void> | undefined {

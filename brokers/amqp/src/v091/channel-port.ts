@@ -1,4 +1,4 @@
-import type { TurnBudget } from '@robustmq/broker-common/internal';
+import type { TimeBudget } from '@robustmq/broker-common/internal';
 import type { MemoryShare } from '@robustmq/core';
 import type { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -13,7 +13,7 @@ export interface ChannelPort {
   readonly host: HostSession;
   readonly client: Client;
   readonly uncommitted: MemoryShare;
-  readonly budget: TurnBudget;
+  readonly budget: TimeBudget;
   readonly isWritable: boolean;
   /** While this is set, no channel publishes. It never rejects. */
   readonly backpressure: Promise<void> | undefined;

@@ -1,4 +1,4 @@
-import type { TurnBudget } from '@robustmq/broker-common/internal';
+import type { TimeBudget } from '@robustmq/broker-common/internal';
 import type { MemoryShare, Random } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
@@ -23,7 +23,7 @@ export class Channels implements ChannelPort {
   readonly host: HostSession;
   readonly client: Client;
   readonly uncommitted: MemoryShare;
-  readonly budget: TurnBudget;
+  readonly budget: TimeBudget;
   readonly limits: ChannelsOptions['limits'];
   readonly used: ChannelPort['used'] = { consumers: 0, transactionBytes: 0, waitingBytes: 0 };
   backpressure: Promise<void> | undefined;

@@ -1,5 +1,5 @@
 /** The protocol state of one connection: frames in, methods out. It has no direct access to the socket or timers. */
-import { TurnBudget } from '@robustmq/broker-common/internal';
+import { TimeBudget } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
@@ -36,7 +36,7 @@ export class Session {
   channels: Channels | undefined;
   readonly assembler: CommandAssembler;
   /** Time budget for all work that the connection causes. */
-  readonly budget: TurnBudget;
+  readonly budget: TimeBudget;
   readonly #services: SessionServices;
   readonly #transport: Transport;
   #host: HostSession | undefined;
@@ -48,7 +48,7 @@ export class Session {
   constructor(services: SessionServices, transport: Transport) {
     this.#services = services;
     this.#transport = transport;
-    this.budget = new TurnBudget(services.clock);
+    this.budget = new TimeBudget(services.clock);
     this.tuning = { ...offer(services.settings), heartbeat: 0 };
     this.assembler = new CommandAssembler(services.settings.maxMessageBytes);
   }

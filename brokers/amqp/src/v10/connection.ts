@@ -4,7 +4,7 @@
  */
 import type { Duplex } from 'node:stream';
 import type { ClientLog, Deadline, Peer } from '@robustmq/broker-common';
-import { ChunkBuffer, ClientSocket, TurnBudget } from '@robustmq/broker-common/internal';
+import { ChunkBuffer, ClientSocket, TimeBudget } from '@robustmq/broker-common/internal';
 import type { ConnectedClient, Login, Principal, QuotaMeter, Timer } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
@@ -38,7 +38,7 @@ export class Connection implements ClientConnection, Deadline {
   readonly #peer: Peer;
   readonly #received = new ChunkBuffer();
   readonly #sessions: Sessions;
-  readonly #budget: TurnBudget;
+  readonly #budget: TimeBudget;
   readonly #since: number;
   #dueAt: number;
   /** When its token expires, in monotonic ms. */
@@ -67,7 +67,7 @@ export class Connection implements ClientConnection, Deadline {
     this.#log = log;
     this.#peer = peer;
     this.#sessions = new Sessions(services.settings.maxChannels);
-    this.#budget = new TurnBudget(services.clock);
+    this.#budget = new TimeBudget(services.clock);
     this.#since = services.clock.monotonic();
     this.#dueAt = this.#since + services.settings.connectTimeoutMs;
     services.sweep.add(this);

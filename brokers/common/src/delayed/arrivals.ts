@@ -1,8 +1,8 @@
 import { Pace, RecordCursor, type ShardRead, sleep } from '@robustmq/core';
 import { batchesIn } from '../log/records-in.ts';
+import type { Arrival } from './delayed-machine.ts';
+import { isMessageKey, timeOf } from './delayed-records.ts';
 import { followShard } from './follow-shard.ts';
-import type { Arrival } from './later-machine.ts';
-import { isMessageKey, timeOf } from './later-records.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const POLL_INTERVAL_MS = 5;

@@ -1,5 +1,5 @@
 import { type Resource, sleep } from '@robustmq/core';
-import type { Address } from './later-records.ts';
+import type { Address } from './delayed-records.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const RECHECK_MS = 1000;

@@ -18,10 +18,10 @@ import { openWhenUsed } from '../state/open-when-used.ts';
 import { retryUntil } from '../state/retry-until.ts';
 import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
+import type { DelayedHost } from './delayed-host.ts';
 import type { DelayedMessagesOptions } from './delayed-options.ts';
+import { encodeMessage, MESSAGE } from './delayed-records.ts';
 import { INTAKE_ANNOTATION, openIntake } from './intake-topic.ts';
-import type { LaterHost } from './later-host.ts';
-import { encodeMessage, MESSAGE } from './later-records.ts';
 import { findMessage, idOf, type ListQuery, listMessages, type WaitingMessage, type WaitingPage } from './listing.ts';
 import { firstDue } from './when.ts';
 
@@ -130,14 +130,14 @@ export class DelayedMessages implements DelayedDelivery {
     return this.#options.storage.topic(TOPIC) !== undefined;
   }
 
-  async #open(): Promise<LaterHost> {
-    const { LaterHost } = await import('./later-host.ts');
+  async #open(): Promise<DelayedHost> {
+    const { DelayedHost } = await import('./delayed-host.ts');
     if (this.#stop.signal.aborted) throw new StorageError('CLOSED', 'the node is stopping');
     this.#refused ??= this.#options.metrics.counter(
       'robust_later_refused_total',
       'Delayed messages refused because too many are waiting',
     );
-    return LaterHost.open(this.#options);
+    return DelayedHost.open(this.#options);
   }
 
   #openWhenUsed(): void {
@@ -195,7 +195,7 @@ export class DelayedMessages implements DelayedDelivery {
   }
 
   /** Messages with the same key wait in the same shard, so those with the same due time stay in order. */
-  #held(host: LaterHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
+  #held(host: DelayedHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
     const { storage, clock, random } = this.#options;
     const { topic, record, when, by, author, mqttName } = message;
     const shard = message.shard ?? (record.key === null ? turn % topic.shards : undefined);

@@ -2,7 +2,7 @@
 import { codecOf, isTransactional, type Pace, type Principal, readHeader, type StoredRecord } from '@robustmq/core';
 import { encodeBatchPaced } from '@robustmq/core/internal';
 import { type StoredPrincipal, storedPrincipal } from '../access/stored-principal.ts';
-import { bufferOf } from './later-records.ts';
+import { bufferOf } from './delayed-records.ts';
 
 /** The last header of a batch's first record: the principal as JSON. */
 export const AUTHOR_HEADER = 'robust.later.author';

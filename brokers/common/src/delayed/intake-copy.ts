@@ -4,9 +4,9 @@ import { batchesIn, RecordReader } from '../log/records-in.ts';
 import { whereOf } from '../state/errors.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { bytesOf } from '../state/step-queue.ts';
+import { COPIED, encodeMessage, MESSAGE, numberRecord } from './delayed-records.ts';
 import { followShard } from './follow-shard.ts';
 import { authorOf } from './intake-author.ts';
-import { COPIED, encodeMessage, MESSAGE, numberRecord } from './later-records.ts';
 import type { ShardPort } from './shard-port.ts';
 import { firstDue, parseIntakeRequest } from './when.ts';
 

@@ -1,8 +1,8 @@
 /** Lists waiting messages for operators. The shards' owners supply the offsets, and any node reads the messages. */
 import { type Clock, isStorageError, type RecordToWrite, type StorageAdapter, StorageError } from '@robustmq/core';
-import type { LaterHost } from './later-host.ts';
-import type { Page } from './later-machine.ts';
-import type { Address } from './later-records.ts';
+import type { DelayedHost } from './delayed-host.ts';
+import type { Page } from './delayed-machine.ts';
+import type { Address } from './delayed-records.ts';
 import { messagesAt, type ReadMessage } from './read-messages.ts';
 
 /** Records larger than this are listed without their contents. */
@@ -46,7 +46,7 @@ export function idOf(shard: number, offset: number): string {
 }
 
 export async function listMessages(
-  host: LaterHost,
+  host: DelayedHost,
   query: ListQuery,
   { storage, clock }: ListingDeps,
 ): Promise<WaitingPage> {
@@ -78,7 +78,7 @@ export async function listMessages(
 
 /** The message with this id in the log, whether or not it is still waiting. */
 export async function findMessage(
-  host: LaterHost,
+  host: DelayedHost,
   id: string,
   { storage, clock }: ListingDeps,
 ): Promise<{ message: WaitingMessage; shard: number; offset: number; key: string } | undefined> {

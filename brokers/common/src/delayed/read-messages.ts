@@ -1,6 +1,6 @@
 import type { Clock, Shard } from '@robustmq/core';
 import { recordsAt } from '../log/records-at.ts';
-import { bufferOf, decodeMessage, isMessageKey, type StoredMessage } from './later-records.ts';
+import { bufferOf, decodeMessage, isMessageKey, type StoredMessage } from './delayed-records.ts';
 
 export interface ReadMessage extends StoredMessage {
   readonly offset: number;

@@ -1,5 +1,5 @@
 import type { Authorizer, Clock, Counter, Logger, Random, Shard, StorageAdapter } from '@robustmq/core';
-import type { LaterCommand } from './later-machine.ts';
+import type { DelayedCommand } from './delayed-machine.ts';
 
 /**
  * The context of the background jobs of one shard of `__later`. The jobs end with the loaded state, and never send
@@ -16,5 +16,5 @@ export interface ShardPort {
   /** Aborted when the state is discarded. */
   readonly signal: AbortSignal;
   /** Resolves when the machine has accepted the command, or never will. Never rejects. */
-  run(command: LaterCommand): Promise<void>;
+  run(command: DelayedCommand): Promise<void>;
 }

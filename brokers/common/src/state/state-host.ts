@@ -8,8 +8,8 @@ import {
   type StorageAdapter,
 } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
-import { Coordinator } from './coordinator.ts';
-import { Lazy } from './lazy.ts';
+import type { Coordinator } from './coordinator.ts';
+import { CoordinatorHost, type Where } from './coordinator-host.ts';
 import type { Machine } from './machine.ts';
 import { type Answer, deliverAnswer, type Reply } from './reply.ts';
 import { valueService } from './values.ts';
@@ -26,22 +26,26 @@ export interface HostOptions {
   readonly metrics: Metrics;
 }
 
-/** The target of a command: one id, or a whole shard. */
-export type Where = string | { readonly shard: number };
-
 interface RemoteRequest {
   readonly id: Where;
   readonly command: object;
 }
 
 /** A remote node's response: the reply, or why there is none now. */
-type RemoteResponse = { readonly answer: unknown } | { readonly refusal: string };
+type RemoteResponse = { readonly answer: unknown } | RemoteFailure;
+
+interface RemoteFailure {
+  /** Absent in the responses of release 015ad3f6. */
+  readonly error?: RobustError;
+  /** The error as a string, which is all that release 015ad3f6 reads. */
+  readonly refusal: string;
+}
 
 /** Hosts the machines of one internal topic on this node. The topic is created on first use. */
 export class StateHost<Command> {
   readonly #options: HostOptions;
   readonly #topic: InternalTopic;
-  readonly #coordinator: Lazy<Coordinator<unknown, Command, Answer>>;
+  readonly #host: CoordinatorHost<unknown, Command, Answer>;
   readonly #service: Service<RemoteRequest, RemoteResponse>;
   readonly #unregisterService: () => void;
   #isClosed = false;
@@ -49,7 +53,7 @@ export class StateHost<Command> {
   constructor(topic: InternalTopic, machine: Machine<unknown, Command, Answer>, options: HostOptions) {
     this.#options = options;
     this.#topic = topic;
-    this.#coordinator = new Lazy(() => Coordinator.open({ ...options, topic, machine, deliver: deliverAnswer }));
+    this.#host = new CoordinatorHost({ ...options, topic, machine, deliver: deliverAnswer });
     // the `kafka.` prefix must stay for all protocols, because nodes of different versions have to agree on the name
     this.#service = valueService(options.nodes, `kafka.${topic}`);
     this.#unregisterService = this.#service.serve((request) => this.#handleRequest(request));
@@ -57,7 +61,7 @@ export class StateHost<Command> {
 
   /** False until the first command on any node. Until then there is no state to query. */
   get isUsed(): boolean {
-    return this.#options.storage.topic(this.#topic) !== undefined;
+    return this.#host.isUsed;
   }
 
   /** This node is isolated, and other nodes can take over its part of the state. */
@@ -74,7 +78,7 @@ export class StateHost<Command> {
   }
 
   isLoading(shard: number): boolean {
-    return this.#coordinator.value?.loading(shard, 0) !== undefined;
+    return this.#host.coordinator?.loading(shard, 0) !== undefined;
   }
 
   /** The node that coordinates the id. @throws META_UNAVAILABLE */
@@ -84,7 +88,7 @@ export class StateHost<Command> {
 
   /** Runs a command that has no reply. @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE */
   run(id: string, command: Command): void {
-    this.#coordinator.value?.run(id, command);
+    this.#host.coordinator?.run(id, command);
   }
 
   /**
@@ -92,14 +96,13 @@ export class StateHost<Command> {
    * take effect in call order.
    * @throws as {@link run}; META_UNAVAILABLE
    */
-  async request<A>(where: Where, command: (to: Reply<A>) => Command, timeoutMs: number = LOAD_TIMEOUT_MS): Promise<A> {
+  request<A>(where: Where, command: (to: Reply<A>) => Command, timeoutMs: number = LOAD_TIMEOUT_MS): Promise<A> {
     if (this.isCutOff)
-      throw new RobustError('NOT_COORDINATOR', 'this node is isolated from its cluster', { retryable: true });
-    const coordinator = this.#coordinator.value ?? (await this.#open());
-    const shard = typeof where === 'string' ? coordinator.shardOf(where) : where.shard;
-    const loading = coordinator.loading(shard, timeoutMs);
-    if (loading !== undefined) await loading;
-    return new Promise((answered, failed) => coordinator.runOn(shard, command({ answered, failed })));
+      return Promise.reject(
+        new RobustError('NOT_COORDINATOR', 'this node is isolated from its cluster', { retryable: true }),
+      );
+    if (this.#isClosed && this.#host.coordinator === undefined) return Promise.reject(stopping());
+    return this.#host.request(where, command, timeoutMs);
   }
 
   /** Like `request`, on every shard of this node. */
@@ -121,22 +124,25 @@ export class StateHost<Command> {
     const coordinator = await this.#open();
     const owner = (): number => (typeof id === 'string' ? coordinator.owner(id) : coordinator.ownerOf(id.shard));
     if (nodes === undefined || owner() === node.id) return this.#requestPlain(id, command, timeoutMs);
-    const response = (await this.#service.callOwner(clock, owner, { id, command })) ?? { refusal: 'it has moved' };
+    const response: RemoteResponse = (await this.#service.callOwner(clock, owner, { id, command })) ?? {
+      refusal: 'it has moved',
+    };
     if ('answer' in response) return response.answer as A;
     throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${response.refusal}`, {
       retryable: true,
+      cause: response.error,
     });
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#unregisterService();
-    await (await this.#coordinator.opened())?.close();
+    await this.#host.close();
   }
 
   async #open(): Promise<Coordinator<unknown, Command, Answer>> {
-    if (this.#isClosed) throw new RobustError('NOT_COORDINATOR', 'this node is stopping');
-    return this.#coordinator.get();
+    if (this.#isClosed) throw stopping();
+    return this.#host.open();
   }
 
   #requestPlain<A>(id: Where, command: object, timeoutMs?: number): Promise<A> {
@@ -147,7 +153,14 @@ export class StateHost<Command> {
   #handleRequest({ id, command }: RemoteRequest): Promise<RemoteResponse> {
     return this.#requestPlain(id, command).then(
       (answer) => ({ answer }),
-      (error: unknown) => ({ refusal: String(error) }),
+      (error: unknown) => ({
+        error: error instanceof RobustError ? error : new RobustError('IO_ERROR', String(error)),
+        refusal: String(error),
+      }),
     );
   }
+}
+
+function stopping(): RobustError {
+  return new RobustError('NOT_COORDINATOR', 'this node is stopping');
 }

@@ -1,9 +1,9 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
+import { delayedMachine as machine } from '../../src/delayed/delayed-machine.ts';
+import { encodeMessage, MESSAGE } from '../../src/delayed/delayed-records.ts';
 import { compareDue, DueHeap } from '../../src/delayed/due-heap.ts';
-import { laterMachine as machine } from '../../src/delayed/later-machine.ts';
-import { encodeMessage, MESSAGE } from '../../src/delayed/later-records.ts';
 
 const START = Date.parse('2031-01-01T00:00Z');
 const DAY = 86_400_000;

@@ -2,7 +2,7 @@ import { isStorageError } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
-import { decodeMessage, encodeMessage } from '../../src/delayed/later-records.ts';
+import { decodeMessage, encodeMessage } from '../../src/delayed/delayed-records.ts';
 import { firstDue, parseWhen } from '../../src/delayed/when.ts';
 
 const NOW = Date.parse('2031-03-29T10:00Z');

@@ -1,4 +1,4 @@
-/** The steps of the session state machine after a client disconnects: its will, and the session's expiry and removal. */
+/** The steps of the session state machine after a client disconnects: its will, then expiry and removal. */
 import type { LeaveCommand, LiveGatewaysCommand } from './commands.ts';
 import { gatewayOf, nodeOf } from './connection-id.ts';
 import { storeDueWill } from './due-wills.ts';

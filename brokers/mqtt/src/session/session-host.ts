@@ -1,13 +1,12 @@
 import {
   type Answer,
-  Coordinator,
+  type Coordinator,
   deliverAnswer,
-  Lazy,
   type Message,
   type Publish,
   type Reply,
 } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { CoordinatorHost, retryUntil } from '@robustmq/broker-common/internal';
 import {
   type Clock,
   isStorageError,
@@ -80,7 +79,7 @@ export class SessionHost {
   readonly #dirty = new Set<ConnectedSession>();
   /** In a cluster. */
   readonly #connected = new Set<ConnectedSession>();
-  readonly #coordinator = new Lazy(() => this.#open());
+  readonly #host: CoordinatorHost<Sessions, SessionCommand, Answer>;
   #gateway: Gateway | undefined;
   #connections = 0;
   #timer: Timer | undefined;
@@ -89,12 +88,12 @@ export class SessionHost {
   constructor(options: SessionHostOptions) {
     this.#options = options;
     this.cleanups = new Cleanups(options.clock);
-    if (this.isUsed)
-      this.#coordinator.get().catch((err) => options.logger.warn({ err }, 'sessions cannot be read yet'));
+    this.#host = this.#createHost();
+    if (this.isUsed) this.#host.open().catch((err) => options.logger.warn({ err }, 'sessions cannot be read yet'));
   }
 
   get isUsed(): boolean {
-    return this.isCluster || this.#options.storage.topic(TOPIC) !== undefined;
+    return this.isCluster || this.#host.isUsed;
   }
 
   get isCluster(): boolean {
@@ -107,14 +106,15 @@ export class SessionHost {
    * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, META_UNAVAILABLE, TIMEOUT
    */
   async connect(request: ConnectRequest, takenOver: TakenOver): Promise<OpenedSession> {
-    const coordinator = await this.#coordinator.get();
+    const coordinator = await this.#host.open();
     if (this.#gateway !== undefined) return this.#gateway.connect(request, takenOver);
     const { client } = request;
-    await coordinator.loading(coordinator.shardOf(client), LOAD_TIMEOUT_MS);
     const connection = `${++this.#connections}`;
     const way: SessionChannel = { connection, run: (command) => coordinator.run(client, command) };
-    const answer = await new Promise<ConnectAnswer>((answered, failed) =>
-      way.run({ ...request, type: 'connect', connection, to: { answered, failed } }),
+    const answer = await this.#host.request<ConnectAnswer>(
+      client,
+      (to) => ({ ...request, type: 'connect', connection, to }),
+      LOAD_TIMEOUT_MS,
     );
     return { ...answer, way };
   }
@@ -122,13 +122,14 @@ export class SessionHost {
   /** Lists the sessions in the shards that this node owns. @throws as {@link connect} */
   async list({ most, search }: SessionQuery): Promise<readonly SessionInfo[]> {
     if (!this.isUsed) return [];
-    const coordinator = await this.#coordinator.get();
+    const coordinator = await this.#host.open();
     const pace = new Pace(this.#options.clock, TIME_SLICE_MS);
     let found: readonly SessionInfo[] = [];
     for (const shard of coordinator.shards()) {
-      await coordinator.loading(shard, LOAD_TIMEOUT_MS);
-      const some = await new Promise<readonly SessionInfo[]>((answered, failed) =>
-        coordinator.runOn(shard, { type: 'list', most: most - found.length, search, to: { answered, failed } }),
+      const some = await this.#host.request<readonly SessionInfo[]>(
+        { shard },
+        (to) => ({ type: 'list', most: most - found.length, search, to }),
+        LOAD_TIMEOUT_MS,
       );
       found = found.concat(some);
       await pace.turn();
@@ -139,7 +140,7 @@ export class SessionHost {
   /** Ends the sessions of deleted users. Never rejects. */
   async usersChanged(): Promise<void> {
     const { clock, logger } = this.#options;
-    const coordinator = this.#coordinator.value;
+    const coordinator = this.#host.coordinator;
     const pace = new Pace(clock, TIME_SLICE_MS);
     for (const shard of coordinator?.shards() ?? []) {
       const run = async (): Promise<void> => coordinator?.runOn(shard, { type: 'users' });
@@ -170,9 +171,7 @@ export class SessionHost {
     this.#isClosed = true;
     this.#timer?.cancel();
     await this.cleanups.waitForAll();
-    const coordinator = await this.#coordinator.opened();
-    await this.#gateway?.close();
-    await coordinator?.close();
+    await this.#host.close(async () => this.#gateway?.close());
   }
 
   #scheduleCheckpoints(): Timer {
@@ -189,8 +188,9 @@ export class SessionHost {
     this.#timer = this.#dirty.size === 0 || this.#isClosed ? undefined : this.#scheduleCheckpoints();
   }
 
-  async #open(): Promise<SessionCoordinator> {
+  #createHost(): CoordinatorHost<Sessions, SessionCommand, Answer> {
     const { wills: _, cluster, isDeleted, ...rest } = this.#options;
+    let coordinator: SessionCoordinator; // set before the machine's first step
     const machine = sessionMachine({
       willIsDue: { answered: (due) => this.cleanups.add(due.client, this.#publishWill(due)), failed: () => {} },
       shardOf: (key) => coordinator.shardOf(key),
@@ -199,23 +199,20 @@ export class SessionHost {
       afterCleanup: (client, to) => this.#afterCleanup(client, to),
       isDeleted,
     });
-    const coordinator: SessionCoordinator = await Coordinator.open<Sessions, SessionCommand, Answer>({
-      ...rest,
-      topic: TOPIC,
-      machine,
-      deliver: deliverAnswer,
-    });
-    if (cluster !== undefined)
-      this.#gateway = new Gateway({
-        ...rest,
-        ...cluster,
-        coordinator,
-        notifySessions: (living) => this.#notifyShards(coordinator, living),
-        noteAll: () => {
-          for (const connected of this.#connected) this.markDirty(connected);
-        },
-      });
-    return coordinator;
+    const onOpen = (opened: SessionCoordinator): void => {
+      coordinator = opened;
+      if (cluster !== undefined)
+        this.#gateway = new Gateway({
+          ...rest,
+          ...cluster,
+          coordinator,
+          notifySessions: (living) => this.#notifyShards(coordinator, living),
+          noteAll: () => {
+            for (const connected of this.#connected) this.markDirty(connected);
+          },
+        });
+    };
+    return new CoordinatorHost({ ...rest, topic: TOPIC, machine, deliver: deliverAnswer, onOpen });
   }
 
   /** @returns false if a shard could not be notified now */
@@ -259,7 +256,7 @@ export class SessionHost {
     const { id, client } = due;
     try {
       const message = await this.#prepareWill(due);
-      const coordinator = await this.#coordinator.get();
+      const coordinator = await this.#host.open();
       const refusal = await new Promise<RobustError | undefined>((answered, failed) => {
         const run = async (): Promise<void> => {
           try {

@@ -3,7 +3,7 @@ import { isIPv4, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { ClientLog, Deadline, DeadlineSweep, Peer } from '@robustmq/broker-common';
 import type { TickBudget } from '@robustmq/broker-common/internal';
-import { ClientSocket, PacketReservation, TurnBudget } from '@robustmq/broker-common/internal';
+import { ClientSocket, PacketReservation, TimeBudget } from '@robustmq/broker-common/internal';
 import type { ConnectedClient } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Services } from '../frontend.ts';
@@ -58,7 +58,7 @@ export class Connection implements Client, Deadline {
   readonly #log: ClientLog;
   readonly #reader = new FrameReader();
   readonly #reservation: PacketReservation;
-  readonly #budget: TurnBudget;
+  readonly #budget: TimeBudget;
   readonly #polls = new AbortController();
   readonly #maxFrameBytes: number;
   readonly #openedAt: number;
@@ -97,7 +97,7 @@ export class Connection implements Client, Deadline {
     this.#shared = shared;
     this.#log = log;
     this.#reservation = new PacketReservation(ctx.memory, ctx.clock);
-    this.#budget = new TurnBudget(ctx.clock);
+    this.#budget = new TimeBudget(ctx.clock);
     this.#maxFrameBytes = Math.max(FRAME_BYTES, ctx.config.maxMessageBytes + 1_048_576);
     this.#openedAt = this.#activeAt = ctx.clock.monotonic();
     this.#gone = new Promise((resolve) => {

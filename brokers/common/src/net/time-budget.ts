@@ -7,13 +7,13 @@ export type Steps<Result = void> = Generator<Promise<unknown> | undefined, Resul
 const BUDGET_MS = 3;
 
 /** Budgets that were used in this tick of the event loop. */
-const started = new Map<TurnBudget, number>();
+const started = new Map<TimeBudget, number>();
 
 /**
  * Limits how long its owner works in one tick of the event loop, across callbacks and microtasks. Unlike a `Pace` it
  * resets on each tick, so an owner with little work never waits.
  */
-export class TurnBudget {
+export class TimeBudget {
   readonly #clock: Pick<Clock, 'monotonic'>;
   #steps = 0;
 

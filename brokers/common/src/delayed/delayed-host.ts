@@ -10,26 +10,26 @@ import {
 } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
 import { reachableNodes } from '../net/reachable-nodes.ts';
-import { Coordinator } from '../state/coordinator.ts';
+import { CoordinatorHost } from '../state/coordinator-host.ts';
 import { notCoordinator } from '../state/errors.ts';
-import { deliverAnswer, type Reply } from '../state/reply.ts';
+import { deliverAnswer } from '../state/reply.ts';
 import { retryUntil } from '../state/retry-until.ts';
 import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
+import {
+  type Cancelled,
+  type DelayedCommand,
+  type DelayedOut,
+  type DelayedState,
+  delayedMachine,
+  type Listed,
+  type Page,
+} from './delayed-machine.ts';
 import type { DelayedMessagesOptions } from './delayed-options.ts';
 import { DueMessageLoader } from './due-message-loader.ts';
 import { copiedKey, copyIntake } from './intake-copy.ts';
 import { INTAKE_ANNOTATION } from './intake-topic.ts';
-import {
-  type Cancelled,
-  type LaterCommand,
-  type LaterOut,
-  type LaterState,
-  type Listed,
-  laterMachine,
-  type Page,
-} from './later-machine.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const SERVICE = 'later';
@@ -49,17 +49,17 @@ type HostRequest =
 
 /** A shard whose state is loaded on this node. */
 interface ServedShard {
-  readonly state: LaterState;
+  readonly state: DelayedState;
   readonly port: ShardPort;
   readonly arrivals: Arrivals;
-  readonly courier: DueMessageLoader;
+  readonly loader: DueMessageLoader;
   /** The running copies from the intake topic, by the key of their position record. */
   readonly copies: Map<string, { readonly topicId: string; readonly stop: AbortController }>;
   readonly stop: AbortController;
 }
 
 /** Runs the machines of `__later` and their background jobs on this node, and calls those of other nodes. */
-export class LaterHost {
+export class DelayedHost {
   readonly topic: Topic;
   readonly #options: DelayedMessagesOptions;
   readonly #service: Service<HostRequest, { readonly answer: unknown }>;
@@ -67,22 +67,32 @@ export class LaterHost {
   readonly #stop = new AbortController();
   readonly #counters: Readonly<Record<'delivered' | 'postponed' | 'dropped', Counter>>;
   readonly #lateness: Histogram;
-  #coordinator: Coordinator<LaterState, LaterCommand, LaterOut> | undefined;
+  readonly #host: CoordinatorHost<DelayedState, DelayedCommand, DelayedOut>;
   #unregisterService: (() => void) | undefined;
   #remote = { count: 0, askAt: Number.NEGATIVE_INFINITY };
   #warnAt = Number.NEGATIVE_INFINITY;
 
   /** Stored messages are loaded in the background. @throws META_UNAVAILABLE */
-  static async open(options: DelayedMessagesOptions): Promise<LaterHost> {
-    const host = new LaterHost(options, await options.storage.internalTopic('__later'));
+  static async open(options: DelayedMessagesOptions): Promise<DelayedHost> {
+    const host = new DelayedHost(options, await options.storage.internalTopic('__later'));
     await host.#start();
     return host;
   }
 
   private constructor(options: DelayedMessagesOptions, topic: Topic) {
-    const { metrics } = options;
+    const { storage, clock, logger, metrics } = options;
     this.topic = topic;
     this.#options = options;
+    this.#host = new CoordinatorHost({
+      storage,
+      clock,
+      logger,
+      metrics,
+      topic: '__later',
+      machine: delayedMachine,
+      followsWallClock: true,
+      deliver: (out, failure) => this.#onOutput(out, failure),
+    });
     this.#service = valueService(options.nodes, SERVICE);
     this.#counters = {
       delivered: metrics.counter('robust_later_delivered_total', 'Delayed messages delivered'),
@@ -122,21 +132,12 @@ export class LaterHost {
     this.#stop.abort();
     this.#unregisterService?.();
     for (const { stop } of this.#served.values()) stop.abort();
-    await this.#coordinator?.close();
+    await this.#host.close();
   }
 
   async #start(): Promise<void> {
-    const { storage, clock, logger, metrics } = this.#options;
-    this.#coordinator = await Coordinator.open<LaterState, LaterCommand, LaterOut>({
-      storage,
-      clock,
-      logger,
-      metrics,
-      topic: '__later',
-      machine: laterMachine,
-      followsWallClock: true,
-      deliver: (out, failure) => this.#onOutput(out, failure),
-    });
+    const { metrics } = this.#options;
+    await this.#host.open();
     metrics.gauge(
       'robust_later_waiting',
       'Delayed messages waiting in the shards of this node',
@@ -157,14 +158,14 @@ export class LaterHost {
     return count;
   }
 
-  #onOutput(out: LaterOut, failure: RobustError | undefined): void {
+  #onOutput(out: DelayedOut, failure: RobustError | undefined): void {
     if (out.type === 'answer') deliverAnswer(out, failure);
     else if (out.type === 'serving') {
       this.#served.get(out.shard)?.stop.abort();
       this.#served.delete(out.shard);
       if (failure === undefined && !this.#stop.signal.aborted) this.#serve(out.shard, out.state, out.end);
     } else if (failure !== undefined) return;
-    else if (out.type === 'due') this.#served.get(out.shard)?.courier.enqueue(out.due);
+    else if (out.type === 'due') this.#served.get(out.shard)?.loader.enqueue(out.due);
     else if (out.type === 'dropped') this.#counters.dropped.value++;
     else if (out.type === 'postponed') this.#postponed(out.count, out.error);
     else if (out.type === 'held')
@@ -190,7 +191,7 @@ export class LaterHost {
     logger.warn(fields, message);
   }
 
-  #serve(index: number, state: LaterState, from: number): void {
+  #serve(index: number, state: DelayedState, from: number): void {
     const { storage, clock, random, logger, authorizer } = this.#options;
     const stop = new AbortController();
     const port: ShardPort = {
@@ -204,16 +205,16 @@ export class LaterHost {
       signal: stop.signal,
       run: (command) => this.#run(index, command, stop.signal),
     };
-    const jobs = { arrivals: new Arrivals(port, from), courier: new DueMessageLoader(port), copies: new Map() };
+    const jobs = { arrivals: new Arrivals(port, from), loader: new DueMessageLoader(port), copies: new Map() };
     const served: ServedShard = { state, port, stop, ...jobs };
     this.#served.set(index, served);
     for (const topic of storage.topics()) this.#copy(topic, served);
   }
 
-  async #run(shard: number, command: LaterCommand, signal: AbortSignal): Promise<void> {
+  async #run(shard: number, command: DelayedCommand, signal: AbortSignal): Promise<void> {
     while (!signal.aborted)
       try {
-        return this.#coordinator?.runOn(shard, command);
+        return this.#host.coordinator?.runOn(shard, command);
       } catch (err) {
         // any other error discards the state, which aborts this loop
         if (!isStorageError(err, 'BACKPRESSURE')) this.#options.logger.debug({ err }, 'a command was rejected');
@@ -225,7 +226,7 @@ export class LaterHost {
   #copy(topic: Topic, { port, state, copies }: ServedShard): void {
     if (topic.annotations?.[INTAKE_ANNOTATION] === undefined) return;
     for (let index = 0; index < topic.shards; index++) {
-      if (this.#coordinator?.shardOf(`${topic.id}/${index}`) !== port.shard.index) continue;
+      if (this.#host.coordinator?.shardOf(`${topic.id}/${index}`) !== port.shard.index) continue;
       const source: Shard = port.storage.shard(topic, index);
       const key = copiedKey(source);
       if (copies.has(key)) continue;
@@ -253,13 +254,13 @@ export class LaterHost {
     });
   }
 
-  #call(question: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {
+  #call(request: Exclude<HostRequest, { type: 'count' }>): Promise<unknown> {
     const { storage, nodes, node, clock } = this.#options;
-    const shard = storage.shard(this.topic, question.shard);
+    const shard = storage.shard(this.topic, request.shard);
     const owner = (): number => shard.owner;
     return retryUntil(clock, clock.monotonic() + REQUEST_TIMEOUT_MS, async () => {
-      if (nodes === undefined || owner() === node) return this.#handleRequest(question);
-      const response = await this.#service.callOwner(clock, owner, question).catch((error: unknown) => {
+      if (nodes === undefined || owner() === node) return this.#handleRequest(request);
+      const response = await this.#service.callOwner(clock, owner, request).catch((error: unknown) => {
         // that node does not know of `__later` yet
         throw isStorageError(error, 'NOT_SUPPORTED') ? notCoordinator(shard, error) : error;
       });
@@ -269,21 +270,20 @@ export class LaterHost {
   }
 
   /** Throws storage errors, because only those keep their meaning when sent to another node. */
-  async #handleRequest(question: HostRequest): Promise<unknown> {
-    if (question.type === 'count') return this.#waitingHere;
-    const where = `__later/${question.shard}`;
+  async #handleRequest(request: HostRequest): Promise<unknown> {
+    if (request.type === 'count') return this.#waitingHere;
+    const where = `__later/${request.shard}`;
     const notNow = (cause?: unknown): StorageError =>
       new StorageError('NOT_OWNER', 'the delayed messages of the shard are not loaded here yet', { where, cause });
-    const served = this.#served.get(question.shard);
+    const served = this.#served.get(request.shard);
     if (served === undefined) throw notNow();
     await served.arrivals.caughtUp();
     if (served.stop.signal.aborted) throw notNow();
-    const answer = await new Promise<Cancelled | readonly Listed[]>((answered, failed) => {
-      const to: Reply<Cancelled | readonly Listed[]> = { answered, failed };
-      this.#coordinator?.runOn(question.shard, { ...question, to });
-    }).catch((error: unknown) => {
-      throw error instanceof RobustError && !isStorageError(error) ? notNow(error) : error;
-    });
+    const answer = await this.#host
+      .request<Cancelled | readonly Listed[]>({ shard: request.shard }, (to) => ({ ...request, to }))
+      .catch((error: unknown) => {
+        throw error instanceof RobustError && !isStorageError(error) ? notNow(error) : error;
+      });
     if (answer === 'busy') throw new StorageError('TIMEOUT', 'the message is being delivered', { where });
     return answer;
   }

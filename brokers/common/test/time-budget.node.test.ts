@@ -1,10 +1,10 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { TurnBudget } from '../src/net/turn-budget.ts';
+import { TimeBudget } from '../src/net/time-budget.ts';
 
 test('a long job yields to others, and a short one in a later tick does not wait', async () => {
   let now = 0;
-  const budget = new TurnBudget({ monotonic: () => now });
+  const budget = new TimeBudget({ monotonic: () => now });
   function* job(ms: number) {
     for (let step = 0; step < ms; step++) {
       now++;
@@ -24,7 +24,7 @@ test('a long job yields to others, and a short one in a later tick does not wait
 
 test('connections that have spent their budget all continue in the next turn', async () => {
   let now = 0;
-  const budgets = Array.from({ length: 1000 }, () => new TurnBudget({ monotonic: () => now }));
+  const budgets = Array.from({ length: 1000 }, () => new TimeBudget({ monotonic: () => now }));
   for (const budget of budgets) expect(budget.betweenRequests()).toBeUndefined();
   now += 10;
   let continued = 0;
@@ -36,7 +36,7 @@ test('connections that have spent their budget all continue in the next turn', a
 
 test('the free steps of a turn never wait, although other work has spent the budget', async () => {
   let now = 0;
-  const budget = new TurnBudget({ monotonic: () => now });
+  const budget = new TimeBudget({ monotonic: () => now });
   for (let turn = 0; turn < 2; turn++) {
     expect(budget.step(3)).toBeUndefined();
     now += 10;

@@ -13,8 +13,8 @@
 import type { RecordToWrite, RobustError, Shard } from '@robustmq/core';
 import type { Machine, StateRecord, Step } from '../state/machine.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
+import { COPIED, deletedOffset, deletion, MESSAGE, NEXT, numberIn, numberRecord, timeOf } from './delayed-records.ts';
 import { compareDue, type Due, DueHeap } from './due-heap.ts';
-import { COPIED, deletedOffset, deletion, MESSAGE, NEXT, numberIn, numberRecord, timeOf } from './later-records.ts';
 
 /** Limits on the messages taken in one tick, and on all messages being read or published. */
 const MAX_TAKEN_PER_TICK = 512;
@@ -26,7 +26,7 @@ export const MAX_MESSAGES_PER_DELIVERY = 128;
 const MIN_RETRY_MS = 250;
 const MAX_RETRY_MS = 60_000;
 
-export class LaterState {
+export class DelayedState {
   readonly once: DueHeap = new DueHeap();
   readonly repeating: DueHeap = new DueHeap();
   readonly heldOnce: DueHeap = new DueHeap();
@@ -83,7 +83,7 @@ export interface Listed extends Due {
 /** `busy`: the message is being delivered; retry shortly. */
 export type Cancelled = 'cancelled' | 'unknown' | 'busy';
 
-export type LaterCommand =
+export type DelayedCommand =
   | { readonly type: 'arrived'; readonly arrivals: readonly Arrival[] }
   | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly DueMessage[] }
   | { readonly type: 'postpone'; readonly message: Due; readonly error: unknown }
@@ -97,9 +97,9 @@ export type LaterCommand =
   | { readonly type: 'cancel'; readonly offset: number; readonly key: string; readonly to: Reply<Cancelled> }
   | ({ readonly type: 'list'; readonly to: Reply<readonly Listed[]> } & Page);
 
-export type LaterOut =
+export type DelayedOut =
   /** Delivered with a failure when the state is discarded. */
-  | { readonly type: 'serving'; readonly shard: number; readonly end: number; readonly state: LaterState }
+  | { readonly type: 'serving'; readonly shard: number; readonly end: number; readonly state: DelayedState }
   | { readonly type: 'due'; readonly shard: number; readonly due: readonly Due[] }
   | { readonly type: 'delivered'; readonly lateMs: readonly number[] }
   | { readonly type: 'postponed'; readonly count: number; readonly error: unknown }
@@ -107,11 +107,11 @@ export type LaterOut =
   | { readonly type: 'held'; readonly user: string | undefined; readonly topic: string }
   | ({ readonly type: 'answer' } & Answer);
 
-const NOTHING: Step<LaterOut> = { records: [], out: [] };
+const NOTHING: Step<DelayedOut> = { records: [], out: [] };
 
-export const laterMachine: Machine<LaterState, LaterCommand, LaterOut> = {
+export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> = {
   isShared: true,
-  create: () => new LaterState(),
+  create: () => new DelayedState(),
   apply(state, record) {
     const { key, value } = record;
     if (key.startsWith(MESSAGE)) applyMessage(state, record);
@@ -170,20 +170,20 @@ export const laterMachine: Machine<LaterState, LaterCommand, LaterOut> = {
   owed: serving,
 };
 
-function serving(state: LaterState): LaterOut[] {
+function serving(state: DelayedState): DelayedOut[] {
   return state.log === undefined ? [] : [{ type: 'serving', ...state.log, state }];
 }
 
-function heapOf(state: LaterState, repeats: boolean): DueHeap {
+function heapOf(state: DelayedState, repeats: boolean): DueHeap {
   return repeats ? state.repeating : state.once;
 }
 
-function heldHeapOf(state: LaterState, repeats: boolean): DueHeap {
+function heldHeapOf(state: DelayedState, repeats: boolean): DueHeap {
   return repeats ? state.heldRepeating : state.heldOnce;
 }
 
 /** A message written by a step has no offset yet. It is added later by `arrived`, like any other. */
-function applyMessage(state: LaterState, record: StateRecord): void {
+function applyMessage(state: DelayedState, record: StateRecord): void {
   const { value, offset } = record;
   if (value !== null) {
     if (offset === undefined) return;
@@ -196,12 +196,12 @@ function applyMessage(state: LaterState, record: StateRecord): void {
   else for (const heap of [state.once, state.repeating]) heap.correct(deleted, Number.POSITIVE_INFINITY);
 }
 
-function applyNext(state: LaterState, offset: number, dueAt: number): void {
+function applyNext(state: DelayedState, offset: number, dueAt: number): void {
   if (state.log === undefined) state.repeating.correct(offset, dueAt);
   else if (state.taken.delete(offset)) state.repeating.push(dueAt, offset);
 }
 
-function deliver(state: LaterState, shard: Shard, read: readonly DueMessage[], nowMs: number): Step<LaterOut> {
+function deliver(state: DelayedState, shard: Shard, read: readonly DueMessage[], nowMs: number): Step<DelayedOut> {
   // some may have been cancelled while they were read
   const parcels = read.filter(({ offset }) => {
     const taken = state.taken.get(offset);
@@ -229,7 +229,7 @@ function deliver(state: LaterState, shard: Shard, read: readonly DueMessage[], n
   };
 }
 
-function postpone(state: LaterState, messages: readonly Due[], error: unknown, nowMs: number): Step<LaterOut> {
+function postpone(state: DelayedState, messages: readonly Due[], error: unknown, nowMs: number): Step<DelayedOut> {
   // the same retry time for all keeps them in order
   const lateMs = nowMs - (messages[0]?.dueAt ?? nowMs);
   const retryAt = nowMs + Math.ceil(Math.min(Math.max(lateMs / 4, MIN_RETRY_MS), MAX_RETRY_MS));
@@ -241,7 +241,10 @@ function postpone(state: LaterState, messages: readonly Due[], error: unknown, n
   return { records: [], out: [{ type: 'postponed', count: messages.length, error }] };
 }
 
-function hold(state: LaterState, { offset, user, topic }: Extract<LaterCommand, { type: 'hold' }>): Step<LaterOut> {
+function hold(
+  state: DelayedState,
+  { offset, user, topic }: Extract<DelayedCommand, { type: 'hold' }>,
+): Step<DelayedOut> {
   const taken = state.taken.get(offset);
   if (taken === undefined) return NOTHING;
   state.taken.delete(offset);
@@ -249,7 +252,7 @@ function hold(state: LaterState, { offset, user, topic }: Extract<LaterCommand, 
   return { records: [], out: [{ type: 'held', user, topic }] };
 }
 
-function releaseSome(state: LaterState): void {
+function releaseSome(state: DelayedState): void {
   for (let count = 0; count < MAX_RELEASED_PER_TICK && state.toRelease > 0; count++, state.toRelease--) {
     const repeats = state.heldRepeating.size > 0;
     const one = heldHeapOf(state, repeats).take(Number.MAX_SAFE_INTEGER);
@@ -257,14 +260,14 @@ function releaseSome(state: LaterState): void {
   }
 }
 
-function drop(state: LaterState, offset: number, key: string | undefined): Step<LaterOut> {
+function drop(state: DelayedState, offset: number, key: string | undefined): Step<DelayedOut> {
   if (!state.taken.has(offset)) return NOTHING;
   if (key !== undefined) return { records: deletions(state, offset, key), out: [{ type: 'dropped' }] };
   state.taken.delete(offset);
   return NOTHING;
 }
 
-function cancel(state: LaterState, offset: number, key: string, to: Reply<Cancelled>): Step<LaterOut> {
+function cancel(state: DelayedState, offset: number, key: string, to: Reply<Cancelled>): Step<DelayedOut> {
   for (const repeats of [true, false]) {
     if (state.taken.has(offset)) break;
     const found = heapOf(state, repeats).remove(offset) ?? heldHeapOf(state, repeats).remove(offset);
@@ -275,12 +278,12 @@ function cancel(state: LaterState, offset: number, key: string, to: Reply<Cancel
   return { records: [], out: [answer(to, taken === undefined ? 'unknown' : 'busy')] };
 }
 
-function deletions(state: LaterState, offset: number, key: string): StateRecord[] {
+function deletions(state: DelayedState, offset: number, key: string): StateRecord[] {
   const own = deletion(key, offset);
   return state.taken.get(offset)?.repeats === true ? [own, numberRecord(NEXT + offset, undefined)] : [own];
 }
 
-function list(state: LaterState, { limit, after, onlyRepeating }: Page): Listed[] {
+function list(state: DelayedState, { limit, after, onlyRepeating }: Page): Listed[] {
   const shard = state.log?.shard ?? 0;
   const isBehind = ({ dueAt, offset }: Due): boolean =>
     after === undefined || (dueAt - after.dueAt || shard - after.shard || offset - after.offset) > 0;
@@ -299,6 +302,6 @@ function list(state: LaterState, { limit, after, onlyRepeating }: Page): Listed[
     .slice(0, limit);
 }
 
-function answer<A>(to: Reply<A>, value: A): LaterOut {
+function answer<A>(to: Reply<A>, value: A): DelayedOut {
   return { type: 'answer', ...answerTo(to, value) };
 }

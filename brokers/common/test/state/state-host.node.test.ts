@@ -1,0 +1,57 @@
+import { silentLogger, systemClock, unreadMetrics } from '@robustmq/core';
+import { LocalNodes } from '@robustmq/core/testing';
+import { afterEach, expect, test } from 'vitest';
+import { StateHost } from '../../src/state/state-host.ts';
+import { valueService } from '../../src/state/values.ts';
+import { counters } from './counters.ts';
+import { closeWorlds, World } from './world.ts';
+
+const SERVICE = 'kafka.__transactions';
+const hosts = [];
+
+afterEach(async () => {
+  for (const host of hosts.splice(0)) await host.close();
+  await closeWorlds();
+});
+
+/** Node 1 owns every shard. A host with another id forwards its requests there. */
+async function cluster() {
+  const { storage } = (await new World().host()).node;
+  const links = new LocalNodes(systemClock);
+  const start = (id, overrides = {}) => {
+    const options = { storage, clock: systemClock, logger: silentLogger, metrics: unreadMetrics, ...overrides };
+    const host = new StateHost('__transactions', counters, { ...options, node: { id }, nodes: links.of(id) });
+    hosts.push(host);
+    return host;
+  };
+  return { links, start };
+}
+
+const ISOLATED = { storage: { isIsolated: () => true, topic: () => undefined } };
+
+test("The owner's error becomes the cause of a retryable NOT_COORDINATOR", async () => {
+  const { start } = await cluster();
+  start(1, ISOLATED);
+  await expect(start(2).requestOwner('id', {})).rejects.toMatchObject({
+    code: 'NOT_COORDINATOR',
+    retryable: true,
+    cause: { code: 'NOT_COORDINATOR', message: 'this node is isolated from its cluster', retryable: true },
+  });
+});
+
+test('A failure still carries the string that release 015ad3f6 reads', async () => {
+  const { links, start } = await cluster();
+  start(1, ISOLATED);
+  const response = await valueService(links.of(2), SERVICE).call(1, { id: 'id', command: {} });
+  expect(response.refusal).toBe('RobustError: this node is isolated from its cluster');
+});
+
+test('A failure from release 015ad3f6, which has only the string, is retryable', async () => {
+  const { links, start } = await cluster();
+  valueService(links.of(1), SERVICE).serve(() => ({ refusal: 'still loading' }));
+  await expect(start(2).requestOwner('id', {})).rejects.toMatchObject({
+    code: 'NOT_COORDINATOR',
+    retryable: true,
+    message: expect.stringContaining('still loading'),
+  });
+});
