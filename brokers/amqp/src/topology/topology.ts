@@ -1,7 +1,6 @@
 import type { StoredPrincipal } from '@robustmq/broker-common/internal';
-import { type BrokerContext, type Meta, Pace, RobustError } from '@robustmq/core';
+import { type BrokerContext, type Meta, Pace } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
-import { AmqpError } from '../errors.ts';
 import type { FieldTable } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import type { QueueIdentity, QueueStore } from '../model/stored-queue.ts';
@@ -25,7 +24,8 @@ import {
   type Routing,
   type WithPolicy,
 } from './entries.ts';
-import { type SavedTable, saveTable } from './fields.ts';
+import { checkLimits } from './entry-limits.ts';
+import { saveTable } from './fields.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
@@ -33,10 +33,8 @@ import { hostGone, inUse } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
 import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
+import { UnfinishedQueues } from './unfinished-queues.ts';
 
-/** Limit on virtual hosts, exchanges, queues and bindings together. Each node keeps all of them in memory. */
-const MAX_ENTRIES = 1_000_000;
-const MAX_ARGUMENT_BYTES = 16_384;
 const COMMIT_CONCURRENCY = 10;
 const CHECK_PEERS_MS = 1000;
 const REPAIR_MS = 60_000;
@@ -68,6 +66,7 @@ export class Topology {
   readonly #peers: Peers | undefined;
   readonly #memory: MemoryEntries;
   readonly #locks: NameLocks;
+  readonly #unfinished: UnfinishedQueues;
   readonly #binds = new SharedCommits((change) => this.#commit(change));
   readonly #peerCheck: Loop;
   readonly #repairs: Loop;
@@ -84,6 +83,11 @@ export class Topology {
     this.#peers = ctx.nodes && new Peers(ctx, ctx.nodes);
     this.#memory = new MemoryEntries(this.catalog, this.#peers, ctx.random);
     this.#locks = new NameLocks(ctx, this.#peers);
+    this.#unfinished = new UnfinishedQueues(this.#rows, store, {
+      commit: (change) => this.#commit(change),
+      dropBindingsOf: (id) => this.#dropBindingsOf(id),
+      isClosed: () => this.#isClosed,
+    });
     this.#peerCheck = this.#maintenance('amqp-peer-check', CHECK_PEERS_MS, () => this.#memory.check());
     this.#repairs = this.#maintenance('amqp-repair', REPAIR_MS, () => this.repair());
   }
@@ -127,7 +131,7 @@ export class Topology {
   async addHost(vhost: string): Promise<boolean> {
     const key = keyOf('vhost', vhost);
     while (this.catalog.host(vhost) === undefined) {
-      this.#checkLimits([]);
+      checkLimits(this.catalog, []);
       if (await this.#commit({ unchanged: [key], puts: [[key, { kind: 'vhost', vhost }]] })) return true;
     }
     return false;
@@ -162,7 +166,7 @@ export class Topology {
       if (host === undefined) throw hostGone(vhost);
       const known = host.exchanges.get(name);
       if (known !== undefined) return known;
-      this.#checkLimits(tables.arguments);
+      checkLimits(this.catalog, tables.arguments);
       const id = this.#ctx.random.uuid();
       await this.#commit({
         unchanged: [key, ...hostKeys(vhost)],
@@ -201,8 +205,8 @@ export class Topology {
         if (host === undefined) throw hostGone(vhost);
         const known = host.queues.get(name);
         if (known !== undefined) return known;
-        this.#checkLimits(tables.arguments);
-        if (this.#rows.get(key) !== undefined) await this.#finish(key);
+        checkLimits(this.catalog, tables.arguments);
+        if (this.#rows.get(key) !== undefined) await this.#unfinished.finish(key);
         else if (isInMemory(declared)) await this.#addLocal({ ...entry, node: this.#ctx.node.id });
         else await this.#rows.commit({ unchanged: [key, ...hostKeys(vhost)], puts: [[key, creating(entry)]] });
       }
@@ -223,7 +227,7 @@ export class Topology {
     const key = keyOf('queue', vhost, name);
     await this.#locks.hold(key, async () => {
       for (let row = this.#rows.get(key); row?.kind === 'queue' && row.id === id; row = this.#rows.get(key))
-        if (row.unfinished === 'deleting') await this.#finish(key);
+        if (row.unfinished === 'deleting') await this.#unfinished.finish(key);
         else await this.#commit({ unchanged: [key], puts: [[key, { ...row, unfinished: 'deleting' }]] });
     });
   }
@@ -245,7 +249,7 @@ export class Topology {
     const node = nodeOf(destination);
     while (this.#hasBothEnds(entry)) {
       if (this.catalog.binding(key) !== undefined) return true;
-      this.#checkLimits(entry.arguments);
+      checkLimits(this.catalog, entry.arguments);
       if (node !== undefined) {
         await this.#changeAt(node, key, entry);
         return this.#hasBothEnds(entry);
@@ -279,32 +283,8 @@ export class Topology {
       this.#rows.entries(),
       ([key, row]) => row.kind === 'queue' && row.unfinished && unfinished.push(key),
     );
-    await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#finish(key))));
+    await Promise.all(unfinished.map((key) => this.#locks.hold(key, () => this.#unfinished.finish(key))));
     await this.store.releaseAbandoned(() => this.#rows.readQueueIds());
-  }
-
-  /** Creates or deletes the topic of a queue whose row is marked unfinished, then records the completion in Meta. */
-  async #finish(key: string): Promise<void> {
-    const row = this.#rows.get(key);
-    if (row?.kind !== 'queue' || row.unfinished === undefined) return;
-    const { unfinished, ...finished } = row;
-    const commit = async (change: Change): Promise<boolean> =>
-      this.#rows.get(key) === row && (await this.#commit({ ...change, unchanged: [key] }));
-    if (unfinished === 'deleting') {
-      await this.store.destroy(identityOf(row));
-      await this.#dropBindingsOf(row.id);
-      await commit({ deletes: [key] });
-      return;
-    }
-    try {
-      await this.store.create(identityOf(row));
-    } catch (error) {
-      // a queue that can never be created must release its name
-      const isFinal = error instanceof RobustError && !error.retryable && !this.#isClosed;
-      if (isFinal && (await commit({ puts: [[key, { ...row, unfinished: 'deleting' }]] }))) await this.#finish(key);
-      throw error;
-    }
-    await commit({ puts: [[key, finished]] });
   }
 
   /** @returns false when it is in use */
@@ -376,14 +356,6 @@ export class Topology {
 
   #hasBothEnds({ source, destination }: Pick<BindingEntry, 'source' | 'destination'>): boolean {
     return this.catalog.byId(source) !== undefined && this.catalog.byId(destination) !== undefined;
-  }
-
-  #checkLimits(table: SavedTable): void {
-    const refuse = (why: string): AmqpError => new AmqpError('PRECONDITION_FAILED', why);
-    if (this.catalog.size >= MAX_ENTRIES)
-      throw refuse(`the limit of ${MAX_ENTRIES} exchanges, queues and bindings is reached; delete some`);
-    if (Buffer.byteLength(JSON.stringify(table)) > MAX_ARGUMENT_BYTES)
-      throw refuse(`the arguments are larger than ${MAX_ARGUMENT_BYTES} bytes`);
   }
 
   #maintenance(name: string, intervalMs: number, work: () => Promise<void>): Loop {
