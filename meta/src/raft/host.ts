@@ -2,20 +2,17 @@
  * Runs a member and its connections in a dedicated thread. After a disk failure the member is closed, and reopening is
  * retried until it succeeds.
  */
+
 import type { SecureContextOptions } from 'node:tls';
 import { isDeepStrictEqual } from 'node:util';
 import type { MessagePort } from 'node:worker_threads';
 import {
   type Clock,
   type DirectoryMarker,
-  describeError,
-  isDiskFull,
   isStorageError,
   type Logger,
-  messageWithHint,
   type Random,
   type RestoreCheck,
-  RobustError,
   StorageError,
   type Timer,
 } from '@robustmq/core';
@@ -26,7 +23,9 @@ import { metaHandlers } from '../grpc/handlers.ts';
 import { GrpcServer } from '../grpc/server.ts';
 import { AddressBook } from './address-book.ts';
 import { checkRows, isDamageOf, replaceRows } from './damaged-rows.ts';
+import { refuseDuplicate } from './duplicate-member.ts';
 import { forkedLog, isForkedLog } from './forked-log.ts';
+import { healthDetail } from './health-detail.ts';
 import { JOIN, type JoinAnswer, type JoinRequest, removed } from './join.ts';
 import { Member } from './member.ts';
 import { type Identity, type MemberDirectory, nameOfCluster } from './member-directory.ts';
@@ -38,8 +37,6 @@ import { fromJson, GREET, greet, REPORT, requestReport, toJson, WHO } from './pe
 import { MemberService } from './service.ts';
 
 const POLL_INTERVAL_MS = 500;
-/** An election takes two seconds at most, unless something is wrong. */
-const NO_LEADER_MS = 4000;
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
 /** Timeout for one part of a copy. */
@@ -47,13 +44,8 @@ const COPY_PART_TIMEOUT_MS = 30_000;
 /** Timeout for a whole copy. */
 const COPY_TIMEOUT_MS = 600_000;
 const ANNOUNCE_MS = 2000;
-/** How long to wait for a node at the previous address to respond. */
-const DUPLICATE_CHECK_MS = 5000;
 /** A node with an empty disk listens only briefly for its former cluster before it founds a new one. */
 const REDIAL_MS = 250;
-
-const DISK_FULL =
-  'DISK_FULL: the disk of the data directory is full, so this node neither stores metadata nor votes. Free space on it, but delete nothing under raft/. The node then continues without a restart';
 
 const RAFT = 'meta.raft';
 const PROPOSE = 'meta.propose';
@@ -144,36 +136,7 @@ export class MemberHost {
       logger,
       ...(tls && { tls }),
     });
-    this.#links.receive(RAFT, (bytes, from) => this.#receive(from, 'raft', bytes));
-    this.#links.receive(PROPOSE, (bytes, from) => this.#receive(from, 'propose', bytes));
-    this.#links.receive(REMOVED, () => {
-      this.#isRemoved = true;
-      this.#reportHealth();
-    });
-    this.#links.serve(COPY, async (part, from) => {
-      if (from === this.#source) await options.directory.rows.take(from, part);
-      else await this.#requireMember().receiveCopy(from, part);
-      return [];
-    });
-    this.#links.serve(ROWS, async (_, from) => {
-      await this.#requireMember().sendRows(from);
-      return [];
-    });
-    this.#links.serve(WHO, async () => Buffer.from(`${identity.id}`));
-    this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
-    this.#links.serve(REPORT, async (_, from) => {
-      // a restored member sends no Raft messages, so it would not otherwise learn of its removal
-      if (this.#requireMember().isRemoved(from)) this.#links.send(from, REMOVED, []);
-      return toJson(this.#requireMember().report());
-    });
-    this.#links.serve(TRANSFER, async (to) => {
-      await this.#requireMember().resign(JSON.parse(Buffer.from(to).toString())[0]);
-      return [];
-    });
-    this.#links.serve(JOIN, async (request) => {
-      const answer = await this.#service.requestAdmission(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
-      return Buffer.from(JSON.stringify(answer));
-    });
+    this.#serveCalls();
     this.#pollTimer = clock.timer(POLL_INTERVAL_MS, () => this.#poll());
   }
 
@@ -186,7 +149,7 @@ export class MemberHost {
     const host = new MemberHost(options, identity, await directory.token());
     try {
       await host.#links.listen({ ...listen, setting: 'meta' });
-      await host.#refuseDuplicate();
+      await refuseDuplicate(host.#links, directory, identity.id, options.address);
       host.#peers = await directory.lastPeers();
       host.#marker = await directory.openMarker(restoreCheck, clock);
       await checkRows(directory.rows)
@@ -203,20 +166,37 @@ export class MemberHost {
     }
   }
 
-  /** A copy of a member's directory, started while the member runs, would vote twice. @throws NODE_TWICE */
-  async #refuseDuplicate(): Promise<void> {
-    const { directory, address } = this.#options;
-    const before = await directory.lastAddress();
-    const at = addressOf(before);
-    if (before === address) return;
-    if (at !== undefined) {
-      const answer = await this.#links.callAt(at, WHO, [], { timeoutMs: DUPLICATE_CHECK_MS }).catch(() => undefined);
-      if (answer !== undefined && Buffer.from(answer).toString() === `${this.#identity.id}`)
-        throw new RobustError('NODE_TWICE', `node ${this.#identity.id} runs already, at ${before}`, {
-          hint: 'This is a copy of its data directory. Stop one of the two, or let this one join with an empty directory',
-        });
-    }
-    await directory.saveAddress(address);
+  #serveCalls(): void {
+    this.#links.receive(RAFT, (bytes, from) => this.#receive(from, 'raft', bytes));
+    this.#links.receive(PROPOSE, (bytes, from) => this.#receive(from, 'propose', bytes));
+    this.#links.receive(REMOVED, () => {
+      this.#isRemoved = true;
+      this.#reportHealth();
+    });
+    this.#links.serve(COPY, async (part, from) => {
+      if (from === this.#source) await this.#options.directory.rows.take(from, part);
+      else await this.#requireMember().receiveCopy(from, part);
+      return [];
+    });
+    this.#links.serve(ROWS, async (_, from) => {
+      await this.#requireMember().sendRows(from);
+      return [];
+    });
+    this.#links.serve(WHO, async () => Buffer.from(`${this.#identity.id}`));
+    this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
+    this.#links.serve(REPORT, async (_, from) => {
+      // a restored member sends no Raft messages, so it would not otherwise learn of its removal
+      if (this.#requireMember().isRemoved(from)) this.#links.send(from, REMOVED, []);
+      return toJson(this.#requireMember().report());
+    });
+    this.#links.serve(TRANSFER, async (to) => {
+      await this.#requireMember().resign(JSON.parse(Buffer.from(to).toString())[0]);
+      return [];
+    });
+    this.#links.serve(JOIN, async (request) => {
+      const answer = await this.#service.requestAdmission(JSON.parse(Buffer.from(request).toString()) as JoinRequest);
+      return Buffer.from(JSON.stringify(answer));
+    });
   }
 
   useTls(tls: SecureContextOptions): void {
@@ -433,36 +413,19 @@ export class MemberHost {
   #reportHealth(): void {
     // it may have applied its own removal before the others stopped sending it the log
     this.#isRemoved ||= this.#member?.isRemoved(this.#identity.id) === true;
-    const detail = this.#detail();
+    const detail = healthDetail({
+      id: this.#identity.id,
+      member: this.#member,
+      failure: this.#failure,
+      isRemoved: this.#isRemoved,
+      addresses: this.#addresses,
+      links: this.#links,
+      others: () => this.#others().map(({ id }) => id),
+    });
     if (detail === this.#health) return;
     if (this.#health === '' && this.#member !== undefined) this.#options.logger.warn({}, detail);
     this.#health = detail;
     const ended = this.#isRemoved ? removed(this.#identity.id) : permanentFailure(this.#failure);
     this.#service.tell({ kind: 'health', detail, ...(ended && { ended }) });
-  }
-
-  #describeLinkError(id: number): string {
-    const trouble = this.#links.lastError(id) ?? 'no error';
-    // /readyz is public, and the cluster name is derived from the token
-    return trouble.includes('is of cluster')
-      ? 'it has another token: if its cluster was recovered, join it with an empty data directory'
-      : trouble;
-  }
-
-  #detail(): string {
-    if (this.#isRemoved) return messageWithHint(removed(this.#identity.id));
-    if (this.#member === undefined && isDiskFull(this.#failure)) return DISK_FULL;
-    if (this.#member === undefined) return this.#failure === undefined ? 'opening' : describeError(this.#failure);
-    const { silentMs } = this.#member.status();
-    if (this.#member.isStalled)
-      return 'the disk has not completed a write of the metadata for seconds: check the disk and its mount';
-    if (silentMs < NO_LEADER_MS) return '';
-    const describe = (id: number): string =>
-      `${id} at ${this.#addresses.addressOf(id) ?? 'an unknown address'} (${this.#describeLinkError(id)})`;
-    const { waitingFor } = this.#member;
-    if (waitingFor !== undefined)
-      return `the metadata of this node may be restored from a backup, so it does not vote until it has compared logs and caught up. It is waiting for ${waitingFor.map((id) => `node ${describe(id)}`).join(', ') || 'the other members'}. Start them. If they are lost for good, start this node once with \`--set node.restoreCheck=off\`: what was acknowledged after the backup may then be lost`;
-    const others = this.#others().map(({ id }) => describe(id));
-    return `there is no leader among the members of the cluster: are most of them reached? The others are ${others.join(', ')}. Start more than half of them, all with one cluster.tls authority; if their addresses have changed, list the new ones in meta.seeds; if they are lost for good, see \`robust-server cluster recover --help\``;
   }
 }

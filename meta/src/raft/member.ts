@@ -3,40 +3,41 @@
  * synchronously, so votes and acknowledgements are durable before they are sent. The rows are updated asynchronously,
  * and the log retains what they do not have yet.
  */
+
 import { type Meta, type MetaEntry, StorageError, type Timer } from '@robustmq/core';
 import {
   Core,
   CoreFailed,
-  type Frame,
   type LogView,
-  type Members,
   type Message,
-  ProposalDropped,
   type Ready,
   readFrame,
   type Snapshot,
   type Status,
 } from '@robustmq/raft-core';
-import { corrupt } from '../level-errors.ts';
+import { BackupCheck } from './backup-check.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
+import { Configuration } from './configuration.ts';
 import { sendCopy } from './copy.ts';
 import { isDamageOf } from './damaged-rows.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { encodeEntry } from './entries.ts';
 import { contradicts, forkedLog } from './forked-log.ts';
+import { installCopy } from './install-copy.ts';
 import { clusterExists } from './join.ts';
+import { LeaderDuties } from './leader-duties.ts';
 import { framesOf, type MemberLog, reconcileLog } from './member-log.ts';
 import type { MemberOptions } from './member-options.ts';
-import { MemberRows, nextChange } from './member-rows.ts';
+import { MemberRows } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 import { OfferedCopies } from './offered-copies.ts';
 import { explainOlderLog } from './older-log.ts';
 import { type LogEnd, PeerReports, type Report } from './peer-reports.ts';
 import { noLeaderError, Proposals } from './proposals.ts';
-import { type Comparison, Quarantine } from './quarantine.ts';
-import { decodeMessage, enterTerm, isVoteRequest } from './raft-message.ts';
+import { decodeMessage, isVoteRequest } from './raft-message.ts';
 import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
+import { unlessDropped } from './unless-dropped.ts';
 
 const TICK_MS = 100;
 /**
@@ -46,19 +47,12 @@ const TICK_MS = 100;
 const ELECTION_TICKS = 10;
 /** Maximum bytes of committed entries applied in one batch. */
 const APPLY_BYTES: number = 4 * 1024 * 1024;
-/** A new member counts as caught up when it lags by at most this many entries. */
-const MAX_CAUGHT_UP_LAG = 1000;
-const RESEND_MS = 2000;
 /**
  * Ticks before a failed candidate retries, plus random jitter of up to as many, so that split votes do not repeat
  * forever.
  */
 const RETRY_TICKS = 3;
 const REPORT_MS = 1000;
-/** Minimum interval between leadership transfers caused by a slow disk. */
-const HANDOVER_MS = 5000;
-/** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
-const DEMOTE_MS = 3000;
 
 export class Member {
   readonly #options: MemberOptions;
@@ -67,11 +61,10 @@ export class Member {
   #replica: Replica;
   readonly #proposals: Proposals;
   readonly #reads: Reads;
-  /** Membership changes in the log, by index. The value is the resulting members once the entry is committed. */
-  readonly #changes = new Map<number, Members | undefined>();
-  #members: Members;
-  #lastChange: number;
   readonly #rows = new MemberRows();
+  readonly #config: Configuration;
+  readonly #duties: LeaderDuties;
+  readonly #backup: BackupCheck;
   #status: Status;
   #leaderSeenAt: number;
   #committed: number;
@@ -80,13 +73,8 @@ export class Member {
   readonly #copies: OfferedCopies;
   /** Members to which a message could not be sent. */
   readonly #unreachable = new Set<number>();
-  #proposedChange = { members: undefined as Members | undefined, at: 0 };
-  #changedAt: number;
   readonly #reports: PeerReports;
   readonly #disk: DiskWatch;
-  #handoverAt = Number.NEGATIVE_INFINITY;
-  #quarantine: Quarantine | undefined;
-  #isChangingTerm = false;
   #resigned: (() => void) | undefined;
   /** Ticks until this candidate tries again. */
   #retryIn = 0;
@@ -109,18 +97,23 @@ export class Member {
     this.#copies = new OfferedCopies(clock);
     this.#reports = new PeerReports((to) => options.peers.report(to), clock);
     this.#disk = new DiskWatch(clock);
-    if (options.marker?.isCopy === true) this.#quarantine = new Quarantine(id, this.#reports.latest);
-    this.#changedAt = clock.monotonic();
-    this.#members = members;
-    this.#lastChange = 0;
+    this.#backup = new BackupCheck(options, {
+      reports: this.#reports,
+      tickMs: this.#tickMs,
+      report: () => this.report(),
+      logEnd: () => this.#logEnd,
+      run: (action) => this.#run(action),
+      step: (message) => this.#core.step(message),
+    });
+    this.#config = new Configuration(options, members);
     this.#committed = index;
-    this.#noteChanges(framesOf(log, index + 1, log.last() + 1));
+    this.#config.noteChanges(framesOf(log, index + 1, log.last() + 1));
     const view: LogView = {
       first: () => log.first(),
       last: () => log.last(),
       term: (at) => log.term(at),
       entries: (from, to, maxBytes) => log.entries(from, to, maxBytes),
-      snapshot: () => this.#copies.offer(this.#replica, this.#lastChange),
+      snapshot: () => this.#copies.offer(this.#replica, this.#config.lastChange),
     };
     this.#core = new Core(view, {
       clock,
@@ -128,6 +121,17 @@ export class Member {
       log: (level, line) => logger[level === 'info' ? 'debug' : level]({}, `raft: ${line}`),
     });
     this.#core.start({ id, applied: index, members, hardState: log.hardState, electionTicks: ELECTION_TICKS });
+    this.#duties = new LeaderDuties(options, {
+      core: this.#core,
+      config: this.#config,
+      rows: this.#rows,
+      reports: this.#reports,
+      disk: this.#disk,
+      status: () => this.#status,
+      isUp: (other) => this.#isUp(other),
+      resign: (to) => this.resign(to),
+      endRemovedSessions: () => this.#endSessions((_, node) => this.isRemoved(node)),
+    });
     this.#status = this.#core.status();
     this.#leaderSeenAt = clock.monotonic();
     this.#tick = clock.timer(this.#tickMs, () => this.#onTick());
@@ -150,9 +154,9 @@ export class Member {
       reconcileLog(log, replica.place, directory.path);
       member = new Member(options, replica);
       await member.#rows.read(replica);
-      if (member.#quarantine !== undefined) member.#announceCopy();
+      if (member.#backup.quarantine !== undefined) member.#backup.announceCopy(member.#config);
       // no other member can become leader
-      if (member.#isSoleVoter && member.#quarantine === undefined) member.#core.campaign();
+      if (member.#config.isSoleVoter && member.#backup.quarantine === undefined) member.#core.campaign();
       member.#wake();
       return member;
     } catch (error) {
@@ -173,7 +177,7 @@ export class Member {
 
   /** The members that a restored copy is waiting for. `undefined`: this member is trusted. */
   get waitingFor(): readonly number[] | undefined {
-    return this.#quarantine?.waitingFor(this.report());
+    return this.#backup.quarantine?.waitingFor(this.report());
   }
 
   // ---- the client
@@ -255,10 +259,10 @@ export class Member {
     return {
       term: this.#status.term,
       commit: this.#committed,
-      members: this.#members,
+      members: this.#config.members,
       isLeader: this.#status.role === 'leader',
       logEnd: this.#logEnd,
-      isCopy: this.#quarantine !== undefined,
+      isCopy: this.#backup.quarantine !== undefined,
       syncMs: this.#disk.syncMs,
       isStalled: this.#disk.isStalled,
     };
@@ -279,13 +283,13 @@ export class Member {
    * leader.
    */
   isRemoved(id: number): boolean {
-    const { voters, learners } = this.#members;
+    const { voters, learners } = this.#config.members;
     return this.#rows.get(id)?.isRemoved === true && !voters.includes(id) && !learners.includes(id);
   }
 
   status(): MemberStatus {
     const { progress, ...status } = this.#status;
-    const { voters, learners } = this.#members;
+    const { voters, learners } = this.#config.members;
     const commit = Math.max(status.commit, ...voters.map((id) => this.#reports.fresh(id)?.commit ?? 0));
     return {
       id: this.#options.id,
@@ -317,7 +321,7 @@ export class Member {
    */
   async resign(to?: number): Promise<void> {
     const others = this.#status.progress.filter(
-      ({ id, isActive }) => id !== this.#options.id && isActive && this.#members.voters.includes(id),
+      ({ id, isActive }) => id !== this.#options.id && isActive && this.#config.members.voters.includes(id),
     );
     const [best] = others.sort((a, b) => b.match - a.match);
     const target = to ?? best?.id;
@@ -361,18 +365,20 @@ export class Member {
       const ticks = this.#disconnected.has(this.#status.leader) ? ELECTION_TICKS : 1;
       this.#disconnected.clear();
       // a sole voter would elect itself without a message that the quarantine could hold back
-      const isHeld = this.#quarantine !== undefined && (this.#quarantine.isComparing || this.#isSoleVoter);
+      const isHeld =
+        this.#backup.quarantine !== undefined && (this.#backup.quarantine.isComparing || this.#config.isSoleVoter);
       if (!isHeld) {
         for (let tick = 0; tick < ticks; tick++) this.#core.tick();
         this.#retryElection();
       }
-      if (this.#quarantine?.isComparing === true) this.#compare(this.#quarantine);
-      else this.#reports.poll(this.#others, REPORT_MS);
-      this.#watchDisk();
+      if (this.#backup.quarantine?.isComparing === true) this.#backup.compare(this.#backup.quarantine);
+      else this.#reports.poll(this.#config.others, REPORT_MS);
+      this.#disk.check(this.#replica.place.index, this.#committed);
+      this.#duties.watchDisk();
       this.#proposals.poll(this.#leader);
       this.#reads.expire();
       this.#copies.expire();
-      this.#changeMembers();
+      this.#duties.changeMembers();
     });
   }
 
@@ -383,15 +389,6 @@ export class Member {
       this.#retryIn = RETRY_TICKS + this.#options.random.next() * RETRY_TICKS;
       this.#core.campaign();
     }
-  }
-
-  get #isSoleVoter(): boolean {
-    const { voters } = this.#members;
-    return voters.length === 1 && voters[0] === this.#options.id;
-  }
-
-  get #others(): number[] {
-    return this.#members.voters.filter((id) => id !== this.#options.id);
   }
 
   #isUp(id: number): boolean {
@@ -443,7 +440,7 @@ export class Member {
   #step(from: number, message: Uint8Array): void {
     try {
       const decoded = decodeMessage(message);
-      if (this.#quarantine?.admits(from, decoded) === false || this.#rejectsUnknownSender(from)) return;
+      if (this.#backup.quarantine?.admits(from, decoded) === false || this.#rejectsUnknownSender(from)) return;
       if (contradicts(this.#log, decoded)) this.#fail(forkedLog());
       else this.#core.step(message);
     } catch (error) {
@@ -458,8 +455,8 @@ export class Member {
    */
   #rejectsUnknownSender(from: number): boolean {
     const { id } = this.#options;
-    if (!this.#isSoleVoter || this.#quarantine !== undefined) return false;
-    if (this.#members.learners.includes(from) || this.#rows.get(from) !== undefined) return false;
+    if (!this.#config.isSoleVoter || this.#backup.quarantine !== undefined) return false;
+    if (this.#config.members.learners.includes(from) || this.#rows.get(from) !== undefined) return false;
     // until the whole log is applied, the sender's row may still turn up
     if (this.#status.role === 'leader' && this.#replica.index === this.#log.last())
       this.#fail(clusterExists(`node ${from} of another cluster with the same token expects node ${id} here`, id));
@@ -503,7 +500,7 @@ export class Member {
         this.#restoring.catch((error: unknown) => this.#fail(error));
         return;
       }
-      this.#noteChanges(todo.entries);
+      this.#config.noteChanges(todo.entries);
       const startedAt = this.#options.clock.monotonic();
       this.#log.append(todo.entries, todo.hardState, todo.mustSync);
       if (todo.mustSync) this.#disk.logSynced(this.#options.clock.monotonic() - startedAt);
@@ -514,7 +511,7 @@ export class Member {
     }
     for (const id of this.#unreachable) this.#core.unreachable(id);
     this.#unreachable.clear();
-    if (this.#quarantine?.hasCaughtUp(this.#logEnd) === true) this.#endQuarantine();
+    if (this.#backup.quarantine?.hasCaughtUp(this.#logEnd) === true) this.#backup.endQuarantine();
     this.#status = this.#core.status();
     const { leader, role } = this.#status;
     if (leader !== 0) this.#leaderSeenAt = this.#options.clock.monotonic();
@@ -530,7 +527,7 @@ export class Member {
 
   #send({ to, bytes, isSnapshot }: Message): void {
     const { peers, logger } = this.#options;
-    if (this.#quarantine !== undefined && isVoteRequest(decodeMessage(bytes))) return;
+    if (this.#backup.quarantine !== undefined && isVoteRequest(decodeMessage(bytes))) return;
     if (!isSnapshot) {
       if (!peers.send(to, 'raft', bytes)) this.#unreachable.add(to);
       return;
@@ -547,30 +544,12 @@ export class Member {
     );
   }
 
-  #noteChanges(entries: readonly Frame[]): void {
-    const [first] = entries;
-    if (first === undefined) return;
-    const { index: from } = readFrame(first);
-    for (const index of this.#changes.keys()) if (index >= from) this.#changes.delete(index);
-    for (const { index, isChange } of entries.map(readFrame)) if (isChange) this.#changes.set(index, undefined);
-  }
-
   /**
    * Applies membership changes synchronously, since Raft needs them before it continues. The rows are updated
    * asynchronously.
    */
   #commit([first, last]: readonly [number, number]): void {
-    for (const [index, known] of this.#changes) {
-      if (index < first || index > last || known !== undefined) continue;
-      const [frame] = framesOf(this.#log, index, index + 1);
-      if (frame === undefined) continue;
-      const { members, kind, id } = this.#core.applyChange(readFrame(frame).data);
-      this.#options.logger.info({ kind, id, members }, 'the members of the cluster have changed');
-      this.#changes.set(index, members);
-      this.#members = members;
-      this.#lastChange = index;
-      this.#changedAt = this.#options.clock.monotonic();
-    }
+    this.#config.commit(this.#core, first, last);
     this.#committed = last;
     this.#applying ??= this.#apply().finally(() => {
       this.#applying = undefined;
@@ -582,12 +561,12 @@ export class Member {
       while (this.#replica.index < this.#committed && !this.#isInactive) {
         const frames = framesOf(this.#log, this.#replica.index + 1, this.#committed + 1, APPLY_BYTES);
         const entries = frames.map(readFrame).map(({ index, term, data, isChange }) => {
-          const members = isChange ? this.#changes.get(index) : undefined;
+          const members = isChange ? this.#config.membersAt(index) : undefined;
           return { index, term, data, members };
         });
         const applied = await this.#replica.apply(entries);
         const { index } = this.#replica;
-        for (const at of this.#changes.keys()) if (at <= index) this.#changes.delete(at);
+        this.#config.applied(index);
         const commits = applied.flatMap(({ outcome }) => outcome.commits.filter(({ events }) => events.length > 0));
         this.#rows.follow(commits);
         if (commits.length > 0) this.#options.committed(commits);
@@ -639,15 +618,7 @@ export class Member {
     const { directory, logger } = this.#options;
     await this.#applying;
     await this.#replica.close();
-    await directory.swap(async (path) => {
-      const copy = await Replica.open(path);
-      try {
-        if (copy.place.index !== index) throw corrupt(path, `a copy of entry ${copy.place.index} instead of ${index}`);
-        await copy.moveTo({ index, term, members, isCopy: true });
-      } finally {
-        await copy.close();
-      }
-    });
+    await installCopy(directory, { index, term, members });
     this.#replica = await Replica.open(directory.path, {
       written: () => this.#written(),
       failed: (error) => this.#fail(error),
@@ -655,12 +626,10 @@ export class Member {
     });
     const hardState = todo.hardState ?? this.#log.hardState ?? { term, vote: 0, commit: index };
     this.#log.restart(index, term, { ...hardState, commit: Math.max(hardState.commit, index) });
-    this.#changes.clear();
-    this.#noteChanges(todo.entries);
+    this.#config.restart(index, members);
+    this.#config.noteChanges(todo.entries);
     if (todo.entries.length > 0) this.#log.append(todo.entries, undefined, true);
     this.#committed = index;
-    this.#members = members;
-    this.#lastChange = index;
     await this.#rows.read(this.#replica);
     logger.info({ index, revision: this.#replica.revision }, 'this member continues from a copy of the rows');
     if (this.#isClosed) return;
@@ -670,105 +639,6 @@ export class Member {
     this.#reads.applied(index);
     // pending proposals may be included in the copy; resending them fetches their results
     this.#proposals.poll('');
-  }
-
-  // ---- a restored copy
-
-  #announceCopy(): void {
-    const { logger } = this.#options;
-    if (this.#isSoleVoter && this.#members.learners.length === 0) {
-      logger.warn({}, 'the metadata may be restored from a backup, and there is no other member to compare it with');
-      this.#endQuarantine();
-    } else logger.warn({}, 'the metadata may be restored from a backup: comparing it with the other members');
-  }
-
-  #compare(quarantine: Quarantine): void {
-    const own = this.report();
-    this.#reports.poll(quarantine.peers(own), 2 * this.#tickMs);
-    const comparison = this.#isChangingTerm ? undefined : quarantine.compare(own);
-    if (comparison !== undefined) void this.#changeTerm(quarantine, comparison);
-  }
-
-  /** The new term deposes the leader. A handover gets there without an election timeout, so it is tried first. */
-  async #changeTerm(quarantine: Quarantine, comparison: Comparison): Promise<void> {
-    this.#isChangingTerm = true;
-    const reports = [...this.#reports.latest];
-    const [leader, led] = reports.find(([, { isLeader, term }]) => isLeader && term + 1 === comparison.term) ?? [];
-    const successor = led?.members.voters.find(
-      (id) => id !== leader && this.#reports.fresh(id)?.isCopy !== true && this.#reports.latest.has(id),
-    );
-    if (leader !== undefined && successor !== undefined)
-      await this.#options.peers.transfer(leader, successor).catch(() => {}); // if this fails, an election follows
-    this.#run(() => {
-      this.#core.step(enterTerm(comparison.term));
-      quarantine.startCatchingUp(comparison);
-    });
-    this.#isChangingTerm = false;
-  }
-
-  #endQuarantine(): void {
-    this.#quarantine = undefined;
-    this.#options.logger.info(this.#logEnd, 'the metadata of this node is trusted again');
-    void this.#options.marker?.trust();
-  }
-
-  // ---- the leader's duties
-
-  /** Every commit waits for the leader's disk, so a leader hands over to a voter with a clearly better one. */
-  #watchDisk(): void {
-    const { clock, logger } = this.#options;
-    this.#disk.check(this.#replica.place.index, this.#committed);
-    if (this.#status.role !== 'leader' || clock.monotonic() - this.#handoverAt < HANDOVER_MS) return;
-    const to = this.#byHealth().find((id) => {
-      const report = this.#reports.fresh(id);
-      return report !== undefined && this.#disk.isWorseThan(report);
-    });
-    if (to === undefined) return;
-    this.#handoverAt = clock.monotonic();
-    const { syncMs, isStalled } = this.#disk;
-    logger.warn({ to, syncMs, isStalled }, 'the disk of this node is slow or hangs: handing over leadership of Meta');
-    void this.resign(to);
-  }
-
-  /** The other voters: those that are up first, then by the length of their logs. */
-  #byHealth(): number[] {
-    const matchOf = (id: number): number => this.#status.progress.find((one) => one.id === id)?.match ?? 0;
-    return this.#others.sort((a, b) => Number(this.#isUp(b)) - Number(this.#isUp(a)) || matchOf(b) - matchOf(a));
-  }
-
-  /** On the leader, reconciles Raft's configuration with the membership rows, one change at a time. */
-  #changeMembers(): void {
-    const { role, progress, commit } = this.#status;
-    if (role !== 'leader') return;
-    const now = this.#options.clock.monotonic();
-    const asked = this.#proposedChange;
-    if (asked.members === this.#members && now - asked.at < RESEND_MS) return;
-    const hasCaughtUp = (id: number): boolean =>
-      progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
-    const spare = now - this.#changedAt < DEMOTE_MS ? undefined : this.#byHealth().at(-1);
-    const change = nextChange(this.#rows.all, this.#members, hasCaughtUp, spare);
-    if (change === undefined) {
-      this.#endSessions((_, node) => this.isRemoved(node));
-      return;
-    }
-    this.#proposedChange = { members: this.#members, at: now };
-    const [kind, id] = change;
-    if (kind === 'remove' && id === this.#options.id) {
-      void this.resign(); // the next leader removes this member
-      return;
-    }
-    unlessDropped(() => this.#core.change(kind, id));
-  }
-}
-
-/** @returns false if Raft dropped the proposal */
-function unlessDropped(propose: () => void): boolean {
-  try {
-    propose();
-    return true;
-  } catch (error) {
-    if (error instanceof ProposalDropped) return false;
-    throw error;
   }
 }
 

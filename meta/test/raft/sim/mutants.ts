@@ -42,7 +42,7 @@ export const META_MUTANTS = [
   },
   {
     name: 'a restored copy votes at once',
-    changes: [{ file: 'raft/member.ts', from: 'options.marker?.isCopy === true', to: 'false' }],
+    changes: [{ file: 'raft/backup-check.ts', from: 'options.marker?.isCopy === true', to: 'false' }],
   },
   {
     name: 'a restored copy counts itself towards the majority that it compares with',
@@ -57,8 +57,8 @@ export const META_MUTANTS = [
   {
     name: 'a restored copy stays in the term of a leader that remembers its longer log',
     changes: [
-      { file: 'raft/member.ts', from: 'this.#core.step(enterTerm(comparison.term));', to: '' },
-      { file: 'raft/member.ts', from: 'leader !== undefined && successor !== undefined', to: 'false' },
+      { file: 'raft/backup-check.ts', from: 'this.#member.step(enterTerm(comparison.term));', to: '' },
+      { file: 'raft/backup-check.ts', from: 'leader !== undefined && successor !== undefined', to: 'false' },
     ],
   },
   {
@@ -71,6 +71,6 @@ export const META_MUTANTS = [
   },
   {
     name: 'a leader keeps leading whatever its disk does',
-    changes: [{ file: 'raft/member.ts', from: 'this.#watchDisk();', to: '' }],
+    changes: [{ file: 'raft/member.ts', from: 'this.#duties.watchDisk();', to: '' }],
   },
 ];

@@ -1,0 +1,70 @@
+import type { Configuration } from './configuration.ts';
+import type { MemberOptions } from './member-options.ts';
+import type { LogEnd, PeerReports, Report } from './peer-reports.ts';
+import { type Comparison, Quarantine } from './quarantine.ts';
+import { enterTerm } from './raft-message.ts';
+
+/** The parts of a member that the check uses. */
+interface CheckedMember {
+  readonly reports: PeerReports;
+  readonly tickMs: number;
+  report(): Report;
+  logEnd(): LogEnd;
+  /** Runs an action that gives Raft work, unless the member is inactive. */
+  run(action: () => void): void;
+  /** Passes a message to Raft. */
+  step(message: Uint8Array): void;
+}
+
+/** Takes a member that may be restored from a backup through its quarantine. quarantine.ts has the rules. */
+export class BackupCheck {
+  /** `undefined` if the member is trusted. */
+  quarantine: Quarantine | undefined;
+  readonly #options: MemberOptions;
+  readonly #member: CheckedMember;
+  #isChangingTerm = false;
+
+  constructor(options: MemberOptions, member: CheckedMember) {
+    this.#options = options;
+    this.#member = member;
+    if (options.marker?.isCopy === true) this.quarantine = new Quarantine(options.id, member.reports.latest);
+  }
+
+  announceCopy(config: Configuration): void {
+    const { logger } = this.#options;
+    if (config.isSoleVoter && config.members.learners.length === 0) {
+      logger.warn({}, 'the metadata may be restored from a backup, and there is no other member to compare it with');
+      this.endQuarantine();
+    } else logger.warn({}, 'the metadata may be restored from a backup: comparing it with the other members');
+  }
+
+  compare(quarantine: Quarantine): void {
+    const own = this.#member.report();
+    this.#member.reports.poll(quarantine.peers(own), 2 * this.#member.tickMs);
+    const comparison = this.#isChangingTerm ? undefined : quarantine.compare(own);
+    if (comparison !== undefined) void this.#changeTerm(quarantine, comparison);
+  }
+
+  endQuarantine(): void {
+    this.quarantine = undefined;
+    this.#options.logger.info(this.#member.logEnd(), 'the metadata of this node is trusted again');
+    void this.#options.marker?.trust();
+  }
+
+  /** The new term deposes the leader. A handover gets there without an election timeout, so it is tried first. */
+  async #changeTerm(quarantine: Quarantine, comparison: Comparison): Promise<void> {
+    this.#isChangingTerm = true;
+    const reports = [...this.#member.reports.latest];
+    const [leader, led] = reports.find(([, { isLeader, term }]) => isLeader && term + 1 === comparison.term) ?? [];
+    const successor = led?.members.voters.find(
+      (id) => id !== leader && this.#member.reports.fresh(id)?.isCopy !== true && this.#member.reports.latest.has(id),
+    );
+    if (leader !== undefined && successor !== undefined)
+      await this.#options.peers.transfer(leader, successor).catch(() => {}); // if this fails, an election follows
+    this.#member.run(() => {
+      this.#member.step(enterTerm(comparison.term));
+      quarantine.startCatchingUp(comparison);
+    });
+    this.#isChangingTerm = false;
+  }
+}

@@ -1,0 +1,89 @@
+import type { Core, Members, Status } from '@robustmq/raft-core';
+import type { Configuration } from './configuration.ts';
+import type { DiskWatch } from './disk-watch.ts';
+import type { MemberOptions } from './member-options.ts';
+import { type MemberRows, nextChange } from './member-rows.ts';
+import type { PeerReports } from './peer-reports.ts';
+import { unlessDropped } from './unless-dropped.ts';
+
+/** A new member counts as caught up when it lags by at most this many entries. */
+const MAX_CAUGHT_UP_LAG = 1000;
+const RESEND_MS = 2000;
+/** Minimum interval between leadership transfers caused by a slow disk. */
+const HANDOVER_MS = 5000;
+/** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
+const DEMOTE_MS = 3000;
+
+/** The parts of a member that its duties as leader use. */
+interface Leader {
+  readonly core: Core;
+  readonly config: Configuration;
+  readonly rows: MemberRows;
+  readonly reports: PeerReports;
+  readonly disk: DiskWatch;
+  status(): Status;
+  isUp(id: number): boolean;
+  resign(to?: number): Promise<void>;
+  /** Ends the sessions of nodes that were removed. */
+  endRemovedSessions(): void;
+}
+
+/** What a member checks on every tick while it is the leader. */
+export class LeaderDuties {
+  readonly #options: MemberOptions;
+  readonly #member: Leader;
+  #proposedChange = { members: undefined as Members | undefined, at: 0 };
+  #handoverAt = Number.NEGATIVE_INFINITY;
+
+  constructor(options: MemberOptions, member: Leader) {
+    this.#options = options;
+    this.#member = member;
+  }
+
+  /** Every commit waits for the leader's disk, so a leader hands over to a voter with a clearly better one. */
+  watchDisk(): void {
+    const { clock, logger } = this.#options;
+    if (this.#member.status().role !== 'leader' || clock.monotonic() - this.#handoverAt < HANDOVER_MS) return;
+    const to = this.#byHealth().find((id) => {
+      const report = this.#member.reports.fresh(id);
+      return report !== undefined && this.#member.disk.isWorseThan(report);
+    });
+    if (to === undefined) return;
+    this.#handoverAt = clock.monotonic();
+    const { syncMs, isStalled } = this.#member.disk;
+    logger.warn({ to, syncMs, isStalled }, 'the disk of this node is slow or hangs: handing over leadership of Meta');
+    void this.#member.resign(to);
+  }
+
+  /** On the leader, reconciles Raft's configuration with the membership rows, one change at a time. */
+  changeMembers(): void {
+    const { role, progress, commit } = this.#member.status();
+    if (role !== 'leader') return;
+    const now = this.#options.clock.monotonic();
+    const asked = this.#proposedChange;
+    if (asked.members === this.#member.config.members && now - asked.at < RESEND_MS) return;
+    const hasCaughtUp = (id: number): boolean =>
+      progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
+    const spare = now - this.#member.config.changedAt < DEMOTE_MS ? undefined : this.#byHealth().at(-1);
+    const change = nextChange(this.#member.rows.all, this.#member.config.members, hasCaughtUp, spare);
+    if (change === undefined) {
+      this.#member.endRemovedSessions();
+      return;
+    }
+    this.#proposedChange = { members: this.#member.config.members, at: now };
+    const [kind, id] = change;
+    if (kind === 'remove' && id === this.#options.id) {
+      void this.#member.resign(); // the next leader removes this member
+      return;
+    }
+    unlessDropped(() => this.#member.core.change(kind, id));
+  }
+
+  /** The other voters: those that are up first, then by the length of their logs. */
+  #byHealth(): number[] {
+    const matchOf = (id: number): number => this.#member.status().progress.find((one) => one.id === id)?.match ?? 0;
+    return this.#member.config.others.sort(
+      (a, b) => Number(this.#member.isUp(b)) - Number(this.#member.isUp(a)) || matchOf(b) - matchOf(a),
+    );
+  }
+}
