@@ -1,0 +1,118 @@
+import type { DelayedMessages, Queues, Schemas } from '@robustmq/broker-common';
+import {
+  type Broker,
+  type Clock,
+  type ConsumerGroups,
+  type Listener,
+  type Logger,
+  type Meta,
+  NODE_ROLES,
+  type Random,
+  systemClock,
+  systemRandom,
+  traitsOf,
+} from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import type { Bootstrap, MetaMember } from '@robustmq/meta';
+import type { ClusterGroups } from '../admin/cluster-groups.ts';
+import type { AdminServer } from '../admin/server.ts';
+import { PrometheusMetrics } from '../metrics/prometheus.ts';
+import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
+import { VERSION } from '../version.ts';
+import type { NodeEngine } from './engine-facts.ts';
+import type { ClusterLinks } from './node-links.ts';
+import { type NodeStatus, Readiness } from './readiness.ts';
+import { Shutdown } from './shutdown.ts';
+import { StartSteps } from './start-steps.ts';
+
+export interface NodeWorld {
+  readonly logger: Logger;
+  readonly clock?: Clock;
+  readonly random?: Random;
+  /** Wraps the node's Meta, so that tests can inject delays and faults. */
+  readonly wrapMeta?: (meta: Meta) => Meta;
+  /** Creates or joins a cluster, if the node is not a member yet. */
+  readonly begin?: Bootstrap | undefined;
+  /** Abort it to stop the node during startup. */
+  readonly signal?: AbortSignal;
+}
+
+/** What the steps of a node's startup share, and the components that they have opened so far. */
+export class NodeParts {
+  readonly config: Config;
+  readonly world: NodeWorld;
+  readonly machineClock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly traits: ReturnType<typeof traitsOf>;
+  /** Aborted to end the waits of Meta, engines and brokers early. */
+  readonly expedite: AbortController = new AbortController();
+  /** Aborted to stop the startup. */
+  readonly signal: AbortSignal;
+  readonly metrics: PrometheusMetrics;
+  readonly readiness: Readiness = new Readiness();
+  readonly steps: StartSteps;
+  readonly shutdown: Shutdown;
+  readonly brokers: Broker[] = [];
+  readonly nodeEngines: NodeEngine[] = [];
+  nodeId: number;
+  clusterId: string | undefined;
+  admin: AdminServer | undefined;
+  links: ClusterLinks | undefined;
+  clusterGroups: ClusterGroups | undefined;
+  queues: Queues | undefined;
+  member: MetaMember | undefined;
+  snapshots: NodeSnapshots | undefined;
+  schemas: Schemas | undefined;
+  later: DelayedMessages | undefined;
+  readonly #startedAt: number;
+
+  constructor(config: Config, world: NodeWorld) {
+    const { logger } = world;
+    const clock = world.clock ?? systemClock;
+    this.config = config;
+    this.world = world;
+    this.machineClock = clock;
+    this.random = world.random ?? systemRandom;
+    this.logger = logger;
+    this.traits = traitsOf({ roles: config.roles ?? NODE_ROLES, ...config.node });
+    this.#startedAt = clock.monotonic();
+    this.metrics = new PrometheusMetrics(clock);
+    this.metrics.addProcessMetrics();
+    this.signal = world.signal ?? this.expedite.signal;
+    this.steps = new StartSteps({ clock, logger, signal: this.signal, onStep: (what) => (this.readiness.step = what) });
+    this.shutdown = new Shutdown({ clock, logger, drainTimeoutMs: config.node.drainTimeoutMs });
+    this.nodeId = config.node.id;
+  }
+
+  status(): NodeStatus {
+    return {
+      ...this.readiness.get(),
+      phase: this.readiness.phase,
+      version: VERSION,
+      pid: process.pid,
+      nodeId: this.nodeId,
+      clusterId: this.clusterId,
+      data: this.config.data,
+      uptimeMs: Math.round(this.machineClock.monotonic() - this.#startedAt),
+      listeners: this.listeners(),
+    };
+  }
+
+  listeners(): Listener[] {
+    const { config, brokers, links, member, admin } = this;
+    return [
+      ...brokers.flatMap((broker) => broker.listeners()),
+      ...(links === undefined ? [] : [links.listener]),
+      ...(member === undefined
+        ? []
+        : [{ protocol: 'meta', host: config.meta.host, port: config.meta.port, setting: 'meta.port' }]),
+      ...(admin === undefined ? [] : [admin.listener]),
+    ];
+  }
+
+  groups(): ConsumerGroups | undefined {
+    // two brokers of the same protocol share one group store
+    return this.brokers.find((broker) => broker.groups !== undefined)?.groups;
+  }
+}

@@ -1,0 +1,75 @@
+/** The last steps of a node's startup: the services that brokers share, and the brokers. */
+
+import { DelayedMessages, Queues, type Schemas } from '@robustmq/broker-common';
+import type { Listener, Storage } from '@robustmq/core';
+import { scopedMeta } from '@robustmq/core/internal';
+import { reportingAuthorizer } from '../access/access.ts';
+import { inOpeningOrder } from './broker-order.ts';
+import type { NodeParts } from './node-parts.ts';
+import { openBroker } from './open-broker.ts';
+import { problemText } from './readiness.ts';
+import { securityWarnings } from './security-warnings.ts';
+import type { LocalParts } from './start-local.ts';
+import type { NodeContext } from './start-storage.ts';
+
+export interface BrokerParts extends NodeContext, Pick<LocalParts, 'memory' | 'access'> {
+  readonly storage: Storage;
+  readonly schemas: Schemas;
+}
+
+export async function startBrokers(parts: NodeParts, given: BrokerParts): Promise<void> {
+  const { node, common, memory, access, storage, schemas } = given;
+  const authorizer = reportingAuthorizer(access);
+  const later = startServices(parts, given, authorizer);
+  const { config, logger, readiness, steps, shutdown, brokers, links } = parts;
+  const ofPlugIns = new Map<string, readonly Listener[]>();
+  for (const broker of inOpeningOrder(config.brokers)) {
+    const ctx = {
+      ...common,
+      meta: scopedMeta(common.meta, `brokers/${broker.name}/`),
+      storage,
+      node,
+      ...(links !== undefined && { nodes: links.nodes }),
+      memory,
+      authorizer: broker.definition.reportsChanges === true ? authorizer : access,
+      authenticator: access,
+      accessControl: access,
+      schemas,
+      later,
+    };
+    const running = await steps.take(`broker ${broker.name}`, () => openBroker(broker, ctx));
+    brokers.push(running);
+    if (broker.source !== 'first-party') ofPlugIns.set(broker.name, running.listeners());
+    shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());
+  }
+  await steps.take('the other nodes', () =>
+    storage.announce(parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port')),
+  );
+  const exposures = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });
+  for (const warning of exposures) logger.warn({}, problemText(warning));
+  readiness.warningSources.push(() => exposures);
+}
+
+/** Starts the queues and the delayed messages. */
+function startServices(
+  parts: NodeParts,
+  { node, common, storage, schemas }: BrokerParts,
+  authorizer: ReturnType<typeof reportingAuthorizer>,
+): DelayedMessages {
+  const { config, shutdown, nodeId, links } = parts;
+  const acquired = Queues.acquire({ ...common, storage, node, nodes: links?.nodes, authorizer });
+  parts.queues = acquired;
+  shutdown.addStorageClient('queues', () => acquired.release());
+  const delayed = new DelayedMessages({
+    ...common,
+    ...config.later,
+    storage,
+    schemas,
+    authorizer,
+    node: nodeId,
+    nodes: links?.nodes,
+  });
+  parts.later = delayed;
+  shutdown.addStorageClient('delayed messages', () => delayed.close());
+  return delayed;
+}

@@ -1,0 +1,103 @@
+/** The first steps of a node's startup, which need neither Meta nor other nodes. */
+
+import type { Access } from '@robustmq/broker-common';
+import { type ConnectedClients, type ConsumerGroups, hasRole, MemoryShare } from '@robustmq/core';
+import { accessOf } from '../access/access.ts';
+import { AuditLog } from '../access/audit-log.ts';
+import { adminNames } from '../admin/browser-guard.ts';
+import { NodeReports } from '../admin/node-reports.ts';
+import { OwnReports } from '../admin/own-reports.ts';
+import type { AdminServer } from '../admin/server.ts';
+import { addGroupLag } from '../metrics/group-lag.ts';
+import { History } from '../metrics/history.ts';
+import { addMetaMetrics } from '../metrics/meta-metrics.ts';
+import { addNodeMetrics } from '../metrics/node-metrics.ts';
+import { type DataDirectory, openDataDirectory } from './data-directory.ts';
+import { DeletionWatch } from './deletion-watch.ts';
+import { addDiskFill } from './engine-facts.ts';
+import type { NodeParts } from './node-parts.ts';
+import { openAdmin } from './open-admin.ts';
+
+const DAY_MS = 86_400_000;
+
+export interface LocalParts {
+  readonly data: DataDirectory;
+  readonly deletion: DeletionWatch;
+  /** The machine's clock, as watched by `deletion`. */
+  readonly clock: DeletionWatch['clock'];
+  readonly memory: MemoryShare;
+  readonly access: Access;
+}
+
+/** Opens the data directory, the audit log and access control. */
+export async function startLocal(parts: NodeParts): Promise<LocalParts> {
+  const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
+  const data = await steps.take(`data directory ${config.data}`, () => openDataDirectory(config.data));
+  shutdown.add('data directory', () => data.release());
+  const deletion = await DeletionWatch.open({
+    dataDir: config.data,
+    clock: machineClock,
+    logger,
+    maxStepMs: config.storage.maxClockStepMs ?? DAY_MS,
+  });
+  const { clock } = deletion;
+  readiness.deletion = deletion;
+  readiness.listeners = () => parts.listeners();
+  shutdown.add('clock mark', () => deletion.close());
+
+  const memory = new MemoryShare('requests', config.memory.requestBytes);
+  addNodeMetrics(metrics, memory, readiness);
+
+  const { auditFile } = config.access;
+  const audit = auditFile === undefined ? undefined : new AuditLog(auditFile, { clock, logger });
+  if (audit !== undefined) shutdown.add('audit log', () => audit.close());
+  const { access, warnings: loginWarnings } = await accessOf(config, { clock, random, logger, audit });
+  readiness.warningSources.push(loginWarnings);
+  return { data, deletion, clock, memory, access };
+}
+
+export interface StartedAdmin {
+  readonly admin: AdminServer;
+  readonly reports: NodeReports;
+}
+
+/** Starts the Admin API early, so that it can report on the rest of the startup. */
+export async function startAdmin(
+  parts: NodeParts,
+  { deletion, clock, memory, access }: LocalParts,
+): Promise<StartedAdmin> {
+  const { config, machineClock, logger, traits, metrics, readiness, shutdown, brokers, nodeEngines } = parts;
+  const clients = (): ConnectedClients[] => brokers.flatMap(({ clients: own = [] }) => own);
+  const groups = (): ConsumerGroups | undefined => parts.groups();
+  const reports = new NodeReports(new OwnReports({ clock, metrics, readiness, clients, nodeId: () => parts.nodeId }));
+  const history = new History(metrics, machineClock);
+  shutdown.add('history', async () => history.close());
+  addDiskFill(metrics, nodeEngines);
+  addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
+  addMetaMetrics(metrics, { member: () => parts.member, clock: machineClock });
+  const admin = await openAdmin(config, {
+    readiness,
+    metrics,
+    status: () => parts.status(),
+    logger,
+    clock,
+    memory,
+    reports,
+    history,
+    engines: () => nodeEngines,
+    access,
+    tls: config.admin.tls,
+    names: adminNames(config),
+    groups: () => (hasRole(traits, 'broker') ? groups() && (parts.clusterGroups ?? groups()) : parts.clusterGroups),
+    queues: () => parts.queues,
+    deletion,
+    member: () => parts.member,
+    snapshots: () => parts.snapshots,
+    schemas: () => parts.schemas,
+    later: () => parts.later,
+    brokerRoutes: () => brokers.flatMap(({ routes = [] }) => routes),
+  });
+  parts.admin = admin;
+  shutdown.add('admin', () => admin.close());
+  return { admin, reports };
+}

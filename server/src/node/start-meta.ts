@@ -1,0 +1,87 @@
+/** The steps of a node's startup that open Meta and load what is stored in it. */
+
+import { Schemas } from '@robustmq/broker-common';
+import { type Meta, refuseHalfRestored } from '@robustmq/core';
+import { initCluster, skipLostCommits } from '@robustmq/core/internal';
+import { makeFirstAdmin, watchAdmins } from '../access/first-admin.ts';
+import { watchStoredRules } from '../access/stored-rule-watch.ts';
+import { clusterIdOf } from './cluster-id.ts';
+import { refuseOtherCluster } from './data-directory.ts';
+import { refuseSecondCluster } from './empty-disk.ts';
+import type { NodeParts } from './node-parts.ts';
+import { once } from './once.ts';
+import { openMeta } from './open-meta.ts';
+import type { LocalParts } from './start-local.ts';
+
+export interface StartedMeta {
+  readonly meta: Meta;
+  readonly clusterId: string;
+  isAvailable(): boolean;
+  /** Idempotent. */
+  close(): Promise<void>;
+}
+
+export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): Promise<StartedMeta> {
+  const { config, world, random, logger, expedite, signal, readiness, steps, shutdown } = parts;
+  await steps.take('meta', () =>
+    refuseSecondCluster(config, { data, clock, random, logger, signal, begin: world.begin }),
+  );
+  const opened = await steps.take('meta', () =>
+    openMeta(config, {
+      data,
+      clock,
+      random,
+      logger,
+      signal: expedite.signal,
+      begin: world.begin,
+      opening: (waiting) => {
+        readiness.meta = waiting;
+      },
+    }),
+  );
+  const { member } = opened;
+  parts.member = member;
+  parts.nodeId = member?.nodeId ?? parts.nodeId;
+  readiness.meta = opened;
+  const closeMeta = once(() => opened.close());
+  shutdown.add('meta', closeMeta);
+  const meta = world.wrapMeta?.(opened) ?? opened;
+  // must run before an engine can find its part of Meta empty
+  await steps.take('meta', () => refuseHalfRestored(meta));
+  const clusterId = await steps.take('the cluster id in meta', () => clusterIdOf(meta, random));
+  parts.clusterId = clusterId;
+  await refuseOtherCluster(config.data, clusterId);
+  // must run before any offset is assigned
+  if (member?.isRecovered === true) {
+    const shards = await steps.take('shards of a recovered cluster', () => skipLostCommits(meta, random));
+    logger.warn(
+      { shards },
+      'the other members are lost: shards continue beyond any offsets that those may have assigned',
+    );
+    await member.passed();
+  }
+  // other nodes may share this etcd, or join this member
+  if (config.meta.use === 'etcd' || member?.isFounder === true)
+    await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
+  member?.letIn();
+  return { meta, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
+}
+
+/** Loads the users and rules. @returns the password of the user `admin`, if this start generated it */
+export async function startUsers(parts: NodeParts, { access }: LocalParts, meta: Meta): Promise<string | undefined> {
+  const { config, logger, readiness, steps, shutdown } = parts;
+  await steps.take('users', () => access.open(meta));
+  shutdown.add('users', () => access.close());
+  readiness.warningSources.push(watchStoredRules(access, logger));
+  const firstPassword = await makeFirstAdmin(access, config);
+  readiness.warningSources.push(watchAdmins(access, config));
+  return firstPassword;
+}
+
+export function startSchemas(parts: NodeParts, meta: Meta): Schemas {
+  const { machineClock, random, logger, metrics, shutdown } = parts;
+  const schemas = new Schemas({ meta, clock: machineClock, random, logger, metrics });
+  parts.schemas = schemas;
+  shutdown.add('schemas', async () => schemas.close());
+  return schemas;
+}

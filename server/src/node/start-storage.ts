@@ -1,0 +1,141 @@
+/** The steps of a node's startup that open the links to other nodes, the engines and the storage. */
+
+import {
+  type Clock,
+  type EngineInstance,
+  type Logger,
+  type Meta,
+  openStorage,
+  type Random,
+  type Storage,
+  type StorageOptions,
+  TopicUsage,
+} from '@robustmq/core';
+import type { Config } from '@robustmq/core/config';
+import { openDirectoryMarker } from '@robustmq/core/internal';
+import { ClusterGroups } from '../admin/cluster-groups.ts';
+import type { PrometheusMetrics } from '../metrics/prometheus.ts';
+import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
+import { VERSION } from '../version.ts';
+import { clusterSecretOf } from './cluster-id.ts';
+import type { DataDirectory } from './data-directory.ts';
+import type { NodeParts } from './node-parts.ts';
+import { once } from './once.ts';
+import { openEngine } from './open-engine.ts';
+import type { StartedAdmin } from './start-local.ts';
+
+/** What engines, brokers and the services on top of the storage all receive. */
+export interface CommonContext {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly metrics: PrometheusMetrics;
+  readonly meta: Meta;
+  readonly signal: AbortSignal;
+}
+
+/** A node whose Meta is open. */
+export interface NodeContext {
+  readonly node: { readonly id: number; readonly clusterId: string };
+  readonly common: CommonContext;
+}
+
+export async function startLinks(parts: NodeParts, { node, common: { meta } }: NodeContext): Promise<void> {
+  const { config, machineClock, random, logger, steps, shutdown } = parts;
+  const opened = await steps.take('links to other nodes', async () => {
+    const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
+    const secret = await clusterSecretOf(meta, random);
+    return await openLinks(config, { node, secret, clock: machineClock, random, logger });
+  });
+  parts.links = opened;
+  shutdown.add('links to other nodes', () => opened.close());
+}
+
+export async function startEngines(
+  parts: NodeParts,
+  { common }: NodeContext,
+  { inForce, data, isAlone }: { readonly inForce: Config; readonly data: DataDirectory; readonly isAlone: boolean },
+): Promise<Map<string, EngineInstance>> {
+  const { config, machineClock, traits, metrics, readiness, steps, shutdown, nodeEngines, nodeId, links } = parts;
+  const engines = new Map<string, EngineInstance>();
+  const usage = new TopicUsage(metrics, () => readiness.storage?.topics() ?? []);
+  const identity = {
+    node: nodeId,
+    traits,
+    markDirectory: (dir: string) =>
+      openDirectoryMarker(dir, { check: config.node.restoreCheck ?? 'copies', clock: machineClock }),
+    ...(isAlone && { isGone: async () => true }),
+    ...(links !== undefined && { nodes: links.nodes }),
+  };
+  for (const engine of inForce.engines) {
+    const instance = await steps.take(`engine ${engine.name}`, () =>
+      openEngine(engine, data, { ...common, ...identity }, usage),
+    );
+    engines.set(engine.name, instance);
+    nodeEngines.push({ ...engine, dir: data.engineDir(engine.name) });
+    shutdown.add(`engine ${engine.name}`, () => instance.close());
+  }
+  return engines;
+}
+
+export interface StartedStorage {
+  readonly storage: Storage;
+  /** Idempotent. */
+  close(): Promise<void>;
+}
+
+export async function startStorage(
+  parts: NodeParts,
+  { node, common }: NodeContext,
+  { policy, engines }: Pick<StorageOptions, 'policy' | 'engines'>,
+): Promise<StartedStorage> {
+  const { meta, clock } = common;
+  const { config, random, logger, traits, expedite, metrics, readiness, steps, shutdown, nodeId, links, member } =
+    parts;
+  const storage = await steps.take('storage', () =>
+    openStorage({
+      nodeId,
+      version: VERSION,
+      traits,
+      clusterId: node.clusterId,
+      meta,
+      engines,
+      policy,
+      clock,
+      random,
+      logger,
+      metrics,
+      tuning: config.storage,
+      ...(links !== undefined && { peers: links.peers, pings: links.nodes.pings }),
+      ...(config.node.failureTimeoutMs !== undefined && { failureTimeoutMs: config.node.failureTimeoutMs }),
+      isStarting: () => readiness.phase === 'starting',
+      voters: async () => (await member?.status())?.members.flatMap(({ id, isVoter }) => (isVoter ? id : [])) ?? [],
+    }),
+  );
+  readiness.storage = storage;
+  const closeStorage = once(() => storage.close());
+  shutdown.add('storage', closeStorage);
+  // requests still in flight after the drain are aborted
+  shutdown.addStorageClient('storage (drain)', () => shutdown.drain(storage.drain(), () => expedite.abort()));
+  parts.snapshots = new NodeSnapshots({ ...common, config, storage, node, nodes: links?.nodes });
+  return { storage, close: closeStorage };
+}
+
+/** Opens the storage to the Admin API and to the other nodes. */
+export async function serveStorage(
+  parts: NodeParts,
+  storage: Storage,
+  { admin, reports }: StartedAdmin,
+): Promise<void> {
+  const { steps, nodeId, links } = parts;
+  admin.serve(storage);
+  if (links !== undefined) {
+    const { listener, nodes } = links;
+    links.serve(storage);
+    const others = { nodes, node: nodeId, up: () => storage.nodes?.() ?? [] };
+    reports.join(others);
+    parts.clusterGroups = new ClusterGroups({ ...others, groups: () => parts.groups() });
+    // brokers call each other while they open
+    await steps.take('the other nodes', () => storage.announce([listener]));
+  }
+}
