@@ -16,6 +16,7 @@ export type {
   LogLevel,
 } from './config/config.ts';
 export { Draft, dotted, type Json, type JsonObject, type Path } from './config/draft.ts';
+export { composeSchema, type PluginSchemas } from './config/editor-schema.ts';
 export {
   /** @deprecated */
   ENV_PREFIX,
@@ -44,11 +45,6 @@ export {
 export {
   /** @deprecated */
   CORE_SCHEMA,
-  composeSchema,
-  type PluginSchemas,
-  /** @deprecated */
-  TOPIC_SETTINGS,
-  topicOverrides,
 } from './config/schema.ts';
 export {
   didYouMean,
@@ -57,6 +53,11 @@ export {
 } from './config/suggest.ts';
 export { decodeText } from './config/text.ts';
 export { TLS_SCHEMA, type TlsValues } from './config/tls-schema.ts';
+export {
+  /** @deprecated */
+  TOPIC_SETTINGS,
+  topicOverrides,
+} from './config/topic-schema.ts';
 export {
   /** @deprecated */
   ambiguityHint as twoMeanings,

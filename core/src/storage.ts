@@ -27,31 +27,25 @@ import { Cluster } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
 import { checkEnginesEverywhere } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
-import { Member } from './cluster/member.ts';
-import { ClusterMonitor } from './cluster/monitor.ts';
-import { refusePinnedShard, refuseStrandedRecords } from './cluster/only-copies.ts';
-import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
-import { SharedPolicy } from './cluster/shared-policy.ts';
+import { refusePinnedShard } from './cluster/only-copies.ts';
+import type { ClusterOperator } from './cluster/operator.ts';
 import { topicReplication } from './cluster/topic-replication.ts';
-import { clusterWarnings, ownProblems } from './cluster/warnings.ts';
+import { ownProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
-import { AppendGuards } from './shard/append-guards.ts';
 import { liveKey } from './shard/chain.ts';
-import { ColdReads } from './shard/cold-reads.ts';
-import { storageCounters } from './shard/counters.ts';
-import { DEFAULT_TUNING, instanceOf, type ShardEnvironment } from './shard/environment.ts';
+import { instanceOf, type ShardEnvironment } from './shard/environment.ts';
 import type { ShardLog } from './shard/log.ts';
-import { ReaderCache } from './shard/reader-cache.ts';
 import { offsetsWithGaps } from './shard/reading.ts';
 import { LogShard } from './shard/shard.ts';
 import { Shards } from './shard/shards.ts';
-import { type PauseRequest, type PauseResponse, SnapshotPause } from './snapshot/pause.ts';
+import type { PauseRequest, PauseResponse } from './snapshot/pause.ts';
+import { StorageCluster } from './storage-cluster.ts';
+import { shardEnvironment } from './storage-environment.ts';
 import type { MoveOptions, PolicyOptions, Storage } from './storage-interface.ts';
 import { registerStorageGauges } from './storage-metrics.ts';
-import type { Appended, StorageOptions, StorageProblem, StorageStatus } from './storage-options.ts';
+import type { Appended, StorageOptions, StorageStatus } from './storage-options.ts';
 import { storageStatus } from './storage-status.ts';
-import { loopUtilization } from './system.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
@@ -60,9 +54,8 @@ import { ProducerIds } from './topics/producer-ids.ts';
 import { storedOnInstances } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
 import { topicEvents } from './topics/topic-events.ts';
-import { Deadlines } from './wait/deadlines.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
-import type { Clock, Timer } from './world.ts';
+import type { Timer } from './world.ts';
 
 /** How long to wait for the shards of a new topic to get owners. */
 const OWNER_TIMEOUT_MS = 1000;
@@ -98,7 +91,6 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
 }
 
 class NodeStorage implements Storage {
-  cluster: ClusterOperator | undefined;
   readonly #environment: ShardEnvironment;
   readonly #stopping = new AbortController();
   readonly #table: TopicTable;
@@ -107,47 +99,21 @@ class NodeStorage implements Storage {
   readonly #manifests: Manifests;
   readonly #changes: TopicChanges;
   readonly #background: Background;
-  readonly #machineClock: Clock;
-  /** Set only in a cluster. */
-  readonly #clock: ClusterClock | undefined;
-  #sharedPolicy: SharedPolicy | undefined;
-  #member: Member | undefined;
-  #monitor: ClusterMonitor | undefined;
-  readonly #membership: Pick<StorageOptions, 'pings' | 'failureTimeoutMs' | 'isStarting' | 'voters'>;
+  readonly #cluster: StorageCluster;
   #isStarted = false;
-  /** Set when another process has taken this node's place in the cluster. */
-  #replaced: StorageError | undefined;
   #draining = false;
   #scanTimer: Timer | undefined;
 
   constructor(options: StorageOptions, cluster: Cluster | undefined) {
-    const { policy, tuning, busy = loopUtilization(), ...rest } = options;
-    const counters = storageCounters(options.metrics);
-    this.#machineClock = options.clock;
-    this.#membership = options;
-    this.#clock = cluster === undefined ? undefined : new ClusterClock(options.clock);
-    const clock = this.#clock ?? options.clock;
-    this.#environment = {
-      ...rest,
-      clock,
-      tuning: { ...DEFAULT_TUNING, ...tuning },
-      deadlines: new Deadlines(clock),
-      readers: new ReaderCache(),
-      coldReads: new ColdReads({
-        clock: options.clock,
-        busy,
-        appends: counters.appendedBatches,
-        held: counters.heldReads,
-      }),
-      counters,
-      pause: new SnapshotPause(options.clock),
-      guards: new AppendGuards(),
+    const clock = cluster === undefined ? undefined : new ClusterClock(options.clock);
+    this.#environment = shardEnvironment(options, {
+      clock: clock ?? options.clock,
       cluster,
       signal: this.#stopping.signal,
       lost: (topicId, index) => this.#shards.lost(topicId, index),
       mayDelete: (row) => this.#manifests.mayDelete(row),
-    };
-    this.#table = new TopicTable(options, policyFor(policy, options.engines));
+    });
+    this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
     this.#producerIds = new ProducerIds(options.meta, options.random);
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
     const { manifestIntervalMs } = this.#environment.tuning;
@@ -167,6 +133,14 @@ class NodeStorage implements Storage {
       isOpen: (id, index) => this.#shards.isInUse(id, index),
       log: (topic, index) => this.#shards.shard(topic, index).log,
     });
+    this.#cluster = new StorageCluster(options, {
+      environment: this.#environment,
+      clock,
+      table: this.#table,
+      shards: this.#shards,
+      background: this.#background,
+      applyPolicy: (policy) => this.#applyPolicy(policy),
+    });
     registerStorageGauges({
       environment: this.#environment,
       table: this.#table,
@@ -175,11 +149,15 @@ class NodeStorage implements Storage {
     });
   }
 
+  get cluster(): ClusterOperator | undefined {
+    return this.#cluster.operator;
+  }
+
   async start(): Promise<void> {
     await this.#table.start();
     await this.#shards.start();
     // join before storing timestamps or deleting anything, since the other nodes' clocks also count
-    await this.#join();
+    await this.#cluster.join();
     await this.#manifests.start(this.#stopping.signal);
     this.#table.listen((event) => this.#topicChanged(event));
     for (const instance of this.#environment.engines.values())
@@ -305,9 +283,9 @@ class NodeStorage implements Storage {
 
   setPolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): void {
     checkPolicy(policy, this.#environment.engines);
-    if (protectData && this.#sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
-    if (this.#sharedPolicy === undefined) this.#applyPolicy(policy);
-    else this.#sharedPolicy.compare(policy);
+    if (protectData && this.#cluster.sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
+    if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
+    else this.#cluster.sharedPolicy.compare(policy);
   }
 
   async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
@@ -315,8 +293,8 @@ class NodeStorage implements Storage {
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
       checkEnginesEverywhere(settings, this.#environment.cluster);
     if (protectData) this.#refuseRisks(await this.#table.currentRows(), policy);
-    if (this.#sharedPolicy === undefined) this.#applyPolicy(policy);
-    else await this.#sharedPolicy.set(policy);
+    if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
+    else await this.#cluster.sharedPolicy.set(policy);
   }
 
   #refuseRisks(rows: Iterable<TopicRow>, to: TopicPolicy): void {
@@ -390,16 +368,11 @@ class NodeStorage implements Storage {
       loops: this.#background.loops,
       absent: this.#background.absent,
       draining: this.#draining,
-      replaced: this.#replaced,
-      cluster: [...this.#clusterWarnings(), ...(this.#monitor?.warnings() ?? [])],
-      impaired: this.#member === undefined ? [] : ownProblems(this.#environment.nodeId, this.#member.health),
+      replaced: this.#cluster.replaced,
+      cluster: this.#cluster.warnings(),
+      impaired:
+        this.#cluster.member === undefined ? [] : ownProblems(this.#environment.nodeId, this.#cluster.member.health),
     });
-  }
-
-  #clusterWarnings(): readonly StorageProblem[] {
-    const { cluster, engines } = this.#environment;
-    if (cluster === undefined || this.#clock === undefined) return [];
-    return clusterWarnings({ cluster, engines, clock: this.#clock, policy: this.#sharedPolicy });
   }
 
   async archiveStatus(topicName?: string): Promise<ArchiveStatus> {
@@ -429,7 +402,7 @@ class NodeStorage implements Storage {
     const given: { shard: number; base: number; end: number }[] = [];
     for (const shard of this.shards(topic))
       for (const gap of (await shard.acceptLosses?.()) ?? []) given.push({ shard: shard.index, ...gap });
-    this.#monitor?.refresh();
+    this.#cluster.monitor?.refresh();
     // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');
     return given;
@@ -440,16 +413,11 @@ class NodeStorage implements Storage {
   }
 
   isIsolated(): boolean {
-    const health = this.#member?.health;
-    return health !== undefined && (health.isStale || health.isCutOff);
+    return this.#cluster.isIsolated();
   }
 
-  async announce(listeners: readonly Listener[]): Promise<void> {
-    await this.#member?.announce(
-      Object.fromEntries(
-        listeners.map(({ setting, host, port, advertised }) => [setting, advertised ?? { host, port }]),
-      ),
-    );
+  announce(listeners: readonly Listener[]): Promise<void> {
+    return this.#cluster.announce(listeners);
   }
 
   async moveShard(topic: Topic, index: number, to: number, { refusePinned = false }: MoveOptions = {}): Promise<void> {
@@ -508,7 +476,7 @@ class NodeStorage implements Storage {
     this.release();
     this.#scanTimer?.cancel();
     // a count in progress may wait for an engine, which is closed after this
-    void this.#monitor?.close();
+    void this.#cluster.monitor?.close();
     this.#draining = true;
     this.#stopping.abort();
     const unwatched = this.#table.close();
@@ -517,10 +485,10 @@ class NodeStorage implements Storage {
     // a round may be waiting for an unresponsive engine; it ends when the engine is closed, after this
     await this.#waitAtMost(CLOSE_TIMEOUT_MS, this.#background.stop());
     // on timeout the other nodes detect the departure later; without a majority they cannot be notified
-    await this.#waitAtMost(LEAVE_TIMEOUT_MS, this.#member?.leave());
+    await this.#waitAtMost(LEAVE_TIMEOUT_MS, this.#cluster.member?.leave());
     // anything still waiting for Meta fails when Meta is closed, after this
     const { cluster } = this.#environment;
-    const followed = [unwatched, this.#sharedPolicy?.close(), cluster?.close(), this.#manifests.stopped()];
+    const followed = [unwatched, this.#cluster.sharedPolicy?.close(), cluster?.close(), this.#manifests.stopped()];
     await this.#waitAtMost(LEAVE_TIMEOUT_MS, Promise.allSettled(followed));
     this.#environment.deadlines.close();
     // a reader that is still opening may retry Meta until its engine closes, which comes after this
@@ -534,40 +502,8 @@ class NodeStorage implements Storage {
 
   // ---- background
 
-  async #join(): Promise<void> {
-    const { cluster } = this.#environment;
-    if (cluster === undefined) return;
-    const topics = (): Iterable<Topic> => this.#table.all();
-    await refuseStrandedRecords({ ...this.#environment, cluster, topics }, this.#environment.traits);
-    this.#member = await Member.join({
-      ...this.#membership,
-      ...this.#environment,
-      cluster,
-      instances: [...this.#environment.engines.keys()],
-      clock: this.#machineClock,
-      topics,
-      topicById: (id) => this.topicById(id),
-      onWallTime: (node, at) => this.#clock?.recordTime(node, at),
-      replaced: (error) => {
-        this.#replaced = error;
-        for (const log of this.#shards.logs()) log.stop(error);
-      },
-    });
-    const policy = await SharedPolicy.open(this.#environment, this.#table.policy, (now) => this.#applyPolicy(now));
-    this.#sharedPolicy = policy;
-    const { voters = async () => [] } = this.#membership;
-    const parts = { ...this.#environment, cluster, topics, voters, configs: this.#background.configs };
-    this.#monitor = new ClusterMonitor(parts);
-    this.cluster = clusterOperator({
-      ...parts,
-      policy,
-      balancer: this.#member.balancer,
-      ahead: () => this.#clock?.aheadOfMajority(String(cluster.node)) ?? new Map(),
-    });
-  }
-
   nodesChanged(): void {
-    this.#monitor?.refresh();
+    this.#cluster.monitor?.refresh();
     // replicas follow the state of their nodes
     if (this.#isStarted) this.#background.run('engines');
   }
@@ -583,7 +519,7 @@ class NodeStorage implements Storage {
 
   #topicChanged(event: TopicEvent): void {
     this.#shards.topicChanged(event);
-    if (event.type !== 'deleted') this.#member?.scheduleAssignment(event.topic.id);
+    if (event.type !== 'deleted') this.#cluster.member?.scheduleAssignment(event.topic.id);
   }
 
   /** Opens the shards that can be opened. An unavailable one reports its error when it is used. */

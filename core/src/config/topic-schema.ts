@@ -1,0 +1,129 @@
+import { NO_ARCHIVE } from '../adapter.ts';
+import type { JsonSchema } from '../plugin/schema.ts';
+import { DEFAULT_MESSAGE_BYTES } from '../topics/policy.ts';
+import { duration, orNever, section, size } from './schema-builders.ts';
+
+/**
+ * The settings of a topic, as accepted by rules, `defaults` and the Admin API. The defaults are the cluster-wide ones.
+ */
+export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
+  engine: { type: 'string', default: 'local', description: 'Engine instance for new segments' },
+  engineSettings: {
+    type: 'object',
+    default: {},
+    description: 'Settings of the engine for this topic',
+  },
+  shards: {
+    type: 'integer',
+    minimum: 1,
+    maximum: 10_000,
+    default: 1,
+    description: 'Number of shards (Kafka partitions) of a new topic',
+  },
+  retention: orNever(
+    section('How long a shard keeps its segments; a duration such as 7d sets ms; never: no limit by age or size', {
+      ms: duration('Delete a segment this long after its last append; never: keep all', 604_800_000, -1),
+      bytes: size('Delete the oldest segments of a shard that is larger than this', -1, -1),
+    }),
+  ),
+  segment: section('When a shard rolls to a new segment', {
+    bytes: size('Roll the segment at this size', 134_217_728, 1024),
+    ms: duration('Roll the segment at this age', 86_400_000),
+  }),
+  cleanup: {
+    type: 'string',
+    enum: ['delete', 'compact', 'compact,delete'],
+    default: 'delete',
+    description: 'delete: delete old segments; compact: keep the newest record of each key; compact,delete: both',
+  },
+  deleteRetentionMs: orNever(duration('How long a compacted topic keeps a tombstone; never: keep all', 86_400_000, 0)),
+  minCompactionLagMs: duration('Keep each record at least this long before compaction may drop it', 0, 0),
+  maxCompactionLagMs: orNever(
+    duration('Compact once a record has waited this long, regardless of `minDirtyRatio`; no limit unless set'),
+  ),
+  minDirtyRatio: {
+    type: 'number',
+    minimum: 0,
+    maximum: 1,
+    default: 0.5,
+    description: 'Compact a topic once this share of its bytes is new',
+  },
+  maxMessageBytes: size(
+    'Largest batch of records that a client may send; the default is lower if the engine has a lower limit',
+    DEFAULT_MESSAGE_BYTES,
+  ),
+  messageTtlMs: duration(
+    'A record without an expiry of its own expires this long after its timestamp; never unless set',
+    undefined,
+    -1,
+  ),
+  deadLetterTopic: {
+    type: 'string',
+    minLength: 1,
+    description:
+      'Topic for messages that consumers rejected, or failed to process `maxDeliveries` times; none unless set',
+  },
+  maxDeliveries: {
+    type: 'integer',
+    minimum: 1,
+    maximum: 32_767,
+    description: 'Failed deliveries after which a message is given up; 5 unless set',
+  },
+  valueSchema: {
+    type: 'string',
+    minLength: 1,
+    maxLength: 255,
+    description:
+      "Reject values that do not conform to this schema registry subject; %t: the topic's name; none: accept all",
+  },
+  keySchema: { type: 'string', minLength: 1, maxLength: 255, description: 'Like `valueSchema`, for keys' },
+  schemaFraming: {
+    type: 'string',
+    enum: ['any', 'confluent', 'plain'],
+    description:
+      'confluent: validated payloads must begin with a schema id; plain: they have none; any (the default): either',
+  },
+  archive: section('Where and when old segments are archived', {
+    to: {
+      type: 'string',
+      minLength: 1,
+      default: NO_ARCHIVE,
+      description: 'Engine instance to archive to, such as one on S3; none: no archive',
+    },
+    after: duration('Archive a segment this long after its last append', 600_000),
+    keepLocal: orNever(
+      duration(
+        "Delete the copy on the topic's own engine this long after the last append; never: only by retention",
+        3_600_000,
+        0,
+      ),
+    ),
+  }),
+};
+
+/**
+ * The same settings, all optional and without defaults. Used for rules and for requests to alter a topic, where `null`
+ * resets a setting.
+ */
+export function topicOverrides(options: { readonly nullable: boolean }): Readonly<Record<string, JsonSchema>> {
+  return Object.fromEntries(
+    Object.entries(TOPIC_SETTINGS).map(([name, schema]) => [name, withoutDefaults(schema, options.nullable)]),
+  );
+}
+
+function withoutDefaults(schema: JsonSchema, nullable: boolean): JsonSchema {
+  const { default: _, ...rest } = schema;
+  if (typeof rest.properties === 'object' && rest.properties !== null) {
+    // keywords are untyped here; `section` above built this schema
+    const properties = rest.properties as Readonly<Record<string, JsonSchema>>;
+    return {
+      ...rest,
+      properties: Object.fromEntries(
+        Object.entries(properties).map(([name, inner]) => [name, withoutDefaults(inner, nullable)]),
+      ),
+    };
+  }
+  if (!nullable) return rest;
+  const { enum: values, ...open } = rest;
+  return { ...open, type: [rest.type, 'null'], ...(Array.isArray(values) ? { enum: [...values, null] } : {}) };
+}

@@ -1,0 +1,101 @@
+import type { Topic } from './adapter.ts';
+import type { Background } from './background.ts';
+import type { Listener } from './broker.ts';
+import type { ClusterClock } from './cluster/cluster-clock.ts';
+import { Member } from './cluster/member.ts';
+import { ClusterMonitor } from './cluster/monitor.ts';
+import { refuseStrandedRecords } from './cluster/only-copies.ts';
+import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
+import { SharedPolicy } from './cluster/shared-policy.ts';
+import { clusterWarnings } from './cluster/warnings.ts';
+import type { StorageError } from './errors.ts';
+import type { ShardEnvironment } from './shard/environment.ts';
+import type { Shards } from './shard/shards.ts';
+import type { StorageOptions, StorageProblem } from './storage-options.ts';
+import type { TopicPolicy } from './topics/policy.ts';
+import type { TopicTable } from './topics/table.ts';
+
+interface StorageParts {
+  readonly environment: ShardEnvironment;
+  /** Set only in a cluster. */
+  readonly clock: ClusterClock | undefined;
+  readonly table: TopicTable;
+  readonly shards: Shards;
+  readonly background: Background;
+  applyPolicy(policy: TopicPolicy): void;
+}
+
+/** The parts of a node's storage that exist only in a cluster. `join` creates them, and does nothing on a single node. */
+export class StorageCluster {
+  member: Member | undefined;
+  monitor: ClusterMonitor | undefined;
+  sharedPolicy: SharedPolicy | undefined;
+  operator: ClusterOperator | undefined;
+  /** Set when another process has taken this node's place in the cluster. */
+  replaced: StorageError | undefined;
+  readonly #options: StorageOptions;
+  readonly #parts: StorageParts;
+  readonly #environment: ShardEnvironment;
+  readonly #clock: ClusterClock | undefined;
+
+  constructor(options: StorageOptions, parts: StorageParts) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#environment = parts.environment;
+    this.#clock = parts.clock;
+  }
+
+  async join(): Promise<void> {
+    const { cluster } = this.#environment;
+    if (cluster === undefined) return;
+    const topics = (): Iterable<Topic> => this.#parts.table.all();
+    await refuseStrandedRecords({ ...this.#environment, cluster, topics }, this.#environment.traits);
+    this.member = await Member.join({
+      ...this.#options,
+      ...this.#environment,
+      cluster,
+      instances: [...this.#environment.engines.keys()],
+      clock: this.#options.clock,
+      topics,
+      topicById: (id) => this.#parts.table.byId(id)?.topic,
+      onWallTime: (node, at) => this.#clock?.recordTime(node, at),
+      replaced: (error) => {
+        this.replaced = error;
+        for (const log of this.#parts.shards.logs()) log.stop(error);
+      },
+    });
+    const policy = await SharedPolicy.open(this.#environment, this.#parts.table.policy, (now) =>
+      this.#parts.applyPolicy(now),
+    );
+    this.sharedPolicy = policy;
+    const { voters = async () => [] } = this.#options;
+    const parts = { ...this.#environment, cluster, topics, voters, configs: this.#parts.background.configs };
+    this.monitor = new ClusterMonitor(parts);
+    this.operator = clusterOperator({
+      ...parts,
+      policy,
+      balancer: this.member.balancer,
+      ahead: () => this.#clock?.aheadOfMajority(String(cluster.node)) ?? new Map(),
+    });
+  }
+
+  warnings(): readonly StorageProblem[] {
+    const { cluster, engines } = this.#environment;
+    if (cluster === undefined || this.#clock === undefined) return [];
+    const own = clusterWarnings({ cluster, engines, clock: this.#clock, policy: this.sharedPolicy });
+    return [...own, ...(this.monitor?.warnings() ?? [])];
+  }
+
+  isIsolated(): boolean {
+    const health = this.member?.health;
+    return health !== undefined && (health.isStale || health.isCutOff);
+  }
+
+  async announce(listeners: readonly Listener[]): Promise<void> {
+    await this.member?.announce(
+      Object.fromEntries(
+        listeners.map(({ setting, host, port, advertised }) => [setting, advertised ?? { host, port }]),
+      ),
+    );
+  }
+}

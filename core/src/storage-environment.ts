@@ -1,0 +1,34 @@
+import { AppendGuards } from './shard/append-guards.ts';
+import { ColdReads } from './shard/cold-reads.ts';
+import { storageCounters } from './shard/counters.ts';
+import { DEFAULT_TUNING, type ShardEnvironment } from './shard/environment.ts';
+import { ReaderCache } from './shard/reader-cache.ts';
+import { SnapshotPause } from './snapshot/pause.ts';
+import type { StorageOptions } from './storage-options.ts';
+import { loopUtilization } from './system.ts';
+import { Deadlines } from './wait/deadlines.ts';
+
+/** Creates what all shards of a node share. `own.clock` is the cluster's clock, and `options.clock` the machine's. */
+export function shardEnvironment(
+  options: StorageOptions,
+  own: Pick<ShardEnvironment, 'clock' | 'cluster' | 'signal' | 'lost' | 'mayDelete'>,
+): ShardEnvironment {
+  const { policy: _, tuning, busy = loopUtilization(), ...rest } = options;
+  const counters = storageCounters(options.metrics);
+  return {
+    ...rest,
+    ...own,
+    tuning: { ...DEFAULT_TUNING, ...tuning },
+    deadlines: new Deadlines(own.clock),
+    readers: new ReaderCache(),
+    coldReads: new ColdReads({
+      clock: options.clock,
+      busy,
+      appends: counters.appendedBatches,
+      held: counters.heldReads,
+    }),
+    counters,
+    pause: new SnapshotPause(options.clock),
+    guards: new AppendGuards(),
+  };
+}
