@@ -7,8 +7,9 @@ import { errorMessage } from '@robustmq/core/internal';
 import type { Hints, ObjectBackend } from '@robustmq/engine-objects';
 import { checkSettings, type HdfsSettings } from './settings.ts';
 import { HdfsStore } from './store.ts';
-import { type Authorize, WebHdfs } from './webhdfs/client.ts';
+import { WebHdfs } from './webhdfs/client.ts';
 import type { Tls } from './webhdfs/exchange.ts';
+import type { Authorize } from './webhdfs/options.ts';
 import { type DelegationToken, fixedToken, TokenFile } from './webhdfs/token.ts';
 
 /** Checks for configuration errors that would keep a node from starting. @throws STORE_MISCONFIGURED */

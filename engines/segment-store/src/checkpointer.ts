@@ -1,21 +1,17 @@
 import { join } from 'node:path';
-import { type Clock, type FileSystem, type Logger, StorageError, type Timer } from '@robustmq/core';
-import { type Checkpoint, encodeCheckpoint, type SegmentRow } from './checkpoint.ts';
-import { removeFile, replaceFile, replaceFileDurably } from './durable-file.ts';
+import type { Clock, FileSystem, Logger, Timer } from '@robustmq/core';
+import { type Checkpoint, encodeCheckpoint } from './checkpoint.ts';
+import { belongsInCheckpoint, rowOf } from './checkpoint-rows.ts';
+import { replaceFileDurably } from './durable-file.ts';
 import type { FileCache } from './file-cache.ts';
-import { splitBatches } from './segment/batch-fields.ts';
-import { Extents } from './segment/extents.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 import type { SegmentPaths } from './segment/segment-files.ts';
-import { encodeIndexHeader, INDEX_ENTRY_BYTES } from './segment/sparse-index.ts';
-import { footerOf, stateOf } from './segment/stored.ts';
+import { SegmentSync } from './segment-sync.ts';
 import type { SegmentTable } from './segment-table.ts';
-import { KIND } from './wal/frames.ts';
 import type { LogReads } from './wal/log-reads.ts';
-import { replay } from './wal/replay.ts';
 import type { Wal, WalPlace } from './wal/wal.ts';
 import type { WalFiles } from './wal/wal-files.ts';
-import { syncLog, type WriteBack } from './write-back.ts';
+import type { WriteBack } from './write-back.ts';
 
 export interface CheckpointerOptions {
   readonly dir: string;
@@ -42,13 +38,10 @@ const CONCURRENT = 3;
 const RETRY_MS = 1000;
 /** Delay of the first round after startup, which leaves the disk to segment recovery. */
 const STARTUP_DELAY_MS = 5000;
-const REWRITE_BYTES = 1024 * 1024;
 /** How long rounds may fail before the operator is alerted. */
 const ALERT_AFTER_MS = 10_000;
 /** Maximum number of segments to sync on close. With more, the next startup replays the WAL instead. */
 const CLOSE_LIMIT = 1024;
-/** State up to this size is stored in the checkpoint; larger state gets its own file. */
-const INLINE_STATE_BYTES = 512;
 
 /**
  * Frees WAL files for reuse. A round syncs the WAL's contents to segment files, then writes a checkpoint that records
@@ -56,6 +49,7 @@ const INLINE_STATE_BYTES = 512;
  */
 export class Checkpointer {
   readonly #options: CheckpointerOptions;
+  readonly #segments: SegmentSync;
   #place: WalPlace;
   #running: Promise<void> | undefined;
   /** A checkpoint write in progress whose only purpose is to record the WAL file names. */
@@ -74,13 +68,13 @@ export class Checkpointer {
   #isAlerted = false;
   /** Files were created or removed since the directory was last synced. */
   #directoryChanged = false;
-  #footers: OpenSegment[] = [];
   /** Segments whose files are being written. */
   readonly #persisting = new Map<OpenSegment, Promise<void>>();
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.#place = options.place;
+    this.#segments = new SegmentSync({ ...options, place: () => this.#place });
   }
 
   get place(): WalPlace {
@@ -98,6 +92,11 @@ export class Checkpointer {
   /** Waits for a write in progress to the files of a deleted segment. No further writes will follow. */
   async leaves(segment: OpenSegment): Promise<void> {
     await this.#persisting.get(segment)?.catch(() => {});
+  }
+
+  /** See {@link SegmentSync.rewrite}. */
+  rewrite(segment: OpenSegment): Promise<void> {
+    return this.#segments.rewrite(segment);
   }
 
   removedFiles(): void {
@@ -197,7 +196,7 @@ export class Checkpointer {
     const persist = async (): Promise<void> => {
       for (const segment of work)
         try {
-          const persisting = this.#persist(segment);
+          const persisting = this.#segments.persist(segment);
           this.#persisting.set(segment, persisting);
           await persisting;
         } catch (error) {
@@ -220,7 +219,7 @@ export class Checkpointer {
       if (dirty.length > 0) this.#directoryChanged = true;
       if (this.#directoryChanged) await this.#syncDirectory();
       if (failures.length > 0) throw failures[0];
-      await this.#dropSealed();
+      await this.#segments.dropSealed();
       await this.write(place);
       await files.release(this.#place.sequence);
       wal.filesReleased();
@@ -287,126 +286,6 @@ export class Checkpointer {
     await replaceFileDurably(fs, join(dir, 'checkpoint'), encodeCheckpoint(checkpoint));
     this.#place = place;
   }
-
-  /** Writes everything that is committed in a segment to its files and syncs them. */
-  async #persist(segment: OpenSegment): Promise<void> {
-    if (segment.deleted) return;
-    const { log } = segment;
-    const { writeBack, cache, fs, paths } = this.#options;
-    const sealed = segment.sealed;
-    const end = log.end;
-    const bytes = log.bytes;
-    const { count, lastPosition, maxTimestamp } = log.index;
-    if (segment.corrupt === undefined) {
-      await writeBack.drain(segment);
-      if (!segment.mustRewrite && bytes > segment.synced.bytes)
-        await cache.with(log.path, false, (file) => syncLog(segment, file));
-      // checked afterwards: the sync of a descriptor that the cache was closing may have failed meanwhile
-      if (segment.mustRewrite) await this.rewrite(segment);
-      await this.#saveIndex(segment, count, sealed);
-      segment.synced = { end, bytes, indexCount: count, lastIndexed: lastPosition, maxTimestamp };
-    } else if (log.tail.isInLog) {
-      // best effort: the remaining data may be useful to an operator, but must not hold up the WAL
-      await writeBack.drain(segment).catch(() => log.tail.dropInLog());
-    }
-    if (sealed) {
-      const state = segment.state ?? (await stateOf(fs, paths, segment.id));
-      await replaceFile(fs, paths.of(segment.id, 'footer'), footerOf(segment, state));
-      this.#footers.push(segment);
-      return;
-    }
-    if (segment.state !== undefined && segment.state.length > INLINE_STATE_BYTES) {
-      await replaceFile(fs, paths.of(segment.id, 'head'), footerOf(segment, segment.state));
-      segment.state = undefined;
-    }
-    const { snapshot } = segment;
-    if (snapshot !== undefined && snapshot.state.length > INLINE_STATE_BYTES) {
-      await replaceFile(fs, paths.of(segment.id, 'snapshot'), footerOf(segment, snapshot.state, snapshot.at));
-      segment.hasSnapshotFile = true;
-      if (segment.snapshot === snapshot) segment.snapshot = undefined;
-    }
-  }
-
-  /**
-   * Rewrites from the WAL what a failed sync may have lost. The page cache may have marked those pages clean without
-   * writing them.
-   */
-  async rewrite(segment: OpenSegment): Promise<void> {
-    const { files, wal, logReads, cache, maxGroupBytes } = this.#options;
-    const found = new Extents(segment.synced.bytes);
-    let offset = segment.synced.end;
-    try {
-      await replay(
-        logReads,
-        files.from(this.#place.sequence),
-        this.#place,
-        maxGroupBytes,
-        {
-          entry: (header, body, file, place) => {
-            if (header.kind !== KIND.append || header.number !== segment.number || header.offset !== offset) return;
-            found.add(file, place, body.length);
-            offset = splitBatches(body).next;
-          },
-          damaged: () => {},
-          lost: () => {},
-        },
-        wal.durable.position,
-      );
-      if (offset < segment.log.end)
-        throw new StorageError('IO_ERROR', `The write-ahead log has no data after offset ${offset}`, {
-          where: `segment ${segment.id}`,
-          retryable: true,
-        });
-      cache.forget(segment.log.path);
-      await cache.with(segment.log.path, true, async (file) => {
-        const scratch = Buffer.allocUnsafeSlow(Math.min(REWRITE_BYTES, found.end - segment.synced.bytes));
-        for (let at = segment.synced.bytes; at < found.end; at += scratch.length) {
-          const length = Math.min(scratch.length, found.end - at);
-          await found.read(scratch, 0, at, length);
-          await file.write(scratch.subarray(0, length), at);
-        }
-        await file.datasync();
-      });
-    } finally {
-      found.clear();
-    }
-    segment.mustRewrite = false;
-  }
-
-  async #saveIndex(segment: OpenSegment, count: number, sync: boolean): Promise<void> {
-    const { log } = segment;
-    if (count === log.indexSaved && !(sync && count > 0)) return;
-    const path = this.#options.paths.of(segment.id, 'index');
-    await this.#options.cache.with(path, true, async (file) => {
-      const from = log.indexSaved;
-      if (from === 0) await file.write(encodeIndexHeader(segment.base), 0);
-      const entries = log.index.encode(from).subarray(0, (count - from) * INDEX_ENTRY_BYTES);
-      if (entries.length > 0) await file.write(entries, (from + 1) * INDEX_ENTRY_BYTES);
-      if (sync) await file.datasync();
-    });
-    log.indexSaved = count;
-  }
-
-  /** Drops sealed segments from the table. Their footers are now durable, so the WAL is no longer needed for them. */
-  async #dropSealed(): Promise<void> {
-    const { table, fs, paths } = this.#options;
-    const footers = this.#footers;
-    this.#footers = [];
-    const dropped: OpenSegment[] = [];
-    for (const segment of footers) {
-      if (table.get(segment.id) !== segment || segment.deleted) continue;
-      // set first, whatever fails later: a row in the checkpoint would reopen the segment
-      segment.hasFooter = true;
-      // recovered meanwhile: the next round writes a footer with that epoch
-      if (segment.dirty) continue;
-      table.remove(segment);
-      dropped.push(segment);
-    }
-    for (const { id, hasSnapshotFile } of dropped) {
-      await removeFile(fs, paths.of(id, 'head'));
-      if (hasSnapshotFile) await removeFile(fs, paths.of(id, 'snapshot'));
-    }
-  }
 }
 
 /** Whether the disk is full. That is reported elsewhere and clears on its own. */
@@ -418,33 +297,4 @@ function isFull(error: unknown): boolean {
 /** Adds the path, which errors from file handles lack. */
 function withPath(path: string, error: unknown): unknown {
   return error instanceof Error && !('path' in error) ? Object.assign(error, { path }) : error;
-}
-
-/**
- * A segment whose large state is not yet in a file is rebuilt from the WAL. A segment with a footer needs nothing else.
- */
-function belongsInCheckpoint(segment: OpenSegment): boolean {
-  return !segment.hasFooter && (segment.state?.length ?? 0) <= INLINE_STATE_BYTES;
-}
-
-function rowOf(segment: OpenSegment): SegmentRow {
-  const { snapshot } = segment;
-  return {
-    id: segment.id,
-    number: segment.number,
-    nonce: segment.nonce,
-    base: segment.base,
-    epoch: segment.epoch,
-    fencedEpoch: segment.fencedEpoch,
-    ...segment.synced,
-    ...(segment.state === undefined ? {} : { state: Buffer.from(segment.state).toString('base64') }),
-    ...(segment.corrupt === undefined ? {} : { corrupt: segment.corrupt }),
-    ...(segment.mayBeShort && { mayBeShort: true }),
-    ...(segment.hasSnapshotFile && { hasSnapshotFile: true }),
-    // a larger snapshot is in the WAL, after this checkpoint's position
-    ...(snapshot !== undefined &&
-      snapshot.state.length <= INLINE_STATE_BYTES && {
-        snapshot: { at: snapshot.at, state: Buffer.from(snapshot.state).toString('base64') },
-      }),
-  };
 }

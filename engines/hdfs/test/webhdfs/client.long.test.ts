@@ -6,7 +6,8 @@ import { StoreError } from '@robustmq/engine-objects';
 import { afterEach, describe, expect, test } from 'vitest';
 import { backendOf, tlsOf, withDefaultCertificates } from '../../src/backend.ts';
 import { checkSettings } from '../../src/settings.ts';
-import { type Authorize, WebHdfs, type WebHdfsOptions } from '../../src/webhdfs/client.ts';
+import { WebHdfs } from '../../src/webhdfs/client.ts';
+import type { Authorize, WebHdfsOptions } from '../../src/webhdfs/options.ts';
 import { fixedToken } from '../../src/webhdfs/token.ts';
 import {
   type Answer,

@@ -1,15 +1,24 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { Agent as HttpAgent, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
+import { Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Clock } from '@robustmq/core';
-import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } from '@robustmq/engine-objects';
-import { COMPLETION_MS, StoreError, withDeadline } from '@robustmq/engine-objects';
+import {
+  type CallOptions,
+  COMPLETION_MS,
+  type ListOptions,
+  type ObjectInfo,
+  type ObjectStore,
+  type PutOptions,
+  StoreError,
+  withDeadline,
+} from '@robustmq/engine-objects';
 import type { Client } from 'minio';
 import type { S3Settings } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';
 import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { type Credentials, credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
+import { type ClientOptions, type Exchange, transportOf } from './minio-transport.ts';
 import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './s3-store.ts';
@@ -64,40 +73,7 @@ export async function openMinioStore(settings: S3Settings, clock: Clock): Promis
 export function awsEndpoint(region: string): string {
   return `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
 }
-
-type ClientOptions = ConstructorParameters<typeof Client>[0];
 type Provider = NonNullable<ClientOptions['credentialsProvider']>;
-type Transport = NonNullable<ClientOptions['transport']>;
-
-/** Per-call data that is passed around the library, to and from the transport. */
-interface Exchange {
-  readonly signal: AbortSignal;
-  /** The status of the response. */
-  status?: number;
-}
-
-/**
- * The library's HTTP transport. The library accepts no abort signal and its errors have no status, so both are passed
- * through async-local storage. The library also discards a response with a retryable status unread, together with its
- * connection, so such a status is hidden from it.
- */
-function transportOf(request: typeof httpRequest, exchanges: AsyncLocalStorage<Exchange>): Transport {
-  const transport: Pick<Transport, 'request'> = {
-    request: ((options: RequestOptions, answer: (response: IncomingMessage) => void) => {
-      const exchange = exchanges.getStore();
-      return request({ ...options, ...(exchange === undefined ? {} : { signal: exchange.signal }) }, (response) => {
-        const { statusCode = 0 } = response;
-        if (exchange !== undefined) exchange.status = statusCode;
-        if (statusCode >= 500 || statusCode === 408 || statusCode === 429)
-          response.statusCode = HIDDEN_STATUS_OFFSET + statusCode;
-        answer(response);
-      });
-    }) as Transport['request'], // the only overload that the library uses
-  };
-  return transport as Transport; // `request` is the only method that the library uses
-}
-
-const HIDDEN_STATUS_OFFSET = 1000;
 
 function toMinioCredentials({ accessKeyId, secretAccessKey, sessionToken }: Credentials): object {
   return {

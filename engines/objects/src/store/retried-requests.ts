@@ -1,0 +1,196 @@
+import { type Clock, type EngineHealth, type Random, StorageError } from '@robustmq/core';
+import type { Hints } from '../backend.ts';
+import type { ObjectSettings } from '../settings.ts';
+import { asStorageError, isTransient } from './advice.ts';
+import { DENIED_TIMEOUT_MS, RequestBackoff } from './backoff.ts';
+import type { RequestBudget, RequestKind } from './budget.ts';
+import type { Meter, requestName } from './meter.ts';
+import { type ObjectStore, StoreError, type StoreErrorKind } from './port.ts';
+import { Priorities } from './priorities.ts';
+import type { RetryingOptions } from './retrying-store.ts';
+import { type Access, StoreHealth } from './store-health.ts';
+
+export interface RetryingParts {
+  readonly store: ObjectStore;
+  readonly settings: ObjectSettings;
+  readonly hints: Hints;
+  readonly budget: RequestBudget;
+  readonly meter: Meter;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Whether the probe found that conditional creates may be used. */
+  isConditional(): boolean;
+  /** Returns a key that is safe to use for a health check request. */
+  checkKey(access: Access): string;
+  health(report: EngineHealth): void;
+}
+
+/** A truncated response may be the network's fault once or twice. After this many, the object is considered damaged. */
+const MAX_TRUNCATED_READS = 3;
+
+type Request = (typeof requestName)[number];
+
+interface RequestOptions<T> extends RetryingOptions {
+  /** One attempt may take longer than the whole retry timeout, so the timeout starts at the first failure. */
+  readonly isSlow?: boolean;
+  /** Called after the request has ended. */
+  readonly bytesOut?: () => number;
+  readonly bytesIn?: (result: T) => number;
+}
+
+/** Runs single requests to a store: budget, priority, retries, metrics and health. */
+export class RetriedRequests {
+  readonly #parts: RetryingParts;
+  readonly #where: string;
+  readonly #priorities: Priorities;
+  readonly #closing = new AbortController();
+  readonly #running = new Set<Promise<unknown>>();
+  readonly #health: StoreHealth;
+
+  /** @param check sends one request of a kind that has failed, to see whether it still fails */
+  constructor(parts: RetryingParts, check: (access: Access) => Promise<void>) {
+    this.#parts = parts;
+    this.#where = parts.store.where;
+    this.#priorities = new Priorities(parts.settings, parts.clock);
+    this.#health = new StoreHealth({
+      clock: parts.clock,
+      report: (health) => parts.health(health),
+      check,
+    });
+  }
+
+  request<T>(
+    request: Request,
+    key: string,
+    options: RequestOptions<T>,
+    run: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const running = this.#retry(request, key, options, run);
+    this.#running.add(running);
+    const done = (): void => void this.#running.delete(running);
+    running.then(done, done);
+    return running;
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    this.#health.close();
+    this.#parts.budget.close();
+    await Promise.allSettled([...this.#running]);
+    this.#parts.store.close();
+  }
+
+  async #retry<T>(
+    request: Request,
+    key: string,
+    options: RequestOptions<T>,
+    run: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { clock, random, settings } = this.#parts;
+    const signal =
+      options.signal === undefined ? this.#closing.signal : AbortSignal.any([this.#closing.signal, options.signal]);
+    const retryTimeoutMs = options.retryTimeoutMs ?? settings.patienceMs;
+    const beginBackoff = (): RequestBackoff => new RequestBackoff(clock, random, retryTimeoutMs);
+    let backoff = options.isSlow === true ? undefined : beginBackoff();
+    const access = ACCESS[request];
+    let damaged = 0;
+    let mayBeApplied = false;
+    for (;;) {
+      let failure: StoreError;
+      try {
+        const result = await this.#attempt(request, options, signal, run);
+        this.#health.recordSuccess(access);
+        return result;
+      } catch (error) {
+        if (!(error instanceof StoreError) && !signal.aborted) throw error;
+        if (error instanceof StoreError && error.mayBeApplied && CHANGES.has(access)) mayBeApplied = true;
+        if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, error);
+        if (!(error instanceof StoreError)) throw ended('ABORTED', 'The request was aborted', mayBeApplied, error);
+        failure = error;
+      }
+      backoff ??= beginBackoff();
+      const { trouble } = failure;
+      // these responses show that the store is reachable and grants access
+      if (trouble === 'not-found' || trouble === 'exists') this.#health.recordSuccess(access);
+      if (trouble === 'truncated') damaged++;
+      const isOver =
+        !isTransient(trouble) ||
+        damaged >= MAX_TRUNCATED_READS ||
+        (isAuthError(trouble) && backoff.elapsedMs >= Math.min(retryTimeoutMs, DENIED_TIMEOUT_MS));
+      if (!isOver && (await backoff.wait(signal))) continue;
+      if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, failure);
+      if (signal.aborted) throw ended('ABORTED', 'The request was aborted', mayBeApplied, failure);
+      // with fewer truncated responses than the limit, the network may be at fault
+      const isUnsure = trouble === 'truncated' && damaged < MAX_TRUNCATED_READS;
+      const error = asStorageError(failure, key === '' ? this.#where : `${this.#where}, ${key}`, {
+        mayBeApplied,
+        isUnsure,
+        hints: this.#parts.hints,
+      });
+      this.#health.recordFailure(access, trouble, error);
+      throw error;
+    }
+  }
+
+  async #attempt<T>(
+    request: Request,
+    options: RequestOptions<T>,
+    signal: AbortSignal,
+    run: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { budget } = this.#parts;
+    const { priority = 'hot' } = options;
+    const kind = kindOf(request);
+    // wait for the budget before taking a slot, or requests that still have budget would queue behind this one
+    if (kind !== undefined) await budget.take(kind, priority, signal);
+    return await this.#priorities.run(priority, signal, () => this.#send(request, options, signal, run));
+  }
+
+  async #send<T>(
+    request: Request,
+    options: RequestOptions<T>,
+    signal: AbortSignal,
+    run: (signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    const { meter, clock } = this.#parts;
+    const began = clock.monotonic();
+    const seconds = (): number => (clock.monotonic() - began) / 1000;
+    const { for: shares, bytesOut = () => 0, bytesIn } = options;
+    try {
+      const result = await run(signal);
+      meter.count(
+        request,
+        { result: 'ok', seconds: seconds(), bytesOut: bytesOut(), bytesIn: bytesIn?.(result) ?? 0 },
+        shares,
+      );
+      return result;
+    } catch (error) {
+      const result = error instanceof StoreError ? error.trouble : 'error';
+      meter.count(request, { result, seconds: seconds(), bytesOut: bytesOut(), bytesIn: 0 }, shares);
+      throw error;
+    }
+  }
+}
+
+const ACCESS: Readonly<Record<Request, Access>> = {
+  GET: 'read',
+  HEAD: 'read',
+  LIST: 'list',
+  PUT: 'write',
+  POST: 'write',
+  DELETE: 'delete',
+};
+const CHANGES: ReadonlySet<Access> = new Set<Access>(['write', 'delete']);
+
+function kindOf(request: Request): RequestKind | undefined {
+  if (request === 'DELETE') return undefined;
+  return request === 'GET' || request === 'HEAD' ? 'get' : 'put';
+}
+
+function isAuthError(trouble: StoreErrorKind): boolean {
+  return trouble === 'denied' || trouble === 'credentials' || trouble === 'expired' || trouble === 'clock-skew';
+}
+
+function ended(code: 'CLOSED' | 'ABORTED', message: string, mayBeApplied: boolean, cause: unknown): StorageError {
+  return new StorageError(code, message, { outcome: mayBeApplied ? 'unknown' : 'none', cause });
+}
