@@ -25,7 +25,7 @@ interface StorageParts {
   applyPolicy(policy: TopicPolicy): void;
 }
 
-/** The parts of a node's storage that exist only in a cluster. `join` creates them, and does nothing on a single node. */
+/** The parts of a node's storage that exist only in a cluster. `join` creates them. */
 export class StorageCluster {
   member: Member | undefined;
   monitor: ClusterMonitor | undefined;
