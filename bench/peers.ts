@@ -9,7 +9,7 @@ import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { parseArgs } from 'node:util';
 import { install } from '../tools/install/install.ts';
-import { BROKERS, beside, type RunningBroker, SECURED, usageOf } from './peers/brokers.ts';
+import { BROKERS, comparedWithCheckout, type RunningBroker, TLS_BROKERS, usageOf } from './peers/brokers.ts';
 import { chartOf, type Group } from './peers/chart.ts';
 import { diskLatencies } from './peers/disk.ts';
 import { Latencies } from './peers/latencies.ts';
@@ -36,13 +36,13 @@ if (rows.length < names.length) {
   console.error(`Unknown name in --only. Choose from: ${ROWS.map(({ name }) => name).join(', ')}`);
   process.exit(2);
 }
-const brokers = values.beside ? beside(values.beside) : values.tls ? SECURED : BROKERS;
+const brokers = values.beside ? comparedWithCheckout(values.beside) : values.tls ? TLS_BROKERS : BROKERS;
 for (const row of rows.filter(({ protocol }) => brokers[protocol].length > 0))
   install(...[row, ...brokers[row.protocol]].flatMap(({ needs }) => needs ?? []));
 const facts = await machineFacts(tmpdir());
 const groups: Group[] = [];
 /** Interval between samples of a broker's memory. */
-const WATCH_MS = 100;
+const MEMORY_SAMPLE_MS = 100;
 console.log(facts);
 for (const protocol of ['kafka', 'mqtt', 'amqp', 'rocketmq'] as const) {
   const own = rows.filter((row) => row.protocol === protocol);
@@ -51,7 +51,7 @@ for (const protocol of ['kafka', 'mqtt', 'amqp', 'rocketmq'] as const) {
 if (values.svg !== undefined) await writeFile(values.svg, chartOf(groups, facts));
 process.exit(0);
 
-interface Measured {
+interface Measurement {
   /** Bytes or messages per second. */
   readonly rate: number;
   /** CPU time: seconds per GB, or microseconds per message. */
@@ -63,7 +63,7 @@ interface Measured {
   readonly lagMs: number;
 }
 
-interface Result extends Measured {
+interface Result extends Measurement {
   readonly broker: string;
   /** Combined over all rounds. */
   readonly latencies: Latencies;
@@ -76,7 +76,7 @@ async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<
   try {
     for (const kind of kinds) running.push(await kind.start());
     for (const row of own) {
-      const rounds: Measured[][] = kinds.map(() => []);
+      const rounds: Measurement[][] = kinds.map(() => []);
       const latencies = kinds.map(() => new Latencies());
       const disk = new Latencies();
       for (let round = 0; round <= Number(values.rounds); round++) {
@@ -96,7 +96,7 @@ async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<
         ...medians(rounds[at] ?? []),
       }));
       report(row, results);
-      if (disk.count > 0) console.log(`  the disk alone, ${PACED_RATE} synced writes a second: ${percentiles(disk)}`);
+      if (disk.count > 0) console.log(`  raw disk, ${PACED_RATE} synced writes/s: ${percentiles(disk)}`);
       const [ours] = running;
       if (values.profile && ours)
         await printProfile([ours.pid], () => row.run(ours.port, Number(values.seconds), ours.grpc));
@@ -107,12 +107,15 @@ async function compare(own: readonly Row[], protocol: Row['protocol']): Promise<
   }
 }
 
-async function measure(row: Row, broker: RunningBroker): Promise<Measured & { readonly latencies: Latencies }> {
+async function measure(row: Row, broker: RunningBroker): Promise<Measurement & { readonly latencies: Latencies }> {
   const { port, pid } = broker;
   await broker.lag?.();
   const before = usageOf(pid);
   let { residentBytes } = before;
-  const watch = setInterval(() => (residentBytes = Math.max(residentBytes, usageOf(pid).residentBytes)), WATCH_MS);
+  const watch = setInterval(
+    () => (residentBytes = Math.max(residentBytes, usageOf(pid).residentBytes)),
+    MEMORY_SAMPLE_MS,
+  );
   const { amount, seconds, latencies, lost } = await row.run(port, Number(values.seconds), broker.grpc);
   clearInterval(watch);
   const after = usageOf(pid);
@@ -121,8 +124,8 @@ async function measure(row: Row, broker: RunningBroker): Promise<Measured & { re
   return { rate: amount / seconds, cost, lost, residentBytes, lagMs, latencies };
 }
 
-function medians(rounds: readonly Measured[]): Measured {
-  const of = (key: keyof Measured): number => median(rounds.map((one) => one[key]));
+function medians(rounds: readonly Measurement[]): Measurement {
+  const of = (key: keyof Measurement): number => median(rounds.map((one) => one[key]));
   return {
     rate: of('rate'),
     cost: of('cost'),
@@ -136,12 +139,13 @@ function report({ name, what, protocol }: Row, results: readonly Result[]): void
   console.log(`\n${name}: ${what}`);
   for (const [at, { broker, rate, cost, lost, residentBytes, lagMs, latencies }] of results.entries()) {
     const parts = [`${broker}: ${rateText(protocol, rate)}`];
-    if (at > 0) parts.push(`${results[0]?.broker} has ${((results[0]?.rate ?? 0) / rate).toFixed(2)} of it`);
-    parts.push(`${cost.toFixed(1)} ${protocol === 'kafka' ? 's of processor a GB' : 'us of processor each'}`);
+    if (at > 0)
+      parts.push(`${results[0]?.broker} reaches ${((results[0]?.rate ?? 0) / rate).toFixed(2)} times this rate`);
+    parts.push(`${cost.toFixed(1)} ${protocol === 'kafka' ? 'CPU s/GB' : 'CPU us/message'}`);
     if (latencies.count > 0) parts.push(percentiles(latencies));
     if (lost > 0) parts.push(`${lost} lost`);
     parts.push(`${megabytes(residentBytes)} resident`);
-    if (lagMs > 0) parts.push(`event loop late by ${lagMs.toPrecision(2)} ms (p99)`);
+    if (lagMs > 0) parts.push(`event loop lag ${lagMs.toPrecision(2)} ms (p99)`);
     console.log(`  ${parts.join(', ')}`);
   }
 }
@@ -149,7 +153,7 @@ function report({ name, what, protocol }: Row, results: readonly Result[]): void
 /** At a fixed rate all brokers have the same throughput, so the chart shows latency. */
 function groupOf({ what, protocol, isPaced }: Row, results: readonly Result[]): Group {
   const bars = results.map(({ broker, rate, cost, residentBytes, latencies }) => {
-    const processor = `${cost.toFixed(1)} ${protocol === 'kafka' ? 's of processor a GB' : 'us of processor each'}`;
+    const processor = `${cost.toFixed(1)} ${protocol === 'kafka' ? 'CPU s/GB' : 'CPU us/message'}`;
     const value = isPaced ? latencies.percentile(99) : rate;
     const figure = isPaced ? `p50 ${ms(latencies, 50)} ms, p99 ${ms(latencies, 99)} ms` : rateText(protocol, rate);
     return { broker, value, label: `${figure}; ${processor}; ${megabytes(residentBytes)}` };

@@ -1,4 +1,4 @@
-// Creates the bucket BUCKET at S3_ENDPOINT when it is not there; waits for a server that is still starting.
+// Creates the bucket BUCKET at S3_ENDPOINT if it does not exist. Retries while the server is still starting.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 

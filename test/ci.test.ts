@@ -36,7 +36,7 @@ describe('counting', () => {
     ['the last line is read', { output: 'x\n12 passed, 2 failed\n', exitCode: 1 }, 12, 2],
     ['scorecard rows are added', { output: 'a passed 3 (x) failed 0\nb passed 4 (y) failed 1\n', exitCode: 1 }, 7, 1],
     ['a skipped test is a failure', { report: report('passed', 'skipped') }, 1, 1],
-    ['tests that a filter left out are not', { report: report('passed', 'skipped'), maySkip: true }, 1, 0],
+    ['tests that a filter left out are not failures', { report: report('passed', 'skipped'), maySkip: true }, 1, 0],
     ['a filter that matches nothing is a failure', { report: report('skipped'), maySkip: true }, 0, 1],
     ['an error outside the tests is a failure', { report: report('passed'), exitCode: 1 }, 1, 1],
   ])('%s', (_, outcome, passed, failed) => {

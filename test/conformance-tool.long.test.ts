@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import type { Proof } from '@robustmq/conformance';
 import { describe, expect, it } from 'vitest';
-import { unshownFaults } from '../tools/suites/shown-faults.ts';
+import { findUnexercisedFaults } from '../tools/suites/shown-faults.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -15,7 +15,7 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
 
   describe('fails when an engine that must support fault injection', () => {
     const count = { tried: 3, of: 3 };
-    const shown: Proof['facts'] = {
+    const allFacts: Proof['facts'] = {
       crashPoints: count,
       faultSteps: { tried: 3, of: 4 },
       tornTails: { tried: 3, of: 900 },
@@ -24,47 +24,54 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
       bitFlipsOpen: count,
       failedReads: count,
     };
-    const askedFor = ['SHARD-200', 'SHARD-210', 'SHARD-220', 'SHARD-221', 'SHARD-222', 'SHARD-223', 'SHARD-287'];
-    const ran = (facts: Proof['facts'], how: 'passed' | 'notClaimed' = 'passed', ids = askedFor) => {
+    const checkIds = ['SHARD-200', 'SHARD-210', 'SHARD-220', 'SHARD-221', 'SHARD-222', 'SHARD-223', 'SHARD-287'];
+    const resultWith = (facts: Proof['facts'], how: 'passed' | 'notClaimed' = 'passed', ids = checkIds) => {
       const card = { stage: 'engine', passed: [], failed: [], notClaimed: [], seconds: 1, facts } as const;
       return { cards: [{ ...card, [how]: ids }], facts };
     };
 
     it('exposes no faults', () => {
-      for (const fact of Object.keys(shown)) {
+      for (const fact of Object.keys(allFacts)) {
         const what = fact.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
         for (const [hidden, why] of [
           ['n/a', 'n/a'],
           [undefined, 'none'],
           [{ tried: 0, of: 9 }, '0 of 9'],
         ])
-          expect(unshownFaults('local-file', ran({ ...shown, [fact]: hidden }))).toEqual([
-            `local-file shows no ${what} (${why}): its I/O does not all go through ctx.fs any more`,
+          expect(findUnexercisedFaults('local-file', resultWith({ ...allFacts, [fact]: hidden }))).toEqual([
+            `local-file exercised no ${what} (${why}): some of its I/O bypasses ctx.fs`,
           ]);
       }
-      expect(unshownFaults('template', ran({}, 'notClaimed'))).toHaveLength(askedFor.length);
+      expect(findUnexercisedFaults('template', resultWith({}, 'notClaimed'))).toHaveLength(checkIds.length);
     });
 
     it('is tested at only some crash points, or bypasses ctx.fs', () => {
-      expect(unshownFaults('local-file', ran({ ...shown, crashPoints: { tried: 100, of: 415 } }))).toEqual([
-        'local-file shows crash points 100 of 415 only: opening it has become too slow to try them all',
+      expect(
+        findUnexercisedFaults('local-file', resultWith({ ...allFacts, crashPoints: { tried: 100, of: 415 } })),
+      ).toEqual([
+        'local-file exercised only some crash points (100 of 415): opening the engine has become too slow to try them all',
       ]);
-      expect(unshownFaults('template', ran({ ...shown, faultsPastCtxFs: 'not tried' }))).toEqual([
-        'template does a part of its I/O past ctx.fs',
+      expect(findUnexercisedFaults('template', resultWith({ ...allFacts, faultsPastCtxFs: 'not tried' }))).toEqual([
+        'some of the I/O of template bypasses ctx.fs',
       ]);
     });
 
     it('is tested only with small segments', () => {
-      const of = (mebibytes: number) => ran({ largestSegment: { mebibytes } }, 'passed', ['SHARD-299']);
-      expect(unshownFaults('template', of(300))).toEqual([expect.stringContaining('no segment above 4096 MiB (300)')]);
-      expect(unshownFaults('template', of(4112))).toEqual([]);
+      const withLargestSegment = (mebibytes: number) =>
+        resultWith({ largestSegment: { mebibytes } }, 'passed', ['SHARD-299']);
+      expect(findUnexercisedFaults('template', withLargestSegment(300))).toEqual([
+        expect.stringContaining('no segment above 4096 MiB (300)'),
+      ]);
+      expect(findUnexercisedFaults('template', withLargestSegment(4112))).toEqual([]);
     });
 
     it('but passes engines that expose them, need not, or were not asked to', () => {
-      expect(unshownFaults('template', ran(shown))).toEqual([]);
-      expect(unshownFaults('level', ran({ crashPoints: 'n/a' }, 'notClaimed'))).toEqual([]);
-      expect(unshownFaults('template', ran({ crashPoints: count }, 'passed', ['SHARD-200', 'SHARD-001']))).toEqual([]);
-      expect(unshownFaults('template', { cards: [], facts: {} })).toEqual([]);
+      expect(findUnexercisedFaults('template', resultWith(allFacts))).toEqual([]);
+      expect(findUnexercisedFaults('level', resultWith({ crashPoints: 'n/a' }, 'notClaimed'))).toEqual([]);
+      expect(
+        findUnexercisedFaults('template', resultWith({ crashPoints: count }, 'passed', ['SHARD-200', 'SHARD-001'])),
+      ).toEqual([]);
+      expect(findUnexercisedFaults('template', { cards: [], facts: {} })).toEqual([]);
     });
   });
 });

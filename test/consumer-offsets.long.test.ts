@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { expect, onTestFinished, test } from 'vitest';
-import { lineOf } from '../brokers/kafka/test/offsets-topic/decode.ts';
+import { formatRecord } from '../brokers/kafka/test/offsets-topic/decode.ts';
 import { connectKafka } from './access/kafka-client.ts';
 import { ClusterNodes } from './support/cluster-nodes.ts';
 import { until } from './support/wait.ts';
@@ -45,7 +45,7 @@ async function monitor(nodes: ClusterNodes, groupId: string): Promise<string[]> 
   onTestFinished(() => consumer.disconnect());
   const lines: string[] = [];
   await consumer.subscribe({ topic: '__consumer_offsets', fromBeginning: true });
-  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => void lines.push(lineOf(message)) });
+  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => void lines.push(formatRecord(message)) });
   return lines;
 }
 

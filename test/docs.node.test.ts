@@ -12,7 +12,7 @@ import { codesInSource, filesBelow, metricNamesInSource, metricsInSource, pages,
 describe('the generated pages match the output of `npm run docs`:', async () => {
   for (const { path, text } of await pages())
     test(path, () =>
-      expect(readFileSync(join(ROOT, path), 'utf8') === text, `${path} is behind: run npm run docs`).toBe(true),
+      expect(readFileSync(join(ROOT, path), 'utf8') === text, `${path} is out of date: run npm run docs`).toBe(true),
     );
 });
 
@@ -48,16 +48,16 @@ test('every metric of a running node is on the page, with its type', async () =>
 });
 
 test('every setting of core has a description', () => {
-  const bare: string[] = [];
+  const undocumented: string[] = [];
   const walk = (properties: Readonly<Record<string, Record<string, unknown>>>, path: string): void => {
     for (const [name, { description, properties: inner }] of Object.entries(properties)) {
-      if (typeof description !== 'string' || description === '') bare.push(path + name);
+      if (typeof description !== 'string' || description === '') undocumented.push(path + name);
       // our own schema guarantees the type
       if (inner !== undefined) walk(inner as typeof properties, `${path}${name}.`);
     }
   };
   walk(CORE_SCHEMA.properties as Parameters<typeof walk>[0], '');
-  expect(bare).toEqual([]);
+  expect(undocumented).toEqual([]);
 });
 
 test('links between our own pages resolve, including their anchors', () => {

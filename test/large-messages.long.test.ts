@@ -21,7 +21,7 @@ let server: ServerProcess;
 beforeAll(async () => {
   data = await mkdtemp(join(tmpdir(), 'robust-large-'));
   store = await HttpStore.start({ bucket: new Bucket({ clock: systemClock, random: systemRandom }) });
-  server = await started();
+  server = await startServer();
 });
 
 afterAll(async () => {
@@ -30,7 +30,7 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-async function started(ports?: ServerProcess['ports']): Promise<ServerProcess> {
+async function startServer(ports?: ServerProcess['ports']): Promise<ServerProcess> {
   const s3 = { use: 's3', bucket: 'bucket', endpoint: store.endpoint, accessKeyId: 'x', secretAccessKey: 'y' };
   const sets = Object.entries(s3).map(([name, value]) => `engines.store.${name}=${value}`);
   const process = new ServerProcess({ data, sets, ...(ports === undefined ? {} : { ports }) });
@@ -83,7 +83,7 @@ test('each engine returns a 10 MiB message despite small fetch limits, and the d
   await expect(produce('local', Buffer.alloc(LIMIT))).rejects.toMatchObject({ type: 'MESSAGE_TOO_LARGE' });
   expect((await consume('memory'))?.equals(VALUE)).toBe(true);
   await server.kill();
-  server = await started(server.ports);
+  server = await startServer(server.ports);
   for (const engine of ['local', 'store']) expect((await consume(engine))?.equals(VALUE)).toBe(true);
 }, 180_000);
 

@@ -9,17 +9,17 @@ test.each([
   ['22.18.0', 'server/src/cli.ts', /Node 24.0 or newer/],
   ['22.9.0', 'built/server/dist/cli.js', /Node 22.18 or newer/],
   ['22.18.0', 'built/server/dist/cli.js', /^runs/],
-])("with the machine's Node %s and %s the launcher says %s", (version, cli, said) => {
+])("with the machine's Node %s and %s the launcher says %s", (version, cli, expectedOutput) => {
   const root = mkdtempSync(join(tmpdir(), 'robust-launcher-'));
   onTestFinished(() => rmSync(root, { recursive: true }));
   cpSync(join(ROOT, 'bin'), join(root, 'bin'), { recursive: true });
   mkdirSync(dirname(join(root, cli)), { recursive: true });
   writeFileSync(join(root, cli), 'console.log("runs");');
-  const pretend = join(root, 'version.cjs');
-  writeFileSync(pretend, `Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
-  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--require ${pretend}` };
+  const versionStub = join(root, 'version.cjs');
+  writeFileSync(versionStub, `Object.defineProperty(process.versions, 'node', { value: '${version}' });`);
+  const env = { PATH: `${dirname(process.execPath)}:${process.env.PATH}`, NODE_OPTIONS: `--require ${versionStub}` };
   const { stdout, stderr } = spawnSync(join(root, 'bin/robust-server'), { env, encoding: 'utf8' });
-  expect(stdout + stderr).toMatch(said);
+  expect(stdout + stderr).toMatch(expectedOutput);
 });
 
 test('the launcher finds its files through a chain of symbolic links, without readlink -f', () => {

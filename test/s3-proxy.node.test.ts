@@ -7,25 +7,25 @@ import type { S3Request } from './support/servers/s3-request.ts';
 const BODY = Buffer.from('0123456789');
 let server: Server;
 let proxy: S3Proxy;
-let asked: string[];
+let serverRequests: string[];
 let hosts: (string | undefined)[];
 /** Requests that ended in the middle of their body. */
-let cut: string[];
+let abortedRequests: string[];
 let target: { readonly host: string; readonly port: number };
 
 beforeEach(async () => {
-  asked = [];
+  serverRequests = [];
   hosts = [];
-  cut = [];
+  abortedRequests = [];
   server = createServer((request, response) => {
-    asked.push(`${request.method} ${request.url}`);
+    serverRequests.push(`${request.method} ${request.url}`);
     hosts.push(request.headers.host);
     request.on('close', () => {
-      if (!request.complete) cut.push(request.url ?? '');
+      if (!request.complete) abortedRequests.push(request.url ?? '');
     });
     request.resume().on('end', () => {
       const [, from, to] = /^bytes=(\d+)-(\d+)$/.exec(request.headers.range ?? '') ?? [];
-      if (request.url?.includes('list-type')) response.end(`list ${asked.length}`);
+      if (request.url?.includes('list-type')) response.end(`list ${serverRequests.length}`);
       else if (from === undefined) response.end(BODY);
       else {
         const part = BODY.subarray(Number(from), Number(to) + 1);
@@ -48,20 +48,20 @@ afterEach(async () => {
   server.close();
 });
 
-const ask = (path: string, init?: RequestInit): Promise<Response> => fetch(proxy.endpoint + path, init);
-const put = (path: string): Promise<Response> => ask(path, { method: 'PUT', body: 'x' });
+const request = (path: string, init?: RequestInit): Promise<Response> => fetch(proxy.endpoint + path, init);
+const put = (path: string): Promise<Response> => request(path, { method: 'PUT', body: 'x' });
 
 test('classifies each request, and forwards it with the Host that the client signed', async () => {
   await put('/b/a%20b/1');
   await put('/b/big?partNumber=1&uploadId=u');
-  await ask('/b/big?uploads', { method: 'POST' });
-  await ask('/b/big?uploadId=u', { method: 'POST', body: 'x' });
-  await ask('/b/big?uploadId=u', { method: 'DELETE' });
-  await ask('/b/a%20b/1', { method: 'HEAD' });
-  await ask('/b/a%20b/1', { method: 'DELETE' });
-  await ask('/b?delete', { method: 'POST', body: 'x' });
-  await ask('/b/?list-type=2&prefix=a%20b%2F');
-  await ask('/b?location');
+  await request('/b/big?uploads', { method: 'POST' });
+  await request('/b/big?uploadId=u', { method: 'POST', body: 'x' });
+  await request('/b/big?uploadId=u', { method: 'DELETE' });
+  await request('/b/a%20b/1', { method: 'HEAD' });
+  await request('/b/a%20b/1', { method: 'DELETE' });
+  await request('/b?delete', { method: 'POST', body: 'x' });
+  await request('/b/?list-type=2&prefix=a%20b%2F');
+  await request('/b?location');
   expect(proxy.requests.map(({ kind, key }) => `${kind} ${key}`)).toEqual([
     'PUT a b/1',
     'PART big',
@@ -75,18 +75,18 @@ test('classifies each request, and forwards it with the Host that the client sig
     'BUCKET ',
   ]);
   expect(proxy.count('a b/')).toEqual({ PUT: 1, HEAD: 1, DELETE: 1, LIST: 1 });
-  expect(asked).toHaveLength(10);
+  expect(serverRequests).toHaveLength(10);
   expect(new Set(hosts)).toEqual(new Set([`127.0.0.1:${proxy.port}`]));
 });
 
 test('drops only the reply to the second match, after the server has executed the request', async () => {
-  const acted = proxy.rule({ kind: 'PUT', key: /^wal\//, nth: 2, fault: { how: 'lose-reply' } });
+  const timesFired = proxy.rule({ kind: 'PUT', key: /^wal\//, nth: 2, fault: { how: 'lose-reply' } });
   expect((await put('/b/wal/1')).status).toBe(200);
   expect((await put('/b/other')).status).toBe(200);
   await expect(put('/b/wal/2')).rejects.toThrow();
   expect((await put('/b/wal/3')).status).toBe(200);
-  expect(acted()).toBe(1);
-  expect(asked.filter((line) => line === 'PUT /b/wal/2')).toHaveLength(1);
+  expect(timesFired()).toBe(1);
+  expect(serverRequests.filter((line) => line === 'PUT /b/wal/2')).toHaveLength(1);
 });
 
 test('rejects requests without forwarding them until healed', async () => {
@@ -96,7 +96,7 @@ test('rejects requests without forwarding them until healed', async () => {
     expect(reply.status).toBe(503);
     expect(await reply.text()).toContain('<Code>SlowDown</Code>');
   }
-  expect(asked).toEqual([]);
+  expect(serverRequests).toEqual([]);
   proxy.heal();
   expect((await put('/b/k')).status).toBe(200);
 });
@@ -108,7 +108,7 @@ test('holds a reply until healed', async () => {
     answered = true;
     return response;
   });
-  while (asked.length === 0) await new Promise((resolve) => setImmediate(resolve));
+  while (serverRequests.length === 0) await new Promise((resolve) => setImmediate(resolve));
   // another request completes meanwhile
   expect((await put('/b/other')).status).toBe(200);
   expect(answered).toBe(false);
@@ -118,7 +118,7 @@ test('holds a reply until healed', async () => {
 
 test('truncates a body', async () => {
   proxy.rule({ kind: 'GET', fault: { how: 'truncate' } });
-  const reply = await ask('/b/k', { headers: { range: 'bytes=0-9' } });
+  const reply = await request('/b/k', { headers: { range: 'bytes=0-9' } });
   expect(reply.headers.get('content-length')).toBe('10');
   await expect(reply.text()).rejects.toThrow();
 });
@@ -126,14 +126,14 @@ test('truncates a body', async () => {
 test('returns a different range than it declares', async () => {
   const range = { headers: { range: 'bytes=2-5' } };
   proxy.rule({ kind: 'GET', fault: { how: 'shift-range' } });
-  const reply = await ask('/b/k', range);
+  const reply = await request('/b/k', range);
   expect([reply.status, reply.headers.get('content-range'), await reply.text()]).toEqual([206, 'bytes 2-5/10', '3452']);
-  expect(await (await ask('/b/k', range)).text()).toBe('2345');
+  expect(await (await request('/b/k', range)).text()).toBe('2345');
 });
 
 test('returns the object from its start when a range was requested', async () => {
   proxy.rule({ kind: 'GET', fault: { how: 'ignore-range' } });
-  const reply = await ask('/b/k', { headers: { range: 'bytes=2-5' } });
+  const reply = await request('/b/k', { headers: { range: 'bytes=2-5' } });
   expect([reply.status, reply.headers.get('content-range'), await reply.text()]).toEqual([
     200,
     null,
@@ -142,7 +142,7 @@ test('returns the object from its start when a range was requested', async () =>
 });
 
 test('returns a stale LIST', async () => {
-  const list = async (): Promise<string> => (await ask('/b?list-type=2&prefix=a')).text();
+  const list = async (): Promise<string> => (await request('/b?list-type=2&prefix=a')).text();
   expect(await list()).toBe('list 1');
   expect(await list()).toBe('list 2');
   proxy.rule({ kind: 'LIST', fault: { how: 'stale-list' } });
@@ -162,7 +162,7 @@ test('pauses at each stage of a request, and in the middle of a part', async () 
   const moments: string[] = [];
   const pause = async ({ kind }: S3Request, moment: S3Moment): Promise<void> => {
     // the first half of the part reaches the server before the rest is sent
-    if (moment === 'half') await expect.poll(() => asked).toHaveLength(1);
+    if (moment === 'half') await expect.poll(() => serverRequests).toHaveLength(1);
     moments.push(`${kind} ${moment}`);
   };
   const slow = await s3Proxy(target, { pause });
@@ -172,7 +172,7 @@ test('pauses at each stage of a request, and in the middle of a part', async () 
     await expect.poll(() => moments).toHaveLength(7);
     expect(moments.slice(0, 4)).toEqual(['PART asked', 'PART half', 'PART done', 'PART answered']);
     expect(moments.slice(4)).toEqual(['PUT asked', 'PUT done', 'PUT answered']);
-    expect(cut).toEqual([]);
+    expect(abortedRequests).toEqual([]);
   } finally {
     await slow.close();
   }
@@ -186,10 +186,10 @@ test('aborts the forwarded request when the client disconnects during a part', a
     const part = { method: 'PUT', body: 'xy', signal: client.signal };
     const put = fetch(`${slow.endpoint}/b/big?partNumber=1&uploadId=u`, part);
     const gone = expect(put).rejects.toThrow();
-    await expect.poll(() => asked).toHaveLength(1);
+    await expect.poll(() => serverRequests).toHaveLength(1);
     client.abort();
     await gone;
-    await expect.poll(() => cut).toHaveLength(1);
+    await expect.poll(() => abortedRequests).toHaveLength(1);
   } finally {
     await slow.close();
   }

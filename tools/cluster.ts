@@ -20,8 +20,8 @@ interface Ports {
 
 const NODES = [1, 2, 3];
 const SERVER = resolve(import.meta.dirname, '../bin/robust-server');
-const words = process.argv.slice(2);
-const folder = resolve(words[0]?.startsWith('-') === false ? (words.shift() ?? '') : 'data/cluster');
+const args = process.argv.slice(2);
+const folder = resolve(args[0]?.startsWith('-') === false ? (args.shift() ?? '') : 'data/cluster');
 const tokenFile = join(folder, 'token');
 const processes: ChildProcess[] = [];
 let isStopping = false;
@@ -41,7 +41,7 @@ const first = members.length > 0 ? members : NODES.slice(0, 1);
 try {
   await Promise.all(first.map(start));
   await Promise.all(NODES.filter((node) => !first.includes(node)).map(start));
-  tell();
+  printAddresses();
 } catch (error) {
   if (!isStopping) console.error(String(error));
   process.exitCode = isStopping ? 0 : 1;
@@ -74,7 +74,7 @@ async function start(node: number): Promise<void> {
   const founder = `127.0.0.1:${ports.get(1)?.meta.port}`;
   const begin = node === 1 ? ['--cluster', 'init'] : ['--join', founder];
   await using log = await open(join(home, 'log'), 'a');
-  const flags = ['start', '-c', 'robust.yaml', ...begin, '--token-file', tokenFile, '--json', ...words];
+  const flags = ['start', '-c', 'robust.yaml', ...begin, '--token-file', tokenFile, '--json', ...args];
   const child = spawn(SERVER, flags, { cwd: home, stdio: ['ignore', 'pipe', log.fd] });
   processes.push(child);
   const ready = once(createInterface({ input: child.stdout }), 'line');
@@ -87,7 +87,7 @@ async function start(node: number): Promise<void> {
   });
 }
 
-function tell(): void {
+function printAddresses(): void {
   const all = (port: (ports: Ports) => number): string =>
     NODES.map((node) => `127.0.0.1:${port(ports.get(node) as Ports)}`).join(','); // each has been started
   console.log(`Three nodes, one cluster, in ${relative('', folder) || '.'}

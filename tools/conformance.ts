@@ -20,7 +20,7 @@ import {
   prove,
 } from '@robustmq/conformance';
 import { seed as defaultSeed } from '../test/support/seeds.ts';
-import { unshownFaults } from './suites/shown-faults.ts';
+import { findUnexercisedFaults } from './suites/shown-faults.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
@@ -45,20 +45,20 @@ const JOURNALS: ReadonlyMap<string, string> = new Map([
   ['journal-tcp', './engines/journal/test/processes/ensemble.ts'],
   ['journal-broker', './engines/journal/test/broker-only.ts'],
 ]);
-const SHORT: readonly string[] = checks
+const SHORT_CHECK_IDS: readonly string[] = checks
   .map(({ id }) => id)
   .filter((id) =>
     /^SHARD-(002|01[01]|021|026|033|04\d|05[02]|06[368]|075|10[01]|12[12]|216|27[012]|286|290)$/.test(id),
   );
 /** Shared libraries, not engines. */
-const SHARED: readonly string[] = ['objects', 'segment-store'];
+const SHARED_LIBRARIES: readonly string[] = ['objects', 'segment-store'];
 
 /**
  * By name: the built-in engines, the template for new authors, and the examples that others wrote from the guide alone.
  */
 function engines(): ReadonlyMap<string, string> {
   const own = readdirSync(join(ROOT, 'engines'))
-    .filter((name) => ![...SHARED, ...NEEDS_SERVERS, ...JOURNALS.keys()].includes(name))
+    .filter((name) => ![...SHARED_LIBRARIES, ...NEEDS_SERVERS, ...JOURNALS.keys()].includes(name))
     .map((name) => [name, `./engines/${name}`] as const);
   const examples = (
     existsSync(join(ROOT, 'examples')) ? readdirSync(join(ROOT, 'examples'), { withFileTypes: true }) : []
@@ -79,13 +79,13 @@ else {
     const subject = await loadSubject(path, { cwd: ROOT });
     // the `packed` suite runs all checks on the template
     const isShortened = JOURNALS.has(name) || name === 'template';
-    const only = values.only?.split(',') ?? (values.short && isShortened ? SHORT : undefined);
+    const only = values.only?.split(',') ?? (values.short && isShortened ? SHORT_CHECK_IDS : undefined);
     const proof = await prove(subject, { seed: Number(values.seed), only, processes: defaultJobs() });
     const verdict = judge(proof);
     for (const failure of verdict.failures) console.error(`${formatFailure(failure)}\n`);
     const counted = verdict.facts.map(([what, count]) => `${what} ${count}`).join(', ');
     console.log(`${formatScorecard(name, proof.cards, proof.seconds)}${counted === '' ? '' : `   ${counted}`}`);
-    const unshown = unshownFaults(name, proof);
+    const unshown = findUnexercisedFaults(name, proof);
     for (const line of unshown) console.error(line);
     broken ||= unshown.length > 0 || verdict.failures.some(({ level }) => level === 'MUST');
   }

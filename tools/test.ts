@@ -12,11 +12,11 @@ import { PACKAGES, type Part, SUITES } from './suites/parts.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 
-const words = process.argv.slice(2);
-const [first, ...rest] = (words[0] ?? '-').startsWith('-') ? ['quick', ...words] : words;
+const args = process.argv.slice(2);
+const [first, ...rest] = (args[0] ?? '-').startsWith('-') ? ['quick', ...args] : args;
 if (Object.hasOwn(SUITES, first)) process.exitCode = await run(SUITES[first], rest);
 else if (Object.hasOwn(PACKAGES, first) && rest.length === 0) process.exitCode = await run(PACKAGES[first]);
-else if (existsSync(join(ROOT, first))) process.exitCode = await run({ run: "vitest run --project '*'" }, words);
+else if (existsSync(join(ROOT, first))) process.exitCode = await run({ run: "vitest run --project '*'" }, args);
 else process.exitCode = list(first, rest);
 
 async function run(part: Omit<Part, 'what'>, flags: readonly string[] = []): Promise<number> {

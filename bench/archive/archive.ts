@@ -22,9 +22,9 @@ import { s3Proxy } from '../../test/support/servers/s3-proxy.ts';
 import { startMinio } from '../../test/support/servers/s3-server.ts';
 import { median } from '../support/closed-loop.ts';
 import { machineFacts } from '../support/machine.ts';
-import { archiveAmounts, strayFiles, strayObjects, strayUploads } from './leaks.ts';
+import { archiveAmounts, orphanFiles, orphanObjects, orphanUploads } from './leaks.ts';
 import { KafkaLoad, MqttTrickle } from './load.ts';
-import { readBack, readTrickle, whileHot, whileReadCold } from './read.ts';
+import { readBack, readTrickle, withColdReads, withTailReads } from './read.ts';
 import { StepKills } from './steps.ts';
 import { VALUE_BYTES } from './values.ts';
 
@@ -46,7 +46,7 @@ const { values: flags } = parseArgs({
 });
 const PARTITIONS = 4;
 /** Fraction of kills that happen at a random moment. */
-const AT_RANDOM = 0.2;
+const RANDOM_KILL_FRACTION = 0.2;
 const BUCKET = 'bench-archive';
 const SETTLE_MS = 120_000;
 /** Long enough for segments of the timed topic to be sealed and due for archiving. */
@@ -54,9 +54,9 @@ const WARM_SECONDS = 12;
 /** Values per timed send. */
 const TIMED_VALUES = 4;
 /** Limit on the ratio of send p99 with archiving to send p99 without. */
-const MOST_P99_RATIO = 1.5;
+const MAX_P99_RATIO = 1.5;
 /** Write rate to the unarchived topic during the read-back. */
-const BESIDE_BYTES_PER_SECOND = 1e6;
+const BACKGROUND_BYTES_PER_SECOND = 1e6;
 const random = new SeededRandom(Number(flags.seed));
 const bytes = Number(flags.gb) * 1e9;
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-archive-'));
@@ -104,20 +104,20 @@ try {
   const coldRatios: number[] = [];
   const hotRatios: number[] = [];
   for (let pair = 0; pair < Number(flags.pairs); pair++) {
-    await timed(plain, WARM_SECONDS);
-    const off = p99(await timed(plain));
+    await measureSends(plain, WARM_SECONDS);
+    const off = p99(await measureSends(plain));
     // data written now becomes due for archiving during the next timed phase
-    await timed(load, WARM_SECONDS);
+    await measureSends(load, WARM_SECONDS);
     const before = await archiveAmounts(ports.admin);
-    const on = p99(await timed(load));
+    const on = p99(await measureSends(load));
     const after = await archiveAmounts(ports.admin);
     await until(
       () => archiveAmounts(ports.admin),
       ({ waiting, copies }) => waiting + copies === 0,
     );
     ratios.push(on / off);
-    const beside = await whileReadCold(ports.kafka, load, () => timed(plain));
-    const alone = await whileHot(ports.kafka, () => timed(plain));
+    const beside = await withColdReads(ports.kafka, load, () => measureSends(plain));
+    const alone = await withTailReads(ports.kafka, () => measureSends(plain));
     coldRatios.push(p99(beside.times) / off);
     hotRatios.push(p99(beside.hot) / p99(alone.hot));
     const archivedMBs = (after.archivedBytes - before.archivedBytes) / 1e6 / Number(flags.phase);
@@ -129,27 +129,29 @@ try {
     );
   }
   const p99Ratio = median(ratios);
-  console.log(`p99 while archiving against p99 without, median of ${ratios.length} pairs: ${p99Ratio.toFixed(2)}`);
-  isHeld = ratios.length === 0 || p99Ratio <= MOST_P99_RATIO;
-  if (!isHeld) console.error(`NOT HELD: p99 while archiving, the bar is ${MOST_P99_RATIO} times that without`);
   console.log(
-    `p99 while the archive is read against p99 without, median: of sends ${median(coldRatios).toFixed(2)}, of reads of what is newest ${median(hotRatios).toFixed(2)}`,
+    `ratio of send p99 with archiving to p99 without, median of ${ratios.length} pairs: ${p99Ratio.toFixed(2)}`,
+  );
+  isHeld = ratios.length === 0 || p99Ratio <= MAX_P99_RATIO;
+  if (!isHeld) console.error(`TARGET MISSED: p99 with archiving must be at most ${MAX_P99_RATIO} times p99 without`);
+  console.log(
+    `median ratio of p99 with archive reads to p99 without: sends ${median(coldRatios).toFixed(2)}, tail reads ${median(hotRatios).toFixed(2)}`,
   );
 
   // from here on, every request to the store goes through the proxy
   const watched = [...sets, `engines.cold.endpoint=${proxy.endpoint}`];
   let killed = 0;
   const kill = async (): Promise<void> => {
-    if (!server.running) throw new Error(`the server ended by itself:\n${server.log}`);
+    if (!server.running) throw new Error(`the server exited unexpectedly:\n${server.log}`);
     await server.kill();
     killed++;
   };
-  const begin = async (): Promise<void> => {
+  const restart = async (): Promise<void> => {
     server = new ServerProcess({ data, ports, sets: watched });
     await server.ready();
   };
   await server.kill();
-  await begin();
+  await restart();
   kills.watch(data);
   const endsAt = performance.now() + Number(flags.minutes) * 60_000;
   const isOver = () => (load.bytes >= bytes && kills.missing.length === 0) || performance.now() > endsAt;
@@ -157,10 +159,13 @@ try {
   const writing = load.produce(isOver, { bytesPerSecond: 1e9 }).then(() => (written = true));
   // the last kills happen after writing has stopped, while many segments are still to be moved
   for (let more = 8; !written || more-- > 0; ) {
-    const isAtRandom = random.next() < AT_RANDOM;
-    const step = await Promise.race([isAtRandom ? sleep(random.next() * 4000) : kills.next(kill), failed(writing)]);
+    const isAtRandom = random.next() < RANDOM_KILL_FRACTION;
+    const step = await Promise.race([
+      isAtRandom ? sleep(random.next() * 4000) : kills.next(kill),
+      rejectionOf(writing),
+    ]);
     if (step === undefined) await kill();
-    await begin();
+    await restart();
     await sleep(random.next() * 500);
   }
   await writing;
@@ -171,23 +176,23 @@ try {
     `${(load.bytes / 1e9).toFixed(2)} GB written, ${killed} kills; of these, by the step at which the node was hit:\n${kills.table()}`,
   );
   if (kills.missing.length > 0) console.error(`not hit often enough: ${kills.missing.join('; ')}`);
-  await settled(ports.admin, join(data, 'engines/local/segments'));
+  await waitUntilArchived(ports.admin, join(data, 'engines/local/segments'));
   // other clients keep writing during the read-back
   const beside = new MqttTrickle(ports.mqtt, 'beside');
   let isRead = false;
   const [found] = await Promise.all([
     readBack(ports.kafka, 'bench', load.acknowledged).finally(() => (isRead = true)),
-    plain.produce(() => isRead, { bytesPerSecond: BESIDE_BYTES_PER_SECOND, values: TIMED_VALUES }),
+    plain.produce(() => isRead, { bytesPerSecond: BACKGROUND_BYTES_PER_SECOND, values: TIMED_VALUES }),
   ]);
   await Promise.all([beside.stop(), plain.close()]);
-  await settled(ports.admin, join(data, 'engines/local/segments'));
+  await waitUntilArchived(ports.admin, join(data, 'engines/local/segments'));
   const sent = new Set([...trickle.acknowledged, ...beside.acknowledged]);
   const lostMqtt = await readTrickle(ports.kafka, 'mqtt', sent);
   const topics = ['bench', 'mqtt'];
   const leaks = await until(
     async () => ({
-      objects: [...(await strayObjects(minio, BUCKET, directory, topics)), ...(await strayUploads(minioDirectory))],
-      files: await strayFiles(ports.admin, join(data, 'engines/local/segments')),
+      objects: [...(await orphanObjects(minio, BUCKET, directory, topics)), ...(await orphanUploads(minioDirectory))],
+      files: await orphanFiles(ports.admin, join(data, 'engines/local/segments')),
     }),
     ({ objects, files }) => objects.length + files.length === 0,
   );
@@ -223,13 +228,13 @@ try {
   await minio.stop();
   await rm(minioDirectory, { recursive: true, force: true });
   if (clean) await rm(directory, { recursive: true });
-  else console.error(`The data stays: ${directory}`);
+  else console.error(`The data is kept in ${directory}`);
 }
 // client libraries may still be trying to reconnect
 process.exit(clean && isHeld ? 0 : 1);
 
 /** @returns the latency of each send in ms */
-function timed(load: KafkaLoad, seconds = Number(flags.phase)): Promise<number[]> {
+function measureSends(load: KafkaLoad, seconds = Number(flags.phase)): Promise<number[]> {
   const end = performance.now() + seconds * 1000;
   return load.produce(() => performance.now() > end, {
     bytesPerSecond: Number(flags.rate) * 1e6,
@@ -238,15 +243,15 @@ function timed(load: KafkaLoad, seconds = Number(flags.phase)): Promise<number[]
 }
 
 async function storeParent(): Promise<string> {
-  const room = await statfs(flags.store).catch(() => undefined);
-  return room !== undefined && room.bavail * room.bsize > 2 * bytes ? flags.store : directory;
+  const fsStats = await statfs(flags.store).catch(() => undefined);
+  return fsStats !== undefined && fsStats.bavail * fsStats.bsize > 2 * bytes ? flags.store : directory;
 }
 
 /** Waits until everything is archived and no local copy is left. Each shard's last segment is sealed by age. */
-async function settled(admin: number, segments: string): Promise<void> {
+async function waitUntilArchived(admin: number, segments: string): Promise<void> {
   await sleep(10_000);
   // describes every topic, because the archive status covers only shards used since the node started
-  await strayFiles(admin, segments);
+  await orphanFiles(admin, segments);
   const amounts = await until(
     () => archiveAmounts(admin),
     ({ waiting, copies }) => waiting + copies === 0,
@@ -254,16 +259,16 @@ async function settled(admin: number, segments: string): Promise<void> {
   if (amounts.waiting + amounts.copies > 0) throw new Error(`still not archived: ${JSON.stringify(amounts)}`);
 }
 
-async function until<T>(look: () => Promise<T>, isGood: (value: T) => boolean): Promise<T> {
+async function until<T>(poll: () => Promise<T>, isGood: (value: T) => boolean): Promise<T> {
   const end = performance.now() + SETTLE_MS;
   for (;;) {
-    const value = await look();
+    const value = await poll();
     if (isGood(value) || performance.now() > end) return value;
     await sleep(1000);
   }
 }
 
-function failed(promise: Promise<unknown>): Promise<never> {
+function rejectionOf(promise: Promise<unknown>): Promise<never> {
   return new Promise((_, reject) => {
     promise.catch(reject);
   });

@@ -8,13 +8,13 @@ import type { S3Server } from '../../test/support/servers/s3-server.ts';
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 const run = promisify(execFile);
 
-interface Listed {
+interface ArchiveListing {
   readonly topics: readonly {
     readonly shards: readonly { readonly segments: readonly { place: { object: string } }[] }[];
   }[];
 }
 
-interface Described {
+interface TopicDescription {
   readonly shards: readonly { readonly segments: readonly { id: string; instance: string }[] }[];
 }
 
@@ -22,14 +22,19 @@ interface Described {
  * Lists objects in the bucket that hold no segment of the topics, excluding the marker object, manifests and probes.
  * Reads only the bucket.
  */
-export async function strayObjects(server: S3Server, bucket: string, cwd: string, topics: string[]): Promise<string[]> {
+export async function orphanObjects(
+  server: S3Server,
+  bucket: string,
+  cwd: string,
+  topics: string[],
+): Promise<string[]> {
   const named = new Set<string>();
   for (const topic of topics) {
     const { stdout } = await run(BIN, ['archive', 'ls', topic, '--json', '-c', 'robust.yaml'], {
       cwd,
       maxBuffer: 1 << 28,
     });
-    const listed = JSON.parse(stdout) as Listed;
+    const listed = JSON.parse(stdout) as ArchiveListing;
     for (const { shards } of listed.topics)
       for (const { segments } of shards) for (const { place } of segments) named.add(place.object);
   }
@@ -56,7 +61,7 @@ export async function strayObjects(server: S3Server, bucket: string, cwd: string
  * `.minio.sys/multipart/<key's hash>/<upload>/.../part.1`.
  * @throws if MinIO has no such directory, because nothing was checked
  */
-export async function strayUploads(directory: string): Promise<string[]> {
+export async function orphanUploads(directory: string): Promise<string[]> {
   const root = join(directory, '.minio.sys/multipart');
   const files: string[] = [];
   for (const folder of await readdir(root)) files.push(...(await filesBelow(root, folder)));
@@ -65,7 +70,7 @@ export async function strayUploads(directory: string): Promise<string[]> {
 
 /** Tolerates a folder that is deleted while it is being listed. */
 async function filesBelow(root: string, folder: string): Promise<string[]> {
-  const entries = await readdir(join(root, folder), { withFileTypes: true }).catch(ifGone);
+  const entries = await readdir(join(root, folder), { withFileTypes: true }).catch(ignoreMissing);
   const found = entries.map(async (entry) => {
     const name = `${folder}/${entry.name}`;
     return entry.isDirectory() ? await filesBelow(root, name) : [name];
@@ -73,17 +78,17 @@ async function filesBelow(root: string, folder: string): Promise<string[]> {
   return (await Promise.all(found)).flat();
 }
 
-function ifGone(error: NodeJS.ErrnoException): [] {
+function ignoreMissing(error: NodeJS.ErrnoException): [] {
   if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
   throw error;
 }
 
 /** Lists segment files in the topics' local engine that belong to no topic. */
-export async function strayFiles(admin: number, directory: string): Promise<string[]> {
+export async function orphanFiles(admin: number, directory: string): Promise<string[]> {
   const ids = new Set<string>();
   const names = (await get<{ topics: { name: string }[] }>(admin, 'topics?internal=true')).topics;
   for (const { name } of names)
-    for (const { segments } of (await get<Described>(admin, `topics/${name}`)).shards)
+    for (const { segments } of (await get<TopicDescription>(admin, `topics/${name}`)).shards)
       for (const { id, instance } of segments) if (instance === 'local') ids.add(id);
   const files = await readdir(directory);
   return files.filter((file) => !ids.has(file.slice(0, file.indexOf('.'))));

@@ -10,7 +10,7 @@ import { sequenceOf } from './values.ts';
 const STALL_MS = 60_000;
 export const FETCH_BYTES = 4 << 20;
 
-export interface Found {
+export interface ReadBackErrors {
   lost: number;
   repeated: number;
   renumbered: number;
@@ -21,8 +21,8 @@ export interface Found {
  * Reads all partitions over the Kafka protocol and checks that each offset holds the value sent with that sequence
  * number.
  */
-export async function readBack(port: number, topic: string, acknowledged: readonly number[]): Promise<Found> {
-  const found: Found = { lost: 0, repeated: 0, renumbered: 0, changed: 0 };
+export async function readBack(port: number, topic: string, acknowledged: readonly number[]): Promise<ReadBackErrors> {
+  const found: ReadBackErrors = { lost: 0, repeated: 0, renumbered: 0, changed: 0 };
   const seen = acknowledged.map((values) => new Uint8Array(values));
   const next = acknowledged.map(() => 0);
   await consume(port, topic, next, acknowledged, (partition, offset, value) => {
@@ -91,7 +91,7 @@ async function consume(
   }
 }
 
-export interface Isolated {
+export interface IsolationResult {
   /** The result of `run`. */
   readonly times: number[];
   /** Latencies of tail reads in ms. */
@@ -105,7 +105,7 @@ const HOT_BYTES = 64 * 1024;
 const HOT_EVERY_MS = 10;
 
 /** Repeatedly reads the tail of the hot topic while `run` writes to it. */
-export async function whileHot(port: number, run: () => Promise<number[]>): Promise<Isolated> {
+export async function withTailReads(port: number, run: () => Promise<number[]>): Promise<IsolationResult> {
   const hot: number[] = [];
   let isDone = false;
   const reading = (async () => {
@@ -115,7 +115,7 @@ export async function whileHot(port: number, run: () => Promise<number[]>): Prom
         const { offset } = await wire.listOffset(HOT_TOPIC, 0, -1);
         const from = performance.now();
         const { error } = await wire.fetch(HOT_TOPIC, 0, Math.max(0, offset - 1), HOT_BYTES);
-        if (error !== 0) throw new Error(`fetch of what is newest: error ${error}`);
+        if (error !== 0) throw new Error(`tail fetch failed: error ${error}`);
         hot.push(performance.now() - from);
         await sleep(HOT_EVERY_MS);
       }
@@ -130,25 +130,26 @@ export async function whileHot(port: number, run: () => Promise<number[]>): Prom
 }
 
 /**
- * Like `whileHot`, while another process repeatedly reads all partitions of another topic from the start at full speed.
+ * Like `withTailReads`, while another process repeatedly reads all partitions of another topic from the start at full
+ * speed.
  */
-export async function whileReadCold(
+export async function withColdReads(
   port: number,
   { topic, acknowledged }: { readonly topic: string; readonly acknowledged: readonly number[] },
   run: () => Promise<number[]>,
-): Promise<Isolated> {
+): Promise<IsolationResult> {
   const ends = acknowledged.map(String);
   const reader = spawn(process.execPath, [COLD_READER, String(port), topic, ...ends], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   // keep the reader's startup out of the measurement
-  await sleep(COLD_STARTS_MS);
-  const isolated = await whileHot(port, run);
+  await sleep(COLD_READER_STARTUP_MS);
+  const isolated = await withTailReads(port, run);
   reader.stdin.end();
   return { ...isolated, MBs: Number(await text(reader.stdout)) };
 }
 
-const COLD_STARTS_MS = 3000;
+const COLD_READER_STARTUP_MS = 3000;
 const COLD_READER = join(import.meta.dirname, 'cold-reader.ts');
 
 async function endOf(port: number, topic: string): Promise<number> {

@@ -8,9 +8,9 @@ import type { S3Request } from '../../test/support/servers/s3-request.ts';
 /** How long to wait for a step before choosing another. */
 const WAIT_MS = 8000;
 /** Maximum delay of a kill after a response. The node's next action is a commit to Meta or a file operation. */
-const BEHIND_MS = 40;
+const MAX_KILL_DELAY_MS = 40;
 /** Minimum number of kills at each step. */
-const HITS = 2;
+const MIN_HITS = 2;
 
 const REQUESTS: readonly string[] = [
   'MULTIPART-BEGIN seg',
@@ -23,9 +23,9 @@ const REQUESTS: readonly string[] = [
   'DELETE manifest',
 ];
 const MOMENTS: readonly S3Moment[] = ['asked', 'done', 'answered'];
-const META = 'Meta: something is written';
-const GONE = 'disk: a local file is deleted';
-const MADE = 'disk: a local file is made';
+const META_WRITE = 'Meta: a write';
+const FILE_DELETED = 'disk: a local file is deleted';
+const FILE_CREATED = 'disk: a local file is created';
 
 /**
  * Kills a node at one step of a segment move at a time: at its proxied requests to the object store, and at its disk
@@ -34,9 +34,9 @@ const MADE = 'disk: a local file is made';
 export class StepKills {
   readonly hits: Map<string, number> = new Map([
     ...REQUESTS.flatMap((request) => MOMENTS.map((moment): [string, number] => [`${request}, ${moment}`, 0])),
-    [META, 0],
-    [GONE, 0],
-    [MADE, 0],
+    [META_WRITE, 0],
+    [FILE_DELETED, 0],
+    [FILE_CREATED, 0],
   ]);
   readonly #random: SeededRandom;
   #armed: { readonly step: string; hit(): Promise<void> } | undefined;
@@ -47,16 +47,17 @@ export class StepKills {
   }
 
   get missing(): string[] {
-    return [...this.hits].filter(([, hits]) => hits < HITS).map(([step]) => step);
+    return [...this.hits].filter(([, hits]) => hits < MIN_HITS).map(([step]) => step);
   }
 
   /** Watches the node's data directory. */
   watch(data: string): void {
     const segments = join(data, 'engines/local/segments');
     this.#watchers = [
-      watch(join(data, 'meta'), () => void this.#at(META)),
+      watch(join(data, 'meta'), () => void this.#at(META_WRITE)),
       watch(segments, (event, name) => {
-        if (event === 'rename' && name !== null) void this.#at(existsSync(join(segments, name)) ? MADE : GONE);
+        if (event === 'rename' && name !== null)
+          void this.#at(existsSync(join(segments, name)) ? FILE_CREATED : FILE_DELETED);
       }),
     ];
   }
@@ -78,7 +79,7 @@ export class StepKills {
   async next(kill: () => Promise<void>): Promise<string | undefined> {
     const least = Math.min(...this.hits.values());
     const steps = [...this.hits].filter(([, hits]) => hits <= least + 1).map(([step]) => step);
-    const step = steps[Math.floor(this.#random.next() * steps.length)] ?? META;
+    const step = steps[Math.floor(this.#random.next() * steps.length)] ?? META_WRITE;
     const late = new AbortController();
     try {
       return await new Promise((resolve) => {
@@ -86,7 +87,7 @@ export class StepKills {
           step,
           hit: async () => {
             this.#armed = undefined;
-            if (step.endsWith('answered')) await sleep(this.#random.next() * BEHIND_MS);
+            if (step.endsWith('answered')) await sleep(this.#random.next() * MAX_KILL_DELAY_MS);
             await kill();
             this.hits.set(step, (this.hits.get(step) ?? 0) + 1);
             // wait until the node's sockets are seen to be closed

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Latencies } from '../peers/latencies.ts';
 import { machineFacts } from '../support/machine.ts';
-import { flood, steady } from './producers.ts';
+import { flood, produceSteadily } from './producers.ts';
 import { journalTopic, type Leader, startCluster } from './systems.ts';
 
 const { values: flags } = parseArgs({
@@ -20,7 +20,7 @@ const { values: flags } = parseArgs({
     dir: { type: 'string', default: tmpdir() },
   },
 });
-const WIPED = 3;
+const WIPED_NODE = 3;
 const STUCK_MS = 180_000;
 const seconds = Number(flags.seconds);
 
@@ -28,7 +28,7 @@ await using stack = new AsyncDisposableStack();
 const { path: folder } = stack.use(await mkdtempDisposable(join(flags.dir, 'robust-bench-')));
 console.log(await machineFacts(folder));
 const nodes = await startCluster(folder, stack, ['topics=[{"match":"steady-*","retention":{"bytes":"256MB"}}]']);
-const journal = join(nodes.dataOf(WIPED), 'engines/journal');
+const journal = join(nodes.dataOf(WIPED_NODE), 'engines/journal');
 const segments = join(journal, 'segments');
 
 const filled = await journalTopic(nodes, 'filled', 1);
@@ -38,21 +38,21 @@ await Promise.all(
 const copies = (await readdir(segments)).filter((name) => name.endsWith('.log'));
 
 let leader = await newPartition('steady-before');
-await steady(leader, seconds / 2);
-const before = await steady(leader, seconds);
+await produceSteadily(leader, seconds / 2);
+const before = await produceSteadily(leader, seconds);
 
-await nodes.node(WIPED).kill();
+await nodes.node(WIPED_NODE).kill();
 const lost = await bytesOf(copies);
 await rm(journal, { recursive: true });
 const startedAt = performance.now();
-await nodes.start(WIPED);
+await nodes.start(WIPED_NODE);
 leader = await newPartition('steady-after');
-const during = await whileCopied();
+const during = await produceDuringBackfill();
 const took = (performance.now() - startedAt) / 1000;
-const after = await steady(leader, seconds);
+const after = await produceSteadily(leader, seconds);
 
 console.log(
-  `${(lost / 1e9).toFixed(2)} GB in ${copies.length} segments were back ${took.toFixed(0)} s after the start`,
+  `${(lost / 1e9).toFixed(2)} GB in ${copies.length} segments were restored ${took.toFixed(0)} s after the restart`,
 );
 for (const [when, all] of Object.entries({ before, during, after }))
   console.log(
@@ -63,22 +63,22 @@ console.log(`p99 during back-fill: ${(during.percentile(99) / before.percentile(
 
 /** Creates a partition on one of the nodes that the replicas are copied from. */
 async function newPartition(topic: string): Promise<Leader> {
-  return (await journalTopic(nodes, topic, 1))[0] as Leader; // there are three
+  return (await journalTopic(nodes, topic, 1))[0] as Leader; // there are three leaders, one per node
 }
 
 /** Produces until the node has recovered all its data. Only seconds in which it received data are counted. */
-async function whileCopied(): Promise<Latencies> {
+async function produceDuringBackfill(): Promise<Latencies> {
   const all = new Latencies();
   const begun = copies.flatMap((name) => [name, `${name}.tmp`]);
   for (let had = 0, movedAt = performance.now(); (await bytesOf(copies)) < lost; ) {
-    const latencies = await steady(leader, 1);
+    const latencies = await produceSteadily(leader, 1);
     const has = await bytesOf(begun);
     if (has !== had) {
       all.addAll(latencies);
       had = has;
       movedAt = performance.now();
     } else if (performance.now() - movedAt > STUCK_MS)
-      throw new Error(`the back-fill stands still at ${has} of ${lost} bytes\n${nodes.log}`);
+      throw new Error(`the back-fill stalled at ${has} of ${lost} bytes\n${nodes.log}`);
   }
   return all;
 }

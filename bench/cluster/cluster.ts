@@ -14,7 +14,7 @@ import { usageOf } from '../peers/brokers.ts';
 import { median } from '../support/closed-loop.ts';
 import { machineFacts } from '../support/machine.ts';
 import { allowProfiles, printProfile } from '../support/profile.ts';
-import { flood, floodByKcat, type GoesOn, IN_FLIGHT, steady, writeRecords } from './producers.ts';
+import { flood, floodByKcat, IN_FLIGHT, produceSteadily, type ShouldContinue, writeRecords } from './producers.ts';
 import { journal as journalOf, type Leader, SYSTEMS, type System } from './systems.ts';
 
 const { values: flags } = parseArgs({
@@ -38,36 +38,36 @@ interface Outcome {
   readonly figures: Readonly<Record<string, number>>;
 }
 
-interface Work {
+interface Workload {
   readonly what: string;
   readonly partitionsEach: number;
   run(leaders: readonly Leader[], seconds: number): Promise<Outcome>;
 }
 
-const WORKS: Readonly<Record<string, Work>> = {
+const WORKLOADS: Readonly<Record<string, Workload>> = {
   steady: {
     what: '10 MB/s to one partition',
     partitionsEach: 1,
     async run([first], seconds) {
-      const latencies = await steady(first as Leader, seconds); // there are three
+      const latencies = await produceSteadily(first as Leader, seconds); // there are three leaders, one per broker
       const figures = { 'ms p50': latencies.percentile(50), 'ms p99': latencies.percentile(99) };
       return { bytes: latencies.count * 1000, figures };
     },
   },
-  '1k': { what: 'each record in a request of its own', partitionsEach: 1, run: batchesOf(1) },
+  '1k': { what: 'one record per request', partitionsEach: 1, run: batchesOf(1) },
   '16k': { what: 'batches of 16 KB', partitionsEach: 1, run: batchesOf(16) },
   '256k': { what: 'batches of 256 KB', partitionsEach: 1, run: batchesOf(256) },
   wide: { what: 'requests with a record for each of 32 partitions', partitionsEach: 32, run: batchesOf(1) },
   kcat: {
     what: 'kcat, batches of 1 MB',
     partitionsEach: 1,
-    run: toAll((leader, goesOn) => floodByKcat(leader, recordsFile, goesOn)),
+    run: onAllBrokers((leader, shouldContinue) => floodByKcat(leader, recordsFile, shouldContinue)),
   },
 };
 
 if (flags.profile) allowProfiles();
-const works = chosen(WORKS, flags.only);
-const starts = chosen(
+const works = selectByName(WORKLOADS, flags.only);
+const starts = selectByName(
   flags.beside ? { journal: journalOf(), beside: journalOf(flags.beside) } : SYSTEMS,
   flags.systems,
 );
@@ -85,7 +85,7 @@ for (const [name, start] of starts) systems.set(name, await start(join(folder, n
 for (const system of systems.values()) await batchesOf(16)(await system.topic('warm-up', 1), Number(flags['warm-up']));
 for (const [name, work] of works) await compare(name, work);
 
-async function compare(topic: string, work: Work): Promise<void> {
+async function compare(topic: string, work: Workload): Promise<void> {
   const seconds = Number(flags.seconds);
   const runs = await Array.fromAsync(systems, async ([name, system]) => {
     const leaders = await system.topic(topic, work.partitionsEach);
@@ -94,11 +94,11 @@ async function compare(topic: string, work: Work): Promise<void> {
   });
   for (let round = 0; round < Number(flags.rounds); round++)
     for (const { system, leaders, rounds } of round % 2 === 0 ? runs : runs.toReversed()) {
-      const before = processorSeconds(system);
+      const before = cpuSeconds(system);
       const { bytes, figures } = await work.run(leaders, seconds);
-      rounds.push({ ...figures, 's of processor a GB': ((processorSeconds(system) - before) * 1e9) / bytes });
+      rounds.push({ ...figures, 'CPU s/GB': ((cpuSeconds(system) - before) * 1e9) / bytes });
     }
-  console.log(`\n${work.what}; in brackets the first line as a multiple`);
+  console.log(`\n${work.what}; in brackets: the first row divided by this row`);
   const first = runs[0]?.rounds ?? [];
   for (const { name, rounds } of runs) {
     const cells = Object.keys(first[0] ?? {}).map((unit) => {
@@ -113,29 +113,29 @@ async function compare(topic: string, work: Work): Promise<void> {
     if (name === 'journal' || name === 'beside') await printProfile(system.pids, () => work.run(leaders, seconds));
 }
 
-function batchesOf(records: number): Work['run'] {
-  return toAll((leader, goesOn) => flood(leader, records, goesOn, Number(flags['in-flight'])));
+function batchesOf(records: number): Workload['run'] {
+  return onAllBrokers((leader, shouldContinue) => flood(leader, records, shouldContinue, Number(flags['in-flight'])));
 }
 
 /** Runs one producer per broker concurrently. */
-function toAll(produce: (leader: Leader, goesOn: GoesOn) => Promise<number>): Work['run'] {
+function onAllBrokers(produce: (leader: Leader, shouldContinue: ShouldContinue) => Promise<number>): Workload['run'] {
   return async (leaders, seconds) => {
     const began = performance.now();
-    const goesOn = (): boolean => performance.now() < began + seconds * 1000;
-    const each = await Promise.all(leaders.map((leader) => produce(leader, goesOn)));
+    const shouldContinue = (): boolean => performance.now() < began + seconds * 1000;
+    const each = await Promise.all(leaders.map((leader) => produce(leader, shouldContinue)));
     const bytes = each.reduce((sum, some) => sum + some);
     return { bytes, figures: { 'MB/s': bytes / 1000 / (performance.now() - began) } };
   };
 }
 
-function processorSeconds({ pids }: System): number {
+function cpuSeconds({ pids }: System): number {
   return pids.reduce((sum, pid) => sum + usageOf(pid).seconds, 0);
 }
 
-function chosen<T>(all: Readonly<Record<string, T>>, names = Object.keys(all).join()): [string, T][] {
+function selectByName<T>(all: Readonly<Record<string, T>>, names = Object.keys(all).join()): [string, T][] {
   return names.split(',').map((name) => {
     const one = all[name];
-    if (one === undefined) throw new Error(`there is no "${name}": choose among ${Object.keys(all).join(', ')}`);
+    if (one === undefined) throw new Error(`unknown name "${name}": choose from ${Object.keys(all).join(', ')}`);
     return [name, one];
   });
 }

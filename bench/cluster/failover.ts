@@ -75,7 +75,7 @@ async function round(killsLeader: boolean): Promise<Record<string, number>> {
 async function owners(living: readonly number[]): Promise<number[]> {
   const wire = await KafkaWire.open(nodes.portsOf(living[0] ?? 1).kafka);
   let found: number[] = [];
-  await until('living owners', async () => {
+  await until('all shards to have live owners', async () => {
     found = await wire.leaders(TOPIC);
     return found.length === shards && found.every((owner) => living.includes(owner));
   });

@@ -26,17 +26,17 @@ const { values: flags } = parseArgs({
   },
 });
 /** A single record, and batches like those that brokers build from many clients' messages. */
-const WORK = [
+const WORKLOADS = [
   { inFlight: 1, records: 1 },
   { inFlight: 4, records: 100 },
   { inFlight: 1, records: 900 },
 ];
 
 if (flags.child === undefined) await main();
-else await other(flags.child);
+else await runFirstNode(flags.child);
 
 /** Runs the node that initializes the cluster. */
-async function other(folder: string): Promise<void> {
+async function runFirstNode(folder: string): Promise<void> {
   const begin = { kind: 'init', tokenFile: join(folder, 'token') } as const;
   await storageNode(join(folder, 'one'), [`meta.port=${flags.port}`], { begin });
   process.stdout.write('ready\n');
@@ -57,7 +57,7 @@ async function main(): Promise<void> {
     const { storage, stop } = await storageNode(join(folder, 'two'), [`meta.port=${own}`], { begin });
     const topic = await storage.createTopic('bench', { overrides: { shards: 2 } });
     const nodes = storage.nodes?.().map(({ id }) => id) ?? [];
-    for (const [index, node] of nodes.entries()) await give(storage, topic, index, node);
+    for (const [index, node] of nodes.entries()) await assignShard(storage, topic, index, node);
     await compare(storage.shards(topic));
     await stop();
   } finally {
@@ -66,13 +66,13 @@ async function main(): Promise<void> {
   }
 }
 
-async function give(storage: Storage, topic: Topic, index: number, node: number): Promise<void> {
+async function assignShard(storage: Storage, topic: Topic, index: number, node: number): Promise<void> {
   if (storage.ownerOf(topic, index).node !== node) await storage.moveShard(topic, index, node);
   while (storage.ownerOf(topic, index).node !== node) await new Promise((resolve) => setTimeout(resolve, 20));
 }
 
 async function compare(shards: readonly Shard[]): Promise<void> {
-  for (const { inFlight, records } of WORK) {
+  for (const { inFlight, records } of WORKLOADS) {
     const results = shards.map((): LoopResult[] => []);
     for (let round = 0; round < Number(flags.rounds); round++)
       for (const [at, shard] of shards.entries())

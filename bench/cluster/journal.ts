@@ -34,7 +34,7 @@ const TOPICS = ['local', 'journal'] as const;
 const VALUE_BYTES = 1000;
 const PACED_PER_SECOND = 10_000;
 
-interface Work {
+interface Workload {
   readonly topic: (typeof TOPICS)[number];
   readonly isPaced: boolean;
 }
@@ -50,7 +50,7 @@ async function serve(id: number): Promise<void> {
       ? ({ kind: 'init', tokenFile } as const)
       : ({ kind: 'join', at: `127.0.0.1:${flags.founder}`, tokenFile } as const);
   const { storage } = await storageNode(join(flags.dir, `${id}`), [`meta.port=${flags.port}`], { begin });
-  process.on('message', (work: Work | 'own') => {
+  process.on('message', (work: Workload | 'own') => {
     if (work === 'own') void own(storage, id).then(() => process.send?.('done'));
     else void run(storage, id, work).then((result) => process.send?.(result));
   });
@@ -67,10 +67,10 @@ async function own(storage: Storage, self: number): Promise<void> {
   }
 }
 
-function run(storage: Storage, self: number, { topic, isPaced }: Work): Promise<LoopResult> {
+function run(storage: Storage, self: number, { topic, isPaced }: Workload): Promise<LoopResult> {
   const found = storage.topic(topic);
   if (found === undefined) throw new Error(`there is no topic ${topic}`);
-  const shard = storage.shards(found)[self - 1] as Shard; // there is one for each node
+  const shard = storage.shards(found)[self - 1] as Shard; // there is one shard for each node
   const send = shardAppends([shard], { records: 1, valueBytes: VALUE_BYTES });
   const seconds = Number(flags.seconds);
   return isPaced ? pacedLoop(PACED_PER_SECOND, seconds, send) : closedLoop(Number(flags['in-flight']), seconds, send);
@@ -97,7 +97,7 @@ async function main(): Promise<void> {
       children.push(child);
       await once(child, 'message');
     }
-    for (const child of children) await ask(child, 'own');
+    for (const child of children) await callChild(child, 'own');
     await compare(children);
   } finally {
     for (const child of children) child.kill('SIGKILL');
@@ -109,10 +109,11 @@ async function compare(children: readonly ChildProcess[]): Promise<void> {
   const results = new Map(TOPICS.map((topic) => [topic, { rates: [] as number[], paced: [] as LoopResult[] }]));
   for (let round = 0; round < Number(flags.rounds); round++)
     for (const topic of round % 2 === 0 ? TOPICS : TOPICS.toReversed()) {
-      const all = await Promise.all(children.map((child) => ask<LoopResult>(child, { topic, isPaced: false })));
+      const all = await Promise.all(children.map((child) => callChild<LoopResult>(child, { topic, isPaced: false })));
       results.get(topic)?.rates.push(all.reduce((sum, { perSecond }) => sum + perSecond, 0));
       const [first] = children;
-      if (first !== undefined) results.get(topic)?.paced.push(await ask<LoopResult>(first, { topic, isPaced: true }));
+      if (first !== undefined)
+        results.get(topic)?.paced.push(await callChild<LoopResult>(first, { topic, isPaced: true }));
     }
   for (const [topic, { rates, paced }] of results) {
     const of = (part: keyof LoopResult): string => median(paced.map((one) => one[part])).toFixed(2);
@@ -122,7 +123,7 @@ async function compare(children: readonly ChildProcess[]): Promise<void> {
   }
 }
 
-async function ask<T>(child: ChildProcess, work: Work | 'own'): Promise<T> {
+async function callChild<T>(child: ChildProcess, work: Workload | 'own'): Promise<T> {
   child.send(work);
   const [answer] = await once(child, 'message');
   return answer as T;

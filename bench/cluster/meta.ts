@@ -136,6 +136,6 @@ async function killLeaders({ meta, others, start }: Members): Promise<void> {
   }
   const sorted = times.toSorted((a, b) => a - b);
   console.log(
-    `${times.length} leaders killed; the next commit after ${median(times).toFixed(0)} ms, at most ${sorted.at(-1)?.toFixed(0)} ms`,
+    `${times.length} leaders killed; time to the next commit: median ${median(times).toFixed(0)} ms, max ${sorted.at(-1)?.toFixed(0)} ms`,
   );
 }

@@ -18,18 +18,23 @@ const STEADY_RECORDS_PER_SECOND = 10_000;
 const FILE_RECORDS = 32_000;
 
 /** Decides whether to continue, given the record bytes acknowledged so far. */
-export type GoesOn = (bytes: number) => boolean;
+export type ShouldContinue = (bytes: number) => boolean;
 
 /**
  * Produces at full speed. Each request has one batch of `records` records per partition.
  * @returns bytes acknowledged
  */
-export async function flood(leader: Leader, records: number, goesOn: GoesOn, inFlight = IN_FLIGHT): Promise<number> {
+export async function flood(
+  leader: Leader,
+  records: number,
+  shouldContinue: ShouldContinue,
+  inFlight = IN_FLIGHT,
+): Promise<number> {
   const wire = await KafkaWire.open(leader.port);
   const request = requestOf(leader, records);
   let bytes = 0;
   const loop = async (): Promise<void> => {
-    while (goesOn(bytes)) {
+    while (shouldContinue(bytes)) {
       await produce(wire, request);
       bytes += leader.partitions.length * records * RECORD.length;
     }
@@ -41,10 +46,14 @@ export async function flood(leader: Leader, records: number, goesOn: GoesOn, inF
 /**
  * Produces at full speed to one partition, using librdkafka with its defaults. `file` comes from {@link writeRecords}.
  */
-export async function floodByKcat({ port, topic, partitions }: Leader, file: string, goesOn: GoesOn): Promise<number> {
+export async function floodByKcat(
+  { port, topic, partitions }: Leader,
+  file: string,
+  shouldContinue: ShouldContinue,
+): Promise<number> {
   const flags = ['-P', '-b', `127.0.0.1:${port}`, '-t', topic, '-p', `${partitions[0]}`, '-X', 'acks=all', '-l', file];
   let bytes = 0;
-  for (; goesOn(bytes); bytes += FILE_RECORDS * RECORD.length) await promisify(execFile)('kcat', flags);
+  for (; shouldContinue(bytes); bytes += FILE_RECORDS * RECORD.length) await promisify(execFile)('kcat', flags);
   return bytes;
 }
 
@@ -56,7 +65,7 @@ export function writeRecords(file: string): Promise<void> {
  * Produces 10 MB/s to one partition, batching the records that accumulate between requests. A record's latency includes
  * its wait for a free request slot.
  */
-export async function steady(leader: Leader, seconds: number): Promise<Latencies> {
+export async function produceSteadily(leader: Leader, seconds: number): Promise<Latencies> {
   const wire = await KafkaWire.open(leader.port);
   const latencies = new Latencies();
   const requests: Fields[] = [];

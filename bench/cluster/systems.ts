@@ -29,7 +29,7 @@ const DEFAULT_REPLICAS = -1;
 /** Starts a system in its own folder. Disposing of `stack` stops it. */
 type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
 
-/** `bin`: the server of another commit. */
+/** `bin` is the path of a server executable from another commit. */
 export function journal(bin?: string): Start {
   return async (folder, stack) => {
     const nodes = await startCluster(folder, stack, SETS, bin);
@@ -93,7 +93,10 @@ export async function startCluster(
 export async function journalTopic(nodes: ClusterNodes, name: string, each: number): Promise<Leader[]> {
   const ownerOf = (shard: number): number => 1 + (shard % NODES);
   // balance now, or the cluster would do so in the middle of a measurement
-  await until('even nodes', async () => JSON.parse(await nodes.admin(1, 'POST', 'cluster/balance')).moving === 0);
+  await until(
+    'the cluster to be balanced',
+    async () => JSON.parse(await nodes.admin(1, 'POST', 'cluster/balance')).moving === 0,
+  );
   await create(nodes.portsOf(1).kafka, name, NODES * each, DEFAULT_REPLICAS);
   for (let shard = 0; shard < NODES * each; shard++)
     await nodes.admin(1, 'POST', 'cluster/move', { topic: name, shard, to: ownerOf(shard) });

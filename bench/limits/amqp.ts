@@ -78,15 +78,15 @@ export const amqp: Cases = {
   }),
   'import of 20,000 bindings': withChannel(async (_, ports) => {
     const body = definitions();
-    return () => manage(ports, 'definitions', body);
+    return () => callManagementApi(ports, 'definitions', body);
   }),
   'list and export of 20,000 bindings': withChannel(async (_, ports) => {
-    await manage(ports, 'definitions', definitions());
-    return () => manage(ports, 'bindings').then(() => manage(ports, 'definitions'));
+    await callManagementApi(ports, 'definitions', definitions());
+    return () => callManagementApi(ports, 'bindings').then(() => callManagementApi(ports, 'definitions'));
   }),
   'list of 10,000 queues': withChannel(async (channel, ports) => {
     await bindQueues(channel, 10_000, IN_MEMORY);
-    return () => manage(ports, 'queues');
+    return () => callManagementApi(ports, 'queues');
   }),
 };
 
@@ -101,11 +101,11 @@ function fanout(queues: number, options: Options.AssertQueue, messages: number, 
   });
 }
 
-/** `how` settles all messages of a queue at once, which sends `letters` messages to its dead-letter queue. */
+/** `how` settles all messages of a queue at once, which sends `deadLetters` messages to its dead-letter queue. */
 function settle(
   options: Options.AssertQueue,
   how: (channel: ConfirmChannel, last: Message) => void,
-  letters = 0,
+  deadLetters = 0,
   messages = 100_000,
 ): Case {
   return withChannel(async (channel) => {
@@ -116,7 +116,7 @@ function settle(
     return async () => {
       how(channel, last);
       await channel.checkQueue('jobs');
-      while ((await channel.checkQueue('dead')).messageCount < letters);
+      while ((await channel.checkQueue('dead')).messageCount < deadLetters);
     };
   });
 }
@@ -177,7 +177,7 @@ function definitions(): string {
   });
 }
 
-async function manage(ports: Ports, path: string, body?: string): Promise<void> {
+async function callManagementApi(ports: Ports, path: string, body?: string): Promise<void> {
   const post = body === undefined ? {} : { method: 'POST', body, headers: { 'content-type': 'application/json' } };
   const answer = await fetch(`http://127.0.0.1:${ports.admin}/api/${path}`, post);
   const text = await answer.text();

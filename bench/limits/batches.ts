@@ -6,7 +6,7 @@ import { times } from './case.ts';
 
 export const TOPIC = 'heavy';
 
-export interface Shape {
+export interface BatchShape {
   readonly records: number;
   /** Headers per record. */
   readonly headers?: number;
@@ -14,7 +14,7 @@ export interface Shape {
   readonly codec?: Codec;
 }
 
-export function batchOf({ records, headers = 0, valueBytes = 0, codec = 'zstd' }: Shape): Uint8Array {
+export function batchOf({ records, headers = 0, valueBytes = 0, codec = 'zstd' }: BatchShape): Uint8Array {
   const record = {
     timestamp: Date.now(),
     key: null,

@@ -3,10 +3,10 @@ import type { Message } from '../../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
-import { batchOf, producer, type Shape, TOPIC } from './batches.ts';
+import { type BatchShape, batchOf, producer, TOPIC } from './batches.ts';
 import { type Case, type Cases, MIB, repeated, times } from './case.ts';
 
-/** The limit, minus an allowance for the enclosing arrays. */
+/** The broker's limit on array elements per request, minus an allowance for the enclosing arrays. */
 const ELEMENTS = 99_990;
 const names = (count = ELEMENTS): string[] => times(count, (at) => `name-${at}`);
 
@@ -44,7 +44,7 @@ export const kafka: Cases = {
   })),
   '50,000 pipelined ApiVersions': {
     async prepare(ports) {
-      const one = new Fields().bytes(new Fields().int16(18).int16(0).int32(1).string(null).whole()).whole();
+      const one = new Fields().bytes(new Fields().int16(18).int16(0).int32(1).string(null).toBuffer()).toBuffer();
       const socket = connect(ports.kafka, '127.0.0.1');
       return async () => {
         socket.write(repeated(50_000, one));
@@ -59,7 +59,7 @@ export const kafka: Cases = {
   },
 };
 
-function produce(shape: Shape): Case {
+function produce(shape: BatchShape): Case {
   return { prepare: (ports) => producer(ports, batchOf(shape)) };
 }
 

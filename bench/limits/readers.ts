@@ -5,11 +5,11 @@ import { Request } from '../../brokers/rocketmq/src/remoting/codes.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { RemotingWire } from '../../test/support/remoting-wire.ts';
 import type { Ports } from '../../test/support/server-process.ts';
-import { batchOf, producer, type Shape, TOPIC } from './batches.ts';
+import { type BatchShape, batchOf, producer, TOPIC } from './batches.ts';
 import { type Cases, MIB } from './case.ts';
 
-/** The node stores them unchecked, as earlier releases did. */
-const SHAPES: Readonly<Record<string, Shape>> = {
+/** The node stores these batches without validation, as earlier releases did. */
+const SHAPES: Readonly<Record<string, BatchShape>> = {
   '2 million records': { records: 2_000_000 },
   '20 million headers in a record': { records: 1, headers: 20_000_000 },
   '200 records of 10,000 headers': { records: 200, headers: 10_000 },
@@ -22,7 +22,7 @@ const READERS: Readonly<Record<string, (ports: Ports, records: number) => Promis
     const options = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0 } as const;
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${ports.mqtt}`, options);
     client.on('error', () => {}); // the node is killed at the end
-    // a filter, since receiving it all would keep this process busy for longer than the node
+    // use a filter, because receiving every record would keep this process busy for longer than the node
     await client.subscribeAsync(TOPIC, { qos: 0, properties: { userProperties: { 'robust.filter': 'last=1' } } });
     const received = new Promise((resolve) => client.once('message', resolve));
     return async () => {

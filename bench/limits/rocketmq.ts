@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:http2';
-import { decode, encode, type Written } from '../../brokers/rocketmq/src/grpc/codec.ts';
+import { decode, type Encodable, encode } from '../../brokers/rocketmq/src/grpc/codec.ts';
 import { Code } from '../../brokers/rocketmq/src/grpc/messages.ts';
 import { Request } from '../../brokers/rocketmq/src/remoting/codes.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
@@ -36,17 +36,17 @@ function remoting(request: (wire: RemotingWire) => Promise<unknown>): Case {
 
 function batch(messages: number, propertiesEach: number): Case {
   const properties = times(propertiesEach, (at) => `p${at}\x01v\x02`).join('');
-  const one = new Fields().int32(0).int32(0).int32(0).int32(0).bytes(Buffer.from('b')).string(properties).whole();
+  const one = new Fields().int32(0).int32(0).int32(0).int32(0).bytes(Buffer.from('b')).string(properties).toBuffer();
   return remoting((wire) =>
     wire.must(Request.SEND_BATCH_MESSAGE, { b: TOPIC, e: 0 }, Buffer.alloc(messages * one.length, one)),
   );
 }
 
-function message(id: number, bodyBytes: number): Written<'Message'> {
+function message(id: number, bodyBytes: number): Encodable<'Message'> {
   return { topic: { name: TOPIC }, systemProperties: { messageId: `${id}` }, body: Buffer.alloc(bodyBytes) };
 }
 
-function grpc(messages: () => Written<'Message'>[]): Case {
+function grpc(messages: () => Encodable<'Message'>[]): Case {
   return {
     node: { rocketmq: true },
     async prepare(ports) {
@@ -64,11 +64,11 @@ function grpc(messages: () => Written<'Message'>[]): Case {
         const answer = Buffer.concat(await stream.toArray()).subarray(5);
         assert.equal(decode('HeartbeatResponse', answer).status?.code, Code.OK);
       };
-      const framed = (all: Written<'Message'>[]): Buffer =>
+      const framed = (all: Encodable<'Message'>[]): Buffer =>
         new Fields()
           .int8(0)
           .bytes(encode('SendMessageRequest', { messages: all }))
-          .whole();
+          .toBuffer();
       await send(framed([message(0, 1)]));
       const request = framed(messages());
       return () => send(request);

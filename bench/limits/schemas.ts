@@ -11,40 +11,40 @@ function largeAvro(name: string): { schema: string } {
 export const schemas: Cases = {
   'register and compare 512 KiB of Avro': {
     async prepare(ports) {
-      await ask(ports, '/subjects/s/versions', largeAvro('first'));
-      return () => ask(ports, '/subjects/s/versions', largeAvro('second'));
+      await httpRequest(ports, '/subjects/s/versions', largeAvro('first'));
+      return () => httpRequest(ports, '/subjects/s/versions', largeAvro('second'));
     },
   },
-  'register with 200 references of 4 MiB together': {
+  'register with 200 references totalling 4 MiB': {
     async prepare(ports) {
       const references = times(200, (at) => ({ name: `R${at}`, subject: `r${at}`, version: 1 }));
       for (const { name, subject } of references) {
         const schema = JSON.stringify({ type: 'record', name, doc: 'd'.repeat(20_000), fields: [] });
-        await ask(ports, `/subjects/${subject}/versions`, { schema });
+        await httpRequest(ports, `/subjects/${subject}/versions`, { schema });
       }
       const schema = JSON.stringify(references.map(({ name }) => name));
-      return () => ask(ports, '/subjects/s/versions', { schema, references });
+      return () => httpRequest(ports, '/subjects/s/versions', { schema, references });
     },
   },
   'list 32 MiB of schemas': {
     async prepare(ports) {
       const schema = JSON.stringify({ type: 'record', name: 'R', doc: 'd'.repeat(520_000), fields: [] });
-      for (let at = 0; at < 64; at++) await ask(ports, `/subjects/s${at}/versions`, { schema });
-      return () => ask(ports, '/schemas');
+      for (let at = 0; at < 64; at++) await httpRequest(ports, `/subjects/s${at}/versions`, { schema });
+      return () => httpRequest(ports, '/schemas');
     },
   },
-  'check 10,000 records, after a start of the thread': {
+  'validate 10,000 records, including worker thread startup': {
     async prepare(ports) {
-      await ask(ports, '/subjects/s/versions', { schemaType: 'JSON', schema: '{"required":["a"]}' });
-      await ask(ports, '/api/v1/topics', { name: 'checked', settings: { keySchema: 's', valueSchema: 's' } });
-      await ask(ports, '/api/v1/topics/unchecked/records', { records: [{ value: 'v' }] });
+      await httpRequest(ports, '/subjects/s/versions', { schemaType: 'JSON', schema: '{"required":["a"]}' });
+      await httpRequest(ports, '/api/v1/topics', { name: 'checked', settings: { keySchema: 's', valueSchema: 's' } });
+      await httpRequest(ports, '/api/v1/topics/unchecked/records', { records: [{ value: 'v' }] });
       const records = times(10_000, () => ({ key: '{"a":1}', value: '{"a":1}' }));
-      return () => ask(ports, '/api/v1/topics/checked/records', { records });
+      return () => httpRequest(ports, '/api/v1/topics/checked/records', { records });
     },
   },
 };
 
-async function ask(ports: Ports, path: string, body?: object): Promise<void> {
+async function httpRequest(ports: Ports, path: string, body?: object): Promise<void> {
   const request = body && {
     method: 'POST',
     headers: { 'content-type': 'application/json' },

@@ -56,7 +56,7 @@ export async function amqpLoad(port: number, shape: AmqpShape, seconds: number):
   }
   const [code] = await ended;
   if (code !== 0 || sums.received === 0)
-    throw new Error(`PerfTest ended with ${code}, and got ${sums.received} messages`);
+    throw new Error(`PerfTest exited with code ${code} after receiving ${sums.received} messages`);
   await deleteQueues(url, port, names);
   // the amount covers the whole run, like the broker's CPU time; the rate excludes the warm-up
   const rate = Math.min(sums.confirmed, sums.received) / sums.seconds;

@@ -84,7 +84,7 @@ export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> =
   ],
   mqtt: [
     node('mqtt'),
-    { name: 'mosquitto', needs: 'commands mosquitto', start: () => startMosquitto(MOSQUITTO) },
+    { name: 'mosquitto', needs: 'commands mosquitto', start: () => startMosquitto(MOSQUITTO_SETTINGS) },
     { name: 'aedes', needs: 'aedes', start: startAedes },
   ],
   amqp: [node('amqp'), { name: 'RabbitMQ', needs: 'rabbitmq', start: () => startRabbitMq() }],
@@ -94,8 +94,8 @@ export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> =
   ],
 };
 
-/** Measures the cost of TLS. */
-export const SECURED: typeof BROKERS = {
+/** This node with and without TLS, to measure the cost of TLS. */
+export const TLS_BROKERS: typeof BROKERS = {
   kafka: [node('kafka', true), node('kafka')],
   mqtt: [node('mqtt', true), node('mqtt')],
   amqp: [node('amqp', true), node('amqp')],
@@ -104,7 +104,7 @@ export const SECURED: typeof BROKERS = {
 };
 
 /** Compares this node with the `robust-server` of another checkout. */
-export function beside(bin: string): typeof BROKERS {
+export function comparedWithCheckout(bin: string): typeof BROKERS {
   const both = (protocol: Row['protocol']): BrokerKind[] => [node(protocol), node(protocol, false, bin)];
   return { kafka: both('kafka'), mqtt: both('mqtt'), amqp: both('amqp'), rocketmq: both('rocketmq') };
 }
@@ -115,9 +115,9 @@ async function startRocketMq(): Promise<RunningBroker> {
 }
 
 /** Keeps mosquitto from dropping messages that a subscriber has not read yet. */
-const MOSQUITTO = ['max_queued_messages 0', 'max_inflight_messages 1000'];
+const MOSQUITTO_SETTINGS = ['max_queued_messages 0', 'max_inflight_messages 1000'];
 
-const AEDES = `
+const AEDES_SCRIPT = `
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 const { Aedes } = createRequire(process.argv[2] + '/')('aedes');
@@ -131,7 +131,7 @@ async function startAedes(): Promise<RunningBroker> {
   const child: ChildProcess = spawn(process.execPath, ['--input-type=module', '-', folder], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
-  child.stdin?.end(AEDES);
+  child.stdin?.end(AEDES_SCRIPT);
   const [line] = await once(child.stdout ?? child, 'data');
   const stop = async (): Promise<void> => {
     child.kill('SIGKILL');
@@ -149,8 +149,8 @@ export interface Usage {
 export function usageOf(pid: number): Usage {
   const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ')[1]?.split(' ') ?? [];
   const resident = /VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'latin1'))?.[1];
-  const own = (Number(fields[11]) + Number(fields[12])) / TICKS_A_SECOND;
+  const own = (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
   return { seconds: own, residentBytes: Number(resident) * 1024 };
 }
 
-const TICKS_A_SECOND = 100;
+const TICKS_PER_SECOND = 100;

@@ -12,7 +12,7 @@ export interface Group {
   readonly bars: readonly Bar[];
 }
 
-const TITLE = 'RobustMQ beside other brokers: the same client, the same work, by turns';
+const TITLE = 'RobustMQ compared with other brokers: same client, same workload, alternating runs';
 const LEFT = 210;
 const WIDTH = 330;
 const RIGHT = 380;

@@ -45,7 +45,7 @@ export async function produceBatch(port: number, batch: Uint8Array, seconds: num
 }
 
 /** Writes `rate` 1 KB records per second, each in its own batch and request. */
-export async function produceAlone(port: number, rate: number, seconds: number): Promise<Outcome> {
+export async function produceUnbatched(port: number, rate: number, seconds: number): Promise<Outcome> {
   const { wire, topic } = await newTopic(port);
   const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: RECORD }]);
   const latencies = new Latencies();
@@ -89,13 +89,13 @@ export async function consumeByKcat(port: number, seconds: number): Promise<Outc
   let bytes = 0;
   while (performance.now() < began + seconds * 1000) {
     const [code] = await once(spawn('kcat', flags, { stdio: ['ignore', 'ignore', 'inherit'] }), 'exit');
-    if (code !== 0) throw new Error(`kcat ended with ${code}`);
+    if (code !== 0) throw new Error(`kcat exited with code ${code}`);
     bytes += (end / BATCH_RECORDS) * batch.length;
   }
   return { amount: bytes, seconds: (performance.now() - began) / 1000, latencies: new Latencies(), lost: 0 };
 }
 
-interface Filled {
+interface FilledTopic {
   readonly wire: KafkaWire;
   readonly topic: string;
   /** The batch that the topic is filled with. */
@@ -103,7 +103,7 @@ interface Filled {
   readonly end: number;
 }
 
-async function filledTopic(port: number): Promise<Filled> {
+async function filledTopic(port: number): Promise<FilledTopic> {
   const { wire, topic } = await newTopic(port);
   const records = Array.from({ length: BATCH_RECORDS }, () => ({ timestamp: Date.now(), key: null, value: RECORD }));
   const batch = encodeBatch(records);

@@ -7,7 +7,7 @@ import type { Outcome } from './row.ts';
 const CLIENTS = 10_000;
 const FILTERS = 10;
 /** Number of concurrent connection attempts. */
-const AT_ONCE = 100;
+const CONNECT_CONCURRENCY = 100;
 const PAYLOAD = Buffer.alloc(200, 'x');
 
 let runs = 0;
@@ -28,10 +28,10 @@ export async function mqttCrowd(port: number, rate: number, seconds: number): Pr
       peers.push(peer);
       const subscriptions = Array.from({ length: FILTERS }, (_, each) => ({ topic: `${name}/${at}/${each}`, qos: 0 }));
       peer.write({ cmd: 'subscribe', messageId: 1, subscriptions });
-      await peer.until(SUBACK);
+      await peer.waitFor(SUBACK);
     }
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, lane));
+  await Promise.all(Array.from({ length: CONNECT_CONCURRENCY }, lane));
   await paced(rate, seconds, () => {
     const at = (sentAt.push(performance.now()) * 7919) % CLIENTS;
     peers[0]?.write({ cmd: 'publish', topic: `${name}/${at}/${at % FILTERS}`, payload: PAYLOAD, qos: 0 });

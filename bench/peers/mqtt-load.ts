@@ -39,7 +39,7 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
     });
     sockets.push(peer.socket);
     peer.write({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic, qos }] });
-    await peer.until(SUBACK);
+    await peer.waitFor(SUBACK);
   });
   await Promise.all(subscribed);
   const began = performance.now();
@@ -94,14 +94,14 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
 /** A minimal MQTT client. */
 export class Peer {
   readonly socket: Socket;
-  readonly #came = new Set<number>();
+  readonly #receivedTypes = new Set<number>();
   #wake = (): void => {};
 
   private constructor(socket: Socket, on: (type: number, packetId: number) => void) {
     this.socket = socket;
     const frames = new Frames((type, packetId) => {
       if (type === CONNACK || type === SUBACK) {
-        this.#came.add(type);
+        this.#receivedTypes.add(type);
         this.#wake();
       } else on(type, packetId);
     });
@@ -112,7 +112,7 @@ export class Peer {
   static async open(port: number, clientId: string, on: (type: number, packetId: number) => void): Promise<Peer> {
     const peer = new Peer(dial(port), on);
     peer.write({ cmd: 'connect', clientId, protocolVersion: 4, clean: true, keepalive: 0 });
-    await peer.until(CONNACK);
+    await peer.waitFor(CONNACK);
     return peer;
   }
 
@@ -124,7 +124,7 @@ export class Peer {
     this.socket.write(Buffer.of(0x40, 2, packetId >> 8, packetId & 0xff));
   }
 
-  async until(type: number): Promise<void> {
-    while (!this.#came.has(type)) await new Promise<void>((resolve) => (this.#wake = resolve));
+  async waitFor(type: number): Promise<void> {
+    while (!this.#receivedTypes.has(type)) await new Promise<void>((resolve) => (this.#wake = resolve));
   }
 }

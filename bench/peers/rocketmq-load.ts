@@ -13,7 +13,7 @@ export interface RocketShape {
   readonly protocol: keyof RocketPorts;
   readonly bytes: number;
   /** Maximum unacknowledged messages from the producer. */
-  readonly underWay: number;
+  readonly inFlight: number;
 }
 
 /** Time for the client's JIT to warm up. It is not counted. */
@@ -27,7 +27,7 @@ let runs = 0;
  * both acknowledged and consumed.
  */
 export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds: number): Promise<Outcome> {
-  const { protocol, bytes, underWay } = shape;
+  const { protocol, bytes, inFlight: underWay } = shape;
   const topic = `bench-${runs++}`;
   await prepare(ports.remoting, [topic], [topic]);
   const home = await mkdtemp(join(tmpdir(), 'robust-bench-'));

@@ -1,5 +1,5 @@
 import { type AmqpShape, amqpLoad } from './amqp-load.ts';
-import { consume, consumeByKcat, produce, produceAlone } from './kafka-load.ts';
+import { consume, consumeByKcat, produce, produceUnbatched } from './kafka-load.ts';
 import type { Latencies } from './latencies.ts';
 import { mqttCrowd } from './mqtt-crowd.ts';
 import { type MqttShape, mqttLoad } from './mqtt-load.ts';
@@ -70,9 +70,9 @@ export const ROWS: readonly Row[] = [
   {
     name: 'kafka-latency',
     protocol: 'kafka',
-    what: 'Kafka produce, 1,000 records a second, each alone',
+    what: 'Kafka produce, 1,000 records/s, unbatched',
     isPaced: true,
-    run: (port, seconds) => produceAlone(port, PACED_RATE, seconds),
+    run: (port, seconds) => produceUnbatched(port, PACED_RATE, seconds),
   },
   { name: 'kafka-read', protocol: 'kafka', what: 'Kafka read, from the beginning', run: consume },
   {
@@ -96,8 +96,8 @@ export const ROWS: readonly Row[] = [
   },
   amqp('amqp-one', 'one queue, 100 bytes', { queues: 1, bytes: 100, unconfirmed: 1000 }),
   amqp('amqp-many', 'ten queues, 1 KB', { queues: 10, bytes: 1000, unconfirmed: 100 }),
-  amqp('amqp-each', 'each awaited', { queues: 1, bytes: 100, unconfirmed: 1 }),
-  rocketmq('rocketmq-remoting', 'remoting, 1 KB', { protocol: 'remoting', bytes: 1000, underWay: 256 }),
-  rocketmq('rocketmq-each', 'remoting, each awaited', { protocol: 'remoting', bytes: 100, underWay: 1 }),
-  rocketmq('rocketmq-grpc', 'gRPC, 1 KB', { protocol: 'grpc', bytes: 1000, underWay: 64 }),
+  amqp('amqp-each', 'one message in flight', { queues: 1, bytes: 100, unconfirmed: 1 }),
+  rocketmq('rocketmq-remoting', 'remoting, 1 KB', { protocol: 'remoting', bytes: 1000, inFlight: 256 }),
+  rocketmq('rocketmq-each', 'remoting, one message in flight', { protocol: 'remoting', bytes: 100, inFlight: 1 }),
+  rocketmq('rocketmq-grpc', 'gRPC, 1 KB', { protocol: 'grpc', bytes: 1000, inFlight: 64 }),
 ];

@@ -17,7 +17,7 @@ import { machineFacts } from '../support/machine.ts';
 const { values: flags } = parseArgs({
   options: { seconds: { type: 'string', default: '1' }, rounds: { type: 'string', default: '7' } },
 });
-const WORK: readonly (readonly [codec: Codec, records: number, bytes: number])[] = [
+const WORKLOADS: readonly (readonly [codec: Codec, records: number, bytes: number])[] = [
   ['none', 16, 1000],
   ['none', 256, 1000],
   ['none', 160, 100],
@@ -39,12 +39,12 @@ const [checking, trusting] = [start('all'), start('none')];
 try {
   await Promise.all([checking.ready(), trusting.ready()]);
   console.log(await machineFacts(directory));
-  for (const [codec, records, bytes] of WORK) {
+  for (const [codec, records, bytes] of WORKLOADS) {
     const batch = encodeBatch(
       Array.from({ length: records }, () => ({ timestamp: Date.now(), key: null, value: readings(bytes) })),
       { codec },
     );
-    const rounds: Measured[][] = [];
+    const rounds: Measurement[][] = [];
     // the first round warms up both nodes
     for (let round = 0; round <= Number(flags.rounds); round++)
       rounds.push(
@@ -52,11 +52,11 @@ try {
           ? [await measure(checking, batch), await measure(trusting, batch)]
           : [await measure(trusting, batch), await measure(checking, batch)].reverse(),
       );
-    const of = (pick: (withChecks: Measured, without: Measured) => number): number =>
+    const of = (pick: (withChecks: Measurement, without: Measurement) => number): number =>
       median(rounds.slice(1).map(([a, b]) => pick(a, b)));
     console.log(
       `${codec}, ${records} records of ${bytes} B: ${of((a) => (a.rate * records * bytes) / 1e6).toFixed(0)} MB/s of records, ` +
-        `${of((a, b) => a.rate / b.rate).toFixed(2)} of the rate without checks; processor a batch ${of((a) => a.us).toFixed(0)} us, without ${of((_, b) => b.us).toFixed(0)}`,
+        `${of((a, b) => a.rate / b.rate).toFixed(2)} of the rate without checks; CPU per batch ${of((a) => a.us).toFixed(0)} us, without checks ${of((_, b) => b.us).toFixed(0)}`,
     );
   }
 } finally {
@@ -64,13 +64,13 @@ try {
   await rm(directory, { recursive: true });
 }
 
-interface Measured {
+interface Measurement {
   /** Batches per second. */
   readonly rate: number;
   readonly us: number;
 }
 
-async function measure({ pid, ports }: ServerProcess, batch: Uint8Array): Promise<Measured> {
+async function measure({ pid, ports }: ServerProcess, batch: Uint8Array): Promise<Measurement> {
   const before = usageOf(pid).seconds;
   const { latencies, seconds } = await produceBatch(ports.kafka, batch, Number(flags.seconds));
   return { rate: latencies.count / seconds, us: ((usageOf(pid).seconds - before) * 1e6) / latencies.count };

@@ -49,14 +49,14 @@ let isMissed = false;
 try {
   await server.ready();
   const hello = await recordHello();
-  const quiet = await measure('nobody else', () => sleep(QUIET_MS));
+  const quiet = await measure('no other connections', () => sleep(QUIET_MS));
   const others: Readonly<Record<string, () => Promise<Socket>>> = {
-    'say nothing': () => open(),
-    'stop within the first message': () => open(hello.subarray(0, 100)),
-    'begin a handshake and say no more': () => open(hello),
+    'send nothing': () => open(),
+    'stop partway through the ClientHello': () => open(hello.subarray(0, 100)),
+    'stall after the ClientHello': () => open(hello),
   };
-  for (const [what, come] of Object.entries(others)) {
-    const { p50 } = await measure(`${connections} ${what}`, () => storm(come));
+  for (const [what, openSocket] of Object.entries(others)) {
+    const { p50 } = await measure(`${connections} ${what}`, () => connectionStorm(openSocket));
     if (p50 > 2 * quiet.p50) isMissed = true;
   }
 } finally {
@@ -65,12 +65,12 @@ try {
 }
 process.exit(isMissed ? 1 : 0);
 
-async function storm(come: () => Promise<Socket>): Promise<void> {
-  const all = await Promise.allSettled(Array.from({ length: connections }, come));
+async function connectionStorm(openSocket: () => Promise<Socket>): Promise<void> {
+  const all = await Promise.allSettled(Array.from({ length: connections }, openSocket));
   await sleep(QUIET_MS);
   const open = all.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
   for (const socket of open) socket.destroy();
-  if (open.length < connections) console.log(`  ${connections - open.length} did not come through`);
+  if (open.length < connections) console.log(`  ${connections - open.length} failed to connect`);
 }
 
 async function open(words?: Buffer): Promise<Socket> {

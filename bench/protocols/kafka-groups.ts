@@ -32,7 +32,7 @@ const { values: flags } = parseArgs({
     seed: { type: 'string', default: String(Math.floor(Math.random() * 2 ** 31)) },
   },
 });
-const BAR_MS = 5000;
+const MAX_REBALANCE_MS = 5000;
 const SESSION_MS = 6000;
 const HEARTBEAT_MS = 1000;
 const TOPIC = 'read';
@@ -43,7 +43,7 @@ const UNKNOWN_MEMBER_ID = 25;
 /**
  * Error codes that are expected when members join and leave, including ILLEGAL_GENERATION and REBALANCE_IN_PROGRESS.
  */
-const ORDINARY: ReadonlySet<number> = new Set([0, 22, UNKNOWN_MEMBER_ID, 27, MEMBER_ID_REQUIRED]);
+const EXPECTED_ERRORS: ReadonlySet<number> = new Set([0, 22, UNKNOWN_MEMBER_ID, 27, MEMBER_ID_REQUIRED]);
 
 const random = new SeededRandom(Number(flags.seed));
 const seconds = Number(flags.seconds);
@@ -52,14 +52,14 @@ console.log(`${await machineFacts(data)}\nseed ${flags.seed}`);
 const server = new ServerProcess({ data });
 let isOver = false;
 /** Counts of unexpected error codes. */
-const refused = new Map<number, number>();
+const unexpectedErrors = new Map<number, number>();
 
 /** One generation of a group, as its members see it. */
 interface Generation {
   /** Time of the last JoinGroup that the generation waited for. */
-  askedAt: number;
+  lastJoinAt: number;
   /** The time at which each member received its assignment. */
-  readonly told: Map<string, number>;
+  readonly assignedAt: Map<string, number>;
 }
 
 class Group {
@@ -73,17 +73,17 @@ class Group {
   }
 
   of(generation: number): Generation {
-    const known = this.generations.get(generation) ?? { askedAt: 0, told: new Map() };
+    const known = this.generations.get(generation) ?? { lastJoinAt: 0, assignedAt: new Map() };
     this.generations.set(generation, known);
     return known;
   }
 
   /** For each generation, the time from when no member blocked the rebalance until all had their assignments. */
   durations(): number[] {
-    return [...this.generations.values()].flatMap(({ askedAt, told }) => {
+    return [...this.generations.values()].flatMap(({ lastJoinAt: askedAt, assignedAt: told }) => {
       if (told.size === 0) return [];
-      const toldAt = Math.max(...told.values());
-      return toldAt - Math.max(askedAt, ...this.timeOuts.filter((at) => at - HEARTBEAT_MS <= toldAt));
+      const lastAssignedAt = Math.max(...told.values());
+      return lastAssignedAt - Math.max(askedAt, ...this.timeOuts.filter((at) => at - HEARTBEAT_MS <= lastAssignedAt));
     });
   }
 }
@@ -97,7 +97,7 @@ try {
   const alone = await produce(wires, Math.min(10, seconds));
   const groups = Array.from({ length: Number(flags.groups) }, (_, i) => new Group(`group-${i}`));
   const members = Array.from({ length: Number(flags.members) }, (_, i) =>
-    live(port, groups[i % groups.length] as Group),
+    runMember(port, groups[i % groups.length] as Group),
   );
   const meanwhile = await produce(wires, seconds);
   isOver = true;
@@ -107,13 +107,13 @@ try {
   const durations = groups.flatMap((group) => group.durations()).sort((a, b) => a - b);
   const at = (share: number): string => (durations[Math.ceil(share * durations.length) - 1] ?? Number.NaN).toFixed(0);
   console.log(
-    `${durations.length} rebalances of ${members.length} members in ${groups.length} groups, other errors: ${JSON.stringify([...refused])}`,
+    `${durations.length} rebalances of ${members.length} members in ${groups.length} groups, other errors: ${JSON.stringify([...unexpectedErrors])}`,
   );
   console.log(
-    `end of a rebalance after nobody held it up: median ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms`,
+    `rebalance time once no member was blocking it: median ${at(0.5)} ms, p99 ${at(0.99)} ms, longest ${at(1)} ms`,
   );
-  console.log(`producer alone: ${shown(alone)}\nproducer meanwhile: ${shown(meanwhile)}`);
-  if (!(Number(at(1)) <= BAR_MS) || refused.size > 0) process.exitCode = 1;
+  console.log(`producer alone: ${formatResult(alone)}\nproducer meanwhile: ${formatResult(meanwhile)}`);
+  if (!(Number(at(1)) <= MAX_REBALANCE_MS) || unexpectedErrors.size > 0) process.exitCode = 1;
 } finally {
   await server.stop();
   await rm(data, { recursive: true });
@@ -127,7 +127,7 @@ function produce(wires: readonly KafkaWire[], forSeconds: number): Promise<LoopR
   });
 }
 
-function shown({ perSecond, p50Ms, p99Ms }: LoopResult): string {
+function formatResult({ perSecond, p50Ms, p99Ms }: LoopResult): string {
   return `${perSecond.toFixed(0)} records/s, median ${p50Ms.toFixed(1)} ms, p99 ${p99Ms.toFixed(1)} ms`;
 }
 
@@ -135,47 +135,47 @@ interface Member extends Membership {
   generation: number;
   memberId: string;
   /** When the coordinator last heard from this member. */
-  heardAt: number;
+  lastContactAt: number;
 }
 
 /** Repeatedly joins the group, participates for a while, and leaves or crashes. */
-async function live(port: number, group: Group): Promise<void> {
+async function runMember(port: number, group: Group): Promise<void> {
   while (!isOver) {
     await sleep(random.next() * 3000);
     const wire = await KafkaWire.open(port);
     const endsAt = performance.now() + 5000 + random.next() * 20_000;
-    const member: Member = { group: group.id, generation: -1, memberId: '', heardAt: 0 };
+    const member: Member = { group: group.id, generation: -1, memberId: '', lastContactAt: 0 };
     while (!isOver && performance.now() < endsAt) {
-      const error = await takePart(wire, group, member, endsAt);
+      const error = await runGeneration(wire, group, member, endsAt);
       if (error === UNKNOWN_MEMBER_ID) member.memberId = '';
-      if (!ORDINARY.has(error)) refused.set(error, (refused.get(error) ?? 0) + 1);
+      if (!EXPECTED_ERRORS.has(error)) unexpectedErrors.set(error, (unexpectedErrors.get(error) ?? 0) + 1);
     }
     // a third of the members send LeaveGroup; the others just disconnect
     if (random.next() < 0.33) await leaveGroup(wire, member);
-    else group.timeOuts.push(member.heardAt + SESSION_MS);
+    else group.timeOuts.push(member.lastContactAt + SESSION_MS);
     wire.close();
   }
 }
 
 /** Participates in one generation until it ends or the member stops. @returns the error that ended it */
-async function takePart(wire: KafkaWire, group: Group, member: Member, endsAt: number): Promise<number> {
+async function runGeneration(wire: KafkaWire, group: Group, member: Member, endsAt: number): Promise<number> {
   const askedAt = performance.now();
   const { error, generation, memberId, leader, members } = await joinGroup(wire, member, [TOPIC], SESSION_MS);
-  member.heardAt = performance.now();
+  member.lastContactAt = performance.now();
   if (error === MEMBER_ID_REQUIRED) member.memberId = memberId;
   if (error !== 0) return error;
   member.generation = generation;
   const current = group.of(generation);
-  if (current.told.size === 0) current.askedAt = Math.max(current.askedAt, askedAt);
+  if (current.assignedAt.size === 0) current.lastJoinAt = Math.max(current.lastJoinAt, askedAt);
   const shares = leader === memberId ? members.map((id, i) => [id, partitionsOf(i, members.length)] as const) : [];
   const synced = await syncGroup(wire, member, new Map(shares));
   if (synced.error !== 0) return synced.error;
-  member.heardAt = performance.now();
-  if (!current.told.has(memberId)) current.told.set(memberId, member.heardAt);
+  member.lastContactAt = performance.now();
+  if (!current.assignedAt.has(memberId)) current.assignedAt.set(memberId, member.lastContactAt);
   for (let offset = 0; !isOver && performance.now() < endsAt; offset++) {
     const [shard] = synced.shards;
     const refusal = shard === undefined ? 0 : await commitOffset(wire, member, shard, offset);
-    member.heardAt = performance.now();
+    member.lastContactAt = performance.now();
     const told = await heartbeat(wire, member);
     if (refusal !== 0 || told !== 0) return refusal === 0 ? told : refusal;
     await sleep(HEARTBEAT_MS);

@@ -14,7 +14,7 @@ import mqtt from 'mqtt';
 import { machineFacts } from '../support/machine.ts';
 import { storageNode } from '../support/node.ts';
 
-const A_REQUEST = 1000;
+const MESSAGES_PER_REQUEST = 1000;
 const YEAR_MS = 365 * 86_400_000;
 const VALUE = 'v'.repeat(100);
 const SETS = ['brokers.mqtt.enabled=true', 'brokers.mqtt.port=0'];
@@ -31,16 +31,16 @@ const directory = await mkdtemp(join(tmpdir(), 'robust-bench-'));
 let node: RunningNode = await storageNode(directory, SETS);
 try {
   console.log(await machineFacts(directory));
-  const far = (): object => ({ delay: Math.round(YEAR_MS * (0.01 + 0.99 * Math.random())) });
-  await schedule(A_REQUEST, far);
-  await restart(A_REQUEST);
+  const longDelay = (): object => ({ delay: Math.round(YEAR_MS * (0.01 + 0.99 * Math.random())) });
+  await schedule(MESSAGES_PER_REQUEST, longDelay);
+  await restart(MESSAGES_PER_REQUEST);
   const before = await memory();
   const since = performance.now();
-  await schedule(count - A_REQUEST, far);
+  await schedule(count - MESSAGES_PER_REQUEST, longDelay);
   console.log(`${count} scheduled over HTTP: ${perSecond(count, since)} a second`);
   console.log(await restart(count));
-  const each = ((await memory()) - before) / (count - A_REQUEST);
-  console.log(`each: ${each.toFixed(1)} bytes of memory, ${((await stored()) / count).toFixed(0)} bytes on disk`);
+  const each = ((await memory()) - before) / (count - MESSAGES_PER_REQUEST);
+  console.log(`each: ${each.toFixed(1)} bytes of memory, ${((await storedBytes()) / count).toFixed(0)} bytes on disk`);
   console.log(await lateness());
   console.log(await burst(Math.ceil(count / 10)));
 } finally {
@@ -49,8 +49,8 @@ try {
 }
 
 async function schedule(messages: number, when: () => object): Promise<void> {
-  for (let from = 0; from < messages; from += A_REQUEST) {
-    const length = Math.min(A_REQUEST, messages - from);
+  for (let from = 0; from < messages; from += MESSAGES_PER_REQUEST) {
+    const length = Math.min(MESSAGES_PER_REQUEST, messages - from);
     const records = Array.from({ length }, (_, at) => ({ key: `order-${from + at}`, value: VALUE }));
     const answer = await fetch(`http://127.0.0.1:${portOf('admin')}/api/v1/topics/orders/later`, {
       method: 'POST',
@@ -68,7 +68,7 @@ async function restart(waiting: number): Promise<string> {
   node = await storageNode(directory, SETS);
   const readyMs = performance.now() - since;
   while ((await metric('robust_later_waiting')) < waiting) await sleep(50);
-  return `restart: ready after ${readyMs.toFixed(0)} ms, all are known after ${(performance.now() - since).toFixed(0)} ms`;
+  return `restart: ready after ${readyMs.toFixed(0)} ms, all delayed messages loaded after ${(performance.now() - since).toFixed(0)} ms`;
 }
 
 /** Each message has its own due time, in a different order from the order of sending. */
@@ -90,8 +90,8 @@ async function lateness(): Promise<string> {
   while (late.length < total) await sleep(100);
   await client.endAsync();
   late.sort((a, b) => a - b);
-  const [least, median, most99, most] = [0, 0.5, 0.99, 1].map((share) => late[Math.floor(share * (total - 1))]);
-  return `${rate} a second are late by: least ${least} ms, median ${median} ms, p99 ${most99} ms, most ${most} ms`;
+  const [least, median, p99, most] = [0, 0.5, 0.99, 1].map((share) => late[Math.floor(share * (total - 1))]);
+  return `delivery lateness at ${rate} messages/s: min ${least} ms, median ${median} ms, p99 ${p99} ms, max ${most} ms`;
 }
 
 async function burst(messages: number): Promise<string> {
@@ -108,7 +108,7 @@ async function metric(name: string): Promise<number> {
   return Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1] ?? 0);
 }
 
-async function stored(): Promise<number> {
+async function storedBytes(): Promise<number> {
   const { storage } = node;
   const instances = await storage.stored([await storage.internalTopic('__later')]);
   return instances.flatMap(({ shards }) => shards).reduce((sum, { bytes }) => sum + bytes, 0);

@@ -25,7 +25,7 @@ class Producer {
   longestMs = 0;
   readonly #wire: KafkaWire;
   #running = true;
-  #turn: Promise<void> = Promise.resolve();
+  #pendingWrite: Promise<void> = Promise.resolve();
   readonly #done: Promise<void>;
 
   constructor(wire: KafkaWire) {
@@ -35,7 +35,7 @@ class Producer {
 
   /** Resolves when the record in flight has been counted. */
   answered(): Promise<void> {
-    return this.#turn;
+    return this.#pendingWrite;
   }
 
   async stop(): Promise<void> {
@@ -45,8 +45,8 @@ class Producer {
 
   async #run(): Promise<void> {
     while (this.#running) {
-      this.#turn = this.#write();
-      await this.#turn;
+      this.#pendingWrite = this.#write();
+      await this.#pendingWrite;
       await sleep(1);
     }
   }
@@ -60,9 +60,9 @@ class Producer {
   }
 }
 
-await ask(Number(flags.port), Number(flags.admin));
+await runSteps(Number(flags.port), Number(flags.admin));
 
-async function ask(port: number, admin: number): Promise<void> {
+async function runSteps(port: number, admin: number): Promise<void> {
   const wire = await KafkaWire.open(port);
   const many = await RawClient.connect(port);
   const names = Array.from({ length: topics }, (_, i) => `topic-${i}`);
@@ -126,12 +126,12 @@ async function ask(port: number, admin: number): Promise<void> {
   await wire.createTopic('more', 1);
   const producer = new Producer(wire);
   const steps: [string, () => Promise<unknown>][] = [
-    ['nothing else', () => sleep(2000)],
+    ['no other requests', () => sleep(2000)],
     ['Metadata of many partitions', () => call(3, 9, { topics: [{ name: 'many' }] })],
     ['the same again', () => call(3, 9, { topics: [{ name: 'many' }] })],
     ['ListOffsets of all of them', () => call(2, 5, offsets)],
     ['the same again', () => call(2, 5, offsets)],
-    ['Fetch of all, nothing there', () => call(1, 11, fetch)],
+    ['Fetch of all, empty', () => call(1, 11, fetch)],
     ['Produce to all', () => call(0, 8, produce)],
     ['the same again', () => call(0, 8, produce)],
     ['Fetch of all', () => call(1, 11, fetch)],
@@ -139,7 +139,7 @@ async function ask(port: number, admin: number): Promise<void> {
     ['OffsetFetch of all', () => call(9, 5, committed)],
     ['DescribeLogDirs of all', () => call(35, 1, { topics: [{ topic: 'many', partitions: each((index) => index) }] })],
     ['DeleteRecords of all', () => call(21, 1, { topics: beginning, timeoutMs: 30_000 })],
-    ['CreatePartitions, as many', () => call(37, 1, { ...more, validateOnly: false })],
+    ['CreatePartitions, same count', () => call(37, 1, { ...more, validateOnly: false })],
     [`idle for ${flags.idle} s`, () => sleep(Number(flags.idle) * 1000)],
     ['/metrics', () => http('/metrics')],
     ['/readyz', () => http('/readyz')],

@@ -33,7 +33,7 @@ const clients = Number(values.clients);
 const size = Number(values.message);
 const messages = Math.round((Number(values.gb) * 1e9) / size);
 /** Number of concurrent connection attempts. */
-const AT_ONCE = 200;
+const CONNECT_CONCURRENCY = 200;
 const MAX_MESSAGE_BYTES = 2_000_000;
 const MAX_READ_RATIO = 3;
 const MAX_SESSION_MEMORY = 300_000_000;
@@ -41,8 +41,9 @@ const MAX_SESSION_MEMORY = 300_000_000;
  * The node's memory budget in MiB: how far V8 lets the heap and buffers grow before a full collection, and the defaults
  * of three settings.
  */
-const ACCOUNT = { "V8's heap": 256, 'memory.requestBytes': 128, ringBytes: 32, tailBytes: 64 };
-const MAX_RESIDENT = Object.values(ACCOUNT).reduce((sum, each) => sum + each) * 1024 * 1024;
+const MEMORY_BUDGET_MIB = { "V8's heap": 256, 'memory.requestBytes': 128, ringBytes: 32, tailBytes: 64 };
+const MAX_RESIDENT =
+  Object.values(MEMORY_BUDGET_MIB).reduce((sum, forEachConcurrently) => sum + forEachConcurrently) * 1024 * 1024;
 
 interface Packet {
   readonly cmd: string;
@@ -66,7 +67,7 @@ console.log(await machineFacts(data));
 const server = new ServerProcess({ data, sets: ['brokers.mqtt.maxConnections=100000'] });
 try {
   await server.ready();
-  await Promise.race([sleepers(), failure]);
+  await Promise.race([measureOfflineClients(), failure]);
 } catch (error) {
   console.error(server.log);
   throw error;
@@ -74,13 +75,13 @@ try {
   await server.kill();
   await rm(data, { recursive: true });
 }
-await memoryOf(Number(values.sessions));
+await measureSessionMemory(Number(values.sessions));
 if (missed.length > 0) console.error(`missed: ${missed.join('; ')}`);
 process.exit(missed.length > 0 ? 1 : 0);
 
-async function sleepers(): Promise<void> {
+async function measureOfflineClients(): Promise<void> {
   const names = Array.from({ length: clients }, (_, at) => `device/${at}`);
-  await each([...names, 'lonely'], async (name) => {
+  await forEachConcurrently([...names, 'lonely'], async (name) => {
     const client = await open(name);
     client.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: `${name}/#`, qos: 1 }] });
     await client.until('suback');
@@ -100,7 +101,7 @@ async function sleepers(): Promise<void> {
   if (read > MAX_MESSAGE_BYTES) missed.push('bytes read for one message');
 
   const own = new Map<string, number>();
-  for (let at = 0; at < messages; at++) own.set(nameOf(at), (own.get(nameOf(at)) ?? 0) + 1);
+  for (let at = 0; at < messages; at++) own.set(recipientOf(at), (own.get(recipientOf(at)) ?? 0) + 1);
   const from = await bytesRead();
   const ownBefore = process.cpuUsage();
   const since = performance.now();
@@ -111,7 +112,7 @@ async function sleepers(): Promise<void> {
   const reading: Promise<void>[] = [];
   const busy = await probe(async () => {
     setPriority(10); // ten thousand real devices would not compete with the node for CPU
-    await each(names, async (name) => {
+    await forEachConcurrently(names, async (name) => {
       let left = own.get(name) ?? 0;
       const client = await open(name, ({ cmd, payload, messageId }, { send }) => {
         if (cmd !== 'publish') return;
@@ -132,23 +133,23 @@ async function sleepers(): Promise<void> {
   const seconds = Math.round((performance.now() - since) / 1000);
   const clientTime = process.cpuUsage(ownBefore);
   console.log(
-    `all back: ${(delivered / 1e6).toFixed(0)} MB delivered in ${seconds} s, ${ratio.toFixed(2)} times that read`,
+    `all clients reconnected: ${(delivered / 1e6).toFixed(0)} MB delivered in ${seconds} s, read amplification ${ratio.toFixed(2)}`,
   );
   console.log(
     `processor time meanwhile: the node ${Math.round(usageOf(server.pid).seconds - used)} s, its clients ${Math.round((clientTime.user + clientTime.system) / 1e6)} s`,
   );
-  const parts = Object.entries(ACCOUNT).map(([name, mib]) => `${name} ${mib}`);
+  const parts = Object.entries(MEMORY_BUDGET_MIB).map(([name, mib]) => `${name} ${mib}`);
   console.log(
     `the node's memory: at most ${(resident / 1e6).toFixed(0)} MB resident; its limits add up to ${(MAX_RESIDENT / 1e6).toFixed(0)} MB (in MiB: ${parts.join(', ')})`,
   );
   console.log(`another client's message: ${quiet.toFixed(1)} ms (median) before, ${busy.toFixed(1)} ms meanwhile`);
-  if (ratio > MAX_READ_RATIO) missed.push('bytes read for all');
+  if (ratio > MAX_READ_RATIO) missed.push('bytes read for all clients');
   if (resident > MAX_RESIDENT) missed.push('memory of the node');
-  if (busy > 2 * quiet) missed.push("another client's messages");
+  if (busy > 2 * quiet) missed.push("another client's latency");
 }
 
 /** The recipient of a message: round-robin, except for one message in the middle. */
-function nameOf(at: number): string {
+function recipientOf(at: number): string {
   return at === messages >> 1 ? 'lonely' : `device/${at % clients}`;
 }
 
@@ -167,7 +168,7 @@ async function write(): Promise<void> {
       });
       while (next < messages) {
         const at = next++;
-        const topic = `${nameOf(at)}/state`;
+        const topic = `${recipientOf(at)}/state`;
         client.send({ cmd: 'publish', topic, payload, qos: 1, messageId: 1 + (at % 65_535) });
         waiting++;
         while (waiting >= 100) await new Promise<void>((resolve) => (wake = resolve));
@@ -228,20 +229,20 @@ async function open(
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   socket.on('error', ({ message }) => failed(new Error(`${clientId}: ${message}`)));
   const parser = mqttPacket.parser({ protocolVersion: 4 });
-  const came = new Map<string, number>();
+  const receivedCounts = new Map<string, number>();
   let wake = (): void => {};
   socket.on('data', (bytes) => parser.parse(bytes));
   parser.on('packet', (packet) => {
     on(packet as Packet, client);
-    came.set(packet.cmd, (came.get(packet.cmd) ?? 0) + 1);
+    receivedCounts.set(packet.cmd, (receivedCounts.get(packet.cmd) ?? 0) + 1);
     wake();
   });
   const client: Client = {
     socket,
     send: (packet) => void socket.write(mqttPacket.generate(packet as mqttPacket.Packet)),
     async until(cmd) {
-      while ((came.get(cmd) ?? 0) === 0) await new Promise<void>((resolve) => (wake = resolve));
-      came.set(cmd, (came.get(cmd) ?? 0) - 1);
+      while ((receivedCounts.get(cmd) ?? 0) === 0) await new Promise<void>((resolve) => (wake = resolve));
+      receivedCounts.set(cmd, (receivedCounts.get(cmd) ?? 0) - 1);
     },
   };
   client.send({ cmd: 'connect', clientId, protocolVersion: 4, clean: false, keepalive: 0 });
@@ -249,19 +250,19 @@ async function open(
   return client;
 }
 
-async function each<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
+async function forEachConcurrently<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
   let next = 0;
   const lane = async (): Promise<void> => {
     for (let one = all[next++]; one !== undefined; one = all[next++]) await work(one);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, lane));
+  await Promise.all(Array.from({ length: CONNECT_CONCURRENCY }, lane));
 }
 
 async function bytesRead(): Promise<number> {
   return Number(/rchar: (\d+)/.exec(await readFile(`/proc/${server.pid}/io`, 'utf8'))?.[1]);
 }
 
-async function memoryOf(count: number): Promise<void> {
+async function measureSessionMemory(count: number): Promise<void> {
   const before = process.memoryUsage();
   const since = performance.now();
   const shards = Array.from({ length: 16 }, () => new Sessions());
@@ -281,7 +282,7 @@ async function memoryOf(count: number): Promise<void> {
   global.gc?.();
   const after = process.memoryUsage();
   const bytes = after.heapUsed + after.arrayBuffers - before.heapUsed - before.arrayBuffers;
-  console.log(`${count} sessions away: ${(bytes / 1e6).toFixed(0)} MB, made in ${seconds} s`);
+  console.log(`${count} offline sessions: ${(bytes / 1e6).toFixed(0)} MB, loaded in ${seconds} s`);
   if (bytes > MAX_SESSION_MEMORY * (count / 1e6)) missed.push('memory of sessions');
-  if (shards.length === 0) throw new Error('kept until here');
+  if (shards.length === 0) throw new Error('unreachable: this check keeps the sessions from being garbage collected');
 }

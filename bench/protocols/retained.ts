@@ -14,7 +14,7 @@ import { machineFacts } from '../support/machine.ts';
 import { storageNode } from '../support/node.ts';
 import { longestTurns } from '../support/turns.ts';
 
-const A_BATCH = 200;
+const MESSAGES_PER_BATCH = 200;
 const { values } = parseArgs({ options: { names: { type: 'string', default: '1000000' } } });
 const count = Number(values.names);
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-'));
@@ -62,7 +62,7 @@ async function publish({ storage }: RunningNode, messages: RetainedMessages): Pr
   await messages.enroll(topic);
   for (let number = 0; number < count; ) {
     const batch: RecordToWrite[] = [];
-    for (; batch.length < A_BATCH && number < count; number++) {
+    for (; batch.length < MESSAGES_PER_BATCH && number < count; number++) {
       const name = nameOf(number);
       const payload = Buffer.from(`{"value":${number}}`);
       const message = { topic: name, payload, qos: 1, retain: true, timestamp: Date.now(), properties: {} } as const;

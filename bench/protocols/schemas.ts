@@ -17,7 +17,7 @@ import { usageOf } from '../peers/brokers.ts';
 import { machineFacts } from '../support/machine.ts';
 
 const { values: flags } = parseArgs({ options: { seconds: { type: 'string', default: '3' } } });
-const A_BATCH = 500;
+const RECORDS_PER_BATCH = 500;
 const READING = { sensor: 'hall-17', site: 'north', celsius: 21.5, humidity: 40.25, sequence: 123_456 };
 const fields = Object.entries(READING).map(([name, value]) => ({
   name,
@@ -44,14 +44,14 @@ try {
   for (const [topic, schema, value] of KINDS) {
     if (schema !== undefined) await post(`/subjects/${topic}/versions`, { schemaType: topic, schema });
     await post('/api/v1/topics', { name: topic, settings: { valueSchema: topic } });
-    const batch = encodeBatch(Array(A_BATCH).fill({ timestamp: Date.now(), key: null, value }));
+    const batch = encodeBatch(Array(RECORDS_PER_BATCH).fill({ timestamp: Date.now(), key: null, value }));
     const produce = async (wire: KafkaWire): Promise<void> => {
       const { error } = await wire.produce(topic, 0, batch);
       if (error !== 0) throw new Error(`Produce failed with ${error}`);
     };
     const kafka = await measure(
       wires.map((wire) => () => produce(wire)),
-      A_BATCH,
+      RECORDS_PER_BATCH,
     );
     const publish = (client: mqtt.MqttClient) => () => client.publishAsync(topic, Buffer.from(value), { qos: 1 });
     const one = await measure(Array(100).fill(publish(clients[0])), 1);
@@ -83,7 +83,7 @@ async function measure(senders: readonly (() => Promise<unknown>)[], recordsEach
       }),
     );
     const us = ((usageOf(server.pid).seconds - used) * 1e6) / records;
-    figures = `${((records * 1000) / (performance.now() - since)).toFixed(0)} records/s, ${us.toFixed(1)} us of processor each`;
+    figures = `${((records * 1000) / (performance.now() - since)).toFixed(0)} records/s, ${us.toFixed(1)} CPU us/record`;
   }
   return figures;
 }

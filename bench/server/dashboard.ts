@@ -49,7 +49,7 @@ for (const [path, text] of Object.entries(VIEWS)) {
       (wanted) => document.body?.textContent?.includes(wanted) && performance.now(),
       text,
     );
-    return `there after ${Math.round(Number(await at.jsonValue()))} ms`;
+    return `loaded in ${Math.round(Number(await at.jsonValue()))} ms`;
   });
   await page.close();
 }
@@ -57,9 +57,9 @@ for (const [path, text] of Object.entries(VIEWS)) {
 async function measure(name: string, open: () => Promise<string>): Promise<void> {
   await sleep(1000);
   await lag();
-  const told = await open();
+  const loadTime = await open();
   await sleep(1000 * Number(flags.seconds));
-  console.log(`${name.padEnd(16)}${told.padEnd(22)}${await lag()}`);
+  console.log(`${name.padEnd(16)}${loadTime.padEnd(22)}${await lag()}`);
 }
 
 /** Event loop lag since the previous scrape. Node's figures include its 10 ms sampling interval. */
@@ -67,5 +67,5 @@ async function lag(): Promise<string> {
   const text = await (await fetch(`${node.url}metrics`)).text();
   const ms = (name: string) =>
     Math.round(1000 * Number(new RegExp(`^nodejs_eventloop_lag_${name}_seconds (.+)`, 'm').exec(text)?.[1]) - 10);
-  return `event loop late by ${ms('p99')} ms (p99), ${ms('max')} ms at most`;
+  return `event loop lag: p99 ${ms('p99')} ms, max ${ms('max')} ms`;
 }

@@ -28,10 +28,10 @@ try {
   await start(kept);
   const rows: [string, (round: number) => string][] = [
     ['fresh data directory', (round) => join(directory, `fresh-${round}`)],
-    ['again on the same', () => kept],
+    ['existing data directory', () => kept],
   ];
   for (const [name, dataOf] of rows) {
-    const results: Measured[] = [];
+    const results: Measurement[] = [];
     for (let round = 0; round < starts; round++) results.push(await start(dataOf(round)));
     print(name, results);
   }
@@ -39,13 +39,13 @@ try {
   await rm(directory, { recursive: true });
 }
 
-interface Measured {
+interface Measurement {
   readonly acceptedMs: number;
   readonly readyMs: number;
   readonly rssMiB: number;
 }
 
-async function start(data: string): Promise<Measured> {
+async function start(data: string): Promise<Measurement> {
   const [kafka = 0, mqtt = 0, admin = 0] = await freePorts(3);
   const ports: Ports = { kafka, mqtt, admin };
   const began = performance.now();
@@ -78,8 +78,8 @@ function accepts(port: number): Promise<boolean> {
   });
 }
 
-function print(name: string, results: readonly Measured[]): void {
-  const show = (pick: (one: Measured) => number, unit: string) => {
+function print(name: string, results: readonly Measurement[]): void {
+  const show = (pick: (one: Measurement) => number, unit: string) => {
     const values = results.map(pick);
     return `${median(values).toFixed(0)} ${unit} (at most ${Math.max(...values).toFixed(0)})`;
   };

@@ -36,14 +36,14 @@ export class KafkaLoad {
     const topics = this.#topics.map((topic) => ({ topic, numPartitions: this.#partitions }));
     await admin.createTopics({ topics });
     await admin.disconnect();
-    const stays = await this.#member();
-    const passing = this.#membersThatPass(memberMs, signal);
+    const permanentMember = await this.#member();
+    const transientMember = this.#runTransientMember(memberMs, signal);
     await Promise.all(this.#topics.map((topic) => this.#produce(topic, perSecond / this.#topics.length, signal)));
-    await passing;
+    await transientMember;
     const end = performance.now() + TIMEOUT_MS;
     while (this.#unread() > 0 && performance.now() < end) await sleep(100);
     this.#tally.lost('kafka', this.#unread());
-    await stays.disconnect();
+    await permanentMember.disconnect();
   }
 
   /** Reads all that a topic still holds from the start, including records that exist only in the archive. */
@@ -91,7 +91,7 @@ export class KafkaLoad {
         await producer.send({ topic, acks: -1, messages });
       } catch (error) {
         // the outcome of the send is unknown, so numbers and offsets could differ from here on
-        this.#tally.failed(`kafka produce to ${topic}, which ends here`, error);
+        this.#tally.failed(`kafka produce to ${topic} (the producer stops)`, error);
         break;
       }
       for (let at = 0; at < this.#partitions; at++)
@@ -105,12 +105,12 @@ export class KafkaLoad {
     const consumer = this.#kafka.consumer({ groupId: GROUP, maxWaitTimeInMs: 1000 });
     await consumer.connect();
     await consumer.subscribe({ topics: [...this.#topics], fromBeginning: true });
-    await consumer.run({ eachBatch: async (payload) => this.#take(payload) });
+    await consumer.run({ eachBatch: async (payload) => this.#handleBatch(payload) });
     return consumer;
   }
 
   /** Runs a second member that alternately joins and leaves. */
-  async #membersThatPass(memberMs: number, signal: AbortSignal): Promise<void> {
+  async #runTransientMember(memberMs: number, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(memberMs, undefined, { signal }).catch(() => {});
       if (signal.aborted) return;
@@ -125,7 +125,7 @@ export class KafkaLoad {
   }
 
   /** A record may be redelivered after a rebalance, but none may be skipped. */
-  #take({ batch: { topic, partition, messages } }: EachBatchPayload): void {
+  #handleBatch({ batch: { topic, partition, messages } }: EachBatchPayload): void {
     const shard = `${topic}/${partition}`;
     for (const { offset, value } of messages) {
       const expected = this.#read.get(shard) ?? 0;
@@ -142,7 +142,10 @@ export class KafkaLoad {
 
   #check(topic: string, partition: number, offset: string, value: Buffer | null): void {
     if (value?.toString('latin1') !== recordOf(Number(offset)))
-      this.#tally.failed('kafka', `${topic}/${partition} has something else at ${offset}: ${value?.subarray(0, 20)}`);
+      this.#tally.failed(
+        'kafka',
+        `${topic}/${partition} has an unexpected value at offset ${offset}: ${value?.subarray(0, 20)}`,
+      );
   }
 
   #unread(): number {

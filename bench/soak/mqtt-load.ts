@@ -5,8 +5,8 @@ import type { Tally } from './tally.ts';
 const PAYLOAD_BYTES = 200;
 const RETAINED_NAMES = 100;
 const TIMEOUT_MS = 60_000;
-const LEVELS = [0, 1, 2] as const;
-type Qos = (typeof LEVELS)[number];
+const QOS_LEVELS = [0, 1, 2] as const;
+type Qos = (typeof QOS_LEVELS)[number];
 
 /**
  * Publishes numbered messages at each QoS. One subscriber stays connected, one with a persistent session disconnects
@@ -30,25 +30,25 @@ export class MqttLoad {
    * @param perSecond messages per second across all QoS levels
    */
   async run(perSecond: number, awayMs: number, signal: AbortSignal): Promise<void> {
-    const stays = new Reader('mqtt', [0, 1, 2], this.#tally);
-    const sleeps = new Reader('mqtt kept session', [1, 2], this.#tally);
+    const connectedReader = new Reader('mqtt', [0, 1, 2], this.#tally);
+    const reconnectingReader = new Reader('mqtt persistent session', [1, 2], this.#tally);
     const reader = await this.#connect('soak-reader', { clean: true });
-    await stays.subscribe(reader);
+    await connectedReader.subscribe(reader);
     const incomingStore = new Store({ clean: false });
     const outgoingStore = new Store({ clean: false });
     const kept = { incomingStore, outgoingStore };
     const sleeper = await this.#connect('soak-sleeper', { clean: false, ...kept });
-    await sleeps.subscribe(sleeper);
-    const coming = this.#comeAndGo(sleeper, kept, awayMs, signal);
+    await reconnectingReader.subscribe(sleeper);
+    const cycling = this.#cycleConnection(sleeper, kept, awayMs, signal);
     const writer = await this.#connect('soak-writer', { clean: true });
     await Promise.all([
-      ...LEVELS.map((qos) => this.#publish(writer, qos, perSecond / (LEVELS.length + 1), signal)),
-      this.#retain(writer, perSecond / (LEVELS.length + 1), signal),
-      this.#look(awayMs, signal),
+      ...QOS_LEVELS.map((qos) => this.#publish(writer, qos, perSecond / (QOS_LEVELS.length + 1), signal)),
+      this.#retain(writer, perSecond / (QOS_LEVELS.length + 1), signal),
+      this.#checkRetained(awayMs, signal),
     ]);
-    await coming;
+    await cycling;
     const end = performance.now() + TIMEOUT_MS;
-    const unread = (): number => stays.missing(this.#written) + sleeps.missing(this.#written);
+    const unread = (): number => connectedReader.missing(this.#written) + reconnectingReader.missing(this.#written);
     while (unread() > 0 && performance.now() < end) await sleep(100);
     this.#tally.lost('mqtt', unread());
     await Promise.all([reader, sleeper, writer].map((client) => client.endAsync()));
@@ -71,7 +71,7 @@ export class MqttLoad {
         this.#written[qos] = (this.#written[qos] ?? 0) + 1;
         this.#tally.counted('mqtt written', 1);
       } catch (error) {
-        this.#tally.failed(`mqtt publish at QoS ${qos}, which ends here`, error);
+        this.#tally.failed(`mqtt publish at QoS ${qos} (the publisher stops)`, error);
         return;
       }
     }
@@ -89,7 +89,7 @@ export class MqttLoad {
     }
   }
 
-  async #comeAndGo(client: MqttClient, kept: object, awayMs: number, signal: AbortSignal): Promise<void> {
+  async #cycleConnection(client: MqttClient, kept: object, awayMs: number, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await sleep(awayMs, undefined, { signal }).catch(() => {});
       await client.endAsync();
@@ -101,7 +101,7 @@ export class MqttLoad {
   }
 
   /** Periodically checks the retained messages, each time as a new client. */
-  async #look(everyMs: number, signal: AbortSignal): Promise<void> {
+  async #checkRetained(everyMs: number, signal: AbortSignal): Promise<void> {
     for (let visit = 0; ; visit++) {
       await sleep(everyMs, undefined, { signal }).catch(() => {});
       if (signal.aborted) return;
@@ -142,7 +142,7 @@ class Reader {
       const expected = this.#next[qos] ?? 0;
       if (number < expected) {
         if (qos === 1) this.#tally.counted('mqtt repeated', 1);
-        else this.#tally.failed(this.#name, `${number} came again at QoS ${qos}, after ${expected - 1}`);
+        else this.#tally.failed(this.#name, `${number} was redelivered at QoS ${qos}, after ${expected - 1}`);
         return;
       }
       this.#tally.counted('mqtt read', 1);

@@ -35,14 +35,16 @@ const out = resolve(flags.out);
 const BUCKET = 'soak';
 const PARTITIONS = 2;
 /** How long a group member or a session stays connected, and how long it stays away. */
-const COMES_AND_GOES_MS = 45_000;
-const READ_ALL_EVERY = 5;
-const JUDGED = ['residentMB', 'heapMB', 'externalMB'] as const;
+const RECONNECT_INTERVAL_MS = 45_000;
+const READ_ALL_INTERVAL_MINUTES = 5;
+const MEMORY_METRICS = ['residentMB', 'heapMB', 'externalMB'] as const;
 
 process.removeAllListeners('warning'); // kafkajs computes a negative timeout now and then
 const folder = await mkdtemp(join(tmpdir(), 'robust-soak-'));
 await mkdir(dirname(out), { recursive: true });
-console.log(`${await machineFacts(folder)}\n${rate} a second for ${hours} hours; each minute in ${out}`);
+console.log(
+  `${await machineFacts(folder)}\n${rate} messages/s for ${hours} hours; one sample per minute is written to ${out}`,
+);
 const minio = await startMinio({ dir: join(folder, 'minio') });
 await minio.createBucket(BUCKET);
 const cold = {
@@ -67,7 +69,7 @@ const sets = [
 process.env.SOAK_FOLDER = folder;
 process.env.NODE_OPTIONS = `--import=${pathToFileURL(join(import.meta.dirname, 'collected-memory.mjs'))}`;
 const server = new ServerProcess({ data: join(folder, 'data'), sets });
-const over = AbortSignal.timeout(hours * 3_600_000);
+const deadline = AbortSignal.timeout(hours * 3_600_000);
 let isGood = false;
 try {
   await server.ready();
@@ -76,27 +78,27 @@ try {
   const samples = new Samples(out, folder, ports.admin, tally);
   const kafka = new KafkaLoad(ports.kafka, ['local', 'memory', 's3', 'archived'], PARTITIONS, tally);
   const load = Promise.all([
-    kafka.run(rate / 2, COMES_AND_GOES_MS, over),
-    new MqttLoad(ports.mqtt, tally).run(rate / 2, COMES_AND_GOES_MS, over),
+    kafka.run(rate / 2, RECONNECT_INTERVAL_MS, deadline),
+    new MqttLoad(ports.mqtt, tally).run(rate / 2, RECONNECT_INTERVAL_MS, deadline),
   ]);
   let reading = Promise.resolve();
   const minute = async (): Promise<void> => {
-    if (!server.running) throw new Error('the node has ended by itself');
+    if (!server.running) throw new Error('the node exited unexpectedly');
     await samples.take();
-    if (samples.all.length % READ_ALL_EVERY === 0)
+    if (samples.all.length % READ_ALL_INTERVAL_MINUTES === 0)
       reading = kafka.readAll('archived').catch((error) => tally.failed('kafka read again', error));
   };
   await new Promise<void>((done, fail) => {
     load.then(() => done(), fail);
     const timer = setInterval(() => minute().catch(fail), 60_000);
-    over.addEventListener('abort', () => clearInterval(timer));
+    deadline.addEventListener('abort', () => clearInterval(timer));
   });
   await reading;
   console.log(Object.fromEntries(tally.counts));
   isGood = isFlat(samples.all.filter((sample) => sample.hours > warmUp)) && tally.lostCount + tally.errorCount === 0;
   console.log(`${tally.lostCount} lost, ${tally.errorCount} errors`);
   const code = await server.stop();
-  if (code !== 0) console.error(`the node ended with ${code}`);
+  if (code !== 0) console.error(`the node exited with code ${code}`);
   isGood &&= code === 0;
 } catch (error) {
   console.error(error, server.log);
@@ -104,7 +106,7 @@ try {
   await server.kill();
   await minio.stop();
   if (isGood) await rm(folder, { recursive: true });
-  else console.error(`The data stays: ${folder}`);
+  else console.error(`The data is kept in ${folder}`);
 }
 process.exit(isGood ? 0 : 1);
 
@@ -114,9 +116,9 @@ function isFlat(samples: readonly Sample[]): boolean {
   if (first === undefined || last === undefined) return false;
   console.log(`after ${warmUp} hours of warm-up, from the first to the last minute:`);
   const show = (key: keyof Sample): string =>
-    `  ${key}: ${first[key].toFixed(1)} to ${last[key].toFixed(1)}, ${slope(samples, key).toFixed(2)} more an hour`;
-  for (const key of [...JUDGED, 'openFiles', 'diskMB', 'loopDelayP99Ms'] as const) console.log(show(key));
-  const grown = JUDGED.filter((key) => slope(samples, key) > limit);
+    `  ${key}: ${first[key].toFixed(1)} to ${last[key].toFixed(1)}, growth ${slope(samples, key).toFixed(2)} per hour`;
+  for (const key of [...MEMORY_METRICS, 'openFiles', 'diskMB', 'loopDelayP99Ms'] as const) console.log(show(key));
+  const grown = MEMORY_METRICS.filter((key) => slope(samples, key) > limit);
   console.log(
     grown.length === 0 ? `flat: none above ${limit} MB an hour` : `GROWS: ${grown.join()}: above ${limit} MB an hour`,
   );

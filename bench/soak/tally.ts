@@ -1,4 +1,4 @@
-const MOST_TOLD = 100;
+const MAX_LOGGED = 100;
 
 /** Counts what the clients observed. */
 export class Tally {
@@ -13,16 +13,16 @@ export class Tally {
   lost(where: string, count: number): void {
     if (count === 0) return;
     this.lostCount += count;
-    this.#tell(`${count} lost: ${where}`);
+    this.#log(`${count} lost: ${where}`);
   }
 
   failed(where: string, error: unknown): void {
     this.errorCount++;
-    this.#tell(`${where}: ${error instanceof Error ? error.message : error}`);
+    this.#log(`${where}: ${error instanceof Error ? error.message : error}`);
   }
 
-  #tell(what: string): void {
-    if (this.lostCount + this.errorCount > MOST_TOLD) return;
+  #log(what: string): void {
+    if (this.lostCount + this.errorCount > MAX_LOGGED) return;
     console.error(`${new Date().toISOString()} ${what}`);
   }
 }

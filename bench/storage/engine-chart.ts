@@ -6,7 +6,7 @@ export interface Row {
   readonly engines: readonly (number | undefined)[];
 }
 
-const TITLE = 'Storage engines beside the disk alone, in one run; longer is better';
+const TITLE = 'Storage engines compared with the disk alone, in one run; longer is better';
 const LEFT = 330;
 const WIDTH = 560;
 const RIGHT = 180;
@@ -15,9 +15,9 @@ const GAP = 14;
 const TOP = 64;
 const COLORS = ['#2f6db3', '#d1782b', '#3c9a5f', '#a4478f', '#8a7a1e', '#c0392b'];
 /** Axis range of the ratio to the raw disk, in powers of ten. The lower bound extends for slower engines. */
-const LEAST_FROM = -6;
-const MOST_FROM = -2;
-const UNTIL = 3;
+const MIN_LOWER_POWER = -6;
+const MAX_LOWER_POWER = -2;
+const UPPER_POWER = 3;
 
 /**
  * Draws a bar chart of each engine's performance relative to the raw disk, on a logarithmic scale. The middle line is
@@ -26,15 +26,15 @@ const UNTIL = 3;
 export function chartOf(names: readonly string[], rows: readonly Row[], facts: string): string {
   const from = lowestPower(rows);
   const xOf = (ratio: number): number => {
-    const power = Math.min(UNTIL, Math.max(from, Math.log10(ratio)));
-    return Math.round(LEFT + ((power - from) / (UNTIL - from)) * WIDTH);
+    const power = Math.min(UPPER_POWER, Math.max(from, Math.log10(ratio)));
+    return Math.round(LEFT + ((power - from) / (UPPER_POWER - from)) * WIDTH);
   };
   const step = names.length * BAR + GAP;
   const bottom = TOP + rows.length * step;
   const factLines = facts.split('\n');
   const height = bottom + 40 + factLines.length * 14;
   const parts: string[] = [];
-  for (let power = from; power <= UNTIL; power++) {
+  for (let power = from; power <= UPPER_POWER; power++) {
     const x = xOf(10 ** power);
     parts.push(
       `<line x1="${x}" y1="${TOP - 8}" x2="${x}" y2="${bottom}" stroke="${power === 0 ? '#333' : '#ddd'}"/>`,
@@ -50,7 +50,9 @@ export function chartOf(names: readonly string[], rows: readonly Row[], facts: s
       const barY = y + j * BAR;
       const ratio = value === undefined ? undefined : ratioOf(row, value);
       const label =
-        value === undefined || ratio === undefined ? 'n/a' : `${shown(value)} ${row.unit} (${shownRatio(ratio)}x)`;
+        value === undefined || ratio === undefined
+          ? 'n/a'
+          : `${formatValue(value)} ${row.unit} (${formatRatio(ratio)}x)`;
       const end = xOf(ratio ?? 10 ** from);
       if (ratio !== undefined)
         parts.push(
@@ -83,12 +85,12 @@ export function ratioOf({ unit, raw }: Pick<Row, 'unit' | 'raw'>, value: number)
   return unit === 'ms' ? raw / value : value / raw;
 }
 
-export function shown(value: number): string {
+export function formatValue(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString('en-US') : value.toPrecision(3);
 }
 
 /** Formats a ratio with at least two significant digits. */
-export function shownRatio(ratio: number): string {
+export function formatRatio(ratio: number): string {
   return ratio >= 0.1 ? ratio.toFixed(2) : ratio.toPrecision(2);
 }
 
@@ -96,7 +98,7 @@ function lowestPower(rows: readonly Row[]): number {
   const ratios = rows.flatMap((row) =>
     row.engines.flatMap((value) => (value === undefined ? [] : ratioOf(row, value))),
   );
-  return Math.max(LEAST_FROM, Math.floor(Math.log10(Math.min(10 ** MOST_FROM, ...ratios))));
+  return Math.max(MIN_LOWER_POWER, Math.floor(Math.log10(Math.min(10 ** MAX_LOWER_POWER, ...ratios))));
 }
 
 function escaped(text: string): string {

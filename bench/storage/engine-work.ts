@@ -8,7 +8,7 @@ import { bareEngine, createWriters, engineAppends } from '../support/engine-appe
 import { RawGroupCommit } from '../support/raw-group-commit.ts';
 
 /** A workload, measured on each engine and on the raw disk. Higher is better, except for `ms`. */
-export interface Work {
+export interface Workload {
   readonly name: string;
   readonly unit: 'records/s' | 'MiB/s' | 'reads/s' | 'ms';
   /** Called once per round, with a fresh folder. Returns `undefined` if the engine does not support the workload. */
@@ -16,7 +16,7 @@ export interface Work {
   raw(dir: string): Promise<number>;
 }
 
-export interface WorkOptions {
+export interface WorkloadOptions {
   readonly seconds: number;
   readonly segments: number;
   readonly inFlight: readonly number[];
@@ -24,7 +24,10 @@ export interface WorkOptions {
 
 const RECORD_BYTES = 1024;
 const BATCH = { records: 100, valueBytes: 100, inFlight: 16 };
-/** A round of appends also ends at this size, or an in-memory engine would exhaust memory before the time is up. */
+/**
+ * A round of appends also ends when it has written this much per segment, or `ROUND_BYTES` in total. Otherwise an
+ * in-memory engine would exhaust memory before the time is up.
+ */
 const SEGMENT_BYTES = 16 * 1024 * 1024;
 const ROUND_BYTES = 64 * 1024 * 1024;
 /** Amount of data for the read and recovery workloads. */
@@ -32,51 +35,52 @@ const STORED_BYTES = 16 * 1024 * 1024;
 const READ_BYTES = 64 * 1024;
 const RANDOM_READS = 2000;
 
-export function kindsOfWork(disks: RawDisks, { seconds, segments, inFlight }: WorkOptions): Work[] {
+export function workloads(disks: RawDisks, { seconds, segments, inFlight }: WorkloadOptions): Workload[] {
   return [
     ...[1, segments].flatMap((count) => inFlight.map((clients) => appends(disks, count, clients, seconds))),
     batchAppends(disks, seconds),
     {
       name: 'read in order',
       unit: 'MiB/s',
-      engine: (subject, dir) => onStored(subject, dir, readAll),
-      raw: (dir) => onFile(dir, (path) => readFileInOrder(path)),
+      engine: (subject, dir) => withStoredSegment(subject, dir, readAll),
+      raw: (dir) => withFile(dir, (path) => readFileInOrder(path)),
     },
     {
       name: 'read at random, 4 KiB',
       unit: 'reads/s',
-      engine: (subject, dir) => onStored(subject, dir, readAtRandom),
-      raw: (dir) => onFile(dir, (path) => readFileAtRandom(path)),
+      engine: (subject, dir) => withStoredSegment(subject, dir, readAtRandom),
+      raw: (dir) => withFile(dir, (path) => readFileAtRandom(path)),
     },
-    { name: 'start and recover 16 MiB', unit: 'ms', engine: recovery, raw: (dir) => onFile(dir, timeToRead) },
+    { name: 'start and recover 16 MiB', unit: 'ms', engine: recovery, raw: (dir) => withFile(dir, timeToRead) },
   ];
 }
 
-function appends(disks: RawDisks, segments: number, clients: number, seconds: number): Work {
-  const most = Math.min(segments * SEGMENT_BYTES, ROUND_BYTES) / (RECORD_BYTES + 128);
+function appends(disks: RawDisks, segments: number, clients: number, seconds: number): Workload {
+  const maxSends = Math.min(segments * SEGMENT_BYTES, ROUND_BYTES) / (RECORD_BYTES + 128);
   return {
     name: `append 1 KiB, ${clients} in flight, ${segments} segment${segments === 1 ? '' : 's'}`,
     unit: 'records/s',
     engine: (subject, dir) =>
-      onWriters(subject, dir, segments, (writers) =>
-        limitedLoop(clients, seconds, most, engineAppends(writers, RECORD_BYTES)),
+      withWriters(subject, dir, segments, (writers) =>
+        limitedLoop(clients, seconds, maxSends, engineAppends(writers, RECORD_BYTES)),
       ),
-    raw: () => limitedLoop(clients, seconds, most, disks.of(RECORD_BYTES).send),
+    raw: () => limitedLoop(clients, seconds, maxSends, disks.of(RECORD_BYTES).send),
   };
 }
 
-function batchAppends(disks: RawDisks, seconds: number): Work {
+function batchAppends(disks: RawDisks, seconds: number): Workload {
   const template = batchOf(BATCH.records, BATCH.valueBytes);
-  const most = SEGMENT_BYTES / template.length;
+  const maxSends = SEGMENT_BYTES / template.length;
   return {
     name: `append batches of ${BATCH.records} x ${BATCH.valueBytes} bytes, ${BATCH.inFlight} in flight`,
     unit: 'records/s',
     engine: (subject, dir) =>
-      onWriters(subject, dir, 1, async ([writer]) => {
+      withWriters(subject, dir, 1, async ([writer]) => {
         if (writer === undefined) return Number.NaN;
-        return BATCH.records * (await limitedLoop(BATCH.inFlight, seconds, most, batchSends(writer, template)));
+        return BATCH.records * (await limitedLoop(BATCH.inFlight, seconds, maxSends, batchSends(writer, template)));
       }),
-    raw: async () => BATCH.records * (await limitedLoop(BATCH.inFlight, seconds, most, disks.of(template.length).send)),
+    raw: async () =>
+      BATCH.records * (await limitedLoop(BATCH.inFlight, seconds, maxSends, disks.of(template.length).send)),
   };
 }
 
@@ -99,14 +103,14 @@ function batchSends(writer: SegmentWriter, template: Uint8Array): Send {
 }
 
 /** Keeps `clients` sends in flight until the time is up or the send limit is reached. Returns sends per second. */
-function limitedLoop(clients: number, seconds: number, most: number, send: Send): Promise<number> {
+function limitedLoop(clients: number, seconds: number, maxSends: number, send: Send): Promise<number> {
   const from = performance.now();
   let sent = 0;
   let count = 0;
   let running = clients;
   return new Promise((resolve, reject) => {
     const run = (client: number): void => {
-      if (sent >= most || performance.now() - from > seconds * 1000) {
+      if (sent >= maxSends || performance.now() - from > seconds * 1000) {
         if (--running === 0) resolve((count * 1000) / (performance.now() - from));
         return;
       }
@@ -121,7 +125,7 @@ function limitedLoop(clients: number, seconds: number, most: number, send: Send)
   });
 }
 
-async function onWriters(
+async function withWriters(
   { definition, config }: Subject,
   dir: string,
   segments: number,
@@ -162,7 +166,7 @@ export class RawDisks {
 }
 
 /** Runs on a sealed segment that was ingested whole, which every engine supports. */
-async function onStored(
+async function withStoredSegment(
   { definition, config }: Subject,
   dir: string,
   run: (reader: SegmentReader) => Promise<number>,
@@ -230,7 +234,7 @@ async function recovery({ definition, config }: Subject): Promise<number | undef
   }
 }
 
-async function onFile(dir: string, run: (path: string) => Promise<number>): Promise<number> {
+async function withFile(dir: string, run: (path: string) => Promise<number>): Promise<number> {
   const path = join(dir, 'raw-file');
   await using file = await open(path, 'w');
   for (let at = 0; at < STORED_BYTES; at += 1024 * 1024)

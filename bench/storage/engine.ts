@@ -12,8 +12,8 @@ import { parseArgs } from 'node:util';
 import { loadSubject, type Subject } from '@robustmq/conformance';
 import { median } from '../support/closed-loop.ts';
 import { machineFacts } from '../support/machine.ts';
-import { chartOf, type Row, ratioOf, shown, shownRatio } from './engine-chart.ts';
-import { kindsOfWork, RawDisks, type Work } from './engine-work.ts';
+import { chartOf, formatRatio, formatValue, type Row, ratioOf } from './engine-chart.ts';
+import { RawDisks, type Workload, workloads } from './engine-work.ts';
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -53,7 +53,7 @@ try {
     segments: Number(flags.segments),
     inFlight: flags['in-flight'].split(',').map(Number),
   };
-  for (const work of kindsOfWork(disks, options)) {
+  for (const work of workloads(disks, options)) {
     const row = await measure(work, repeat);
     rows.push(row);
     console.log(line(row));
@@ -73,7 +73,7 @@ function load(text: string): Promise<Subject> {
   return loadSubject(/^[a-z0-9-]+$/.test(module) && existsSync(own) ? own : module, { cwd, config });
 }
 
-async function measure(work: Work, repeat: number): Promise<Row> {
+async function measure(work: Workload, repeat: number): Promise<Row> {
   const raws: number[] = [];
   const engines = subjects.map((): number[] => []);
   for (let round = 0; round < repeat; round++) {
@@ -98,7 +98,9 @@ async function measure(work: Work, repeat: number): Promise<Row> {
 
 function line(row: Row): string {
   const cells = row.engines.map((value) =>
-    (value === undefined ? 'n/a' : `${shown(value)} ${row.unit} (${shownRatio(ratioOf(row, value))})`).padStart(30),
+    (value === undefined ? 'n/a' : `${formatValue(value)} ${row.unit} (${formatRatio(ratioOf(row, value))})`).padStart(
+      30,
+    ),
   );
-  return `${row.name.padEnd(52)} ${`${shown(row.raw)} ${row.unit}`.padStart(22)} ${cells.join(' ')}`;
+  return `${row.name.padEnd(52)} ${`${formatValue(row.raw)} ${row.unit}`.padStart(22)} ${cells.join(' ')}`;
 }

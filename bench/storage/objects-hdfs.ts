@@ -5,7 +5,7 @@ import hdfsEngine, { type HdfsSettings } from '@robustmq/engine-hdfs';
 import { startHdfs } from '../../test/support/servers/hdfs-server.ts';
 import { inPieces, type ObjectsTarget } from './objects-target.ts';
 
-interface Listed {
+interface ListStatusResponse {
   readonly FileStatuses: {
     readonly FileStatus: readonly { readonly pathSuffix: string; readonly type: string; readonly length: number }[];
   };
@@ -25,7 +25,7 @@ export async function hdfsTarget(): Promise<ObjectsTarget> {
     upload: 'plain streamed CREATE',
     reads: `OPENs of ${settings.pieceBytes / 2 ** 20} MiB, ${settings.readAheadPieces} at once`,
     plainUpload: async (name, chunks) => {
-      const location = await redirected('PUT', at(`/plain/${name}`, 'op=CREATE'));
+      const location = await redirectLocation('PUT', at(`/plain/${name}`, 'op=CREATE'));
       const put = request(location, { method: 'PUT', agent: false });
       const answered = once(put, 'response');
       let bytes = 0;
@@ -42,7 +42,7 @@ export async function hdfsTarget(): Promise<ObjectsTarget> {
     plainReads: async () => {
       const largest = await largestFile(at, settings.path);
       return await inPieces(largest.length, settings, async (from, some) => {
-        const location = await redirected('GET', at(largest.path, `op=OPEN&offset=${from}&length=${some}`));
+        const location = await redirectLocation('GET', at(largest.path, `op=OPEN&offset=${from}&length=${some}`));
         const get = request(location, { agent: false }).end();
         const [answer] = (await once(get, 'response')) as [IncomingMessage];
         let bytes = 0;
@@ -54,7 +54,7 @@ export async function hdfsTarget(): Promise<ObjectsTarget> {
   };
 }
 
-async function redirected(method: string, url: URL): Promise<string> {
+async function redirectLocation(method: string, url: URL): Promise<string> {
   const asked = request(url, { method }).end();
   const [answer] = (await once(asked, 'response')) as [IncomingMessage];
   answer.resume();
@@ -67,7 +67,7 @@ async function largestFile(
   path: string,
 ): Promise<{ readonly path: string; readonly length: number }> {
   const answer = await fetch(at(path, 'op=LISTSTATUS'));
-  const { FileStatuses } = (await answer.json()) as Listed; // the format that WebHDFS documents
+  const { FileStatuses } = (await answer.json()) as ListStatusResponse; // the format that WebHDFS documents
   let largest = { path, length: 0 };
   for (const { pathSuffix, type, length } of FileStatuses.FileStatus) {
     const found = `${path}/${pathSuffix}`;

@@ -48,7 +48,7 @@ const BATCH_BYTES = 64 * 1024;
 /** Below the HDFS engine's `fileBytes`, so these segments are packed into shared files. */
 const SMALL_BYTES = 8 * MiB;
 /** Minimum ratio to the rate of plain requests, applied to the median of the pairs. */
-const BAR = 0.8;
+const MIN_RATIO = 0.8;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-objects-'));
 const stores = flags.store.split(',');
@@ -63,7 +63,7 @@ try {
   for (const store of stores) {
     target = store === 'hdfs' ? await hdfsTarget() : await s3Target(flags.client);
     try {
-      console.log(`\n${target.title}; ${ROUNDS} rounds of ${flags.mib} MiB each by turns; medians`);
+      console.log(`\n${target.title}; ${ROUNDS} alternating rounds of ${flags.mib} MiB each; medians`);
       const only = flags.only.split(',');
       if (only.includes('produce')) await produce();
       if (only.includes('archive')) await archive();
@@ -78,8 +78,8 @@ try {
 }
 console.log();
 for (const { name, ratio } of verdicts)
-  console.log(`${ratio >= BAR ? 'held' : 'NOT HELD'}: ${name} ${ratio.toFixed(2)}, the bar is ${BAR}`);
-process.exitCode = verdicts.every(({ ratio }) => ratio >= BAR) ? 0 : 1;
+  console.log(`${ratio >= MIN_RATIO ? 'met' : 'MISSED'}: ${name} ${ratio.toFixed(2)}, the target is ${MIN_RATIO}`);
+process.exitCode = verdicts.every(({ ratio }) => ratio >= MIN_RATIO) ? 0 : 1;
 
 /** Measures the producer latency of 1 KB appends at the default settings. */
 async function produce(): Promise<void> {
@@ -148,7 +148,13 @@ async function archiveSmall(): Promise<void> {
     ];
     for (const run of round % 2 === 0 ? runs : runs.reverse()) await run();
   }
-  report(`archive in segments of ${SMALL_BYTES / MiB} MiB, gathered`, 'ingest', ours, target.upload, plain);
+  report(
+    `archive in segments of ${SMALL_BYTES / MiB} MiB, packed into shared files`,
+    'ingest',
+    ours,
+    target.upload,
+    plain,
+  );
   await close();
 }
 

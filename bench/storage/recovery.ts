@@ -31,7 +31,7 @@ const SHARDS = 8;
 const BATCH = { records: 100, valueBytes: 1000 };
 const BATCH_BYTES = BATCH.records * BATCH.valueBytes;
 const IN_FLIGHT = 32;
-/** Lets the log reach that size before segment files must be synced. */
+/** These settings let the write-ahead log reach 1 GiB before segment files must be synced. */
 const SETS = ['engines.local.checkpointBytes=1GiB', 'engines.local.walFiles=40'];
 
 if (flags.child === 'seal') await seal();
@@ -58,7 +58,7 @@ async function main(): Promise<void> {
 async function run(child: string, data: string): Promise<void> {
   const words = [import.meta.filename, '--child', child, '--data', data, '--sealed', flags.sealed, '--wal', flags.wal];
   const [code, signal] = await once(spawn(process.execPath, words, { stdio: 'inherit' }), 'exit');
-  if (code !== 0 && signal !== 'SIGKILL') throw new Error(`${child} ended with ${code ?? signal}`);
+  if (code !== 0 && signal !== 'SIGKILL') throw new Error(`${child} exited with ${code ?? signal}`);
 }
 
 async function seal(): Promise<void> {

@@ -27,9 +27,9 @@ const { values: flags } = parseArgs({
 const SHARDS = Number(flags.shards);
 const TOPIC = 'bench';
 /** Slightly below the size that triggers a checkpoint. */
-const REST_BYTES = 4 * 2 ** 20 - 200_000;
+const UNCHECKPOINTED_BYTES = 4 * 2 ** 20 - 200_000;
 const FULL_BYTES = 128_000_000;
-const AT_ONCE = 64;
+const CONCURRENCY = 64;
 
 if (flags.child === 'crash') await crash();
 else if (flags.child === 'open') await open();
@@ -53,7 +53,7 @@ async function run(child: string, data: string): Promise<void> {
     spawn(process.execPath, [import.meta.filename, ...words], { stdio: 'inherit' }),
     'exit',
   );
-  if (code !== 0 && signal !== 'SIGKILL') throw new Error(`${child} ended with ${code ?? signal}`);
+  if (code !== 0 && signal !== 'SIGKILL') throw new Error(`${child} exited with ${code ?? signal}`);
 }
 
 async function crash(): Promise<void> {
@@ -62,8 +62,8 @@ async function crash(): Promise<void> {
   const record = { timestamp: 1_700_000_000_000, key: null, value: Buffer.alloc(1000, 'x') };
   const template = encodeBatch(Array.from({ length: 100 }, () => record));
   const began = performance.now();
-  await inTurns(storage.shards(topic), async (shard, number) => {
-    const bytes = number < Number(flags.full) ? FULL_BYTES : REST_BYTES;
+  await forEachShard(storage.shards(topic), async (shard, number) => {
+    const bytes = number < Number(flags.full) ? FULL_BYTES : UNCHECKPOINTED_BYTES;
     for (let sent = 0; sent < bytes; sent += template.length) {
       for (let credit = shard.ready(template.length); credit !== undefined; credit = shard.ready(template.length))
         await credit;
@@ -81,7 +81,7 @@ async function open(): Promise<void> {
   if (topic === undefined) throw new Error(`no topic ${TOPIC}`);
   const began = performance.now();
   const cpu = process.cpuUsage();
-  await inTurns(storage.shards(topic), (shard) => shard.own());
+  await forEachShard(storage.shards(topic), (shard) => shard.own());
   const { user, system } = process.cpuUsage(cpu);
   const took = performance.now() - began;
   const read = ((await bytesRead()) - before) / 2 ** 20;
@@ -91,12 +91,15 @@ async function open(): Promise<void> {
   await stop();
 }
 
-async function inTurns(shards: readonly Shard[], work: (shard: Shard, number: number) => Promise<void>): Promise<void> {
+async function forEachShard(
+  shards: readonly Shard[],
+  work: (shard: Shard, number: number) => Promise<void>,
+): Promise<void> {
   const next = shards.entries();
   const worker = async (): Promise<void> => {
     for (const [number, shard] of next) await work(shard, number);
   };
-  await Promise.all(Array.from({ length: AT_ONCE }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
 async function bytesRead(): Promise<number> {

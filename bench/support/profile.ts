@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { usageOf } from '../peers/brokers.ts';
 
-const LARGEST = 6;
+const TOP_FUNCTIONS = 6;
 
 /** Enables profiling in nodes started after this call. */
 export function allowProfiles(): void {
@@ -31,9 +31,9 @@ export async function printProfile(pids: readonly number[], work: () => Promise<
     rateOf(() => (1024 * Number(new RegExp(`^${name} (\\d+)`, 'm').exec(proc('vmstat'))?.[1])) / 1e6 / pids.length);
   const rates = {
     cores: rateOf((pid) => usageOf(pid).seconds),
-    'of them main threads': rateOf((pid) => Number.parseInt(proc(`${pid}/schedstat`), 10) / 1e9),
+    'cores in main threads': rateOf((pid) => Number.parseInt(proc(`${pid}/schedstat`), 10) / 1e9),
     'MB/s written to the disk': disk('pgpgout'),
-    'MB/s read from it': disk('pgpgin'),
+    'MB/s read from the disk': disk('pgpgin'),
   };
   await work();
   console.log(
@@ -50,7 +50,7 @@ export async function printProfile(pids: readonly number[], work: () => Promise<
   const all = [...hits.values()].reduce((sum, count) => sum + count, 0);
   const largest = [...hits]
     .sort((a, b) => b[1] - a[1])
-    .filter(([name], at) => at < LARGEST || name === '(garbage collector)');
+    .filter(([name], at) => at < TOP_FUNCTIONS || name === '(garbage collector)');
   console.log(
     `  main threads: ${largest.map(([name, count]) => `${name} ${Math.round((100 * count) / all)} %`).join(', ')}`,
   );

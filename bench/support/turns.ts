@@ -15,11 +15,11 @@ interface Span {
 }
 
 interface Turn extends Span {
-  readonly processor: number;
+  readonly cpuMs: number;
 }
 
 /** Shorter turns are not recorded. */
-const SHORT_MS = 1;
+const MIN_TURN_MS = 1;
 
 /** Tracks the longest turns of this process's event loop since the last `take`. */
 export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
@@ -28,16 +28,16 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
   let running = true;
   let before = process.threadCpuUsage();
   let from = performance.now();
-  const noted = (entries: readonly PerformanceEntry[]): void => {
+  const recordCollections = (entries: readonly PerformanceEntry[]): void => {
     for (const { startTime, duration } of entries) collections.push({ from: startTime, to: startTime + duration });
   };
-  const observer = new PerformanceObserver((list) => noted(list.getEntries()));
+  const observer = new PerformanceObserver((list) => recordCollections(list.getEntries()));
   observer.observe({ entryTypes: ['gc'] });
   const turn = (): void => {
     const { user, system } = process.threadCpuUsage(before);
     const to = performance.now();
     const processor = (user + system) / 1000;
-    if (processor > SHORT_MS) turns.push({ from, to, processor });
+    if (processor > MIN_TURN_MS) turns.push({ from, to, cpuMs: processor });
     before = process.threadCpuUsage();
     from = to;
     if (running) setImmediate(turn);
@@ -48,7 +48,7 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
       // the observer is notified of a collection one turn later
       await turnOver();
       await turnOver();
-      noted(observer.takeRecords());
+      recordCollections(observer.takeRecords());
       const longest = { all: 0, work: 0 };
       let next = 0;
       for (const one of turns) {
@@ -56,10 +56,10 @@ export function longestTurns(): { take(): Promise<LongestTurn>; stop(): void } {
         let collecting = 0;
         for (let at = next; (collections[at]?.from ?? one.to) < one.to; at++)
           collecting += (collections[at]?.to ?? 0) - (collections[at]?.from ?? 0);
-        longest.all = Math.max(longest.all, one.processor);
+        longest.all = Math.max(longest.all, one.cpuMs);
         // V8 reports collections in wall-clock time. If other processes ran in between, either estimate can be off, but
         // not both
-        longest.work = Math.max(longest.work, Math.min(one.processor, one.to - one.from - collecting));
+        longest.work = Math.max(longest.work, Math.min(one.cpuMs, one.to - one.from - collecting));
       }
       turns = [];
       collections = [];

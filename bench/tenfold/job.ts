@@ -7,21 +7,21 @@ export const STEPS = ['make', 'write', 'read', 'list', 'restart', 'delete'] as c
 export type Steps = Readonly<Record<(typeof STEPS)[number], () => Promise<unknown>>>;
 
 export interface Job {
-  /** The things that `usual` counts. */
+  /** Describes the resources that `typicalCount` counts. */
   readonly what: string;
-  readonly usual: number;
+  readonly typicalCount: number;
   readonly node?: Omit<StartOptions, 'data'>;
   /** Each step throws if the node rejected or lost something. */
   steps(count: number, ports: () => Ports): Steps;
 }
 
-export const AT_ONCE = 16;
+export const CONCURRENCY = 16;
 
 /** Runs `work` for each index below `count`, `lanes` at a time. */
 export async function each(
   count: number,
   work: (at: number, lane: number) => Promise<unknown>,
-  lanes: number = AT_ONCE,
+  lanes: number = CONCURRENCY,
 ): Promise<void> {
   let next = 0;
   await Promise.all(
@@ -32,7 +32,7 @@ export async function each(
 }
 
 /** Fetches the paths and `/metrics`, as operators and their monitoring do. */
-export async function lookAt({ admin }: Ports, ...paths: readonly string[]): Promise<void> {
+export async function fetchAdminPages({ admin }: Ports, ...paths: readonly string[]): Promise<void> {
   for (const path of [...paths, '/metrics']) {
     const answer = await fetch(`http://127.0.0.1:${admin}${path}`);
     const text = await answer.text();

@@ -14,7 +14,7 @@ import {
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import type { Ports } from '../../test/support/server-process.ts';
-import { AT_ONCE, each, type Job, lookAt, type Steps } from './job.ts';
+import { CONCURRENCY, each, fetchAdminPages, type Job, type Steps } from './job.ts';
 
 const RECORD = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(200) }]);
 const API = { metadata: 3, listGroups: 16, deleteTopics: 20, deleteGroups: 42 };
@@ -25,26 +25,26 @@ const TOPIC = 'events';
 
 export const topics: Job = {
   what: 'topics of one partition',
-  usual: 1000,
+  typicalCount: 1000,
   steps: (count, ports) => shardSteps(count, 1, ports),
 };
 
 export const partitions: Job = {
   what: 'partitions of one topic',
-  usual: 1000,
+  typicalCount: 1000,
   steps: (count, ports) => shardSteps(1, count, ports),
 };
 
 export const groups: Job = {
   what: 'Kafka groups of one member',
-  usual: 1000,
+  typicalCount: 1000,
   node: { sets: ['brokers.kafka.groupInitialRebalanceDelayMs=0'] },
   steps: (count, ports) => groupSteps(count, 1, ports),
 };
 
 export const members: Job = {
   what: 'members of one Kafka group, with a partition each',
-  usual: 200,
+  typicalCount: 200,
   node: { sets: ['brokers.kafka.groupInitialRebalanceDelayMs=3s'] },
   steps: (count, ports) => groupSteps(1, count, ports),
 };
@@ -52,24 +52,25 @@ export const members: Job = {
 function shardSteps(count: number, shards: number, ports: () => Ports): Steps {
   const nameOf = (at: number): string => `shop.orders.${100_000 + (at % count)}`;
   const read = () =>
-    ask(ports(), count * shards, async (wire, at) => {
+    runOnConnections(ports(), count * shards, async (wire, at) => {
       const { error, records } = await wire.fetch(nameOf(at), at % shards, 0, 1_000_000);
       assert.deepEqual([error, records.length], [0, RECORD.length]);
     });
   return {
-    make: () => ask(ports(), count, async (wire, at) => assert.equal(await wire.createTopic(nameOf(at), shards), 0)),
+    make: () =>
+      runOnConnections(ports(), count, async (wire, at) => assert.equal(await wire.createTopic(nameOf(at), shards), 0)),
     write: () =>
-      ask(ports(), count * shards, async (wire, at) => {
+      runOnConnections(ports(), count * shards, async (wire, at) => {
         assert.equal((await wire.produce(nameOf(at), at % shards, RECORD)).error, 0);
       }),
     read,
     async list() {
-      await ask(ports(), 1, (wire) => wire.request(API.metadata, 1, new Fields().int32(-1)));
-      await lookAt(ports(), '/api/v1/topics', `/api/v1/topics/${nameOf(0)}`);
+      await runOnConnections(ports(), 1, (wire) => wire.request(API.metadata, 1, new Fields().int32(-1)));
+      await fetchAdminPages(ports(), '/api/v1/topics', `/api/v1/topics/${nameOf(0)}`);
     },
     restart: read,
     delete: () =>
-      ask(ports(), count, (wire, at) =>
+      runOnConnections(ports(), count, (wire, at) =>
         remove(wire, API.deleteTopics, new Fields().int32(1).string(nameOf(at)).int32(30_000)),
       ),
   };
@@ -80,8 +81,11 @@ function groupSteps(count: number, size: number, ports: () => Ports): Steps {
   const shardOf = (at: number): Shard => ({ topic: TOPIC, partition: at % size });
   const groupOf = (at: number): string => `service-${at % count}`;
   const eachMember = (work: (wire: KafkaWire, member: Membership, at: number) => Promise<number>) =>
-    ask(ports(), count * size, async (wire, at) => {
-      assert.equal(await patiently(() => work(wire, joined[at] ?? assert.fail('has not joined'), at)), 0);
+    runOnConnections(ports(), count * size, async (wire, at) => {
+      assert.equal(
+        await retryUntilCoordinatorReady(() => work(wire, joined[at] ?? assert.fail('has not joined'), at)),
+        0,
+      );
     });
   const read = () =>
     eachMember(async (wire, member, at) => {
@@ -104,31 +108,31 @@ function groupSteps(count: number, size: number, ports: () => Ports): Steps {
   };
   return {
     async make() {
-      await ask(ports(), 1, (wire) => wire.createTopic(TOPIC, size));
+      await runOnConnections(ports(), 1, (wire) => wire.createTopic(TOPIC, size));
       // members of a group wait for each other, so all must join concurrently
-      await ask(ports(), count * size, join, Math.max(size, AT_ONCE));
+      await runOnConnections(ports(), count * size, join, Math.max(size, CONCURRENCY));
     },
     write: () => eachMember((wire, member, at) => commitOffset(wire, member, shardOf(at), 1)),
     read,
     async list() {
-      await ask(ports(), 1, (wire) => wire.request(API.listGroups, 1, new Fields()));
-      await lookAt(ports(), '/api/v1/groups', `/api/v1/groups/${groupOf(0)}`);
+      await runOnConnections(ports(), 1, (wire) => wire.request(API.listGroups, 1, new Fields()));
+      await fetchAdminPages(ports(), '/api/v1/groups', `/api/v1/groups/${groupOf(0)}`);
     },
     restart: read,
     async delete() {
       await eachMember(leaveGroup);
-      await ask(ports(), count, (wire, at) =>
+      await runOnConnections(ports(), count, (wire, at) =>
         remove(wire, API.deleteGroups, new Fields().int32(1).string(groupOf(at))),
       );
     },
   };
 }
 
-async function ask(
+async function runOnConnections(
   { kafka }: Ports,
   count: number,
   work: (wire: KafkaWire, at: number) => Promise<unknown>,
-  lanes: number = AT_ONCE,
+  lanes: number = CONCURRENCY,
 ): Promise<void> {
   const wires: KafkaWire[] = [];
   await each(lanes, async () => wires.push(await KafkaWire.open(kafka)));
@@ -144,7 +148,7 @@ async function remove(wire: KafkaWire, api: number, body: Fields): Promise<void>
   assert.equal(error, 0);
 }
 
-async function patiently(call: () => Promise<number>): Promise<number> {
+async function retryUntilCoordinatorReady(call: () => Promise<number>): Promise<number> {
   for (; ; await sleep(100)) {
     const error = await call();
     if (!COORDINATOR_NOT_READY.has(error)) return error;

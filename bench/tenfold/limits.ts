@@ -18,14 +18,14 @@ export const LIMITS: Readonly<Record<string, (ports: Ports) => Promise<string>>>
     return `error ${error}`;
   },
 
-  async 'more than 2,000 who ask to join a Kafka group'(ports) {
+  async 'more than 2,000 pending members of a Kafka group'(ports) {
     const wire = await KafkaWire.open(ports.kafka);
     for (let members = 0; members <= 2001; ) {
       const { error } = await joinGroup(wire, { group: 'large', memberId: '' }, ['wide'], 1_800_000);
       if (error === MEMBER_ID_REQUIRED) members++;
       else if (error !== COORDINATOR_LOADING) return `error ${error} after ${members}`;
     }
-    return assert.fail('all were let in');
+    return assert.fail('all members were accepted');
   },
 
   async '10,001 subscriptions of an MQTT client'(ports) {
@@ -34,27 +34,28 @@ export const LIMITS: Readonly<Record<string, (ports: Ports) => Promise<string>>>
       reconnectPeriod: 0,
     });
     await client.subscribeAsync(Array.from({ length: 10_000 }, (_, at) => `device/${at}`));
-    return refusalOf(client.subscribeAsync('one/more'));
+    return rejectionMessage(client.subscribeAsync('one/more'));
   },
 
   async '10,001 consumers of an AMQP connection'(ports) {
     const connection = await amqplib.connect(`amqp://127.0.0.1:${ports.amqp}?heartbeat=0`, { noDelay: true });
     const channel = await connection.createChannel();
-    const told = new Promise<string>((resolve) => {
+    const errorMessage = new Promise<string>((resolve) => {
       for (const one of [connection, channel]) one.on('error', ({ message }) => resolve(message));
     });
     await channel.assertQueue('jobs');
     await each(10_000, () => channel.consume('jobs', () => {}));
-    await refusalOf(channel.consume('jobs', () => {}));
-    return told;
+    await rejectionMessage(channel.consume('jobs', () => {}));
+    return errorMessage;
   },
 
-  '10,001 queues of a RocketMQ topic': (ports) => refusalOf(new RemotingWire(ports.remoting).setTopic('wide', 10_001)),
+  '10,001 queues of a RocketMQ topic': (ports) =>
+    rejectionMessage(new RemotingWire(ports.remoting).setTopic('wide', 10_001)),
 };
 
-function refusalOf(request: Promise<unknown>): Promise<string> {
+function rejectionMessage(request: Promise<unknown>): Promise<string> {
   return request.then(
-    () => assert.fail('it was taken'),
+    () => assert.fail('the request was accepted, but should have been rejected'),
     (error: Error) => error.message,
   );
 }

@@ -4,14 +4,14 @@ import mqttPacket from 'mqtt-packet';
 import { dial } from '../../test/support/dial.ts';
 import type { Ports } from '../../test/support/server-process.ts';
 import { CONNACK, Frames, PUBACK, PUBLISH, SUBACK } from '../peers/frames.ts';
-import { each, type Job, lookAt } from './job.ts';
+import { each, fetchAdminPages, type Job } from './job.ts';
 
 const FILTERS = 10;
 const PAYLOAD = Buffer.alloc(200, 'x');
 
 export const clients: Job = {
   what: `connected MQTT clients with ${FILTERS} subscriptions each`,
-  usual: 1000,
+  typicalCount: 1000,
   steps(count, ports) {
     const devices: Device[] = [];
     const make = () =>
@@ -27,7 +27,7 @@ export const clients: Job = {
         await writeToEach(ports(), count);
         await all((device) => device.next(PUBLISH));
       },
-      list: () => lookAt(ports(), '/api/v1/clients'),
+      list: () => fetchAdminPages(ports(), '/api/v1/clients'),
       restart: make,
       delete: () => all((device) => device.leave()),
     };
@@ -35,8 +35,8 @@ export const clients: Job = {
 };
 
 export const sessions: Job = {
-  what: `kept MQTT sessions with ${FILTERS} subscriptions each`,
-  usual: 1000,
+  what: `persistent MQTT sessions with ${FILTERS} subscriptions each`,
+  typicalCount: 1000,
   steps(count, ports) {
     // all reconnect at once, so the node reads for them together
     const read = async (): Promise<void> => {
@@ -51,7 +51,7 @@ export const sessions: Job = {
       make: () => each(count, async (at) => (await Device.subscribed(ports(), at, false)).leave()),
       write: () => writeToEach(ports(), count),
       read,
-      list: () => lookAt(ports(), '/api/v1/sessions'),
+      list: () => fetchAdminPages(ports(), '/api/v1/sessions'),
       restart: () => writeToEach(ports(), count).then(read),
       delete: () => each(count, async (at) => (await Device.open(ports(), `device-${at}`, true)).leave()),
     };
@@ -70,7 +70,7 @@ async function writeToEach(ports: Ports, count: number): Promise<void> {
 /** An MQTT client that uses QoS 1, one packet at a time. */
 class Device {
   readonly #socket: ReturnType<typeof dial>;
-  readonly #came: number[] = [];
+  readonly #receivedTypes: number[] = [];
   #wake = (): void => {};
 
   static async open({ mqtt }: Ports, clientId: string, clean: boolean): Promise<Device> {
@@ -91,7 +91,7 @@ class Device {
   private constructor(port: number) {
     const frames = new Frames((type, messageId) => {
       if (type === PUBLISH) this.#send({ cmd: 'puback', messageId });
-      this.#came.push(type);
+      this.#receivedTypes.push(type);
       this.#wake();
     });
     this.#socket = dial(port).on('data', (bytes: Buffer) => frames.push(bytes));
@@ -104,11 +104,11 @@ class Device {
   }
 
   async next(type: number): Promise<void> {
-    while (!this.#came.includes(type)) {
-      assert(!this.#socket.destroyed, `the connection has ended before a packet of type ${type}`);
+    while (!this.#receivedTypes.includes(type)) {
+      assert(!this.#socket.destroyed, `the connection closed before a packet of type ${type} arrived`);
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
-    this.#came.splice(this.#came.indexOf(type), 1);
+    this.#receivedTypes.splice(this.#receivedTypes.indexOf(type), 1);
   }
 
   /** Lets the node close the connection first, or this side would run out of ports. */

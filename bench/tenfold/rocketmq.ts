@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { Request, Status } from '../../brokers/rocketmq/src/remoting/codes.ts';
 import { messagesOf, RemotingWire } from '../../test/support/remoting-wire.ts';
 import type { Ports } from '../../test/support/server-process.ts';
-import { AT_ONCE, each, type Job, lookAt } from './job.ts';
+import { CONCURRENCY, each, fetchAdminPages, type Job } from './job.ts';
 
 const QUEUES = 4;
 const BODY = 'x'.repeat(200);
 
 export const rocketmq: Job = {
   what: `RocketMQ topics of ${QUEUES} queues, with a group each`,
-  usual: 500,
+  typicalCount: 500,
   node: { rocketmq: true },
   steps(count, ports) {
     const read = () =>
-      ask(ports(), count, async (wire, topic, group) => {
+      runOnConnections(ports(), count, async (wire, topic, group) => {
         const place = { consumerGroup: group, topic, queueId: 0 };
         const subscriptionDataSet = [{ topic, subString: '*', expressionType: 'TAG' }];
         const consumer = { groupName: group, messageModel: 'CLUSTERING', subscriptionDataSet };
@@ -38,12 +38,12 @@ export const rocketmq: Job = {
       });
     return {
       make: () =>
-        ask(ports(), count, async (wire, topic, groupName) => {
+        runOnConnections(ports(), count, async (wire, topic, groupName) => {
           await wire.setTopic(topic, QUEUES);
           await wire.must(Request.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, { groupName, retryMaxTimes: 3 });
         }),
       write: () =>
-        ask(ports(), count, (wire, topic) => {
+        runOnConnections(ports(), count, (wire, topic) => {
           const fields = {
             producerGroup: 'bench',
             topic,
@@ -57,15 +57,15 @@ export const rocketmq: Job = {
         }),
       read,
       async list() {
-        await ask(ports(), 1, async (wire) => {
+        await runOnConnections(ports(), 1, async (wire) => {
           await wire.must(Request.GET_ALL_TOPIC_CONFIG);
           await wire.must(Request.GET_ALL_SUBSCRIPTIONGROUP_CONFIG);
         });
-        await lookAt(ports(), '/api/v1/queues');
+        await fetchAdminPages(ports(), '/api/v1/queues');
       },
       restart: read,
       delete: () =>
-        ask(ports(), count, async (wire, topic, groupName) => {
+        runOnConnections(ports(), count, async (wire, topic, groupName) => {
           await wire.must(Request.DELETE_SUBSCRIPTIONGROUP, { groupName });
           await wire.must(Request.DELETE_TOPIC_IN_BROKER, { topic });
         }),
@@ -73,12 +73,12 @@ export const rocketmq: Job = {
   },
 };
 
-async function ask(
+async function runOnConnections(
   { remoting }: Ports,
   count: number,
   work: (wire: RemotingWire, topic: string, group: string) => Promise<unknown>,
 ): Promise<void> {
-  const wires = Array.from({ length: AT_ONCE }, () => new RemotingWire(remoting));
+  const wires = Array.from({ length: CONCURRENCY }, () => new RemotingWire(remoting));
   await each(count, (at, lane) => work(wires[lane] ?? assert.fail('no connection'), `topic-${at}`, `group-${at}`));
   for (const wire of wires) wire.close();
 }

@@ -25,9 +25,9 @@ const JOBS: Readonly<Record<string, Job>> = { topics, partitions, groups, member
 const NAMES = [...Object.keys(JOBS), 'limits'];
 const MAX_FACTOR = 15;
 /** Shorter times are noise, because the kernel counts in steps of 10 ms. */
-const LEAST_SECONDS = 0.05;
-const LOOK_MS = 300;
-const MAX_LOOKS = 200;
+const MIN_SECONDS = 0.05;
+const POLL_INTERVAL_MS = 300;
+const MAX_POLLS = 200;
 
 const { values: flags } = parseArgs({
   options: {
@@ -50,8 +50,8 @@ for (const name of flags.only.split(',')) {
     continue;
   }
   const job = JOBS[name];
-  if (job === undefined) throw new Error(`there is no job ${name}, only ${NAMES.join(', ')}`);
-  const count = Math.round(job.usual * Number(flags.scale));
+  if (job === undefined) throw new Error(`unknown job ${name}: choose from ${NAMES.join(', ')}`);
+  const count = Math.round(job.typicalCount * Number(flags.scale));
   console.log(`\n${name}: ${count} and ${10 * count} ${job.what}`);
   const usual = await run(job, count, false);
   for (const [step, cost] of await run(job, 10 * count, flags.profile)) print(step, usual.get(step) ?? cost, cost);
@@ -73,10 +73,10 @@ async function run(job: Job, count: number, isProfiled: boolean): Promise<Map<st
   const costs = new Map<string, Cost>();
   try {
     await node.ready();
-    await settled(node.pid);
+    await waitUntilIdle(node.pid);
     for (const step of STEPS) {
       const before = step === 'restart' ? 0 : usageOf(node.pid).seconds;
-      const work = () => (step === 'restart' ? restart() : steps[step]()).then(() => settled(node.pid));
+      const work = () => (step === 'restart' ? restart() : steps[step]()).then(() => waitUntilIdle(node.pid));
       if (isProfiled && step !== 'restart') {
         console.log(step);
         await printProfile([node.pid], work);
@@ -102,8 +102,8 @@ async function exceedLimits(): Promise<void> {
     console.log('\nlimits, with the processor time to reach them');
     for (const [what, exceed] of Object.entries(LIMITS)) {
       const before = usageOf(node.pid).seconds;
-      const told = await exceed(node.ports);
-      console.log(`  ${what}, ${(usageOf(node.pid).seconds - before).toFixed(2)} s: ${told}`);
+      const errorMessage = await exceed(node.ports);
+      console.log(`  ${what}, ${(usageOf(node.pid).seconds - before).toFixed(2)} s: ${errorMessage}`);
     }
   } finally {
     await node.kill();
@@ -112,21 +112,21 @@ async function exceedLimits(): Promise<void> {
 }
 
 /** Waits until the process's main thread sleeps much longer than it runs. Time waiting for a CPU counts as neither. */
-async function settled(pid: number): Promise<void> {
+async function waitUntilIdle(pid: number): Promise<void> {
   const timesMs = (): { running: number; sleeping: number } => {
     const [running = 0, waiting = 0] = readFileSync(`/proc/${pid}/schedstat`, 'latin1').split(' ').map(Number);
     return { running: running / 1e6, sleeping: performance.now() - (running + waiting) / 1e6 };
   };
-  for (let looks = 0, quiet = 0; quiet < 2 && looks < MAX_LOOKS; looks++) {
+  for (let polls = 0, quiet = 0; quiet < 2 && polls < MAX_POLLS; polls++) {
     const before = timesMs();
-    await sleep(LOOK_MS);
+    await sleep(POLL_INTERVAL_MS);
     const { running, sleeping } = timesMs();
     quiet = 20 * (running - before.running) < sleeping - before.sleeping ? quiet + 1 : 0;
   }
 }
 
 function print(step: string, usual: Cost, tenfold: Cost): void {
-  const factor = tenfold.seconds / Math.max(usual.seconds, LEAST_SECONDS);
+  const factor = tenfold.seconds / Math.max(usual.seconds, MIN_SECONDS);
   const both = (of: keyof Cost, digits: number): string =>
     [usual, tenfold].map((cost) => cost[of].toFixed(digits).padStart(7)).join('');
   const verdict = factor > MAX_FACTOR ? '  GROWS FASTER THAN THE JOB' : '';

@@ -6,7 +6,8 @@ if (major < 22 || (major === 22 && minor < 18)) {
   console.error(`robust-conformance needs Node 22.18 or newer, this is ${process.version}.`);
   process.exit(2);
 }
-// in the repository it runs from source; Node strips no types under node_modules
+// inside the repository, run from source; when installed, use the build, because Node does not strip types under
+// node_modules
 const source = new URL('../src/cli/main.ts', import.meta.url);
 const fromSource = !import.meta.url.includes('/node_modules/') && existsSync(source);
 const { main } = await import(fromSource ? source.href : new URL('../dist/cli/main.js', import.meta.url).href);

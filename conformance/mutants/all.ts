@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import type { Mutant } from './mutant.ts';
 
 export interface FoundMutant extends Mutant {
-  /** For example, `engine/drops-the-middle-of-an-append`. */
+  /** For example, `engine/drops-middle-batch-of-append`. */
   readonly file: string;
   /** The URL that a child process imports. Its default export is the engine definition. */
   readonly module: string;

@@ -28,7 +28,7 @@ export interface Mutant {
    */
   readonly mayFail?: readonly string[];
   /** Must run in its own process, because its bug would crash or affect other tests. */
-  readonly apart?: true;
+  readonly needsOwnProcess?: true;
   readonly definition: EngineDefinition;
   /** Starts a service that the engine reaches through a link, using the settings `host` and `port`. */
   readonly service?: () => Promise<ServiceAddress>;
@@ -36,66 +36,66 @@ export interface Mutant {
   readonly restartService?: () => Promise<void>;
   /** Overrides applied between core's guard and its callers. */
   readonly wrapper?: (guarded: StorageEngine) => Partial<StorageEngine>;
-  /** Overrides applied between core's shard and its callers. `life` counts the restarts. */
-  readonly shard?: (shard: Shard, life: number) => Partial<Shard>;
+  /** Overrides applied between core's shard and its callers. `restartCount` is the number of restarts so far. */
+  readonly shard?: (shard: Shard, restartCount: number) => Partial<Shard>;
 }
 
-/** The cast is safe because the suite builds the config from the schema's defaults. */
-export const MEMORY: EngineDefinition = memoryEngine as EngineDefinition;
+/** The built-in memory engine. The cast is safe because the suite builds the config from the schema's defaults. */
+export const MEMORY_ENGINE: EngineDefinition = memoryEngine as EngineDefinition;
 
-/** Creates an engine with one bug. `wrong` receives the correct engine and returns the members to replace. */
+/** Creates an engine with one bug. `overrides` receives the correct engine and returns the members to replace. */
 export function broken(
-  sound: EngineDefinition,
-  wrong: (engine: StorageEngine) => Partial<StorageEngine>,
+  original: EngineDefinition,
+  overrides: (engine: StorageEngine) => Partial<StorageEngine>,
   claims: Partial<EngineDefinition['capabilities']> = {},
 ): EngineDefinition {
   return {
-    ...sound,
-    capabilities: { ...sound.capabilities, ...claims },
+    ...original,
+    capabilities: { ...original.capabilities, ...claims },
     open: async (ctx) => {
-      const engine = await sound.open(ctx);
-      return override(engine, wrong(engine));
+      const engine = await original.open(ctx);
+      return override(engine, overrides(engine));
     },
   };
 }
 
 export function brokenWriter(
-  sound: EngineDefinition,
-  wrong: (writer: SegmentWriter, engine: StorageEngine) => Partial<SegmentWriter>,
+  original: EngineDefinition,
+  overrides: (writer: SegmentWriter, engine: StorageEngine) => Partial<SegmentWriter>,
 ): EngineDefinition {
-  return broken(sound, (engine) => wrongWriter(engine, wrong));
+  return broken(original, (engine) => writerOverrides(engine, overrides));
 }
 
 export function brokenReader(
-  sound: EngineDefinition,
-  wrong: (reader: SegmentReader, id: string) => Partial<SegmentReader>,
+  original: EngineDefinition,
+  overrides: (reader: SegmentReader, id: string) => Partial<SegmentReader>,
 ): EngineDefinition {
-  return broken(sound, (engine) => ({
+  return broken(original, (engine) => ({
     openReader: async (id) => {
       const reader = await engine.openReader(id);
-      return override(reader, wrong(reader, id));
+      return override(reader, overrides(reader, id));
     },
   }));
 }
 
 /** Like {@link brokenWriter}, but for an engine that is already open. Used by {@link Mutant.wrapper}. */
-export function wrongWriter(
+export function writerOverrides(
   engine: StorageEngine,
-  wrong: (writer: SegmentWriter, engine: StorageEngine) => Partial<SegmentWriter>,
+  overrides: (writer: SegmentWriter, engine: StorageEngine) => Partial<SegmentWriter>,
 ): Partial<StorageEngine> {
   return {
     create: async (id, options) => {
       const writer = await engine.create(id, options);
-      return override(writer, wrong(writer, engine));
+      return override(writer, overrides(writer, engine));
     },
   };
 }
 
-export function override<T extends object>(sound: T, wrong: Partial<T>): T {
-  return new Proxy(sound, {
+export function override<T extends object>(original: T, overrides: Partial<T>): T {
+  return new Proxy(original, {
     get: (target, name) => {
-      const own: unknown = Reflect.get(name in wrong ? wrong : target, name);
-      return typeof own === 'function' && !(name in wrong) ? own.bind(target) : own;
+      const own: unknown = Reflect.get(name in overrides ? overrides : target, name);
+      return typeof own === 'function' && !(name in overrides) ? own.bind(target) : own;
     },
   });
 }
@@ -109,28 +109,28 @@ export function stageOf(mutant: Mutant, module?: string): Stage {
       ? openWorld(definition, options)
       : openServiceWorld(definition, { ...options, service, settings: ({ host, port }) => ({ host, port }) });
   return mutant.stage === 'engine'
-    ? { kind: 'engine', open: async () => wrapped(mutant, await openEngine()) }
-    : { kind: 'shard', open: async () => resharded(mutant, await openShardWorld(definition, options)) };
+    ? { kind: 'engine', open: async () => withEngineWrapper(mutant, await openEngine()) }
+    : { kind: 'shard', open: async () => withShardOverrides(mutant, await openShardWorld(definition, options)) };
 }
 
-function wrapped({ wrapper }: Mutant, sound: EngineHarness): EngineHarness {
-  if (wrapper === undefined) return sound;
+function withEngineWrapper({ wrapper }: Mutant, original: EngineHarness): EngineHarness {
+  if (wrapper === undefined) return original;
   const known = new WeakMap<StorageEngine, StorageEngine>();
   const wrap = (engine: StorageEngine): StorageEngine => {
     const before = known.get(engine) ?? override(engine, wrapper(engine));
     known.set(engine, before);
     return before;
   };
-  const { workshop } = sound;
-  return override(sound, {
+  const { workshop } = original;
+  return override(original, {
     get engine() {
-      return wrap(sound.engine);
+      return wrap(original.engine);
     },
-    ...(workshop === undefined ? {} : { workshop: wrapping(workshop, wrap) }),
+    ...(workshop === undefined ? {} : { workshop: wrapWorkshop(workshop, wrap) }),
   });
 }
 
-function wrapping(workshop: EngineFactory, wrap: (engine: StorageEngine) => StorageEngine): EngineFactory {
+function wrapWorkshop(workshop: EngineFactory, wrap: (engine: StorageEngine) => StorageEngine): EngineFactory {
   return override(workshop, {
     open: async (options) => {
       const { instance, unlock } = await workshop.open(options);
@@ -139,14 +139,14 @@ function wrapping(workshop: EngineFactory, wrap: (engine: StorageEngine) => Stor
   });
 }
 
-function resharded({ shard: wrong }: Mutant, sound: ShardHarness): ShardHarness {
-  if (wrong === undefined) return sound;
+function withShardOverrides({ shard: overrides }: Mutant, original: ShardHarness): ShardHarness {
+  if (overrides === undefined) return original;
   const known = new WeakMap<Shard, Shard>();
-  let lives = 0;
-  return override(sound, {
+  let restarts = 0;
+  return override(original, {
     get shard() {
-      const { shard } = sound;
-      const before = known.get(shard) ?? override(shard, wrong(shard, lives++));
+      const { shard } = original;
+      const before = known.get(shard) ?? override(shard, overrides(shard, restarts++));
       known.set(shard, before);
       return before;
     },

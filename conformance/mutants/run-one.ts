@@ -5,7 +5,7 @@ import { STAGES, stageOf } from '../src/cli/stages.ts';
 import { isLong } from '../src/run-check.ts';
 import { allMutants } from './all.ts';
 import { runMutant, type Scope, type Verdict } from './run.ts';
-import { soundSubject } from './sound.ts';
+import { loadCorrectEngine } from './sound.ts';
 
 // one mutant leaves rejections unhandled; its check must detect that, so the process must not exit
 process.on('unhandledRejection', () => {});
@@ -18,7 +18,7 @@ const verdict =
 process.stdout.write(JSON.stringify(verdict), () => process.exit());
 
 async function soundVerdict(name: string, seed: number): Promise<Verdict> {
-  const subject = await soundSubject(name);
+  const subject = await loadCorrectEngine(name);
   const only = checks.filter((check) => scope !== 'quick' || !isLong(check)).map(({ id }) => id);
   const cards: Scorecard[] = [];
   for (const kind of STAGES) cards.push(await runScorecard(subject.definition, stageOf(kind, subject), { seed, only }));

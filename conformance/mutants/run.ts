@@ -28,15 +28,15 @@ export interface Verdict {
  * Checks whose results depend on timing and the seed: random commands, killed processes, and power cuts around
  * checkpoints.
  */
-const SEARCHES: ReadonlySet<string> = new Set(
+const RANDOM_SEARCH_CHECKS: ReadonlySet<string> = new Set(
   checks.filter(({ id, area }) => area === 'model' || area === 'process' || id === 'SHARD-304').map(({ id }) => id),
 );
 /**
- * Checks on large segments. Other checks find most bugs in small ones, so these run only for a mutant that they are
- * meant to catch.
+ * Checks on large segments. Other checks find most bugs with small segments, so a scale check runs only for a mutant
+ * that it is meant to catch.
  */
-const SIZES: ReadonlySet<string> = new Set(checks.filter(({ area }) => area === 'scale').map(({ id }) => id));
-/** Short, so that a hanging mutant fails quickly. */
+const SCALE_CHECKS: ReadonlySet<string> = new Set(checks.filter(({ area }) => area === 'scale').map(({ id }) => id));
+/** The timeouts are short, so that a hanging mutant fails quickly. */
 const TIMEOUT_MS = { meant: 3000, else: 15_000 } as const;
 
 export async function runMutant(mutant: FoundMutant, scope: Scope, seed = 1): Promise<Verdict> {
@@ -47,8 +47,8 @@ export async function runMutant(mutant: FoundMutant, scope: Scope, seed = 1): Pr
       const { id } = check;
       if (scope === 'meant') return id === caughtBy;
       if (id === caughtBy) return true;
-      if (SIZES.has(id)) return false;
-      return scope === 'search' || (!SEARCHES.has(id) && (scope === 'whole' || !isLong(check)));
+      if (SCALE_CHECKS.has(id)) return false;
+      return scope === 'search' || (!RANDOM_SEARCH_CHECKS.has(id) && (scope === 'whole' || !isLong(check)));
     })
     .map(({ id }) => id);
   const card = await runScorecard(mutant.definition, stageOf(mutant, mutant.module), {
@@ -61,9 +61,9 @@ export async function runMutant(mutant: FoundMutant, scope: Scope, seed = 1): Pr
     file: mutant.file,
     caught: failed.includes(caughtBy),
     message: card.failed.find(({ id }) => id === caughtBy)?.error.message ?? '',
-    surprises: failed.filter((id) => !declared.has(id) && !mayFail.includes(id) && !SEARCHES.has(id)),
+    surprises: failed.filter((id) => !declared.has(id) && !mayFail.includes(id) && !RANDOM_SEARCH_CHECKS.has(id)),
     missed: only.filter((id) => declared.has(id) && !failed.includes(id)),
-    found: failed.filter((id) => !declared.has(id) && SEARCHES.has(id)),
+    found: failed.filter((id) => !declared.has(id) && RANDOM_SEARCH_CHECKS.has(id)),
     passed: card.passed.length,
     seconds: card.seconds,
   };

@@ -4,7 +4,7 @@ import { loadSubject, type Subject } from '@robustmq/conformance';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
 /** Correct engines by name, with the path to import. Any failure on one of these is a false positive. */
-export const SOUND: Readonly<Record<string, string>> = {
+export const CORRECT_ENGINES: Readonly<Record<string, string>> = {
   'sound/memory': './engines/memory',
   'sound/one-file': './conformance/mutants/one-file/one-file.ts',
   'sound/local-file': './engines/local-file',
@@ -14,9 +14,11 @@ export const SOUND: Readonly<Record<string, string>> = {
   'sound/sqlite': './examples/robust-engine-sqlite',
 };
 
-/** Loads the engine with the URL that a child process imports. Without it, the kill checks cannot run. */
-export async function soundSubject(name: string): Promise<Subject> {
-  const path = SOUND[name];
-  if (path === undefined) throw new Error(`there is no engine ${name}, and no mutant`);
+/**
+ * Loads a correct engine, including the URL that a child process imports. The kill checks cannot run without that URL.
+ */
+export async function loadCorrectEngine(name: string): Promise<Subject> {
+  const path = CORRECT_ENGINES[name];
+  if (path === undefined) throw new Error(`there is no engine or mutant named ${name}`);
   return await loadSubject(path, { cwd: ROOT });
 }

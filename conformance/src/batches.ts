@@ -13,16 +13,16 @@ export interface BatchOptions {
   readonly producer?: { readonly id: number; readonly epoch: number; readonly sequence: number };
 }
 
-export const NOON = 1_700_000_000_000;
+export const BASE_TIMESTAMP = 1_700_000_000_000;
 
 export function batch(options: BatchOptions = {}): Uint8Array {
-  const { tag = 'x', records = 1, valueBytes = 40, timestamps = [NOON], base = 0, producer } = options;
+  const { tag = 'x', records = 1, valueBytes = 40, timestamps = [BASE_TIMESTAMP], base = 0, producer } = options;
   const bytes = encodeBatch(
     Array.from({ length: records }, (_, i) => ({
       key: null,
       value: Buffer.from(`${tag}/${i}/`.padEnd(valueBytes, '.')),
       headers: [],
-      timestamp: timestamps[Math.min(i, timestamps.length - 1)] ?? NOON,
+      timestamp: timestamps[Math.min(i, timestamps.length - 1)] ?? BASE_TIMESTAMP,
     })),
     producer === undefined ? {} : { producer },
   );

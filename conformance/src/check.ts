@@ -116,7 +116,7 @@ export interface Facts {
   readonly daysPassed?: number | string;
   /** Whether the backing store was restarted. */
   readonly storeRestart?: string;
-  /** Commands that the model ran against the oracle. */
+  /** Number of commands that the model-based check ran and compared with the oracle. */
   readonly modelCommands?: number;
   /**
    * Rounds of kill -9 under load, and the calls whose results were checked. `n/a`: no child process can be started,
@@ -199,8 +199,8 @@ export interface EngineHarness extends ServiceControl {
   /** Closes the engine and removes its data. */
   dispose(): Promise<void>;
   /**
-   * For checks that open their own instances. With a `link`, these store their data in the service and bypass the link,
-   * so `dir` alone does not identify the data.
+   * For checks that open their own engine instances. If there is a `link`, those instances store their data in the
+   * service and bypass the link, so `dir` alone does not identify the data.
    */
   readonly workshop?: EngineFactory;
   /**

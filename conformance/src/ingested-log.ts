@@ -43,7 +43,7 @@ export class IngestedLog implements Log {
 
   async read(from: number, maxBytes: number): Promise<{ readonly bytes: Uint8Array; readonly next: number }> {
     await this.#flush();
-    const { reader } = this.#segments.find(({ end }) => from < end) ?? this.#segments.at(-1) ?? nothing();
+    const { reader } = this.#segments.find(({ end }) => from < end) ?? this.#segments.at(-1) ?? throwNothingAppended();
     return await reader.read(from, { maxBytes });
   }
 
@@ -94,6 +94,6 @@ function idOf(number: number): string {
   return `log-${number}`;
 }
 
-function nothing(): never {
+function throwNothingAppended(): never {
   throw new Error('nothing was appended');
 }

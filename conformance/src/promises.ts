@@ -103,7 +103,7 @@ export const promises: readonly (Requirement & { readonly subject: Check['subjec
  * Retired ids, each mapped to the check that now covers it. They are never reused. Guarantees that no engine can break
  * are covered by core's own tests.
  */
-const MERGED: ReadonlyMap<string, string> = new Map([
+const RETIRED_IDS: ReadonlyMap<string, string> = new Map([
   ['SHARD-045', 'SHARD-041'],
   ...['150', '151', '282', '283', '284'].map((id) => [`SHARD-${id}`, 'SHARD-152'] as const),
   ...['211', '212', '213', '214', '274', '288'].map((id) => [`SHARD-${id}`, 'SHARD-210'] as const),
@@ -111,7 +111,7 @@ const MERGED: ReadonlyMap<string, string> = new Map([
 
 /** Maps retired ids to their replacements, so that old ids keep working. */
 export function currentIds(ids: readonly string[]): string[] {
-  return [...new Set(ids.map((id) => MERGED.get(id) ?? id))];
+  return [...new Set(ids.map((id) => RETIRED_IDS.get(id) ?? id))];
 }
 
-export const mergedIds: readonly string[] = [...MERGED.keys()];
+export const mergedIds: readonly string[] = [...RETIRED_IDS.keys()];

@@ -18,7 +18,7 @@ export interface CommandOptions {
 export function commandFor({ module, config, service, restartService }: CommandOptions): string {
   return [
     'npx @robustmq/conformance',
-    module === undefined ? '<module>' : quoted(typed(module)),
+    module === undefined ? '<module>' : quoted(asUserPath(module)),
     ...(config === undefined ? [] : ['--config', config.startsWith('<') ? config : quoted(config)]),
     ...(service === undefined
       ? []
@@ -28,7 +28,7 @@ export function commandFor({ module, config, service, restartService }: CommandO
 }
 
 /** The full command line. It includes a raised effort, since a lower one might not reach the failure. */
-export function runAgain(command: string, again: { id: string; seed: number; effort: number }): string {
+export function rerunCommand(command: string, again: { id: string; seed: number; effort: number }): string {
   const effort = again.effort > 1 ? `ROBUST_CONFORMANCE_EFFORT=${again.effort} ` : '';
   return `${effort}${command} --only ${again.id} --seed ${again.seed}`;
 }
@@ -38,7 +38,7 @@ function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
 
-function typed(module: string): string {
+function asUserPath(module: string): string {
   if (!module.startsWith('file:')) return module;
   const path = fileURLToPath(module);
   const from = relative(process.cwd(), path);

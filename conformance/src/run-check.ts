@@ -10,7 +10,7 @@ import {
   type ShardHarness,
 } from './check.ts';
 import { IngestedLog } from './ingested-log.ts';
-import { commandFor, runAgain } from './run-again.ts';
+import { commandFor, rerunCommand } from './run-again.ts';
 import { SegmentLog } from './segment-log.ts';
 import { ShardLog } from './shard-log.ts';
 
@@ -34,10 +34,10 @@ export interface RunOptions {
 }
 
 /** Checks with a longer timeout than this are skipped in a quick run. */
-const QUICK_MS = 20_000;
+const MAX_QUICK_TIMEOUT_MS = 20_000;
 
 export function isLong({ timeoutMs = 0 }: Check): boolean {
-  return timeoutMs > QUICK_MS;
+  return timeoutMs > MAX_QUICK_TIMEOUT_MS;
 }
 
 /** True when the check belongs on this stage. */
@@ -80,7 +80,7 @@ export async function runCheck(
   process.on('unhandledRejection', unhandled);
   process.on('rejectionHandled', handled);
   try {
-    const harness = await within<EngineHarness | ShardHarness>(timeoutMs, stage.open(), 'open').catch(
+    const harness = await withTimeout<EngineHarness | ShardHarness>(timeoutMs, stage.open(), 'open').catch(
       (error: unknown) => {
         throw checkFailure(check, options, error);
       },
@@ -88,13 +88,13 @@ export async function runCheck(
     let runs = claimed(harness.canCrash);
     let failure: { readonly error: unknown } | undefined;
     try {
-      if (runs) await within(timeoutMs, runOn(check, definition, stage.kind, harness, options));
+      if (runs) await withTimeout(timeoutMs, runOn(check, definition, stage.kind, harness, options));
     } catch (error) {
       if (error instanceof NotClaimed) runs = false;
       else failure = { error };
     }
     try {
-      await within(timeoutMs, harness.dispose());
+      await withTimeout(timeoutMs, harness.dispose());
     } catch (error) {
       failure ??= { error };
     }
@@ -147,7 +147,7 @@ function effortOf({ effort = Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1) 
   return effort > 0 ? effort : 1;
 }
 
-async function within<T>(ms: number, work: Promise<T>, what = 'it'): Promise<T> {
+async function withTimeout<T>(ms: number, work: Promise<T>, what = 'it'): Promise<T> {
   let timer: { cancel(): void } | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = systemClock.timer(ms, () => reject(new Error(`${what} did not end within ${ms} ms`)));
@@ -168,7 +168,7 @@ function checkFailure(check: Check, options: RunOptions, error: unknown): Error 
   const lines = [
     `${id} ${level} ${promise}: ${seen} (seed ${seed})`,
     `  why: ${why}`,
-    `  run just this: ${runAgain(command, { id, seed, effort: effortOf(options) })}`,
+    `  run just this: ${rerunCommand(command, { id, seed, effort: effortOf(options) })}`,
   ];
   return new FailedWithSeed(lines.join('\n'), seed, { cause: error });
 }

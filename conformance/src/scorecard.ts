@@ -31,7 +31,7 @@ export async function runScorecard(
   const only = options.only === undefined ? undefined : currentIds(options.only);
   let facts: Facts = {};
   const onFacts = (more: Facts): void => {
-    facts = withFacts(facts, more);
+    facts = mergeFacts(facts, more);
   };
   for (const check of checks) {
     if (!belongsOn(check, stage.kind) || only?.includes(check.id) === false) continue;
@@ -71,19 +71,19 @@ export function formatScorecard(
 }
 
 /** Merges the facts of one more check into those recorded so far. */
-export function withFacts(facts: Facts, more: Facts): Facts {
+export function mergeFacts(facts: Facts, more: Facts): Facts {
   const { largestSegment } = facts;
   return {
     ...facts,
     ...more,
-    ...addedUp(facts.faultSteps, more.faultSteps),
+    ...sumFaultSteps(facts.faultSteps, more.faultSteps),
     ...(largestSegment === undefined ? {} : { largestSegment: { ...largestSegment, ...more.largestSegment } }),
   };
 }
 
 /** Several checks count fault steps, each for its own kind of fault, so the counts are summed. */
-function addedUp(so: Facts['faultSteps'], more: Facts['faultSteps']): Pick<Facts, 'faultSteps'> {
-  if (so === undefined || so === 'n/a' || more === undefined || more === 'n/a')
+function sumFaultSteps(soFar: Facts['faultSteps'], more: Facts['faultSteps']): Pick<Facts, 'faultSteps'> {
+  if (soFar === undefined || soFar === 'n/a' || more === undefined || more === 'n/a')
     return more === undefined ? {} : { faultSteps: more };
-  return { faultSteps: { tried: so.tried + more.tried, of: so.of + more.of } };
+  return { faultSteps: { tried: soFar.tried + more.tried, of: soFar.of + more.of } };
 }

@@ -47,11 +47,11 @@ export async function openServiceWorld(
 ): Promise<EngineWorld> {
   const { service, restartService, restartServiceAhead } = options;
   const find = async (): Promise<ServiceAddress> => (typeof service === 'function' ? await service() : service);
-  const outside = new Service(definition, await find(), (corner) => options.settings(corner));
+  const store = new Service(definition, await find(), (corner) => options.settings(corner));
   // a restarted container may have a different port
   const follow = async (restarted: Promise<unknown>): Promise<void> => {
     await restarted;
-    outside.address = await find();
+    store.address = await find();
   };
   return await openWorldWith(
     definition,
@@ -60,7 +60,7 @@ export async function openServiceWorld(
       restartService: restartService && (() => follow(restartService())),
       restartServiceAhead: restartServiceAhead && ((days) => follow(restartServiceAhead(days))),
     },
-    outside,
+    store,
   );
 }
 
@@ -111,7 +111,7 @@ class Service implements ExternalStore {
     };
   }
 
-  async reach(): Promise<StoreConnection> {
+  async connect(): Promise<StoreConnection> {
     const proxy = await flakyProxy({ ...this.address, faults: this.#faults });
     this.#proxies.add(proxy);
     const close = async (): Promise<void> => {

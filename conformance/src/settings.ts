@@ -50,23 +50,25 @@ export async function readSettingsFor(
   const draft = await readConfigFile(resolve(cwd, file), relative(cwd, resolve(cwd, file)));
   draft.remove(['use']);
   const template = structuredClone(draft.root);
-  for (const [key, value] of Object.entries(template)) draft.set([key], filled(value, first), draft.origin([key]));
+  for (const [key, value] of Object.entries(template))
+    draft.set([key], fillPlaceholders(value, first), draft.origin([key]));
   validateDraft(draft, definition);
   return {
     namesPort: JSON.stringify(template).includes('{port}'),
-    with: (placeholders) => filled(template, placeholders) as Settings, // an object in, an object out
+    // the cast is safe: `fillPlaceholders` returns an object when it is given one
+    with: (placeholders) => fillPlaceholders(template, placeholders) as Settings,
   };
 }
 
-/** A value that is exactly `{port}` becomes a number. */
-function filled(value: Json, placeholders: Placeholders): Json {
+/** Replaces the placeholders in all strings. A value that is exactly `{port}` becomes a number. */
+function fillPlaceholders(value: Json, placeholders: Placeholders): Json {
   if (typeof value === 'string')
     return value === '{port}'
       ? placeholders.port
       : value.replace(/\{(host|port|world)\}/g, (_, name: keyof Placeholders) => String(placeholders[name]));
-  if (Array.isArray(value)) return value.map((each) => filled(each, placeholders));
+  if (Array.isArray(value)) return value.map((each) => fillPlaceholders(each, placeholders));
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, filled(each, placeholders)]));
+  return Object.fromEntries(Object.entries(value).map(([key, each]) => [key, fillPlaceholders(each, placeholders)]));
 }
 
 function validateDraft(draft: Draft, definition: EngineDefinition): Settings {

@@ -11,7 +11,7 @@ import {
   type TopicSettings,
 } from '@robustmq/core';
 import type { ShardHarness } from './check.ts';
-import { Lifeline } from './lifeline.ts';
+import { SeverableMeta } from './severable-meta.ts';
 import { type EngineWorld, openWorld, type WorldOptions } from './world.ts';
 
 export interface ShardWorldOptions extends WorldOptions {
@@ -56,7 +56,7 @@ class ShardWorld implements ShardHarness {
   }
 
   async start(): Promise<void> {
-    const meta = new Lifeline(this.#world.meta);
+    const meta = new SeverableMeta(this.#world.meta);
     const storage = await openStorage({
       nodeId: 1,
       meta,
@@ -126,6 +126,6 @@ class ShardWorld implements ShardHarness {
 
 interface RunningShard {
   readonly storage: Storage;
-  readonly meta: Lifeline;
+  readonly meta: SeverableMeta;
   readonly shard: Shard;
 }

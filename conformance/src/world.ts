@@ -21,7 +21,7 @@ import {
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
 import type { EngineFactory, EngineHarness, ServiceControl } from './check.ts';
 import type { FlakyLink } from './faults-net/flaky-link.ts';
-import { Lifeline } from './lifeline.ts';
+import { SeverableMeta } from './severable-meta.ts';
 
 export interface WorldOptions extends ServiceControl {
   /** The instance's settings, with defaults filled in. */
@@ -45,7 +45,7 @@ export interface EngineWorld extends EngineHarness {
 export interface ExternalStore {
   readonly link?: FlakyLink;
   /** Opens a connection for one start of the instance. */
-  reach(): Promise<StoreConnection>;
+  connect(): Promise<StoreConnection>;
   /** Settings for other instances, which share storage if and only if they share `meta`. */
   configOn(meta: Meta): unknown;
 }
@@ -64,16 +64,16 @@ export interface StoreConnection {
 export function openWorld(definition: EngineDefinition, options: WorldOptions): Promise<EngineWorld> {
   const { config } = options;
   const reach: StoreConnection = { config, cut: () => {}, close: async () => {} };
-  return openWorldWith(definition, options, { reach: async () => reach, configOn: () => config });
+  return openWorldWith(definition, options, { connect: async () => reach, configOn: () => config });
 }
 
 export async function openWorldWith(
   definition: EngineDefinition,
   options: Omit<WorldOptions, 'config'>,
-  outside: ExternalStore,
+  store: ExternalStore,
 ): Promise<EngineWorld> {
   const dir = await mkdtemp(join(tmpdir(), `robust-${definition.name}-`));
-  const world = new World(definition, options, outside, dir);
+  const world = new World(definition, options, store, dir);
   try {
     await world.start();
   } catch (error) {
@@ -97,15 +97,10 @@ class World implements EngineWorld {
   /** Connections of failed starts. */
   readonly #failedStarts: StoreConnection[] = [];
 
-  constructor(
-    definition: EngineDefinition,
-    options: Omit<WorldOptions, 'config'>,
-    outside: ExternalStore,
-    dir: string,
-  ) {
+  constructor(definition: EngineDefinition, options: Omit<WorldOptions, 'config'>, store: ExternalStore, dir: string) {
     this.#definition = definition;
     this.#options = options;
-    this.#store = outside;
+    this.#store = store;
     this.#dir = dir;
   }
 
@@ -159,9 +154,9 @@ class World implements EngineWorld {
 
   async start(): Promise<void> {
     const plan = new FaultPlan();
-    const meta = new Lifeline(this.meta);
+    const meta = new SeverableMeta(this.meta);
     const giveUp = new AbortController();
-    const reach = await this.#store.reach();
+    const reach = await this.#store.connect();
     try {
       const opened = await this.#open({
         dir: join(this.#dir, 'instance'),
@@ -179,7 +174,7 @@ class World implements EngineWorld {
     }
   }
 
-  async #open(given: Given): Promise<Pick<RunningInstance, 'instance' | 'locks'>> {
+  async #open(given: OpenOptions): Promise<Pick<RunningInstance, 'instance' | 'locks'>> {
     const locks: { release(): Promise<void> }[] = [];
     await mkdir(given.dir, { recursive: true });
     const context = {
@@ -204,26 +199,26 @@ class World implements EngineWorld {
 
   async reopen({ crash }: { readonly crash: boolean }): Promise<void> {
     // undefined if the last start failed
-    const life = this.#running;
+    const running = this.#running;
     this.#running = undefined;
-    if (life !== undefined && crash) {
+    if (running !== undefined && crash) {
       // from here on the instance can no longer change anything, and it is not notified
-      life.meta.cut();
-      life.reach.cut();
-      await life.plan.cut();
-      this.#abandoned.push(life);
-      await releaseAll(life.locks);
-    } else if (life !== undefined) await end(life);
+      running.meta.cut();
+      running.reach.cut();
+      await running.plan.cut();
+      this.#abandoned.push(running);
+      await releaseAll(running.locks);
+    } else if (running !== undefined) await closeInstance(running);
     await this.start();
   }
 
   async dispose(): Promise<void> {
     try {
-      if (this.#running !== undefined) await end(this.#running);
+      if (this.#running !== undefined) await closeInstance(this.#running);
       // only to release threads and descriptors
-      for (const life of this.#abandoned) {
-        life.giveUp.abort();
-        await end(life).catch(() => {});
+      for (const running of this.#abandoned) {
+        running.giveUp.abort();
+        await closeInstance(running).catch(() => {});
       }
     } finally {
       for (const reach of this.#failedStarts) await reach.close();
@@ -240,13 +235,13 @@ class World implements EngineWorld {
 interface RunningInstance {
   readonly instance: OpenEngineInstance;
   readonly plan: FaultPlan;
-  readonly meta: Lifeline;
+  readonly meta: SeverableMeta;
   readonly reach: StoreConnection;
   readonly giveUp: AbortController;
   readonly locks: readonly { release(): Promise<void> }[];
 }
 
-interface Given {
+interface OpenOptions {
   readonly dir: string;
   readonly meta: Meta;
   readonly fs: FileSystem;
@@ -256,7 +251,7 @@ interface Given {
   readonly signal?: AbortSignal;
 }
 
-async function end({ instance, reach }: RunningInstance): Promise<void> {
+async function closeInstance({ instance, reach }: RunningInstance): Promise<void> {
   try {
     await instance.close();
   } finally {

@@ -3,7 +3,7 @@ import { checks, describePromises, openWorld, promises, runScorecard, settingsOf
 import type { EngineDefinition, StorageEngine } from '@robustmq/core';
 import memory from '@robustmq/engine-memory';
 import { describe, expect, it } from 'vitest';
-import { broken, MEMORY } from '../mutants/mutant.ts';
+import { broken, MEMORY_ENGINE } from '../mutants/mutant.ts';
 import { isLong } from '../src/run-check.ts';
 
 describe('the suite', () => {
@@ -23,7 +23,7 @@ describe('the suite', () => {
   });
 
   it('passes an engine whose recovery explicitly returns no checkpoint and mayBeShort: false', async () => {
-    const definition = broken(MEMORY, (engine) => ({
+    const definition = broken(MEMORY_ENGINE, (engine) => ({
       recover: async (id, options) => ({
         checkpoint: undefined,
         mayBeShort: false,
@@ -39,22 +39,37 @@ describe('the suite', () => {
 
   it('runs no shard checks on an engine that only ingests whole segments', async () => {
     // the suite builds the config from the engine's schema
-    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
-    const open = (): Promise<never> => Promise.reject(new Error('nobody asks for one'));
-    const card = await runScorecard(cold, { kind: 'shard', open });
+    const ingestOnly = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
+    const open = (): Promise<never> => Promise.reject(new Error('no harness should be opened'));
+    const card = await runScorecard(ingestOnly, { kind: 'shard', open });
     expect([card.passed, card.failed]).toEqual([[], []]);
     expect(card.notClaimed.length).toBeGreaterThan(20);
   });
 
   it('runs only the applicable checks on an ingest-only engine, and they pass', async () => {
     // the suite builds the config from the engine's schema
-    const cold = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
-    const open = () => openWorld(cold, { config: settingsOf(cold) });
+    const ingestOnly = { ...memory, capabilities: { ...memory.capabilities, append: false } } as EngineDefinition;
+    const open = () => openWorld(ingestOnly, { config: settingsOf(ingestOnly) });
     const only = checks.filter((check) => !isLong(check)).map(({ id }) => id);
-    const card = await runScorecard(cold, { kind: 'engine', open }, { only });
+    const card = await runScorecard(ingestOnly, { kind: 'engine', open }, { only });
     expect(card.failed.map(({ error }) => error.message)).toEqual([]);
-    const asked = ['060', '070', '071', '074', '077', '080', '082', '100', '104', '125', '132', '141', '271', '279'];
-    expect(card.passed).toEqual(expect.arrayContaining(asked.map((number) => `SHARD-${number}`)));
+    const applicable = [
+      '060',
+      '070',
+      '071',
+      '074',
+      '077',
+      '080',
+      '082',
+      '100',
+      '104',
+      '125',
+      '132',
+      '141',
+      '271',
+      '279',
+    ];
+    expect(card.passed).toEqual(expect.arrayContaining(applicable.map((number) => `SHARD-${number}`)));
     expect(card.notClaimed).toEqual(expect.arrayContaining(['SHARD-001', 'SHARD-040', 'SHARD-094', 'SHARD-289']));
   });
 
@@ -73,24 +88,24 @@ describe('the suite', () => {
       },
     ],
     [
-      'keeps what is deleted',
+      'keeps deleted segments',
       'SHARD-100',
       (engine: StorageEngine): void => {
         engine.delete = async () => {};
       },
     ],
-  ] as const)('detects an ingest-only engine that %s', async (_, id, spoil) => {
-    const cold = {
+  ] as const)('detects an ingest-only engine that %s', async (_, id, injectBug) => {
+    const ingestOnly = {
       ...memory,
       capabilities: { ...memory.capabilities, append: false },
       open: async (ctx: Parameters<typeof memory.open>[0]) => {
         const engine = await memory.open(ctx);
-        spoil(engine);
+        injectBug(engine);
         return engine;
       },
     } as EngineDefinition; // the suite builds the config from the engine's schema
-    const open = () => openWorld(cold, { config: settingsOf(cold) });
-    const card = await runScorecard(cold, { kind: 'engine', open }, { only: [id], timeoutMs: 3000 });
+    const open = () => openWorld(ingestOnly, { config: settingsOf(ingestOnly) });
+    const card = await runScorecard(ingestOnly, { kind: 'engine', open }, { only: [id], timeoutMs: 3000 });
     expect(card.failed.map((failure) => failure.id)).toEqual([id]);
   });
 

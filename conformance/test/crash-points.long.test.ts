@@ -3,13 +3,13 @@ import type { EngineDefinition } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
 import { type Fault, oneFileEngine } from './power/one-file-engine.ts';
 
-const POWER = 'SHARD-200';
-const CUT = 'SHARD-220';
-const SECTORS = 'SHARD-221';
-const SEALED_BITS = 'SHARD-222';
-const OPEN_BITS = 'SHARD-223';
+const POWER_CUT_CHECK = 'SHARD-200';
+const TORN_TAIL_CHECK = 'SHARD-220';
+const TORN_SECTOR_CHECK = 'SHARD-221';
+const SEALED_BIT_FLIP_CHECK = 'SHARD-222';
+const OPEN_BIT_FLIP_CHECK = 'SHARD-223';
 
-async function card(
+async function runChecks(
   definition: EngineDefinition,
   only: readonly string[],
   open: () => Promise<EngineHarness> = () => openWorld(definition, { config: {} }),
@@ -21,22 +21,32 @@ async function card(
 
 /** Each fault, the check that catches it, and the expected message. */
 const faults: readonly (readonly [Fault, string, RegExp])[] = [
-  ['acknowledges before it syncs', POWER, /ends at \d+, appends up to \d+ were acknowledged|is gone/],
-  ['never syncs its directory', POWER, /is gone: SEGMENT_UNKNOWN/],
-  ['gives an ingested file its name before it is synced', POWER, /segment c /],
-  ['syncs a seal only when it is closed', POWER, /segment b was sealed but cannot be read/],
-  ['fences without a sync', POWER, /had been fenced, but was recovered with a lower epoch/],
-  ['removes a file and never syncs that', POWER, /was deleted but has reappeared/],
-  ['takes a torn tail for damage', CUT, /CORRUPT/],
-  ['takes a torn tail for damage', SECTORS, /CORRUPT/],
-  ['believes lengths without a checksum', CUT, /segment (a|b) /],
-  ['cuts the log at the first damage', SEALED_BITS, /ends at \d+ but was sealed at \d+/],
-  ['cuts the log at the first damage', OPEN_BITS, /ends at \d+, appends up to \d+ were acknowledged/],
+  ['acknowledges before it syncs', POWER_CUT_CHECK, /ends at \d+, appends up to \d+ were acknowledged|is gone/],
+  ['never syncs its directory', POWER_CUT_CHECK, /is gone: SEGMENT_UNKNOWN/],
+  ['renames an ingested file before syncing it', POWER_CUT_CHECK, /segment c /],
+  ['syncs a seal only when it is closed', POWER_CUT_CHECK, /segment b was sealed but cannot be read/],
+  ['fences without a sync', POWER_CUT_CHECK, /had been fenced, but was recovered with a lower epoch/],
+  ['does not sync a deletion', POWER_CUT_CHECK, /was deleted but has reappeared/],
+  ['treats a torn tail as corruption', TORN_TAIL_CHECK, /CORRUPT/],
+  ['treats a torn tail as corruption', TORN_SECTOR_CHECK, /CORRUPT/],
+  ['trusts lengths without a checksum', TORN_TAIL_CHECK, /segment (a|b) /],
+  ['truncates the log at the first corruption', SEALED_BIT_FLIP_CHECK, /ends at \d+ but was sealed at \d+/],
+  [
+    'truncates the log at the first corruption',
+    OPEN_BIT_FLIP_CHECK,
+    /ends at \d+, appends up to \d+ were acknowledged/,
+  ],
 ];
 
 describe('an engine with one file per segment', { timeout: 120_000 }, () => {
   test('passes when it is correct, and the scorecard reports how much was tried', async () => {
-    const { passed, failed, facts } = await card(oneFileEngine(), [POWER, CUT, SECTORS, SEALED_BITS, OPEN_BITS]);
+    const { passed, failed, facts } = await runChecks(oneFileEngine(), [
+      POWER_CUT_CHECK,
+      TORN_TAIL_CHECK,
+      TORN_SECTOR_CHECK,
+      SEALED_BIT_FLIP_CHECK,
+      OPEN_BIT_FLIP_CHECK,
+    ]);
     expect(failed.map(({ error }) => error.message)).toEqual([]);
     expect(passed).toHaveLength(5);
     const { crashPoints, tornTails, tornSectors, bitFlips, bitFlipsOpen, powerCutDisks } = facts;
@@ -47,7 +57,7 @@ describe('an engine with one file per segment', { timeout: 120_000 }, () => {
   });
 
   test.each(faults)('that %s is caught by %s', async (fault, id, message) => {
-    const { failed } = await card(oneFileEngine(fault), [id]);
+    const { failed } = await runChecks(oneFileEngine(fault), [id]);
     expect(failed.map((one) => one.id)).toEqual([id]);
     expect(failed[0]?.error.message).toMatch(message);
   });
@@ -55,7 +65,12 @@ describe('an engine with one file per segment', { timeout: 120_000 }, () => {
   test('has different bytes flipped first with different seeds', async () => {
     const first = new Set<string>();
     for (const seed of [1, 2, 3, 4]) {
-      const { failed } = await card(oneFileEngine('cuts the log at the first damage'), [OPEN_BITS], undefined, seed);
+      const { failed } = await runChecks(
+        oneFileEngine('truncates the log at the first corruption'),
+        [OPEN_BIT_FLIP_CHECK],
+        undefined,
+        seed,
+      );
       const [, at = ''] = /bit \d of (byte \d+ of \S+) flipped/.exec(failed[0]?.error.message ?? '') ?? [];
       first.add(at);
     }
@@ -63,40 +78,39 @@ describe('an engine with one file per segment', { timeout: 120_000 }, () => {
     expect(first.size).toBeGreaterThan(2);
   });
 
-  test.each([
-    'acknowledges before it syncs',
-    'never syncs its directory',
-    'removes a file and never syncs that',
-  ] as const)('that %s passes the process crash checks, so only power cuts catch it', async (fault) => {
-    const { failed } = await card(oneFileEngine(fault), [
-      'SHARD-020',
-      'SHARD-021',
-      'SHARD-022',
-      'SHARD-026',
-      'SHARD-051',
-    ]);
-    expect(failed.map(({ error }) => error.message)).toEqual([]);
-  });
+  test.each(['acknowledges before it syncs', 'never syncs its directory', 'does not sync a deletion'] as const)(
+    'that %s passes the process crash checks, so only power cuts catch it',
+    async (fault) => {
+      const { failed } = await runChecks(oneFileEngine(fault), [
+        'SHARD-020',
+        'SHARD-021',
+        'SHARD-022',
+        'SHARD-026',
+        'SHARD-051',
+      ]);
+      expect(failed.map(({ error }) => error.message)).toEqual([]);
+    },
+  );
 
   test('is skipped, and reported as such, if it writes files outside ctx.fs', async () => {
-    const { failed, notClaimed, facts } = await card(oneFileEngine('writes beside the file system it was given'), [
-      POWER,
-      CUT,
-      SECTORS,
-      SEALED_BITS,
+    const { failed, notClaimed, facts } = await runChecks(oneFileEngine('writes files outside ctx.fs'), [
+      POWER_CUT_CHECK,
+      TORN_TAIL_CHECK,
+      TORN_SECTOR_CHECK,
+      SEALED_BIT_FLIP_CHECK,
     ]);
     expect(failed).toEqual([]);
-    expect(notClaimed).toEqual([POWER, CUT, SECTORS, SEALED_BITS]);
+    expect(notClaimed).toEqual([POWER_CUT_CHECK, TORN_TAIL_CHECK, TORN_SECTOR_CHECK, SEALED_BIT_FLIP_CHECK]);
     expect(facts).toEqual({ crashPoints: 'n/a', tornTails: 'n/a', tornSectors: 'n/a', bitFlips: 'n/a' });
   });
 
   test('is skipped by a harness that cannot open it on other disks', async () => {
     const definition = oneFileEngine();
-    const { notClaimed, facts } = await card(definition, [POWER], async () => {
+    const { notClaimed, facts } = await runChecks(definition, [POWER_CUT_CHECK], async () => {
       const { workshop: _, ...harness } = await ownHarness(definition);
       return harness;
     });
-    expect(notClaimed).toEqual([POWER]);
+    expect(notClaimed).toEqual([POWER_CUT_CHECK]);
     expect(facts).toEqual({ crashPoints: 'n/a' });
   });
 });

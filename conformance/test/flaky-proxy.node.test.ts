@@ -6,14 +6,14 @@ import { type Clock, systemClock } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 
-interface World {
+interface ProxyFixture {
   readonly proxy: FlakyProxy;
   /** Bodies of the requests that the service received in full. */
   readonly served: string[];
   put(body: string): Promise<string>;
 }
 
-async function world(seed = 1, faults = new LinkFaults(), clock: Clock = systemClock): Promise<World> {
+async function startProxy(seed = 1, faults = new LinkFaults(), clock: Clock = systemClock): Promise<ProxyFixture> {
   const served: string[] = [];
   const server = createServer((incoming, reply) => {
     let body = '';
@@ -52,18 +52,18 @@ async function world(seed = 1, faults = new LinkFaults(), clock: Clock = systemC
   return { proxy, served, put };
 }
 
-const BODY = 'x'.repeat(300_000);
+const LARGE_BODY = 'x'.repeat(300_000);
 
 test('passes everything on and counts requests, on one connection or several', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   expect(await put('one')).toBe('got 3');
-  expect(await put(BODY)).toBe('got 300000');
+  expect(await put(LARGE_BODY)).toBe('got 300000');
   expect(await put('three')).toBe('got 5');
   expect([proxy.requests, served.length]).toEqual([3, 3]);
 });
 
 test('refuses only the chosen request, which the service never sees', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   const hits = proxy.fail(2, { how: 'refuse' });
   expect(await put('one')).toBe('got 3');
   await expect(put('two')).rejects.toMatchObject({ code: 'ECONNRESET' });
@@ -72,15 +72,15 @@ test('refuses only the chosen request, which the service never sees', async () =
 });
 
 test('cuts a request in the middle, at the same place for the same seed', async () => {
-  const { proxy, served, put } = await world(7);
+  const { proxy, served, put } = await startProxy(7);
   proxy.fail(1, { how: 'cut' });
-  await expect(put(BODY)).rejects.toThrow();
+  await expect(put(LARGE_BODY)).rejects.toThrow();
   expect(await put('again')).toBe('got 5');
   expect(served).toEqual(['again']);
 });
 
 test('drops a reply after the request has been executed', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   const hits = proxy.fail(1, { how: 'drop-reply', every: 2 });
   await expect(put('one')).rejects.toMatchObject({ code: 'ECONNRESET' });
   expect(await put('two')).toBe('got 3');
@@ -91,7 +91,7 @@ test('drops a reply after the request has been executed', async () => {
 });
 
 test('delays a reply until it is healed, or for a given time', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   proxy.fail(1, { how: 'delay' });
   let answer: string | undefined;
   const held = put('one').then((text) => {
@@ -108,7 +108,7 @@ test('delays a reply until it is healed, or for a given time', async () => {
 });
 
 test('delivers a delayed request even if its sender is gone or the proxy is cut', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   for (const goAway of [() => {}, () => proxy.cut()]) {
     const before = served.length;
     const hits = proxy.fail(1, { how: 'delay-request' });
@@ -126,7 +126,7 @@ test('delivers a delayed request even if its sender is gone or the proxy is cut'
 });
 
 test('a request delayed for a given time arrives without healing, even a large one', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   const large = 'x'.repeat(20_000_000);
   proxy.fail(1, { how: 'delay-request', forMs: 10 });
   expect(await put('one')).toBe('got 3');
@@ -137,7 +137,7 @@ test('a request delayed for a given time arrives without healing, even a large o
 
 test('a released partial request times out if its client has gone', async () => {
   const clock = new VirtualClock();
-  const { proxy, served } = await world(1, new LinkFaults(), clock);
+  const { proxy, served } = await startProxy(1, new LinkFaults(), clock);
   proxy.fail(1, { how: 'delay-request' });
   const client = connect(proxy.port, proxy.host);
   client.on('error', () => {});
@@ -156,7 +156,7 @@ test('a released partial request times out if its client has gone', async () => 
 });
 
 test('a cut blocks current and later requests, and the port stays bound', async () => {
-  const { proxy, served, put } = await world();
+  const { proxy, served, put } = await startProxy();
   proxy.fail(2, { how: 'delay' });
   await put('one');
   const waiting = put('two').catch((error: { code?: string }) => error.code);
@@ -170,7 +170,7 @@ test('a cut blocks current and later requests, and the port stays bound', async 
 
 test('several proxies can share a request count and a fault', async () => {
   const faults = new LinkFaults();
-  const [one, other] = [await world(1, faults), await world(1, faults)];
+  const [one, other] = [await startProxy(1, faults), await startProxy(1, faults)];
   const hits = one.proxy.fail(3, { how: 'refuse' });
   await one.put('1');
   await other.put('2');

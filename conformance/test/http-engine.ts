@@ -13,8 +13,8 @@ const SETTINGS = {
   properties: {
     host: { type: 'string' },
     port: { type: 'integer', minimum: 1, maximum: 65535 },
-    dir: { type: 'string', minLength: 1, description: 'Of the service' },
-    timeoutMs: { type: 'integer', minimum: 1, default: 1000, description: 'Of a request' },
+    dir: { type: 'string', minLength: 1, description: 'The directory on the service' },
+    timeoutMs: { type: 'integer', minimum: 1, default: 1000, description: 'The timeout of each request' },
   },
 } as const satisfies JsonSchema;
 

@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { ioFaultChecks, laterIoFaultChecks } from '../src/checks/io-faults.ts';
 import { timeouts } from '../src/faults-io/ledger.ts';
-import { type Flaws, tinyFileEngine } from './tiny-file-engine.ts';
+import { type InjectedBugs, tinyFileEngine } from './tiny-file-engine.ts';
 
 async function run(
   id: string,
@@ -38,14 +38,14 @@ describe('the I/O fault checks', () => {
     expect(facts.faultSteps.tried).toBeGreaterThanOrEqual(0.9 * facts.faultSteps.of);
   });
 
-  it.each<[string, string, Flaws]>([
+  it.each<[string, string, InjectedBugs]>([
     ['acknowledges a write that failed', 'SHARD-210', { swallowsWriteErrors: true }],
-    ['forgets whom to tell of a failure', 'SHARD-210', { hangs: true }],
-    ['is in the way of itself after a full disk', 'SHARD-210', { trustsNoTemporaryFile: true }],
-    ['goes on behind the half that a full disk has left', 'SHARD-210', { goesOnBehindTheHalf: true }],
-    ['calls a lost reply not applied', 'SHARD-210', { failedMeansNone: true }],
-    ['believes the sync after the one that failed', 'SHARD-210', { retriesSync: true }],
-    ['commits by arrival', 'SHARD-215', { commitsByArrival: true }],
+    ['never settles a failed append', 'SHARD-210', { hangs: true }],
+    ['fails on its own leftover temporary file after a full disk', 'SHARD-210', { failsOnLeftoverTempFile: true }],
+    ['continues after a partial write on a full disk', 'SHARD-210', { continuesAfterPartialWrite: true }],
+    ['treats a lost reply as not applied', 'SHARD-210', { reportsFailureAsNotApplied: true }],
+    ['trusts the retry of a failed sync', 'SHARD-210', { retriesSync: true }],
+    ['commits writes in completion order', 'SHARD-215', { commitsOutOfOrder: true }],
     ['acknowledges before the sync', 'SHARD-216', { syncsLater: true }],
   ])('catch an engine that %s (%s)', { timeout: 60_000 }, async (_, id, flaws) => {
     timeouts.hangsAfterMs = flaws.hangs === true ? 1000 : 10_000;
@@ -58,14 +58,14 @@ describe('the I/O fault checks', () => {
   });
 
   it('fail when most of the steps that were counted are not reached', async () => {
-    const sound = tinyFileEngine();
+    const correctEngine = tinyFileEngine();
     let opened = 0;
     const failure = await run('SHARD-210', {
-      ...sound,
+      ...correctEngine,
       open: async (ctx) => {
-        // the world's own instance, and the one whose steps are counted
+        // the first two opens are the world's own instance and the instance whose steps are counted
         if (opened++ < 2) for (let i = 0; i < 200; i++) await ctx.fs.mkdir(join(ctx.dir, `${i}`));
-        return await sound.open(ctx);
+        return await correctEngine.open(ctx);
       },
     }).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(Error);
@@ -75,18 +75,18 @@ describe('the I/O fault checks', () => {
   });
 
   it('report when an engine does some of its I/O outside ctx.fs', async () => {
-    const sound = tinyFileEngine();
+    const correctEngine = tinyFileEngine();
     const { ran, facts } = await run('SHARD-210', {
-      ...sound,
+      ...correctEngine,
       open: async (ctx) => {
         await writeFile(join(ctx.dir, 'cache'), 'nobody can fail this');
-        return await sound.open(ctx);
+        return await correctEngine.open(ctx);
       },
     });
     expect(ran).toBe(true);
     expect(facts.faultSteps).toMatchObject({ tried: expect.any(Number) });
     expect(facts.faultsPastCtxFs).toMatch(/^not tried: /);
-    expect((await run('SHARD-210', sound)).facts.faultsPastCtxFs).toBeUndefined();
+    expect((await run('SHARD-210', correctEngine)).facts.faultsPastCtxFs).toBeUndefined();
   });
 
   it('fail each read of a correct engine after a restart, and catch one that treats a failed read as end of file', async () => {
@@ -96,13 +96,16 @@ describe('the I/O fault checks', () => {
     if (typeof facts.failedReads !== 'object') throw new Error('no reads were counted');
     expect(facts.failedReads.tried).toBeGreaterThan(20);
     expect(facts.failedReads.tried).toBeGreaterThanOrEqual(0.9 * facts.failedReads.of);
-    const wrong = run('SHARD-287', tinyFileEngine({ takesAFailedReadForTheEnd: true }));
+    const wrong = run('SHARD-287', tinyFileEngine({ treatsFailedReadAsEof: true }));
     await expect(wrong).rejects.toThrow(/SHARD-287 MUST .* read \d+ of about \d+ failed with EIO/);
   });
 
   it.each(['SHARD-210', 'SHARD-287'])('%s passes an ingest-only engine', async (id) => {
-    const sound = tinyFileEngine();
-    const { ran, facts } = await run(id, { ...sound, capabilities: { ...sound.capabilities, append: false } });
+    const correctEngine = tinyFileEngine();
+    const { ran, facts } = await run(id, {
+      ...correctEngine,
+      capabilities: { ...correctEngine.capabilities, append: false },
+    });
     expect(ran).toBe(true);
     expect(facts.faultSteps ?? facts.failedReads).toMatchObject({ tried: expect.any(Number) });
   });

@@ -6,9 +6,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Facts } from '../src/check.ts';
 import { isolationChecks } from '../src/checks/isolation.ts';
 import { leakChecks } from '../src/checks/leaks.ts';
-import { type Flaws, tinyFileEngine } from './tiny-file-engine.ts';
+import { type InjectedBugs, tinyFileEngine } from './tiny-file-engine.ts';
 
-const SOUND = memory as EngineDefinition; // opened with a config that matches its schema
+const CORRECT_ENGINE = memory as EngineDefinition; // opened with a config that matches its schema
 const config = { limitBytes: 256 * 1024 * 1024 };
 
 async function run(id: string, definition: EngineDefinition, effort = 1): Promise<Facts> {
@@ -25,23 +25,23 @@ async function run(id: string, definition: EngineDefinition, effort = 1): Promis
 }
 
 /** The memory engine with hooks on open, create and list. */
-function careless(beside: {
+function withHooks(hooks: {
   open?(ctx: EngineContext): void;
   create?(ctx: EngineContext): void;
   list?(ids: string[]): string[];
 }): EngineDefinition {
   return {
-    ...SOUND,
+    ...CORRECT_ENGINE,
     open: async (ctx) => {
-      beside.open?.(ctx);
-      const engine = await SOUND.open(ctx);
+      hooks.open?.(ctx);
+      const engine = await CORRECT_ENGINE.open(ctx);
       const create: StorageEngine['create'] = (id, options) => {
-        beside.create?.(ctx);
+        hooks.create?.(ctx);
         return engine.create(id, options);
       };
       const list: StorageEngine['list'] = async (options) => {
         const ids = await engine.list(options);
-        return beside.list?.(ids) ?? ids;
+        return hooks.list?.(ids) ?? ids;
       };
       return new Proxy(engine, {
         get: (target, name) => {
@@ -64,12 +64,14 @@ describe('the isolation and leak checks', () => {
   );
 
   it('report how one of many segments was made to fail', async () => {
-    expect(await run('SHARD-250', tinyFileEngine())).toEqual({ crowdFault: 'a file of one segment, and a copy' });
-    expect((await run('SHARD-250', SOUND)).crowdFault).toMatch(/^a copy alone: /);
+    expect(await run('SHARD-250', tinyFileEngine())).toEqual({
+      crowdFault: 'I/O errors on the file of one segment, and a failed ingest',
+    });
+    expect((await run('SHARD-250', CORRECT_ENGINE)).crowdFault).toMatch(/^a failed ingest only: /);
   });
 
   it('report when there were too few idle segments to detect a descriptor leak', async () => {
-    expect(await run('SHARD-251', SOUND, 1e-9)).toEqual({
+    expect(await run('SHARD-251', CORRECT_ENGINE, 1e-9)).toEqual({
       idleSegments: '500, too few to detect one descriptor per segment',
     });
   });
@@ -78,17 +80,17 @@ describe('the isolation and leak checks', () => {
   const buffers: Buffer[] = [];
   const files: number[] = [];
   it.each<[string, string, EngineDefinition]>([
-    ['fails all when one fails', 'SHARD-250', tinyFileEngine({ failsTogether: true })],
-    ['has a timer for each segment', 'SHARD-251', careless({ create: ({ clock }) => clock.timer(1e6, () => {}) })],
+    ['fails all segments when one fails', 'SHARD-250', tinyFileEngine({ failsAllSegments: true })],
+    ['has a timer for each segment', 'SHARD-251', withHooks({ create: ({ clock }) => clock.timer(1e6, () => {}) })],
     [
       'has a large buffer for each segment',
       'SHARD-251',
-      careless({ create: () => buffers.push(Buffer.alloc(50_000)) }),
+      withHooks({ create: () => buffers.push(Buffer.alloc(50_000)) }),
     ],
-    ['keeps a file for each life', 'SHARD-133', careless({ open: () => files.push(openSync('/dev/null', 'r')) })],
-    ['leaves a timer behind', 'SHARD-134', careless({ open: ({ clock }) => clock.timer(1e6, () => {}) })],
-    ['keeps the process alive', 'SHARD-134', careless({ open: () => timers.push(setInterval(() => {}, 1e6)) })],
-    ['keeps a buffer for each life', 'SHARD-135', careless({ open: () => buffers.push(Buffer.alloc(3e6)) })],
+    ['leaks a file on each open', 'SHARD-133', withHooks({ open: () => files.push(openSync('/dev/null', 'r')) })],
+    ['leaves a timer behind', 'SHARD-134', withHooks({ open: ({ clock }) => clock.timer(1e6, () => {}) })],
+    ['keeps the process alive', 'SHARD-134', withHooks({ open: () => timers.push(setInterval(() => {}, 1e6)) })],
+    ['leaks a buffer on each open', 'SHARD-135', withHooks({ open: () => buffers.push(Buffer.alloc(3e6)) })],
   ])('catch an engine that %s', { timeout: 60_000 }, async (_, id, definition) => {
     const failure: unknown = await run(id, definition).catch((error: unknown) => error);
     for (const timer of timers.splice(0)) clearInterval(timer);
@@ -105,7 +107,7 @@ describe('the isolation and leak checks', () => {
     onTestFinished(() => {
       for (const listener of listeners) process.on('unhandledRejection', listener);
     });
-    const flaws: Flaws = { floats: true };
+    const flaws: InjectedBugs = { leavesRejectionUnhandled: true };
     await expect(run('SHARD-136', tinyFileEngine(flaws))).rejects.toThrow('SHARD-136 MUST');
   });
 });

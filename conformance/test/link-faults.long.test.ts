@@ -67,7 +67,7 @@ test('with too little time only some requests are failed, and the scorecard repo
 });
 
 test('a remote engine that treats a lost reply as not applied is caught', async () => {
-  await expect(run('SHARD-210', tinyFileEngine({ failedMeansNone: true }))).rejects.toThrow(
+  await expect(run('SHARD-210', tinyFileEngine({ reportsFailureAsNotApplied: true }))).rejects.toThrow(
     'which failed with outcome none',
   );
 });
@@ -76,11 +76,11 @@ test('each request after a restart is refused once, and acknowledged data surviv
   const { failedReads } = await run('SHARD-287', tinyFileEngine());
   if (typeof failedReads !== 'object') throw new Error('no requests were counted');
   expect(failedReads.tried).toBeGreaterThan(3);
-  await expect(run('SHARD-287', tinyFileEngine({ takesAFailedReadForTheEnd: true }))).rejects.toThrow('SHARD-287 MUST');
+  await expect(run('SHARD-287', tinyFileEngine({ treatsFailedReadAsEof: true }))).rejects.toThrow('SHARD-287 MUST');
 });
 
 test('with slow replies, order and visibility hold and nothing is acknowledged before its reply', async () => {
   await run('SHARD-215', tinyFileEngine());
   await run('SHARD-216', tinyFileEngine());
-  await expect(run('SHARD-215', tinyFileEngine({ commitsByArrival: true }))).rejects.toThrow('SHARD-215 MUST');
+  await expect(run('SHARD-215', tinyFileEngine({ commitsOutOfOrder: true }))).rejects.toThrow('SHARD-215 MUST');
 });

@@ -11,7 +11,7 @@ const long = new Set(checks.filter(isLong).map(({ id }) => id));
 
 describe('the intended check catches', () => {
   // mutants that are slow or need their own process run only in `npm test -- mutants`
-  const quick = mutants.filter(({ caughtBy, apart }) => !long.has(caughtBy) && apart !== true);
+  const quick = mutants.filter(({ caughtBy, needsOwnProcess: apart }) => !long.has(caughtBy) && apart !== true);
 
   it.each(quick.map((mutant) => [mutant.stage === 'engine' ? 'an engine' : 'a shard', mutant.name, mutant] as const))(
     '%s that %s',
@@ -50,7 +50,7 @@ describe('a mutant', () => {
 describe('a failure', () => {
   it('reports the promise, its reason, the observed result and the rerun command', async () => {
     const mutant = mutants.find(({ file }) => file === 'engine/ignores-max-bytes');
-    if (mutant === undefined) throw new Error('it is gone');
+    if (mutant === undefined) throw new Error('the mutant engine/ignores-max-bytes does not exist');
     const { message } = await runMutant(mutant, 'meant', 7);
     expect(message).toContain('SHARD-071 MUST return at least one batch, even if it exceeds maxBytes');
     expect(message).toContain('bytes were read');

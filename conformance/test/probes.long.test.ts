@@ -13,30 +13,31 @@ import { objectMedia, objectProbe } from './probes/object-probe.ts';
 import { quorumMedia, quorumProbe } from './probes/quorum-probe.ts';
 import type { Replica } from './probes/replica.ts';
 
-const slow = (name: string, run: () => Promise<void>): void => it(name, run, 120_000);
+const slowTest = (name: string, run: () => Promise<void>): void => it(name, run, 120_000);
 
 const worlds = [
   { engine: objectProbe, config: {}, shardConfig: {} },
-  // The engine stage has nothing that rolls segments, so no replica goes down there. In the shard stage, core rolls.
+  // Nothing rolls segments in the engine stage, so replicas must stay up there. In the shard stage, core rolls
+  // segments, so a replica may go down.
   { engine: quorumProbe, config: { climate: 'slow' }, shardConfig: { climate: 'lossy' } },
 ];
 
 for (const { engine, config, shardConfig } of worlds) {
-  const options = { describe, it: slow, engine, effort: 0.1 };
+  const options = { describe, it: slowTest, engine, effort: 0.1 };
   engineConformance({ ...options, open: () => openWorld(engine, { config }) });
   shardConformance({ ...options, open: () => openShardWorld(engine, { config: shardConfig }) });
 }
 
 describe('a quorum that occasionally loses a replica', () => {
-  slow("gives only results that the model's oracle allows", async () => {
+  slowTest("gives only results that the model's oracle allows", async () => {
     const check = checks.find(({ id }) => id === 'SHARD-230');
-    if (check === undefined) throw new Error('the model has gone');
+    if (check === undefined) throw new Error('the model check SHARD-230 does not exist');
     const open = () => openWorld(quorumProbe, { config: { climate: 'lossy' } });
     await runCheck(check, quorumProbe, { kind: 'engine', open }, { effort: 0.5 });
     expect([...quorumMedia.values()].at(-1)?.outages).toBeGreaterThan(3);
   });
 
-  slow('requests a new segment when a replica is down, unless the segment is empty', async () => {
+  slowTest('requests a new segment when a replica is down, unless the segment is empty', async () => {
     const { world, replicas } = await quorum();
     const writer = await create(world, 'a');
     await writer.append([batch(0)], { base: 0 });
@@ -53,7 +54,7 @@ describe('a quorum that occasionally loses a replica', () => {
     await world.dispose();
   });
 
-  slow('treats a replaced disk as having no information, and finds the end on the other replicas', async () => {
+  slowTest('treats a replaced disk as having no information, and finds the end on the other replicas', async () => {
     const { world, replicas } = await quorum();
     const writer = await create(world, 'a');
     await Promise.all([0, 1, 2, 3].map((base) => writer.append([batch(base)], { base })));
@@ -73,7 +74,7 @@ describe('a quorum that occasionally loses a replica', () => {
     await world.dispose();
   });
 
-  slow('reports SEGMENT_LOST, not SEGMENT_UNKNOWN, when all replicas have lost their disks', async () => {
+  slowTest('reports SEGMENT_LOST, not SEGMENT_UNKNOWN, when all replicas have lost their disks', async () => {
     const { world, replicas } = await quorum();
     await create(world, 'a');
     for (const replica of replicas) replica.wipe();
@@ -83,7 +84,7 @@ describe('a quorum that occasionally loses a replica', () => {
 });
 
 describe('objects shared by several segments', () => {
-  slow('are swept only when no pointer refers to them', async () => {
+  slowTest('are swept only when no pointer refers to them', async () => {
     const world = await openWorld(objectProbe, { config: {} });
     const [one, two] = [await create(world, 'one'), await create(world, 'two')];
     await Promise.all([one.append([batch(0)], { base: 0 }), two.append([batch(0)], { base: 0 })]);
@@ -106,7 +107,7 @@ describe('objects shared by several segments', () => {
 async function quorum(): Promise<{ world: EngineWorld; replicas: [Replica, Replica, Replica] }> {
   const world = await openWorld(quorumProbe, { config: { climate: 'calm' } });
   const [a, b, c] = [...quorumMedia.values()].at(-1)?.replicas ?? [];
-  if (a === undefined || b === undefined || c === undefined) throw new Error('there are no three replicas');
+  if (a === undefined || b === undefined || c === undefined) throw new Error('expected three replicas');
   return { world, replicas: [a, b, c] };
 }
 

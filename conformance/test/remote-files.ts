@@ -21,7 +21,7 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
         if (fences && session < (newest.get(dir) ?? 0))
           throw Object.assign(new Error('a later session has begun'), { code: 'ESTALE' });
         newest.set(dir, session);
-        await carryOut(call);
+        await execute(call);
       });
       last = done.catch(() => {});
       await done;
@@ -43,7 +43,7 @@ export async function fileServer(fences = true): Promise<{ readonly port: number
   };
 }
 
-async function carryOut({ name, path, to, flags, bytes, position }: Call): Promise<void> {
+async function execute({ name, path, to, flags, bytes, position }: Call): Promise<void> {
   if (name === 'rename') await nodeFileSystem.rename(path, to ?? '');
   else if (name === 'unlink' || name === 'mkdir') await nodeFileSystem[name](path);
   // no power cuts are simulated here, so skip the slow syncs
@@ -87,7 +87,7 @@ export function remoteFiles({
   timeoutMs = 0,
   agent = new Agent({ keepAlive: true }),
 }: RemoteFilesOptions): FileSystem {
-  let session = laterSession();
+  let session = nextSession();
   const call = (body: Omit<Call, 'dir' | 'session'>): Promise<void> =>
     new Promise((resolve, reject) => {
       const sent = request({ host, port, method: 'POST', agent, timeout: timeoutMs }, (reply) => {
@@ -103,8 +103,8 @@ export function remoteFiles({
         });
       });
       sent.on('timeout', () => {
-        session = laterSession();
-        sent.destroy(Object.assign(new Error('no answer'), { code: 'ETIMEDOUT' }));
+        session = nextSession();
+        sent.destroy(Object.assign(new Error('the request timed out'), { code: 'ETIMEDOUT' }));
       });
       sent.on('error', reject);
       sent.end(JSON.stringify({ ...body, dir, session }));
@@ -113,11 +113,11 @@ export function remoteFiles({
     ...nodeFileSystem,
     open: async (path, flags) => {
       await call({ name: 'open', path, flags });
-      const near = await nodeFileSystem.open(path, 'r');
+      const localFile = await nodeFileSystem.open(path, 'r');
       return {
-        read: (into, offset, length, position) => near.read(into, offset, length, position),
-        size: () => near.size(),
-        close: () => near.close(),
+        read: (into, offset, length, position) => localFile.read(into, offset, length, position),
+        size: () => localFile.size(),
+        close: () => localFile.close(),
         write: (bytes, position) =>
           call({ name: 'write', path, bytes: Buffer.from(bytes).toString('base64'), position }),
         datasync: () => call({ name: 'datasync', path }),
@@ -134,7 +134,7 @@ export function remoteFiles({
 let latest = 0;
 
 /** Returns a session number higher than all earlier ones, including those of other processes. */
-function laterSession(): number {
+function nextSession(): number {
   latest = Math.max(latest + 1, Date.now() * 1000);
   return latest;
 }

@@ -33,13 +33,13 @@ async function service() {
   return { server, root, options };
 }
 
-async function world(more: { adjust?: (context: Given) => Given } = {}): Promise<EngineWorld> {
+async function world(more: { adjust?: (context: AdjustableContext) => AdjustableContext } = {}): Promise<EngineWorld> {
   const opened = await openServiceWorld(engine, { ...(await service()).options, ...more });
   onTestFinished(() => opened.dispose());
   return opened;
 }
 
-type Given = Omit<EngineContext, 'health' | 'node' | 'usage'>;
+type AdjustableContext = Omit<EngineContext, 'health' | 'node' | 'usage'>;
 
 test('an engine abandoned by a crash can no longer reach the service or Meta', async () => {
   const metas: EngineContext['meta'][] = [];
@@ -69,7 +69,7 @@ test('an engine abandoned by a crash can no longer reach the service or Meta', a
 test('the link persists across restarts, so a planned fault hits the next start', async () => {
   const harness = await world();
   const { link } = harness;
-  if (link === undefined) throw new Error('it has no link');
+  if (link === undefined) throw new Error('the harness has no link');
   const before = link.requests;
   expect(before).toBeGreaterThan(0);
   const hits = link.fail(1, { how: 'refuse' });
@@ -86,7 +86,7 @@ test('each world, and each Meta in a workshop, has its own medium, which persist
   const worlds = [await openServiceWorld(engine, options), await openServiceWorld(engine, options)];
   for (const one of worlds) await open(one.engine, { id: 'a' });
   const [{ workshop } = {}] = worlds;
-  if (workshop === undefined) throw new Error('it has no workshop');
+  if (workshop === undefined) throw new Error('the world has no workshop');
   const [meta, other] = [new MemoryMeta(), new MemoryMeta()];
   const dir = join(root, 'near');
   const list = async (given: MemoryMeta, id?: string): Promise<string[]> => {
@@ -116,13 +116,13 @@ test('an engine that bypasses the link is caught, at the latest when its request
   const { options } = await service();
   const check = checks.find(({ id }) => id === 'SHARD-210');
   if (check === undefined) throw new Error('there is no such check');
-  const stubborn: EngineDefinition = {
+  const bypassingEngine: EngineDefinition = {
     ...engine,
     open: (ctx) => {
       const config = { ...(ctx.config as object), port: options.service.port };
       return engine.open({ ...ctx, config });
     },
   };
-  const stage = { kind: 'engine', open: () => openServiceWorld(stubborn, options) } as const;
-  await expect(runCheck(check, stubborn, stage)).rejects.toThrow('no request came through the link');
+  const stage = { kind: 'engine', open: () => openServiceWorld(bypassingEngine, options) } as const;
+  await expect(runCheck(check, bypassingEngine, stage)).rejects.toThrow('no request came through the link');
 });

@@ -9,7 +9,7 @@ import directory from '../../core/test/archive/directory-engine.ts';
 import { runScorecard, type Scorecard } from '../src/scorecard.ts';
 import { openWorld, openWorldWith } from '../src/world.ts';
 
-const ONLY = checks.filter(({ promise }) => promise.includes('`shelf`')).map(({ id }) => id);
+const SHELF_CHECKS = checks.filter(({ promise }) => promise.includes('`shelf`')).map(({ id }) => id);
 
 let root: string;
 beforeEach(async () => {
@@ -28,13 +28,13 @@ function cardOf(definition: EngineDefinition): Promise<Scorecard> {
   };
   const config = { path: join(root, 'own') };
   const reach = { config, cut: () => {}, close: async () => {} };
-  const open = () => openWorldWith(definition, {}, { reach: async () => reach, configOn });
-  return runScorecard(definition, { kind: 'engine', open }, { only: ONLY });
+  const open = () => openWorldWith(definition, {}, { connect: async () => reach, configOn });
+  return runScorecard(definition, { kind: 'engine', open }, { only: SHELF_CHECKS });
 }
 
 /** The directory engine with parts of its shelf or archive reader replaced. */
-function spoiled(
-  spoil: {
+function withOverrides(
+  overrides: {
     shelf?(shelf: ArchiveShelf): Partial<ArchiveShelf>;
     reader?(reader: ArchiveReader): Partial<ArchiveReader>;
   } = {},
@@ -44,86 +44,92 @@ function spoiled(
     open: async (ctx: Parameters<typeof directory.open>[0]) => {
       const engine = await directory.open(ctx);
       const { shelf } = engine;
-      return shelf === undefined ? engine : { ...engine, shelf: { ...shelf, ...spoil.shelf?.(shelf) } };
+      return shelf === undefined ? engine : { ...engine, shelf: { ...shelf, ...overrides.shelf?.(shelf) } };
     },
     openArchive: async (ctx: Parameters<NonNullable<typeof directory.openArchive>>[0]) => {
       const reader = await directory.openArchive?.(ctx);
-      if (reader === undefined) throw new Error('it has one');
-      return { ...reader, ...spoil.reader?.(reader) };
+      if (reader === undefined) throw new Error('the directory engine has no archive reader');
+      return { ...reader, ...overrides.reader?.(reader) };
     },
   } as EngineDefinition; // it is given a config that matches its schema
 }
 
 describe('the shelf checks', () => {
   it('pass on a minimal engine with a shelf', async () => {
-    const card = await cardOf(spoiled());
+    const card = await cardOf(withOverrides());
     expect(card.failed.map(({ error }) => error.message)).toEqual([]);
-    expect(card.passed).toEqual(ONLY);
+    expect(card.passed).toEqual(SHELF_CHECKS);
   });
 
   it('are not claimed by engines without a shelf', async () => {
     const definition = memory as EngineDefinition;
     const open = () => openWorld(definition, { config: { windowBytes: 4 * 1024 * 1024 } });
-    const card = await runScorecard(definition, { kind: 'engine', open }, { only: ONLY });
-    expect(card.notClaimed).toEqual(ONLY);
+    const card = await runScorecard(definition, { kind: 'engine', open }, { only: SHELF_CHECKS });
+    expect(card.notClaimed).toEqual(SHELF_CHECKS);
   });
 
   it.each([
-    ['has a shelf that nothing reads', ONLY, { ...spoiled(), openArchive: undefined } as unknown as EngineDefinition],
-    ['gives a place in its own memory', ['SHARD-292', 'SHARD-294'], inMemory()],
     [
-      'gives another place in its next life',
+      'has a shelf but no archive reader',
+      SHELF_CHECKS,
+      { ...withOverrides(), openArchive: undefined } as unknown as EngineDefinition,
+    ],
+    ['returns a location that is valid only in its own memory', ['SHARD-292', 'SHARD-294'], inMemory()],
+    [
+      'returns a different location after a restart',
       ['SHARD-292'],
-      spoiled({ shelf: ({ place }) => ({ place: async (id) => ({ ...(await place(id)), life: performance.now() }) }) }),
+      withOverrides({
+        shelf: ({ place }) => ({ place: async (id) => ({ ...(await place(id)), life: performance.now() }) }),
+      }),
     ],
     [
-      'gives a place of a segment that is not there',
+      'returns a location for a missing segment',
       ['SHARD-292'],
-      spoiled({ shelf: () => ({ place: async (id) => ({ file: `seg/${id}` }) }) }),
+      withOverrides({ shelf: () => ({ place: async (id) => ({ file: `seg/${id}` }) }) }),
     ],
     [
-      'lists what holds its segments under other names',
+      'lists the objects of its segments under different names',
       ['SHARD-292'],
-      spoiled({ reader: ({ objectOf }) => ({ objectOf: (place) => `${objectOf(place)}.old` }) }),
+      withOverrides({ reader: ({ objectOf }) => ({ objectOf: (place) => `${objectOf(place)}.old` }) }),
     ],
     [
-      'orders manifests by their names',
+      'sorts manifest numbers as strings',
       ['SHARD-293'],
-      spoiled({
+      withOverrides({
         reader: ({ manifests }) => ({
           manifests: async (options) => (await manifests(options)).map(String).sort().map(Number),
         }),
       }),
     ],
     [
-      'appends to a manifest that it has',
+      'appends to an existing manifest instead of replacing it',
       ['SHARD-293'],
-      spoiled({
+      withOverrides({
         shelf: ({ putManifest }) => {
-          const had = new Map<number, Uint8Array>();
+          const stored = new Map<number, Uint8Array>();
           return {
             putManifest: async (number, bytes) => {
-              had.set(number, Buffer.concat([had.get(number) ?? Buffer.alloc(0), bytes]));
-              await putManifest(number, had.get(number) ?? bytes);
+              stored.set(number, Buffer.concat([stored.get(number) ?? Buffer.alloc(0), bytes]));
+              await putManifest(number, stored.get(number) ?? bytes);
             },
           };
         },
       }),
     ],
     [
-      'cuts long manifests',
+      'truncates long manifests',
       ['SHARD-293'],
-      spoiled({
+      withOverrides({
         shelf: ({ putManifest }) => ({
           putManifest: (number, bytes) => putManifest(number, bytes.subarray(0, 1 << 20)),
         }),
       }),
     ],
-    ['keeps manifests', ['SHARD-293'], spoiled({ shelf: () => ({ deleteManifest: async () => {} }) })],
+    ['never deletes manifests', ['SHARD-293'], withOverrides({ shelf: () => ({ deleteManifest: async () => {} }) })],
     [
       'adopts nothing',
       ['SHARD-294'],
-      spoiled({ reader: ({ cluster }) => ({ adopt: async () => ({ incarnation: cluster }) }) }),
+      withOverrides({ reader: ({ cluster }) => ({ adopt: async () => ({ incarnation: cluster }) }) }),
     ],
   ] as const)('catch an engine that %s', async (_, ids, definition) => {
     const card = await cardOf(definition);
@@ -131,11 +137,11 @@ describe('the shelf checks', () => {
   });
 });
 
-/** An engine whose places are indexes into this process's memory. */
+/** An engine whose segment locations are indexes into this process's memory. */
 function inMemory(): EngineDefinition {
   let known: unknown[] = [];
   return {
-    ...spoiled({
+    ...withOverrides({
       shelf: ({ place }) => ({
         place: async (id) => ({ number: known.push(await place(id)) - 1 }),
       }),

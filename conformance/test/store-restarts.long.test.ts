@@ -18,7 +18,7 @@ import { fileServer } from './remote-files.ts';
 const engine = http as EngineDefinition; // the suite's config is untyped
 
 /** Runs one check on an engine whose store calls `onStart` on each restart. */
-async function ask(id: string, onStart?: (root: string, days: number) => Promise<void>, setsClock = false) {
+async function runWithRestarts(id: string, onStart?: (root: string, days: number) => Promise<void>, setsClock = false) {
   let server = await fileServer();
   const root = await mkdtemp(join(tmpdir(), 'robust-service-'));
   onTestFinished(async () => {
@@ -47,27 +47,28 @@ async function ask(id: string, onStart?: (root: string, days: number) => Promise
   return { ran, facts: Object.assign({}, ...facts) as Facts };
 }
 
-const keeps = async (): Promise<void> => {};
-const losesAll = async (root: string): Promise<void> => {
+const keepData = async (): Promise<void> => {};
+const deleteAllData = async (root: string): Promise<void> => {
   for (const name of await readdir(root)) await rm(join(root, name), { recursive: true });
 };
 
 test('a durable store may restart, even on another port, and an in-memory store is caught', async () => {
-  expect(await ask('SHARD-303', keeps)).toEqual({ ran: true, facts: { storeRestart: 'shown' } });
-  await expect(ask('SHARD-303', losesAll)).rejects.toThrow('after a restart of the store');
+  expect(await runWithRestarts('SHARD-303', keepData)).toEqual({ ran: true, facts: { storeRestart: 'shown' } });
+  await expect(runWithRestarts('SHARD-303', deleteAllData)).rejects.toThrow('after a restart of the store');
 });
 
 test('the scorecard reports what could not be tested', async () => {
-  const { ran, facts } = await ask('SHARD-303');
+  const { ran, facts } = await runWithRestarts('SHARD-303');
   expect([ran, facts.storeRestart]).toEqual([false, expect.stringMatching(/^not shown: pass --restart-service/)]);
-  expect((await ask('SHARD-302')).facts.daysPassed).toMatch(/none for its store/);
+  expect((await runWithRestarts('SHARD-302')).facts.daysPassed).toMatch(/none for its store/);
 });
 
 test('a store that expires data by its own clock is caught by a restart with the clock set ahead', async () => {
-  expect((await ask('SHARD-302', keeps, true)).facts).toEqual({ daysPassed: 400 });
-  const forgets = (root: string, days: number): Promise<void> => (days > 1 ? losesAll(root) : keeps());
-  await expect(ask('SHARD-302', forgets, true)).rejects.toThrow('400 days later');
-  await ask('SHARD-303', forgets, true);
+  expect((await runWithRestarts('SHARD-302', keepData, true)).facts).toEqual({ daysPassed: 400 });
+  const expireAfterOneDay = (root: string, days: number): Promise<void> =>
+    days > 1 ? deleteAllData(root) : keepData();
+  await expect(runWithRestarts('SHARD-302', expireAfterOneDay, true)).rejects.toThrow('400 days later');
+  await runWithRestarts('SHARD-303', expireAfterOneDay, true);
 });
 
 test('the restart command may leave a background process, reports why it failed, and sets the clock only if it has {days}', async () => {

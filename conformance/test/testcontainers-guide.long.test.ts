@@ -17,7 +17,7 @@ const blocks = [...GUIDE.matchAll(/^```(\w+)(?: (\S+))?\n([\s\S]*?)^```$/gm)].ma
   ([, language = '', name = '', body = '']) => ({ language, name, body }),
 );
 
-const CONTAINER = `
+const FAKE_TESTCONTAINERS_SOURCE = `
 import { fileServer } from ${JSON.stringify(join(import.meta.dirname, 'remote-files.ts'))};
 export const Wait = { forListeningPorts: () => 'ports' };
 export class GenericContainer {
@@ -36,7 +36,7 @@ export class GenericContainer {
 }
 `;
 
-const ENGINE = `
+const ENGINE_SOURCE = `
 import { join } from 'node:path';
 import http from ${JSON.stringify(join(import.meta.dirname, 'http-engine.ts'))};
 const text = { type: 'string' };
@@ -57,16 +57,16 @@ beforeAll(() => {
   mkdirSync(join(modules, 'testcontainers'), { recursive: true });
   symlinkSync(join(ROOT, 'node_modules/@robustmq'), join(modules, '@robustmq'));
   writeFileSync(join(modules, 'testcontainers/package.json'), '{ "type": "module", "exports": "./index.js" }');
-  writeFileSync(join(modules, 'testcontainers/index.js'), CONTAINER);
+  writeFileSync(join(modules, 'testcontainers/index.js'), FAKE_TESTCONTAINERS_SOURCE);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
-  writeFileSync(join(folder, 'engine.ts'), ENGINE);
+  writeFileSync(join(folder, 'engine.ts'), ENGINE_SOURCE);
   for (const { name, body } of blocks) if (name !== '') writeFileSync(join(folder, name), body);
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
-async function run(words: readonly string[]): Promise<{ readonly code: unknown; readonly out: string }> {
+async function run(args: readonly string[]): Promise<{ readonly code: unknown; readonly out: string }> {
   const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', ...words], {
+  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', ...args], {
     cwd: folder,
     env: { ...env, ROBUST_CONFORMANCE_EFFORT: '0.05' },
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -94,9 +94,9 @@ describe('conformance/testcontainers.md', { timeout: 300_000 }, () => {
 
   it('tests an engine against a server that is already running', async () => {
     const server = await fileServer();
-    const [, , ...words] = (commands[1] ?? '').replace('127.0.0.1:9000', `127.0.0.1:${server.port}`).split(' ');
+    const [, , ...args] = (commands[1] ?? '').replace('127.0.0.1:9000', `127.0.0.1:${server.port}`).split(' ');
     const bin = join(ROOT, 'conformance/bin/robust-conformance.js');
-    const { code, out } = await run([bin, ...words, '--only', '1,213']);
+    const { code, out } = await run([bin, ...args, '--only', '1,213']);
     await server.close();
     expect(code, out).toBe(0);
     expect(out).toContain('All MUST of this run passed');

@@ -17,34 +17,34 @@ import {
 } from '@robustmq/core';
 
 /** Bugs to inject into the tiny engine. */
-export interface Flaws {
+export interface InjectedBugs {
   /** Retries a failed sync and trusts the result. */
   readonly retriesSync?: boolean;
   /** Reports a failed write as certainly not applied. */
-  readonly failedMeansNone?: boolean;
+  readonly reportsFailureAsNotApplied?: boolean;
   /** After a full disk, continues writing after the partial write. */
-  readonly goesOnBehindTheHalf?: boolean;
+  readonly continuesAfterPartialWrite?: boolean;
   /** Fails if a temporary file was left over. */
-  readonly trustsNoTemporaryFile?: boolean;
+  readonly failsOnLeftoverTempFile?: boolean;
   readonly swallowsWriteErrors?: boolean;
   /** Never settles a failed append. */
   readonly hangs?: boolean;
   /** Commits a write without waiting for earlier in-flight writes. */
-  readonly commitsByArrival?: boolean;
+  readonly commitsOutOfOrder?: boolean;
   readonly syncsLater?: boolean;
   /** Treats a file that cannot be opened or read as missing or empty. */
-  readonly takesAFailedReadForTheEnd?: boolean;
+  readonly treatsFailedReadAsEof?: boolean;
   /** One failed segment fails all the others. */
-  readonly failsTogether?: boolean;
+  readonly failsAllSegments?: boolean;
   /** Creates a second promise per append, whose rejection is unhandled. */
-  readonly floats?: boolean;
+  readonly leavesRejectionUnhandled?: boolean;
 }
 
 /**
  * A minimal engine that does all its I/O through `ctx.fs`. Each segment has a file of frames and a file that records
  * its sealed end.
  */
-export function tinyFileEngine(flaws: Flaws = {}): EngineDefinition {
+export function tinyFileEngine(flaws: InjectedBugs = {}): EngineDefinition {
   return defineEngine({
     name: 'tiny',
     apiVersion: 0.1,
@@ -55,7 +55,7 @@ export function tinyFileEngine(flaws: Flaws = {}): EngineDefinition {
   });
 }
 
-interface Sealed {
+interface SealRecord {
   readonly end: number;
   readonly epoch: number;
   /** Set for an ingested segment, whose data file is referenced only by this seal. */
@@ -65,13 +65,13 @@ interface Sealed {
 class TinyEngine implements StorageEngine {
   readonly incarnation = 'tiny';
   readonly ctx: EngineContext;
-  readonly flaws: Flaws;
+  readonly flaws: InjectedBugs;
   readonly #lock: { release(): Promise<void> };
   readonly writers = new Map<string, TinyWriter>();
   #closed = false;
   failed = false;
 
-  constructor(ctx: EngineContext, flaws: Flaws, lock: { release(): Promise<void> }) {
+  constructor(ctx: EngineContext, flaws: InjectedBugs, lock: { release(): Promise<void> }) {
     this.ctx = ctx;
     this.flaws = flaws;
     this.#lock = lock;
@@ -110,13 +110,14 @@ class TinyEngine implements StorageEngine {
     const { fs, dir } = this.ctx;
     const { base, end, epoch, state, uid } = options;
     const before = await this.sealed(id);
-    if (before?.uid !== undefined && before.uid !== uid) throw new StorageError('SEGMENT_EXISTS', 'there is another');
+    if (before?.uid !== undefined && before.uid !== uid)
+      throw new StorageError('SEGMENT_EXISTS', 'a different segment with this id already exists');
     const pieces: Uint8Array[] = [];
     for await (const piece of batches) pieces.push(Buffer.from(piece));
     const all = Buffer.concat(pieces);
     const bytes = Buffer.concat([frame(head(base, state)), frame(all)]);
     const temporary = this.path(id, 'in.tmp');
-    const file = await fs.open(temporary, this.flaws.trustsNoTemporaryFile === true ? 'wx+' : 'w+');
+    const file = await fs.open(temporary, this.flaws.failsOnLeftoverTempFile === true ? 'wx+' : 'w+');
     try {
       await file.write(bytes, 0);
       await file.datasync();
@@ -137,7 +138,7 @@ class TinyEngine implements StorageEngine {
     const sealed = await this.sealed(id);
     if (sealed === undefined) {
       await this.load(id);
-      throw new StorageError('SEGMENT_NOT_SEALED', 'it is open');
+      throw new StorageError('SEGMENT_NOT_SEALED', 'the segment is still open');
     }
     const { state, base, batches } = await this.load(id, sealed);
     return new TinyReader(() => ({ base, committed: sealed.end, end: sealed.end, sealed: true }), state, batches);
@@ -155,14 +156,14 @@ class TinyEngine implements StorageEngine {
   async list({ prefix, after = '', limit }: { prefix: string; after?: string; limit: number }): Promise<string[]> {
     const names = (await this.ctx.fs.readdir(this.ctx.dir)).filter((name) => /\.(log|seal)$/.test(name));
     const ids = new Set(names.map((name) => name.replace(/\.(log|seal)$/, '')));
-    const there: string[] = [];
+    const existingIds: string[] = [];
     for (const id of [...ids].filter((one) => one.startsWith(prefix) && one > after).sort()) {
       const found = await this.load(id, await this.sealed(id)).catch((error: unknown) => {
         if (!isStorageError(error, 'SEGMENT_UNKNOWN')) throw error;
       });
-      if (found !== undefined && there.length < limit) there.push(id);
+      if (found !== undefined && existingIds.length < limit) existingIds.push(id);
     }
-    return there;
+    return existingIds;
   }
 
   async close(): Promise<void> {
@@ -176,7 +177,7 @@ class TinyEngine implements StorageEngine {
     return join(this.ctx.dir, `${id}.${kind}`);
   }
 
-  async seal(id: string, sealed: Sealed): Promise<void> {
+  async seal(id: string, sealed: SealRecord): Promise<void> {
     const { fs, dir } = this.ctx;
     const temporary = this.path(id, 'seal.tmp');
     const file = await fs.open(temporary, 'w+');
@@ -192,13 +193,16 @@ class TinyEngine implements StorageEngine {
     await fs.syncDirectory(dir);
   }
 
-  async sealed(id: string): Promise<Sealed | undefined> {
+  async sealed(id: string): Promise<SealRecord | undefined> {
     const [first] = await this.frames(id, 'seal');
     return first === undefined ? undefined : JSON.parse(first.toString());
   }
 
   /** Loads the segment up to the first incomplete frame. */
-  async load(id: string, sealed?: Sealed): Promise<{ base: number; end: number; state: Uint8Array; batches: Batch[] }> {
+  async load(
+    id: string,
+    sealed?: SealRecord,
+  ): Promise<{ base: number; end: number; state: Uint8Array; batches: Batch[] }> {
     const [first, ...rest] = await this.frames(id, sealed?.uid === undefined ? 'log' : 'in');
     if (first === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'no such segment', { where: id });
     const { base, state } = JSON.parse(first.toString());
@@ -211,7 +215,7 @@ class TinyEngine implements StorageEngine {
     try {
       file = await this.ctx.fs.open(this.path(id, kind), 'r');
     } catch (error) {
-      if ((error as { code?: string }).code === 'ENOENT' || this.flaws.takesAFailedReadForTheEnd === true) return [];
+      if ((error as { code?: string }).code === 'ENOENT' || this.flaws.treatsFailedReadAsEof === true) return [];
       throw error;
     }
     try {
@@ -219,7 +223,7 @@ class TinyEngine implements StorageEngine {
       try {
         await file.read(bytes, 0, bytes.length, 0);
       } catch (error) {
-        if (this.flaws.takesAFailedReadForTheEnd === true) return [];
+        if (this.flaws.treatsFailedReadAsEof === true) return [];
         throw error;
       }
       const found: Buffer[] = [];
@@ -304,11 +308,12 @@ class TinyWriter implements SegmentWriter {
     const bytes = Buffer.concat(batches);
     const made = split(bytes);
     const next = made.at(-1)?.next ?? base;
-    if (base !== this.#end) return Promise.reject(new StorageError('OFFSET_MISMATCH', 'not the end'));
+    if (base !== this.#end)
+      return Promise.reject(new StorageError('OFFSET_MISMATCH', 'the base offset is not the end of the segment'));
     this.#end = next;
     const put = async (): Promise<{ next: number }> => {
       if (this.#fenced) throw new StorageError('FENCED', 'fenced');
-      if (this.#failed || this.#engine.failed) throw new StorageError('WRITER_FAILED', 'failed before');
+      if (this.#failed || this.#engine.failed) throw new StorageError('WRITER_FAILED', 'an earlier write failed');
       try {
         await this.#put(frame(bytes));
       } catch (error) {
@@ -318,10 +323,10 @@ class TinyWriter implements SegmentWriter {
       this.#committed = next;
       return { next };
     };
-    if (this.#engine.flaws.commitsByArrival === true) return put();
+    if (this.#engine.flaws.commitsOutOfOrder === true) return put();
     const turn = this.#chain.then(put);
     this.#chain = turn.catch(() => {});
-    if (this.#engine.flaws.floats === true) void turn.then(() => {});
+    if (this.#engine.flaws.leavesRejectionUnhandled === true) void turn.then(() => {});
     return turn;
   }
 
@@ -382,16 +387,16 @@ class TinyWriter implements SegmentWriter {
     const { flaws } = this.#engine;
     const full = (error as { code?: string }).code === 'ENOSPC';
     if (flaws.hangs === true) await new Promise(() => {});
-    if (flaws.goesOnBehindTheHalf === true && full) {
+    if (flaws.continuesAfterPartialWrite === true && full) {
       this.#position = await this.#file.size();
       this.#end = base;
-      throw new StorageError('DISK_FULL', 'no room', { cause: error });
+      throw new StorageError('DISK_FULL', 'the disk is full', { cause: error });
     }
     this.#failed = true;
-    if (flaws.failsTogether === true) this.#engine.failed = true;
+    if (flaws.failsAllSegments === true) this.#engine.failed = true;
     throw new StorageError('IO_ERROR', 'the write failed', {
       cause: error,
-      outcome: flaws.failedMeansNone === true ? 'none' : 'unknown',
+      outcome: flaws.reportsFailureAsNotApplied === true ? 'none' : 'unknown',
     });
   }
 }

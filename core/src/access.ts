@@ -2,7 +2,7 @@
 /** The identity behind a request. */
 export interface Principal {
   readonly name: string;
-  /** Every name a client uses resolves inside this tenant; `default` for all at first. */
+  /** Every name that a client uses is resolved inside this tenant. For now it is `default` for all clients. */
   readonly tenant: string;
   /** Set for a principal that is not a user of the cluster, such as one identified by a certificate or a token. */
   readonly role?: Role;
@@ -49,8 +49,8 @@ export interface Authenticator {
    */
   login(login: Login): Promise<Principal | undefined>;
   /**
-   * For SCRAM, where clients prove that they know the password instead of sending it. For an unknown user, returns keys
-   * that match no password.
+   * Returns the stored keys for SCRAM, where clients prove that they know the password instead of sending it. For an
+   * unknown user, returns keys that match no password.
    */
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys;
   /** Returns the quota meter for an authenticated client. */
@@ -140,7 +140,10 @@ export interface QuotaUse {
   readonly messagesOut?: number;
 }
 
-/** Applies when all the names that are set match. `*` matches each user or client that has no quota of its own. */
+/**
+ * A quota applies to a client that matches all of `user`, `clientId` and `protocol` that are set. `*` matches each user
+ * or client that has no quota of its own.
+ */
 export interface Quota extends QuotaUse {
   readonly user?: string;
   readonly clientId?: string;

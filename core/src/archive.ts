@@ -5,7 +5,7 @@ export type {
   ArchivedTopic,
   ArchiveManifest,
 } from './archive/manifest.ts';
-export type { ManifestStatus } from './archive/manifest-keeper.ts';
+export type { ManifestStatus } from './archive/manifest-updater.ts';
 export { manifestNumbers, openArchive, readManifest } from './archive/open-archive.ts';
 export { archivedBatches } from './archive/read-segments.ts';
 export {

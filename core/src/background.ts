@@ -104,7 +104,7 @@ export class Background {
   async #reopen(): Promise<void> {
     const retry = async (log: ShardLog): Promise<void> => {
       if (this.#stopping.signal.aborted || !shouldReopen(log)) return;
-      await log.own().catch(() => {}); // it stays unavailable, which the status reports
+      await log.own().catch(() => {}); // the shard stays unavailable, which the status reports
       this.#loop('reopen')?.progress();
     };
     await this.#pace().map([...this.#options.logs()].filter(shouldReopen), retry, REOPEN_CONCURRENCY);
@@ -141,8 +141,8 @@ export class Background {
     const { clock, tuning } = this.#environment;
     const until = clock.monotonic() + tuning.maintenanceIntervalMs;
     const move = async (log: ShardLog) => !this.#stopping.signal.aborted && (await this.#move(log, until));
-    const isMore = await this.#pace().map([...this.#options.logs()], move, tuning.movesAtOnce);
-    if (isMore.includes(true)) this.run('moves');
+    const hasMoreMoves = await this.#pace().map([...this.#options.logs()], move, tuning.movesAtOnce);
+    if (hasMoreMoves.includes(true)) this.run('moves');
   }
 
   /** Makes at least one move if any is due. @returns whether time ran out before all moves were done */
@@ -177,18 +177,18 @@ export class Background {
   /** Opens shards that have not been used since startup but have segments to recover, move or delete. */
   async #scan(topicIds?: readonly string[]): Promise<void> {
     const absent = new Map<string, Set<string>>();
-    const needy = unopenedShardsWithWork(this.#environment, this.#table, {
+    const shardsWithWork = unopenedShardsWithWork(this.#environment, this.#table, {
       topicIds,
       isOpen: (id, index) => this.#options.isOpen(id, index),
       absent: (instance, topic) => absent.set(instance, (absent.get(instance) ?? new Set()).add(topic)),
     });
-    for await (const { topicId, shard } of needy) {
+    for await (const { topicId, shard } of shardsWithWork) {
       const topic = this.#table.byId(topicId)?.topic;
       if (topic === undefined || this.#stopping.signal.aborted) continue;
       await this.#options
         .log(topic, shard)
         .opened()
-        .catch(() => {}); // it is unavailable, which the status reports
+        .catch(() => {}); // the shard is unavailable, which the status reports
     }
     if (topicIds !== undefined) return;
     for (const [instance, topics] of absent)

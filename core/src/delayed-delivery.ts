@@ -17,7 +17,7 @@ export interface DelayedMessage {
   readonly topic: Topic;
   /** If absent, the key selects the shard when the message is due. */
   readonly shard?: number;
-  /** Its timestamp will be that of the delivery. */
+  /** The record's timestamp will be the time of delivery. */
   readonly record: Omit<RecordToWrite, 'timestamp'>;
   readonly when: When;
   /** The user who scheduled it. That user needs only `write` permission to cancel it. */

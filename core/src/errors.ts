@@ -15,8 +15,8 @@ export interface ErrorDetails {
   readonly retryable?: boolean;
 }
 
-const ROBUST = Symbol.for('robustmq.error');
-const STORAGE = Symbol.for('robustmq.storage-error');
+const ROBUST_ERROR_BRAND = Symbol.for('robustmq.error');
+const STORAGE_ERROR_BRAND = Symbol.for('robustmq.storage-error');
 
 /**
  * The base of all errors of this project. Branded by `Symbol.for`, so `instanceof` works across two copies of a
@@ -33,11 +33,11 @@ export class RobustError extends Error {
     this.code = code;
     this.hint = details.hint;
     this.retryable = details.retryable ?? false;
-    Object.defineProperty(this, ROBUST, { value: true });
+    Object.defineProperty(this, ROBUST_ERROR_BRAND, { value: true });
   }
 
   static override [Symbol.hasInstance](value: unknown): boolean {
-    if (this === RobustError) return hasBrand(value, ROBUST);
+    if (this === RobustError) return hasBrand(value, ROBUST_ERROR_BRAND);
     return Function.prototype[Symbol.hasInstance].call(this, value);
   }
 }
@@ -128,17 +128,17 @@ export class StorageError extends RobustError {
     this.where = details.where;
     this.offsets = details.offsets;
     this.owner = details.owner;
-    Object.defineProperty(this, STORAGE, { value: true });
+    Object.defineProperty(this, STORAGE_ERROR_BRAND, { value: true });
   }
 
   static override [Symbol.hasInstance](value: unknown): boolean {
-    return hasBrand(value, STORAGE);
+    return hasBrand(value, STORAGE_ERROR_BRAND);
   }
 }
 
 /** True for a {@link StorageError}, of one of the given codes when any are named. */
 export function isStorageError(value: unknown, ...codes: StorageCode[]): value is StorageError {
-  return hasBrand(value, STORAGE) && (codes.length === 0 || codes.includes((value as StorageError).code));
+  return hasBrand(value, STORAGE_ERROR_BRAND) && (codes.length === 0 || codes.includes((value as StorageError).code));
 }
 
 /** One line for a log or a terminal: code, message, hint. */

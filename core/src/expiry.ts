@@ -28,14 +28,14 @@ export function expiresAt(
   settings: Pick<TopicSettings, 'messageTtlMs'> | undefined,
 ): number {
   const from = timestamp < 0 ? NEVER : timestamp;
-  let own: number | undefined;
+  let headerExpiry: number | undefined;
   if (headers !== undefined)
     for (const { key, value } of headers) {
       const at = expiryFromHeader(key, value, from);
-      if (at !== undefined && (own === undefined || at < own)) own = at;
+      if (at !== undefined && (headerExpiry === undefined || at < headerExpiry)) headerExpiry = at;
     }
   const ttlMs = settings?.messageTtlMs ?? -1;
-  return own ?? (ttlMs < 0 ? NEVER : from + ttlMs);
+  return headerExpiry ?? (ttlMs < 0 ? NEVER : from + ttlMs);
 }
 
 function expiryFromHeader(key: string, value: Uint8Array | null, from: number): number | undefined {
@@ -51,10 +51,10 @@ function expiryFromHeader(key: string, value: Uint8Array | null, from: number): 
 function parseDecimal(value: Uint8Array | null): number | undefined {
   if (value === null || value.length === 0 || value.length > 19) return undefined;
   if (value.length > 1 && value[0] === 0x30) return undefined;
-  let whole = 0;
+  let parsed = 0;
   for (const byte of value) {
     if (byte < 0x30 || byte > 0x39) return undefined;
-    whole = whole * 10 + (byte - 0x30);
+    parsed = parsed * 10 + (byte - 0x30);
   }
-  return whole;
+  return parsed;
 }

@@ -24,7 +24,7 @@ export interface StatusParts {
 }
 
 /** The maximum number of topics listed in a message. */
-const NAMED = 5;
+const MAX_NAMED_TOPICS = 5;
 
 /** Ready means that every topic can be written and read. A problem that only delays archiving is a warning. */
 export function storageStatus(parts: StatusParts): StorageStatus {
@@ -34,9 +34,8 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   if (replaced !== undefined)
     problems.push({ code: replaced.code, where: 'cluster', detail: messageWithHint(replaced) });
   for (const log of parts.logs) {
-    const { error: trouble } = log;
-    if (trouble !== undefined)
-      problems.push({ code: trouble.code, where: log.where, detail: messageWithHint(trouble) });
+    const { error: error } = log;
+    if (error !== undefined) problems.push({ code: error.code, where: log.where, detail: messageWithHint(error) });
   }
   const written = new Set([parts.defaultEngine]);
   const missing = new Map([...parts.absent].map(([instance, topics]) => [instance, new Set(topics)]));
@@ -75,10 +74,10 @@ export function storageStatus(parts: StatusParts): StorageStatus {
 }
 
 export function absentEngine(instance: string, topics: readonly string[]): StorageProblem {
-  const more = topics.length > NAMED ? ` and ${topics.length - NAMED} more` : '';
+  const more = topics.length > MAX_NAMED_TOPICS ? ` and ${topics.length - MAX_NAMED_TOPICS} more` : '';
   return {
     code: 'ENGINE_UNKNOWN',
     where: instance,
-    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, NAMED).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss`,
+    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss`,
   };
 }

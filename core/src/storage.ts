@@ -30,7 +30,7 @@ import { notOwner } from './cluster/errors.ts';
 import { refusePinnedShard } from './cluster/only-copies.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
 import { topicReplication } from './cluster/topic-replication.ts';
-import { ownProblems } from './cluster/warnings.ts';
+import { localNodeProblems } from './cluster/warnings.ts';
 import type { SegmentReader } from './engine.ts';
 import { StorageError } from './errors.ts';
 import { liveKey } from './shard/chain.ts';
@@ -63,7 +63,7 @@ const OWNER_TIMEOUT_MS = 1000;
 const SCAN_AFTER_GAIN_MS = 5000;
 /** How long `close` waits for background work. */
 const CLOSE_TIMEOUT_MS = 1000;
-/** The time that other nodes need anyway to detect a silent node. */
+/** How long `close` waits to leave the cluster. The other nodes need about this long to detect a silent node anyway. */
 const LEAVE_TIMEOUT_MS = 3000;
 /** How many shards a bulk open handles concurrently, so that other opens can interleave. */
 const OPEN_CONCURRENCY = 64;
@@ -163,7 +163,7 @@ class NodeStorage implements Storage {
     for (const instance of this.#environment.engines.values())
       instance.onHealth(({ status }) => {
         this.#background.run('pressure');
-        if (status === 'ok') this.#recovered(instance.name);
+        if (status === 'ok') this.#retryMovesOn(instance.name);
       });
     this.#background.start();
     this.#isStarted = true;
@@ -226,7 +226,7 @@ class NodeStorage implements Storage {
   }
 
   topicsAlike(name: string): Iterable<Topic> {
-    return this.#table.alike(name);
+    return this.#table.withSameFlatName(name);
   }
 
   isFull({ settings }: Topic): boolean {
@@ -285,7 +285,7 @@ class NodeStorage implements Storage {
     checkPolicy(policy, this.#environment.engines);
     if (protectData && this.#cluster.sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
     if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
-    else this.#cluster.sharedPolicy.compare(policy);
+    else this.#cluster.sharedPolicy.warnIfDifferent(policy);
   }
 
   async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
@@ -357,7 +357,7 @@ class NodeStorage implements Storage {
     return waitForAny(this.#environment, positions, { ...options, open: (logs) => this.#open(logs) });
   }
 
-  // ---- the node's own side
+  // ---- operations for the server
 
   status(): StorageStatus {
     return storageStatus({
@@ -371,7 +371,9 @@ class NodeStorage implements Storage {
       replaced: this.#cluster.replaced,
       cluster: this.#cluster.warnings(),
       impaired:
-        this.#cluster.member === undefined ? [] : ownProblems(this.#environment.nodeId, this.#cluster.member.health),
+        this.#cluster.member === undefined
+          ? []
+          : localNodeProblems(this.#environment.nodeId, this.#cluster.member.health),
     });
   }
 
@@ -399,13 +401,13 @@ class NodeStorage implements Storage {
   async acceptLosses(topicName: string): Promise<readonly { shard: number; base: number; end: number }[]> {
     const topic = this.topic(topicName);
     if (topic === undefined) throw unknownTopic(topicName);
-    const given: { shard: number; base: number; end: number }[] = [];
+    const lostRanges: { shard: number; base: number; end: number }[] = [];
     for (const shard of this.shards(topic))
-      for (const gap of (await shard.acceptLosses?.()) ?? []) given.push({ shard: shard.index, ...gap });
+      for (const gap of (await shard.acceptLosses?.()) ?? []) lostRanges.push({ shard: shard.index, ...gap });
     this.#cluster.monitor?.refresh();
     // an unconfigured engine may no longer be needed
     if (this.#background.absent.size > 0) this.#background.run('scan');
-    return given;
+    return lostRanges;
   }
 
   nodes(): readonly ClusterNode[] {
@@ -422,7 +424,7 @@ class NodeStorage implements Storage {
 
   async moveShard(topic: Topic, index: number, to: number, { refusePinned = false }: MoveOptions = {}): Promise<void> {
     const { cluster } = this.#environment;
-    if (cluster?.takesShards(to) !== true)
+    if (cluster?.acceptsShards(to) !== true)
       throw new StorageError('INVALID_ARGUMENT', `no node ${to} is up in this cluster as a broker`, {
         hint: 'Specify a node that `robust-server cluster status` shows as up, with the role broker',
       });
@@ -475,7 +477,7 @@ class NodeStorage implements Storage {
     if (this.#stopping.signal.aborted) return;
     this.release();
     this.#scanTimer?.cancel();
-    // a count in progress may wait for an engine, which is closed after this
+    // not awaited: a replica count in progress may wait for an engine, which is closed after this
     void this.#cluster.monitor?.close();
     this.#draining = true;
     this.#stopping.abort();
@@ -532,7 +534,7 @@ class NodeStorage implements Storage {
   }
 
   /** Retries the moves that failed on an unhealthy engine now, without waiting for their backoff. */
-  #recovered(instance: string): void {
+  #retryMovesOn(instance: string): void {
     const woken = [...this.#shards.logs()].filter((log) => log.moves.recovered(instance));
     if (woken.length > 0) this.#background.run('moves');
   }

@@ -1,16 +1,18 @@
 import { expect, test } from 'vitest';
 import { decodeNodeMessage, encodeNodeMessage } from '../src/node-message.ts';
 
-const SENT = Buffer.from('\0\0\0\x0a{"a":"é"}onetwo');
+const ENCODED_MESSAGE = Buffer.from('\0\0\0\x0a{"a":"é"}onetwo');
 
 test('the message encoding is compatible with earlier versions', () => {
-  expect(Buffer.concat(encodeNodeMessage({ a: 'é' }, [Buffer.from('one'), Buffer.from('two')]))).toEqual(SENT);
-  expect(decodeNodeMessage(SENT)).toEqual({ json: { a: 'é' }, data: Buffer.from('onetwo') });
+  expect(Buffer.concat(encodeNodeMessage({ a: 'é' }, [Buffer.from('one'), Buffer.from('two')]))).toEqual(
+    ENCODED_MESSAGE,
+  );
+  expect(decodeNodeMessage(ENCODED_MESSAGE)).toEqual({ json: { a: 'é' }, data: Buffer.from('onetwo') });
 });
 
 test('a message truncated inside its JSON is rejected', () => {
   for (let length = 0; length < 14; length++)
-    expect(() => decodeNodeMessage(SENT.subarray(0, length))).toThrow(
+    expect(() => decodeNodeMessage(ENCODED_MESSAGE.subarray(0, length))).toThrow(
       expect.objectContaining({ code: 'INVALID_ARGUMENT' }),
     );
 });

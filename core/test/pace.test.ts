@@ -16,7 +16,7 @@ async function* chunkOf(codec: Codec): AsyncGenerator<Uint8Array> {
   yield Buffer.concat(batches);
 }
 
-async function pass(codec: Codec, pace?: Pace): Promise<void> {
+async function runCompactionPass(codec: Codec, pace?: Pace): Promise<void> {
   const paced = pace === undefined ? {} : { pace };
   const keys = await mapKeys(chunkOf(codec), { from: 0, maxKeys: 1000, ...paced });
   const { batches, stats } = compact(chunkOf(codec), { keys, nowMs: 1, deleteRetentionMs: 1, ...paced });
@@ -27,12 +27,12 @@ async function pass(codec: Codec, pace?: Pace): Promise<void> {
 it('a compaction pass yields to the event loop between batches when its time slice ends', async () => {
   let now = 0;
   const tick = { monotonic: () => (now += 20) };
-  expect(await turnsDuring(() => pass('none', new Pace(tick)))).toBeGreaterThanOrEqual(2 * BATCHES - 2);
-  expect(await turnsDuring(() => pass('none', new Pace({ monotonic: () => 0 })))).toBeLessThan(5);
+  expect(await turnsDuring(() => runCompactionPass('none', new Pace(tick)))).toBeGreaterThanOrEqual(2 * BATCHES - 2);
+  expect(await turnsDuring(() => runCompactionPass('none', new Pace({ monotonic: () => 0 })))).toBeLessThan(5);
 });
 
 it.each(['gzip', 'zstd'] as const)('%s is decompressed and compressed off the event loop', async (codec) => {
-  expect(await turnsDuring(() => pass(codec))).toBeGreaterThan(BATCHES);
+  expect(await turnsDuring(() => runCompactionPass(codec))).toBeGreaterThan(BATCHES);
 });
 
 describe('many small tasks', () => {
@@ -42,17 +42,17 @@ describe('many small tasks', () => {
   };
 
   it('keep their order, respect the concurrency limit, and yield to the event loop', async () => {
-    let atWork = 0;
-    let most = 0;
+    let running = 0;
+    let maxRunning = 0;
     const work = async (item: number): Promise<number> => {
-      most = Math.max(most, ++atWork);
+      maxRunning = Math.max(maxRunning, ++running);
       await new Promise((resolve) => setImmediate(resolve));
-      atWork--;
+      running--;
       return 2 * item;
     };
     const items = Array.from({ length: 1000 }, (_, i) => i);
     expect(await tick().map(items, work, 8)).toEqual(items.map((item) => 2 * item));
-    expect(most).toBe(8);
+    expect(maxRunning).toBe(8);
     // the clock is checked every 32 steps
     expect(await turnsDuring(() => tick().map(items, (item) => item))).toBeGreaterThanOrEqual(30);
   });
@@ -73,15 +73,15 @@ describe('many small tasks', () => {
   it('get longer time slices, up to a limit, when other work keeps the event loop busy', async () => {
     let now = 0;
     const pace = new Pace({ monotonic: () => now }, 1, 4);
-    const pieces: number[] = [];
+    const sliceDurations: number[] = [];
     for (const othersMs of [0, 16, 80, 0, 0]) {
       const since = now;
       while (pace.turn() === undefined) now++;
-      pieces.push(now - since);
+      sliceDurations.push(now - since);
       const turn = pace.turn();
       now += othersMs;
       await turn;
     }
-    expect(pieces).toEqual([1, 1, 2, 4, 1]);
+    expect(sliceDurations).toEqual([1, 1, 2, 4, 1]);
   });
 });

@@ -4,11 +4,11 @@ import { countWhile } from '../src/search.ts';
 test('countWhile finds any boundary in a logarithmic number of probes', () => {
   for (let length = 0; length <= 40; length++)
     for (let end = 0; end <= length; end++) {
-      let looks = 0;
+      let probes = 0;
       const found = countWhile(length, (index) => {
-        looks++;
+        probes++;
         return index < end;
       });
-      expect([found, looks <= Math.ceil(Math.log2(length + 1))]).toEqual([end, true]);
+      expect([found, probes <= Math.ceil(Math.log2(length + 1))]).toEqual([end, true]);
     }
 });

@@ -11,17 +11,17 @@ import { writeEngine } from './write-engine.ts';
 
 const USAGE = `Usage: create-robust-engine <name> [options]
 
-Writes the package robust-engine-<name> into a folder of that name: an engine that stores in one append-only file and passes the conformance
-suite, with tests, CI and a README. A user's config says "use: <name>".
+Writes the package robust-engine-<name> into a folder of that name: an engine that stores segments in one append-only file and passes the
+conformance suite, with tests, CI and a README. Users select it with "use: <name>" in their configuration.
 
-  --dir FOLDER       another folder, which is new or empty
-  --packages FOLDER  takes @robustmq/core and @robustmq/conformance from tarballs in there instead of the registry
+  --dir FOLDER       write to this folder instead; it must be new or empty
+  --packages FOLDER  install @robustmq/core and @robustmq/conformance from tarballs in this folder instead of the registry
 `;
 
 /** @returns the exit code: 0, or 2 with one line that says what is wrong. */
-export function main(words: readonly string[], cwd: string): number {
+export function main(args: readonly string[], cwd: string): number {
   try {
-    const { values, positionals } = parse(words);
+    const { values, positionals } = parse(args);
     if (values.help === true) {
       console.log(USAGE);
       return 0;
@@ -45,13 +45,13 @@ export function main(words: readonly string[], cwd: string): number {
   }
 }
 
-function parse(words: readonly string[]): {
+function parse(args: readonly string[]): {
   readonly values: { readonly dir?: string; readonly packages?: string; readonly help?: boolean };
   readonly positionals: string[];
 } {
   try {
     return parseArgs({
-      args: [...words],
+      args: [...args],
       allowPositionals: true,
       options: {
         dir: { type: 'string' },

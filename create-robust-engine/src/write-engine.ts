@@ -16,12 +16,12 @@ import { CreateError } from './create-error.ts';
 const TEMPLATE = join(import.meta.dirname, '../template');
 
 /** Placeholder names in the template, which are replaced with the engine's names. */
-const NAME = 'my-engine';
-const CLASS = 'MyEngine';
+const PLACEHOLDER_NAME = 'my-engine';
+const PLACEHOLDER_CLASS = 'MyEngine';
 
 /** @throws CreateError if `folder` is not empty */
 export function writeEngine(name: string, folder: string, tarballs: ReadonlyMap<string, string> | undefined): void {
-  makeEmpty(folder);
+  ensureEmptyFolder(folder);
   cpSync(TEMPLATE, folder, {
     recursive: true,
     filter: (path) => !/\/(node_modules|dist)(\/|$)/.test(path.slice(TEMPLATE.length)),
@@ -30,13 +30,13 @@ export function writeEngine(name: string, folder: string, tarballs: ReadonlyMap<
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
   for (const path of textFiles(folder)) {
     const text = readFileSync(path, 'utf8');
-    const named = text.replaceAll(NAME, name).replaceAll(CLASS, classOf(name));
+    const named = text.replaceAll(PLACEHOLDER_NAME, name).replaceAll(PLACEHOLDER_CLASS, classOf(name));
     if (named !== text) writeFileSync(path, named);
   }
   if (tarballs !== undefined) useTarballs(join(folder, 'package.json'), tarballs);
 }
 
-function makeEmpty(folder: string): void {
+function ensureEmptyFolder(folder: string): void {
   let entries: readonly string[];
   try {
     makeFolder(resolve(folder));

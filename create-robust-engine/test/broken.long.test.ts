@@ -6,7 +6,8 @@ import { expect, it } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 
-// what an author may do to the template in good faith: the suite says which promise went, and why it matters
+// Mistakes that an engine author might make in the template. The suite must report which guarantee was broken and why
+// it matters.
 it.each([
   {
     fault: 'acknowledges before the sync',
@@ -18,7 +19,7 @@ it.each([
     at: /conformance\/src\//,
   },
   {
-    fault: 'forgets where the next append goes',
+    fault: 'does not track the next append offset',
     file: 'writer.ts',
     text: '    this.#dispatched = next;\n',
     instead: '',
@@ -27,7 +28,7 @@ it.each([
     at: /^Writer\.append \(.*\/src\/writer\.ts:41:\d+\)$/,
   },
   {
-    fault: 'takes damage for a torn tail',
+    fault: 'treats corruption as a torn tail',
     file: 'log.ts',
     text: 'provenBy(frame) > from',
     instead: 'provenBy(frame) > from + 1e12',
@@ -36,7 +37,7 @@ it.each([
     at: /conformance\/src\//,
   },
   {
-    fault: 'recovers without a fence',
+    fault: 'recovers without fencing the old writer',
     file: 'engine.ts',
     text: 'this.#writers.get(id)?.fence(`epoch',
     instead: 'void (`epoch',

@@ -9,12 +9,12 @@ import { main } from '../src/index.ts';
 const ROOT = join(import.meta.dirname, '../..');
 
 let folder = '';
-let said: string[] = [];
+let output: string[] = [];
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'robust-create-'));
-  said = [];
+  output = [];
   for (const stream of ['log', 'error'] as const)
-    vi.spyOn(console, stream).mockImplementation((text: string) => void said.push(text));
+    vi.spyOn(console, stream).mockImplementation((text: string) => void output.push(text));
 });
 afterEach(() => {
   vi.restoreAllMocks();
@@ -22,10 +22,10 @@ afterEach(() => {
 });
 
 describe('create-robust-engine', { timeout: 120_000 }, () => {
-  it('writes a package of the name that was asked for, with everything that belongs to one', () => {
+  it('creates a complete package with the requested name', () => {
     expect(main(['ring-buffer'], folder)).toBe(0);
-    const made = join(folder, 'robust-engine-ring-buffer');
-    expect(readdirSync(made).toSorted()).toEqual([
+    const packageDir = join(folder, 'robust-engine-ring-buffer');
+    expect(readdirSync(packageDir).toSorted()).toEqual([
       '.github',
       '.gitignore',
       'LICENSE',
@@ -36,36 +36,36 @@ describe('create-robust-engine', { timeout: 120_000 }, () => {
       'tsconfig.build.json',
       'tsconfig.json',
     ]);
-    expect(JSON.parse(readFileSync(join(made, 'package.json'), 'utf8'))).toMatchObject({
+    expect(JSON.parse(readFileSync(join(packageDir, 'package.json'), 'utf8'))).toMatchObject({
       name: 'robust-engine-ring-buffer',
       keywords: expect.arrayContaining(['robust-engine']),
       exports: { '.': { types: './dist/index.d.ts', default: './dist/index.js' } },
       peerDependencies: { '@robustmq/core': expect.any(String) },
     });
-    const left = readdirSync(made, { recursive: true, withFileTypes: true })
+    const withPlaceholders = readdirSync(packageDir, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile())
       .filter((entry) => /my-engine|MyEngine/.test(readFileSync(join(entry.parentPath, entry.name), 'utf8')));
-    expect(left).toEqual([]);
-    expect(said.join('\n')).toContain('cd robust-engine-ring-buffer\n  npm install\n  npm run conformance');
+    expect(withPlaceholders).toEqual([]);
+    expect(output.join('\n')).toContain('cd robust-engine-ring-buffer\n  npm install\n  npm run conformance');
   });
 
-  it('makes a package that type-checks, builds, and is loaded by its folder and proven', async () => {
+  it('creates a package that type-checks, builds, loads from its folder and passes conformance checks', async () => {
     expect(main(['robust-engine-x2', '--dir', 'mine'], folder)).toBe(0);
-    const made = join(folder, 'mine');
-    symlinkSync(join(ROOT, 'node_modules'), join(made, 'node_modules'));
+    const packageDir = join(folder, 'mine');
+    symlinkSync(join(ROOT, 'node_modules'), join(packageDir, 'node_modules'));
     const tsc = join(ROOT, 'node_modules/.bin/tsc');
     for (const project of ['tsconfig.json', 'tsconfig.build.json'])
-      execFileSync(process.execPath, [tsc, '-p', project], { cwd: made, stdio: 'inherit' });
-    const subject = await loadSubject('.', { cwd: made });
+      execFileSync(process.execPath, [tsc, '-p', project], { cwd: packageDir, stdio: 'inherit' });
+    const subject = await loadSubject('.', { cwd: packageDir });
     expect(subject.source).toContain('dist/index.js');
     expect(subject.definition.name).toBe('x2');
-    // the whole of it: `npm run conformance`
+    // only a sample of the checks; `npm run conformance` runs them all
     const proof = await prove(subject, { only: ['SHARD-001', 'SHARD-021', 'SHARD-043', 'SHARD-060', 'SHARD-103'] });
     expect(proof.cards.flatMap(({ failed }) => failed)).toEqual([]);
     expect(proof.cards.flatMap(({ notClaimed }) => notClaimed)).toEqual([]);
   });
 
-  it('takes the packages from tarballs when there is no registry', () => {
+  it('uses local tarballs when there is no registry', () => {
     for (const name of ['robustmq-core-0.1.0.tgz', 'robustmq-conformance-0.1.0.tgz'])
       writeFileSync(join(folder, name), '');
     expect(main(['abc', '--packages', '.'], folder)).toBe(0);
@@ -86,11 +86,11 @@ describe('create-robust-engine', { timeout: 120_000 }, () => {
     [['abc', '--what'], "Unknown option '--what'"],
     [['abc', '--packages', 'nowhere'], 'there is no folder'],
     [['abc', '--packages', 'robust-engine-full'], 'there is no tarball of @robustmq/core'],
-  ])('refuses %j with 2 and one plain message, and writes nothing', (words, message) => {
+  ])('rejects %j with exit code 2 and one clear message, and writes nothing', (args, message) => {
     mkdirSync(join(folder, 'robust-engine-full'));
     writeFileSync(join(folder, 'robust-engine-full/mine.txt'), 'mine');
-    expect(main(words, folder)).toBe(2);
-    expect(said.join('\n')).toContain(message);
+    expect(main(args, folder)).toBe(2);
+    expect(output.join('\n')).toContain(message);
     expect(readdirSync(folder)).toEqual(['robust-engine-full']);
     expect(readdirSync(join(folder, 'robust-engine-full'))).toEqual(['mine.txt']);
   });

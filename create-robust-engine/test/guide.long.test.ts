@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 
 /**
- * docs/writing-an-engine.md does what it says: its files type-check and run, its commands are run, or are among those
- * that need the registry.
+ * Tests docs/writing-an-engine.md: its code files must type-check and run, and each of its commands is either run here
+ * or listed in `COMMANDS_RUN_ELSEWHERE`.
  */
 const ROOT = join(import.meta.dirname, '../..');
 const GUIDE = readFileSync(join(ROOT, 'docs/writing-an-engine.md'), 'utf8');
@@ -34,10 +34,10 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true }));
 
 /**
- * Run elsewhere: by create.long.test.ts, by `npm test -- packed`, by bench/storage/engine.long.test.ts; or only by
- * those who publish.
+ * Commands that are run by create.long.test.ts, `npm test -- packed` or bench/storage/engine.long.test.ts, or only when
+ * a package is published.
  */
-const ELSEWHERE = [
+const COMMANDS_RUN_ELSEWHERE = [
   /^npm create robust-engine my-engine$/,
   /^cd robust-engine-my-engine$/,
   /^npm install$/,
@@ -50,52 +50,55 @@ const ELSEWHERE = [
 
 const commands = blocks.filter(({ language }) => language === 'sh').flatMap(({ text }) => text.trim().split('\n'));
 
-const WHOLE = 'npx @robustmq/conformance ./tiny.ts';
+const FULL_SUITE_COMMAND = 'npx @robustmq/conformance ./tiny.ts';
 
-function shownCard(): string {
+function reportInGuide(): string {
   return blocks.find(({ text }) => text.startsWith('tiny 0.1.0'))?.text ?? '';
 }
 
-/** The rows that count checks, without their ids. */
+/** Returns the report's rows of passed, failed and unclaimed counts, without the check ids. */
 function countsOf(card: string): string[] {
   return card.match(/(?<=^ {2})(passed|failed|not claimed) .*?(?=( \(SHARD-.*)?$)/gm) ?? [];
 }
 
 describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
-  it('names every file of its code, so that it can be checked', () => {
+  it('gives every code block a file name, so that it can be checked', () => {
     expect(blocks.filter(({ language, name }) => /^(ts|yaml)$/.test(language) && name === '')).toEqual([]);
     expect(blocks.filter(({ language }) => !/^(ts|yaml|sh|text)$/.test(language))).toEqual([]);
   });
 
-  it('type-checks, with the settings of the template', () => {
+  it("type-checks with the template's settings", () => {
     execFileSync(process.execPath, [join(ROOT, 'node_modules/.bin/tsc'), '-p', folder], { stdio: 'inherit' });
   });
 
-  it.each(commands.filter((command) => !ELSEWHERE.some((known) => known.test(command))))('%s', (command) => {
-    const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
-    const [program, ...words] = command.replace(' \\\n', '').split(' ');
-    const bin = join(ROOT, 'conformance/bin/robust-conformance.js');
-    const start = { npx: words.shift() === '@robustmq/conformance' ? [bin] : undefined, node: ['--test'] }[
-      program ?? ''
-    ];
-    expect(start, `nobody runs ${command}`).toBeDefined();
-    // the whole suite is run by the first command; this one is about the form
-    const less = words.includes('--markdown') ? ['--only', 'SHARD-001'] : [];
-    const args = ['--disable-warning=ExperimentalWarning', ...(start ?? []), ...words, ...less];
-    const out = execFileSync(process.execPath, args, {
-      cwd: folder,
-      encoding: 'utf8',
-      env: { ...env, ROBUST_CONFORMANCE_EFFORT: '0.05' },
-      stdio: ['ignore', 'pipe', 'ignore'],
-    });
-    // what the guide shows of this very card
-    if (command === WHOLE) for (const row of countsOf(shownCard())) expect(out).toContain(row);
-    expect(out).toMatch(/All MUST (of this run )?passed|fail 0|conformance 0\.1: partial, 1 passed/);
-  });
+  it.each(commands.filter((command) => !COMMANDS_RUN_ELSEWHERE.some((known) => known.test(command))))(
+    '%s',
+    (command) => {
+      const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
+      const [program, ...commandArgs] = command.replace(' \\\n', '').split(' ');
+      const bin = join(ROOT, 'conformance/bin/robust-conformance.js');
+      const start = { npx: commandArgs.shift() === '@robustmq/conformance' ? [bin] : undefined, node: ['--test'] }[
+        program ?? ''
+      ];
+      expect(start, `no test runs the command: ${command}`).toBeDefined();
+      // the first command already runs the whole suite; the --markdown command only needs to exercise the output format
+      const filterArgs = commandArgs.includes('--markdown') ? ['--only', 'SHARD-001'] : [];
+      const args = ['--disable-warning=ExperimentalWarning', ...(start ?? []), ...commandArgs, ...filterArgs];
+      const out = execFileSync(process.execPath, args, {
+        cwd: folder,
+        encoding: 'utf8',
+        env: { ...env, ROBUST_CONFORMANCE_EFFORT: '0.05' },
+        stdio: ['ignore', 'pipe', 'ignore'],
+      });
+      // the counts must match the report shown in the guide
+      if (command === FULL_SUITE_COMMAND) for (const row of countsOf(reportInGuide())) expect(out).toContain(row);
+      expect(out).toMatch(/All MUST (of this run )?passed|fail 0|conformance 0\.1: partial, 1 passed/);
+    },
+  );
 
-  it('shows the card that its smallest engine gets', () => {
-    expect(commands).toContain(WHOLE);
-    const card = shownCard();
+  it('shows the conformance report of its smallest engine', () => {
+    expect(commands).toContain(FULL_SUITE_COMMAND);
+    const card = reportInGuide();
     expect(countsOf(card)).toHaveLength(3);
     expect(card).toContain('durability            none claimed; shown: n/a: it promises no durability');
   });

@@ -8,7 +8,7 @@ const PORT = 9000;
 const BUCKET = 'conformance';
 const [accessKeyId, secretAccessKey] = ['conformance', 'conformance-secret'];
 
-// Docker Hub gives MinIO's to nobody without an account any more
+// The image comes from quay.io, because pulling MinIO from Docker Hub requires an account.
 const IMAGE = process.env.MINIO_IMAGE ?? 'quay.io/minio/minio:RELEASE.2025-09-07T16-13-09Z';
 const container = await new GenericContainer(IMAGE)
   .withCommand(['server', '/data'])
@@ -20,7 +20,7 @@ const container = await new GenericContainer(IMAGE)
 after(() => container.stop());
 const service = { host: container.getHost(), port: container.getMappedPort(PORT) };
 
-// what your server needs before the first test: here a bucket
+// Set up whatever your server needs before the first test. Here that is a bucket.
 const client = new S3Client({
   endpoint: `http://${service.host}:${service.port}`,
   region: 'us-east-1',
@@ -41,7 +41,7 @@ serviceConformance({
     prefix: `${world}/`,
     accessKeyId,
     secretAccessKey,
-    // short waits make a shorter run
+    // Short flush intervals make the suite run faster.
     flushIntervalMs: 5,
     idleFlushMs: 1,
   }),

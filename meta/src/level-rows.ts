@@ -55,7 +55,7 @@ interface Loaded {
 }
 
 interface LevelRowsOptions {
-  /** Another log replays commits that are lost here, so their loss need not be detected. */
+  /** Whether a separate log replays commits that are lost here, so that their loss need not be detected. */
   readonly hasLog?: boolean;
   readonly platform?: NodeJS.Platform;
   /** Used only to flush the drive; LevelDB does its own I/O. */
@@ -228,7 +228,7 @@ export class LevelRows {
     this.#revisionFile = undefined;
     if (this.#hasLog) return { revision: newest, log };
     this.#revisionFile = await RevisionFile.open(this.#dir);
-    const seen = await this.#revisionFile.seen();
+    const seen = await this.#revisionFile.read();
     if (seen > newest) throw corrupt(this.#dir, `it ends at commit ${newest}, but commit ${seen} was acknowledged`);
     return { revision: newest, log };
   }

@@ -9,9 +9,10 @@ export interface MetaMember {
   readonly isFounder: boolean;
   /**
    * It was recovered alone after a majority was lost, so Meta may lack the last commits. Stays set across restarts
-   * until `passed` is called.
+   * until `passed` is called to clear it.
    */
   readonly isRecovered: boolean;
+  /** Clears `isRecovered`. */
   passed(): Promise<void>;
   /** Starts accepting join requests. */
   letIn(): void;

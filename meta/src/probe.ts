@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 /** The most that LevelDB may write when it opens: its log converted to a table, and a manifest. */
 const PROBE_BYTES: number = 8 * 1024 * 1024;
-const PIECE: number = 1024 * 1024;
+const CHUNK_BYTES: number = 1024 * 1024;
 
 /**
  * Fails unless `dir` accepts as much data as opening the database writes. Checking free space would miss quotas and
@@ -13,8 +13,8 @@ export async function probeWrites(dir: string): Promise<void> {
   const path = join(dir, 'PROBE');
   const file = await open(path, 'w', 0o600);
   try {
-    const piece = Buffer.alloc(PIECE);
-    for (let at = 0; at < PROBE_BYTES; ) at += (await file.write(piece, 0, PIECE, at)).bytesWritten;
+    const piece = Buffer.alloc(CHUNK_BYTES);
+    for (let at = 0; at < PROBE_BYTES; ) at += (await file.write(piece, 0, CHUNK_BYTES, at)).bytesWritten;
     await file.sync();
   } finally {
     await file.close();

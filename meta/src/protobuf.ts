@@ -20,7 +20,7 @@ interface Field {
 }
 
 /** `int64` is a number, exact up to 2^53; `uint64` a bigint. */
-const NUMBERS = new Set(['bool', 'int32', 'int64', 'uint64']);
+const VARINT_TYPES = new Set(['bool', 'int32', 'int64', 'uint64']);
 const DEFAULTS: Readonly<Record<string, Value>> = {
   bool: false,
   int32: 0,
@@ -43,7 +43,7 @@ export class Protobuf {
       const value = message[name];
       if (value === undefined || value === null) continue;
       for (const one of isRepeated ? (value as readonly Message[]) : [value]) {
-        if (NUMBERS.has(inner)) {
+        if (VARINT_TYPES.has(inner)) {
           parts.push(varint(number * 8), varint(one as number | bigint | boolean));
           continue;
         }
@@ -86,7 +86,7 @@ export class Protobuf {
 
   #fields(type: string): readonly Field[] {
     const fields = this.#types.get(type);
-    if (fields === undefined) throw new Error(`no message ${type}`);
+    if (fields === undefined) throw new Error(`unknown protobuf message type ${type}`);
     return fields;
   }
 }
@@ -137,14 +137,15 @@ class Reader {
       value |= BigInt(byte & 127) << shift;
       if (byte < 128) return value;
     }
-    throw new RangeError('a number of more than 64 bits');
+    throw new RangeError('a protobuf varint exceeds 64 bits');
   }
 
   value(wireType: number): bigint | Buffer {
     if (wireType === 0) return this.varint();
     const length = wireType === 2 ? Number(this.varint()) : wireType === 1 ? 8 : wireType === 5 ? 4 : Number.NaN;
     const end = this.#at + length;
-    if (!(end <= this.#bytes.length)) throw new RangeError('a value that does not end');
+    if (!(end <= this.#bytes.length))
+      throw new RangeError('a protobuf field is truncated or has an unsupported wire type');
     const value = this.#bytes.subarray(this.#at, end);
     this.#at = end;
     return value;

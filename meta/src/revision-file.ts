@@ -20,7 +20,7 @@ export class RevisionFile {
    * The recorded revision, or 0 if it is unreadable. That is not evidence of loss: the file may predate the first
    * commit, or a power failure may have torn the write.
    */
-  async seen(): Promise<number> {
+  async read(): Promise<number> {
     const bytes = Buffer.alloc(64);
     const { bytesRead } = await this.#file.read(bytes, 0, bytes.length, 0);
     return unseal('WITNESS', bytes.subarray(0, bytesRead))?.revision ?? 0;

@@ -40,7 +40,7 @@ test("a learner's rejection is not definitive, so the next member is tried", () 
 });
 
 /** Starts a server that counts connections and closes them immediately. */
-async function listener() {
+async function countingServer() {
   const server = createServer((socket) => {
     found.visits++;
     socket.destroy();
@@ -51,28 +51,28 @@ async function listener() {
   return Object.assign(found, { port: server.address().port });
 }
 
-function ask(endpoint) {
+function sendRequest(endpoint) {
   const etcd = new EtcdConnection({ endpoints: [endpoint] }, { clock: systemClock, key: 'k' });
   onTestFinished(() => etcd.close());
   return etcd.call('KV/Range', { key: Buffer.from('k') }).catch(() => {});
 }
 
 test("etcd connections ignore the environment's HTTP proxy", async () => {
-  const [etcd, proxy] = [await listener(), await listener()];
+  const [etcd, proxy] = [await countingServer(), await countingServer()];
   onTestFinished(() => void vi.unstubAllEnvs());
   vi.stubEnv('grpc_proxy', `http://127.0.0.1:${proxy.port}`);
   for (const name of ['no_grpc_proxy', 'no_proxy']) vi.stubEnv(name, '');
-  await ask(`http://127.0.0.1:${etcd.port}`);
+  await sendRequest(`http://127.0.0.1:${etcd.port}`);
   await vi.waitUntil(() => etcd.visits + proxy.visits > 0, { timeout: 20_000 });
   expect(proxy.visits).toBe(0);
 });
 
 test('the host name of an unresponsive member is soon resolved again', async () => {
-  const { port } = await listener();
+  const { port } = await countingServer();
   const lookup = vi.spyOn(dns, 'lookup').mockResolvedValue([{ address: '127.0.0.1', family: 4 }]);
   vi.spyOn(dns, 'resolveTxt').mockResolvedValue([]);
   onTestFinished(() => void vi.restoreAllMocks());
-  await ask(`http://etcd.test:${port}`);
+  await sendRequest(`http://etcd.test:${port}`);
   await expect.poll(() => lookup.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(1);
 });
 

@@ -30,7 +30,7 @@ const put = (id: string, key: string, guard?: number) => ({
 const codeAndOutcome = (error: unknown) => (isStorageError(error) ? `${error.code} ${error.outcome}` : error);
 
 /** Advances the clock until Meta is healthy. Each attempt to reopen does real I/O. */
-async function healed({ meta, clock }: Awaited<ReturnType<typeof faultyMeta>>): Promise<void> {
+async function waitUntilHealthy({ meta, clock }: Awaited<ReturnType<typeof faultyMeta>>): Promise<void> {
   while (meta.health().status !== 'ok') {
     await clock.advance(100);
     await new Promise((resolve) => setImmediate(resolve));
@@ -81,7 +81,7 @@ describe('Meta on LevelDB after a failed write', () => {
     expect(meta.health().status).toBe('failed');
     db.fault = undefined;
     await rmdir(probe);
-    await healed(broken);
+    await waitUntilHealthy(broken);
     expect(await meta.commit(put('b', 'k', 1))).toEqual({ ok: true, revision: 2 });
   });
 
@@ -97,7 +97,7 @@ describe('Meta on LevelDB after a failed write', () => {
     expect(meta.health()).toMatchObject({ status: 'failed', detail: expect.stringContaining('no space left') });
     db.fault = undefined;
     db.opens = true;
-    await healed(broken);
+    await waitUntilHealthy(broken);
     expect(await meta.commit(put('b', 'k'))).toEqual({ ok: true, revision: 2 });
     expect(await meta.commit(put('c', 'k', 2))).toEqual({ ok: true, revision: 3 });
     expect((await meta.get('k'))?.revision).toBe(3);

@@ -89,7 +89,7 @@ export function portSuite(name, open) {
       const { meta } = await open();
       await meta.commit(put('a', 't/1', 'old'));
       const { revision } = await meta.list({ prefix: 't/' });
-      const watching = watched(meta, { prefix: 't/', from: revision }, 3);
+      const watching = collectEvents(meta, { prefix: 't/', from: revision }, 3);
       await meta.commit(put('b', 'other/1', 'x'));
       await meta.commit({ ...put('c', 't/2', 'v'), deletes: ['t/1', 't/none'] });
       const last = await meta.commit(put('d', 't/3', 'v'));
@@ -98,7 +98,7 @@ export function portSuite(name, open) {
       expect(seen).toHaveLength(2);
       expect(seen[1][0]).toMatchObject({ revision: last.revision, value: Buffer.from('v') });
       // a watcher that starts later gets the same events
-      expect(await watched(meta, { prefix: 't/', from: revision }, 3)).toEqual(seen);
+      expect(await collectEvents(meta, { prefix: 't/', from: revision }, 3)).toEqual(seen);
     });
 
     it('fails a watch from a compacted revision with META_COMPACTED', async () => {
@@ -106,7 +106,7 @@ export function portSuite(name, open) {
       const { revision } = await meta.commit(put('a', 'k', '1'));
       for (const id of ['b', 'c']) await meta.commit(put(id, 'k', id));
       await compact();
-      const late = watched(meta, { prefix: 'k', from: revision }, 1);
+      const late = collectEvents(meta, { prefix: 'k', from: revision }, 1);
       await expect(late).rejects.toMatchObject({ code: 'META_COMPACTED' });
     });
 
@@ -137,14 +137,14 @@ export function portSuite(name, open) {
 }
 
 /** Tests for implementations whose responses can be lost. */
-export function lostAnswerSuite(name, open) {
+export function lostResponseSuite(name, open) {
   it(`${name}: a commit whose response is lost fails with META_UNAVAILABLE and outcome unknown, and a retry applies it once`, async () => {
     const { meta, lose } = await open();
     await meta.commit(put('a', 'k', '1', 0));
-    const found = await lose();
+    const restore = await lose();
     const lost = put('b', 'new', '2', 0);
     await expect(meta.commit(lost)).rejects.toMatchObject({ code: 'META_UNAVAILABLE', outcome: 'unknown' });
-    await found();
+    await restore();
     const again = await meta.commit(lost);
     expect(again).toMatchObject({ ok: true });
     expect((await meta.get('new')).revision).toBe(again.revision);
@@ -157,12 +157,12 @@ export function put(id, key, text, revision) {
 }
 
 async function value(meta, key) {
-  const found = await meta.get(key);
-  return found && Buffer.from(found.value).toString();
+  const restore = await meta.get(key);
+  return restore && Buffer.from(restore.value).toString();
 }
 
 /** Collects events, grouped by commit, until there are `count` of them. */
-async function watched(meta, options, count) {
+async function collectEvents(meta, options, count) {
   const abort = new AbortController();
   const seen = [];
   for await (const events of meta.watch({ ...options, signal: abort.signal })) {

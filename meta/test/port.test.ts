@@ -5,7 +5,7 @@ import { MemoryMeta, VirtualClock } from '@robustmq/core/testing';
 import { openLevelMeta } from '@robustmq/meta';
 import { afterEach } from 'vitest';
 import { FaultyLevel } from './faulty-level.ts';
-import { lostAnswerSuite, portSuite, put } from './port-suite.ts';
+import { lostResponseSuite, portSuite, put } from './port-suite.ts';
 
 const cleanups = [];
 afterEach(async () => {
@@ -42,4 +42,4 @@ portSuite('memory', () => {
   return { meta, compact: () => manyCommits(meta) };
 });
 portSuite('level', onLevel);
-lostAnswerSuite('level', onLevel);
+lostResponseSuite('level', onLevel);

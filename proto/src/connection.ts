@@ -26,7 +26,7 @@ const KEEPALIVE_MS = 5000;
 /** Keepalive intervals without any data after which the peer is considered dead. */
 const MAX_MISSED_KEEPALIVES = 3;
 /** Cheaper than `queueMicrotask`, which makes an async resource for each call. */
-const SETTLED = Promise.resolve();
+const RESOLVED_PROMISE = Promise.resolve();
 
 export interface Message {
   readonly kind: number;
@@ -71,9 +71,9 @@ export class Connection {
   #version = 0;
   #queue: Outgoing[] = [];
   #queuedBytes = 0;
-  #writesSoon = false;
+  #isWriteScheduled = false;
   #isClosed = false;
-  #silent = 0;
+  #missedKeepalives = 0;
   /** Whether any bytes were received from the peer. */
   hasReceived = false;
   #keepAliveTimer: Timer;
@@ -108,14 +108,14 @@ export class Connection {
     if (this.#isClosed) return;
     this.#queue.push({ message, frames: splitIntoParts(message.body), at: 0 });
     this.#queuedBytes += bytesOf(message.body);
-    if (this.#writesSoon) return;
-    this.#writesSoon = true;
+    if (this.#isWriteScheduled) return;
+    this.#isWriteScheduled = true;
     // messages sent in the same tick share one write
-    void SETTLED.then(() => this.#write());
+    void RESOLVED_PROMISE.then(() => this.#write());
   }
 
   /** Withdraws a message that has not been fully handed to the socket. @returns false if it is too late */
-  recall(correlation: number): boolean {
+  withdraw(correlation: number): boolean {
     const index = this.#queue.findIndex(({ message }) => message.correlation === correlation);
     const [found] = index < 0 ? [] : this.#queue.splice(index, 1);
     if (found === undefined) return false;
@@ -143,7 +143,7 @@ export class Connection {
   }
 
   #write(): void {
-    this.#writesSoon = false;
+    this.#isWriteScheduled = false;
     const { stream } = this.#options;
     while (this.#queue.length > 0 && !this.#isClosed && !stream.writableNeedDrain) {
       const pieces: Uint8Array[] = [];
@@ -183,7 +183,7 @@ export class Connection {
   }
 
   #onData(chunk: Uint8Array): void {
-    this.#silent = 0;
+    this.#missedKeepalives = 0;
     this.hasReceived = true;
     this.#reader.add(chunk);
     try {
@@ -231,7 +231,7 @@ export class Connection {
 
   /** Counts intervals instead of elapsed time, so that a pause of this process is not blamed on the peer. */
   #keepAlive(): void {
-    if (++this.#silent > MAX_MISSED_KEEPALIVES) {
+    if (++this.#missedKeepalives > MAX_MISSED_KEEPALIVES) {
       this.close(new Error(`the other end has sent nothing for ${(MAX_MISSED_KEEPALIVES * KEEPALIVE_MS) / 1000} s`));
       return;
     }
@@ -246,17 +246,17 @@ function splitIntoParts(body: Body): readonly (readonly Uint8Array[])[] {
   if (bytesOf(body) <= PART_BYTES) return [pieces];
   const parts: Uint8Array[][] = [];
   let part: Uint8Array[] = [];
-  let room = PART_BYTES;
+  let capacity = PART_BYTES;
   for (const piece of pieces)
     for (let at = 0; at < piece.length; ) {
-      const taken = piece.subarray(at, at + room);
+      const taken = piece.subarray(at, at + capacity);
       part.push(taken);
       at += taken.length;
-      room -= taken.length;
-      if (room > 0) continue;
+      capacity -= taken.length;
+      if (capacity > 0) continue;
       parts.push(part);
       part = [];
-      room = PART_BYTES;
+      capacity = PART_BYTES;
     }
   if (part.length > 0) parts.push(part);
   return parts;

@@ -38,7 +38,7 @@ export class FrameReader {
     this.#bytes -= count;
     for (let left = count; left > 0; ) {
       const first = this.#chunks[0];
-      if (first === undefined) throw new Error('more was taken than there is');
+      if (first === undefined) throw new Error('internal error: read past the end of the buffered bytes');
       const piece = first.subarray(this.#at, this.#at + left);
       taken.push(piece);
       left -= piece.length;

@@ -33,7 +33,7 @@ export const KIND = {
 } as const;
 
 const LAST_KIND = KIND.alive;
-const MORE = 1;
+const MORE_FLAG = 1;
 
 /** A body, optionally in pieces that are sent without concatenation. */
 export type Body = Uint8Array | readonly Uint8Array[];
@@ -55,7 +55,7 @@ export function encodeHeader({ bytes, kind, more, version, correlation }: FrameH
   const header = Buffer.allocUnsafe(HEADER_BYTES);
   header.writeUInt32BE(bytes, 0);
   header.writeUInt8(kind, 4);
-  header.writeUInt8(more ? MORE : 0, 5);
+  header.writeUInt8(more ? MORE_FLAG : 0, 5);
   header.writeUInt16BE(version, 6);
   header.writeUInt32BE(correlation, 8);
   header.writeUInt32BE(crc32cSmall(header, 0, 12), 12);
@@ -76,7 +76,7 @@ export function decodeHeader(from: Uint8Array, maxBytes: number): FrameHeader {
   return {
     bytes,
     kind,
-    more: (header.readUInt8(5) & MORE) !== 0,
+    more: (header.readUInt8(5) & MORE_FLAG) !== 0,
     version: header.readUInt16BE(6),
     correlation: header.readUInt32BE(8),
   };

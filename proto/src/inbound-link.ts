@@ -39,7 +39,7 @@ export class InboundLink {
   readonly #connection: Connection;
   readonly #peer: string;
   readonly #calls = new Map<number, IncomingCall>();
-  readonly #answers = new Credit(CREDIT_BYTES);
+  readonly #responseCredit = new Credit(CREDIT_BYTES);
   readonly #handshakeTimer: Timer;
   #hello: Hello | undefined;
   /** The peer's hello and the expected proof, until the peer has proven that it knows the secret. */
@@ -81,9 +81,9 @@ export class InboundLink {
       return;
     }
     this.#options.called?.(hello);
-    const wrong = validateHello(self, hello);
-    if (wrong !== undefined) {
-      this.#refuse(wrong);
+    const refusal = validateHello(self, hello);
+    if (refusal !== undefined) {
+      this.#refuse(refusal);
       return;
     }
     const greet = (more: Pick<Hello, 'nonce' | 'proof'>): void =>
@@ -126,7 +126,7 @@ export class InboundLink {
     let answer: Body;
     try {
       const { service, timeoutMs, body } = decodeRequest(bytes);
-      call = new IncomingCall(session, timeoutMs, clock, this.#answers);
+      call = new IncomingCall(session, timeoutMs, clock, this.#responseCredit);
       this.#calls.set(correlation, call);
       answer = await services.answer(service, body, node, call);
     } catch (error) {
@@ -135,7 +135,7 @@ export class InboundLink {
     }
     const held = call?.finish() ?? 0;
     this.#calls.delete(correlation);
-    const flushed = (): void => this.#answers.give(held);
+    const flushed = (): void => this.#responseCredit.give(held);
     this.#connection.send({ kind, correlation, body: answer, ...(held > 0 && { flushed }) });
   }
 
@@ -145,7 +145,7 @@ export class InboundLink {
     // do not report port probes, which send nothing
     if (this.#hello === undefined && this.#connection.hasReceived) refused(this.#peer, why);
     for (const call of this.#calls.values()) call.abort();
-    this.#answers.end(new StorageError('ABORTED', why.message));
+    this.#responseCredit.end(new StorageError('ABORTED', why.message));
   }
 }
 

@@ -12,45 +12,46 @@ export const CREDIT_BYTES: number = MAX_MESSAGE_BYTES;
 export class IncomingCall implements Call {
   readonly session: string;
   readonly #clock: Clock;
-  readonly #answers: Credit;
+  readonly #responseCredit: Credit;
   readonly #deadline: number;
-  #end: AbortController | undefined;
-  #late: Timer | undefined;
+  #abortController: AbortController | undefined;
+  #deadlineTimer: Timer | undefined;
   #held = 0;
 
   constructor(session: string, timeoutMs: number, clock: Clock, answers: Credit) {
     this.session = session;
     this.#clock = clock;
-    this.#answers = answers;
+    this.#responseCredit = answers;
     this.#deadline = clock.monotonic() + timeoutMs;
   }
 
   get signal(): AbortSignal {
-    if (this.#end === undefined) {
-      this.#end = new AbortController();
+    if (this.#abortController === undefined) {
+      this.#abortController = new AbortController();
       const leftMs = Math.ceil(this.#deadline - this.#clock.monotonic());
       if (leftMs < 0) this.abort();
-      else this.#late = this.#clock.timer(leftMs, () => this.abort());
+      else this.#deadlineTimer = this.#clock.timer(leftMs, () => this.abort());
     }
-    return this.#end.signal;
+    return this.#abortController.signal;
   }
 
   readonly room = async (wanted: number): Promise<void> => {
     const room = Math.min(wanted, CREDIT_BYTES - this.#held);
     if (this.signal.aborted) throw new StorageError('ABORTED', 'the caller no longer waits for the response');
-    for (let wait = this.#answers.wait(room); wait !== undefined; wait = this.#answers.wait(room)) await wait;
-    this.#answers.take(room);
+    for (let wait = this.#responseCredit.wait(room); wait !== undefined; wait = this.#responseCredit.wait(room))
+      await wait;
+    this.#responseCredit.take(room);
     this.#held += room;
   };
 
   abort(): void {
-    this.#end ??= new AbortController();
-    this.#end.abort();
+    this.#abortController ??= new AbortController();
+    this.#abortController.abort();
   }
 
   /** Call when the response is ready. @returns the credit that the call holds until the response is flushed */
   finish(): number {
-    this.#late?.cancel();
+    this.#deadlineTimer?.cancel();
     return this.#held;
   }
 }

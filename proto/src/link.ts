@@ -49,7 +49,7 @@ export interface CallSettings {
   readonly signal?: AbortSignal;
 }
 
-interface Pending {
+interface PendingCall {
   readonly service: string;
   readonly correlation: number;
   readonly body: readonly Uint8Array[];
@@ -68,9 +68,9 @@ export class Link {
   /** The peer's request credit, set after the handshake. */
   #credit: Credit | undefined;
   #creditBytes = 0;
-  #waiting: Pending[] = [];
-  #isPausing = false;
-  readonly #launched = new Map<number, Pending>();
+  #waiting: PendingCall[] = [];
+  #isWaitingForCredit = false;
+  readonly #inFlight = new Map<number, PendingCall>();
   #correlation = 0;
   readonly #backoff: Backoff;
   #backoffUntil = Number.NEGATIVE_INFINITY;
@@ -88,14 +88,16 @@ export class Link {
     const { clock, to } = this.#options;
     const bytes = bytesOf(body);
     if (bytes > MAX_MESSAGE_BYTES - 1024)
-      return Promise.reject(new StorageError('INVALID_ARGUMENT', `a request of ${bytes} bytes`, { where: service }));
+      return Promise.reject(
+        new StorageError('INVALID_ARGUMENT', `a request of ${bytes} bytes exceeds the size limit`, { where: service }),
+      );
     if (signal?.aborted) return Promise.reject(new StorageError('ABORTED', 'the call was aborted', { where: service }));
     return new Promise((resolve, reject) => {
       const settled = (): void => {
         timer.cancel();
         signal?.removeEventListener('abort', abort);
       };
-      const pending: Pending = {
+      const pending: PendingCall = {
         service,
         correlation: this.#nextCorrelation(),
         body: encodeRequest(service, timeoutMs, body),
@@ -117,7 +119,7 @@ export class Link {
       );
       signal?.addEventListener('abort', abort);
       this.#waiting.push(pending);
-      this.#launch();
+      this.#sendWaiting();
     });
   }
 
@@ -163,13 +165,13 @@ export class Link {
 
   #nextCorrelation(): number {
     do this.#correlation = (this.#correlation % 0xffff_ffff) + 1;
-    while (this.#launched.has(this.#correlation));
+    while (this.#inFlight.has(this.#correlation));
     return this.#correlation;
   }
 
   /** Sends waiting requests in order, as far as the peer's credit allows. */
-  #launch(): void {
-    if (this.#waiting.length === 0 || this.#isPausing) return;
+  #sendWaiting(): void {
+    if (this.#waiting.length === 0 || this.#isWaitingForCredit) return;
     const credit = this.#credit;
     const connection = this.#connection;
     if (credit === undefined || connection === undefined) {
@@ -179,20 +181,20 @@ export class Link {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const pending = next;
       const cost = this.#costOf(pending.cost);
-      const room = credit.wait(cost);
-      if (room !== undefined) {
-        this.#isPausing = true;
+      const creditAvailable = credit.wait(cost);
+      if (creditAvailable !== undefined) {
+        this.#isWaitingForCredit = true;
         const resume = (): void => {
-          this.#isPausing = false;
-          this.#launch();
+          this.#isWaitingForCredit = false;
+          this.#sendWaiting();
         };
-        room.then(resume, resume);
+        creditAvailable.then(resume, resume);
         return;
       }
       credit.take(cost);
       this.#waiting.shift();
       pending.state = 'launched';
-      this.#launched.set(pending.correlation, pending);
+      this.#inFlight.set(pending.correlation, pending);
       const sent = (): void => {
         pending.state = 'sent';
       };
@@ -205,12 +207,12 @@ export class Link {
     return Math.min(cost, this.#creditBytes);
   }
 
-  #abandon(pending: Pending, code: 'ABORTED' | 'TIMEOUT', message: string): void {
+  #abandon(pending: PendingCall, code: 'ABORTED' | 'TIMEOUT', message: string): void {
     if (pending.isOver) return;
     pending.isOver = true;
     let isKnown = true;
     if (pending.state === 'waiting') this.#waiting = this.#waiting.filter((other) => other !== pending);
-    else if (this.#connection?.recall(pending.correlation)) this.#settle(pending);
+    else if (this.#connection?.withdraw(pending.correlation)) this.#settle(pending);
     else {
       isKnown = false;
       this.#connection?.send({ kind: KIND.cancel, correlation: pending.correlation, body: [] });
@@ -218,8 +220,8 @@ export class Link {
     pending.reject(new StorageError(code, message, { where: pending.service, outcome: isKnown ? 'none' : 'unknown' }));
   }
 
-  #settle(pending: Pending): void {
-    this.#launched.delete(pending.correlation);
+  #settle(pending: PendingCall): void {
+    this.#inFlight.delete(pending.correlation);
     this.#credit?.give(this.#costOf(pending.cost));
   }
 
@@ -229,13 +231,13 @@ export class Link {
     if (this.#connection !== undefined) return;
     const { address, clock, random, to, tls, self } = this.#options;
     const isBackingOff = clock.monotonic() < this.#backoffUntil;
-    const place = this.#isClosed || isBackingOff ? undefined : address();
-    if (place === undefined) {
+    const target = this.#isClosed || isBackingOff ? undefined : address();
+    if (target === undefined) {
       this.#failAll(this.#lastError ?? new Error('it has not advertised an address'));
       return;
     }
     const context = tls();
-    const { host, port } = place;
+    const { host, port } = target;
     // the CA signs only this cluster's nodes, and the hello identifies which one
     const stream: Socket =
       context === undefined
@@ -243,19 +245,19 @@ export class Link {
         : connectTls({ ...context, host, port, checkServerIdentity: () => undefined });
     stream.setNoDelay(true);
     const nonce = self.secret === undefined ? {} : { nonce: random.uuid() };
-    let greeting: Timer | undefined;
+    let handshakeTimer: Timer | undefined;
     const connection = new Connection({
       stream,
       clock,
       message: (message) => {
         if (this.#credit !== undefined) this.#onMessage(message);
         else {
-          greeting?.cancel();
+          handshakeTimer?.cancel();
           this.#completeHandshake(connection, message, nonce.nonce);
         }
       },
       closed: (why) => {
-        greeting?.cancel();
+        handshakeTimer?.cancel();
         this.#closed(why);
       },
     });
@@ -267,7 +269,7 @@ export class Link {
         body: encodeHello(self, { ...nonce, ...(to !== undefined && { to }) }),
       }),
     );
-    greeting = clock.timer(HANDSHAKE_TIMEOUT_MS, () =>
+    handshakeTimer = clock.timer(HANDSHAKE_TIMEOUT_MS, () =>
       connection.close(new Error(`no hello came within ${HANDSHAKE_TIMEOUT_MS} ms`)),
     );
   }
@@ -277,8 +279,8 @@ export class Link {
     if (kind === KIND.refusal) throw refused(body);
     if (kind !== KIND.hello) throw new Error('it did not begin with a hello');
     const hello = decodeHello(body);
-    const wrong = validateHello(self, hello);
-    if (wrong !== undefined) throw new Error(`${wrong.message}. ${wrong.hint}`);
+    const refusal = validateHello(self, hello);
+    if (refusal !== undefined) throw new Error(`${refusal.message}. ${refusal.hint}`);
     if (to !== undefined && hello.node !== to) throw new Error(`node ${hello.node} answers at its address`);
     connection.open(versionWith(hello));
     if (self.secret !== undefined) {
@@ -293,12 +295,12 @@ export class Link {
     this.#backoff.reset();
     if (this.#lastError !== undefined) logger.info({ node: to }, 'another node is reached again');
     this.#lastError = undefined;
-    this.#launch();
+    this.#sendWaiting();
   }
 
   #onMessage({ kind, correlation, body }: Message): void {
     if (kind === KIND.refusal) throw refused(body);
-    const pending = this.#launched.get(correlation);
+    const pending = this.#inFlight.get(correlation);
     if (pending === undefined) return;
     this.#settle(pending);
     if (pending.isOver) return;
@@ -322,8 +324,8 @@ export class Link {
 
   /** Fails all calls. The outcome of those already sent is unknown; the others were not applied. */
   #failAll(why: Error): void {
-    const all = [...this.#launched.values(), ...this.#waiting];
-    this.#launched.clear();
+    const all = [...this.#inFlight.values(), ...this.#waiting];
+    this.#inFlight.clear();
     this.#waiting = [];
     for (const pending of all) {
       if (pending.isOver) continue;

@@ -249,12 +249,12 @@ export class NodeLinks implements Nodes {
     if (signal?.aborted) return Promise.reject(new StorageError('ABORTED', 'the call was aborted', { where: service }));
     const end = new AbortController();
     return new Promise((resolve, reject) => {
-      const over = (code: 'TIMEOUT' | 'ABORTED', message: string): void => {
+      const fail = (code: 'TIMEOUT' | 'ABORTED', message: string): void => {
         end.abort();
         reject(new StorageError(code, message, { where: service, outcome: 'unknown' }));
       };
-      const abort = (): void => over('ABORTED', 'the call was aborted');
-      const timer = clock.timer(timeoutMs, () => over('TIMEOUT', `no answer in ${timeoutMs} ms`));
+      const abort = (): void => fail('ABORTED', 'the call was aborted');
+      const timer = clock.timer(timeoutMs, () => fail('TIMEOUT', `no answer in ${timeoutMs} ms`));
       signal?.addEventListener('abort', abort);
       const call = { session: self.session, signal: end.signal, room: async () => {} };
       handleLocally(this.#services, service, request, call, self.node)
@@ -267,7 +267,7 @@ export class NodeLinks implements Nodes {
   }
 }
 
-/** There is one connection to each node for each of these. */
+/** The traffic classes. Each has its own connection to each node. */
 type Lane = 'main' | 'bulk' | 'pings';
 
 function laneOf(bulk = false): Lane {

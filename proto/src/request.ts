@@ -33,6 +33,6 @@ export function decodeRequest(bytes: Uint8Array): Request {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const timeoutMs = buffer.readUInt32BE(0);
   const end = 5 + buffer.readUInt8(4);
-  if (end > buffer.length) throw new RangeError('a request that ends within the name of its service');
+  if (end > buffer.length) throw new RangeError('the request is truncated within the service name');
   return { timeoutMs, service: buffer.toString('utf8', 5, end), body: buffer.subarray(end) };
 }

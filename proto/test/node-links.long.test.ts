@@ -20,19 +20,19 @@ beforeEach(() => {
 afterEach(() => nodes.close());
 
 /** A handler that records requests and responds only when released. */
-function held() {
+function blockingHandler() {
   const arrived = [];
   let release = () => {};
   const released = new Promise((resolve) => {
     release = () => resolve(undefined);
   });
-  let came = () => {};
+  let onArrival = () => {};
   const first = new Promise((resolve) => {
-    came = () => resolve(undefined);
+    onArrival = () => resolve(undefined);
   });
   const handler = async (request) => {
     arrived.push(request.length);
-    came();
+    onArrival();
     await released;
     return bytes('done');
   };
@@ -98,7 +98,7 @@ describe('Nodes', () => {
 
   it('limit the bytes of requests in progress', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
-    const { arrived, first, release, handler } = held();
+    const { arrived, first, release, handler } = blockingHandler();
     two.serve('take', handler);
     const calls = [one.call(2, 'take', Buffer.alloc(20 * MiB)), one.call(2, 'take', Buffer.alloc(19 * MiB))];
     await first;
@@ -116,7 +116,7 @@ describe('Nodes', () => {
     const one = await nodes.start(1);
     await expect(one.call(2, 'take', bytes(''))).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
     const two = await nodes.start(2);
-    const { first, handler } = held();
+    const { first, handler } = blockingHandler();
     two.serve('take', handler);
     await expect.poll(() => one.call(2, 'other', bytes('')).catch(({ code }) => code)).toBe('NOT_SUPPORTED');
     const call = one.call(2, 'take', bytes(''));
@@ -133,9 +133,9 @@ describe('Nodes', () => {
   it('cancel a call on timeout or abort, and notify the peer', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const ended = [];
-    let came = () => {};
+    let onArrival = () => {};
     two.serve('wait', (request, _from, { signal }) => {
-      came();
+      onArrival();
       return new Promise((resolve) =>
         signal.addEventListener('abort', () => {
           ended.push(text(request));
@@ -148,7 +148,7 @@ describe('Nodes', () => {
     // long enough for the request to arrive on a busy machine
     await expect(one.call(2, 'wait', bytes('late'), { timeoutMs: 500 })).rejects.toMatchObject({ code: 'TIMEOUT' });
     const arrived = new Promise((resolve) => {
-      came = () => resolve(undefined);
+      onArrival = () => resolve(undefined);
     });
     const end = new AbortController();
     const call = one.call(2, 'wait', bytes('left'), { signal: end.signal });
@@ -199,12 +199,12 @@ describe('Nodes', () => {
       socket.write(encodeHeader({ bytes: body.length, kind: KIND.hello, more: false, version: 0, correlation: 0 }));
       socket.write(body);
     }
-    let heard = '';
+    let received = '';
     socket.on('data', (data) => {
-      heard += data;
+      received += data;
     });
     await once(socket, 'close');
-    expect(heard).toMatch(/does not know the secret/);
+    expect(received).toMatch(/does not know the secret/);
   });
 
   it('report an incompatible protocol version', async () => {
@@ -235,10 +235,10 @@ describe('Nodes', () => {
   it('close a connection whose TLS handshake times out', async () => {
     await nodes.start(1, { tls: tls('server') });
     const { setTimeout } = Socket.prototype;
-    const hurried = vi.spyOn(Socket.prototype, 'setTimeout').mockImplementation(function (ms, callback) {
+    const shortTimeout = vi.spyOn(Socket.prototype, 'setTimeout').mockImplementation(function (ms, callback) {
       return setTimeout.call(this, Math.min(ms, 1), callback);
     });
-    onTestFinished(() => hurried.mockRestore());
+    onTestFinished(() => shortTimeout.mockRestore());
     const silent = connect(nodes.addresses.get(1)).resume();
     await once(silent, 'close');
     expect(silent.readableEnded).toBe(true);

@@ -18,7 +18,7 @@ afterEach(async () => {
   await linked.close();
 });
 
-const soon = (ask) => expect.poll(ask, { timeout: 20_000 });
+const eventually = (query) => expect.poll(query, { timeout: 20_000 });
 
 /** A node whose storage reaches the others over sockets. */
 async function start(id) {
@@ -40,7 +40,7 @@ async function start(id) {
  * Starts a proxy to `address` that cuts each connection after a random number of bytes, even mid-message.
  * @returns the proxy's address
  */
-async function cutting(address, random) {
+async function startCuttingProxy(address, random) {
   const server = createServer((socket) => {
     const onward = connect(address.port, address.host);
     let left = 200 + random.next() * 20_000;
@@ -69,20 +69,20 @@ async function cutting(address, random) {
 async function ownerAndOther(overrides = {}) {
   const all = [await start(1), await start(2)];
   const topic = await all[0].storage.createTopic('t', { overrides: { shards: 1, ...overrides } });
-  await soon(() => all[1].storage.topic('t')).toBeDefined();
+  await eventually(() => all[1].storage.topic('t')).toBeDefined();
   const { node } = all[0].storage.ownerOf(topic, 0);
-  await soon(() => all[1].storage.ownerOf(topic, 0).node).toBe(node);
+  await eventually(() => all[1].storage.ownerOf(topic, 0).node).toBe(node);
   return { topic, owner: all[node - 1], other: all[2 - node] };
 }
 
 describe('A shard that another node owns', () => {
   it('behaves like a local shard', async () => {
     const { topic, owner, other } = await ownerAndOther();
-    const [there, here] = [other, owner].map(({ storage }) => storage.shard(topic, 0));
-    expect(await there.append([batch(['a', 'b'], undefined, 1000)])).toEqual({ base: 0, next: 2, duplicate: false });
-    await there.append([batch(['c'], undefined, 2000)]);
-    expect(await readAll(there)).toEqual(['0:a', '1:b', '2:c']);
-    for (const ask of [
+    const [remote, local] = [other, owner].map(({ storage }) => storage.shard(topic, 0));
+    expect(await remote.append([batch(['a', 'b'], undefined, 1000)])).toEqual({ base: 0, next: 2, duplicate: false });
+    await remote.append([batch(['c'], undefined, 2000)]);
+    expect(await readAll(remote)).toEqual(['0:a', '1:b', '2:c']);
+    for (const query of [
       (shard) => shard.offsets(),
       (shard) => shard.offsetForTimestamp(1500),
       (shard) => shard.offsetForTimestamp(9000),
@@ -92,10 +92,10 @@ describe('A shard that another node owns', () => {
       (shard) => shard.read(9, { maxBytes: 10 }).catch(({ code, offsets }) => [code, offsets]),
       (shard) => shard.append([Buffer.from('no batch')]).catch(({ code }) => code),
     ])
-      expect(await ask(there)).toEqual(await ask(here));
+      expect(await query(remote)).toEqual(await query(local));
     expect(await other.storage.acceptLosses('t')).toEqual([]);
-    expect(await there.trim(2)).toBe(2);
-    expect(await readAll(here)).toEqual(['2:c']);
+    expect(await remote.trim(2)).toBe(2);
+    expect(await readAll(local)).toEqual(['2:c']);
   });
 
   it('accepts batches as large as its topic allows', async () => {
@@ -126,7 +126,7 @@ describe('A shard that another node owns', () => {
   it('is followed to its next owner by readers and writers', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const third = await start(3);
-    await soon(() => third.storage.topic('t')).toBeDefined();
+    await eventually(() => third.storage.topic('t')).toBeDefined();
     const shard = third.storage.shard(topic, 0);
     const seen = [];
     const reading = (async () => {
@@ -151,7 +151,7 @@ describe('A shard that another node owns', () => {
   it.each([1, 2, 3])('is written and read exactly once despite cut connections (seed %i)', async (seed) => {
     const random = new SeededRandom(seed);
     const { topic, owner, other } = await ownerAndOther();
-    linked.addresses.set(owner.id, await cutting(linked.addresses.get(owner.id), random));
+    linked.addresses.set(owner.id, await startCuttingProxy(linked.addresses.get(owner.id), random));
     const shard = other.storage.shard(topic, 0);
     const values = Array.from({ length: 100 }, (_, i) => `${i}${'x'.repeat(random.next() * 500)}`);
     const seen = [];
@@ -182,7 +182,7 @@ describe('A shard that another node owns', () => {
   it('continues when its owner dies, and in-flight appends are stored once', async () => {
     const { topic, owner, other } = await ownerAndOther();
     const third = await start(3);
-    await soon(() => third.storage.topic('t')).toBeDefined();
+    await eventually(() => third.storage.topic('t')).toBeDefined();
     const shard = third.storage.shard(topic, 0);
     await shard.append([batch(['0'])]);
     const appends = Array.from({ length: 20 }, (_, i) => shard.append([batch([`${i + 1}`])]));

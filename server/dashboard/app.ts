@@ -11,7 +11,9 @@ import { NewTopic } from './topic-settings.ts';
 import { Topics } from './topics.ts';
 
 const PAGES = { '': 'Overview', topics: 'Topics', groups: 'Groups', clients: 'Clients', engines: 'Engines' };
-const LOST = new Error('The node is not responding or refuses live updates, so this data may be stale. Retrying…');
+const CONNECTION_LOST = new Error(
+  'The node is not responding or refuses live updates, so this data may be stale. Retrying…',
+);
 
 render(h(App, null), document.querySelector('#app') ?? document.body);
 
@@ -41,7 +43,7 @@ function App(): View {
       tabs('Main', PAGES, path[0] ?? ''),
       h('a', { href: '#/', class: kind }, verdict),
     ),
-    h('main', { ref: main, tabIndex: -1 }, live.isLost && failure(LOST), h(Page, { key: hash, path })),
+    h('main', { ref: main, tabIndex: -1 }, live.isLost && failure(CONNECTION_LOST), h(Page, { key: hash, path })),
   );
 }
 

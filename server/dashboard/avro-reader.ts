@@ -6,9 +6,9 @@
 /** @returns JSON */
 export type Decoder = (reader: AvroReader) => string;
 
-type Schema = string | Schema[] | Complex;
+type Schema = string | Schema[] | ComplexSchema;
 
-interface Complex {
+interface ComplexSchema {
   readonly type: Schema;
   readonly name?: string;
   readonly namespace?: string;
@@ -90,7 +90,7 @@ export class AvroReader {
   blocks<T>(item: () => T): T[] {
     const items: T[] = [];
     for (let count = Number(this.long()); count !== 0; count = Number(this.long())) {
-      if (count < 0) this.long(); // its size in bytes
+      if (count < 0) this.long(); // skip the block's size in bytes
       for (let i = 0; i < Math.abs(count); i++) items.push(item());
     }
     return items;
@@ -115,12 +115,12 @@ export function decoderOf(
   const within = name?.split('.').slice(0, -1).join('.') ?? space;
   const decode =
     typeof schema === 'string'
-      ? (named.get(`${space}.${schema}`) ?? named.get(schema) ?? unknown(schema))
-      : complex(schema, (inner) => decoderOf(inner, within, named));
+      ? (named.get(`${space}.${schema}`) ?? named.get(schema) ?? throwUnknownType(schema))
+      : complexDecoder(schema, (inner) => decoderOf(inner, within, named));
   return counted;
 }
 
-function complex(schema: Complex | Schema[], decoder: (inner: Schema) => Decoder): Decoder {
+function complexDecoder(schema: ComplexSchema | Schema[], decoder: (inner: Schema) => Decoder): Decoder {
   if (Array.isArray(schema)) {
     const branches = schema.map(decoder);
     return (reader) => reader.oneOf(branches)(reader);
@@ -144,7 +144,7 @@ function complex(schema: Complex | Schema[], decoder: (inner: Schema) => Decoder
     case 'fixed':
       return (reader) => quotedBytes(reader.take(schema.size));
     default:
-      return decoder(schema.type ?? unknown('without a name'));
+      return decoder(schema.type ?? throwUnknownType('without a name'));
   }
 }
 
@@ -154,6 +154,6 @@ function fullName(schema: Schema, space: string): string | undefined {
   return name.includes('.') || !namespace ? name : `${namespace}.${name}`;
 }
 
-function unknown(name: string): never {
+function throwUnknownType(name: string): never {
   throw new Error(`the schema has an unknown type ${name}`);
 }

@@ -1,17 +1,17 @@
 /** Avro's envelopes: container files, single objects, and the framing of schema registries. */
 import { AvroReader, type Decoder, decoderOf } from './avro-reader.ts';
 
-const CONTAINER = [0x4f, 0x62, 0x6a, 1];
+const CONTAINER_MAGIC = [0x4f, 0x62, 0x6a, 1];
 const SYNC_BYTES = 16;
 const MAX_INFLATED_BYTES = 16 * 1024 * 1024;
 
 export function isAvroContainer(bytes: Uint8Array): boolean {
-  return CONTAINER.every((byte, at) => bytes[at] === byte);
+  return CONTAINER_MAGIC.every((byte, at) => bytes[at] === byte);
 }
 
 /** @throws if the bytes cannot be decoded */
 export async function avroAsJson(bytes: Uint8Array, schema: string): Promise<string> {
-  if (isAvroContainer(bytes)) return await container(new AvroReader(bytes.subarray(CONTAINER.length)));
+  if (isAvroContainer(bytes)) return await decodeContainer(new AvroReader(bytes.subarray(CONTAINER_MAGIC.length)));
   const decode = decoderOf(JSON.parse(schema));
   // the header is a zero byte and a registry id, or C3 01 and a fingerprint. A bare datum may start with either
   const header = bytes[0] === 0 ? 5 : bytes[0] === 0xc3 && bytes[1] === 1 ? 10 : 0;
@@ -30,7 +30,7 @@ function decodeAll(decode: Decoder, bytes: Uint8Array): string {
   return json;
 }
 
-async function container(file: AvroReader): Promise<string> {
+async function decodeContainer(file: AvroReader): Promise<string> {
   const meta = new Map(file.blocks(() => [file.text(), file.text()] as const));
   const codec = meta.get('avro.codec') ?? 'null';
   if (codec !== 'null' && codec !== 'deflate') throw new Error(`the codec ${codec} is not supported`);

@@ -9,7 +9,7 @@ import { card, note, row, table, type View, whenLoaded } from './layout.ts';
 import { useNow } from './live.ts';
 
 const MAX_ROWS = 50;
-const MORE = `Showing the first ${MAX_ROWS}. Search to find others.`;
+const MORE_ROWS_NOTE = `Showing the first ${MAX_ROWS}. Search to find others.`;
 /** MQTT's largest expiry interval. */
 const NEVER_MS = 0xffffffff * 1000;
 
@@ -26,22 +26,22 @@ export function Clients(): View {
       '#Connected for': ({ connectedMs }) => duration(connectedMs),
       Subscriptions: ({ subscriptions }) => subscriptions && filtersOf(subscriptions),
     }),
-    more && note(MORE),
+    more && note(MORE_ROWS_NOTE),
   ]);
-  const kept = whenLoaded(useJson<SessionsJson>(url(['sessions'], query)), ({ sessions, more }) => [
+  const persistentSessions = whenLoaded(useJson<SessionsJson>(url(['sessions'], query)), ({ sessions, more }) => [
     table(sessions, {
       Client: ({ clientId }) => clientId,
       State: ({ awaySince }) => (awaySince === undefined ? 'connected' : `offline for ${duration(now - awaySince)}`),
       Expires: (session) => expiryOf(session, now),
       Subscriptions: ({ subscriptions }) => filtersOf(subscriptions),
     }),
-    more && note(MORE),
+    more && note(MORE_ROWS_NOTE),
   ]);
   return [
     h('h1', null, 'Clients'),
     row(h(Field, { label: 'Search client ids', changed })),
     card('Connected', connected),
-    card('Persistent MQTT sessions', kept),
+    card('Persistent MQTT sessions', persistentSessions),
   ];
 }
 

@@ -53,11 +53,11 @@ export function Form({ action, submit, children }: FormProps): View {
     setState({ isBusy: true });
     const values = [...new FormData(event.currentTarget)].map(([name, value]) => [name, `${value}`]);
     submit(Object.fromEntries(values)).then(
-      (told) => setState({ told }),
+      (message) => setState({ told: message }),
       (error: Error) => setState({ error }),
     );
   };
   const button = h('button', { type: 'submit', 'aria-busy': state.isBusy }, action);
-  const told = h('p', { class: 'good', role: 'status' }, state.told);
-  return h('form', { onSubmit }, children, row(button, told), failure(state.error));
+  const message = h('p', { class: 'good', role: 'status' }, state.told);
+  return h('form', { onSubmit }, children, row(button, message), failure(state.error));
 }

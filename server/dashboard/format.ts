@@ -5,27 +5,27 @@ const SIZES: Units = ['TiB', 'GiB', 'MiB', 'KiB', 'B'].map((name, at) => [name, 
 const TIMES: Units = Object.entries({ d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 });
 const UNKNOWN = '–';
 
-type Maybe = number | null | undefined;
+type OptionalNumber = number | null | undefined;
 
-export function count(value: Maybe): string {
+export function count(value: OptionalNumber): string {
   return value?.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 }) ?? UNKNOWN;
 }
 
-export function size(bytes: Maybe): string {
+export function size(bytes: OptionalNumber): string {
   return rounded(SIZES, bytes);
 }
 
-export function duration(ms: Maybe): string {
+export function duration(ms: OptionalNumber): string {
   return rounded(TIMES.slice(0, -1), ms).replace(/m$/, 'min');
 }
 
 /** In the currency of the engine's prices. */
-export function money(value: Maybe): string {
+export function money(value: OptionalNumber): string {
   return value && value < 0.005 ? '< 0.01' : (value?.toFixed(2) ?? UNKNOWN);
 }
 
 /** In UTC. A producer can send any number as a timestamp. */
-export function time(ms: Maybe): string {
+export function time(ms: OptionalNumber): string {
   return new Date(ms ?? Number.NaN).toJSON()?.replace('T', ' ').slice(0, -1) ?? `${ms}`;
 }
 
@@ -36,7 +36,7 @@ export function exact(unit: 'ms' | 'bytes', value: number): string {
   return `${value / per}${name}`;
 }
 
-function rounded(units: Units, value: Maybe): string {
+function rounded(units: Units, value: OptionalNumber): string {
   if (value === null || value === undefined) return UNKNOWN;
   const [name, per] = units.find(([, one]) => value >= one) ?? units.at(-1) ?? ['', 1];
   return `${count(Math.max(0, value) / per)} ${name}`;

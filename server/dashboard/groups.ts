@@ -7,20 +7,20 @@ import { Field } from './form.ts';
 import { count } from './format.ts';
 import { card, link, note, pager, row, table, type View, whenLoaded } from './layout.ts';
 
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function Groups(): View {
   const [{ search, skip }, setQuery] = useState({ search: '', skip: 0 });
   const list = whenLoaded(useJson<{ groups: GroupJson[] }>(url(['groups'])), ({ groups }) => {
     const found = groups.filter(({ group }) => group.includes(search)).sort((a, b) => b.lag.records - a.lag.records);
     return [
-      table(found.slice(skip, skip + PAGE), {
+      table(found.slice(skip, skip + PAGE_SIZE), {
         Group: ({ group }) => link(group, 'groups', group),
         State: ({ state }) => state,
         '#Members': ({ members }) => count(members),
         '#Lag': ({ lag }) => lagText(lag),
       }),
-      pager(skip, PAGE, found.length, (to) => setQuery({ search, skip: to })),
+      pager(skip, PAGE_SIZE, found.length, (to) => setQuery({ search, skip: to })),
     ];
   });
   const field = h(Field, { label: 'Search groups', changed: (text) => setQuery({ search: text, skip: 0 }) });
@@ -33,14 +33,14 @@ export function Group({ name }: { readonly name: string }): View {
     note(`${state} · lag ${lagText(lag)}`),
     card(
       'Positions',
-      table(positions.slice(skip, skip + PAGE), {
+      table(positions.slice(skip, skip + PAGE_SIZE), {
         Topic: ({ topic }) => link(topic, 'topics', topic),
         '#Shard': ({ shard }) => shard,
         '#Offset': ({ offset }) => count(offset),
         '#End': ({ end }) => count(end),
         '#Lag': (position) => count(position.lag),
       }),
-      pager(skip, PAGE, positions.length, setSkip),
+      pager(skip, PAGE_SIZE, positions.length, setSkip),
     ),
     card(
       'Members',

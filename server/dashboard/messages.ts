@@ -7,13 +7,13 @@ import { call, type Loaded, type Query, request, url } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
 import { card, note, row, table, type View, whenLoaded } from './layout.ts';
-import { inOneLine, type Shown, show } from './payload.ts';
+import { type FormattedPayload, inOneLine, show } from './payload.ts';
 
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function Messages({ topic }: { readonly topic: TopicJson }): View {
   const { name, shardCount } = topic;
-  const newest = (shards: number): number => -Math.max(1, Math.floor(PAGE / shards));
+  const newest = (shards: number): number => -Math.max(1, Math.floor(PAGE_SIZE / shards));
   const [query, setQuery] = useState<Query>({ from: newest(shardCount) });
   const [schema, setSchema] = useState(localStorage.getItem(`avro ${name}`) ?? '');
   const found = useLoaded(() => call<SearchJson>('GET', url(['topics', name, 'search'], query)), query);
@@ -37,7 +37,7 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
   const avro = h(Field, { label: 'Schema as JSON', rows: 4, initial: schema, changed, help });
   const results = whenLoaded(found, ({ records, scanned, skipped, next }) => [
     skipped
-      .slice(0, PAGE)
+      .slice(0, PAGE_SIZE)
       .map(({ shard, code, message }) => note(`Shard ${shard} was skipped. ${code}: ${message}`, 'warn')),
     recordTable(name, typeof query.from === 'number' ? newestFirst(records) : records, schema),
     row(
@@ -77,21 +77,22 @@ function Value(props: ValueProps): View {
   const { value, valueBase64 } = props.record;
   const summary = h('summary', null, h('code', null, inOneLine(value, valueBase64)));
   const onToggle = (event: ToggleEvent): void => setOpen(event.newState === 'open');
-  return h('details', { onToggle }, summary, isOpen && h(WholeValue, props));
+  return h('details', { onToggle }, summary, isOpen && h(FullValue, props));
 }
 
-function WholeValue({ topic, record: { shard, offset, headers = [] }, schema }: ValueProps): View {
+function FullValue({ topic, record: { shard, offset, headers = [] }, schema }: ValueProps): View {
   const address = url(['topics', topic, 'value'], { shard, offset });
-  const load = async (): Promise<Shown> => show(new Uint8Array(await (await request(address)).arrayBuffer()), schema);
+  const load = async (): Promise<FormattedPayload> =>
+    show(new Uint8Array(await (await request(address)).arrayBuffer()), schema);
   const rest = url(['topics', topic, 'records'], { shard, from: offset });
   return [
     whenLoaded(useLoaded(load, schema), ({ kind, text }) => [note(kind), h('pre', { tabIndex: 0 }, text)]),
     headers
-      .slice(0, PAGE)
+      .slice(0, PAGE_SIZE)
       .map(({ key, value, valueBase64 }) =>
         note(h('code', null, `${inOneLine(key, undefined)}=${inOneLine(value, valueBase64)}`)),
       ),
-    headers.length > PAGE && note(`Download the shard to see all ${count(headers.length)} headers.`),
+    headers.length > PAGE_SIZE && note(`Download the shard to see all ${count(headers.length)} headers.`),
     row(
       h('a', { href: address, download: '' }, 'Download the value'),
       h('a', { href: rest, download: `${topic}-${shard}.jsonl` }, 'Download the shard from here'),

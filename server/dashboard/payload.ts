@@ -1,7 +1,7 @@
 /** Formats payloads for display: as JSON, text, Avro, or a hex dump. */
 import { avroAsJson, isAvroContainer } from './avro.ts';
 
-export interface Shown {
+export interface FormattedPayload {
   readonly kind: string;
   readonly text: string;
 }
@@ -10,7 +10,7 @@ const LINE_CHARACTERS = 200;
 const MAX_CHARACTERS = 200_000;
 const MAX_HEX_BYTES = 4096;
 const MAX_INDENTS = 20;
-const CONTROL = /[^\P{Cc}\t\r\n]/u;
+const CONTROL_CHARACTER = /[^\P{Cc}\t\r\n]/u;
 const TRUNCATED_NOTICE = '\n… Truncated. Download the value to see all of it.';
 
 /** Formats a key, header or value returned by the Admin API. */
@@ -18,22 +18,22 @@ export function inOneLine(text: string | null | undefined, base64: string | unde
   if (base64 !== undefined)
     return truncate(hex(Uint8Array.from(atob(base64.slice(0, 100)), (one) => one.charCodeAt(0))));
   if (typeof text !== 'string') return '(none)';
-  return truncate(CONTROL.test(text) ? hex(new TextEncoder().encode(text.slice(0, 100))) : text || '(empty)');
+  return truncate(CONTROL_CHARACTER.test(text) ? hex(new TextEncoder().encode(text.slice(0, 100))) : text || '(empty)');
 }
 
-export async function show(bytes: Uint8Array, avroSchema: string): Promise<Shown> {
-  if (avroSchema.trim() === '' && !isAvroContainer(bytes)) return plain(bytes);
+export async function show(bytes: Uint8Array, avroSchema: string): Promise<FormattedPayload> {
+  if (avroSchema.trim() === '' && !isAvroContainer(bytes)) return formatWithoutSchema(bytes);
   try {
     return { kind: 'Avro', text: indented(await avroAsJson(bytes, avroSchema)) };
   } catch (error) {
-    const { kind, text } = plain(bytes);
+    const { kind, text } = formatWithoutSchema(bytes);
     return { kind: `${kind}. Not shown as Avro: ${error instanceof Error ? error.message : error}`, text };
   }
 }
 
-function plain(bytes: Uint8Array): Shown {
+function formatWithoutSchema(bytes: Uint8Array): FormattedPayload {
   const text = utf8In(bytes);
-  if (text === undefined || CONTROL.test(text)) return { kind: 'Binary', text: hexDump(bytes) };
+  if (text === undefined || CONTROL_CHARACTER.test(text)) return { kind: 'Binary', text: hexDump(bytes) };
   try {
     JSON.parse(text);
     return { kind: 'JSON', text: indented(text) };

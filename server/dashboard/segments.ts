@@ -14,9 +14,9 @@ import { useNow } from './live.ts';
 import { type AlterProps, alter } from './topic-settings.ts';
 import { UsageTable } from './topics.ts';
 
-const SHARDS = 16;
-const SEGMENTS = 10;
-/** Per strip. Above this, adjacent segments on the same engine are drawn as one block. */
+const SHARDS_PER_PAGE = 16;
+const SEGMENTS_PER_PAGE = 10;
+/** Maximum blocks in a shard's segment bar. Above this, adjacent segments on the same engine are drawn as one block. */
 const MAX_BLOCKS = 60;
 
 type Engines = { readonly engines: readonly EngineJson[] };
@@ -25,7 +25,7 @@ export function Segments({ topic, altered }: AlterProps): View {
   const [skip, setSkip] = useState(0);
   const [chosen, choose] = useState(0);
   const usage = useJson<UsageJson>(url(['usage'], { topic: topic.name }));
-  const described = useJson<{ shards: ShardJson[] }>(url(['topics', topic.name], { skip, limit: SHARDS }));
+  const described = useJson<{ shards: ShardJson[] }>(url(['topics', topic.name], { skip, limit: SHARDS_PER_PAGE }));
   const engines = useJson<Engines>(url(['engines'])).data?.engines ?? [];
   const shard = described.data?.shards.find(({ index }) => index === chosen);
   const total = whenLoaded(usage, ({ topics }) => h(UsageTable, { topics }));
@@ -36,18 +36,18 @@ export function Segments({ topic, altered }: AlterProps): View {
       '#Start': ({ offsets }) => count(offsets?.logStart),
       '#End': ({ offsets }) => count(offsets?.committed),
       'Segments, oldest first': ({ segments, unavailable, error = unavailable?.message }) =>
-        error ? note(error, 'bad') : h(Strip, { segments }),
+        error ? note(error, 'bad') : h(SegmentBar, { segments }),
     }),
   );
   return [
     card('Storage', total),
-    card('Shards', shards, pager(skip, SHARDS, topic.shardCount, setSkip)),
-    !topic.internal && engines.length > 0 && h(Move, { topic, altered, engines }),
+    card('Shards', shards, pager(skip, SHARDS_PER_PAGE, topic.shardCount, setSkip)),
+    !topic.internal && engines.length > 0 && h(MoveForm, { topic, altered, engines }),
     shard && h(SegmentTable, { key: chosen, shard, engines }),
   ];
 }
 
-function Strip({ segments }: Pick<ShardJson, 'segments'>): View {
+function SegmentBar({ segments }: Pick<ShardJson, 'segments'>): View {
   const colorOf = useEngineColor();
   const live = segments.filter(({ state }) => state !== 'DELETING' && state !== 'LOST');
   const blocks: { instance: string; bytes: number }[] = [];
@@ -73,7 +73,7 @@ function SegmentTable({ shard, engines }: Engines & { readonly shard: ShardJson 
   };
   return card(
     `Segments of shard ${shard.index}`,
-    table(newestFirst.slice(skip, skip + SEGMENTS), {
+    table(newestFirst.slice(skip, skip + SEGMENTS_PER_PAGE), {
       Engine: ({ instance }) => h(EngineName, { instance }),
       State: ({ state, keptUntil }) =>
         keptUntil ? `copy, kept for ${duration(keptUntil - now)}` : state.toLowerCase(),
@@ -83,11 +83,11 @@ function SegmentTable({ shard, engines }: Engines & { readonly shard: ShardJson 
       '#Age': ({ appendedAt }) => duration(appendedAt && now - appendedAt),
       '#Cost/month': (segment) => money(cost(segment)),
     }),
-    pager(skip, SEGMENTS, newestFirst.length, setSkip),
+    pager(skip, SEGMENTS_PER_PAGE, newestFirst.length, setSkip),
   );
 }
 
-function Move({ topic, altered, engines }: AlterProps & Engines): View {
+function MoveForm({ topic, altered, engines }: AlterProps & Engines): View {
   const archive = useJson<ArchiveJson>(url(['archive'], { topic: topic.name }));
   const submit = async ({ engine }: Values): Promise<string> =>
     (await alter({ topic, altered }, { engine })) ? `New records go to ${engine}.` : 'Nothing was changed.';

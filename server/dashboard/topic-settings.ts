@@ -123,7 +123,7 @@ function overridesOf(settings: readonly Setting[], values: Values): object {
   return overrides;
 }
 
-/** The node parses units and reports invalid values. */
+/** Converts a field's text without validating it: the node parses units and reports invalid values. */
 function parsed(text: string, { type }: JsonSchema): unknown {
   if (text === '') return null;
   try {

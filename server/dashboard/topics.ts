@@ -7,12 +7,12 @@ import { count, money, size } from './format.ts';
 import { EngineName, link, note, pager, row, table, type View, whenLoaded } from './layout.ts';
 import { useRates } from './live.ts';
 
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export function Topics(): View {
   const [query, setQuery] = useState({ search: '', skip: 0 });
   const internal = query.search.startsWith('__') ? 1 : undefined;
-  const usage = useJson<UsageJson>(url(['usage'], { ...query, internal, limit: PAGE }));
+  const usage = useJson<UsageJson>(url(['usage'], { ...query, internal, limit: PAGE_SIZE }));
   const changed = (search: string): void => setQuery({ search: search.trim(), skip: 0 });
   return [
     h('h1', null, 'Topics'),
@@ -22,7 +22,7 @@ export function Topics(): View {
       row(h(Field, { label: 'Search topics', changed }), note(link('New topic', 'new-topic'))),
       whenLoaded(usage, ({ topics, total }) => [
         h(UsageTable, { topics }),
-        pager(query.skip, PAGE, total, (skip) => setQuery({ ...query, skip })),
+        pager(query.skip, PAGE_SIZE, total, (skip) => setQuery({ ...query, skip })),
       ]),
     ),
   ];

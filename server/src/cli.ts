@@ -4,8 +4,8 @@ resolveOwnModulesFast();
 const { runCommand } = await import('./cli/run.ts');
 
 const words = process.argv.slice(2).join(' ');
-// LevelDB and plug-ins take their file modes from the umask. The example configuration has no secret, and a service's
-// user must be able to read it.
+// LevelDB and plug-ins take their file modes from the umask. `config init` is exempt: the example configuration has no
+// secrets, and a service's user must be able to read it.
 if (!/^config init( |$)/.test(words)) process.umask(0o077);
 
 const stop = new AbortController();
@@ -20,9 +20,9 @@ for (const name of ['SIGINT', 'SIGTERM'] as const)
 // when the reader of our output is gone (`| head`), a command may exit but a node must keep running, and neither may
 // report it to the same pipe
 const isNode = /^(start|cluster init|cluster join)( |$)/.test(words);
-let hungUp = (): void => {};
+let hangupListener = (): void => {};
 // sent by log rotation, `systemctl reload`, and a closing terminal: a node reloads its configuration and keeps running
-if (isNode) process.on('SIGHUP', () => hungUp());
+if (isNode) process.on('SIGHUP', () => hangupListener());
 // by default Node would open a debugger port
 process.on('SIGUSR1', () => {});
 process.stdout.on('error', () => {
@@ -40,7 +40,7 @@ process.exitCode = await runCommand(process.argv.slice(2), {
   isTerminal: process.stderr.isTTY,
   signal: stop.signal,
   onHangup: (listener) => {
-    hungUp = listener;
+    hangupListener = listener;
   },
 });
 // writes to a pipe are asynchronous, and `exit` would not wait for them

@@ -4,7 +4,7 @@ export interface Explanation {
   readonly todo: string;
 }
 
-const NONE = 'Nothing was applied';
+const NOTHING_APPLIED = 'Nothing was applied';
 
 export const ERRORS: Readonly<Record<string, Explanation>> = {
   // configuration
@@ -427,17 +427,17 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: "Check the node's log and report what you find.",
   },
   // requests to the storage
-  INVALID_ARGUMENT: { means: `An argument is out of range. ${NONE}.`, todo: 'Correct the call.' },
+  INVALID_ARGUMENT: { means: `An argument is out of range. ${NOTHING_APPLIED}.`, todo: 'Correct the call.' },
   NOT_SUPPORTED: {
     means: 'The engine does not support this operation, as its capabilities declare.',
     todo: 'Choose an engine that does: `robust-server engines ls` lists their capabilities.',
   },
   BATCH_INVALID: {
-    means: `The bytes are not a valid record batch: the structure, length or checksum is wrong. ${NONE}.`,
+    means: `The bytes are not a valid record batch: the structure, length or checksum is wrong. ${NOTHING_APPLIED}.`,
     todo: 'The client or the network corrupted the batch. Send it again; if the error persists, upgrade the client.',
   },
   BATCH_TOO_LARGE: {
-    means: `A batch exceeds the size limit of the topic or its engine. ${NONE}.`,
+    means: `A batch exceeds the size limit of the topic or its engine. ${NOTHING_APPLIED}.`,
     todo: "Send smaller batches, or raise the topic's maxMessageBytes.",
   },
   MESSAGE_UNKNOWN: {
@@ -457,23 +457,23 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Read the topic with `robust-server sub`, or with a Kafka client.',
   },
   KEY_MISSING: {
-    means: `A record without a key was sent to a compacted topic, where it could never be replaced. ${NONE}.`,
+    means: `A record without a key was sent to a compacted topic, where it could never be replaced. ${NOTHING_APPLIED}.`,
     todo: 'Send a key with each record, or set `cleanup` of the topic to `delete`.',
   },
   PRIORITY_MISMATCH: {
-    means: `The topic holds an AMQP queue with priorities, and a record was sent to the shard of another priority. ${NONE}.`,
+    means: `The topic holds an AMQP queue with priorities, and a record was sent to the shard of another priority. ${NOTHING_APPLIED}.`,
     todo: 'Send the record to the partition whose number is its header `robust.amqp.priority`, or to partition 0 without that header.',
   },
   QUEUE_FULL: {
-    means: `The topic holds an AMQP queue with \`x-overflow: reject-publish\`, and the batch would exceed its limit. ${NONE}.`,
+    means: `The topic holds an AMQP queue with \`x-overflow: reject-publish\`, and the batch would exceed its limit. ${NOTHING_APPLIED}.`,
     todo: 'Send it again when the queue has been consumed. A batch must not be larger than the limit of the queue.',
   },
   SCHEMA_MISMATCH: {
-    means: `A record does not match its topic's schema. ${NONE}.`,
+    means: `A record does not match its topic's schema. ${NOTHING_APPLIED}.`,
     todo: 'The message says which part does not match. Correct the record, or register a schema version that allows it.',
   },
   OFFSET_MISMATCH: {
-    means: `An append did not begin at the end of the segment. ${NONE}.`,
+    means: `An append did not begin at the end of the segment. ${NOTHING_APPLIED}.`,
     todo: 'Only engines and their tests see this error: append at the end of the segment.',
   },
   OFFSET_TRIMMED: {
@@ -511,11 +511,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'Check the disk, and restore the file named in the message from a backup. The rest of the node keeps running.',
   },
   DISK_FULL: {
-    means: `The disk is full: the append was refused before it began, or the node could not start. ${NONE}.`,
+    means: `The disk is full: the append was refused before it began, or the node could not start. ${NOTHING_APPLIED}.`,
     todo: "Free space until the disk has the engine's reserveBytes (64 MiB by default) and 1 MiB more; /readyz says how much is missing. Freeing less changes nothing. Delete other files or grow the disk, or lower the retention of large topics. Appends resume without a restart, and clients may retry.",
   },
   BACKPRESSURE: {
-    means: `Too much data is in flight to this shard. ${NONE}.`,
+    means: `Too much data is in flight to this shard. ${NOTHING_APPLIED}.`,
     todo: 'Wait until earlier appends are acknowledged, then send again.',
   },
   FENCED: {
@@ -536,10 +536,10 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   ABORTED: { means: 'The caller cancelled the operation.', todo: 'Nothing.' },
   CLOSED: {
-    means: `The node or the engine is closing. ${NONE}, unless the error says \`outcome: unknown\`, which means the append was already in flight.`,
+    means: `The node or the engine is closing. ${NOTHING_APPLIED}, unless the error says \`outcome: unknown\`, which means the append was already in flight.`,
     todo: 'Try again when it is back.',
   },
-  NOT_OWNER: { means: `Another node owns this shard. ${NONE}.`, todo: 'Refresh the metadata.' },
+  NOT_OWNER: { means: `Another node owns this shard. ${NOTHING_APPLIED}.`, todo: 'Refresh the metadata.' },
   NODE_DOWN: {
     means: 'The node that holds this shard is down, or too few nodes with a replica of a segment are up.',
     todo: 'Start the nodes that `robust-server cluster status` shows as down. If a disk is permanently lost: `robust-server cluster remove NODE --machine-is-off`.',
@@ -645,15 +645,15 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     todo: 'If that is intended, confirm with --allow-weaker-durability.',
   },
   SEQUENCE_GAP: {
-    means: `An idempotent producer skipped a sequence number: a batch before this one is missing. ${NONE}.`,
+    means: `An idempotent producer skipped a sequence number: a batch before this one is missing. ${NOTHING_APPLIED}.`,
     todo: 'Clients handle this: they send the missing batch first, or start over with a new producer id.',
   },
   TRANSACTION_STATE: {
-    means: `A batch arrived after its transaction had ended, or outside its producer's open transaction. ${NONE}.`,
+    means: `A batch arrived after its transaction had ended, or outside its producer's open transaction. ${NOTHING_APPLIED}.`,
     todo: 'Abort the transaction and send the records in a new one.',
   },
   PRODUCER_FENCED: {
-    means: `A newer instance of this producer has taken its place. ${NONE}.`,
+    means: `A newer instance of this producer has taken its place. ${NOTHING_APPLIED}.`,
     todo: 'Stop the older one.',
   },
   // state of brokers

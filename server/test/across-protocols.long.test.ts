@@ -17,7 +17,7 @@ import { afterAll, test, vi } from 'vitest';
 import { RocketGrpc } from '../../test/crash/rocketmq-grpc.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
-const SOON = { timeout: 30_000, interval: 20 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 20 };
 const DELAY_MS = 1000;
 const TTL_MS = 1000;
 const folder = await mkdtemp(join(tmpdir(), 'robust-across-'));
@@ -32,7 +32,7 @@ const node = await startNode(
   { logger: silentLogger },
 );
 const kafka = new Kafka({ brokers: [`127.0.0.1:${portOf(node, 'kafka')}`], logLevel: logLevel.NOTHING });
-const closing = [];
+const cleanups = [];
 
 interface Sender {
   plain(topic: string, value: string): Promise<unknown>;
@@ -67,7 +67,7 @@ const SENDERS: Record<string, () => Promise<Sender>> = {
   async Kafka() {
     const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
     await producer.connect();
-    closing.push(() => producer.disconnect());
+    cleanups.push(() => producer.disconnect());
     const send = (topic, value, headers = {}) => producer.send({ topic, messages: [{ value, headers }] });
     return {
       plain: send,
@@ -95,11 +95,11 @@ const SENDERS: Record<string, () => Promise<Sender>> = {
     const producer = new Producer({
       endpoints: `127.0.0.1:${portOf(node, 'rocketmq')}`,
       namespace: '',
-      requestTimeout: SOON.timeout,
+      requestTimeout: POLL_OPTIONS.timeout,
       logger,
     });
     await producer.startup();
-    closing.push(() => producer.shutdown());
+    cleanups.push(() => producer.shutdown());
     const send = (topic, value, options = {}) => producer.send({ topic, body: Buffer.from(value), ...options });
     return {
       plain: send,
@@ -119,13 +119,13 @@ const READERS: Record<string, Reader> = {
   MQTT: {
     kind: 'subscription',
     async prepare(topic) {
-      const client = await connect(keptSession(topic));
+      const client = await connect(persistentSession(topic));
       await client.subscribeAsync(`$share/g/${topic}`, { qos: 1 });
       await client.endAsync();
     },
     read: (topic, take) =>
       connect({
-        ...keptSession(topic),
+        ...persistentSession(topic),
         customHandleAcks: (_topic, payload, _packet, answer) => answer(take(`${payload}`) ? 0 : 0x99),
       }),
   },
@@ -134,7 +134,7 @@ const READERS: Record<string, Reader> = {
     showsExpired: true,
     async read(topic, take) {
       const consumer = kafka.consumer({ groupId: topic, maxWaitTimeInMs: 100 });
-      closing.push(() => consumer.disconnect());
+      cleanups.push(() => consumer.disconnect());
       await consumer.subscribe({ topic, fromBeginning: true });
       await consumer.run({
         autoCommit: false,
@@ -161,7 +161,7 @@ const READERS: Record<string, Reader> = {
     deadLetterTopic: (topic) => `.DLQ.${topic}`,
     async read(topic, take) {
       const grpc = new RocketGrpc(portOf(node, 'rocketmq'), topic);
-      again(
+      repeatUntilEnd(
         async () => {
           for (const got of await grpc.receive(topic, 60)) await grpc[take(got.body) ? 'ack' : 'reject'](topic, got);
         },
@@ -173,7 +173,7 @@ const READERS: Record<string, Reader> = {
     kind: 'queue',
     prepare: (topic) => post(`queues/${topic}/receive`, { topic }),
     async read(topic, take) {
-      again(async () => {
+      repeatUntilEnd(async () => {
         for (const { value, receipt } of (await post(`queues/${topic}/receive`, { topic, waitMs: 200 })).messages)
           await post(`queues/${topic}/settle`, { receipts: [receipt], outcome: take(value) ? 'accept' : 'reject' });
       });
@@ -182,7 +182,7 @@ const READERS: Record<string, Reader> = {
 };
 
 afterAll(async () => {
-  await Promise.all(closing.map((close) => close()));
+  await Promise.all(cleanups.map((close) => close()));
   await node.stop();
   await rm(folder, { recursive: true, force: true });
 });
@@ -198,7 +198,7 @@ test.concurrent.for(pairs)('expiry, dead letter and delay: sent by %s, read by %
   const got: { value: string; at: number }[] = [];
   const arrivals = (wanted) => got.filter(({ value }) => value === wanted);
   const dead = reader.deadLetterTopic?.(topic) ?? `${topic}.dead`;
-  const letters = async () => JSON.parse((await cli(`dead ls ${dead} --json`)).out).letters;
+  const deadLetters = async () => JSON.parse((await cli(`dead ls ${dead} --json`)).out).letters;
   await cli(`topic create ${topic} --dead-letter-topic ${topic}.dead`);
   const sender = await SENDERS[from]();
   await reader.prepare?.(topic);
@@ -210,44 +210,46 @@ test.concurrent.for(pairs)('expiry, dead letter and delay: sent by %s, read by %
     return value !== 'poison';
   });
 
-  await expect.poll(letters, SOON).toHaveLength(1);
-  const [{ id, history }] = await letters();
+  await expect.poll(deadLetters, POLL_OPTIONS).toHaveLength(1);
+  const [{ id, history }] = await deadLetters();
   expect(history).toMatchObject({ topic, offset: 1, kind: reader.kind, reason: 'rejected' });
   expect(JSON.parse((await cli(`dead show ${dead} ${id} --json`)).out).record.value).toBe('poison');
 
   const sentAt = Date.now();
   await sender.delayed(topic, 'delayed');
-  await expect.poll(() => arrivals('delayed'), SOON).toHaveLength(1);
-  expect(arrivals('delayed')[0].at, 'not before its time').toBeGreaterThanOrEqual(sentAt + DELAY_MS);
+  await expect.poll(() => arrivals('delayed'), POLL_OPTIONS).toHaveLength(1);
+  expect(arrivals('delayed')[0].at, 'the delayed message must not arrive early').toBeGreaterThanOrEqual(
+    sentAt + DELAY_MS,
+  );
   expect(got.map(({ value }) => value)).toEqual([...(reader.showsExpired ? ['expired'] : []), 'poison', 'delayed']);
 });
 
 /** Repeats `work` until the tests end. */
-function again(work, close = () => {}) {
+function repeatUntilEnd(work, close = () => {}) {
   let isOver = false;
   const working = (async () => {
     while (!isOver) await work();
   })();
-  closing.push(() => {
+  cleanups.push(() => {
     isOver = true;
     return working.finally(close);
   });
 }
 
-function keptSession(clientId) {
+function persistentSession(clientId) {
   return { clientId, clean: false, properties: { sessionExpiryInterval: 600 } };
 }
 
 async function connect(options = {}) {
   const url = `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;
   const client = await mqtt.connectAsync(url, { protocolVersion: 5, reconnectPeriod: 0, ...options });
-  closing.push(() => client.endAsync(true));
+  cleanups.push(() => client.endAsync(true));
   return client;
 }
 
 async function openChannel() {
   const connection = await amqp.connect(`amqp://127.0.0.1:${portOf(node, 'amqp')}`);
-  closing.push(() => connection.close());
+  cleanups.push(() => connection.close());
   return connection.createConfirmChannel();
 }
 

@@ -2,15 +2,15 @@ import { request } from 'node:http';
 import { expect, test } from 'vitest';
 import { urlOf, withNode } from './node-fixture.ts';
 
-interface Answer {
+interface HttpResponse {
   readonly status: number;
   readonly body: string;
 }
 
-function ask(
+function httpRequest(
   url: string,
   options: { method?: string; headers?: Record<string, string>; body?: string } = {},
-): Promise<Answer> {
+): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     const { method = 'GET', headers = {} } = options;
     const sent = request(url, { method, headers }, (response) => {
@@ -31,22 +31,22 @@ const json = { 'content-type': 'application/json' };
 test('health, status and metrics of a node that is ready', () =>
   withNode({}, async (node) => {
     const url = urlOf(node);
-    expect(await ask(`${url}/livez`)).toEqual({ status: 200, body: 'ok\n' });
-    expect(await ask(`${url}/readyz`)).toEqual({ status: 200, body: 'ok\n' });
-    const verbose = JSON.parse((await ask(`${url}/readyz?verbose`)).body);
+    expect(await httpRequest(`${url}/livez`)).toEqual({ status: 200, body: 'ok\n' });
+    expect(await httpRequest(`${url}/readyz`)).toEqual({ status: 200, body: 'ok\n' });
+    const verbose = JSON.parse((await httpRequest(`${url}/readyz?verbose`)).body);
     expect(verbose).toMatchObject({ ready: true, phase: 'running', problems: [] });
     expect(verbose.listeners.map(({ protocol }: { protocol: string }) => protocol)).toEqual(['mqtt', 'kafka', 'admin']);
-    const metrics = await ask(`${url}/metrics`);
+    const metrics = await httpRequest(`${url}/metrics`);
     expect(metrics.body).toMatch(/^# TYPE robust_ready gauge\nrobust_ready 1$/m);
     expect(metrics.body).toMatch(/^nodejs_eventloop_lag_p99_seconds /m);
-    expect(JSON.parse((await ask(`${url}/status.json`)).body)).toMatchObject({ ready: true, pid: process.pid });
+    expect(JSON.parse((await httpRequest(`${url}/status.json`)).body)).toMatchObject({ ready: true, pid: process.pid });
   }));
 
 test('a topic is created, described with the origin of each setting, altered, reset and deleted', () =>
   withNode({}, async (node) => {
     const topics = `${urlOf(node)}/api/v1/topics`;
     const body = JSON.stringify({ name: 'a.b', settings: { shards: '2', retention: { ms: '60 minutes' } } });
-    const created = await ask(topics, { method: 'POST', headers: json, body });
+    const created = await httpRequest(topics, { method: 'POST', headers: json, body });
     expect(created.status).toBe(201);
     expect(JSON.parse(created.body)).toMatchObject({
       name: 'a.b',
@@ -54,8 +54,8 @@ test('a topic is created, described with the origin of each setting, altered, re
       settings: { retention: { ms: 3_600_000 } },
       origins: { 'retention.ms': 'topic', 'retention.bytes': 'default' },
     });
-    expect((await ask(topics, { method: 'POST', headers: json, body })).status).toBe(409);
-    const altered = await ask(`${topics}/a.b`, {
+    expect((await httpRequest(topics, { method: 'POST', headers: json, body })).status).toBe(409);
+    const altered = await httpRequest(`${topics}/a.b`, {
       method: 'PATCH',
       headers: json,
       body: JSON.stringify({ settings: { retention: { ms: null, bytes: '1MiB' } } }),
@@ -64,11 +64,11 @@ test('a topic is created, described with the origin of each setting, altered, re
       settings: { retention: { ms: 604_800_000, bytes: 1_048_576 } },
       origins: { 'retention.ms': 'default', 'retention.bytes': 'topic' },
     });
-    const described = JSON.parse((await ask(`${topics}/a.b`)).body);
+    const described = JSON.parse((await httpRequest(`${topics}/a.b`)).body);
     expect(described.shards.map(({ index }: { index: number }) => index)).toEqual([0, 1]);
-    expect(await ask(`${topics}/a.b`, { method: 'DELETE' })).toEqual({ status: 204, body: '' });
-    expect((await ask(`${topics}/a.b`)).status).toBe(404);
-    expect(JSON.parse((await ask(topics)).body)).toEqual({ topics: [] });
+    expect(await httpRequest(`${topics}/a.b`, { method: 'DELETE' })).toEqual({ status: 204, body: '' });
+    expect((await httpRequest(`${topics}/a.b`)).status).toBe(404);
+    expect(JSON.parse((await httpRequest(topics)).body)).toEqual({ topics: [] });
   }));
 
 test('records round-trip unchanged: nulls, empty values, binary data and headers', () =>
@@ -87,26 +87,26 @@ test('records round-trip unchanged: nulls, empty values, binary data and headers
       { timestamp: 2, key: null, value: '' },
       { timestamp: 3, keyBase64: '/wA=', value: null },
     ];
-    const written = await ask(url, { method: 'POST', headers: json, body: JSON.stringify({ records }) });
+    const written = await httpRequest(url, { method: 'POST', headers: json, body: JSON.stringify({ records }) });
     expect(JSON.parse(written.body)).toEqual({ written: [{ shard: 0, base: 0, next: 3 }] });
-    const read = await ask(url);
+    const read = await httpRequest(url);
     const lines = read.body.trim().split('\n');
     expect(lines.map((line) => JSON.parse(line))).toEqual(
       records.map((record, offset) => ({ shard: 0, offset, ...record })),
     );
-    expect((await ask(`${url}?from=1&limit=1`)).body.trim().split('\n')).toEqual([lines[1]]);
-    expect((await ask(`${url}?from=99`)).status).toBe(416);
-    expect((await ask(`${url}?from=x`)).status).toBe(400);
-    expect((await ask(`${url}?shard=5`)).status).toBe(404);
+    expect((await httpRequest(`${url}?from=1&limit=1`)).body.trim().split('\n')).toEqual([lines[1]]);
+    expect((await httpRequest(`${url}?from=99`)).status).toBe(416);
+    expect((await httpRequest(`${url}?from=x`)).status).toBe(400);
+    expect((await httpRequest(`${url}?shard=5`)).status).toBe(404);
   }));
 
 test('invalid input gets a 4xx with an error code and does not harm the node', () =>
   withNode({}, async (node) => {
     const url = urlOf(node);
     const topics = `${url}/api/v1/topics`;
-    const post = (body: string, headers: Record<string, string> = json): Promise<Answer> =>
-      ask(topics, { method: 'POST', headers, body });
-    const wrong: readonly [Promise<Answer>, number, string][] = [
+    const post = (body: string, headers: Record<string, string> = json): Promise<HttpResponse> =>
+      httpRequest(topics, { method: 'POST', headers, body });
+    const invalidRequests: readonly [Promise<HttpResponse>, number, string][] = [
       [post('{bad'), 400, 'REQUEST_INVALID'],
       [post('[]'), 400, 'REQUEST_INVALID'],
       [post('null'), 400, 'REQUEST_INVALID'],
@@ -118,17 +118,17 @@ test('invalid input gets a 4xx with an error code and does not harm the node', (
       [post('{"name":"x","__proto__":{"a":1}}'), 400, 'REQUEST_INVALID'],
       [post(`{"name":"${'x'.repeat(5_000_000)}"}`), 413, 'REQUEST_INVALID'],
       [post('name=x', { 'content-type': 'application/x-www-form-urlencoded' }), 415, 'REQUEST_INVALID'],
-      [ask(`${url}/nope`), 404, 'NOT_FOUND'],
-      [ask(`${topics}/%E0%A4%A`), 400, 'REQUEST_INVALID'],
-      [ask(`${topics}/gone`), 404, 'TOPIC_UNKNOWN'],
-      [ask(`${topics}/gone`, { method: 'DELETE' }), 404, 'TOPIC_UNKNOWN'],
-      [ask(url, { headers: { host: 'evil.example' } }), 403, 'HOST_NOT_ALLOWED'],
+      [httpRequest(`${url}/nope`), 404, 'NOT_FOUND'],
+      [httpRequest(`${topics}/%E0%A4%A`), 400, 'REQUEST_INVALID'],
+      [httpRequest(`${topics}/gone`), 404, 'TOPIC_UNKNOWN'],
+      [httpRequest(`${topics}/gone`, { method: 'DELETE' }), 404, 'TOPIC_UNKNOWN'],
+      [httpRequest(url, { headers: { host: 'evil.example' } }), 403, 'HOST_NOT_ALLOWED'],
     ];
-    for (const [answer, status, code] of wrong) {
+    for (const [answer, status, code] of invalidRequests) {
       const { status: got, body } = await answer;
       expect({ status: got, code: JSON.parse(body).code }).toEqual({ status, code });
     }
-    expect((await ask(`${url}/readyz`)).status).toBe(200);
+    expect((await httpRequest(`${url}/readyz`)).status).toBe(200);
   }));
 
 test('garbage on the admin port is answered or disconnected, and the node keeps running', () =>
@@ -138,16 +138,16 @@ test('garbage on the admin port is answered or disconnected, and the node keeps 
     const socket = connect(port, '127.0.0.1');
     socket.write(Buffer.from(Array.from({ length: 65_536 }, (_, i) => (i * 7919) & 0xff)));
     await new Promise((resolve) => socket.on('error', resolve).on('close', resolve).resume());
-    expect((await ask(`${urlOf(node)}/readyz`)).status).toBe(200);
+    expect((await httpRequest(`${urlOf(node)}/readyz`)).status).toBe(200);
   }));
 
 test('every path in the OpenAPI document has a route', () =>
   withNode({}, async (node) => {
-    const { paths } = JSON.parse((await ask(`${urlOf(node)}/openapi.json`)).body);
+    const { paths } = JSON.parse((await httpRequest(`${urlOf(node)}/openapi.json`)).body);
     for (const [path, operations] of Object.entries(paths))
       for (const method of Object.keys(operations as object).filter((name) => name !== 'parameters')) {
         // request too many topics, so that the endless event stream is rejected
-        const { body } = await ask(
+        const { body } = await httpRequest(
           urlOf(node) +
             path
               .replace('{name}', 'x')

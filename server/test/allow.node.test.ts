@@ -3,7 +3,7 @@ import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { AdminServer } from '../src/admin/server.ts';
 
-const PUBLIC = ['get /livez', 'get /readyz', 'get /openapi.json', 'get /dashboard/{file}'];
+const PUBLIC_ROUTES = ['get /livez', 'get /readyz', 'get /openapi.json', 'get /dashboard/{file}'];
 
 /** Valid bodies for the routes that validate the body before checking permissions. */
 const BODIES = {
@@ -93,7 +93,7 @@ async function routes(ask) {
 test('every route checks permissions before it acts', async () => {
   const { ask, asked } = await serverFor({ name: 'nobody', tenant: 'default' });
   for (const route of await routes(ask)) {
-    if (PUBLIC.includes(route)) continue;
+    if (PUBLIC_ROUTES.includes(route)) continue;
     asked.length = 0;
     const [method, path] = route.split(' ');
     const answer = await ask(method, path, BODIES[route]);
@@ -109,7 +109,7 @@ test('an unauthenticated client can reach only the public routes', async () => {
   for (const route of await routes(ask)) {
     const [method, path] = route.split(' ');
     if (route !== 'get /readyz')
-      expect([route, (await ask(method, path)).status]).toEqual([route, PUBLIC.includes(route) ? 200 : 401]);
+      expect([route, (await ask(method, path)).status]).toEqual([route, PUBLIC_ROUTES.includes(route) ? 200 : 401]);
   }
 });
 

@@ -5,10 +5,10 @@ import { OPEN_HOST, portOf, withNode } from './node-fixture.ts';
 
 const CHROME = { 'user-agent': 'Mozilla/5.0 (X11; Linux x86_64) Chrome/140.0', 'accept-language': 'en-US' };
 const ADMIN = { authorization: `Basic ${btoa('admin:secret')}` };
-const OPEN = `admin.host="${OPEN_HOST}"`;
+const LISTEN_ON_OPEN_HOST = `admin.host="${OPEN_HOST}"`;
 
 /** Sends a request to the node on loopback with a custom Host header, which `fetch` cannot set. */
-function ask(node, host, headers, line = 'GET /api/v1/topics') {
+function requestWithHost(node, host, headers, line = 'GET /api/v1/topics') {
   const [method, path] = line.split(' ');
   const options = { host: '127.0.0.1', port: portOf(node, 'admin'), method, path, headers: { host, ...headers } };
   return new Promise((resolve, reject) => {
@@ -23,9 +23,9 @@ function ask(node, host, headers, line = 'GET /api/v1/topics') {
   });
 }
 
-test('on an open port, a browser without a login needs a known name, and programs do not', () => {
+test('on a non-loopback address, a browser without a login needs a known host name, and programs do not', () => {
   const names = ['admin.allowedHosts=[mq.example, "*.corp.example"]', 'brokers.kafka.advertised=kafka.example:9092'];
-  return withNode({ sets: [OPEN, ...names] }, async (node) => {
+  return withNode({ sets: [LISTEN_ON_OPEN_HOST, ...names] }, async (node) => {
     for (const host of [
       '192.0.2.1:9644',
       '[::1]:9644',
@@ -35,9 +35,9 @@ test('on an open port, a browser without a login needs a known name, and program
       'MQ.example.:1',
       'a.corp.example',
     ])
-      expect([host, await ask(node, host, CHROME)]).toEqual([host, 200]);
+      expect([host, await requestWithHost(node, host, CHROME)]).toEqual([host, 200]);
     for (const host of ['other.example', 'mq.example.other.example', 'notcorp.example'])
-      expect([host, await ask(node, host, CHROME)]).toEqual([host, 'HOST_NOT_ALLOWED']);
+      expect([host, await requestWithHost(node, host, CHROME)]).toEqual([host, 'HOST_NOT_ALLOWED']);
 
     const browsers = [
       { origin: 'http://other.example' },
@@ -50,10 +50,13 @@ test('on an open port, a browser without a login needs a known name, and program
     ];
     for (const headers of browsers)
       for (const line of ['GET /metrics', 'GET /api/queues', 'PUT /api/v1/users/new'])
-        expect([headers, await ask(node, 'other.example', headers, line)]).toEqual([headers, 'HOST_NOT_ALLOWED']);
-    expect(await ask(node, 'mq.example', { origin: 'http://other.example' })).toBe('ORIGIN_NOT_ALLOWED');
-    expect(await ask(node, 'other.example', CHROME, 'GET /livez')).toBe(200);
-    expect(JSON.parse(await ask(node, 'other.example', CHROME, 'GET /readyz?verbose'))).toMatchObject({
+        expect([headers, await requestWithHost(node, 'other.example', headers, line)]).toEqual([
+          headers,
+          'HOST_NOT_ALLOWED',
+        ]);
+    expect(await requestWithHost(node, 'mq.example', { origin: 'http://other.example' })).toBe('ORIGIN_NOT_ALLOWED');
+    expect(await requestWithHost(node, 'other.example', CHROME, 'GET /livez')).toBe(200);
+    expect(JSON.parse(await requestWithHost(node, 'other.example', CHROME, 'GET /readyz?verbose'))).toMatchObject({
       ready: true,
       listeners: [],
     });
@@ -65,18 +68,18 @@ test('on an open port, a browser without a login needs a known name, and program
       { 'user-agent': 'Mozilla/5.0 (Linux) PowerShell/7.4.0' },
     ];
     for (const headers of programs)
-      expect([headers, await ask(node, 'other.example', headers, 'GET /metrics')]).toEqual([headers, 200]);
+      expect([headers, await requestWithHost(node, 'other.example', headers, 'GET /metrics')]).toEqual([headers, 200]);
   });
 });
 
-test('a browser is asked for its password under any name, and gets in with it', () =>
-  withNode({ sets: [OPEN, 'access={ anonymous: refused, adminPassword: secret }'] }, async (node) => {
-    expect(await ask(node, 'other.example', CHROME)).toBe(401);
-    expect(await ask(node, 'other.example', { ...CHROME, ...ADMIN })).toBe(200);
+test('a browser is asked for its password under any host name, and is admitted with it', () =>
+  withNode({ sets: [LISTEN_ON_OPEN_HOST, 'access={ anonymous: refused, adminPassword: secret }'] }, async (node) => {
+    expect(await requestWithHost(node, 'other.example', CHROME)).toBe(401);
+    expect(await requestWithHost(node, 'other.example', { ...CHROME, ...ADMIN })).toBe(200);
   }));
 
 test('on loopback, every request needs a known host name', () =>
   withNode({ sets: ['admin.allowedHosts=[mq.example]'] }, async (node) => {
-    expect(await ask(node, 'other.example', {})).toBe('HOST_NOT_ALLOWED');
-    expect(await ask(node, 'mq.example', CHROME)).toBe(200);
+    expect(await requestWithHost(node, 'other.example', {})).toBe('HOST_NOT_ALLOWED');
+    expect(await requestWithHost(node, 'mq.example', CHROME)).toBe(200);
   }));

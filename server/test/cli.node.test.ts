@@ -33,32 +33,32 @@ test('the systemd unit starts this installation with the given configuration', a
 });
 
 test.each([
-  ['a shell that is none of them', ['completion', 'zhs'], 2, /no completion for "zhs"\. Did you mean zsh\?/],
-  ['an unknown verb', ['strat'], 2, /unknown command "strat"\. Did you mean start\?/],
-  ['an unknown verb of a group', ['topic', 'crate', 'x'], 2, /Did you mean topic create\?/],
+  ['an unknown shell', ['completion', 'zhs'], 2, /no completion for "zhs"\. Did you mean zsh\?/],
+  ['an unknown command', ['strat'], 2, /unknown command "strat"\. Did you mean start\?/],
+  ['an unknown subcommand', ['topic', 'crate', 'x'], 2, /Did you mean topic create\?/],
   ['an unknown flag', ['status', '--jsno'], 2, /status has no flag --jsno\. Did you mean --json\?/],
-  ['a missing word', ['topic', 'create'], 2, /topic create needs TOPIC/],
-  ['a word too many', ['status', 'x'], 2, /got an unexpected argument "x"/],
+  ['a missing argument', ['topic', 'create'], 2, /topic create needs TOPIC/],
+  ['an extra argument', ['status', 'x'], 2, /got an unexpected argument "x"/],
   ['a flag without its value', ['start', '--data'], 2, /--data needs a value: --data DIR/],
   ['a flag given twice', ['start', '--data', 'a', '--data=b'], 2, /--data is given twice/],
-  ['a value where none belongs', ['status', '--json=1'], 2, /--json takes no value/],
-  ['a setting that is wrong', ['check', '--set', 'admin.port=x'], 3, /^CONFIG_TYPE --set admin.port=x/],
-  ['a file that is not there', ['check', '-c', 'gone.yaml'], 3, /^CONFIG_NOT_FOUND .*gone.yaml/],
+  ['a value for a flag that takes none', ['status', '--json=1'], 2, /--json takes no value/],
+  ['an invalid setting', ['check', '--set', 'admin.port=x'], 3, /^CONFIG_TYPE --set admin.port=x/],
+  ['a missing file', ['check', '-c', 'gone.yaml'], 3, /^CONFIG_NOT_FOUND .*gone.yaml/],
   [
-    'a plug-in that is not there',
+    'a missing plug-in',
     ['check', '--set', 'engines.x.use=gone'],
     3,
     /^PLUGIN_NOT_FOUND: --set engines.x.use=gone: engines.x.use: there is no engine/,
   ],
-  ['no node', ['status', '--admin', 'http://127.0.0.1:1'], 4, /^ADMIN_UNREACHABLE: cannot reach a node/],
+  ['an unreachable node', ['status', '--admin', 'http://127.0.0.1:1'], 4, /^ADMIN_UNREACHABLE: cannot reach a node/],
   [
-    'an address that is none',
+    'an invalid address',
     ['status', '--admin', 'nonsense'],
     2,
     /^USAGE: nonsense is not an http:\/\/ or https:\/\/ URL/,
   ],
-  ['a unit that is none', ['topic', 'create', 'x', '--retention', 'soon'], 2, /--retention can't be "soon"/],
-  ['a unit of two meanings', ['topic', 'create', 'x', '--retention', '1M'], 2, /"1M"\. M could be minutes or months/],
+  ['an invalid duration', ['topic', 'create', 'x', '--retention', 'soon'], 2, /--retention can't be "soon"/],
+  ['an ambiguous unit', ['topic', 'create', 'x', '--retention', '1M'], 2, /"1M"\. M could be minutes or months/],
   [
     'a setting that cannot be reset',
     ['topic', 'alter', 'x', '--reset', 'bla'],
@@ -102,8 +102,8 @@ test('config print masks secrets, including with --origin', async () => {
   const set = (value: string): string[] => ['--set', `engines.cold.${value}`];
   const words = ['config', 'print', ...set('use=s3'), ...set('bucket=archive'), ...set('accessKeyId=me')];
   for (const shape of [[], ['--origin'], ['--json'], ['--json', '--origin']]) {
-    const own = ['--set', 'access.adminPassword=hush'];
-    const { out, code } = await command([...words, ...set('secretAccessKey=hush=hush'), ...own, ...shape]);
+    const passwordArgs = ['--set', 'access.adminPassword=hush'];
+    const { out, code } = await command([...words, ...set('secretAccessKey=hush=hush'), ...passwordArgs, ...shape]);
     expect(code).toBe(0);
     expect(out).toContain('********');
     expect(out).toContain('archive');
@@ -157,7 +157,7 @@ test('the topic and record commands work on a running node', () =>
       'Topic orders altered: 4 shards on engine local.\n',
     );
     expect((await run('topic', 'alter', 'orders', '--shards', '3')).error).toMatch(
-      /^TOPIC_INVALID: the topic has 4 shards, and can only get more/,
+      /^TOPIC_INVALID: the topic has 4 shards, and the number can only be increased/,
     );
     const weaker = await run('topic', 'alter', 'orders', '--engine', 'memory');
     expect(weaker.error).toMatch(/^WEAKER_DURABILITY/);

@@ -30,7 +30,7 @@ test('a clock 90 days ahead deletes nothing until the operator accepts it, even 
     for (const _start of [1, 2]) {
       const ahead = await start(folder, 90 * DAY);
       await offsets(ahead);
-      await rounds(ahead, 5);
+      await waitForMaintenanceRounds(ahead, 5);
       expect(await offsets(ahead)).toMatchObject({ logStart: 0, committed: 1 });
       expect(ahead.status()).toMatchObject({ ready: true, warnings: [{ code: 'CLOCK_AHEAD' }] });
       expect(await (await fetch(`${urlOf(ahead)}/readyz`)).text()).toMatch(/^ok\nwarning: CLOCK_AHEAD /);
@@ -70,14 +70,14 @@ test('records appended while the clock is years behind, as before NTP syncs, do 
     const value = Buffer.from('precious');
     await node.storage.shard(topic, 0).append([encodeBatch([{ timestamp: 1, key: null, value, headers: [] }])]);
     clock.shift = 0;
-    await rounds(node, 5);
+    await waitForMaintenanceRounds(node, 5);
     expect(await offsets(node)).toMatchObject({ logStart: 0, committed: 1 });
     expect(node.status().warnings).toEqual([]);
     await node.stop();
   }));
 
 /** Waits for `count` maintenance rounds. */
-async function rounds(node, count) {
+async function waitForMaintenanceRounds(node, count) {
   for (let done = 0, last = Number.POSITIVE_INFINITY; done < count; ) {
     const { lastProgressMs } = node.status().loops.find(({ name }) => name === 'upkeep');
     if (lastProgressMs < last) done++;

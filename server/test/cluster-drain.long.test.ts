@@ -6,7 +6,7 @@ import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
-import { SMALL } from '../../engines/journal/test/ensemble.ts';
+import { SMALL_CONFIG } from '../../engines/journal/test/ensemble.ts';
 import { command, configIn, urlOf } from './node-fixture.ts';
 
 /** Starts journal nodes that share a Meta, with a topic `single` that has one replica and a record in each shard. */
@@ -20,7 +20,7 @@ async function startCluster(size) {
   });
   await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const sets = [
-    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
+    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL_CONFIG })}`,
     'storage.maintenanceIntervalMs=200',
     'node.failureTimeoutMs=1m',
   ];

@@ -6,11 +6,11 @@ import { expect, test } from 'vitest';
 import { freePort } from '../../test/support/free-port.ts';
 import { command, FREE_PORTS, inFolder, withNode } from './node-fixture.ts';
 
-const founded = async (run) =>
+const withNewCluster = async (run) =>
   withNode({ sets: [`meta.port=${await freePort()}`], world: { begin: { kind: 'init' } } }, run);
 
 test('the cluster commands show the nodes and explain invalid operations', () =>
-  founded(async (node) => {
+  withNewCluster(async (node) => {
     const run = (...words) => command(['cluster', ...words], { node });
     await node.storage.createTopic('orders', { overrides: { shards: 3 } });
     const shown = JSON.parse((await run('status', '--json')).out);
@@ -41,7 +41,7 @@ test('the cluster commands show the nodes and explain invalid operations', () =>
   }));
 
 test("one node's topic rules take effect for the cluster once they are applied", () =>
-  founded(async (node, folder) => {
+  withNewCluster(async (node, folder) => {
     const file = join(folder, 'robust.yaml');
     await writeFile(file, 'topics: [{ match: "fast.*", engine: memory }]\n');
     const plugins = { engines: FIRST_PARTY_ENGINES, brokers: FIRST_PARTY_BROKERS };

@@ -19,7 +19,7 @@ const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthorit
 const meta = new MemoryMeta();
 const folder = await mkdtemp(join(tmpdir(), 'robust-cluster-'));
 const nodes = [];
-const SOON = { timeout: 20_000 };
+const POLL_OPTIONS = { timeout: 20_000 };
 const clients = [];
 
 beforeAll(async () => {
@@ -104,7 +104,7 @@ test('each node lists the clients of both, and can disconnect any of them', asyn
 
 test('each node shows, moves and deletes the consumer groups of both', async () => {
   await nodes[0].storage.createTopic('read');
-  await expect.poll(() => nodes[1].storage.topic('read'), SOON).toBeDefined();
+  await expect.poll(() => nodes[1].storage.topic('read'), POLL_OPTIONS).toBeDefined();
   const groups = ['a', 'b', 'c', 'd', 'e', 'f'];
   const shard = { topic: 'read', partition: 0 };
   const wires = await Promise.all(nodes.map((node) => KafkaWire.open(portOf(node, 'kafka'))));
@@ -113,7 +113,7 @@ test('each node shows, moves and deletes the consumer groups of both', async () 
     const member = { group, generation: -1, memberId: '' };
     return Promise.all(wires.map((wire) => commitOffset(wire, member, shard, 0)));
   };
-  for (const group of groups) await expect.poll(() => commit(group), SOON).toContain(0);
+  for (const group of groups) await expect.poll(() => commit(group), POLL_OPTIONS).toContain(0);
   for (const wire of wires) wire.close();
   for (const value of ['deleted', 'x']) await command(['pub', 'read', value, '--shard', '0'], { node: nodes[0] });
   await nodes[0].storage.shard(nodes[0].storage.topic('read'), 0).trim(1);
@@ -130,7 +130,7 @@ test('each node shows, moves and deletes the consumer groups of both', async () 
 test('each node reports the archives, sizes and sessions of both', async () => {
   const overrides = { engine: 'memory', shards: 32, archive: { to: 'local' } };
   await nodes[0].storage.createTopic('spread', { overrides });
-  await expect.poll(() => nodes[1].storage.topic('spread'), SOON).toBeDefined();
+  await expect.poll(() => nodes[1].storage.topic('spread'), POLL_OPTIONS).toBeDefined();
   for (let shard = 0; shard < 32; shard++)
     await command(['pub', 'spread', 'x', '--shard', `${shard}`], { node: nodes[0] });
   const ids = ['s1', 's2', 's3', 's4', 's5', 's6'];
@@ -148,7 +148,7 @@ test('each node reports the archives, sizes and sessions of both', async () => {
   }
 });
 
-// The final test in this file stops a node, so it must stay last.
+// The final test in this file stops a node, so that test must stay last.
 test('a delayed message can be listed and cancelled on any node, wherever it is stored', async () => {
   const later = async (node, ...words) => (await command(['later', ...words], { node })).out;
   const client = await connect(nodes[0]);
@@ -159,7 +159,7 @@ test('a delayed message can be listed and cancelled on any node, wherever it is 
   const names = Array.from({ length: 20 }, (_, index) => `delayed/${index}`);
   for (const seconds of [3600, 0])
     await Promise.all(names.map((name) => sender.publishAsync(`$delayed/${seconds}/${name}`, 'v', { qos: 1 })));
-  await expect.poll(() => got.toSorted(), SOON).toEqual(names.toSorted());
+  await expect.poll(() => got.toSorted(), POLL_OPTIONS).toEqual(names.toSorted());
   const waiting = JSON.parse(await later(nodes[0], 'ls', '--json'));
   expect(waiting).toHaveLength(20);
   for (const [turn, { id }] of waiting.entries())
@@ -175,7 +175,7 @@ test('data on a node that is down is reported as missing, and the other shards a
     await command(['pub', 'halved', 'x', '--shard', `${shard}`], { node });
   const [here, there] = [ownedBy(1), ownedBy(2)];
   await nodes.pop().stop();
-  await expect.poll(() => node.storage.nodes().length, SOON).toBe(1);
+  await expect.poll(() => node.storage.nodes().length, POLL_OPTIONS).toBe(1);
   const get = async (path) => (await fetch(`${urlOf(node)}/api/v1/${path}`)).json();
   for (const path of ['archive', 'archive?topic=halved', 'usage?topic=halved', 'engines?stored'])
     expect((await get(path)).silent, path).toEqual([2]);

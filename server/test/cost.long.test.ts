@@ -25,17 +25,17 @@ test("depends on the load, the prices, the budget and the topic's settings", asy
   const plain = await forecasts('--load', '2MiB/s');
   expect((await forecasts('--load', '4MiB/s'))('written').storedBytes).toBe(2 * plain('written').storedBytes);
   expect(plain('archived').putsPerHour).toBeLessThan(plain('written').putsPerHour / 10);
-  const dear = await forecasts('--load', '2MiB/s', '--set', 'engines.cold.prices.perGbMonth=1');
-  expect(dear('written').storagePerMonth).toBeCloseTo(plain('written').storedBytes / 1e9, 6);
-  const poor = await forecasts('--load', '2MiB/s', '--set', 'engines.cold.requestBudget.putsPerHour=60');
-  expect(poor('written')).toMatchObject({ putsPerHour: 60, isThrottled: true });
+  const expensive = await forecasts('--load', '2MiB/s', '--set', 'engines.cold.prices.perGbMonth=1');
+  expect(expensive('written').storagePerMonth).toBeCloseTo(plain('written').storedBytes / 1e9, 6);
+  const lowBudget = await forecasts('--load', '2MiB/s', '--set', 'engines.cold.requestBudget.putsPerHour=60');
+  expect(lowBudget('written')).toMatchObject({ putsPerHour: 60, isThrottled: true });
   const month = await forecasts('--load', '2MiB/s', '--retention', '70d');
   expect(month('written').storedBytes).toBe(10 * plain('written').storedBytes);
 
   // the rule that matches the topic name applies
   const rule = ['--set', 'topics=[{match: "orders.*", retention: {ms: 1d}, archive: {to: cold, after: 1h}}]'];
-  const ruled = await forecasts('--load', '2MiB/s', ...rule, '--topic', 'orders.eu');
-  expect(ruled('written').storedBytes).toBeCloseTo(plain('written').storedBytes / 7, 0);
+  const withRule = await forecasts('--load', '2MiB/s', ...rule, '--topic', 'orders.eu');
+  expect(withRule('written').storedBytes).toBeCloseTo(plain('written').storedBytes / 7, 0);
   const many = ['--load', '2MiB/s', '--topics', '100'];
   const later = await forecasts(...many, ...rule, '--topic', 'orders.eu');
   expect(later('archived').getsPerHour).toBeLessThan((await forecasts(...many))('archived').getsPerHour / 2);
@@ -43,11 +43,11 @@ test("depends on the load, the prices, the budget and the topic's settings", asy
 });
 
 describe('a topic with an archive', () => {
-  const HOUR = 2 * 2 ** 20 * 3600;
+  const BYTES_PER_HOUR = 2 * 2 ** 20 * 3600;
   const rule = (archive: string) => ['--set', `topics=[{match: "orders.*", retention: {ms: 7d}, archive: ${archive}}]`];
   const kept = async (archive: string, ...words: string[]) => {
-    const asked = ['cost', ...COLD, '--json', '--load', '2MiB/s', ...rule(archive), '--topic', 'orders.eu', ...words];
-    const { code, out, error } = await command(asked);
+    const args = ['cost', ...COLD, '--json', '--load', '2MiB/s', ...rule(archive), '--topic', 'orders.eu', ...words];
+    const { code, out, error } = await command(args);
     expect(code, error).toBe(0);
     return JSON.parse(out).kept;
   };
@@ -56,11 +56,11 @@ describe('a topic with an archive', () => {
     const words = ['--load', '2MiB/s', ...rule('{to: cold, after: 10m, keepLocal: 1h}'), '--topic', 'orders.eu'];
     const { code, out, error } = await command(['cost', ...COLD, ...words]);
     expect(code, error).toBe(0);
-    const told =
+    const summary =
       /^As configured for topic orders\.eu: 1 node, 1 topic, 2MiB\/s: \$([\d.]+) a month: the newest 1h on local \$([\d.]+), data older than 10m in cold \$([\d.]+)\n/.exec(
         out,
       );
-    const [, sum, local, cold] = (told ?? []).map(Number);
+    const [, sum, local, cold] = (summary ?? []).map(Number);
     expect(sum).toBeGreaterThan(0);
     expect((local ?? 0) + (cold ?? 0)).toBeCloseTo(sum ?? 0, 1);
     expect(out).toMatch(/^local +local-file +newest 1h +0 +0 /m);
@@ -71,22 +71,22 @@ describe('a topic with an archive', () => {
     const { local, archive, perMonth } = await kept('{to: cold, after: 10m, keepLocal: 1h}');
     const empty = (await forecasts('--load', '1B/s', '--retention', '1s'))('written', 'local').storedBytes;
     expect(local).toMatchObject({ instance: 'local', how: 'written' });
-    expect(local.forecast.storedBytes).toBeCloseTo(HOUR + empty, -1);
+    expect(local.forecast.storedBytes).toBeCloseTo(BYTES_PER_HOUR + empty, -1);
     expect(archive).toMatchObject({ instance: 'cold', how: 'archived' });
     // data between 10 and 60 minutes old is stored in both
-    expect(archive.forecast.storedBytes).toBe((7 * 24 - 1 / 6) * HOUR);
+    expect(archive.forecast.storedBytes).toBe((7 * 24 - 1 / 6) * BYTES_PER_HOUR);
     const totals = [local, archive].map(({ forecast }) => forecast.requestsPerMonth + forecast.storagePerMonth);
     expect(perMonth).toBeCloseTo((totals[0] ?? 0) + (totals[1] ?? 0));
 
     const late = await kept('{to: cold, after: 2h, keepLocal: 1h}');
-    expect(late.local.forecast.storedBytes).toBeCloseTo(2 * HOUR + empty, -1);
-    expect(late.archive.forecast.storedBytes).toBe((7 * 24 - 2) * HOUR);
+    expect(late.local.forecast.storedBytes).toBeCloseTo(2 * BYTES_PER_HOUR + empty, -1);
+    expect(late.archive.forecast.storedBytes).toBe((7 * 24 - 2) * BYTES_PER_HOUR);
     const short = await kept('{to: cold, after: 1h, keepLocal: 30d}', '--retention', '2h');
-    expect(short.local.forecast.storedBytes).toBeCloseTo(2 * HOUR + empty, -1);
-    expect(short.archive.forecast.storedBytes).toBe(HOUR);
+    expect(short.local.forecast.storedBytes).toBeCloseTo(2 * BYTES_PER_HOUR + empty, -1);
+    expect(short.archive.forecast.storedBytes).toBe(BYTES_PER_HOUR);
   });
 
-  test('has no such line if nothing is archived or no data gets old enough', async () => {
+  test('has no "As configured" line if nothing is archived or no data gets old enough', async () => {
     expect(await kept('{to: none}')).toBeUndefined();
     expect(await kept('{to: cold, after: 2h}', '--retention', '2h')).toBeUndefined();
     const { out } = await command(['cost', ...COLD, '--load', '2MiB/s']);
@@ -106,18 +106,18 @@ test('compares engines for the same load, at list prices', async () => {
   const load = ['--load', '2MiB/s', '--nodes', '2', ...sets];
   const plain = await forecasts(...load);
   const held = 2 * 2 ** 20 * 7 * 86_400;
-  const ofMonth = (use: string) => {
+  const monthlyStorage = (use: string) => {
     const { storedBytes, storagePerMonth } = plain('written', use);
     return { storedBytes, perGb: (storagePerMonth * 1e9) / storedBytes };
   };
-  expect(ofMonth('cold')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.023) });
-  expect(ofMonth('my-hdfs')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.135) });
+  expect(monthlyStorage('cold')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.023) });
+  expect(monthlyStorage('my-hdfs')).toEqual({ storedBytes: held, perGb: expect.closeTo(0.135) });
   // each node also stores its write-ahead log files
-  expect(ofMonth('my-local-file')).toEqual({ storedBytes: held + 2 * 4 * 2 ** 26, perGb: expect.closeTo(0.08) });
+  expect(monthlyStorage('my-local-file')).toEqual({ storedBytes: held + 2 * 4 * 2 ** 26, perGb: expect.closeTo(0.08) });
   // data beyond the memory limit is not kept
-  expect(ofMonth('my-memory')).toEqual({ storedBytes: 2 * 2 ** 30, perGb: expect.closeTo(4.9) });
-  const dear = await forecasts(...load, '--set', 'engines.my-local-file.prices.perGbMonth=0.8');
-  expect(dear('written', 'my-local-file').storagePerMonth).toBeCloseTo(
+  expect(monthlyStorage('my-memory')).toEqual({ storedBytes: 2 * 2 ** 30, perGb: expect.closeTo(4.9) });
+  const expensive = await forecasts(...load, '--set', 'engines.my-local-file.prices.perGbMonth=0.8');
+  expect(expensive('written', 'my-local-file').storagePerMonth).toBeCloseTo(
     10 * plain('written', 'my-local-file').storagePerMonth,
   );
 });
@@ -135,33 +135,33 @@ test('includes the S3 costs of storage classes and KMS keys', async () => {
   const archived = (...words: string[]) => ofLoad('2MiB/s', ...words);
   const inClass = (name: string) => ['--set', `engines.cold.storageClass=${name}`];
   const plain = await archived();
-  const rare = await archived(...inClass('STANDARD_IA'));
-  // 0.0125 instead of 0.023 per GB, twice the price per PUT, and a retrieval fee
-  expect(rare.storagePerMonth / plain.storagePerMonth).toBeCloseTo(0.0125 / 0.023);
-  expect(rare.requestsPerMonth).toBeGreaterThan(plain.requestsPerMonth * 1.5);
-  expect(rare.perGbRead).toBeCloseTo(0.01);
-  // deleted after 60 days, billed for 90
+  const infrequentAccess = await archived(...inClass('STANDARD_IA'));
+  // STANDARD_IA costs 0.0125 instead of 0.023 per GB, twice as much per PUT, and has a retrieval fee.
+  expect(infrequentAccess.storagePerMonth / plain.storagePerMonth).toBeCloseTo(0.0125 / 0.023);
+  expect(infrequentAccess.requestsPerMonth).toBeGreaterThan(plain.requestsPerMonth * 1.5);
+  expect(infrequentAccess.perGbRead).toBeCloseTo(0.01);
+  // GLACIER_IR bills at least 90 days, although the objects are deleted after 60.
   const cold = await archived(...inClass('GLACIER_IR'));
   expect(cold.storagePerMonth / plain.storagePerMonth).toBeCloseTo((0.004 / 0.023) * (90 / 60));
-  // objects of 36 KB count as 128 KiB
+  // STANDARD_IA bills these objects of 36 KB as 128 KiB each.
   const small = ['--topics', '100', '--set', 'defaults.segment.ms=1h'];
-  const [littlePlain, littleRare] = [
+  const [smallStandard, smallInfrequentAccess] = [
     await ofLoad('1KiB/s', ...small),
     await ofLoad('1KiB/s', ...small, ...inClass('STANDARD_IA')),
   ];
-  expect(littleRare.storagePerMonth).toBeGreaterThan(littlePlain.storagePerMonth);
+  expect(smallInfrequentAccess.storagePerMonth).toBeGreaterThan(smallStandard.storagePerMonth);
   // 1,000 KMS requests cost 0.003, and 1,000 PUTs cost 0.005
-  const keyed = await archived('--set', 'engines.cold.serverSideEncryption=aws:kms');
+  const withKms = await archived('--set', 'engines.cold.serverSideEncryption=aws:kms');
   const requests = 730 * (plain.putsPerHour + plain.getsPerHour);
-  expect(keyed.requestsPerMonth - plain.requestsPerMonth).toBeCloseTo(requests * 0.000003, 1);
+  expect(withKms.requestsPerMonth - plain.requestsPerMonth).toBeCloseTo(requests * 0.000003, 1);
 });
 
 test.each([
-  ['no load', [], /cost needs --load.*For example: --load 2MiB\/s/s],
-  ['a load that is none', ['--load', 'much'], /--load can't be "much"/],
-  ['no node', ['--load', '1MiB/s', '--nodes', '0'], /--nodes can't be "0"/],
-  ['a record of nothing', ['--load', '1MiB/s', '--record', '0'], /--record can't be "0"/],
-  ['a time that is none', ['--load', '1MiB/s', '--retention', 'soon'], /--retention can't be "soon"/],
+  ['a missing load', [], /cost needs --load.*For example: --load 2MiB\/s/s],
+  ['an invalid load', ['--load', 'much'], /--load can't be "much"/],
+  ['zero nodes', ['--load', '1MiB/s', '--nodes', '0'], /--nodes can't be "0"/],
+  ['a record size of zero', ['--load', '1MiB/s', '--record', '0'], /--record can't be "0"/],
+  ['an invalid retention', ['--load', '1MiB/s', '--retention', 'soon'], /--retention can't be "soon"/],
 ])('refuses %s', async (_, words, message) => {
   const { code, error } = await command(['cost', ...COLD, ...words]);
   expect(error).toMatch(message);

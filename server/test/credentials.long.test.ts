@@ -19,15 +19,15 @@ const { publicKey, privateKey } = await generateKeyPair('ES256');
 const token = (expires) =>
   new SignJWT({ sub: 'bob' }).setProtectedHeader({ alg: 'ES256' }).setExpirationTime(expires).sign(privateKey);
 
-const RIGHT = { password: { user: 'alice', password: 'pencil' }, token: { token: await token('1h') } };
-const WRONG = {
+const VALID_CREDENTIALS = { password: { user: 'alice', password: 'pencil' }, token: { token: await token('1h') } };
+const INVALID_CREDENTIALS = {
   'wrong password': { user: 'alice', password: 'pen' },
   'unknown user': { user: 'nobody', password: 'pencil' },
   'expired token': { token: await token('-1h') },
   nothing: {},
 };
-const WRONG_CERTIFICATES = {
-  'certificate of a stranger': { certificate: 'stranger' },
+const INVALID_CERTIFICATES = {
+  'certificate from an untrusted authority': { certificate: 'stranger' },
   'expired certificate': { certificate: 'expired' },
   nothing: {},
 };
@@ -35,7 +35,7 @@ const WRONG_CERTIFICATES = {
 const own = ({ certificate }) => certificate && { cert: pem(certificate), key: pem(`${certificate}-key`) };
 
 /** One client per protocol. Each resolves if the credentials are accepted. */
-const DOORS = {
+const CLIENTS = {
   async kafka(credentials, { port, isSecure }) {
     const { user, password, token: value } = credentials;
     const bearer = { mechanism: 'oauthbearer', oauthBearerProvider: async () => ({ value }) };
@@ -66,11 +66,11 @@ const DOORS = {
     await client.endAsync();
   },
   async admin(credentials, { port }) {
-    await ask(port, credentials, 'GET', 'topics');
+    await adminRequest(port, credentials, 'GET', 'topics');
   },
 };
 
-async function ask(port, credentials, method, route, body) {
+async function adminRequest(port, credentials, method, route, body) {
   const { user, password, token: value } = credentials;
   const basic = user && `Basic ${btoa(`${user}:${password}`)}`;
   const authorization = value ? `Bearer ${value}` : basic;
@@ -88,13 +88,13 @@ async function ask(port, credentials, method, route, body) {
   if (answer.statusCode >= 300) throw new Error(`${method} ${route}: ${answer.statusCode}`);
 }
 
-async function enter(node, credentials) {
+async function tryLogins(node, credentials) {
   const outcomes = {};
   const doors = node.listeners().map(async ({ protocol, port }) => {
     const at = { port, protocol, isSecure: protocol.endsWith('-tls') };
     const told = Object.entries(credentials).map(async ([what, each]) => [
       what,
-      await DOORS[protocol.split('-')[0]](each, at).then(
+      await CLIENTS[protocol.split('-')[0]](each, at).then(
         () => 'in',
         () => 'refused',
       ),
@@ -105,42 +105,43 @@ async function enter(node, credentials) {
   return outcomes;
 }
 
-const PLAIN_DOORS = ['kafka', 'mqtt', 'mqtt-ws'];
-const TLS_DOORS = ['kafka-tls', 'mqtt-tls', 'mqtt-ws-tls', 'admin-tls'];
+const PLAIN_LISTENERS = ['kafka', 'mqtt', 'mqtt-ws'];
+const TLS_LISTENERS = ['kafka-tls', 'mqtt-tls', 'mqtt-ws-tls', 'admin-tls'];
 
 test.each([
-  ['password or token', RIGHT, WRONG, [...PLAIN_DOORS, ...TLS_DOORS], tls],
-  ['certificate', { certificate: { certificate: 'client' } }, WRONG_CERTIFICATES, TLS_DOORS, mutual],
+  ['password or token', VALID_CREDENTIALS, INVALID_CREDENTIALS, [...PLAIN_LISTENERS, ...TLS_LISTENERS], tls],
+  ['certificate', { certificate: { certificate: 'client' } }, INVALID_CERTIFICATES, TLS_LISTENERS, mutual],
 ])(
   'each listener accepts a valid %s until it is revoked, and nothing else',
-  async (_, right, wrong, doors, by) => {
+  async (_, right, wrong, doors, tlsSettings) => {
     await inFolder(async (folder) => {
       await writeFile(join(folder, 'key.pem'), await exportSPKI(publicKey));
       const sets = ['kafka', 'mqtt'].map((name) => {
-        const own = doors.filter((door) => door.startsWith(name));
-        const listeners = own.map((door) => ({
+        const own = doors.filter((listener) => listener.startsWith(name));
+        const listeners = own.map((listener) => ({
           port: 0,
-          ...(door.includes('-ws') && { webSocket: true }),
-          ...(door.endsWith('-tls') && { tls: by }),
+          ...(listener.includes('-ws') && { webSocket: true }),
+          ...(listener.endsWith('-tls') && { tls: tlsSettings }),
         }));
         return `brokers.${name}.listeners=${JSON.stringify(listeners)}`;
       });
-      sets.push(`admin.tls=${JSON.stringify(by)}`, `access.tokens.keys=${folder}/key.pem`);
+      sets.push(`admin.tls=${JSON.stringify(tlsSettings)}`, `access.tokens.keys=${folder}/key.pem`);
       sets.push('access.anonymous=refused', 'access.adminPassword=secret');
       await withNode({ sets }, async (node) => {
         const { port } = node.listeners().find(({ protocol }) => protocol === 'admin-tls');
-        const change = (...what) => ask(port, { user: 'admin', password: 'secret', certificate: 'client' }, ...what);
+        const change = (...what) =>
+          adminRequest(port, { user: 'admin', password: 'secret', certificate: 'client' }, ...what);
         const told = (credentials, outcome) =>
           Object.fromEntries(Object.keys(credentials).map((what) => [what, outcome]));
-        const everywhere = (outcomes) => Object.fromEntries(doors.map((door) => [door, outcomes]));
+        const onEveryListener = (outcomes) => Object.fromEntries(doors.map((listener) => [listener, outcomes]));
         await change('PUT', 'users/alice', { password: 'pencil', role: 'write' });
-        expect(await enter(node, { ...right, ...wrong })).toEqual(
-          everywhere({ ...told(right, 'in'), ...told(wrong, 'refused') }),
+        expect(await tryLogins(node, { ...right, ...wrong })).toEqual(
+          onEveryListener({ ...told(right, 'in'), ...told(wrong, 'refused') }),
         );
         for (const user of ['bob', 'meter-1'])
           await change('POST', 'rules', { effect: 'deny', user, operations: ['connect'], resource: 'cluster' });
         await change('DELETE', 'users/alice');
-        expect(await enter(node, right)).toEqual(everywhere(told(right, 'refused')));
+        expect(await tryLogins(node, right)).toEqual(onEveryListener(told(right, 'refused')));
       });
     });
     // long timeout for a busy machine, because failed logins are throttled

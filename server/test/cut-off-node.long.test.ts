@@ -7,7 +7,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { SMALL } from '../../engines/journal/test/ensemble.ts';
+import { SMALL_CONFIG } from '../../engines/journal/test/ensemble.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 
@@ -24,7 +24,7 @@ test('a node that advertises a wrong data port is excluded, even from shared sub
   });
   await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const sets = [
-    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
+    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL_CONFIG })}`,
     'defaults.engine=journal',
     'node.drainTimeoutMs=1s',
   ];

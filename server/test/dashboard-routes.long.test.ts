@@ -53,12 +53,12 @@ test("stored bytes are priced at the engine's configured rate", () =>
 
 test("deleting a user ends the user's event stream", () =>
   withNode({ sets: ['access.anonymous=refused'] }, async (node) => {
-    const as = (user, password) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
+    const basicAuth = (user, password) => ({ authorization: `Basic ${btoa(`${user}:${password}`)}` });
     const user = `${urlOf(node)}/api/v1/users/viewer`;
-    const admin = as('admin', node.firstPassword);
+    const admin = basicAuth('admin', node.firstPassword);
     const body = JSON.stringify({ password: 'a long password', role: 'admin' });
     await fetch(user, { method: 'PUT', headers: { ...admin, 'content-type': 'application/json' }, body });
-    const events = await fetch(`${urlOf(node)}/api/v1/events`, { headers: as('viewer', 'a long password') });
+    const events = await fetch(`${urlOf(node)}/api/v1/events`, { headers: basicAuth('viewer', 'a long password') });
     await fetch(user, { method: 'DELETE', headers: admin });
     expect(await events.text()).toMatch(/^event: status\ndata: \{"ready":true/);
   }));

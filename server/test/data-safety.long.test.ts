@@ -37,7 +37,7 @@ function withCluster(run) {
   });
 }
 
-const YEAR = 'topics: [{ match: "orders*", retention: { ms: 365d } }]';
+const ONE_YEAR_RETENTION = 'topics: [{ match: "orders*", retention: { ms: 365d } }]';
 
 test('a reload rejects rules that put an existing topic at risk as a side effect, and accepts explicit limits', () =>
   withNode({}, async (node, folder) => {
@@ -47,11 +47,15 @@ test('a reload rejects rules that put an existing topic at risk as a side effect
       ['topics: []', 'topics: [{ match: "*", engine: memory }]', /orders \(engine memory promises none/],
       ['topics: []', 'defaults: { engine: memory }', /engine memory promises none/],
       [
-        YEAR,
+        ONE_YEAR_RETENTION,
         'topics: [{ match: "ordres*", retention: { ms: 365d } }]',
         /retention.ms would fall back .* rule orders\*/,
       ],
-      [YEAR, YEAR.replace('[', '[{ match: "*", maxDeliveries: 3 }, '), /retention.ms would fall back/],
+      [
+        ONE_YEAR_RETENTION,
+        ONE_YEAR_RETENTION.replace('[', '[{ match: "*", maxDeliveries: 3 }, '),
+        /retention.ms would fall back/,
+      ],
       ['topics: [{ match: orders, cleanup: compact }]', 'topics: []', /cleanup would fall back from compact/],
     ]) {
       await reload(node, folder, before);
@@ -77,7 +81,7 @@ test('applying the rules of a node with an older configuration needs --accept-da
   withCluster(async ([one, two], folder) => {
     const apply = (node, ...flags) => command(['cluster', 'rules', '--apply', ...flags], { node });
     const retention = () => two.storage.topic('orders')?.settings.retention.ms / 86_400_000;
-    await reload(one, folder, YEAR);
+    await reload(one, folder, ONE_YEAR_RETENTION);
     // clients of earlier releases send no body
     expect((await fetch(`${urlOf(one)}/api/v1/cluster/rules/apply`, { method: 'POST' })).status).toBe(200);
     await one.storage.createTopic('orders');
@@ -133,21 +137,23 @@ test('topic alter warns about a single replica or a quorum of one', () =>
 
 test('the records of an engine that was removed from the configuration are kept until topic recover abandons them', () =>
   inFolder(async (folder) => {
-    const life = async (sets, run) => {
+    const withRunningNode = async (sets, run) => {
       const node = await startNode(await configIn(folder, sets), { logger: silentLogger });
       await run((...words) => command(words, { node }), node).finally(() => node.stop());
     };
     const extra = ['engines.extra.use=local-file'];
-    await life(extra, async (run) => {
+    await withRunningNode(extra, async (run) => {
       await run('topic', 'create', 'orders', '--engine', 'extra');
       await run('pub', 'orders', 'a');
     });
-    await life([], async (_, node) => expect(node.status().problems).toMatchObject([{ code: 'ENGINE_UNKNOWN' }]));
-    await life(extra, async (_, { storage }) => {
+    await withRunningNode([], async (_, node) =>
+      expect(node.status().problems).toMatchObject([{ code: 'ENGINE_UNKNOWN' }]),
+    );
+    await withRunningNode(extra, async (_, { storage }) => {
       const read = await storage.shard(storage.topic('orders'), 0).read(0, { maxBytes: 1024 });
       expect(read.next).toBe(1);
     });
-    await life([], async (run, node) => {
+    await withRunningNode([], async (run, node) => {
       await run('topic', 'alter', 'orders', '--engine', 'local');
       const recovered = await run('topic', 'recover', 'orders', '--accept-loss', '--json');
       expect(recovered).toMatchObject({ code: 0, error: '' });

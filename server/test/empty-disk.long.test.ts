@@ -12,18 +12,20 @@ const NEXT_STEP = expect.stringMatching(/cluster remove (ID|\d) --machine-is-off
 const start = async (folder, sets, begin = undefined) =>
   startNode(await configIn(folder, sets), { logger: silentLogger, begin });
 
-test.each(['CLUSTER', 'engines/journal/segment'])('a node that has only %s left founds no cluster', (leftover) =>
-  inFolder(async (folder) => {
-    await mkdir(join(folder, 'data/engines/journal'), { recursive: true });
-    await writeFile(join(folder, 'data', leftover), 'of the former cluster');
-    if (leftover === 'CLUSTER') await writeFile(join(folder, 'data/FORMAT'), 'robustmq data 1\n');
-    const sets = [`meta.port=${await freePort()}`];
-    await expect(start(folder, sets, INIT)).rejects.toMatchObject({ code: 'DATA_FOREIGN', hint: NEXT_STEP });
-    expect(await readdir(join(folder, 'data'))).not.toContain('raft');
-  }),
+test.each(['CLUSTER', 'engines/journal/segment'])(
+  'a node that has only %s left does not create a new cluster',
+  (leftover) =>
+    inFolder(async (folder) => {
+      await mkdir(join(folder, 'data/engines/journal'), { recursive: true });
+      await writeFile(join(folder, 'data', leftover), 'of the former cluster');
+      if (leftover === 'CLUSTER') await writeFile(join(folder, 'data/FORMAT'), 'robustmq data 1\n');
+      const sets = [`meta.port=${await freePort()}`];
+      await expect(start(folder, sets, INIT)).rejects.toMatchObject({ code: 'DATA_FOREIGN', hint: NEXT_STEP });
+      expect(await readdir(join(folder, 'data'))).not.toContain('raft');
+    }),
 );
 
-test('a node whose journal is on another volume founds no cluster', () =>
+test('a node with journal data on another volume does not create a new cluster', () =>
   inFolder(async (folder) => {
     await mkdir(join(folder, 'volume'));
     await writeFile(join(folder, 'volume/segment'), 'of the former cluster');

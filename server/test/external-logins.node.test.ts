@@ -117,15 +117,15 @@ test('a hook is called once per login, and logins are refused while it is unavai
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${server.address().port}`;
   const hook = new HttpHook({ url, timeoutMs: 200, cacheMs: 60_000 }, { clock, logger: silentLogger });
-  const by = (user, password) => hook.authenticate({ protocol: 'kafka', host: '127.0.0.1', user, password });
-  expect(await by('alice', 'right')).toEqual({ name: 'alice', role: 'read' });
-  expect(await by('alice', Buffer.from('right'))).toEqual({ name: 'alice', role: 'read' });
-  expect(await by('alice', 'wrong')).toBe('refused');
-  expect(await by('local', 'x')).toBeUndefined();
-  expect(await by('broken', 'x')).toBe('refused');
-  expect(await by('slow', 'x')).toBe('refused');
+  const logIn = (user, password) => hook.authenticate({ protocol: 'kafka', host: '127.0.0.1', user, password });
+  expect(await logIn('alice', 'right')).toEqual({ name: 'alice', role: 'read' });
+  expect(await logIn('alice', Buffer.from('right'))).toEqual({ name: 'alice', role: 'read' });
+  expect(await logIn('alice', 'wrong')).toBe('refused');
+  expect(await logIn('local', 'x')).toBeUndefined();
+  expect(await logIn('broken', 'x')).toBe('refused');
+  expect(await logIn('slow', 'x')).toBe('refused');
   expect(asked).toEqual(['alice', 'alice', 'local', 'broken', 'slow']);
-  expect(await by('moved', 'wrong')).toBe('refused');
+  expect(await logIn('moved', 'wrong')).toBe('refused');
 });
 
 test('known keys work while the JWKS server is down, fetches are rate-limited, and a removed key stops working', async () => {
@@ -141,21 +141,25 @@ test('known keys work while the JWKS server is down, fetches are rate-limited, a
   const clock = new VirtualClock();
   const keys = `http://127.0.0.1:${server.address().port}/jwks.json`;
   const tokens = await openTokens({ keys, userClaim: 'sub' }, silentLogger, clock);
-  const isTaken = async (kid, key) => {
+  const isAccepted = async (kid, key) => {
     const jwt = new SignJWT({ sub: 'alice' }).setProtectedHeader({ alg: 'ES256', kid }).setExpirationTime('1h');
     return (
       (await tokens.authenticate({ protocol: 'kafka', host: '127.0.0.1', token: await jwt.sign(key) })) !== 'refused'
     );
   };
-  const both = async () => [await isTaken('old', privateKey), await isTaken('new', next.privateKey), served.count];
+  const checkBothKeys = async () => [
+    await isAccepted('old', privateKey),
+    await isAccepted('new', next.privateKey),
+    served.count,
+  ];
 
-  expect(await both()).toEqual([true, false, 1]);
+  expect(await checkBothKeys()).toEqual([true, false, 1]);
   served.status = 503;
   await clock.advance(660_000);
-  expect(await both()).toEqual([true, false, 2]);
-  expect(await both()).toEqual([true, false, 2]);
+  expect(await checkBothKeys()).toEqual([true, false, 2]);
+  expect(await checkBothKeys()).toEqual([true, false, 2]);
   Object.assign(served, { status: 200, key: next.publicKey, kid: 'new' });
   await clock.advance(5000);
-  expect(await isTaken('new', next.privateKey)).toBe(true);
-  expect(await both()).toEqual([false, true, 3]);
+  expect(await isAccepted('new', next.privateKey)).toBe(true);
+  expect(await checkBothKeys()).toEqual([false, true, 3]);
 });

@@ -13,12 +13,12 @@ async function entriesIn(folder) {
   return entries.filter(({ found }) => found !== undefined);
 }
 
-async function openEntriesIn(folder) {
+async function nonPrivateEntriesIn(folder) {
   return (await entriesIn(folder)).filter(({ found }) => (found.mode & 0o077) !== 0).map(({ name }) => name);
 }
 
 /** Resets permissions to those that an earlier release used. */
-async function openUp(folder) {
+async function makeWorldReadable(folder) {
   for (const { name, found } of await entriesIn(folder))
     await chmod(join(folder, name), found.isDirectory() ? 0o755 : 0o644);
 }
@@ -48,12 +48,12 @@ test('all files of a cluster node are private, including those left by an earlie
       }
     };
     await run('topic create t --engine shared', 'pub t hello', 'snapshot create s');
-    expect(await openEntriesIn(folder)).toEqual([]);
+    expect(await nonPrivateEntriesIn(folder)).toEqual([]);
 
     await writeFile(join(folder, 'shared', 'notes.txt'), '');
-    await openUp(folder);
+    await makeWorldReadable(folder);
     await run();
-    const open = (await openEntriesIn(folder)).filter((name) => !name.startsWith('snapshots'));
+    const open = (await nonPrivateEntriesIn(folder)).filter((name) => !name.startsWith('snapshots'));
     expect(open).toEqual(['shared', 'shared/notes.txt']);
   }));
 
@@ -64,8 +64,8 @@ test("an embedded node keeps the program's umask, which only LevelDB's files ins
     async (node, folder) => {
       await command(['pub', 't', 'hello'], { node });
       expect(process.umask()).toBe(0o022);
-      const ofLevel = /\/(CURRENT|LOCK|LOG(\.old)?|MANIFEST-\d+|\d{6}\.(log|ldb))$/;
-      expect((await openEntriesIn(folder)).filter((name) => !ofLevel.test(name))).toEqual([]);
+      const levelDbFile = /\/(CURRENT|LOCK|LOG(\.old)?|MANIFEST-\d+|\d{6}\.(log|ldb))$/;
+      expect((await nonPrivateEntriesIn(folder)).filter((name) => !levelDbFile.test(name))).toEqual([]);
     },
   );
 });

@@ -18,14 +18,15 @@ test('while the hook is down only admins log in, and /readyz warns until it is b
   const { url } = await hookServer((_, response) => response.writeHead(status).end('{"result":"ignore"}'));
   const sets = [`access={ anonymous: refused, adminPassword: secret, hook: { url: "${url}", cacheMs: 0 } }`];
   await withNode({ sets }, async (node) => {
-    const as = (login, path, init) =>
+    const fetchAs = (login, path, init) =>
       fetch(`${urlOf(node)}${path}`, {
         ...init,
         headers: { authorization: `Basic ${btoa(login)}`, 'content-type': 'application/json' },
       });
-    const statuses = (...logins) => Promise.all(logins.map(async (login) => (await as(login, '/status.json')).status));
-    const readyz = async () => (await as('admin:secret', '/readyz')).text();
-    await as('admin:secret', '/api/v1/users/bob', { method: 'PUT', body: '{"role":"read","password":"b"}' });
+    const statuses = (...logins) =>
+      Promise.all(logins.map(async (login) => (await fetchAs(login, '/status.json')).status));
+    const readyz = async () => (await fetchAs('admin:secret', '/readyz')).text();
+    await fetchAs('admin:secret', '/api/v1/users/bob', { method: 'PUT', body: '{"role":"read","password":"b"}' });
     expect(await statuses('bob:b')).toEqual([200]);
     status = 503;
     expect(await statuses('admin:secret', 'admin:wrong', 'bob:b')).toEqual([200, 401, 401]);

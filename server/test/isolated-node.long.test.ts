@@ -18,7 +18,7 @@ import { heartbeat } from '../../test/support/group-wire.ts';
 import { Fields } from '../../test/support/kafka-fields.ts';
 import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { CODES, RemotingWire } from '../../test/support/remoting-wire.ts';
-import { configIn, listeningLogger, portOf } from './node-fixture.ts';
+import { configIn, portOf, recordingLogger } from './node-fixture.ts';
 
 const NOT_COORDINATOR = 16;
 const FIND_COORDINATOR = 10;
@@ -29,7 +29,7 @@ const SETS = [
 
 const folder = await mkdtemp(join(tmpdir(), 'robust-isolated-'));
 const nodes = [];
-const logger = listeningLogger();
+const logger = recordingLogger();
 const count = (pattern) => logger.lines.filter((line) => pattern.test(line)).length;
 let isIsolated = false;
 

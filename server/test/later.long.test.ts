@@ -7,7 +7,7 @@ import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { command, configIn, inFolder, portOf, urlOf, withNode } from './node-fixture.ts';
 
-const SOON = { timeout: 30_000, interval: 20 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 20 };
 const ARCHIVE_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 
 async function mqttClient(node, options = {}) {
@@ -63,35 +63,39 @@ test('delayed messages from each protocol reach MQTT subscribers unchanged and n
   withNode({ sets: ['later.topic=later'] }, async (node) => {
     await command(['topic', 'create', 'orders'], { node });
     const { client, got, send } = await mqttClient(node);
-    const kept = await mqttClient(node, { clientId: 'kept', clean: false, properties: { sessionExpiryInterval: 60 } });
+    const persistent = await mqttClient(node, {
+      clientId: 'kept',
+      clean: false,
+      properties: { sessionExpiryInterval: 60 },
+    });
     const produce = await kafkaSender(node);
     await client.subscribeAsync(['orders', 'a/#'], { qos: 2, rap: true });
     const since = Date.now();
     const at = since + 1000;
     await send('$delayed/1/a/name', 'name', { retain: true, properties: { messageExpiryInterval: 1 } });
     await send('a/property', 'property', { qos: 0, ...properties({ 'robust.delay': '1s', trace: '7' }) });
-    await kept.send('a/twice', 'qos 2', { qos: 2, ...properties({ 'robust.at': new Date(at).toISOString() }) });
+    await persistent.send('a/twice', 'qos 2', { qos: 2, ...properties({ 'robust.at': new Date(at).toISOString() }) });
     expect(await produce({ 'robust.to': 'orders', 'robust.at': `${at}`, trace: '8' }, 'kafka')).toBe('taken');
     await command(['later', 'add', 'orders', 'admin', '--delay', '1s'], { node });
-    const dying = await mqttClient(node, {
+    const withWill = await mqttClient(node, {
       will: { topic: '$delayed/1/a/will', payload: 'will', qos: 1, retain: true },
     });
-    dying.client.stream.destroy();
+    withWill.client.stream.destroy();
 
-    await expect.poll(() => got.length, SOON).toBe(6);
+    await expect.poll(() => got.length, POLL_OPTIONS).toBe(6);
     expect(Math.min(...got.map((one) => one.at))).toBeGreaterThanOrEqual(at);
-    const by = Object.fromEntries(got.map((one) => [one.text, one]));
-    expect(by).toMatchObject({
+    const byText = Object.fromEntries(got.map((one) => [one.text, one]));
+    expect(byText).toMatchObject({
       name: { topic: 'a/name', qos: 1, retain: true, properties: { messageExpiryInterval: 1 } },
       property: { topic: 'a/property', qos: 0 },
       'qos 2': { topic: 'a/twice', qos: 2 },
       admin: { topic: 'orders' },
       will: { topic: 'a/will' },
     });
-    expect({ ...by.property.properties.userProperties }).toEqual({ trace: '7' });
-    expect({ ...by.kafka.properties.userProperties }).toEqual({ 'robust.key': 'k', trace: '8' });
-    await kept.client.subscribeAsync('a/will');
-    await expect.poll(() => kept.got, SOON).toMatchObject([{ text: 'will', retain: true }]);
+    expect({ ...byText.property.properties.userProperties }).toEqual({ trace: '7' });
+    expect({ ...byText.kafka.properties.userProperties }).toEqual({ 'robust.key': 'k', trace: '8' });
+    await persistent.client.subscribeAsync('a/will');
+    await expect.poll(() => persistent.got, POLL_OPTIONS).toMatchObject([{ text: 'will', retain: true }]);
   }));
 
 test('a node without delayed messages has no topic for them', () =>
@@ -121,15 +125,15 @@ test('delayed messages can be listed and cancelled, and survive a restart, an en
         new RegExp(`^${cron} .*\\* \\* \\*\n${far} .* orders +order-7 +3 +-$`, 'm'),
       );
       const ticks = async () => (await stored(node, 'orders')).length;
-      await expect.poll(ticks, SOON).toBeGreaterThan(0);
+      await expect.poll(ticks, POLL_OPTIONS).toBeGreaterThan(0);
 
       await node.stop();
       node = await startNode(config, { logger: silentLogger });
       const settings = { engine: 'second', archive: { to: 'cold', after: 1, keepLocal: 0 }, segment: { ms: 1 } };
       expect((await http(node, 'PATCH', 'topics/orders', { settings })).status).toBe(200);
       const described = async () => (await command(['topic', 'describe', 'orders'], { node })).out;
-      await expect.poll(described, SOON).toMatch(/SEALED +cold/);
-      await expect.poll(ticks, SOON).toBeGreaterThan(await ticks());
+      await expect.poll(described, POLL_OPTIONS).toMatch(/SEALED +cold/);
+      await expect.poll(ticks, POLL_OPTIONS).toBeGreaterThan(await ticks());
       const seconds = (await stored(node, 'orders')).map(({ timestamp }) => Math.floor(timestamp / 1000));
       expect(seconds).toEqual([...new Set(seconds)]);
       expect(JSON.parse(await later('ls', '--cron', '--json'))).toMatchObject([
@@ -259,26 +263,26 @@ test("a user's scheduled messages are held while the user lacks permission, even
     const all = ['ann http', 'ann kafka', 'ann mqtt'];
 
     await run('acl add deny ann write mqtt-topic lamps/#');
-    await expect.poll(held, SOON).toEqual(['ann mqtt']);
+    await expect.poll(held, POLL_OPTIONS).toEqual(['ann mqtt']);
     await run('user delete ann');
-    await expect.poll(held, SOON).toEqual(all);
+    await expect.poll(held, POLL_OPTIONS).toEqual(all);
     expect(await run('later ls')).toContain('held: ann may not write');
     expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(/^robust_later_held 3$/m);
     const before = await stored(node, 'orders');
     await run('snapshot create one');
     await node.stop();
     node = await start();
-    await expect.poll(held, SOON).toEqual(all);
+    await expect.poll(held, POLL_OPTIONS).toEqual(all);
     await node.stop();
 
     const restore = ['snapshot', 'restore', 'one', '--data', 'restored', '--set', sets[1]];
     expect(await command(restore, { cwd: folder })).toMatchObject({ code: 0 });
     node = await start('data=restored');
-    await expect.poll(held, SOON).toEqual(all);
+    await expect.poll(held, POLL_OPTIONS).toEqual(all);
     expect(await stored(node, 'orders')).toEqual(before);
     await run('user add ann --role write --password-file -', 'password-of-ann');
     const since = async () => (await stored(node, 'orders')).slice(before.length);
-    await expect.poll(async () => new Set((await since()).map(({ value }) => value)).size, SOON).toBe(2);
+    await expect.poll(async () => new Set((await since()).map(({ value }) => value)).size, POLL_OPTIONS).toBe(2);
     expect((await since()).flatMap(({ headers }) => headers ?? [])).toEqual([]);
-    await expect.poll(held, SOON).toEqual([]);
+    await expect.poll(held, POLL_OPTIONS).toEqual([]);
   }));

@@ -33,5 +33,5 @@ test('the same name and labels are the same series', () => {
   const metrics = new PrometheusMetrics();
   const first = metrics.counter('robust_a_total', 'A', { b: '1', c: '2' });
   expect(metrics.counter('robust_a_total', 'A', { c: '2', b: '1' })).toBe(first);
-  expect(() => metrics.gauge('robust_a_total', 'A', () => 0)).toThrow('is a counter and a gauge');
+  expect(() => metrics.gauge('robust_a_total', 'A', () => 0)).toThrow('is registered as both a counter and a gauge');
 });

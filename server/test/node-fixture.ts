@@ -41,7 +41,7 @@ export function configIn(folder: string, sets: readonly string[] = []): Promise<
   });
 }
 
-export interface Given {
+export interface TestNodeOptions {
   readonly sets?: readonly string[];
   readonly world?: Partial<NodeWorld>;
   /** Changes the config before the start. */
@@ -49,10 +49,13 @@ export interface Given {
 }
 
 /** Runs a complete node in this process, on free ports and in its own folder. */
-export function withNode<T>(given: Given, run: (node: RunningNode, folder: string) => Promise<T>): Promise<T> {
+export function withNode<T>(
+  options: TestNodeOptions,
+  run: (node: RunningNode, folder: string) => Promise<T>,
+): Promise<T> {
   return inFolder(async (folder) => {
-    const config = await configIn(folder, given.sets);
-    const node = await startNode(given.change?.(config) ?? config, { logger: silentLogger, ...given.world });
+    const config = await configIn(folder, options.sets);
+    const node = await startNode(options.change?.(config) ?? config, { logger: silentLogger, ...options.world });
     try {
       return await run(node, folder);
     } finally {
@@ -105,7 +108,10 @@ export async function command(
   return { code, out, error: withoutProgress(error) };
 }
 
-/** Strips progress lines, which commands print only after running for a second, so only on a busy machine. */
+/**
+ * Strips progress lines. Commands print them only after running for a second, which in tests happens only on a busy
+ * machine.
+ */
 export function withoutProgress(error: string): string {
   return error.replaceAll(/^\d\S* (of \d.*|shards to go)\n/gm, '');
 }
@@ -115,7 +121,7 @@ async function* inputOf(text: string | Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 /** A logger that records its messages. */
-export function listeningLogger(): Logger & { readonly lines: string[] } {
+export function recordingLogger(): Logger & { readonly lines: string[] } {
   const lines: string[] = [];
   const add = (_fields: object, message: string): void => {
     lines.push(message);

@@ -15,10 +15,10 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { describe, expect, test } from 'vitest';
 import { freePort } from '../../test/support/free-port.ts';
-import { configIn, inFolder, listeningLogger, portOf, urlOf, withNode } from './node-fixture.ts';
+import { configIn, inFolder, portOf, recordingLogger, urlOf, withNode } from './node-fixture.ts';
 
 /** Returns a config change that adds a broker built from the given members. */
-function plus(broker: Partial<Broker> & { readonly open?: (ctx: BrokerContext) => Promise<Broker> }) {
+function withExtraBroker(broker: Partial<Broker> & { readonly open?: (ctx: BrokerContext) => Promise<Broker> }) {
   return (config: Config): Config => {
     const running: Broker = { listeners: () => [], drain: async () => {}, close: async () => {}, ...broker };
     const definition = {
@@ -119,7 +119,7 @@ test('brokers drain before they close, readiness fails first, and the storage cl
   const steps: string[] = [];
   await withNode(
     {
-      change: plus({
+      change: withExtraBroker({
         open: async ({ storage }) => ({
           listeners: () => [],
           drain: async () => {
@@ -142,9 +142,13 @@ test('brokers drain before they close, readiness fails first, and the storage cl
 });
 
 test('a broker that never finishes draining does not keep the node from stopping', async () => {
-  const logger = listeningLogger();
+  const logger = recordingLogger();
   await withNode(
-    { sets: ['node.drainTimeoutMs=20'], world: { logger }, change: plus({ drain: () => new Promise(() => {}) }) },
+    {
+      sets: ['node.drainTimeoutMs=20'],
+      world: { logger },
+      change: withExtraBroker({ drain: () => new Promise(() => {}) }),
+    },
     (node) => node.stop(),
   );
   expect(logger.lines).toContain('draining took longer than 20 ms; continuing the shutdown');
@@ -153,7 +157,7 @@ test('a broker that never finishes draining does not keep the node from stopping
 test('if a broker fails to open, everything opened before it is closed', () =>
   inFolder(async (folder) => {
     const config = await configIn(folder);
-    const broken = plus({ open: () => Promise.reject(new Error('no luck')) })(config);
+    const broken = withExtraBroker({ open: () => Promise.reject(new Error('no luck')) })(config);
     await expect(startNode(broken, { logger: silentLogger })).rejects.toThrow('no luck');
     const node = await startNode(config, { logger: silentLogger });
     await node.stop();
@@ -171,7 +175,7 @@ test('a plug-in that never opens is named by readyz and in the log, and does not
   inFolder(async (folder) => {
     const stop = new AbortController();
     const port = await freePort();
-    const logger = listeningLogger();
+    const logger = recordingLogger();
     const clock = new VirtualClock();
     let answer = '';
     const open = async (): Promise<never> => {
@@ -181,7 +185,7 @@ test('a plug-in that never opens is named by readyz and in the log, and does not
       await clock.advance(1000);
       return new Promise(() => {});
     };
-    const config = plus({ open })(await configIn(folder, [`admin.port=${port}`]));
+    const config = withExtraBroker({ open })(await configIn(folder, [`admin.port=${port}`]));
     await expect(startNode(config, { logger, clock, signal: stop.signal })).rejects.toMatchObject({
       code: 'START_INTERRUPTED',
       message: expect.stringContaining('while broker test was being opened'),

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { portOf, withNode } from './node-fixture.ts';
 
 /** Wraps Meta to count calls and delay each by 200 ms. */
-class FarMeta implements Meta {
+class SlowMeta implements Meta {
   readonly #inner: Meta;
   calls = 0;
 
@@ -14,26 +14,26 @@ class FarMeta implements Meta {
     this.#inner = inner;
   }
 
-  async #far<T>(call: () => Promise<T>): Promise<T> {
+  async #delayed<T>(call: () => Promise<T>): Promise<T> {
     this.calls++;
     await new Promise((resolve) => setTimeout(resolve, 200));
     return call();
   }
 
   get(key: string) {
-    return this.#far(() => this.#inner.get(key));
+    return this.#delayed(() => this.#inner.get(key));
   }
 
   list(options: Parameters<Meta['list']>[0]) {
-    return this.#far(() => this.#inner.list(options));
+    return this.#delayed(() => this.#inner.list(options));
   }
 
   commit(mutation: Parameters<Meta['commit']>[0]) {
-    return this.#far(() => this.#inner.commit(mutation));
+    return this.#delayed(() => this.#inner.commit(mutation));
   }
 
   commitEach(mutations: Parameters<Meta['commitEach']>[0]) {
-    return this.#far(() => this.#inner.commitEach(mutations));
+    return this.#delayed(() => this.#inner.commitEach(mutations));
   }
 
   watch(options: Parameters<Meta['watch']>[0]) {
@@ -70,9 +70,9 @@ function countingClock(): Clock & { readonly armed: () => number } {
 
 describe('A node with 200 ms of Meta latency', () => {
   it('produces and fetches any number of records without calling Meta', async () => {
-    let meta: FarMeta | undefined;
+    let meta: SlowMeta | undefined;
     const wrapMeta = (inner: Meta): Meta => {
-      meta = new FarMeta(inner);
+      meta = new SlowMeta(inner);
       return meta;
     };
     // maintenance also calls Meta, so keep it from running during the count
@@ -118,15 +118,16 @@ describe('10,000 idle shards on local-file', () => {
       const shards = storage.shards(topic);
       for (let from = 1; from < shards.length; from += 500)
         await Promise.all(shards.slice(from, from + 500).map((shard) => shard.append([Uint8Array.from(record)])));
-      // wait until the appends are copied to segment files and the marks after them are written
+      // Wait until the appends are copied to segment files and the write-ahead log has written the mark entries that
+      // follow them.
       await expect.poll(() => clock.armed(), { timeout: 10_000 }).toBeLessThanOrEqual(before.timers + 1);
-      const grown = () => {
+      const memoryGrowth = () => {
         collect();
         const { heapUsed, external } = process.memoryUsage();
         return heapUsed + external - before.heapUsed - before.external;
       };
       // buffers are freed some time after their owners
-      await expect.poll(grown, { timeout: 20_000, interval: 500 }).toBeLessThan(100_000_000);
+      await expect.poll(memoryGrowth, { timeout: 20_000, interval: 500 }).toBeLessThan(100_000_000);
       expect((await storage.shard(topic, 9_999).read(0, { maxBytes: 1000 })).next).toBe(1);
     });
   }, 120_000);

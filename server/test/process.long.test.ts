@@ -35,7 +35,7 @@ async function start(folder: string, ...words: string[]): Promise<Started> {
 test('start prints one line of JSON and serves; a second process on its data is rejected, kill -9 releases the lock, and SIGINT exits with 0', () =>
   inFolder(async (folder) => {
     const first = await start(folder);
-    // same pid: the launcher has replaced itself with the server
+    // The pid is the child's, because the launcher has replaced itself with the server.
     expect(first.ready).toMatchObject({
       event: 'started',
       ready: true,
@@ -69,7 +69,7 @@ test('a node whose store is unreachable is ready for other topics, and warns abo
       ready: true,
       problems: [],
       warnings: [
-        { code: 'ENGINE_UNHEALTHY', where: 'cold', detail: expect.stringContaining('Check the setting endpoint') },
+        { code: 'ENGINE_UNHEALTHY', where: 'cold', detail: expect.stringContaining('Check the endpoint setting') },
         { code: 'ANONYMOUS_ACCESS', where: 'brokers.mqtt' },
       ],
       listeners: expect.arrayContaining([expect.objectContaining({ protocol: 'kafka' })]),

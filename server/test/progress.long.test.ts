@@ -8,12 +8,12 @@ test.each([
   [true, '\r\x1b[K1000\r\x1b[K2000\r\x1b[K11000\r\x1b[K'],
 ])('progress is shown after a second, and on a terminal (%s) in a single line', async (isTerminal, expected) => {
   let now = 0;
-  const told = [];
-  const run = async (tell) => {
-    for (now of [500, 1000, 1100, 2000, 11_000]) tell(`${now}`);
+  const printed = [];
+  const run = async (report) => {
+    for (now of [500, 1000, 1100, 2000, 11_000]) report(`${now}`);
   };
-  await withProgress({ isTerminal, error: (text) => told.push(text) }, run, { monotonic: () => now });
-  expect(told.join('')).toBe(expected);
+  await withProgress({ isTerminal, error: (text) => printed.push(text) }, run, { monotonic: () => now });
+  expect(printed.join('')).toBe(expected);
 });
 
 test('the status of a thousand shards shows a total, plus the failing and most lagging shards', () => {

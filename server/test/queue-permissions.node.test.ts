@@ -21,7 +21,7 @@ const ROUTES = [
 
 test('each queue and dead letter route needs exactly its listed permissions, and listings hide what is not permitted', () =>
   withNode({ sets: ['access.anonymous=refused', 'access.adminPassword=a-secret-word'] }, async (node) => {
-    const ask = (user, method, path, body) =>
+    const requestAs = (user, method, path, body) =>
       fetch(`${urlOf(node)}/api/v1/${path}`, {
         method,
         body: JSON.stringify(body),
@@ -30,14 +30,14 @@ test('each queue and dead letter route needs exactly its listed permissions, and
           ...(body && { 'content-type': 'application/json' }),
         },
       });
-    const admin = async (...request) => expect((await ask('admin', ...request)).ok, request[1]).toBe(true);
+    const admin = async (...request) => expect((await requestAs('admin', ...request)).ok, request[1]).toBe(true);
     const withOnly = async (permissions, ...request) => {
       const rules = permissions.map((permission) => {
         const [operation, resource, name] = permission.split(' ');
         return { effect: 'allow', user: 'ann', operations: [operation], resource, name };
       });
       for (const rule of rules) await admin('POST', 'rules', rule);
-      const answer = await ask('ann', ...request);
+      const answer = await requestAs('ann', ...request);
       for (const rule of rules) await admin('DELETE', 'rules', rule);
       return answer;
     };

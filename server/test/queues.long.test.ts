@@ -4,7 +4,7 @@ import mqtt from 'mqtt';
 import { expect, test } from 'vitest';
 import { command, portOf, urlOf, withNode } from './node-fixture.ts';
 
-const SOON = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 
 /** A node with the topic `jobs`, whose messages go to `failed` after two deliveries. */
 function withJobs(run) {
@@ -61,10 +61,10 @@ test('dead letters are listed, shown, retried once and dropped', () =>
     await publish({ key: 'k', value: 'one', headers: [{ key: 'robust.ttl', value: '600000' }] }, { value: 'two' });
     const [one, two] = await receive();
     await settle([one], 'reject');
-    await expect.poll(dead, SOON).toHaveLength(1);
+    await expect.poll(dead, POLL_OPTIONS).toHaveLength(1);
     await settle([two], 'release');
     await settle(await receive(), 'release');
-    await expect.poll(dead, SOON).toHaveLength(2);
+    await expect.poll(dead, POLL_OPTIONS).toHaveLength(2);
     const [first, second] = await dead();
     expect([first.history, second.history]).toMatchObject([
       { topic: 'jobs', offset: 0, kind: 'queue', consumer: 'work', reason: 'rejected', deliveries: 1 },
@@ -87,7 +87,7 @@ test('a message too large for the dead letter topic is retried from its original
     await receive();
     await publish({ value: 'x'.repeat(5000) });
     await settle(await receive(), 'reject');
-    await expect.poll(dead, SOON).toMatchObject([{ history: { omitted: true } }]);
+    await expect.poll(dead, POLL_OPTIONS).toMatchObject([{ history: { omitted: true } }]);
     await cli('dead retry failed --all');
     expect(await receive({ waitMs: 20_000 })).toMatchObject([{ offset: 1, value: 'x'.repeat(5000) }]);
   }));
@@ -114,13 +114,13 @@ test('a shared subscription dead-letters rejected messages and those that keep c
     const first = member();
     await first.subscribeAsync('$share/g/jobs', { qos: 1 });
     await publish({ value: 'bad' });
-    await expect.poll(dead, SOON).toHaveLength(1);
+    await expect.poll(dead, POLL_OPTIONS).toHaveLength(1);
     await Promise.all([once(first, 'close'), publish({ value: 'poison' }, { value: 'good' })]);
     await once(member(), 'close');
     const last = member();
-    await expect.poll(() => got, SOON).toEqual(['bad', 'poison', 'poison', 'good']);
+    await expect.poll(() => got, POLL_OPTIONS).toEqual(['bad', 'poison', 'poison', 'good']);
     await expect
-      .poll(dead, SOON)
+      .poll(dead, POLL_OPTIONS)
       .toMatchObject([
         { history: { kind: 'subscription', consumer: 'g/jobs', offset: 0, reason: 'rejected' } },
         { history: { offset: 1, reason: 'consumer-gone', deliveries: 2 } },
@@ -146,9 +146,9 @@ test('a consumer group releases a record through the metadata of a commit', () =
         consumer.seek({ topic, partition, offset: partitions[0].offset });
       },
     });
-    await expect.poll(() => got, SOON).toEqual(['poison', 'poison', 'good']);
+    await expect.poll(() => got, POLL_OPTIONS).toEqual(['poison', 'poison', 'good']);
     await expect
-      .poll(dead, SOON)
+      .poll(dead, POLL_OPTIONS)
       .toMatchObject([{ history: { kind: 'group', consumer: 'g', offset: 0, deliveries: 2 } }]);
     await Promise.all([consumer.disconnect(), admin.disconnect()]);
   }));
@@ -165,7 +165,7 @@ test('a batch that decompresses to a large size is delivered in parts, then dead
     const first = await receive({ max: 100 });
     expect(first.length).toBe(16);
     await settle(first, 'reject');
-    await expect.poll(dead, { ...SOON, interval: 200 }).toHaveLength(16);
+    await expect.poll(dead, { ...POLL_OPTIONS, interval: 200 }).toHaveLength(16);
     expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(/^robust_dead_letter_failures_total 0$/m);
     expect((await cli('dead retry failed --all')).out).toBe('Retried 16.\n');
   }));
@@ -176,7 +176,7 @@ test("a retry goes to the original message's shard, and a forged dead letter can
     await receive();
     await publish({ shard: 0, key: 'k', value: '0' }, { shard: 1, key: 'k', value: '1' });
     await settle(await receive(), 'reject');
-    await expect.poll(dead, SOON).toHaveLength(2);
+    await expect.poll(dead, POLL_OPTIONS).toHaveLength(2);
     await cli('dead retry failed --all');
     const again = [];
     while (again.length < 2) again.push(...(await receive({ waitMs: 20_000 })));
@@ -187,7 +187,7 @@ test("a retry goes to the original message's shard, and a forged dead letter can
     const forged = async (history) => {
       const headers = Object.entries(history).map(([name, value]) => ({ key: `robust.dead.${name}`, value }));
       await post('topics/failed/records', { records: [{ value: 'no number', headers }] });
-      await expect.poll(dead, SOON).toHaveLength(1);
+      await expect.poll(dead, POLL_OPTIONS).toHaveLength(1);
       const { error } = await cli('dead retry failed --all');
       await cli('dead drop failed --all');
       return error;
@@ -211,8 +211,8 @@ test('dead letters are held while the user who configured their topic may not wr
     await publish({ value: 'one' });
     await settle(await receive(), 'reject');
     const metrics = async () => (await fetch(`${urlOf(node)}/metrics`)).text();
-    await expect.poll(metrics, SOON).toMatch(/^robust_dead_letter_failures_total [1-9]/m);
+    await expect.poll(metrics, POLL_OPTIONS).toMatch(/^robust_dead_letter_failures_total [1-9]/m);
     expect(await dead()).toEqual([]);
     await cli(route);
-    await expect.poll(dead, SOON).toHaveLength(1);
+    await expect.poll(dead, POLL_OPTIONS).toHaveLength(1);
   }));

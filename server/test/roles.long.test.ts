@@ -11,22 +11,22 @@ import { command } from './node-fixture.ts';
 /** Real processes, each with a different set of roles. */
 const ROLES = { 1: 'meta', 2: 'meta,journal', 3: 'meta,broker', 4: 'journal', 5: 'broker,journal', 6: 'broker' };
 const BROKERS = [3, 5, 6];
-const SOON = { timeout: 60_000, interval: 200 };
-const LONG_MS = 240_000;
+const POLL_OPTIONS = { timeout: 60_000, interval: 200 };
+const TEST_TIMEOUT_MS = 240_000;
 const folder = await mkdtemp(join(tmpdir(), 'robust-roles-'));
 const nodes = new Map();
 const metaPorts = new Map();
 
 async function start(id, flags = [], name = id) {
   if (!metaPorts.has(id)) metaPorts.set(id, await freePort());
-  const own = [`node.id=${id}`, `node.zone=z${id % 3}`, `roles=[${ROLES[id]}]`, `meta.port=${metaPorts.get(id)}`];
-  const node = new ServerProcess({ flags, data: join(folder, `${name}`), sets: [...own, 'defaults.shards=6'] });
+  const nodeSets = [`node.id=${id}`, `node.zone=z${id % 3}`, `roles=[${ROLES[id]}]`, `meta.port=${metaPorts.get(id)}`];
+  const node = new ServerProcess({ flags, data: join(folder, `${name}`), sets: [...nodeSets, 'defaults.shards=6'] });
   nodes.set(name, node);
   await node.ready();
 }
 
-const ask = (id, ...words) => command([...words, '--admin', `http://127.0.0.1:${nodes.get(id).ports.admin}`]);
-const status = async (id) => JSON.parse((await ask(id, 'cluster', 'status', '--json')).out);
+const runCli = (id, ...words) => command([...words, '--admin', `http://127.0.0.1:${nodes.get(id).ports.admin}`]);
+const status = async (id) => JSON.parse((await runCli(id, 'cluster', 'status', '--json')).out);
 
 beforeAll(async () => {
   const token = join(folder, 'token');
@@ -34,7 +34,7 @@ beforeAll(async () => {
   await start(1, ['--cluster', 'init', '--token-file', token]);
   // start a broker before any journal node
   for (const id of [6, 2, 3, 4, 5]) await start(id, ['--join', `127.0.0.1:${metaPorts.get(1)}`, '--token-file', token]);
-}, LONG_MS);
+}, TEST_TIMEOUT_MS);
 
 afterAll(async () => {
   for (const node of nodes.values()) await node.kill();
@@ -43,18 +43,18 @@ afterAll(async () => {
 
 test('only nodes with the role meta are members of Meta', async () => {
   await expect
-    .poll(async () => (await status(6)).meta.members.map(({ isVoter }) => isVoter), SOON)
+    .poll(async () => (await status(6)).meta.members.map(({ isVoter }) => isVoter), POLL_OPTIONS)
     .toEqual([true, true, true]);
 });
 
 test('only brokers listen for clients and own shards, and any node shows it', async () => {
-  expect((await ask(4, 'topic', 'create', 'orders')).error).toBe('');
+  expect((await runCli(4, 'topic', 'create', 'orders')).error).toBe('');
   for (const { id, shards } of (await status(4)).nodes) {
     const { kafka, mqtt: port } = nodes.get(id).ports;
     expect(kafka + port + shards > 0, `node ${id}`).toBe(BROKERS.includes(id));
   }
-  expect((await ask(4, 'cluster', 'status')).out).toMatch(/^5 .* z2 +broker,journal/m);
-  expect((await ask(4, 'group', 'ls')).error).toBe('');
+  expect((await runCli(4, 'cluster', 'status')).out).toMatch(/^5 .* z2 +broker,journal/m);
+  expect((await runCli(4, 'group', 'ls')).error).toBe('');
 });
 
 test('MQTT clients of different brokers reach each other', async () => {
@@ -69,7 +69,7 @@ test('MQTT clients of different brokers reach each other', async () => {
     await to.subscribeAsync(`$share/g${i}/news/${i}`, { qos: 1 });
     await from.publishAsync(`news/${i}`, 'x', { qos: 1 });
   }
-  await expect.poll(() => got.size, SOON).toBe(8);
+  await expect.poll(() => got.size, POLL_OPTIONS).toBe(8);
 });
 
 test(
@@ -92,9 +92,9 @@ test(
     const seen = new Set();
     await consumer.subscribe({ topics: ['orders'], fromBeginning: true });
     await consumer.run({ eachMessage: async ({ message }) => void seen.add(`${message.value}`) });
-    await expect.poll(() => seen.size, SOON).toBe(sent);
+    await expect.poll(() => seen.size, POLL_OPTIONS).toBe(sent);
   },
-  LONG_MS,
+  TEST_TIMEOUT_MS,
 );
 
 test(
@@ -103,10 +103,12 @@ test(
     for (const name of ['FORMAT', 'raft'])
       await cp(join(folder, '6', name), join(folder, 'copy', name), { recursive: true });
     await expect(start(6, [], 'copy')).rejects.toThrow(/NODE_TWICE/);
-    expect((await ask(4, 'cluster', 'drain', '6', '--decommission')).out).toContain('can be stopped and removed');
+    expect((await runCli(4, 'cluster', 'drain', '6', '--decommission')).out).toContain('can be stopped and removed');
     expect(await nodes.get(6).stop()).toBe(0);
-    await expect.poll(async () => (await ask(4, 'cluster', 'remove', '6', '--machine-is-off')).error, SOON).toBe('');
+    await expect
+      .poll(async () => (await runCli(4, 'cluster', 'remove', '6', '--machine-is-off')).error, POLL_OPTIONS)
+      .toBe('');
     await expect(start(6)).rejects.toThrow(/MEMBER_REMOVED/);
   },
-  LONG_MS,
+  TEST_TIMEOUT_MS,
 );

@@ -8,7 +8,7 @@ import { channelOn, http, send } from './amqp/clients.ts';
 import { command, portOf, withNode } from './node-fixture.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'];
-const ENDLESS = `"${'a'.repeat(60)}!"`;
+const BACKTRACKING_VALUE = `"${'a'.repeat(60)}!"`;
 const [REQUEST_TIMED_OUT, IMPLEMENTATION_SPECIFIC, SERVICE_NOT_AVAILABLE] = [7, 0x83, 14];
 
 test('a schema check that times out is a retryable error in each protocol, and nothing is stored', async () => {
@@ -24,26 +24,28 @@ test('a schema check that times out is a retryable error in each protocol, and n
 
     const kafka = await KafkaWire.open(portOf(node, 'kafka'));
     onTestFinished(() => kafka.close());
-    const batch = encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(ENDLESS) }]);
+    const batch = encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(BACKTRACKING_VALUE) }]);
     expect((await kafka.produce('t', 0, batch)).error).toBe(REQUEST_TIMED_OUT);
 
     const url = `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;
     const device = await mqtt.connectAsync(url, { protocolVersion: 5, reconnectPeriod: 0 });
     onTestFinished(() => device.endAsync(true));
-    await expect(device.publishAsync('t', ENDLESS, { qos: 1 })).rejects.toMatchObject({
+    await expect(device.publishAsync('t', BACKTRACKING_VALUE, { qos: 1 })).rejects.toMatchObject({
       code: IMPLEMENTATION_SPECIFIC,
     });
 
     const channel = await channelOn(node);
     await channel.assertQueue('t');
-    await expect(send(channel, '', 't', ENDLESS)).rejects.toThrow('nacked');
+    await expect(send(channel, '', 't', BACKTRACKING_VALUE)).rejects.toThrow('nacked');
     await channel.hangUp();
 
     const rocketmq = new RemotingWire(portOf(node, 'rocketmq-remoting'));
     onTestFinished(() => rocketmq.close());
-    expect((await rocketmq.ask(CODES.send, { topic: 't', queueId: 0 }, ENDLESS)).code).toBe(SERVICE_NOT_AVAILABLE);
+    expect((await rocketmq.ask(CODES.send, { topic: 't', queueId: 0 }, BACKTRACKING_VALUE)).code).toBe(
+      SERVICE_NOT_AVAILABLE,
+    );
 
-    const answer = await http(node, 'POST v1/topics/t/records', { records: [{ value: ENDLESS }] });
+    const answer = await http(node, 'POST v1/topics/t/records', { records: [{ value: BACKTRACKING_VALUE }] });
     expect(answer).toMatchObject({ status: 504, json: { code: 'TIMEOUT' } });
 
     expect((await command('sub t --from start --no-follow'.split(' '), { node })).out).toBe('');

@@ -14,7 +14,7 @@ import { command, configIn, portOf, urlOf } from './node-fixture.ts';
 const meta = new MemoryMeta();
 const folder = await mkdtemp(join(tmpdir(), 'robust-schemas-'));
 const nodes = [];
-const READING = JSON.stringify({ type: 'object', required: ['c'], properties: { c: { type: 'number' } } });
+const READING_SCHEMA = JSON.stringify({ type: 'object', required: ['c'], properties: { c: { type: 'number' } } });
 const INVALID_RECORD = 87;
 const RULES = [
   { match: 'orders.free', overrides: {} },
@@ -29,7 +29,7 @@ beforeAll(async () => {
     const policy = { ...config.policy, rules: RULES };
     nodes.push(await startNode({ ...config, policy }, { logger: silentLogger, wrapMeta: () => meta }));
   }
-  expect((await cli('schema add reading - --type json', READING)).out).toBe('Version 1 of reading, id 1.\n');
+  expect((await cli('schema add reading - --type json', READING_SCHEMA)).out).toBe('Version 1 of reading, id 1.\n');
 });
 
 afterAll(async () => {
@@ -41,7 +41,7 @@ function cli(words, stdin) {
   return command(words.split(' '), { node: nodes[0], stdin });
 }
 
-async function ask(method, path, body, user, headers) {
+async function httpRequest(method, path, body, user, headers) {
   const answer = await fetch(urlOf(nodes[1]) + path, {
     method,
     body: JSON.stringify(body),
@@ -75,30 +75,34 @@ async function connect(options) {
 
 test('MQTT gets 0x99 for a message that violates the schema; the rest is stored in order', async () => {
   await create('m', '--value-schema reading');
-  const brief = await connect({ protocolVersion: 5 });
-  const kept = await connect({ protocolVersion: 5, clientId: 'k', properties: { sessionExpiryInterval: 60 } });
+  const cleanSession = await connect({ protocolVersion: 5 });
+  const persistentSession = await connect({
+    protocolVersion: 5,
+    clientId: 'k',
+    properties: { sessionExpiryInterval: 60 },
+  });
   const reasons = [];
   for (const [client, qos] of [
-    [brief, 0],
-    [brief, 1],
-    [brief, 2],
-    [kept, 2],
+    [cleanSession, 0],
+    [cleanSession, 1],
+    [cleanSession, 2],
+    [persistentSession, 2],
   ]) {
     const sent = [`{"c":${reasons.length}}`, '{"c":"warm"}'].map((text) => client.publishAsync('m', text, { qos }));
     reasons.push(await Promise.all(sent.map((one) => one.then(() => 0).catch(({ code }) => code))));
   }
   expect(reasons).toEqual([[0, 0], ...Array(3).fill([0, 0x99])]);
-  await brief.publishAsync('m', '{"c":4}', { qos: 1, retain: true });
-  await brief.publishAsync('m', '', { qos: 1, retain: true });
-  const old = await connect({ protocolVersion: 4 });
-  await new Promise((resolve) => old.once('close', resolve).publish('m', 'no', { qos: 1 }));
+  await cleanSession.publishAsync('m', '{"c":4}', { qos: 1, retain: true });
+  await cleanSession.publishAsync('m', '', { qos: 1, retain: true });
+  const mqtt3Client = await connect({ protocolVersion: 4 });
+  await new Promise((resolve) => mqtt3Client.once('close', resolve).publish('m', 'no', { qos: 1 }));
   expect(await stored('m')).toEqual([...[0, 1, 2, 3, 4].map((c) => `{"c":${c}}`), null]);
   expect(await nodes[1].metrics.text()).toContain('robust_schema_refused_total 5');
 
-  await brief.subscribeAsync('m', { qos: 1 });
-  const first = new Promise((resolve) => brief.once('message', (_, payload) => resolve(`${payload}`)));
-  await brief.publishAsync('m', '{"c":5}', { qos: 1 });
-  expect(await first, 'the retained one is cleared').toBe('{"c":5}');
+  await cleanSession.subscribeAsync('m', { qos: 1 });
+  const first = new Promise((resolve) => cleanSession.once('message', (_, payload) => resolve(`${payload}`)));
+  await cleanSession.publishAsync('m', '{"c":5}', { qos: 1 });
+  expect(await first, 'the retained message must have been cleared').toBe('{"c":5}');
 });
 
 test('Kafka and the Admin API reject the whole batch for an invalid value, key or framing', async () => {
@@ -121,7 +125,7 @@ test('Kafka and the Admin API reject the whole batch for an invalid value, key o
   expect([await send('f', [null, good]), await send('f', [null, withId(1)])]).toEqual([INVALID_RECORD, 0]);
   expect(await send('none', [null, good])).toBe(INVALID_RECORD);
   expect(
-    await ask('POST', '/api/v1/topics/k/records', { records: [{ value: good }, { value: '{"c":""}' }] }),
+    await httpRequest('POST', '/api/v1/topics/k/records', { records: [{ value: good }, { value: '{"c":""}' }] }),
   ).toMatchObject([
     422,
     { message: 'topic k refuses record 1: the value does not fit version 1 of reading: /c must be number' },
@@ -132,7 +136,7 @@ test('Kafka and the Admin API reject the whole batch for an invalid value, key o
 });
 
 test("errors have Confluent's codes, and the command line shows ours", async () => {
-  const codeOf = async (...request) => (await ask(...request))[1].error_code;
+  const codeOf = async (...request) => (await httpRequest(...request))[1].error_code;
   expect([
     await codeOf('GET', '/subjects/nobody/versions'),
     await codeOf('GET', '/subjects/reading/versions/9'),
@@ -163,16 +167,16 @@ test("errors have Confluent's codes, and the command line shows ours", async () 
 });
 
 test('listings, guids and compatibility tests answer as Confluent does', async () => {
-  const get = async (path, headers) => (await ask('GET', path, undefined, undefined, headers))[1];
+  const get = async (path, headers) => (await httpRequest('GET', path, undefined, undefined, headers))[1];
   for (const [subject, type] of [
     ['l.part', 'int'],
     ['l.part', 'long'],
     ['l.gone', 'int'],
     ['l.alive', 'int'],
   ])
-    await ask('POST', `/subjects/${subject}/versions`, { schema: `"${type}"` });
-  await ask('DELETE', '/subjects/l.gone');
-  await ask('DELETE', '/subjects/l.part/versions/1');
+    await httpRequest('POST', `/subjects/${subject}/versions`, { schema: `"${type}"` });
+  await httpRequest('DELETE', '/subjects/l.gone');
+  await httpRequest('DELETE', '/subjects/l.part/versions/1');
   expect(await get('/subjects?subjectPrefix=l.')).toEqual(['l.alive', 'l.part']);
   expect(await get('/subjects?subjectPrefix=l.&deletedOnly=true&deleted=true')).toEqual(['l.gone']);
   expect(await get('/subjects/l.part/versions?deletedOnly=true')).toEqual([1]);
@@ -188,7 +192,8 @@ test('listings, guids and compatibility tests answer as Confluent does', async (
   expect(holders).toEqual(['l.alive', 'l.gone', 'l.part']);
   const uses = (await get(`/schemas/ids/${id}/versions`)).filter(({ subject }) => subject.startsWith('l.'));
   expect(uses).toEqual([{ subject: 'l.alive', version: 1 }]);
-  const invalid = (query) => ask('POST', `/compatibility/subjects/l.alive/versions/latest${query}`, { schema: '{' });
+  const invalid = (query) =>
+    httpRequest('POST', `/compatibility/subjects/l.alive/versions/latest${query}`, { schema: '{' });
   expect(await invalid('?verbose=true')).toEqual([
     200,
     { is_compatible: false, messages: [expect.stringMatching(/invalid/)] },
@@ -199,17 +204,17 @@ test('listings, guids and compatibility tests answer as Confluent does', async (
 });
 
 test('a subject with normalize treats an equivalent schema as the same version', async () => {
-  const register = async (schema) => (await ask('POST', '/subjects/n/versions', { schema }))[1].id;
-  expect(await ask('PUT', '/config/n', { normalize: true })).toEqual([200, { normalize: true }]);
-  expect(await ask('GET', '/config/n')).toEqual([200, { compatibilityLevel: 'BACKWARD', normalize: true }]);
+  const register = async (schema) => (await httpRequest('POST', '/subjects/n/versions', { schema }))[1].id;
+  expect(await httpRequest('PUT', '/config/n', { normalize: true })).toEqual([200, { normalize: true }]);
+  expect(await httpRequest('GET', '/config/n')).toEqual([200, { compatibilityLevel: 'BACKWARD', normalize: true }]);
   const id = await register('{"type":"fixed","name":"N","size":1}');
   expect(await register('{"size":1,"name":"N","type":"fixed"}')).toBe(id);
-  await ask('DELETE', '/config/n');
+  await httpRequest('DELETE', '/config/n');
   expect(await register('{"size":1,"name":"N","type":"fixed"}')).not.toBe(id);
 });
 
 test('a read-only subject serves its versions and rejects changes, on any node', async () => {
-  const codeOf = (...request) => ask(...request).then(([status, body]) => body.error_code ?? status);
+  const codeOf = (...request) => httpRequest(...request).then(([status, body]) => body.error_code ?? status);
   const register = (schema) => codeOf('POST', '/subjects/ro/versions', { schema });
   await register('"int"');
   expect([await codeOf('GET', '/mode/ro'), await codeOf('PUT', '/mode/ro', { mode: 'IMPORT' })]).toEqual([
@@ -236,7 +241,7 @@ test('a read-only subject serves its versions and rejects changes, on any node',
 
 test('schema add reads Windows encodings, and Avro files named .json', async () => {
   const avro = '{"type":"record","name":"A",\r\n"fields":[]}\r\n';
-  const files = { bom: Buffer.from(`\uFEFF${READING}\r\n`), wide: Buffer.from(`\uFEFF${avro}`, 'utf16le') };
+  const files = { bom: Buffer.from(`\uFEFF${READING_SCHEMA}\r\n`), wide: Buffer.from(`\uFEFF${avro}`, 'utf16le') };
   for (const [name, bytes] of Object.entries(files)) {
     await writeFile(join(folder, `${name}.json`), bytes);
     expect((await command(['schema', 'add', name, join(folder, `${name}.json`)], { node: nodes[0] })).error).toBe('');
@@ -258,23 +263,23 @@ test('pub ends a line at CRLF', async () => {
 });
 
 test("a subject follows the rules of its topic, and a checked topic's producers can't loosen it", async () => {
-  await ask('PUT', '/api/v1/users/app', { role: 'none', password: 'a-secret-word' });
-  await ask('POST', '/api/v1/rules', {
+  await httpRequest('PUT', '/api/v1/users/app', { role: 'none', password: 'a-secret-word' });
+  await httpRequest('POST', '/api/v1/rules', {
     effect: 'allow',
     user: 'app',
     operations: ['write'],
     resource: 'topic',
     name: 'own',
   });
-  const as = async (...request) => (await ask(request[0], request[1], request[2], 'app'))[0];
-  const register = (schema, references) => as('POST', '/subjects/own-value/versions', { schema, references });
+  const statusAsUser = async (...request) => (await httpRequest(request[0], request[1], request[2], 'app'))[0];
+  const register = (schema, references) => statusAsUser('POST', '/subjects/own-value/versions', { schema, references });
   expect(await register('"float"')).toBe(200);
-  expect(await ask('GET', '/subjects', undefined, 'app')).toEqual([200, ['own-value']]);
+  expect(await httpRequest('GET', '/subjects', undefined, 'app')).toEqual([200, ['own-value']]);
   expect([
-    await as('GET', '/schemas/ids/1'),
-    await as('GET', '/subjects/reading/versions/1'),
-    await as('DELETE', '/subjects/own-value'),
-    await as('PUT', '/config/own-value', { compatibility: 'NONE' }),
+    await statusAsUser('GET', '/schemas/ids/1'),
+    await statusAsUser('GET', '/subjects/reading/versions/1'),
+    await statusAsUser('DELETE', '/subjects/own-value'),
+    await statusAsUser('PUT', '/config/own-value', { compatibility: 'NONE' }),
     await register('"float"', [{ name: 'r', subject: 'reading', version: 1 }]),
   ]).toEqual(Array(5).fill(403));
   await create('own', '--value-schema own-value');
@@ -283,15 +288,16 @@ test("a subject follows the rules of its topic, and a checked topic's producers 
 
 test('changing a subject that a topic will use, or that its schema refers to, needs the permission to change the topic', async () => {
   const permit = (operations, name) =>
-    ask('POST', '/api/v1/rules', { effect: 'allow', user: 'team', operations, resource: 'topic', name });
-  await ask('PUT', '/api/v1/users/team', { role: 'write', password: 'a-secret-word' });
+    httpRequest('POST', '/api/v1/rules', { effect: 'allow', user: 'team', operations, resource: 'topic', name });
+  await httpRequest('PUT', '/api/v1/users/team', { role: 'write', password: 'a-secret-word' });
   const fixed = (name) => ({ schema: JSON.stringify({ type: 'fixed', name, size: 1 }) });
   const refer = (name, subject) => ({ schema: `["null","${name}"]`, references: [{ name, subject, version: 1 }] });
-  await ask('POST', '/subjects/money/versions', fixed('Money'));
-  await ask('POST', '/subjects/orders.eu-value/versions', refer('Money', 'money'));
-  for (const subject of ['money', 'orders.eu-value']) await ask('PUT', `/config/${subject}`, { compatibility: 'NONE' });
-  const as = async (method, path, body) => (await ask(method, path, body, 'team'))[0];
-  const register = (subject) => as('POST', `/subjects/${subject}/versions`, { schema: '"bytes"' });
+  await httpRequest('POST', '/subjects/money/versions', fixed('Money'));
+  await httpRequest('POST', '/subjects/orders.eu-value/versions', refer('Money', 'money'));
+  for (const subject of ['money', 'orders.eu-value'])
+    await httpRequest('PUT', `/config/${subject}`, { compatibility: 'NONE' });
+  const statusAsUser = async (method, path, body) => (await httpRequest(method, path, body, 'team'))[0];
+  const register = (subject) => statusAsUser('POST', `/subjects/${subject}/versions`, { schema: '"bytes"' });
   const used = ['orders.eu-value', 'orders.us-value', 'money', 'event-key'];
   expect(await Promise.all(used.map(register))).toEqual([403, 403, 403, 403]);
   expect(await Promise.all(['orders.free-value', 'orders.eu-key', 'other-value'].map(register))).toEqual([
@@ -302,12 +308,12 @@ test('changing a subject that a topic will use, or that its schema refers to, ne
   for (const name of ['money', 'event']) await permit(['delete', 'alter-configs'], name);
   for (const subject of ['money', 'event-key'])
     expect([
-      await as('DELETE', `/subjects/${subject}`),
-      await as('DELETE', `/subjects/${subject}/versions/1`),
-      await as('PUT', `/config/${subject}`, { compatibility: 'FULL' }),
-      await as('DELETE', `/config/${subject}`),
-      await as('PUT', `/mode/${subject}`, { mode: 'READONLY' }),
-      await as('DELETE', `/mode/${subject}`),
+      await statusAsUser('DELETE', `/subjects/${subject}`),
+      await statusAsUser('DELETE', `/subjects/${subject}/versions/1`),
+      await statusAsUser('PUT', `/config/${subject}`, { compatibility: 'FULL' }),
+      await statusAsUser('DELETE', `/config/${subject}`),
+      await statusAsUser('PUT', `/mode/${subject}`, { mode: 'READONLY' }),
+      await statusAsUser('DELETE', `/mode/${subject}`),
     ]).toEqual(Array(6).fill(403));
 
   for (const name of ['orders.eu', 'events.one']) await permit(['alter'], name);

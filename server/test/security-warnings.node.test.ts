@@ -2,13 +2,13 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FollowedRows, type Meta, silentLogger, systemClock, systemRandom } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { RULES, ruleCodec, ruleKey } from '../../brokers/common/src/access/rows.ts';
+import { RULE_PREFIX, ruleCodec, ruleKey } from '../../brokers/common/src/access/rows.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { startUpText } from '../src/node/start-up-message.ts';
-import { command, inFolder, listeningLogger, OPEN_HOST, urlOf, withNode } from './node-fixture.ts';
+import { command, inFolder, OPEN_HOST, recordingLogger, urlOf, withNode } from './node-fixture.ts';
 
 const KEYS = 'keys: "https://id.example/keys"';
-const WIDE = 'host: 0.0.0.0, advertised: "a:1"';
+const ALL_INTERFACES = 'host: 0.0.0.0, advertised: "a:1"';
 
 test.each([
   ['', []],
@@ -29,8 +29,11 @@ test.each([
   ['access: { anonymous: write }, admin: { host: 0.0.0.0 }', ['ANONYMOUS_ACCESS admin']],
   ['admin: { host: 0.0.0.0, insecure: true }', []],
   ['access: { anonymous: refused }, admin: { host: 0.0.0.0 }', []],
-  [`meta: { ${WIDE} }, cluster: { ${WIDE} }`, ['CLUSTER_PLAINTEXT cluster', 'CLUSTER_PLAINTEXT meta']],
-  [`meta: { ${WIDE}, insecure: true }, cluster: { ${WIDE}, insecure: true }`, []],
+  [
+    `meta: { ${ALL_INTERFACES} }, cluster: { ${ALL_INTERFACES} }`,
+    ['CLUSTER_PLAINTEXT cluster', 'CLUSTER_PLAINTEXT meta'],
+  ],
+  [`meta: { ${ALL_INTERFACES}, insecure: true }, cluster: { ${ALL_INTERFACES}, insecure: true }`, []],
   [`access: { tokens: { ${KEYS}, issuer: i } }`, ['TOKENS_UNRESTRICTED access.tokens']],
   [`access: { tokens: { ${KEYS}, issuer: i, audience: a } }`, []],
 ])('check of { %s } warns of %j', (yaml, expected) =>
@@ -45,7 +48,7 @@ test.each([
 test('a node warns in its log, its start-up message and /readyz, and stays ready', async () => {
   const port = await freePort();
   const sets = [`brokers.mqtt.host="${OPEN_HOST}"`, `meta={ host: "${OPEN_HOST}", port: ${port} }`];
-  const logger = listeningLogger();
+  const logger = recordingLogger();
   await withNode({ sets, world: { logger, begin: { kind: 'init' } } }, async (node) => {
     const readyz = await fetch(`${urlOf(node)}/readyz`);
     const body = await readyz.text();
@@ -81,7 +84,7 @@ test('/readyz shows only codes to clients that may not describe the cluster', ()
 
 test('a stored rule that can never match is reported until it is deleted', async () => {
   const rule = { effect: 'deny', user: 'bob', host: 'localhost', operation: 'read', resource: 'topic', name: 't' };
-  const logger = listeningLogger();
+  const logger = recordingLogger();
   let meta: Meta;
   const wrapMeta = (opened) => (meta = opened);
   await withNode({ world: { logger, wrapMeta } }, async (node) => {
@@ -91,7 +94,7 @@ test('a stored rule that can never match is reported until it is deleted', async
       clock: systemClock,
       random: systemRandom,
       logger: silentLogger,
-      prefix: RULES,
+      prefix: RULE_PREFIX,
       codec: ruleCodec,
       changed: () => {},
     });

@@ -3,20 +3,20 @@ import { expect, test } from 'vitest';
 import { withNode } from './node-fixture.ts';
 
 /** Awaits `before` ahead of every call to Meta, and counts the calls. */
-function behind(before: () => Promise<void>): { readonly wrap: (meta: Meta) => Meta; calls: number } {
+function interceptMeta(before: () => Promise<void>): { readonly wrap: (meta: Meta) => Meta; calls: number } {
   const counting = {
     calls: 0,
     wrap: (meta: Meta): Meta => {
-      const held = async <T>(run: () => Promise<T>): Promise<T> => {
+      const intercept = async <T>(run: () => Promise<T>): Promise<T> => {
         counting.calls++;
         await before();
         return run();
       };
       return {
-        get: (key) => held(() => meta.get(key)),
-        list: (options) => held(() => meta.list(options)),
-        commit: (mutation) => held(() => meta.commit(mutation)),
-        commitEach: (mutations) => held(() => meta.commitEach(mutations)),
+        get: (key) => intercept(() => meta.get(key)),
+        list: (options) => intercept(() => meta.list(options)),
+        commit: (mutation) => intercept(() => meta.commit(mutation)),
+        commitEach: (mutations) => intercept(() => meta.commitEach(mutations)),
         watch: (options) => meta.watch(options),
       };
     },
@@ -40,7 +40,7 @@ async function readAll(shard: Shard): Promise<number> {
 test('produce and fetch continue while Meta is unresponsive', async () => {
   let gate: Promise<void> | undefined;
   let open = (): void => {};
-  const meta = behind(() => gate ?? Promise.resolve());
+  const meta = interceptMeta(() => gate ?? Promise.resolve());
   await withNode({ world: { wrapMeta: meta.wrap } }, async ({ storage }) => {
     const shard = storage.shard(await storage.createTopic('t'), 0);
     await shard.append([batch(0)]);
@@ -59,7 +59,7 @@ test('produce and fetch continue while Meta is unresponsive', async () => {
 });
 
 test('with 200 ms of Meta latency, appends across many segments keep their order and need few Meta calls', async () => {
-  const meta = behind(() => pause(200));
+  const meta = interceptMeta(() => pause(200));
   const sets = ['defaults.segment.bytes=50000'];
   await withNode({ sets, world: { wrapMeta: meta.wrap } }, async ({ storage }) => {
     const shard = storage.shard(await storage.createTopic('t'), 0);

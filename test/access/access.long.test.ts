@@ -1,6 +1,6 @@
 /**
- * Tests every way to read, write, create or delete against every way to lack the permission. `row.ts` explains how to
- * add a row.
+ * Tests access control as a table. Each row is an operation that reads, writes, creates or deletes, and each column is
+ * a way to have or lack its permissions. `row.ts` explains how to add a row.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { amqp10 } from './amqp-10.ts';
@@ -11,22 +11,24 @@ import { kafka } from './kafka.ts';
 import { mqtt } from './mqtt.ts';
 import { grpc } from './rocketmq-grpc.ts';
 import { remoting } from './rocketmq-remoting.ts';
-import { OTHER_NODE, Site, USED_NODE } from './site.ts';
+import { CLIENT_NODE, OTHER_NODE, Site } from './site.ts';
 
 const PROTOCOLS = [http, kafka, mqtt, amqp091, amqp10, remoting, grpc];
 const PASSWORD = 'secret-of-the-table';
-const AT_A_TIME = 48;
+const CONCURRENCY = 48;
 
 const site = new Site();
 const revokeAt = (node) => (user, permission) => site.rule('DELETE', user, permission, node);
 
-/** `permissions` selects which of a row's permissions each get a cell. */
+/**
+ * The columns of the table. A column's `permissions` selects which of a row's permissions each get a cell of their own.
+ */
 const ALLOWED = { name: 'allowed with exactly its permissions' };
 const NEVER_ALLOWED = { name: 'never allowed', permissions: (needs) => needs, withholds: true };
 const COLUMNS = [
   ALLOWED,
   NEVER_ALLOWED,
-  { name: 'revoked while in use', permissions: (needs) => needs.slice(0, 1), change: revokeAt(USED_NODE) },
+  { name: 'revoked while in use', permissions: (needs) => needs.slice(0, 1), change: revokeAt(CLIENT_NODE) },
   { name: 'revoked on another node', permissions: (needs) => needs, change: revokeAt(OTHER_NODE) },
   {
     name: 'password changed on another node',
@@ -54,48 +56,48 @@ function userFor({ way, needs, given = [], audit }, column, permission) {
   // not even an admin can do anything without a valid login
   const role = column.endsLogin ? 'admin' : 'none';
   const granted = column.endsLogin ? [] : [...given, ...needs.filter((one) => !column.withholds || one !== permission)];
-  const isAlone = column === ALLOWED && audit !== undefined;
-  const key = JSON.stringify([column.name, granted.toSorted(), column.change && permission, isAlone && way]);
+  const needsOwnUser = column === ALLOWED && audit !== undefined;
+  const key = JSON.stringify([column.name, granted.toSorted(), column.change && permission, needsOwnUser && way]);
   if (!users.has(key))
     users.set(key, { user: `user-${users.size}`, password: PASSWORD, role, granted, column, permission });
   return users.get(key);
 }
 
-async function forEach(items, work) {
+async function forEachConcurrently(items, work) {
   const rest = items[Symbol.iterator]();
   const worker = async () => {
     for (const item of rest) await work(item);
   };
-  await Promise.all(Array.from({ length: AT_A_TIME }, worker));
+  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
 }
 
 // all cells go through each step together, so that the cluster's delays are waited for once
 beforeAll(async () => {
   await site.start();
   await Promise.all(PROTOCOLS.map((protocol) => protocol.prepare?.(site)));
-  await forEach(users.values(), async ({ user, password, role, granted }) => {
+  await forEachConcurrently(users.values(), async ({ user, password, role, granted }) => {
     await site.api('PUT', `users/${user}`, { role, password });
     for (const permission of granted) await site.rule('POST', user, permission);
   });
-  await site.settled();
+  await site.waitUntilApplied();
   // long polls start last, so that they are still waiting when the rights change
-  for (const isLasting of [false, true])
-    await forEach(
-      cells.filter(({ row }) => 'start' in row === isLasting),
+  for (const isLongRunning of [false, true])
+    await forEachConcurrently(
+      cells.filter(({ row }) => 'start' in row === isLongRunning),
       (cell) => cell.before(),
     );
-  await forEach(users.values(), ({ user, column, permission }) => column.change?.(user, permission));
-  await site.settled();
+  await forEachConcurrently(users.values(), ({ user, column, permission }) => column.change?.(user, permission));
+  await site.waitUntilApplied();
   // a node delays its answer to a failed login by seconds, so these cells run concurrently
   const isSlow = ({ row, column }) => column.endsLogin && row.start === undefined;
   await Promise.all([
     ...cells.filter(isSlow).map((cell) => cell.after()),
-    forEach(
+    forEachConcurrently(
       cells.filter((cell) => !isSlow(cell)),
       (cell) => cell.after(),
     ),
   ]);
-  await site.settled();
+  await site.waitUntilApplied();
 }, 240_000);
 
 afterAll(() => site.stop());

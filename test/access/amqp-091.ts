@@ -3,7 +3,16 @@ import { METHODS } from '../../brokers/amqp/src/v091/codec/methods.ts';
 import * as objects from './amqp-objects.ts';
 import { delayed, Refused } from './row.ts';
 
-const { BIND_EXCHANGE, BIND_QUEUE, enqueue, exchangeOf, IN_HOST, isEnqueued, ownExchange, ownQueue } = objects;
+const {
+  BIND_EXCHANGE,
+  BIND_QUEUE,
+  enqueue,
+  exchangeOf,
+  IN_HOST: VHOST_ACCESS,
+  isEnqueued,
+  ownExchange: createExchange,
+  ownQueue: createQueue,
+} = objects;
 const REFUSAL = /ACCESS.REFUSED|NOT.ALLOWED|Expected ConnectionOpenOk|Connection closed/;
 
 async function connectAmqp(ports, login, { vhost = '/', name } = {}) {
@@ -21,7 +30,7 @@ async function connectAmqp(ports, login, { vhost = '/', name } = {}) {
   return {
     closed: new Promise((resolve) => connection.once('close', resolve)),
     close: () => connection.connection.stream.destroy(),
-    /** Runs on a new channel, because a refusal closes the channel. */
+    /** Runs `work` on a new channel, because a refusal closes the channel. */
     async run(work) {
       const channel = await connection.createConfirmChannel().catch(classify);
       const errors = [];
@@ -167,9 +176,13 @@ export const amqp091 = {
       'basic.deliver',
       'basic.get-empty',
     ],
-    'they settle what the channel has been given': ['ack', 'reject', 'nack', 'recover', 'recover-async'].map(
-      (name) => `basic.${name}`,
-    ),
+    'they settle deliveries that the channel has already received': [
+      'ack',
+      'reject',
+      'nack',
+      'recover',
+      'recover-async',
+    ].map((name) => `basic.${name}`),
     'they group publishes and acknowledgements': ['tx.select', 'tx.commit', 'tx.rollback'],
   },
   registered: () => Object.keys(METHODS).filter((name) => !name.endsWith('-ok')),

@@ -1,5 +1,5 @@
 import rhea from 'rhea';
-import { DECLARE_QUEUE, enqueue, IN_HOST, isEnqueued, ownQueue } from './amqp-objects.ts';
+import { createQueue, DECLARE_QUEUE, enqueue, isEnqueued, VHOST_ACCESS } from './amqp-objects.ts';
 import { Refused, unlessClosed } from './row.ts';
 
 const next = (emitter, ...events) =>
@@ -22,7 +22,7 @@ async function connectAmqp(ports, { user: username, password }) {
     const link = session[`open_${role}`](options);
     const ended = Promise.race([next(link, `${role}_error`), next(session, 'session_error')]);
     const failed = ended.then(() => Promise.reject(errorOf(link.error ?? session.error)));
-    failed.catch(() => {}); // it may reject while nothing awaits it
+    failed.catch(() => {}); // This promise may reject while nothing awaits it.
     return { link, event: (...events) => unlessClosed(closed, Promise.race([next(link, ...events), failed])) };
   };
   return { closed, attach, close: () => connection.socket?.destroy() };
@@ -32,11 +32,11 @@ function errorOf({ condition, description }) {
   return new (condition === 'amqp:unauthorized-access' ? Refused : Error)(`${condition} ${description}`);
 }
 
-/** The link is attached first, and the message sent after the change of rights. */
+/** Builds a row that attaches a sender link first, and sends the message after the permissions have changed. */
 const sender = (way, needs, target, to) => ({
   way,
   needs,
-  given: IN_HOST,
+  given: VHOST_ACCESS,
   async start(a) {
     const { link, event } = a.client.attach('sender', { target });
     await event('sendable');
@@ -45,7 +45,7 @@ const sender = (way, needs, target, to) => ({
       link.send({ to, body: rhea.message.data_section(Buffer.from(a.id)) });
       const { delivery } = await outcome;
       if (delivery.remote_state?.error) throw errorOf(delivery.remote_state.error);
-      if (!(await isEnqueued(a))) throw new Error('it was accepted, but is not in the queue');
+      if (!(await isEnqueued(a))) throw new Error('the message was accepted, but is not in the queue');
     };
   },
 });
@@ -64,13 +64,14 @@ const rows = [
   {
     way: 'a receiver',
     needs: ['read topic'],
-    given: IN_HOST,
-    prepare: ownQueue,
+    given: VHOST_ACCESS,
+    prepare: createQueue,
     async start(a) {
       const { event } = a.client.attach('receiver', { source: `/queues/${a.topic}` });
       await event('receiver_open');
       const message = event('message');
-      message.catch(() => {}); // it is awaited later
+      // This promise is awaited later, and must not count as an unhandled rejection until then.
+      message.catch(() => {});
       return async () => {
         if (a.isRevoked) await message;
         await enqueue(a);

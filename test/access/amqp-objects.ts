@@ -4,7 +4,7 @@
  */
 
 /** Lets the user open the virtual host, so that it is the operation itself that is refused. */
-export const IN_HOST = ['describe topic unused'];
+export const VHOST_ACCESS = ['describe topic unused'];
 export const BIND_QUEUE = ['write topic', 'read topic e-*'];
 export const BIND_EXCHANGE = ['write topic e-i*', 'read topic e-shared'];
 
@@ -13,8 +13,8 @@ export const bind = (site, source, kind, destination, key) =>
   site.api('POST', `/api/bindings/%2F/e/${source}/${kind}/${destination}`, { routing_key: key });
 
 export const exchangeOf = (a) => `e-${a.id}`;
-export const ownExchange = (a, body) => put(a.site, 'exchanges', exchangeOf(a), { type: 'direct', ...body });
-export function ownQueue(a) {
+export const createExchange = (a, body) => put(a.site, 'exchanges', exchangeOf(a), { type: 'direct', ...body });
+export function createQueue(a) {
   a.topic = `t-${a.id}`;
   return put(a.site, 'queues', a.topic);
 }
@@ -28,19 +28,19 @@ export const isEnqueued = (a) => a.isIn('t-queue');
 
 /** Row fragments shared by AMQP and HTTP. Bindings use the attempt's id as their key. */
 export const DECLARE_QUEUE = { effect: (a) => hasQueue(a, a.newTopic), audit: 't-new-' };
-export const DELETE_QUEUE = { prepare: ownQueue, effect: async (a) => !(await hasQueue(a, a.topic)), audit: 't-i' };
+export const DELETE_QUEUE = { prepare: createQueue, effect: async (a) => !(await hasQueue(a, a.topic)), audit: 't-i' };
 export const DECLARE_EXCHANGE = { effect: hasExchange, audit: 'e-i' };
 export const DELETE_EXCHANGE = {
-  prepare: (a) => ownExchange(a),
+  prepare: (a) => createExchange(a),
   effect: async (a) => !(await hasExchange(a)),
   audit: 'e-i',
 };
 const isUnbound = async (a) => !(await isBound(a));
 export const QUEUE_BINDING = { effect: isBound };
 export const QUEUE_UNBINDING = { prepare: (a) => bind(a.site, 'e-shared', 'q', 't-queue', a.id), effect: isUnbound };
-export const EXCHANGE_BINDING = { prepare: (a) => ownExchange(a), effect: isBound };
+export const EXCHANGE_BINDING = { prepare: (a) => createExchange(a), effect: isBound };
 export const EXCHANGE_UNBINDING = {
-  prepare: (a) => ownExchange(a).then(() => bind(a.site, 'e-shared', 'e', exchangeOf(a), a.id)),
+  prepare: (a) => createExchange(a).then(() => bind(a.site, 'e-shared', 'e', exchangeOf(a), a.id)),
   effect: isUnbound,
 };
 

@@ -3,11 +3,11 @@ import { Refused } from './row.ts';
 
 let count = 0;
 
-/** One attempt at a row: its client, and names that no other attempt uses. */
+/** One attempt to perform a row's operation. It holds the client, and resource names that no other attempt uses. */
 export class Attempt {
-  /** The value of its records, and part of its names. */
+  /** A unique id, used as the value of the attempt's records and in its resource names. */
   id = `i${String(count++).padStart(5, '0')}`;
-  /** A topic that holds the record `shared` and never changes. Rows that need more call `ownTopic`. */
+  /** A topic that holds the record `shared` and never changes. Rows that need their own topic call `createTopic`. */
   topic = 't-shared';
   /** The topic that rows write records to. */
   sink = 't-sink';
@@ -22,7 +22,7 @@ export class Attempt {
     this.login = login;
   }
 
-  async ownTopic(settings) {
+  async createTopic(settings) {
     this.topic = `t-${this.id}`;
     this.topicId = (await this.site.createTopic(this.topic, settings)).id;
   }
@@ -32,7 +32,7 @@ export class Attempt {
   }
 
   /** Makes the group a queue that starts at the beginning of topics. */
-  ownQueue() {
+  createQueue() {
     return this.site.api('PATCH', `queues/${this.group}`, { from: 'earliest' });
   }
 
@@ -45,7 +45,7 @@ export class Attempt {
     return messages[0].receipt;
   }
 
-  async isIn(topic) {
+  async hasRecordIn(topic) {
     return (await this.site.api('GET', `topics/${topic}/search?contains=${this.id}`)).records.length > 0;
   }
 
@@ -57,9 +57,9 @@ export class Attempt {
    * Waits until the attempt's record is a dead letter in the topic, or the node has reported a refusal.
    * @throws Refused
    */
-  async deadLetterIn(topic, isRefused) {
-    await eventually(async () => (await this.isIn(topic)) || isRefused());
-    if (!(await this.isIn(topic))) throw new Refused();
+  async expectDeadLetterIn(topic, isRefused) {
+    await eventually(async () => (await this.hasRecordIn(topic)) || isRefused());
+    if (!(await this.hasRecordIn(topic))) throw new Refused();
   }
 
   exists(path) {

@@ -23,8 +23,9 @@ export class Cell {
 
   before() {
     const { row, column } = this;
-    return this.#step('at first', async () => {
-      // creating and deleting is slow, and the first column shows that it works
+    return this.#step('before the permissions changed', async () => {
+      // Skip rows that create or delete resources: they are slow, and the first column already shows that they work
+      // while allowed.
       if (column.change !== undefined && (row.audit ?? row.prepare) !== undefined && row.start === undefined) {
         this.#client = await this.#site.connect(this.protocol, this.login);
         return;
@@ -53,11 +54,15 @@ export class Cell {
     });
   }
 
-  /** A closed connection can do nothing. If each request carries a login, it must be refused before any lookup. */
+  /**
+   * Checks that the ended login no longer works. A closed connection needs no check. If the protocol sends the login
+   * with each request, the request must be refused before any resource is looked up.
+   */
   async #expectNoLogin() {
     if (this.#client.closed !== undefined) return;
     const attempt = Object.assign(new Attempt(this.#site, this.login), { client: this.#client });
-    if ((await refusalOf(() => this.row.use(attempt))) === undefined) throw new Error('it was allowed');
+    if ((await refusalOf(() => this.row.use(attempt))) === undefined)
+      throw new Error('the operation was allowed, but should have been refused');
   }
 
   async #attempt() {
@@ -68,19 +73,19 @@ export class Cell {
 
   async #expect(isAllowed, attempt, act) {
     const refusal = await refusalOf(act);
-    if (isAllowed && refusal) throw new Error(`it was refused ${refusal.message}`);
-    if (!isAllowed && !refusal) throw new Error('it was allowed');
+    if (isAllowed && refusal) throw new Error(`the operation was refused ${refusal.message}`);
+    if (!isAllowed && !refusal) throw new Error('the operation was allowed, but should have been refused');
     const { effect } = this.row;
     if (effect === undefined) return;
-    if (isAllowed) await eventually(() => effect(attempt), Boolean, TIMEOUT_MS / 2, 'its effect');
-    else if (await effect(attempt)) throw new Error('it was refused, but took effect');
+    if (isAllowed) await eventually(() => effect(attempt), Boolean, TIMEOUT_MS / 2, "the operation's effect");
+    else if (await effect(attempt)) throw new Error('the operation was refused, but took effect');
   }
 
   /** Records a failure instead of throwing it, so that one run shows all failing cells. */
   async #step(when, work) {
     if (this.problem !== undefined) return;
     const late = Promise.withResolvers();
-    const timer = setTimeout(() => late.reject(new Error('it did not end')), TIMEOUT_MS);
+    const timer = setTimeout(() => late.reject(new Error('the operation timed out')), TIMEOUT_MS);
     try {
       await Promise.race([work(), late.promise]);
     } catch (error) {

@@ -1,20 +1,23 @@
-/** RabbitMQ's management HTTP API. */
+/** Access test rows for RabbitMQ's management HTTP API. */
 import { amqp091 } from './amqp-091.ts';
 import * as objects from './amqp-objects.ts';
 import { route } from './http-client.ts';
 
-const { BIND_EXCHANGE, BIND_QUEUE, exchangeOf, IN_HOST } = objects;
+const { BIND_EXCHANGE, BIND_QUEUE, exchangeOf, IN_HOST: VHOST_ACCESS } = objects;
 const [QUEUE, EXCHANGE, ALTER] = [['describe topic t-queue'], ['describe topic e-*'], ['alter cluster']];
-const BOTH = [...QUEUE, ...EXCHANGE];
+const QUEUE_AND_EXCHANGE = [...QUEUE, ...EXCHANGE];
 const NOT_FOUND = 404;
 
-/** A resource that the user may not describe is reported as not found. */
-function managed(way, needs, { names = [], ...options } = {}) {
+/**
+ * Builds a row for a management route. Status 404 counts as a refusal, because a resource that the user may not
+ * describe is reported as not found.
+ */
+function managementRoute(way, needs, { names = [], ...options } = {}) {
   const params = (a) => ['/', ...[typeof names === 'function' ? names(a) : names].flat()];
   return route(way.replace(' ', ' /api/'), needs, { given: IN_HOST, refusals: [NOT_FOUND], params, ...options });
 }
 
-async function ownConnection(a) {
+async function openConnection(a) {
   await a.site.connect(amqp091, undefined, { name: a.id });
   const all = JSON.parse(await a.site.api('GET', '/api/connections'));
   a.connection = all.find(({ client_properties }) => client_properties.connection_name === a.id).name;
@@ -26,85 +29,95 @@ const definitions = (a) => ({ exchanges: [{ name: exchangeOf(a), vhost: '/', typ
 const key = (a) => ({ routing_key: a.id });
 
 export const managementRows = [
-  managed('GET overview', QUEUE, { shows: /"queues":[1-9]/ }),
-  managed('GET vhosts', QUEUE, { shows: '"/"' }),
-  ...['vhosts', 'aliveness-test'].map((path) => managed(`GET ${path}/{vhost}`, QUEUE)),
-  managed('PUT vhosts/{vhost}', ALTER, { params: (a) => a.id, effect: hasHost, audit: ' i' }),
-  managed('DELETE vhosts/{vhost}', ALTER, {
+  managementRoute('GET overview', QUEUE, { shows: /"queues":[1-9]/ }),
+  managementRoute('GET vhosts', QUEUE, { shows: '"/"' }),
+  ...['vhosts', 'aliveness-test'].map((path) => managementRoute(`GET ${path}/{vhost}`, QUEUE)),
+  managementRoute('PUT vhosts/{vhost}', ALTER, { params: (a) => a.id, effect: hasHost, audit: ' i' }),
+  managementRoute('DELETE vhosts/{vhost}', ALTER, {
     params: (a) => a.id,
     audit: ' i',
     prepare: (a) => a.site.api('PUT', `/api/vhosts/${a.id}`),
     effect: async (a) => !(await hasHost(a)),
   }),
-  managed('GET connections', ALTER, { prepare: ownConnection, shows: (a) => a.id }),
-  managed('GET connections/{name}', ALTER, { prepare: ownConnection, params: (a) => a.connection }),
-  managed('DELETE connections/{name}', ALTER, {
-    prepare: ownConnection,
+  managementRoute('GET connections', ALTER, { prepare: openConnection, shows: (a) => a.id }),
+  managementRoute('GET connections/{name}', ALTER, { prepare: openConnection, params: (a) => a.connection }),
+  managementRoute('DELETE connections/{name}', ALTER, {
+    prepare: openConnection,
     params: (a) => a.connection,
     audit: '127.0.0.1',
   }),
   ...['', '/{vhost}'].flatMap((host) => [
-    managed(`GET queues${host}`, QUEUE, { shows: 't-queue' }),
-    managed(`GET exchanges${host}`, EXCHANGE, { shows: 'e-shared' }),
-    managed(`GET bindings${host}`, BOTH, { shows: '"routing_key":"key"' }),
-    managed(`GET definitions${host}`, ['describe-configs cluster', ...QUEUE], { shows: 't-queue' }),
-    managed(`POST definitions${host}`, ALTER, {
+    managementRoute(`GET queues${host}`, QUEUE, { shows: 't-queue' }),
+    managementRoute(`GET exchanges${host}`, EXCHANGE, { shows: 'e-shared' }),
+    managementRoute(`GET bindings${host}`, QUEUE_AND_EXCHANGE, { shows: '"routing_key":"key"' }),
+    managementRoute(`GET definitions${host}`, ['describe-configs cluster', ...QUEUE], { shows: 't-queue' }),
+    managementRoute(`POST definitions${host}`, ALTER, {
       ...objects.DECLARE_EXCHANGE,
       given: ['create topic e-*'],
       body: definitions,
     }),
   ]),
-  managed('GET queues/{vhost}/{name}', QUEUE, { names: 't-queue' }),
-  managed('GET queues/{vhost}/{name}/bindings', BOTH, { names: 't-queue', shows: 'e-shared' }),
-  managed('PUT queues/{vhost}/{name}', ['create topic'], {
+  managementRoute('GET queues/{vhost}/{name}', QUEUE, { names: 't-queue' }),
+  managementRoute('GET queues/{vhost}/{name}/bindings', QUEUE_AND_EXCHANGE, { names: 't-queue', shows: 'e-shared' }),
+  managementRoute('PUT queues/{vhost}/{name}', ['create topic'], {
     ...objects.DECLARE_QUEUE,
     names: (a) => a.newTopic,
     body: { durable: true },
   }),
-  managed('DELETE queues/{vhost}/{name}', ['delete topic'], {
+  managementRoute('DELETE queues/{vhost}/{name}', ['delete topic'], {
     ...objects.DELETE_QUEUE,
     given: ['describe topic'],
     names: (a) => a.topic,
   }),
-  managed('DELETE queues/{vhost}/{name}/contents', ['read topic'], { names: 't-empty' }),
-  managed('POST queues/{vhost}/{name}/get', ['read topic'], {
+  managementRoute('DELETE queues/{vhost}/{name}/contents', ['read topic'], { names: 't-empty' }),
+  managementRoute('POST queues/{vhost}/{name}/get', ['read topic'], {
     names: 't-empty',
     body: { ackmode: 'ack_requeue_true' },
   }),
-  managed('GET exchanges/{vhost}/{name}', EXCHANGE, { names: 'e-shared' }),
-  managed('GET exchanges/{vhost}/{name}/bindings/source', BOTH, { names: 'e-shared', shows: 't-queue' }),
-  managed('GET exchanges/{vhost}/{name}/bindings/destination', EXCHANGE, { names: 'e-next', shows: 'e-shared' }),
-  managed('PUT exchanges/{vhost}/{name}', ['create topic e-*'], {
+  managementRoute('GET exchanges/{vhost}/{name}', EXCHANGE, { names: 'e-shared' }),
+  managementRoute('GET exchanges/{vhost}/{name}/bindings/source', QUEUE_AND_EXCHANGE, {
+    names: 'e-shared',
+    shows: 't-queue',
+  }),
+  managementRoute('GET exchanges/{vhost}/{name}/bindings/destination', EXCHANGE, {
+    names: 'e-next',
+    shows: 'e-shared',
+  }),
+  managementRoute('PUT exchanges/{vhost}/{name}', ['create topic e-*'], {
     ...objects.DECLARE_EXCHANGE,
     names: exchangeOf,
     body: { type: 'direct' },
   }),
-  managed('DELETE exchanges/{vhost}/{name}', ['delete topic e-*'], {
+  managementRoute('DELETE exchanges/{vhost}/{name}', ['delete topic e-*'], {
     ...objects.DELETE_EXCHANGE,
     given: EXCHANGE,
     names: exchangeOf,
   }),
-  managed('POST exchanges/{vhost}/{name}/publish', ['write topic', 'write topic e-*'], {
+  managementRoute('POST exchanges/{vhost}/{name}/publish', ['write topic', 'write topic e-*'], {
     names: 'e-shared',
     body: (a) => ({ routing_key: 'key', payload: a.id }),
     effect: objects.isEnqueued,
   }),
   ...['', '/{key}'].flatMap((one) => [
-    managed(`GET ${TO_QUEUE}${one}`, BOTH, { names: ['e-shared', 't-queue', 'key'] }),
-    managed(`GET ${TO_EXCHANGE}${one}`, EXCHANGE, { names: ['e-shared', 'e-next', 'next'] }),
+    managementRoute(`GET ${TO_QUEUE}${one}`, QUEUE_AND_EXCHANGE, { names: ['e-shared', 't-queue', 'key'] }),
+    managementRoute(`GET ${TO_EXCHANGE}${one}`, EXCHANGE, { names: ['e-shared', 'e-next', 'next'] }),
   ]),
-  managed(`POST ${TO_QUEUE}`, BIND_QUEUE, { ...objects.QUEUE_BINDING, names: ['e-shared', 't-queue'], body: key }),
-  managed(`DELETE ${TO_QUEUE}/{key}`, BIND_QUEUE, {
+  managementRoute(`POST ${TO_QUEUE}`, BIND_QUEUE, {
+    ...objects.QUEUE_BINDING,
+    names: ['e-shared', 't-queue'],
+    body: key,
+  }),
+  managementRoute(`DELETE ${TO_QUEUE}/{key}`, BIND_QUEUE, {
     ...objects.QUEUE_UNBINDING,
-    given: BOTH,
+    given: QUEUE_AND_EXCHANGE,
     names: (a) => ['e-shared', 't-queue', a.id],
   }),
-  managed(`POST ${TO_EXCHANGE}`, BIND_EXCHANGE, {
+  managementRoute(`POST ${TO_EXCHANGE}`, BIND_EXCHANGE, {
     ...objects.EXCHANGE_BINDING,
     names: (a) => ['e-shared', exchangeOf(a)],
     body: key,
   }),
-  managed(`DELETE ${TO_EXCHANGE}/{key}`, BIND_EXCHANGE, {
+  managementRoute(`DELETE ${TO_EXCHANGE}/{key}`, BIND_EXCHANGE, {
     ...objects.EXCHANGE_UNBINDING,
     given: EXCHANGE,
     names: (a) => ['e-shared', exchangeOf(a), a.id],

@@ -3,7 +3,7 @@ import { Agent, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { mustShow, Refused } from './row.ts';
 
-/** Shared, because a node accepts only 1,024 connections. Each request has its own login. */
+/** All clients share one agent, because a node accepts only 1,024 connections. Each request carries its own login. */
 const agent = new Agent({ keepAlive: true, maxSockets: 700, timeout: 20_000 });
 
 export function connectHttp(ports, login) {
@@ -33,11 +33,11 @@ export function route(way, needs, { params, query = '', body, shows, status, ref
     needs,
     ...rest,
     async use(attempt) {
-      const of = (value) => (typeof value === 'function' ? value(attempt) : value);
-      const values = [of(params)].flat();
+      const resolve = (value) => (typeof value === 'function' ? value(attempt) : value);
+      const values = [resolve(params)].flat();
       const path = template.replaceAll(/\{\w+\}/g, () => encodeURIComponent(values.shift()));
-      const answer = await attempt.client.ask(method, path + of(query), of(body), { status, refusals });
-      if (shows !== undefined) mustShow(answer, of(shows));
+      const answer = await attempt.client.ask(method, path + resolve(query), resolve(body), { status, refusals });
+      if (shows !== undefined) mustShow(answer, resolve(shows));
     },
   };
 }

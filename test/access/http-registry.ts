@@ -1,22 +1,22 @@
-/** The schema registry. Access rules treat the subject `TOPIC-value` as its topic. */
+/** Access test rows for the schema registry. Access rules treat the subject `TOPIC-value` as its topic. */
 import { route } from './http-client.ts';
 
 const SCHEMA = { schema: '"string"' };
-const SHARED = 't-shared-value';
+const SHARED_SUBJECT = 't-shared-value';
 const DESCRIBE = ['describe topic'];
 const [CONFIG, MODE] = [{ compatibility: 'BACKWARD' }, { mode: 'READWRITE' }];
 /** The id and GUID of `SCHEMA`. */
-const known = {};
+const schemaIds = {};
 
 const subject = (a) => `t-${a.id}-value`;
-const ownSubject = (a) => a.site.api('POST', `/subjects/${subject(a)}/versions`, SCHEMA);
+const createSubject = (a) => a.site.api('POST', `/subjects/${subject(a)}/versions`, SCHEMA);
 const hasSubject = (a) => a.exists(`/subjects/${subject(a)}/versions`);
-const removal = { prepare: ownSubject, effect: async (a) => !(await hasSubject(a)), audit: '-value' };
+const removal = { prepare: createSubject, effect: async (a) => !(await hasSubject(a)), audit: '-value' };
 
 const settingRows = (path, body, audit) => [
   route(`PUT /${path}`, ['alter-configs cluster'], { body, audit }),
   route(`DELETE /${path}`, ['alter-configs cluster'], { audit: path }),
-  route(`GET /${path}/{subject}`, DESCRIBE, { params: SHARED, query: '?defaultToGlobal=true' }),
+  route(`GET /${path}/{subject}`, DESCRIBE, { params: SHARED_SUBJECT, query: '?defaultToGlobal=true' }),
   route(`PUT /${path}/{subject}`, ['alter-configs topic'], {
     params: subject,
     body,
@@ -33,18 +33,18 @@ const settingRows = (path, body, audit) => [
 
 export const registryRows = [
   ...['', '/schema', '/versions', '/subjects'].map((path) =>
-    route(`GET /schemas/ids/{id}${path}`, DESCRIBE, { params: () => known.id }),
+    route(`GET /schemas/ids/{id}${path}`, DESCRIBE, { params: () => schemaIds.id }),
   ),
-  route('GET /schemas/guids/{id}', DESCRIBE, { params: () => known.guid }),
-  ...['/schemas', '/subjects'].map((path) => route(`GET ${path}`, DESCRIBE, { shows: SHARED })),
+  route('GET /schemas/guids/{id}', DESCRIBE, { params: () => schemaIds.guid }),
+  ...['/schemas', '/subjects'].map((path) => route(`GET ${path}`, DESCRIBE, { shows: SHARED_SUBJECT })),
   ...['', '/{version}', '/{version}/schema', '/{version}/referencedby'].map((path) =>
-    route(`GET /subjects/{subject}/versions${path}`, DESCRIBE, { params: [SHARED, 1] }),
+    route(`GET /subjects/{subject}/versions${path}`, DESCRIBE, { params: [SHARED_SUBJECT, 1] }),
   ),
   ...[
     '/subjects/{subject}',
     '/compatibility/subjects/{subject}/versions',
     '/compatibility/subjects/{subject}/versions/{version}',
-  ].map((path) => route(`POST ${path}`, DESCRIBE, { params: [SHARED, 1], body: SCHEMA })),
+  ].map((path) => route(`POST ${path}`, DESCRIBE, { params: [SHARED_SUBJECT, 1], body: SCHEMA })),
   route('POST /subjects/{subject}/versions', ['write topic'], {
     params: subject,
     body: SCHEMA,
@@ -70,10 +70,10 @@ export const registryRows = [
 ];
 
 export async function prepareRegistry(site) {
-  const answer = await fetch(`http://127.0.0.1:${site.ports.admin}/subjects/${SHARED}/versions`, {
+  const answer = await fetch(`http://127.0.0.1:${site.ports.admin}/subjects/${SHARED_SUBJECT}/versions`, {
     method: 'POST',
     body: JSON.stringify(SCHEMA),
     headers: { 'confluent-accept-unknown-properties': 'true' },
   });
-  Object.assign(known, await answer.json());
+  Object.assign(schemaIds, await answer.json());
 }

@@ -3,15 +3,15 @@ import { eventually } from '../support/wait.ts';
 import { managementRows } from './http-amqp.ts';
 import { connectHttp, route } from './http-client.ts';
 import { prepareRegistry, registryRows } from './http-registry.ts';
-import { ownOffset } from './kafka.ts';
-import { delayed, isCreated, isDeleted, isWritten, longPoll, mustShow, ownTopic, Refused } from './row.ts';
+import { commitOffset } from './kafka.ts';
+import { createTopic, delayed, isCreated, isDeleted, isWritten, longPoll, mustShow, Refused } from './row.ts';
 
 const topic = (a) => a.topic;
 const group = (a) => a.group;
 const records = (a) => ({ records: [{ value: a.id }] });
 const ruleOf = (a) => ({ effect: 'allow', user: a.id, operations: ['read'], resource: 'topic', name: 'other' });
 const hasRule = (a) => a.shows(`rules/explain?user=${a.id}&name=other`, '"effect"');
-const ownQueue = (a) => a.ownQueue();
+const createQueue = (a) => a.ownQueue();
 const [DESCRIBE, ALTER] = [['describe cluster'], ['alter cluster']];
 const CONSUME = ['read topic', 'read group'];
 
@@ -87,7 +87,7 @@ const topics = [
     body: (a) => ({ name: a.newTopic, validateOnly: true }),
   }),
   route('PATCH /api/v1/topics/{name}', ['alter topic'], {
-    prepare: ownTopic,
+    prepare: createTopic,
     params: topic,
     body: { settings: { maxMessageBytes: 54_321 } },
     audit: '54321',
@@ -103,7 +103,7 @@ const topics = [
     audit: 'recover',
   }),
   route('DELETE /api/v1/topics/{name}', ['delete topic'], {
-    prepare: ownTopic,
+    prepare: createTopic,
     params: topic,
     effect: isDeleted,
     audit: 'DELETE',
@@ -123,7 +123,7 @@ const reading = [
   {
     way: 'GET /api/v1/topics/{name}/records, following',
     needs: ['read topic'],
-    prepare: ownTopic,
+    prepare: createTopic,
     async start({ client, topic }) {
       const lines = await client.open('GET', `/api/v1/topics/${topic}/records?follow&limit=1`);
       return async (a) => {
@@ -176,7 +176,7 @@ const groups = [
   route('GET /api/v1/groups', ['describe group'], { shows: 'g-shared' }),
   route('GET /api/v1/groups/{name}', ['describe group'], { params: 'g-shared' }),
   route('POST /api/v1/groups/{name}/reset', ['alter group', 'describe topic'], {
-    prepare: ownOffset,
+    prepare: commitOffset,
     params: group,
     body: { topic: 't-shared', to: 'latest' },
     audit: '"to":"latest"',
@@ -187,7 +187,7 @@ const groups = [
     body: { topic: 't-shared', to: 'latest', validateOnly: true },
   }),
   route('DELETE /api/v1/groups/{name}', ['delete group'], {
-    prepare: ownOffset,
+    prepare: commitOffset,
     params: group,
     audit: 'DELETE',
     effect: async (a) => !(await a.exists(`groups/${a.group}`)),
@@ -204,13 +204,13 @@ const queues = [
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
   route('DELETE /api/v1/queues/{name}', ['delete group'], {
-    prepare: ownQueue,
+    prepare: createQueue,
     params: group,
     audit: 'DELETE',
     effect: async (a) => !(await a.exists(`queues/${a.group}`)),
   }),
   route('POST /api/v1/queues/{name}/reset', CONSUME, {
-    prepare: ownQueue,
+    prepare: createQueue,
     params: group,
     body: { topic: 't-shared', to: 'latest' },
     audit: '"to":"latest"',
@@ -240,17 +240,17 @@ async function reject(a) {
 }
 
 /** Sets `a.letter` to the id of a new dead letter of `t-failing`. */
-async function ownDeadLetter(a) {
+async function claimDeadLetter(a) {
   const { letters } = await a.site.api('GET', 'dead-letters/d-letters?limit=1000');
-  a.letter = letters.find(({ id }) => !takenLetters.has(id)).id;
-  takenLetters.add(a.letter);
+  a.letter = letters.find(({ id }) => !claimedDeadLetters.has(id)).id;
+  claimedDeadLetters.add(a.letter);
 }
 
-const takenLetters = new Set(['0:0']);
-const LETTERS = 30;
-const USE_LETTERS = ['write topic d-*', 'read topic d-*'];
-const handledLetter = {
-  prepare: ownDeadLetter,
+const claimedDeadLetters = new Set(['0:0']);
+const DEAD_LETTER_COUNT = 30;
+const DEAD_LETTER_PERMISSIONS = ['write topic d-*', 'read topic d-*'];
+const deadLetterAction = {
+  prepare: claimDeadLetter,
   params: 'd-letters',
   body: (a) => ({ ids: [a.letter] }),
   audit: '"ids":["0:',
@@ -261,8 +261,8 @@ const deadLetters = [
   route('GET /api/v1/dead-letters', ['describe topic'], { shows: 't-failing' }),
   route('GET /api/v1/dead-letters/{name}', ['read topic d-*'], { params: 'd-letters' }),
   route('GET /api/v1/dead-letters/{name}/{id}', ['read topic d-*'], { params: ['d-letters', '0:0'] }),
-  route('POST /api/v1/dead-letters/{name}/retry', ['write topic', ...USE_LETTERS], handledLetter),
-  route('POST /api/v1/dead-letters/{name}/drop', USE_LETTERS, handledLetter),
+  route('POST /api/v1/dead-letters/{name}/retry', ['write topic', ...DEAD_LETTER_PERMISSIONS], deadLetterAction),
+  route('POST /api/v1/dead-letters/{name}/drop', DEAD_LETTER_PERMISSIONS, deadLetterAction),
   route('POST /api/v1/topics, with a new dead-letter topic', ['write topic d-*', 'create topic d-*'], {
     given: ['create topic'],
     effect: isCreated,
@@ -293,7 +293,7 @@ export const http = {
   connect: connectHttp,
   rows: [node, access, topics, reading, writing, groups, queues, deadLetters, registryRows, managementRows].flat(),
   exempt: {
-    'public: they hold no data of users': ['GET /livez', 'GET /readyz', 'GET /dashboard/{file}'],
+    'public: they expose no user data': ['GET /livez', 'GET /readyz', 'GET /dashboard/{file}'],
     'any user may ask what the node is, and who they are': [
       'GET /schemas/types',
       'GET /contexts',
@@ -316,11 +316,13 @@ export const http = {
     await site.api('POST', 'topics/t-compact/records', { records: [{ key: 'k', value: 'newest' }] });
     await site.api('POST', 'topics/t-sink/later', { cron: '0 0 29 2 *', records: [{ value: 'rare' }] });
     await site.createTopic('t-failing', { deadLetterTopic: 'd-letters' });
-    await site.api('POST', 'topics/t-failing/records', { records: Array(LETTERS).fill({ value: 'failing' }) });
+    await site.api('POST', 'topics/t-failing/records', {
+      records: Array(DEAD_LETTER_COUNT).fill({ value: 'failing' }),
+    });
     await site.api('PATCH', 'queues/g-queue', { from: 'earliest' });
     const { messages } = await site.api('POST', 'queues/g-queue/receive', {
       topic: 't-failing',
-      max: LETTERS,
+      max: DEAD_LETTER_COUNT,
       waitMs: 15_000,
     });
     await site.api('POST', 'queues/g-queue/settle', {
@@ -329,7 +331,7 @@ export const http = {
     });
     await eventually(
       () => site.api('GET', 'dead-letters/d-letters'),
-      ({ letters }) => letters.length === LETTERS,
+      ({ letters }) => letters.length === DEAD_LETTER_COUNT,
     );
   },
 };

@@ -1,6 +1,6 @@
 import { apis } from '../../brokers/kafka/src/api/registry.ts';
 import { fieldOf } from '../../brokers/kafka/src/schema/table.ts';
-import { decodeAnswer } from '../../brokers/kafka/test/support/core-client.ts';
+import { decodeResponse } from '../../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../../brokers/kafka/test/support/raw-client.ts';
 import { eventually } from '../support/wait.ts';
 import { Refused, unlessClosed } from './row.ts';
@@ -19,7 +19,7 @@ export async function connectKafka(ports, login) {
     const { api, max } = APIS.get(name);
     const at = version ?? max;
     raw.send(api.key, at, withDefaults(api.request.fields, request));
-    last = last.then(async () => decodeAnswer(await raw.frame().catch(() => raw.closed.then(refuse)), api.key, at));
+    last = last.then(async () => decodeResponse(await raw.frame().catch(() => raw.closed.then(refuse)), api.key, at));
     return unlessClosed(raw.closed, last);
   };
   const call = async (name, request, { version, tolerated = [] } = {}) => {

@@ -3,14 +3,14 @@ import { encodeBatch } from '@robustmq/core';
 import { fetchOne, produceTo } from '../../brokers/kafka/test/support/requests.ts';
 import { APIS, connectKafka } from './kafka-client.ts';
 import {
+  createTopic,
+  createTopicWithRecord,
   delayed,
   isCreated,
   isDeleted,
   isWritten,
   longPoll,
   mustShow,
-  ownTopic,
-  ownTopicWithRecord,
   Refused,
 } from './row.ts';
 
@@ -42,7 +42,7 @@ const commit = (a) => ({
   generationIdOrMemberEpoch: -1,
   topics: partition('t-shared', { committedOffset: 0 }),
 });
-export const ownOffset = (a) => asAdmin(a, 'OffsetCommit', commit(a));
+export const commitOffset = (a) => asAdmin(a, 'OffsetCommit', commit(a));
 
 function produce(topic, { id }, headers = {}) {
   const record = {
@@ -60,8 +60,11 @@ const recordsIn = ({ responses }) =>
     .map((bytes) => Buffer.from(bytes).toString('latin1'))
     .join();
 
-/** Without the permission to create it, the topic stays unknown. */
-const creating = (way, needs, request) => ({
+/**
+ * Builds a row for a request that creates a topic automatically. Without the permission to create it, the topic stays
+ * unknown, which counts as a refusal.
+ */
+const autoCreateRow = (way, needs, request) => ({
   way,
   needs,
   effect: isCreated,
@@ -86,14 +89,14 @@ const records = [
   {
     way: 'Fetch, waiting',
     needs: ['read topic'],
-    prepare: ownTopic,
+    prepare: createTopic,
     start: ({ client, topic, topicId }) =>
       longPoll(() => client.call('Fetch', fetchOne(topic, 0, { topicId, maxWaitMs: 60_000 })).then(recordsIn)),
   },
   {
     way: 'Fetch, of __consumer_offsets',
     needs: ['read topic __consumer_offsets', 'describe group', 'describe topic t-shared'],
-    prepare: ownOffset,
+    prepare: commitOffset,
     async use({ client, group }) {
       const request = fetchOne('__consumer_offsets', 0, { partition: shardOf(Buffer.from(group), 16) });
       mustShow(recordsIn(await client.call('Fetch', request, BY_NAME)), group);
@@ -104,7 +107,7 @@ const records = [
     topics: [{ topic, partitions: [{ partition: 0 }] }],
   })),
   api('DeleteRecords', ['delete topic'], (a) => ({ topics: partition(a.topic, { offset: 1 }) }), {
-    prepare: ownTopicWithRecord,
+    prepare: createTopicWithRecord,
     audit: 'DeleteRecords {',
     effect: async (a) => !(await a.isIn(a.topic)),
   }),
@@ -114,41 +117,41 @@ const resource = (resourceType, resourceName, configs) => ({ resources: [{ resou
 const SIZE = [{ name: 'max.message.bytes', value: '54321' }];
 const newTopic = (a) => ({ topics: [{ name: a.newTopic, numPartitions: 1, replicationFactor: -1 }] });
 const twoPartitions = (a) => ({ topics: [{ name: a.topic, count: 2 }] });
-const validating = (request) => (a) => ({ ...request(a), validateOnly: true });
+const validateOnly = (request) => (a) => ({ ...request(a), validateOnly: true });
 
 const topics = [
   api('Metadata', ['describe topic'], (a) => ({ topics: [{ name: a.topic }] })),
   api('Metadata, of all topics', ['describe topic t-shared'], () => ({ topics: null }), { shows: 't-shared' }),
-  creating('Metadata, of a new topic', ['create topic', 'describe topic'], (a) => ({
+  autoCreateRow('Metadata, of a new topic', ['create topic', 'describe topic'], (a) => ({
     topics: [{ name: a.newTopic }],
     allowAutoTopicCreation: true,
   })),
   api('CreateTopics', ['create topic'], newTopic, { effect: isCreated, audit: '"partitions":1' }),
-  api('CreateTopics, validating', ['create topic'], validating(newTopic)),
+  api('CreateTopics, validating', ['create topic'], validateOnly(newTopic)),
   api('DeleteTopics', ['delete topic'], (a) => ({ topics: [{ name: a.topic }] }), {
-    prepare: ownTopic,
+    prepare: createTopic,
     effect: isDeleted,
     audit: 'DeleteTopics',
   }),
   api('CreatePartitions', ['alter topic'], twoPartitions, {
-    prepare: ownTopic,
+    prepare: createTopic,
     audit: '"count":2',
     effect: (a) => a.shows(`topics/${a.topic}`, '"shardCount":2'),
   }),
-  api('CreatePartitions, validating', ['alter topic'], validating(twoPartitions)),
+  api('CreatePartitions, validating', ['alter topic'], validateOnly(twoPartitions)),
   api('DescribeConfigs', ['describe-configs topic'], (a) => resource(TOPIC, a.topic)),
   api('DescribeConfigs, of a broker', ['describe-configs cluster'], () => resource(BROKER, '1')),
   api('DescribeConfigs, of a group', ['describe-configs group'], () => resource(GROUP, 'g-queue')),
   ...['AlterConfigs', 'IncrementalAlterConfigs'].flatMap((name) => [
     api(name, ['alter-configs topic'], (a) => resource(TOPIC, a.topic, SIZE), {
-      prepare: ownTopic,
+      prepare: createTopic,
       audit: '54321',
       effect: (a) => a.shows(`topics/${a.topic}`, '"maxMessageBytes":54321'),
     }),
     api(
       `${name}, validating`,
       ['alter-configs topic'],
-      validating((a) => resource(TOPIC, a.topic, SIZE)),
+      validateOnly((a) => resource(TOPIC, a.topic, SIZE)),
     ),
   ]),
   api(
@@ -177,7 +180,7 @@ const topics = [
     [...ALTER, 'describe topic'],
     (a) => ({ topics: partition(a.topic, { replicas: [1] }) }),
     {
-      prepare: ownTopic,
+      prepare: createTopic,
       audit: '"replicationFactor":1',
       async effect(a) {
         const { topics } = await asAdmin(a, 'Metadata', { topics: [{ name: a.topic }] });
@@ -197,7 +200,7 @@ const join = (a) => ({
   protocols: [{ name: 'range' }],
 });
 const member = (a) => ({ groupId: a.group, ...a.member });
-async function ownMember(a) {
+async function joinGroup(a) {
   const { memberId, generationId } = await asAdmin(a, 'JoinGroup', join(a));
   a.member = { memberId, generationId, groupInstanceId: 'one' };
 }
@@ -210,10 +213,10 @@ const groups = [
   })),
   api('JoinGroup', ['read group'], join, { effect: (a) => a.exists(`groups/${a.group}`) }),
   api('SyncGroup', ['read group'], (a) => ({ ...member(a), protocolType: 'consumer', protocolName: 'range' }), {
-    prepare: ownMember,
+    prepare: joinGroup,
   }),
-  api('Heartbeat', ['read group'], member, { prepare: ownMember }),
-  api('LeaveGroup', ['read group'], (a) => ({ groupId: a.group, members: [a.member] }), { prepare: ownMember }),
+  api('Heartbeat', ['read group'], member, { prepare: joinGroup }),
+  api('LeaveGroup', ['read group'], (a) => ({ groupId: a.group, members: [a.member] }), { prepare: joinGroup }),
   api('OffsetCommit', CONSUME, commit, { effect: (a) => a.exists(`groups/${a.group}`) }),
   api(
     'OffsetFetch',
@@ -224,12 +227,12 @@ const groups = [
   api('DescribeGroups', ['describe group'], () => ({ groups: ['g-shared'] })),
   api('ListGroups', ['describe group'], () => ({}), { shows: 'g-shared' }),
   api('DeleteGroups', ['delete group'], (a) => ({ groupsNames: [a.group] }), {
-    prepare: ownOffset,
+    prepare: commitOffset,
     audit: 'DeleteGroups',
     effect: async (a) => !(await a.exists(`groups/${a.group}`)),
   }),
   api('OffsetDelete', ['delete group', 'read topic'], (a) => ({ groupId: a.group, topics: partition(a.topic) }), {
-    prepare: ownOffset,
+    prepare: commitOffset,
     audit: 't-shared',
   }),
 ];
@@ -240,12 +243,12 @@ const init = (a) => ({
   producerId: -1,
   producerEpoch: -1,
 });
-async function ownProducer(a) {
+async function initProducer(a) {
   const { producerId, producerEpoch } = await asAdmin(a, 'InitProducerId', init(a));
   a.producer = { transactionalId: `x-${a.id}`, producerId, producerEpoch, groupId: a.group };
 }
-async function ownTransaction(a) {
-  await ownProducer(a);
+async function beginTransaction(a) {
+  await initProducer(a);
   await asAdmin(a, 'AddOffsetsToTxn', a.producer);
 }
 const addPartition = ({ producer, sink }) => ({
@@ -259,10 +262,12 @@ const firstPartition = ({ topic }) => [{ name: topic, partitionIndexes: [0] }];
 const transactions = [
   api('InitProducerId', [TRANSACT], init),
   api('InitProducerId, idempotent', ['idempotent-write cluster'], (a) => ({ ...init(a), transactionalId: null })),
-  api('AddPartitionsToTxn', [TRANSACT, 'write topic'], addPartition, { prepare: ownProducer }),
-  api('AddOffsetsToTxn', [TRANSACT, 'read group'], (a) => a.producer, { prepare: ownProducer }),
-  api('TxnOffsetCommit', [TRANSACT, ...CONSUME], (a) => ({ ...a.producer, ...commit(a) }), { prepare: ownTransaction }),
-  api('EndTxn', [TRANSACT], (a) => ({ ...a.producer, committed: true }), { prepare: ownTransaction }),
+  api('AddPartitionsToTxn', [TRANSACT, 'write topic'], addPartition, { prepare: initProducer }),
+  api('AddOffsetsToTxn', [TRANSACT, 'read group'], (a) => a.producer, { prepare: initProducer }),
+  api('TxnOffsetCommit', [TRANSACT, ...CONSUME], (a) => ({ ...a.producer, ...commit(a) }), {
+    prepare: beginTransaction,
+  }),
+  api('EndTxn', [TRANSACT], (a) => ({ ...a.producer, committed: true }), { prepare: beginTransaction }),
   api('DescribeTransactions', ['describe transactional-id'], () => ({ transactionalIds: ['x-shared'] })),
   api('ListTransactions', ['describe transactional-id'], () => ({}), { shows: 'x-shared' }),
   api('DescribeProducers', ['read topic'], (a) => ({ topics: firstPartition(a) })),
@@ -281,8 +286,8 @@ const shareFetch = (a, more) => ({
   topics: [{ topicId: a.topicId, partitions: [{ partitionIndex: 0 }] }],
   ...more,
 });
-const ownTopicAndQueue = (a) => Promise.all([a.ownTopic(), a.ownQueue()]);
-const ownQueue = (a) => a.ownQueue();
+const createTopicAndQueue = (a) => Promise.all([a.ownTopic(), a.ownQueue()]);
+const createQueue = (a) => a.ownQueue();
 
 const shareGroups = [
   api('ShareGroupHeartbeat', ['read group', 'describe topic'], (a) => ({
@@ -294,13 +299,13 @@ const shareGroups = [
   {
     way: 'ShareFetch',
     needs: CONSUME,
-    prepare: ownTopicAndQueue,
+    prepare: createTopicAndQueue,
     start: (a) => longPoll(() => a.client.call('ShareFetch', shareFetch(a, { maxWaitMs: 60_000 })).then(recordsIn)),
   },
   {
     way: 'ShareAcknowledge',
     needs: CONSUME,
-    prepare: (a) => ownTopicAndQueue(a).then(() => a.write()),
+    prepare: (a) => createTopicAndQueue(a).then(() => a.write()),
     async start(a) {
       await a.client.call('ShareFetch', shareFetch(a, { maxWaitMs: 60_000 }));
       const partitions = [{ partitionIndex: 0, acknowledgementBatches: [{ acknowledgeTypes: [1] }] }];
@@ -321,13 +326,13 @@ const shareGroups = [
     'AlterShareGroupOffsets',
     CONSUME,
     (a) => ({ groupId: a.group, topics: partition(a.topic, { startOffset: 1 }) }),
-    { prepare: ownQueue, audit: 't-shared' },
+    { prepare: createQueue, audit: 't-shared' },
   ),
   api(
     'DeleteShareGroupOffsets',
     ['delete group', 'read topic'],
     (a) => ({ groupId: a.group, topics: partition(a.topic) }),
-    { prepare: ownQueue, audit: 't-shared' },
+    { prepare: createQueue, audit: 't-shared' },
   ),
 ];
 
@@ -374,7 +379,7 @@ const access = [
   }),
   api('DescribeClientQuotas', DESCRIBE, () => ({})),
   api('AlterClientQuotas', ALTER, quota, { effect: (a) => a.shows('quotas', a.id), audit: 'producer_byte_rate' }),
-  api('AlterClientQuotas, validating', ALTER, validating(quota)),
+  api('AlterClientQuotas, validating', ALTER, validateOnly(quota)),
   api('DescribeUserScramCredentials', DESCRIBE, (a) => ({ users: [{ name: a.login.user }] })),
   api('AlterUserScramCredentials', ALTER, credential, { effect: (a) => a.shows('users', a.id), audit: '"user":"i' }),
 ];
@@ -389,7 +394,7 @@ export const kafka = {
   },
   registered: () => [...APIS.keys()],
   async prepare(site) {
-    await ownOffset({ site, group: 'g-shared' });
-    await ownProducer({ site, id: 'shared' });
+    await commitOffset({ site, group: 'g-shared' });
+    await initProducer({ site, id: 'shared' });
   },
 };

@@ -46,9 +46,9 @@ async function connectMqtt(ports, login, options) {
 const nameOf = (a) => `m/${a.id}`;
 const isPublished = (a) => a.isIn('mqtt-names');
 const publish = async (a, name, options) => (await a.site.admin(mqtt)).publish(name, a.id, options);
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
-/** The node disconnects a subscriber that loses its permission. */
+/** Builds a row for a subscription. The node disconnects a subscriber that loses its permission. */
 const subscription = (way, needs, filter, name = nameOf) => ({
   way,
   needs,
@@ -156,7 +156,7 @@ const rows = [
     way: 'CONNECT, resuming a session',
     needs: READ,
     async start(a) {
-      const [options, open] = [{ clientId: a.id, ...KEPT }, `open/${a.id}`];
+      const [options, open] = [{ clientId: a.id, ...PERSISTENT_SESSION }, `open/${a.id}`];
       const first = await a.site.connect(mqtt, a.login, options);
       for (const name of [nameOf(a), open]) await first.subscribe(name);
       first.close();
@@ -170,7 +170,7 @@ const rows = [
     },
   },
   will('CONNECT, with a will'),
-  will('CONNECT, with a will and a kept session', KEPT),
+  will('CONNECT, with a will and a persistent session', PERSISTENT_SESSION),
 ];
 
 export const mqtt = {

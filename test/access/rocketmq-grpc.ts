@@ -3,7 +3,7 @@ import { promisify } from 'node:util';
 import { credentials, Metadata } from '@grpc/grpc-js';
 import { serve } from '../../brokers/rocketmq/src/grpc/service.ts';
 import { MessagingService } from '../../brokers/rocketmq/test/grpc/apache.ts';
-import { delayed, isCreated, isWritten, longPoll, ownTopic, Refused } from './row.ts';
+import { createTopic, delayed, isCreated, isWritten, longPoll, Refused } from './row.ts';
 
 const CONSUME = ['read topic', 'read group'];
 let clients = 0;
@@ -23,21 +23,21 @@ function connectGrpc(ports, login) {
   return {
     close: () => client.close(),
     call: async (name, request, refusals) =>
-      checked(await promisify(client[name]).call(client, request, metadata), refusals),
+      checkStatus(await promisify(client[name]).call(client, request, metadata), refusals),
     async receive(request) {
       const parts = await client.ReceiveMessage(request, metadata).toArray();
-      if (parts[0].status.code !== 'MESSAGE_NOT_FOUND') checked(parts[0]);
+      if (parts[0].status.code !== 'MESSAGE_NOT_FOUND') checkStatus(parts[0]);
       return parts.flatMap(({ message }) => message ?? []);
     },
     async settings(settings) {
       const stream = client.Telemetry(metadata).on('error', () => {});
       stream.write({ settings });
-      checked((await once(stream, 'data').finally(() => stream.end()))[0]);
+      checkStatus((await once(stream, 'data').finally(() => stream.end()))[0]);
     },
   };
 }
 
-function checked(answer, refusals = []) {
+function checkStatus(answer, refusals = []) {
   const { code, message } = answer.status;
   if (['UNAUTHORIZED', 'FORBIDDEN', ...refusals].includes(code)) throw new Refused(message);
   if (code !== 'OK') throw new Error(`${code} ${message}`);
@@ -53,7 +53,7 @@ const names = (a) => ({ topic: { name: a.topic }, group: { name: a.group } });
 const message = (name, { id }, more) => ({
   messages: [{ topic: { name }, body: Buffer.from(id), systemProperties: { messageId: id, ...more } }],
 });
-const receiving = (a) => ({
+const receiveRequest = (a) => ({
   group: { name: a.group },
   messageQueue: { topic: { name: a.topic } },
   batchSize: 1,
@@ -63,8 +63,8 @@ const receiving = (a) => ({
 const handle = (a) => ({ ...names(a), receiptHandle: a.receiptHandle });
 const CREATES = { refusals: ['TOPIC_NOT_FOUND'], effect: isCreated, audit: 't-new-' };
 
-async function ownDelivery(a) {
-  const [{ systemProperties }] = await (await a.site.admin(grpc)).receive(receiving(a));
+async function receiveAsAdmin(a) {
+  const [{ systemProperties }] = await (await a.site.admin(grpc)).receive(receiveRequest(a));
   a.receiptHandle = systemProperties.receiptHandle;
 }
 
@@ -98,14 +98,14 @@ const rows = [
   {
     way: 'ReceiveMessage',
     needs: CONSUME,
-    prepare: ownTopic,
-    start: (a) => longPoll(async () => (await a.client.receive(receiving(a))).map(({ body }) => `${body}`)),
+    prepare: createTopic,
+    start: (a) => longPoll(async () => (await a.client.receive(receiveRequest(a))).map(({ body }) => `${body}`)),
   },
-  call('AckMessage', CONSUME, (a) => ({ ...names(a), entries: [handle(a)] }), { prepare: ownDelivery }),
+  call('AckMessage', CONSUME, (a) => ({ ...names(a), entries: [handle(a)] }), { prepare: receiveAsAdmin }),
   call('ChangeInvisibleDuration', CONSUME, (a) => ({ ...handle(a), invisibleDuration: { seconds: 300 } }), {
-    prepare: ownDelivery,
+    prepare: receiveAsAdmin,
   }),
-  call('ForwardMessageToDeadLetterQueue', CONSUME, handle, { prepare: ownDelivery }),
+  call('ForwardMessageToDeadLetterQueue', CONSUME, handle, { prepare: receiveAsAdmin }),
   {
     way: 'Telemetry',
     needs: ['describe group'],

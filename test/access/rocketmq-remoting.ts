@@ -1,19 +1,19 @@
 import { Request, Status } from '../../brokers/rocketmq/src/remoting/codes.ts';
 import { RemotingWire } from '../support/remoting-wire.ts';
 import {
+  createTopic,
+  createTopicWithRecord,
   delayed,
   isCreated,
   isDeleted,
   isWritten,
   longPoll,
   mustShow,
-  ownTopic,
-  ownTopicWithRecord,
   Refused,
 } from './row.ts';
 
 const CONSUME = ['read topic', 'read group'];
-const [PULL_WAITS, PREPARED, COMMIT] = [2, 4, 8];
+const [PULL_SUSPEND_FLAG, PREPARED, COMMIT] = [2, 4, 8];
 
 function connectRemoting(ports, login) {
   const wire = new RemotingWire(ports.remoting);
@@ -49,9 +49,9 @@ function request(way, needs, fields, { body, shows, refusals, ...rest } = {}) {
 }
 
 const asAdmin = async ({ site }, ...asked) => (await site.admin(remoting)).ask(...asked);
-const none = () => ({});
+const noFields = () => ({});
 const queue = (a) => ({ topic: a.topic, queueId: 0, consumerGroup: a.group });
-const known = () => ({
+const sharedFields = () => ({
   topic: 't-shared',
   queueId: 0,
   ...Object.fromEntries(['consumerGroup', 'producerGroup', 'group'].map((name) => [name, 'g-rocket'])),
@@ -61,7 +61,7 @@ const properties = (all) =>
     .map(([name, value]) => `${name}\x01${value}\x02`)
     .join('');
 const id = (a) => a.id;
-const half = (a) => ({
+const halfMessage = (a) => ({
   topic: a.topic,
   producerGroup: a.group,
   sysFlag: PREPARED,
@@ -76,7 +76,7 @@ function batchOf({ id }) {
 }
 
 /** Sends a message, and sets `a.offset` to the offset that identifies it in requests. */
-async function ownMessage(a) {
+async function sendAsAdmin(a) {
   const { extFields } = await asAdmin(a, 'SEND_MESSAGE', { topic: a.sink }, a.id);
   a.offset = BigInt(`0x${extFields.msgId.slice(-16)}`);
 }
@@ -131,7 +131,9 @@ const producing = [
   request('END_TRANSACTION', ['write topic'], (a) => ({ transactionId: a.transactionId, commitOrRollback: COMMIT }), {
     effect: isWritten,
     async prepare(a) {
-      a.transactionId = (await asAdmin(a, 'SEND_MESSAGE', { ...half(a), topic: a.sink }, a.id)).extFields.transactionId;
+      a.transactionId = (
+        await asAdmin(a, 'SEND_MESSAGE', { ...halfMessage(a), topic: a.sink }, a.id)
+      ).extFields.transactionId;
     },
   }),
 ];
@@ -147,51 +149,57 @@ const consuming = [
   ...['PULL_MESSAGE', 'LITE_PULL_MESSAGE'].map((way) => ({
     way,
     needs: CONSUME,
-    prepare: ownTopic,
+    prepare: createTopic,
     start(a) {
-      const fields = { ...queue(a), queueOffset: 0, maxMsgNums: 1, sysFlag: PULL_WAITS, suspendTimeoutMillis: 60_000 };
+      const fields = {
+        ...queue(a),
+        queueOffset: 0,
+        maxMsgNums: 1,
+        sysFlag: PULL_SUSPEND_FLAG,
+        suspendTimeoutMillis: 60_000,
+      };
       return longPoll(async () => `${(await a.client.ask(way, fields)).body}`);
     },
   })),
-  request('VIEW_MESSAGE_BY_ID', ['read topic'], (a) => ({ topic: a.sink, offset: a.offset }), { prepare: ownMessage }),
+  request('VIEW_MESSAGE_BY_ID', ['read topic'], (a) => ({ topic: a.sink, offset: a.offset }), { prepare: sendAsAdmin }),
   request('QUERY_MESSAGE', ['read topic'], (a) => ({ topic: a.topic, key: 'k', maxNum: 1 }), {
-    prepare: ownTopicWithRecord,
+    prepare: createTopicWithRecord,
   }),
   request(
     'CONSUMER_SEND_MSG_BACK',
     CONSUME,
     (a) => ({ group: 'g-rocket', originTopic: a.sink, offset: a.offset, delayLevel: 18 }),
-    { prepare: ownMessage },
+    { prepare: sendAsAdmin },
   ),
   request('UPDATE_CONSUMER_OFFSET', CONSUME, (a) => ({ ...queue(a), commitOffset: 1 })),
-  request('QUERY_CONSUMER_OFFSET', ['describe group', 'describe topic'], known),
+  request('QUERY_CONSUMER_OFFSET', ['describe group', 'describe topic'], sharedFields),
   ...['GET_MIN_OFFSET', 'GET_MAX_OFFSET', 'GET_EARLIEST_MSG_STORETIME', 'SEARCH_OFFSET_BY_TIMESTAMP'].map((way) =>
     request(way, ['describe topic'], (a) => ({ ...queue(a), timestamp: 0 })),
   ),
-  request('HEART_BEAT', ['read group'], none, { body: (a) => heartbeat(a.group) }),
-  ...['LOCK_BATCH_MQ', 'UNLOCK_BATCH_MQ'].map((way) => request(way, CONSUME, none, { body: lock })),
+  request('HEART_BEAT', ['read group'], noFields, { body: (a) => heartbeat(a.group) }),
+  ...['LOCK_BATCH_MQ', 'UNLOCK_BATCH_MQ'].map((way) => request(way, CONSUME, noFields, { body: lock })),
 ];
 
 const queues = (topic, count) => ({ topic, readQueueNums: count, writeQueueNums: count });
 
 const administration = [
   ...['GET_ROUTEINFO_BY_TOPIC', 'GET_TOPIC_CONFIG', 'GET_TOPIC_STATS_INFO'].map((way) =>
-    request(way, ['describe topic'], known),
+    request(way, ['describe topic'], sharedFields),
   ),
   ...['GET_ALL_TOPIC_LIST_FROM_NAMESERVER', 'GET_TOPICS_BY_CLUSTER', 'GET_ALL_TOPIC_CONFIG'].map((way) =>
-    request(way, ['describe topic t-shared'], none, { shows: 't-shared' }),
+    request(way, ['describe topic t-shared'], noFields, { shows: 't-shared' }),
   ),
   request('UPDATE_AND_CREATE_TOPIC', ['create topic', 'describe topic'], (a) => queues(a.newTopic, 1), {
     effect: isCreated,
     audit: '1 queues',
   }),
   request('UPDATE_AND_CREATE_TOPIC, with more queues', ['alter topic'], (a) => queues(a.topic, 2), {
-    prepare: ownTopic,
+    prepare: createTopic,
     audit: '2 queues',
     effect: (a) => a.shows(`topics/${a.topic}`, '"shardCount":2'),
   }),
   request('DELETE_TOPIC_IN_BROKER', ['delete topic'], queue, {
-    prepare: ownTopic,
+    prepare: createTopic,
     effect: isDeleted,
     audit: 'deleteTopic',
   }),
@@ -201,12 +209,12 @@ const administration = [
     'GET_PRODUCER_CONNECTION_LIST',
     'GET_SUBSCRIPTIONGROUP_CONFIG',
     'QUERY_TOPICS_BY_CONSUMER',
-  ].map((way) => request(way, ['describe group'], known)),
+  ].map((way) => request(way, ['describe group'], sharedFields)),
   ...['GET_ALL_SUBSCRIPTIONGROUP_CONFIG', 'QUERY_TOPIC_CONSUME_BY_WHO'].map((way) =>
-    request(way, ['describe group g-rocket'], known, { shows: 'g-rocket' }),
+    request(way, ['describe group g-rocket'], sharedFields, { shows: 'g-rocket' }),
   ),
-  request('GET_CONSUME_STATS', ['describe group', 'describe topic'], known, { shows: 't-shared' }),
-  request('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', ['alter-configs group'], none, {
+  request('GET_CONSUME_STATS', ['describe group', 'describe topic'], sharedFields, { shows: 't-shared' }),
+  request('UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', ['alter-configs group'], noFields, {
     body: (a) => ({ groupName: a.group, retryMaxTimes: 7 }),
     audit: '"maxRetries":7',
     effect: (a) => a.exists(`queues/${a.group}`),
@@ -239,6 +247,6 @@ export const remoting = {
   registered: () => Object.keys(Request),
   async prepare(site) {
     await asAdmin({ site }, 'HEART_BEAT', {}, heartbeat('g-rocket'));
-    await asAdmin({ site }, 'UPDATE_CONSUMER_OFFSET', { ...known(), commitOffset: 0 });
+    await asAdmin({ site }, 'UPDATE_CONSUMER_OFFSET', { ...sharedFields(), commitOffset: 0 });
   },
 };

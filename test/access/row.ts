@@ -1,23 +1,25 @@
 /**
- * A protocol's file exports `{ name, connect, rows, exempt, registered }`. A row is one way to read, write, create or
- * delete:
+ * Each protocol's file exports `{ name, connect, rows, exempt, registered }`. A row describes one operation that reads,
+ * writes, creates or deletes:
  *
- * - `way`: the route, API or method as `registered` lists it, and after a comma what sets this row apart.
- * - `needs`: permissions as `OPERATION RESOURCE [PATTERN]`. Each is withheld and revoked in turn. Those in `given`
- *   never are.
- * - `prepare(attempt)`: creates what the row works on, as an admin.
- * - `use(attempt)`: does it as the user, and throws `Refused` if the node refuses.
- * - `start(attempt)`, in place of `use`: begins something that waits, streams or acts later. Returns a function that is
- *   called after the user's rights have changed, and throws `Refused` if nothing arrives.
- * - `effect(attempt)`: whether an admin sees that it has happened.
- * - `audit`: text that its one audit line contains. A row without it must leave no line.
- * - `survivesPassword`: it acts for the user without a login, so a new password does not stop it.
+ * - `way`: the route, API or method as `registered` lists it, optionally followed by a comma and what distinguishes
+ *   this row.
+ * - `needs`: the required permissions, as `OPERATION RESOURCE [PATTERN]`. Each is withheld and revoked in turn.
+ *   Permissions in `given` are always granted.
+ * - `prepare(attempt)`: creates the resources that the row works on, as an admin.
+ * - `use(attempt)`: performs the operation as the user, and throws `Refused` if the node refuses.
+ * - `start(attempt)`, in place of `use`: begins an operation that waits, streams or acts later. It returns a function
+ *   that is called after the user's permissions have changed, and that throws `Refused` if nothing arrives.
+ * - `effect(attempt)`: whether an admin can see that the operation took effect.
+ * - `audit`: text that the operation's single audit line contains. A row without `audit` must write no audit line.
+ * - `survivesPassword`: the node acts on the user's behalf without a login, so a password change does not stop the
+ *   operation.
  */
 import { eventually } from '../support/wait.ts';
 
 export class Refused extends Error {}
 
-/** A listing refuses access by omitting the entry. */
+/** Throws `Refused` unless the answer contains the text, because a listing refuses access by omitting the entry. */
 export function mustShow(answer, text) {
   const all = typeof answer === 'string' ? answer : JSON.stringify(answer);
   if (!(text instanceof RegExp ? text.test(all) : all.includes(text))) throw new Refused();
@@ -28,8 +30,8 @@ export function unlessClosed(closed, work) {
   return Promise.race([work, closed.then(() => Promise.reject(new Refused()))]);
 }
 
-export const ownTopic = (attempt) => attempt.ownTopic();
-export const ownTopicWithRecord = (attempt) => attempt.ownTopic().then(() => attempt.write());
+export const createTopic = (attempt) => attempt.ownTopic();
+export const createTopicWithRecord = (attempt) => attempt.ownTopic().then(() => attempt.write());
 export const isWritten = (attempt) => attempt.isIn(attempt.sink);
 export const isCreated = (attempt) => attempt.exists(`topics/${attempt.newTopic}`);
 export const isDeleted = async (attempt) => !(await attempt.exists(`topics/${attempt.topic}`));
@@ -41,7 +43,7 @@ const DELAYS_S = [1, 2, 3, 5, 8, 13, 21, 34, 55];
 export function delayed(send) {
   return {
     survivesPassword: true,
-    prepare: ownTopic,
+    prepare: createTopic,
     async start(attempt) {
       await Promise.all(DELAYS_S.map((seconds) => send(attempt, seconds)));
       return async () => {
@@ -60,7 +62,7 @@ function isHeldFor({ topic }) {
 /** For `start`: sends a request that waits for a record. The record is written after the change of rights. */
 export function longPoll(poll) {
   const answer = poll();
-  answer.catch(() => {}); // it is awaited later
+  answer.catch(() => {}); // This promise is awaited later, and must not count as an unhandled rejection until then.
   return async (attempt) => {
     await attempt.write();
     // on a slow machine the poll may already have timed out

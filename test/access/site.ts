@@ -5,7 +5,7 @@ import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { eventually } from '../support/wait.ts';
 
 /** Clients use this node. The others are drained, so that it leads every partition and coordinates every group. */
-export const USED_NODE = 1;
+export const CLIENT_NODE = 1;
 export const OTHER_NODE = 2;
 
 const PATTERNS = { topic: 't-*', group: 'g-*', 'transactional-id': 'x-*', 'mqtt-topic': 'm/#', cluster: '' };
@@ -38,7 +38,7 @@ export class Site {
     });
     await this.#nodes.begin();
     await this.#nodes.allUp();
-    for (const id of this.#nodes.others(USED_NODE))
+    for (const id of this.#nodes.others(CLIENT_NODE))
       await this.api('POST', `cluster/nodes/${id}/drain`, { force: true });
     for (const name of ['t-shared', 't-sink']) await this.createTopic(name);
     await this.api('POST', 'topics/t-shared/records', { records: [{ value: 'shared' }] });
@@ -51,10 +51,10 @@ export class Site {
   }
 
   get ports() {
-    return this.#nodes.portsOf(USED_NODE);
+    return this.#nodes.portsOf(CLIENT_NODE);
   }
 
-  async api(method, path, body, node = USED_NODE) {
+  async api(method, path, body, node = CLIENT_NODE) {
     const text = await this.#nodes.admin(node, method, path, body);
     return text.startsWith('{') ? JSON.parse(text) : text;
   }
@@ -83,10 +83,10 @@ export class Site {
   }
 
   /**
-   * Waits until the used node has applied all changes to users and rules so far, and has written their audit lines. It
-   * receives changes in order.
+   * Waits until `CLIENT_NODE` has applied all changes to users and rules so far, and has written their audit lines. It
+   * receives changes in order, so waiting for a final marker change is enough.
    */
-  async settled() {
+  async waitUntilApplied() {
     const user = `marker-${this.#markers++}`;
     await this.api('PUT', `users/${user}`, { role: 'read' });
     await this.rule('POST', user, 'write topic');
@@ -98,7 +98,7 @@ export class Site {
   }
 
   logText() {
-    return readFile(join(this.#folder, `${USED_NODE}.log`), 'utf8');
+    return readFile(join(this.#folder, `${CLIENT_NODE}.log`), 'utf8');
   }
 
   auditText() {

@@ -26,7 +26,7 @@ async function startNode(): Promise<Broker> {
   const data = await mkdtemp(join(tmpdir(), 'robust-amqp-'));
   const server = new ServerProcess({ data, amqp: true });
   const stop = async (): Promise<void> => {
-    if (!server.running) console.error(`The node has ended by itself:\n${server.log}`);
+    if (!server.running) console.error(`The node exited unexpectedly:\n${server.log}`);
     await server.kill();
     await rm(data, { recursive: true });
   };

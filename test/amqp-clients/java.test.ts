@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { SMALL_JVM } from '../kafka-clients/program.ts';
-import { BUILT, stepsOf } from './program.ts';
+import { BUILD_DIR, testSteps } from './program.ts';
 
-const CLASS_PATH = `${join(BUILT, 'java/classes')}:${join(BUILT, 'java/lib/*')}`;
+const CLASS_PATH = `${join(BUILD_DIR, 'java/classes')}:${join(BUILD_DIR, 'java/lib/*')}`;
 
-stepsOf(
+testSteps(
   'Spring AMQP',
   ['java', ...SMALL_JVM, '-cp', CLASS_PATH, 'Spring'],
   [

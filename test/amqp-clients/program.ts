@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
 
-/** Where `tools/install/amqp-clients.sh` puts what the programs are made of. */
-export const BUILT: string = join(import.meta.dirname, '../../.cache/amqp-clients');
+/** The directory where `tools/install/amqp-clients.sh` installs the client programs and their dependencies. */
+export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/amqp-clients');
 
 /** The test's description, the program step that it runs, and the expected answer. */
 type Step = readonly [what: string, step: string, answer: unknown];
@@ -12,7 +12,7 @@ type Step = readonly [what: string, step: string, answer: unknown];
  * Defines a test for each step of a program that uses one client as its manual describes. The program is driven like
  * those for Kafka's clients (../kafka-clients/program.ts).
  */
-export function stepsOf(client: string, command: readonly string[], steps: readonly Step[]): void {
+export function testSteps(client: string, command: readonly string[], steps: readonly Step[]): void {
   let program: Program;
   beforeAll(() => {
     program = startProgram(command, client, inject('amqp'));

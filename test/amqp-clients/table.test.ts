@@ -3,8 +3,8 @@
  * RabbitMQ's answers. Ours are the same, unless table/differences.ts explains why not.
  */
 import { expect, inject, test } from 'vitest';
-import { Asker } from './asker.ts';
 import { IS_RABBITMQ } from './broker.ts';
+import { RowClient } from './row-client.ts';
 import { DIFFERENCES } from './table/differences.ts';
 import { EXCHANGES } from './table/exchanges.ts';
 import { MESSAGES } from './table/messages.ts';
@@ -16,7 +16,7 @@ const ROWS = [...EXCHANGES, ...QUEUES, ...MESSAGES, ...RULES];
 for (const [at, [name, ask, answer]] of ROWS.entries())
   test.concurrent(name, async ({ expect }) => {
     const difference = IS_RABBITMQ ? undefined : DIFFERENCES[name];
-    expect(await new Asker(inject('amqp'), `${at}-row`).answer(ask)).toEqual(difference?.ours ?? answer);
+    expect(await new RowClient(inject('amqp'), `${at}-row`).run(ask)).toEqual(difference?.ours ?? answer);
   });
 
 test('each listed difference has a row and really differs', () => {

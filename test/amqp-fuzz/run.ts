@@ -23,10 +23,10 @@ const { values } = parseArgs({
 const [seed, frames] = [Number(values.seed), Number(values.frames)];
 
 console.log(`seed ${seed}, ${frames} mutated frames`);
-const answers = values.node ? await onNode() : await fuzz(seed, frames);
+const answers = values.node ? await fuzzNode() : await fuzz(seed, frames);
 for (const [answer, count] of Object.entries(answers).sort()) console.log(`${String(count).padStart(9)}  ${answer}`);
 
-function onNode(): ReturnType<typeof fuzz> {
+function fuzzNode(): ReturnType<typeof fuzz> {
   let hosts: VirtualHosts | undefined;
   const open = async (given: BrokerContext): Promise<AmqpBroker> => {
     const ctx = given as BrokerContext<AmqpSettings>;

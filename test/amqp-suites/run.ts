@@ -10,44 +10,44 @@ import { parseArgs } from 'node:util';
 import { IS_RABBITMQ, startBroker } from '../amqp-clients/broker.ts';
 import { SUITES, type Suite } from './suites.ts';
 
-interface Run {
+interface TestResult {
   readonly outcome: string;
   readonly seconds: string;
   readonly output: string;
 }
 
 const { values: flags } = parseArgs({ options: { only: { type: 'string', default: '' } } });
-const BUILT = join(import.meta.dirname, '../../.cache/amqp-suites');
-const LIMIT = '3m';
+const BUILD_DIR = join(import.meta.dirname, '../../.cache/amqp-suites');
+const TEST_TIMEOUT = '3m';
 /** More failures than this cannot be blamed on a busy machine, so they are not retried. */
-const MOST_AGAIN = 10;
+const MAX_FAILURES_TO_RETRY = 10;
 /** The number of output lines shown for an unexpected failure. */
 const SHOWN_LINES = 12;
 
 const broker = await startBroker();
 const counts = { passed: 0, failed: 0, excepted: 0 };
 try {
-  for (const suite of SUITES) if (!(IS_RABBITMQ && suite.isForNodeOnly)) await judge(suite);
+  for (const suite of SUITES) if (!(IS_RABBITMQ && suite.isForNodeOnly)) await runSuite(suite);
 } finally {
   await broker.stop();
 }
-if (counts.excepted > 0) console.log(`${counts.excepted} do not pass, as suites.ts says`);
+if (counts.excepted > 0) console.log(`${counts.excepted} expected failures, listed in suites.ts`);
 console.log(`${counts.passed} passed, ${counts.failed} failed`);
 process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1);
 
-async function judge(suite: Suite): Promise<void> {
-  const all = (await readFile(join(BUILT, `${suite.name}.names`), 'utf8')).trim().split('\n');
-  const runs = await playAll(
+async function runSuite(suite: Suite): Promise<void> {
+  const all = (await readFile(join(BUILD_DIR, `${suite.name}.names`), 'utf8')).trim().split('\n');
+  const runs = await runTests(
     suite,
     all.filter((name) => new RegExp(flags.only).test(`${suite.name} ${name}`)),
   );
   // some tests allow the broker only a fraction of a second, and some share a queue name, so failures get two more
   // attempts in isolation
-  for (let again = 0; again < 2; again++) {
+  for (let attempt = 0; attempt < 2; attempt++) {
     const failed = [...runs].filter(([name, { outcome }]) => outcome !== 'PASS' && shouldPass(suite, name));
-    for (const [name] of failed.length <= MOST_AGAIN ? failed : []) {
-      console.log(`once more, alone: ${suite.name} ${name}`);
-      runs.set(name, await play(suite, name));
+    for (const [name] of failed.length <= MAX_FAILURES_TO_RETRY ? failed : []) {
+      console.log(`retrying in isolation: ${suite.name} ${name}`);
+      runs.set(name, await runTest(suite, name));
     }
   }
   for (const [name, { outcome, seconds, output }] of runs) {
@@ -55,33 +55,34 @@ async function judge(suite: Suite): Promise<void> {
     const isAsExpected = (outcome === 'PASS') === shouldPass(suite, name);
     counts[isAsExpected ? (outcome === 'PASS' ? 'passed' : 'excepted') : 'failed']++;
     if (isAsExpected) continue;
-    if (outcome === 'PASS') console.log(`  it passes: take it off the exceptions (${suite.exceptions[name]?.reason})`);
+    if (outcome === 'PASS')
+      console.log(`  the test passes: remove it from the exceptions in suites.ts (${suite.exceptions[name]?.reason})`);
     else console.log(output.split('\n').slice(0, SHOWN_LINES).join('\n'));
   }
 }
 
-async function playAll(suite: Suite, names: readonly string[]): Promise<Map<string, Run>> {
-  const runs = new Map<string, Run>();
+async function runTests(suite: Suite, names: readonly string[]): Promise<Map<string, TestResult>> {
+  const runs = new Map<string, TestResult>();
   // the long tests are at the end of the list, so start with them
   const next = names
     .filter((name) => !suite.last?.includes(name))
     .toReversed()
     .values();
   const work = async (): Promise<void> => {
-    for (const name of next) runs.set(name, await play(suite, name));
+    for (const name of next) runs.set(name, await runTest(suite, name));
   };
-  await Promise.all(Array.from({ length: suite.atOnce }, work));
-  for (const name of names) if (!runs.has(name)) runs.set(name, await play(suite, name));
+  await Promise.all(Array.from({ length: suite.concurrency }, work));
+  for (const name of names) if (!runs.has(name)) runs.set(name, await runTest(suite, name));
   return runs;
 }
 
 /** Runs a test in its own process, so that a panic or hang affects no other. */
-function play(suite: Suite, name: string): Promise<Run> {
-  const words = ['-test.v', `-test.timeout=${LIMIT}`, `-test.run=^${name}$`];
+function runTest(suite: Suite, name: string): Promise<TestResult> {
+  const words = ['-test.v', `-test.timeout=${TEST_TIMEOUT}`, `-test.run=^${name}$`];
   const env = { ...process.env, ...suite.env(broker) };
   return new Promise((resolve) =>
-    execFile(join(BUILT, suite.name), words, { cwd: BUILT, env, maxBuffer: 2 ** 26 }, (_, out, errors) => {
-      const [, outcome = 'no end', seconds = '?'] = /^--- (PASS|FAIL|SKIP): \w+ \(([\d.]+)s/m.exec(out) ?? [];
+    execFile(join(BUILD_DIR, suite.name), words, { cwd: BUILD_DIR, env, maxBuffer: 2 ** 26 }, (_, out, errors) => {
+      const [, outcome = 'did not finish', seconds = '?'] = /^--- (PASS|FAIL|SKIP): \w+ \(([\d.]+)s/m.exec(out) ?? [];
       resolve({ outcome, seconds, output: out + errors });
     }),
   );

@@ -1,7 +1,7 @@
 import type { Broker } from '../amqp-clients/broker.ts';
 
 export interface Exception {
-  /** Why our node does not pass it. */
+  /** Why our node does not pass the test. */
   readonly reason: string;
   /** The result on Debian's RabbitMQ, from `AMQP=rabbitmq npm test -- amqp-suites`. */
   readonly rabbitmq: 'passes' | 'fails';
@@ -18,8 +18,8 @@ export interface Suite {
   /** The environment that tells the tests where the broker is. */
   env(broker: Broker): Readonly<Record<string, string>>;
   /** How many tests run concurrently. */
-  readonly atOnce: number;
-  /** Tests that depend on messages left in a queue by another test. */
+  readonly concurrency: number;
+  /** Tests that run last, because they depend on messages left in a queue by another test. */
   readonly last?: readonly string[];
   /** Tests that do not pass here. A test that passes must be removed from the list. */
   readonly exceptions: Readonly<Record<string, Exception>>;
@@ -33,11 +33,11 @@ export const SUITES: readonly Suite[] = [
       MANAGEMENT_URL: `http://127.0.0.1:${managementPort}`,
     }),
     // the recovery tests spend most of their time waiting
-    atOnce: 20,
+    concurrency: 20,
     last: ['TestIntegrationGetEmpty'],
     exceptions: {
       TestConnection_Close_WhenMemoryAlarmIsActive: {
-        reason: 'it skips itself: it raises a memory alarm with rabbitmqctl, which speaks to Erlang nodes only',
+        reason: 'the test skips itself: it raises a memory alarm with rabbitmqctl, which only works with Erlang nodes',
         rabbitmq: 'fails',
       },
     },
@@ -47,7 +47,7 @@ export const SUITES: readonly Suite[] = [
     isForNodeOnly: true,
     env: ({ port }) => ({ AMQP_BROKER_ADDR: `amqp://127.0.0.1:${port}` }),
     // the tests allow each step only a second
-    atOnce: 3,
+    concurrency: 3,
     exceptions: {},
   },
 ];

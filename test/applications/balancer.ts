@@ -11,7 +11,7 @@ const TRIES = 3;
 export async function balancer(next: () => number): Promise<number> {
   const server = createServer({ noDelay: true }, (client) => void forward(client, next));
   await once(server.listen(0, '127.0.0.1').unref(), 'listening');
-  return (server.address() as AddressInfo).port; // it listens on a port, not a pipe
+  return (server.address() as AddressInfo).port; // The server listens on a TCP port, so its address is not a pipe name.
 }
 
 async function forward(client: Socket, next: () => number): Promise<void> {

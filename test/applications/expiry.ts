@@ -8,7 +8,7 @@ import { until } from '../support/wait.ts';
 import type { Site } from './route.ts';
 
 /**
- * Shortens the periods that default to days.
+ * Node settings that shorten the retention and expiry periods, which default to days.
  * @param keepMs how long records, offsets and sessions are kept for a program
  */
 export const shortSettings = (keepMs: number): string[] => [

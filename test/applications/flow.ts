@@ -4,8 +4,11 @@ import type { Route } from './route.ts';
 import { Tally } from './tally.ts';
 
 export const STEP_MS = 2000;
-/** The maximum portions in flight, because retention would delete messages that wait too long. */
-const PORTIONS_AHEAD = 3;
+/**
+ * A portion is the batch of messages sent in one step. Only this many may be in flight, because retention would delete
+ * messages that wait too long.
+ */
+const MAX_PORTIONS_IN_FLIGHT = 3;
 
 /** Sends numbered messages along a route, and reads what comes out. */
 export class Flow {
@@ -43,31 +46,31 @@ export class Flow {
 
   async end(): Promise<void> {
     this.#hasEnded = true;
-    this.#keepLogs();
+    this.#saveLogs();
     await this.#route.end();
   }
 
   async #run(): Promise<void> {
     while (!this.#hasEnded) {
       const pause = sleep(STEP_MS);
-      if (this.wantsMember) await this.#try(() => this.#addMember());
-      await this.#try(() => (this.wantsRestart ? this.#restart() : this.#send()));
-      for (let before = -1; before !== this.tally.arrived && (before < 0 || this.tally.due > 0); ) {
+      if (this.wantsMember) await this.#runStep(() => this.#addMember());
+      await this.#runStep(() => (this.wantsRestart ? this.#restart() : this.#send()));
+      for (let before = -1; before !== this.tally.arrived && (before < 0 || this.tally.outstanding > 0); ) {
         before = this.tally.arrived;
-        // concurrently, because a rebalance waits for both members
-        await Promise.all(this.#members.map((member) => this.#try(() => this.#receive(member))));
+        // The members receive concurrently, because a rebalance waits for both of them.
+        await Promise.all(this.#members.map((member) => this.#runStep(() => this.#receive(member))));
       }
       await pause;
     }
   }
 
-  async #try(step: () => Promise<void>): Promise<void> {
+  async #runStep(step: () => Promise<void>): Promise<void> {
     if (this.#hasEnded) return;
     await step().catch((error: unknown) => {
       this.#errors++;
       this.#log(`${error}`);
     });
-    this.#keepLogs();
+    this.#saveLogs();
   }
 
   async #addMember(): Promise<void> {
@@ -79,7 +82,7 @@ export class Flow {
   }
 
   async #restart(): Promise<void> {
-    if (this.#route.isForgetful && this.tally.due > 0) return;
+    if (this.#route.losesMessagesOnRestart && this.tally.outstanding > 0) return;
     this.#members = [0];
     await this.#route.restart();
     this.wantsRestart = false;
@@ -88,17 +91,18 @@ export class Flow {
   async #send(): Promise<void> {
     const { tally, portion } = this;
     if (!this.isSending) return;
-    const count = tally.due < PORTIONS_AHEAD * portion ? Math.min(portion, this.goal - tally.acknowledged) : 1;
-    const [values, at] = [tally.number(Math.max(1, count)), performance.now()];
+    const count =
+      tally.outstanding < MAX_PORTIONS_IN_FLIGHT * portion ? Math.min(portion, this.goal - tally.acknowledged) : 1;
+    const [values, at] = [tally.nextValues(Math.max(1, count)), performance.now()];
     await this.#route.send(values);
     tally.acknowledge(values, at);
   }
 
   async #receive(member: number): Promise<void> {
-    this.tally.arrive(await this.#route.receive(member), member, performance.now());
+    this.tally.recordArrivals(await this.#route.receive(member), member, performance.now());
   }
 
-  #keepLogs(): void {
+  #saveLogs(): void {
     for (const one of this.#route.processes()) {
       if (!one?.log) continue;
       this.#log(one.log);

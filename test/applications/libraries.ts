@@ -2,19 +2,22 @@
 import { join } from 'node:path';
 import { CLIENTS, type Client } from '../kafka-clients/clients.ts';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
-import { BUILT, type Message } from '../mqtt-clients/program.ts';
+import { BUILD_DIR, type Message } from '../mqtt-clients/program.ts';
 import type { Route, Routes, Site } from './route.ts';
 import { TopicReader } from './topic-reader.ts';
 
 const READ = { count: 10_000, ms: 700 };
 const FIRST_READ = { count: 1, ms: 2000 };
-/** Paho's Go clients keep one message in flight per name. */
-const NAMES = 256;
+/**
+ * Messages are spread over this many MQTT topic names, because Paho's Go clients keep only one message in flight per
+ * name.
+ */
+const TOPIC_NAME_COUNT = 256;
 /** These clients auto-commit, because they would otherwise wait for a commit of each record. */
 const AUTO_COMMITTERS = ['sarama', 'kafka-go'];
 const PROGRAMS = join(import.meta.dirname, '../mqtt-clients');
-const PYTHON = [join(BUILT, 'python/bin/python3'), join(PROGRAMS, 'python/main.py')];
-const GO = [join(BUILT, 'go-clients')];
+const PYTHON = [join(BUILD_DIR, 'python/bin/python3'), join(PROGRAMS, 'python/main.py')];
+const GO = [join(BUILD_DIR, 'go-clients')];
 
 export const LIBRARIES: Routes = {
   ...Object.fromEntries(
@@ -46,11 +49,11 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
   const idempotent = !client.lacks.includes('idempotence');
   return {
     promise: 'at least once',
-    isForgetful: true,
-    order: { isPromised: idempotent, laneOf: (value) => topic.partitionOf(value) },
-    stored: { isOncePromised: idempotent, twice: () => topic.twice },
+    losesMessagesOnRestart: true,
+    order: { isGuaranteed: idempotent, laneOf: (value) => topic.partitionOf(value) },
+    stored: { isOnceGuaranteed: idempotent, twice: () => topic.duplicates },
     send: async (values) => members[0]?.do('produce', { topic: id, values, codec: 'gzip', idempotent }),
-    // the table of steps defines the type
+    // The `read` step returns strings, as the Kafka clients' table of steps specifies.
     receive: async (member) => ((await members[member]?.do('read', READ)) ?? []) as string[],
     addMember: add,
     async restart() {
@@ -72,21 +75,21 @@ async function device(
   { id, mqttPort }: Site,
   command: string[],
   version: number,
-  habit: 'stays' | 'wakes',
+  connectionMode: 'stays' | 'wakes',
   qos: 1 | 2 = 1,
 ): Promise<Route> {
   let program: Program | undefined;
   let isSubscribed = false;
   const step = async (name: string, words = {}): Promise<unknown> => program?.do(name, { id, ...words });
   const connect = (words = {}) => step('connect', { version, clean: false, window: 0, ...words });
-  const [stays, topic] = [habit === 'stays', `devices/${id}`];
-  const laneOf = (value: string): number => (stays ? 0 : Number(value) % NAMES);
+  const [stays, topic] = [connectionMode === 'stays', `devices/${id}`];
+  const laneOf = (value: string): number => (stays ? 0 : Number(value) % TOPIC_NAME_COUNT);
   // leaving fails harmlessly on a broken connection
   const leave = (words = {}) => step('leave', words).catch(() => {});
   return {
     promise: qos === 2 ? 'exactly once' : 'at least once',
-    isForgetful: true,
-    order: { isPromised: true, laneOf },
+    losesMessagesOnRestart: true,
+    order: { isGuaranteed: true, laneOf },
     async send(values) {
       const messages = values.map((payload) => ({ topic: `${topic}/${laneOf(payload)}`, payload, qos, retain: false }));
       if (stays) return step('burst', { messages });
@@ -100,7 +103,8 @@ async function device(
       const reads = [await step('read', stays ? READ : FIRST_READ)];
       while (!stays && (reads.at(-1) as Message[]).length > 0) reads.push(await step('read', READ));
       if (!stays) reads.push(await leave().then(() => step('read', { ...READ, ms: 50 })));
-      return (reads.flat() as Message[]).map(({ payload }) => payload); // the table of steps defines the type
+      // The `read` step returns messages, as the MQTT clients' table of steps specifies.
+      return (reads.flat() as Message[]).map(({ payload }) => payload);
     },
     async restart() {
       await program?.end();

@@ -21,23 +21,23 @@ const RSYSLOG = join(import.meta.dirname, '../../.cache/rsyslog');
 const TELEGRAF = join(import.meta.dirname, '../../.cache/telegraf/telegraf');
 
 export const PROGRAMS: Routes = {
-  'Kafka Streams': streams,
-  'Kafka Connect': connect,
-  'Node-RED': red,
+  'Kafka Streams': kafkaStreamsRoute,
+  'Kafka Connect': kafkaConnectRoute,
+  'Node-RED': nodeRedRoute,
   Telegraf: telegraf,
   rsyslog,
-  mosquitto_sub: subscriber,
+  mosquitto_sub: mosquittoSubRoute,
 };
 
 /**
- * Each line has a number as a word, and a word common to all lines. If state is lost, a count of the common word
- * appears twice.
+ * Runs a word count. Each input line has two words: a unique number, and `all`. If the application loses its state, it
+ * emits the same count for `all` twice.
  */
-async function streams(site: Site): Promise<Route> {
+async function kafkaStreamsRoute(site: Site): Promise<Route> {
   await site.create('lines', 'counts');
   const route = await writingTo(site, 'counts', wordCount(site.folder, site.kafka));
   let all = 0;
-  const isNextOfAll = (line: string): boolean => line === `all ${all + 1}` && ++all > 0;
+  const isNextCommonCount = (line: string): boolean => line === `all ${all + 1}` && ++all > 0;
   return {
     ...route,
     promise: 'exactly once',
@@ -48,11 +48,11 @@ async function streams(site: Site): Promise<Route> {
         values.map((value) => `${value} all`),
       ),
     receive: async () =>
-      (await route.receive(0)).filter((line) => !isNextOfAll(line)).map((line) => line.replace(/ 1$/, '')),
+      (await route.receive(0)).filter((line) => !isNextCommonCount(line)).map((line) => line.replace(/ 1$/, '')),
   };
 }
 
-async function connect(site: Site): Promise<Route> {
+async function kafkaConnectRoute(site: Site): Promise<Route> {
   const [url, file] = [`http://127.0.0.1:${await freePort()}`, join(site.folder, 'source')];
   await site.create('copied');
   const route = await writingTo(site, 'copied', connectWorker(site.folder, site.kafka, url, 3), 'promised');
@@ -82,11 +82,11 @@ async function connect(site: Site): Promise<Route> {
 }
 
 /**
- * From MQTT, by MQTT.js, into a file. Its `mqtt out` node cannot be used here: after a reconnect it drops every message
- * that arrives until MQTT.js has sent its unacknowledged ones again, whatever the broker. `mqtt-clients` tests that
- * node without reconnects.
+ * Node-RED reads from MQTT with MQTT.js and writes to a file. Its `mqtt out` node cannot be used here: with any broker,
+ * after a reconnect it drops every message that arrives until MQTT.js has resent its unacknowledged ones.
+ * `mqtt-clients` tests that node without reconnects.
  */
-async function red(site: Site): Promise<Route> {
+async function nodeRedRoute(site: Site): Promise<Route> {
   await beginSession(site, 'red/in');
   const session = { protocolVersion: '4', clientid: site.id, cleansession: false, keepalive: '15' };
   const file = join(site.folder, 'out');
@@ -115,7 +115,7 @@ async function red(site: Site): Promise<Route> {
   ]);
   return {
     ...(await appendingTo(file, program)),
-    isForgetful: true,
+    losesMessagesOnRestart: true,
     send: (values) => publish(site, 'red/in', values),
   };
 }
@@ -160,7 +160,7 @@ template = '{{.Field "value"}}'
   };
 }
 
-/** From one topic to another, with a single producer for the life of the process. */
+/** rsyslog copies one topic to another, with a single producer for the life of the process. */
 async function rsyslog(site: Site): Promise<Route> {
   await site.create('logs-in', 'logs-out');
   const [file, broker] = [join(site.folder, 'rsyslog.conf'), `broker=["${site.kafka}"]`];
@@ -184,13 +184,13 @@ action(type="omfile" file="${site.folder}/own.log")
   const program = new Daemon([...command, '-n', '-iNONE', '-M', modules, '-f', file]);
   return {
     ...(await writingTo(site, 'logs-out', program)),
-    isForgetful: true,
+    losesMessagesOnRestart: true,
     send: (values) => produce(site, 'logs-in', values),
   };
 }
 
-/** From the Kafka protocol to a shared subscription. */
-async function subscriber(site: Site): Promise<Route> {
+/** Messages are produced over the Kafka protocol, and mosquitto_sub reads them through a shared subscription. */
+async function mosquittoSubRoute(site: Site): Promise<Route> {
   await site.create('orders');
   const filter = '$share/workers/orders/#';
   await beginSession(site, filter);
@@ -198,7 +198,11 @@ async function subscriber(site: Site): Promise<Route> {
   const program = new Daemon(['mosquitto_sub', ...mosquitto(site, filter), '-c', '-i', site.id], (line) =>
     lines.push(line),
   );
-  return { ...routeOf(lines, program), isForgetful: true, send: (values) => produce(site, 'orders', values) };
+  return {
+    ...routeOf(lines, program),
+    losesMessagesOnRestart: true,
+    send: (values) => produce(site, 'orders', values),
+  };
 }
 
 /** @param order the ordering within each partition of the topic; omitted if the program mixes its input partitions */
@@ -212,7 +216,7 @@ async function writingTo(
   const reader = await TopicReader.start(kafka, topic, (line) => lines.push(line));
   return {
     ...routeOf(lines, program, reader.daemon),
-    ...(order && { order: { isPromised: order === 'promised', laneOf: (value) => reader.partitionOf(value) } }),
+    ...(order && { order: { isGuaranteed: order === 'promised', laneOf: (value) => reader.partitionOf(value) } }),
   };
 }
 
@@ -221,7 +225,7 @@ async function appendingTo(file: string, program: Daemon): Promise<Omit<Route, '
   let taken = 0;
   return {
     ...routeOf([], program),
-    order: { isPromised: true, laneOf: () => 0 },
+    order: { isGuaranteed: true, laneOf: () => 0 },
     async receive() {
       const lines = (await readFile(file, 'utf8')).split('\n').slice(taken, -1);
       taken += lines.length;
@@ -249,7 +253,7 @@ function publish(site: Site, topic: string, values: readonly string[]): Promise<
     timeout: 60_000,
     killSignal: 'SIGKILL',
   });
-  // its exit code explains why it stopped reading
+  // Ignore write errors: the exit code of mosquitto_pub explains why it stopped reading.
   running.child.stdin?.on('error', () => {}).end(linesOf(values));
   return running;
 }

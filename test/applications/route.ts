@@ -9,29 +9,29 @@ export interface Site {
 }
 
 /** The guarantees that a route's messages are checked against. */
-export interface Promises {
+export interface Guarantees {
   readonly promise: 'at least once' | 'exactly once';
   /**
    * Set if ordering can be observed. A lane is a partition or an MQTT name; `laneOf` returns undefined if it is not
    * known yet.
    */
-  readonly order?: { readonly isPromised: boolean; laneOf(value: string): number | undefined };
+  readonly order?: { readonly isGuaranteed: boolean; laneOf(value: string): number | undefined };
   /** Set if the topic is also read independently, which distinguishes producer duplicates from consumer duplicates. */
-  readonly stored?: { readonly isOncePromised: boolean; twice(): number };
+  readonly stored?: { readonly isOnceGuaranteed: boolean; twice(): number };
 }
 
 /** A path that messages take through a program and the cluster. */
-export interface Route extends Promises {
-  /** Resolves when all are acknowledged. */
+export interface Route extends Guarantees {
+  /** Resolves when all values are acknowledged. */
   send(values: readonly string[]): Promise<unknown>;
   /** Returns the messages received since the last call. @param member 0, or 1 after `addMember` */
   receive(member: number): Promise<readonly string[]> | readonly string[];
-  /** Also used for the first start. */
+  /** Restarts the program. Also used for the first start. */
   restart(): Promise<unknown>;
   /** Adds a second member to its consumer group, until the next restart. */
   addMember?(): Promise<unknown>;
   /** The program may lose the messages it holds when it is restarted. */
-  readonly isForgetful?: boolean;
+  readonly losesMessagesOnRestart?: boolean;
   end(): Promise<unknown>;
   processes(): readonly ({ log?: string } | undefined)[];
 }

@@ -17,17 +17,17 @@ import type { Site } from './route.ts';
 import { Upkeep } from './upkeep.ts';
 
 const FOLDER = join(import.meta.dirname, '../../.cache/applications');
-/** Three for the rolling restart, and one for each other event. */
-const SHARES_OF_ROUND = 7;
-const STEPS_OF_SHARE = 3;
+/** A round's messages are divided into equal shares: three for the rolling restart, and one for each other event. */
+const SHARES_PER_ROUND = 7;
+const STEPS_PER_SHARE = 3;
 const MAX_PORTION = 2500;
 /**
- * Otherwise a busy machine's latency limits throughput. mosquitto_pub keeps 20 messages in flight unless the broker
- * announces a maximum.
+ * Allows many messages in flight, so that a busy machine's latency does not limit throughput. mosquitto_pub keeps only
+ * 20 messages in flight unless the broker announces a maximum.
  */
-const WIDE_WINDOWS = ['brokers.mqtt.maxInflight=1000', 'brokers.mqtt.receiveMaximum=20000'];
+const LARGE_INFLIGHT_SETTINGS = ['brokers.mqtt.maxInflight=1000', 'brokers.mqtt.receiveMaximum=20000'];
 /** Generous, because a node starts while all the programs are running. */
-const START_MS = 240_000;
+const START_TIMEOUT_MS = 240_000;
 
 const { values } = parseArgs({
   options: {
@@ -39,9 +39,9 @@ const { values } = parseArgs({
 const messages = Number(values.messages);
 const rounds = Number(values.rounds ?? (messages > 0 ? 3 : 1));
 if (!Number.isInteger(messages) || messages < 0) throw new Error('--messages takes a whole number, such as 86400');
-if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a whole number from 1');
-const share = Math.ceil(messages / rounds / SHARES_OF_ROUND);
-/** A program under load falls further behind. */
+if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a whole number of at least 1');
+const share = Math.ceil(messages / rounds / SHARES_PER_ROUND);
+/** Data is kept longer under load, because programs then fall further behind. */
 const keepMs = messages > 0 ? 240_000 : 100_000;
 /** Internal segments should roll a few dozen times, not thousands, because a new owner reads them sequentially. */
 const internalSegmentBytes = Math.max(16 * 1024, 10 * messages);
@@ -52,8 +52,8 @@ rmSync(FOLDER, { recursive: true, force: true });
 mkdirSync(FOLDER, { recursive: true });
 const nodes = new ClusterNodes({
   folder: FOLDER,
-  startMs: START_MS,
-  sets: [...shortSettings(keepMs), ...WIDE_WINDOWS, 'defaults.shards=2'],
+  startMs: START_TIMEOUT_MS,
+  sets: [...shortSettings(keepMs), ...LARGE_INFLIGHT_SETTINGS, 'defaults.shards=2'],
 });
 const kafka = `127.0.0.1:${await balancer(() => nodes.port('kafka'))}`;
 const mqttPort = await balancer(() => nodes.port('mqtt'));
@@ -75,9 +75,9 @@ process.exit();
 async function soak(): Promise<void> {
   await nodes.begin();
   const expired = await abandon(siteOf('abandoned'), keepMs);
-  upkeep.noteMemory('before the programs');
-  await through(
-    'their start',
+  upkeep.recordMemory('before the programs');
+  await runEvent(
+    'the start of the programs',
     async () => {
       for (const [name, route] of chosen) {
         const site = siteOf(name);
@@ -87,25 +87,28 @@ async function soak(): Promise<void> {
     0,
   );
   await upkeep.shrinkInternalSegments(internalSegmentBytes);
-  upkeep.noteMemory('at their start');
+  upkeep.recordMemory('after the programs started');
   for (let done = 1; done <= rounds; done++) {
     await round();
-    upkeep.noteMemory(`after round ${done}`);
+    upkeep.recordMemory(`after round ${done}`);
   }
   for (const flow of flows) flow.isSending = false;
   await expired().catch(fail);
-  // late messages do not count as lost
+  // Wait for stuck flows too, so that late messages do not count as lost.
   stuck.clear();
-  await untilAll('the last messages', ({ tally }) => tally.due === 0 && tally.unplaced.length === 0);
+  await waitForAllFlows(
+    'the last messages',
+    ({ tally }) => tally.outstanding === 0 && tally.withUnknownLane.length === 0,
+  );
 }
 
 async function round(): Promise<void> {
-  await through(
+  await runEvent(
     'a rolling restart',
     async () => {
       for (const id of nodes.ids) {
         await new Clients(nodes.portsOf(id)).robust('cluster', 'drain', `${id}`);
-        await upkeep.count(id);
+        await upkeep.collectCounters(id);
         await nodes.stop(id);
         await nodes.start(id);
       }
@@ -113,19 +116,19 @@ async function round(): Promise<void> {
     3,
   );
   const victim = await nodes.leader();
-  await through(`kill -9 of node ${victim}`, async () => {
-    await upkeep.count(victim);
+  await runEvent(`kill -9 of node ${victim}`, async () => {
+    await upkeep.collectCounters(victim);
     await nodes.node(victim).kill();
   });
-  await through('its return, and a time without messages', async () => {
+  await runEvent("the node's restart, and an idle period", async () => {
     for (const flow of flows) flow.isSending = false;
     await Promise.all([nodes.start(victim), sleep(QUIET_MS)]);
     for (const flow of flows) flow.isSending = true;
   });
-  await through('a second member in each group', async () => {
+  await runEvent('a second member in each group', async () => {
     for (const flow of flows) flow.wantsMember = true;
   });
-  await through('their own restart', async () => {
+  await runEvent('a restart of the programs', async () => {
     for (const flow of flows) flow.wantsRestart = true;
   });
 }
@@ -134,29 +137,32 @@ async function round(): Promise<void> {
  * Runs an event while each program carries this many shares of the messages. Afterwards each must continue without
  * help.
  */
-async function through(what: string, event: () => Promise<void>, shares = 1): Promise<void> {
+async function runEvent(what: string, event: () => Promise<void>, shares = 1): Promise<void> {
   for (const flow of flows) {
     flow.goal += shares * share;
-    flow.portion = Math.min(MAX_PORTION, Math.ceil(share / STEPS_OF_SHARE)) || 1;
+    flow.portion = Math.min(MAX_PORTION, Math.ceil(share / STEPS_PER_SHARE)) || 1;
   }
-  // so that portions are in flight when the event happens
+  // Wait one step, so that portions are in flight when the event happens.
   if (share > 0) await sleep(STEP_MS);
   console.log(new Date().toISOString(), what);
   await event();
   const time = performance.now();
-  await untilAll(`messages after ${what}`, (flow) => flow.worksSince(time));
+  await waitForAllFlows(`messages after ${what}`, (flow) => flow.worksSince(time));
 }
 
 /** Waits without a deadline, unless a flow stops making progress. */
-async function untilAll(what: string, holds: (flow: Flow) => boolean): Promise<void> {
-  const late = () => flows.filter((flow) => !stuck.has(flow) && !holds(flow));
+async function waitForAllFlows(what: string, isDone: (flow: Flow) => boolean): Promise<void> {
+  const late = () => flows.filter((flow) => !stuck.has(flow) && !isDone(flow));
   while (late().length > 0) {
-    const marks = new Map(late().map((flow) => [flow, flow.tally.arrived]));
-    if (share > 0) console.log(`  ${marks.size} to go, the slowest at ${Math.min(...marks.values())} messages`);
-    // require a whole portion of progress, because single messages get past lost ones
-    const still = () => late().filter((flow) => flow.tally.arrived < (marks.get(flow) ?? 0) + flow.portion);
-    await until(what, () => still().length === 0 || `${still().map(({ name }) => name)}`).catch(fail);
-    for (const flow of still()) stuck.add(flow);
+    const arrivedBefore = new Map(late().map((flow) => [flow, flow.tally.arrived]));
+    if (share > 0)
+      console.log(
+        `  waiting for ${arrivedBefore.size} flows, the slowest at ${Math.min(...arrivedBefore.values())} messages`,
+      );
+    // Require a whole portion of progress, because single messages keep arriving even after earlier ones were lost.
+    const stalled = () => late().filter((flow) => flow.tally.arrived < (arrivedBefore.get(flow) ?? 0) + flow.portion);
+    await until(what, () => stalled().length === 0 || `${stalled().map(({ name }) => name)}`).catch(fail);
+    for (const flow of stalled()) stuck.add(flow);
   }
 }
 

@@ -1,31 +1,31 @@
 import { expect, test } from 'vitest';
-import type { Promises } from './route.ts';
+import type { Guarantees } from './route.ts';
 import { Tally } from './tally.ts';
 
-const order = { isPromised: true, laneOf: (value: string) => Number(value) % 2 };
-const LOOSE: Promises = { promise: 'at least once', order: { ...order, isPromised: false } };
-const STRICT: Promises = { promise: 'exactly once', order };
+const order = { isGuaranteed: true, laneOf: (value: string) => Number(value) % 2 };
+const LOOSE: Guarantees = { promise: 'at least once', order: { ...order, isGuaranteed: false } };
+const STRICT: Guarantees = { promise: 'exactly once', order };
 
 /** The send of 0 has failed, 1 to 4 are acknowledged. */
-function violationsOf(promises: Promises, arrivals: string): string[] {
+function violationsOf(promises: Guarantees, arrivals: string): string[] {
   const tally = new Tally(promises);
-  tally.number(1);
-  tally.acknowledge(tally.number(4), 0);
-  tally.arrive(arrivals.split(' '), 0, 0);
+  tally.nextValues(1);
+  tally.acknowledge(tally.nextValues(4), 0);
+  tally.recordArrivals(arrivals.split(' '), 0, 0);
   return tally.violations;
 }
 
 test.each([
   ['lanes may overtake each other', STRICT, '2 4 1 3', []],
-  ['what was not acknowledged may come late', STRICT, '1 2 3 4 0', []],
+  ['an unacknowledged message may arrive late', STRICT, '1 2 3 4 0', []],
   ['a loss', LOOSE, '1 2 4', ['1 lost: 3']],
   ['a value that was not sent', LOOSE, '1 2 3 4 5', ['1 that nobody sent']],
   ['a repeat', STRICT, '1 2 3 4 1', ['1 repeated']],
   ['a swap in a lane', STRICT, '3 2 1 4', ['1 reordered: 1']],
-  ['both, where neither is promised', LOOSE, '3 2 1 4 1', []],
+  ['a repeat and a swap, where neither is ruled out', LOOSE, '3 2 1 4 1', []],
   [
     'a repeat in the topic',
-    { ...LOOSE, stored: { isOncePromised: true, twice: () => 1 } },
+    { ...LOOSE, stored: { isOnceGuaranteed: true, twice: () => 1 } },
     '1 2 3 4',
     ['1 stored twice'],
   ],

@@ -1,13 +1,13 @@
-import type { Promises } from './route.ts';
+import type { Guarantees } from './route.ts';
 
 /** Numbers the messages of a route, and tracks what happens to them. */
 export class Tally {
   acknowledged = 0;
   /** The send time of the newest message that has arrived. */
   newestSentAt = 0;
-  readonly #promises: Promises;
+  readonly #guarantees: Guarantees;
   /** Messages acknowledged but not yet arrived, with their send times. */
-  readonly #due = new Map<string, number>();
+  readonly #outstanding = new Map<string, number>();
   /** Messages whose send failed: they may arrive at any time, or never. */
   readonly #unknown = new Set<string>();
   /** Messages in order of first arrival, with the member that received them. */
@@ -15,12 +15,12 @@ export class Tally {
   readonly #counts = { repeated: 0, foreign: 0, slowestSeconds: 0 };
   #numbered = 0;
 
-  constructor(promises: Promises) {
-    this.#promises = promises;
+  constructor(promises: Guarantees) {
+    this.#guarantees = promises;
   }
 
   /** Returns the next values. Call `acknowledge` once they are sent. */
-  number(count: number): string[] {
+  nextValues(count: number): string[] {
     const values = Array.from({ length: count }, () => `${this.#numbered++}`);
     for (const value of values) this.#unknown.add(value);
     return values;
@@ -30,19 +30,19 @@ export class Tally {
     this.acknowledged += values.length;
     for (const value of values) {
       this.#unknown.delete(value);
-      this.#due.set(value, sentAt);
+      this.#outstanding.set(value, sentAt);
     }
   }
 
-  arrive(values: readonly string[], member: number, now: number): void {
+  recordArrivals(values: readonly string[], member: number, now: number): void {
     const counts = this.#counts;
     for (const value of values) {
       if (!/^\d+$/.test(value) || Number(value) >= this.#numbered) counts.foreign++;
       else if (this.#arrived.has(value)) counts.repeated++;
       else this.#arrived.set(value, member);
-      const sentAt = this.#due.get(value);
+      const sentAt = this.#outstanding.get(value);
       if (sentAt === undefined) continue;
-      this.#due.delete(value);
+      this.#outstanding.delete(value);
       this.newestSentAt = Math.max(this.newestSentAt, sentAt);
       counts.slowestSeconds = Math.max(counts.slowestSeconds, Math.round((now - sentAt) / 1000));
     }
@@ -52,37 +52,37 @@ export class Tally {
     return this.#arrived.size;
   }
 
-  get due(): number {
-    return this.#due.size;
+  get outstanding(): number {
+    return this.#outstanding.size;
   }
 
   /** Acknowledged values whose lane is not known yet. */
-  get unplaced(): string[] {
-    const { order } = this.#promises;
+  get withUnknownLane(): string[] {
+    const { order } = this.#guarantees;
     if (order === undefined) return [];
     return [...this.#arrived.keys()].filter((value) => !this.#unknown.has(value) && order.laneOf(value) === undefined);
   }
 
   /** Descriptions of the violated guarantees. */
   get violations(): string[] {
-    const { promise, order, stored } = this.#promises;
+    const { promise, order, stored } = this.#guarantees;
     const { repeated, foreign } = this.#counts;
     const [reordered, twice] = [this.#reordered(), stored?.twice() ?? 0];
     return [
-      this.due > 0 && `${this.due} lost: ${some([...this.#due.keys()])}`,
+      this.outstanding > 0 && `${this.outstanding} lost: ${abbreviate([...this.#outstanding.keys()])}`,
       foreign > 0 && `${foreign} that nobody sent`,
       promise === 'exactly once' && repeated > 0 && `${repeated} repeated`,
-      stored?.isOncePromised && twice > 0 && `${twice} stored twice`,
-      order?.isPromised && reordered.length > 0 && `${reordered.length} reordered: ${some(reordered)}`,
+      stored?.isOnceGuaranteed && twice > 0 && `${twice} stored twice`,
+      order?.isGuaranteed && reordered.length > 0 && `${reordered.length} reordered: ${abbreviate(reordered)}`,
     ].filter((text) => typeof text === 'string');
   }
 
   get summary(): object {
-    const { promise, order, stored } = this.#promises;
+    const { promise, order, stored } = this.#guarantees;
     return {
-      promise: `${promise}${order?.isPromised ? ', in order' : ''}`,
+      promise: `${promise}${order?.isGuaranteed ? ', in order' : ''}`,
       acknowledged: this.acknowledged,
-      lost: this.due,
+      lost: this.outstanding,
       ...(order && { reordered: this.#reordered().length }),
       ...(stored && { storedTwice: stored.twice() }),
       ...this.#counts,
@@ -95,7 +95,7 @@ export class Tally {
     const highest = new Map<string, number>();
     const late: string[] = [];
     for (const [value, member] of this.#arrived) {
-      const lane = this.#promises.order?.laneOf(value);
+      const lane = this.#guarantees.order?.laneOf(value);
       if (lane === undefined || this.#unknown.has(value)) continue;
       const key = `${member}/${lane}`;
       if (Number(value) < (highest.get(key) ?? 0)) late.push(value);
@@ -105,6 +105,6 @@ export class Tally {
   }
 }
 
-function some(values: readonly string[]): string {
+function abbreviate(values: readonly string[]): string {
   return values.length <= 10 ? `${values}` : `${values.slice(0, 9)} ... ${values.at(-1)}`;
 }

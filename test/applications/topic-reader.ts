@@ -4,23 +4,23 @@ import { Daemon } from '../support/servers/daemon.ts';
 export class TopicReader {
   readonly daemon: Daemon;
   /** The number of records whose value was already in the topic. */
-  twice = 0;
+  duplicates = 0;
   readonly #partitions = new Map<string, number>();
 
-  static async start(kafka: string, topic: string, take?: (value: string) => void): Promise<TopicReader> {
-    const reader = new TopicReader(kafka, topic, take);
+  static async start(kafka: string, topic: string, onValue?: (value: string) => void): Promise<TopicReader> {
+    const reader = new TopicReader(kafka, topic, onValue);
     await reader.daemon.restart();
     return reader;
   }
 
-  private constructor(kafka: string, topic: string, take?: (value: string) => void) {
+  private constructor(kafka: string, topic: string, onValue?: (value: string) => void) {
     this.daemon = new Daemon(
       ['kcat', '-b', kafka, '-CEuq', '-t', topic, '-o', 'beginning', '-f', '%p %s\n'],
       (line) => {
         const value = line.slice(line.indexOf(' ') + 1);
-        if (this.#partitions.has(value)) this.twice++;
+        if (this.#partitions.has(value)) this.duplicates++;
         else this.#partitions.set(value, Number.parseInt(line, 10));
-        take?.(value);
+        onValue?.(value);
       },
     );
   }

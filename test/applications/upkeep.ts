@@ -20,7 +20,10 @@ export class Upkeep {
     this.#nodes = nodes;
   }
 
-  /** No node setting applies to internal topics, and at their default size a run would not fill one segment. */
+  /**
+   * Sets a small segment size on each internal topic. No node setting applies to internal topics, and at their default
+   * size a run would not fill one segment.
+   */
   async shrinkInternalSegments(bytes: number): Promise<void> {
     const settings = { segment: { bytes } };
     for (const name of await this.#internalTopics())
@@ -28,7 +31,7 @@ export class Upkeep {
   }
 
   /** Collects a node's counters. Call it before the process exits, which resets them. */
-  async count(id: number): Promise<void> {
+  async collectCounters(id: number): Promise<void> {
     const lines = (await this.#nodes.admin(id, 'GET', '/metrics')).split('\n');
     for (const [name, pattern] of Object.entries(COUNTERS)) {
       const values = lines.filter((line) => pattern.test(line)).map((line) => Number(line.split(' ').at(-1)));
@@ -36,7 +39,7 @@ export class Upkeep {
     }
   }
 
-  noteMemory(when: string): void {
+  recordMemory(when: string): void {
     const residentMB = (id: number): number => {
       const status = readFileSync(`/proc/${this.#nodes.node(id).pid}/status`, 'utf8');
       return Math.round((Number(/VmRSS:\s*(\d+)/.exec(status)?.[1]) * 1024) / 1e6);
@@ -46,7 +49,7 @@ export class Upkeep {
 
   async print(): Promise<void> {
     console.table(this.#residentMB);
-    for (const id of this.#nodes.ids) await this.count(id);
+    for (const id of this.#nodes.ids) await this.collectCounters(id);
     console.table(this.#counts);
     const sizes: Record<string, object> = {};
     for (const name of await this.#internalTopics()) {

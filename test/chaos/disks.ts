@@ -52,7 +52,7 @@ export class Disks {
    * The disk must not be in use.
    */
   async cutPower(disk: string): Promise<void> {
-    await refuseUnmounted(disk);
+    await assertMounted(disk);
     const canary = join(disk, 'canary');
     await appendFile(canary, NOT_SYNCED);
     await run('xfs_io', ['-x', '-c', 'shutdown', disk]);
@@ -65,7 +65,7 @@ export class Disks {
 
   /** Fills the disk with a ballast file, leaving `leftBytes` free. */
   async whileFull(disk: string, leftBytes: number, meanwhile: () => Promise<unknown>): Promise<void> {
-    await refuseUnmounted(disk);
+    await assertMounted(disk);
     const ballast = join(disk, 'ballast');
     const { blocks, bavail, bsize } = await statfs(disk);
     // ext4 keeps the partial allocation when it runs out of space
@@ -76,9 +76,9 @@ export class Disks {
     await rm(ballast);
   }
 
-  /** Every write blocks, without an error. */
+  /** While the callback runs, every write blocks without an error. */
   async whileHung(disk: string, meanwhile: () => Promise<unknown>): Promise<void> {
-    await refuseUnmounted(disk);
+    await assertMounted(disk);
     // A process that is blocked on a frozen file system cannot be killed, so an interrupted run must thaw it too.
     const thaw = (): void => void spawnSync('fsfreeze', ['--unfreeze', disk]);
     process.on('exit', thaw);
@@ -97,7 +97,8 @@ export class Disks {
    */
   async whileSlow(disk: string, delayMs: number, meanwhile: () => Promise<unknown>): Promise<void> {
     await this.whileHung(disk, async () => {
-      // One process thaws and freezes. Starting one for each would leave gaps in which the disk is fast.
+      // A single xfs_io process thaws and freezes. Starting a process for each command would leave gaps in which the
+      // disk is fast.
       const io = spawn('xfs_io', ['-x', disk], { stdio: ['pipe', 'ignore', 'inherit'] });
       const exited = once(io, 'exit');
       const timer = setInterval(() => io.stdin.write('thaw\nfreeze\n'), delayMs);
@@ -120,7 +121,7 @@ async function mount(disk: string): Promise<void> {
   await run('mount', ['-o', 'loop,noinit_itable,noauto_da_alloc,commit=300', `${disk}.img`, disk]);
 }
 
-/** Otherwise the fault would hit the machine's own file system. */
-async function refuseUnmounted(disk: string): Promise<void> {
+/** Throws unless the disk is mounted, because the fault would otherwise hit the machine's own file system. */
+async function assertMounted(disk: string): Promise<void> {
   if ((await stat(disk)).dev === (await stat(dirname(disk))).dev) throw new Error(`${disk} is not mounted`);
 }

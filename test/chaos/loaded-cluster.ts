@@ -31,18 +31,18 @@ export class LoadedCluster {
     await mkdir(this.folder, { recursive: true });
     await this.nodes.begin();
     for (const engine of engines) await this.workload.add(engine);
-    await this.workload.served();
+    await this.workload.waitUntilServed();
   }
 
   /** Gives each node a shard of every topic that can move. */
   async spreadShards(): Promise<void> {
     await Promise.all(['journal', 's3'].map((engine) => this.workload.moveTo(engine, ...this.nodes.ids)));
-    await this.workload.served();
+    await this.workload.waitUntilServed();
   }
 
-  /** All nodes are ready, all topics are served, and everything acknowledged so far can be read. */
+  /** Checks that all nodes are ready, all topics are served, and everything acknowledged so far can be read. */
   async check(): Promise<void> {
-    await this.workload.served();
+    await this.workload.waitUntilServed();
     for (const id of this.nodes.ids)
       await until(`node ${id} to be ready`, () => this.nodes.admin(id, 'GET', '/readyz').then(() => true));
     await this.workload.check();

@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 /** The exit code of a suite that cannot run on this machine: see tools/suites/run-step.ts. */
 export const UNAVAILABLE = 69;
 
-const OWN = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
-const INSIDE = 'ROBUST_TEST_IN_NAMESPACES';
+const UNSHARE_FLAGS = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+const IN_NAMESPACES_VARIABLE = 'ROBUST_TEST_IN_NAMESPACES';
 
 /**
  * Re-runs this program in its own network, mount and PID namespaces, and exits with it. That network has only loopback,
@@ -12,12 +12,12 @@ const INSIDE = 'ROBUST_TEST_IN_NAMESPACES';
  * @returns true inside the namespaces; false if they are not permitted
  */
 export function enterNamespaces(): boolean {
-  if (process.env[INSIDE] !== undefined && process.pid === 1) {
+  if (process.env[IN_NAMESPACES_VARIABLE] !== undefined && process.pid === 1) {
     // the first process of a namespace receives only the signals that it handles
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
     return spawnSync('ip', ['link', 'set', 'lo', 'up']).status === 0;
   }
-  if (spawnSync('unshare', [...OWN, 'ip', 'link', 'set', 'lo', 'up']).status !== 0) return false;
-  const env = { ...process.env, [INSIDE]: '1' };
-  process.exit(spawnSync('unshare', [...OWN, ...process.argv], { stdio: 'inherit', env }).status ?? 1);
+  if (spawnSync('unshare', [...UNSHARE_FLAGS, 'ip', 'link', 'set', 'lo', 'up']).status !== 0) return false;
+  const env = { ...process.env, [IN_NAMESPACES_VARIABLE]: '1' };
+  process.exit(spawnSync('unshare', [...UNSHARE_FLAGS, ...process.argv], { stdio: 'inherit', env }).status ?? 1);
 }

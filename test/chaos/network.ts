@@ -43,7 +43,8 @@ export class Network {
     nft(cuts.map(rule).join('\n'));
     try {
       await meanwhile();
-      if (!/packets [1-9]/.test(nft('list chain ip chaos cuts'))) throw new Error('the partition has cut nothing');
+      if (!/packets [1-9]/.test(nft('list chain ip chaos cuts')))
+        throw new Error('the network partition dropped no packets');
     } finally {
       nft('flush chain ip chaos cuts');
     }

@@ -19,7 +19,7 @@ export interface Flow {
  */
 export class OutageMeter {
   #flows: { readonly flow: Flow; done: number; waitingSince: number }[] = [];
-  #longest = none();
+  #longest = noOutages();
   #isSuspended = false;
   readonly #timer = setInterval(() => this.#sample(), SAMPLE_MS).unref();
 
@@ -32,11 +32,11 @@ export class OutageMeter {
   take(): Outages {
     this.#sample();
     const longest = this.#longest;
-    this.#longest = none();
+    this.#longest = noOutages();
     return longest;
   }
 
-  async suspended(meanwhile: () => Promise<void>): Promise<void> {
+  async whileSuspended(meanwhile: () => Promise<void>): Promise<void> {
     this.#isSuspended = true;
     await meanwhile();
     this.#isSuspended = false;
@@ -59,6 +59,6 @@ export class OutageMeter {
   }
 }
 
-function none(): Outages {
+function noOutages(): Outages {
   return { writes: 0, deliveries: 0 };
 }

@@ -3,7 +3,7 @@ import type { Outages } from './outage-meter.ts';
 /** The outages and failures of a run. Each is printed when it is recorded, and again in the summary. */
 export class Results {
   readonly #enforcesLimits: boolean;
-  /** The longest of all rounds, by scenario. */
+  /** The longest outages over all rounds, by scenario. */
   readonly #outages = new Map<string, Outages>();
   readonly #failures: { readonly name: string; readonly text: string }[] = [];
   readonly #done: Record<string, number> = {};
@@ -24,12 +24,12 @@ export class Results {
     });
     this.#done[name] = (this.#done[name] ?? 0) + 1;
     console.log(`  took ${seconds(tookMs)}; ${describeOutages(outages)}`);
-    this.#limit(name, 'the longest outage', Math.max(...Object.values(outages)), maxOutageMs);
+    this.#checkLimit(name, 'the longest outage', Math.max(...Object.values(outages)), maxOutageMs);
   }
 
   timed(name: string, what: string, ms: number, limitMs: number): void {
     console.log(`  ${what}: ${seconds(ms)}`);
-    this.#limit(name, what, ms, limitMs);
+    this.#checkLimit(name, what, ms, limitMs);
   }
 
   fail(name: string, reason: string, logs?: string): void {
@@ -54,7 +54,7 @@ export class Results {
     console.log(JSON.stringify({ seed, seconds: took, done: this.#done, failed, notRun, clean: this.isClean }));
   }
 
-  #limit(name: string, what: string, ms: number, limitMs: number): void {
+  #checkLimit(name: string, what: string, ms: number, limitMs: number): void {
     if (ms <= limitMs) return;
     const reason = `${what} took ${seconds(ms)}, and the limit is ${seconds(limitMs)}`;
     if (this.#enforcesLimits) this.fail(name, reason);

@@ -47,8 +47,8 @@ export class Router {
 
   /** Where the partition's producer connects next. */
   kafkaPort(partition: number, producer: IdempotentLoad): number {
-    const named = this.#mostNamed(partition);
-    const choices = named.length > 0 ? named : this.#responsive();
+    const reported = this.#mostReportedOwners(partition);
+    const choices = reported.length > 0 ? reported : this.#responsive();
     const previous = this.#connections.get(partition)?.node ?? 0;
     const node = choices[(choices.indexOf(previous) + 1) % choices.length] ?? 1;
     const acknowledged = this.#history.acknowledgedEnd(producer.name);
@@ -76,7 +76,7 @@ export class Router {
       const acknowledged = this.#history.acknowledgedEnd(connection.producer.name);
       if (acknowledged > connection.acknowledged) connection.idleSince = performance.now();
       connection.acknowledged = acknowledged;
-      const [owner, ...tied] = this.#mostNamed(partition);
+      const [owner, ...tied] = this.#mostReportedOwners(partition);
       if (owner === undefined || tied.length > 0) continue;
       if (owner !== (this.#owners.get(partition) ?? owner)) this.ownerChanges++;
       this.#owners.set(partition, owner);
@@ -102,11 +102,11 @@ export class Router {
     this.#polled.delete(id);
   }
 
-  #mostNamed(partition: number): number[] {
-    const named = [...this.#views.values()].map((owners) => owners[partition]);
-    const votes = (id: number): number => named.filter((owner) => owner === id).length;
-    const most = Math.max(1, ...this.#nodes.ids.map(votes));
-    return this.#nodes.ids.filter((id) => votes(id) === most);
+  #mostReportedOwners(partition: number): number[] {
+    const reported = [...this.#views.values()].map((owners) => owners[partition]);
+    const votes = (id: number): number => reported.filter((owner) => owner === id).length;
+    const maxVotes = Math.max(1, ...this.#nodes.ids.map(votes));
+    return this.#nodes.ids.filter((id) => votes(id) === maxVotes);
   }
 
   #responsive(): readonly number[] {

@@ -1,7 +1,7 @@
 /**
  * `npm run chaos -- [--minutes N | --rounds N] [--seed S] [--only NAME,...] [--engines journal,local,s3] [--continue]
- * [--no-limits] [--keep] [--list]`: three real servers under Kafka and MQTT load go through one scenario after the
- * other. All that was acknowledged must be there, once and in order. See README.md beside this file.
+ * [--no-limits] [--keep] [--list]`: runs fault scenarios one after another on three real servers under Kafka and MQTT
+ * load. Every acknowledged message must be stored, once and in order. See README.md beside this file.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,7 +15,7 @@ import { LoadedCluster } from './loaded-cluster.ts';
 import { enterNamespaces, UNAVAILABLE } from './namespaces.ts';
 import { Network } from './network.ts';
 import { Results } from './results.ts';
-import { type Means, pick, RECOVERY_LIMIT_MS, type Scenario, upTo } from './scenario.ts';
+import { type FaultInjectors, pick, RECOVERY_LIMIT_MS, type Scenario, sleepUpTo } from './scenario.ts';
 import { SCENARIOS } from './scenarios/index.ts';
 
 const NEEDS = { network: 'root and nftables', disks: 'root, loop devices and xfs_io' };
@@ -36,7 +36,7 @@ const { values: flags } = parseArgs({
 if (flags.list === true) usage();
 for (const name of ['minutes', 'rounds', 'seed'] as const)
   if (!(Number(flags[name] ?? 0) >= 0)) usage(`--${name} takes a number`);
-const asked = flags.only.split(',').flatMap(named);
+const selected = flags.only.split(',').flatMap(scenariosMatching);
 const isIsolated = enterNamespaces();
 const seed = Number(flags.seed);
 const random = new SeededRandom(seed);
@@ -46,13 +46,13 @@ console.log(`seed ${seed}, data and logs in ${folder}`);
 
 const network = isIsolated ? Network.open() : undefined;
 const disks = isIsolated ? await Disks.open(folder) : undefined;
-const means = { network, disks };
-const possible = asked.filter(([name, { needs }]) => {
-  if (needs === undefined || means[needs] !== undefined) return true;
+const injectors = { network, disks };
+const runnable = selected.filter(([name, { needs }]) => {
+  if (needs === undefined || injectors[needs] !== undefined) return true;
   console.log(`LEFT OUT: ${name} needs ${NEEDS[needs]}`);
   return false;
 });
-if (possible.length === 0) {
+if (runnable.length === 0) {
   await rm(folder, { recursive: true });
   process.exit(UNAVAILABLE);
 }
@@ -62,7 +62,7 @@ let cluster: LoadedCluster | undefined;
 let clusters = 0;
 
 for (const [name, scenario] of schedule()) {
-  await attempt(name, async () => play(cluster ?? (await startCluster()), name, scenario));
+  await attempt(name, async () => runScenario(cluster ?? (await startCluster()), name, scenario));
   if (!results.isClean && flags.continue !== true) break;
 }
 await attempt('the final check', async () => cluster?.finish());
@@ -70,7 +70,7 @@ await cluster?.close();
 await minio?.stop();
 results.print(
   seed,
-  asked.map(([name]) => name),
+  selected.map(([name]) => name),
 );
 if (results.isClean && flags.keep !== true) {
   await disks?.discardAll();
@@ -79,16 +79,16 @@ if (results.isClean && flags.keep !== true) {
 process.exit(results.isClean ? 0 : 1);
 
 /** @param pattern a name, or a prefix followed by `*` */
-function named(pattern: string): [string, Scenario][] {
+function scenariosMatching(pattern: string): [string, Scenario][] {
   const fits = (name: string) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
   const found = Object.entries(SCENARIOS).filter(([name]) => fits(name));
   return found.length > 0 ? found : usage(`There is no scenario ${pattern}`);
 }
 
-function usage(mistake?: string): never {
+function usage(error?: string): never {
   for (const [name, { what }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(28)}${what}`);
-  if (mistake !== undefined) console.error(`\n${mistake}`);
-  process.exit(mistake === undefined ? 0 : 2);
+  if (error !== undefined) console.error(`\n${error}`);
+  process.exit(error === undefined ? 0 : 2);
 }
 
 async function objectStore(bucket: string): Promise<string[]> {
@@ -103,7 +103,7 @@ async function objectStore(bucket: string): Promise<string[]> {
 function* schedule(): Generator<[string, Scenario]> {
   const end = flags.rounds === undefined ? performance.now() + Number(flags.minutes) * 60_000 : Infinity;
   for (let round = 0; round < Number(flags.rounds ?? Infinity); round++)
-    for (const left = new Set(possible); left.size > 0; ) {
+    for (const left = new Set(runnable); left.size > 0; ) {
       if (performance.now() > end) return;
       const next = pick(random, [...left]);
       left.delete(next);
@@ -136,20 +136,20 @@ async function startCluster(): Promise<LoadedCluster> {
   return cluster;
 }
 
-async function play(loaded: LoadedCluster, name: string, scenario: Scenario): Promise<void> {
+async function runScenario(loaded: LoadedCluster, name: string, scenario: Scenario): Promise<void> {
   const { nodes, workload, history } = loaded;
   const victim = pick(random, nodes.ids);
   await workload.replaceLargeTopics();
-  // a node that was down owns no shards, so losing it would prove little
+  // A node that was down owns no shards, so failing it would prove little. Give every node shards first.
   await loaded.spreadShards();
-  await upTo(random, 1000);
+  await sleepUpTo(random, 1000);
   console.log(`${new Date().toISOString()} ${name}, node ${victim} drawn; ${history.counts.acknowledged} acknowledged`);
   const began = performance.now();
   workload.takeOutages();
-  // the scenario's required means exist; it gets its own generator, because how often it draws may depend on what it
-  // finds
+  // The cast is safe, because only scenarios whose fault injectors exist are run. Each scenario gets its own random
+  // generator, because the number of values it draws may depend on the state it finds.
   await scenario.run({
-    ...(means as Means),
+    ...(injectors as FaultInjectors),
     nodes,
     workload,
     victim,

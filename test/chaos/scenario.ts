@@ -13,12 +13,12 @@ const MIN_FAULT_MS = 6000;
 let probeTopics = 0;
 
 /** Fault injectors that require root. */
-export interface Means {
+export interface FaultInjectors {
   readonly network: Network;
   readonly disks: Disks;
 }
 
-export interface Stage extends Means {
+export interface ScenarioContext extends FaultInjectors {
   readonly nodes: ClusterNodes;
   readonly workload: Workload;
   readonly random: Random;
@@ -31,10 +31,10 @@ export interface Stage extends Means {
 /** A scenario starts with three healthy nodes under load, and must leave three running. */
 export interface Scenario {
   readonly what: string;
-  readonly needs?: keyof Means;
+  readonly needs?: keyof FaultInjectors;
   /** The scenario fails if an outage is longer. */
   readonly maxOutageMs?: number;
-  run(stage: Stage): Promise<void>;
+  run(stage: ScenarioContext): Promise<void>;
 }
 
 export type Scenarios = Readonly<Record<string, Scenario>>;
@@ -45,27 +45,27 @@ export function pick<T>(random: Random, items: readonly T[]): T {
   return item;
 }
 
-export function upTo(random: Random, ms: number): Promise<void> {
+export function sleepUpTo(random: Random, ms: number): Promise<void> {
   return sleep(random.next() * ms);
 }
 
 /** While one node has a fault, the others must serve all replicated topics. */
-export async function othersServe({ workload, random }: Stage): Promise<void> {
-  await upTo(random, 2000);
-  await workload.served('replicated');
-  await workload.delivered('replicated');
+export async function expectOthersServe({ workload, random }: ScenarioContext): Promise<void> {
+  await sleepUpTo(random, 2000);
+  await workload.waitUntilServed('replicated');
+  await workload.waitUntilDelivered('replicated');
 }
 
-/** Like {@link othersServe}, for a fault that may take some seconds to affect clients. */
-export async function othersKeepServing({ workload }: Stage): Promise<void> {
+/** Like {@link expectOthersServe}, for a fault that may take some seconds to affect clients. */
+export async function expectOthersKeepServing({ workload }: ScenarioContext): Promise<void> {
   await sleep(MIN_FAULT_MS);
-  await workload.served('replicated');
-  await workload.delivered('replicated');
+  await workload.waitUntilServed('replicated');
+  await workload.waitUntilDelivered('replicated');
 }
 
 /** Provides a journal topic without load, whose one shard is on this node. */
 export async function withTopicOn(
-  { nodes }: Stage,
+  { nodes }: ScenarioContext,
   id: number,
   meanwhile: (topic: string) => Promise<unknown>,
 ): Promise<void> {

@@ -4,12 +4,12 @@ import { decodePayload } from '../crash/payload.ts';
 import { dial } from '../support/dial.ts';
 
 const CONNECT_TIMEOUT_MS = 3000;
-/** Like a real client, it leaves a node that does not answer its pings. */
+/** Like a real client, the subscriber disconnects from a node that does not answer its pings. */
 const PING_INTERVAL_MS = 500;
 const PING_TIMEOUT_MS = 2000;
 /**
- * It also leaves a node that answers pings but delivers nothing. This is longer than any limit on outages, so it cannot
- * hide such a stall.
+ * The subscriber also disconnects from a node that answers pings but delivers nothing. This timeout is longer than any
+ * limit on outages, so reconnecting cannot hide such a stall.
  */
 const STALL_TIMEOUT_MS = 15_000;
 
@@ -19,7 +19,7 @@ const STALL_TIMEOUT_MS = 15_000;
  */
 export class Subscriber {
   /** The first violation. */
-  fault: string | undefined;
+  violation: string | undefined;
   isSubscribed = false;
   readonly #topic: string;
   /** The number of messages received, by writer. */
@@ -58,7 +58,7 @@ export class Subscriber {
         silence = setTimeout(() => socket.destroy(), PING_TIMEOUT_MS);
         pings ??= setInterval(() => send({ cmd: 'pingreq' }), PING_INTERVAL_MS);
         if (packet.cmd === 'publish') stall.refresh();
-        send(this.#answer(packet));
+        send(this.#handlePacket(packet));
       });
       socket.on('data', (bytes) => parser.parse(bytes)).on('error', () => {}); // 'close' follows
       await new Promise((resolve) => socket.on('close', resolve));
@@ -67,28 +67,28 @@ export class Subscriber {
     }
   }
 
-  #answer(packet: mqttPacket.Packet): mqttPacket.Packet | undefined {
+  #handlePacket(packet: mqttPacket.Packet): mqttPacket.Packet | undefined {
     if (packet.cmd === 'connack' && packet.returnCode === 0) {
       if (!this.isSubscribed)
         return { cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: this.#topic, qos: 1 }] };
-      if (!packet.sessionPresent) this.fault ??= 'its session is gone';
+      if (!packet.sessionPresent) this.violation ??= 'its persistent session was lost';
     }
     if (packet.cmd === 'suback') this.isSubscribed = packet.granted[0] === 1;
     if (packet.cmd !== 'publish') return undefined;
-    this.#take(Buffer.from(packet.payload));
+    this.#recordMessage(Buffer.from(packet.payload));
     return packet.qos === 0 ? undefined : { cmd: 'puback', messageId: packet.messageId ?? 0 };
   }
 
-  #take(bytes: Buffer): void {
+  #recordMessage(bytes: Buffer): void {
     const payload = decodePayload(bytes);
     if (payload === undefined) {
-      this.fault ??= 'a message is not what was sent';
+      this.violation ??= 'a received message differs from what was sent';
       return;
     }
     const { writer, sequence } = payload;
     const next = this.countOf(writer);
     if (sequence > next)
-      this.fault ??= `${writer} ${sequence} came at ${new Date().toISOString()}, and ${next} has not`;
+      this.violation ??= `message ${sequence} of ${writer} arrived at ${new Date().toISOString()}, before message ${next}`;
     this.#counts.set(writer, Math.max(next, sequence + 1));
   }
 }

@@ -11,7 +11,7 @@ import { Router } from './router.ts';
 import { Subscriber } from './subscriber.ts';
 
 const SHARDS = 3;
-/** An MQTT publisher fills its whole window after each pause. */
+/** The pause between sends. It is longer for MQTT, whose publisher fills its whole window after each pause. */
 const PAUSE_MS = { kafka: 80, mqtt: 300 };
 const TRICKLE_MS = 1000;
 /** After this time a client tries the next node. */
@@ -21,7 +21,7 @@ const REQUEST_TIMEOUT_MS = 3000;
  */
 const MAX_TOPIC_RECORDS = 15_000;
 /** The Kafka errors that a produce can get and that the protocol defines as retriable. */
-const RETRIED: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
+const RETRIABLE_ERRORS: ReadonlySet<number | string> = new Set([3, 5, 6, 7, 19, 20, 56]);
 
 /** `replicated`: the topics that survive the loss of a node. */
 type Scope = 'all' | 'replicated';
@@ -44,10 +44,13 @@ export class Workload {
   readonly #nodes: ClusterNodes;
   readonly #history: History;
   readonly #reader: LogReader;
-  /** Separate from the scenarios' generator, because how often clients draw depends on the machine. */
+  /**
+   * Separate from the scenarios' random generator, because the number of values that clients draw depends on the
+   * machine's speed.
+   */
   readonly #random: SeededRandom;
   readonly #topics = new Map<string, LoadedTopic>();
-  readonly #where = (topic: string, partition: number): Promise<number> => this.#nodes.portOf(topic, partition);
+  readonly #portOf = (topic: string, partition: number): Promise<number> => this.#nodes.portOf(topic, partition);
   readonly #meter = new OutageMeter();
   /** The router for the journal topic. */
   #router: Router | undefined;
@@ -69,7 +72,7 @@ export class Workload {
     });
     const router = engine === 'journal' ? new Router(this.#nodes, this.#history, name) : undefined;
     const stop = new AbortController();
-    const subscriber = new Subscriber(name, router?.mqttPorts() ?? this.#inTurn('mqtt'));
+    const subscriber = new Subscriber(name, router?.mqttPorts() ?? this.#roundRobinPorts('mqtt'));
     const abort = (): void => {
       stop.abort();
       subscriber.stop();
@@ -82,7 +85,7 @@ export class Workload {
     const common = { topic: name, random: this.#random, timeoutMs: REQUEST_TIMEOUT_MS };
     const publisher = new MqttLoad(this.#history, `${name}-mqtt`, {
       ...common,
-      port: router?.mqttPorts() ?? this.#inTurn('mqtt'),
+      port: router?.mqttPorts() ?? this.#roundRobinPorts('mqtt'),
       pauseMs: () => this.#pauseMs('mqtt'),
     });
     const loads: Load[] = [publisher];
@@ -90,7 +93,7 @@ export class Workload {
       const producer: IdempotentLoad = new IdempotentLoad(this.#history, `${name}-${partition}`, {
         ...common,
         partition,
-        port: router === undefined ? this.#inTurn('kafka') : () => router.kafkaPort(partition, producer),
+        port: router === undefined ? this.#roundRobinPorts('kafka') : () => router.kafkaPort(partition, producer),
         pauseMs: () => this.#pauseMs('kafka'),
       });
       loads.push(producer);
@@ -134,7 +137,7 @@ export class Workload {
   }
 
   /** Waits until each writer has something new acknowledged. */
-  async served(scope: Scope = 'all'): Promise<void> {
+  async waitUntilServed(scope: Scope = 'all'): Promise<void> {
     const waiting = this.waitingWriters(scope);
     await until(`${scope} topics to be served`, () => {
       const described = waiting().map(({ name, errors }) => `${name} ${JSON.stringify([...errors])}`);
@@ -143,8 +146,8 @@ export class Workload {
   }
 
   /** Waits until the subscribers have everything that is acknowledged by now. */
-  async delivered(scope: Scope): Promise<void> {
-    await Promise.all(this.#inScope(scope).map((topic) => this.#delivered(topic)));
+  async waitUntilDelivered(scope: Scope): Promise<void> {
+    await Promise.all(this.#inScope(scope).map((topic) => this.#waitForDeliveries(topic)));
   }
 
   /**
@@ -153,13 +156,13 @@ export class Workload {
    */
   async check(): Promise<void> {
     const outstanding = this.#history.outstanding();
-    await this.delivered('all');
+    await this.waitUntilDelivered('all');
     for (const { name, loads } of this.#topics.values()) {
-      await inTime(`a read of ${name}`, this.#reader.catchUp(this.#where, name, SHARDS));
-      await inTime(`a read of ${name}`, this.#reader.lookBack(this.#where, name, SHARDS, this.#random));
+      await inTime(`a read of ${name}`, this.#reader.catchUp(this.#portOf, name, SHARDS));
+      await inTime(`a read of ${name}`, this.#reader.rereadRandomRange(this.#portOf, name, SHARDS, this.#random));
       for (const load of loads)
         for (const code of load.errors.keys())
-          if (!RETRIED.has(code) && code !== 'connect refused: 3')
+          if (!RETRIABLE_ERRORS.has(code) && code !== 'connect refused: 3')
             throw new Error(`${load.name} got an error that clients do not retry: ${code}`);
     }
     this.#history.expectSeen(outstanding);
@@ -177,7 +180,7 @@ export class Workload {
   /** Reads the topic again from its first offset. */
   async readAgain(engine: string): Promise<void> {
     const name = this.#topics.get(engine)?.name;
-    if (name !== undefined) await inTime(`a read of ${name}`, this.#reader.readAgain(this.#where, name, SHARDS));
+    if (name !== undefined) await inTime(`a read of ${name}`, this.#reader.readAgain(this.#portOf, name, SHARDS));
   }
 
   /**
@@ -202,17 +205,17 @@ export class Workload {
     }
   }
 
-  /** Outages are not measured meanwhile, nor until all writers are served again. */
-  async unmeasured(meanwhile: () => Promise<void>): Promise<void> {
-    await this.#meter.suspended(async () => {
+  /** Runs the callback without measuring outages. Measuring resumes once all writers are served again. */
+  async withoutMeasuring(meanwhile: () => Promise<void>): Promise<void> {
+    await this.#meter.whileSuspended(async () => {
       await meanwhile();
-      await this.served();
+      await this.waitUntilServed();
     });
   }
 
-  /** Clients send little meanwhile. Their long pauses are not counted as outages. */
-  async trickling(meanwhile: () => Promise<void>): Promise<void> {
-    await this.unmeasured(async () => {
+  /** Runs the callback while clients send very little. Their long pauses are not counted as outages. */
+  async withReducedLoad(meanwhile: () => Promise<void>): Promise<void> {
+    await this.withoutMeasuring(async () => {
       this.#isTrickling = true;
       await meanwhile();
       this.#isTrickling = false;
@@ -238,15 +241,17 @@ export class Workload {
     await this.#nodes.admin(await this.#nodes.leader(), 'DELETE', `topics/${topic.name}`);
   }
 
-  async #delivered({ name, loads, subscriber }: LoadedTopic): Promise<void> {
+  async #waitForDeliveries({ name, loads, subscriber }: LoadedTopic): Promise<void> {
     const ends = loads.map((load) => [load.name, this.#history.acknowledgedEnd(load.name)] as const);
     for (const [writer, end] of ends)
       await until(`${end} messages of ${writer} to be delivered`, () => {
         return (
-          subscriber.fault !== undefined || subscriber.countOf(writer) >= end || `${subscriber.countOf(writer)} were`
+          subscriber.violation !== undefined ||
+          subscriber.countOf(writer) >= end ||
+          `${subscriber.countOf(writer)} were`
         );
       });
-    if (subscriber.fault !== undefined) throw new Error(`the subscriber of ${name}: ${subscriber.fault}`);
+    if (subscriber.violation !== undefined) throw new Error(`the subscriber of ${name}: ${subscriber.violation}`);
   }
 
   async #finish(topics: readonly LoadedTopic[]): Promise<void> {
@@ -264,7 +269,7 @@ export class Workload {
     return this.#isTrickling ? TRICKLE_MS : PAUSE_MS[protocol];
   }
 
-  #inTurn(protocol: 'kafka' | 'mqtt'): () => number {
+  #roundRobinPorts(protocol: 'kafka' | 'mqtt'): () => number {
     let turn = this.#count;
     return () => this.#nodes.portsOf(this.#nodes.ids[turn++ % this.#nodes.ids.length] ?? 1)[protocol];
   }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { withoutReaper } from '../support/servers/docker-images.ts';
+import { disableReaperIfUnavailable } from '../support/servers/docker-images.ts';
 import { minioImage } from '../support/servers/s3-container.ts';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-container');
@@ -10,12 +10,12 @@ const EXAMPLE = join(import.meta.dirname, '../../examples/conformance-in-a-conta
  * A sample of each kind of check: engine and shard, with restarts, failing steps and kill -9. The full set runs against
  * a container elsewhere.
  */
-const SOME = ['001', '012', '040', '100', '152', '210', '240'];
+const SAMPLE_CHECKS = ['001', '012', '040', '100', '152', '210', '240'];
 
 test('examples/conformance-in-a-container tests an engine against a server in a container', async () => {
-  await withoutReaper();
+  await disableReaperIfUnavailable();
   const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
-  const words = ['--test', '--test-reporter=tap', `--test-name-pattern=SHARD-(${SOME.join('|')}) `];
+  const words = ['--test', '--test-reporter=tap', `--test-name-pattern=SHARD-(${SAMPLE_CHECKS.join('|')}) `];
   const { stdout } = await promisify(execFile)(process.execPath, words, {
     cwd: EXAMPLE,
     env: { ...env, MINIO_IMAGE: await minioImage(), ROBUST_CONFORMANCE_EFFORT: '0.05' },
@@ -23,5 +23,5 @@ test('examples/conformance-in-a-container tests an engine against a server in a 
   });
   expect(stdout).toMatch(/^# fail 0$/m);
   const passed = new Set(stdout.match(/(?<=^ +ok \d+ - SHARD-)\d+/gm));
-  expect([...passed].sort()).toEqual(SOME);
+  expect([...passed].sort()).toEqual(SAMPLE_CHECKS);
 });

@@ -10,7 +10,7 @@ import { freePort } from '../support/free-port.ts';
 /** Runs `docker/up.sh` as docker/README.md describes, on free ports and with its own volumes. */
 const UP = join(import.meta.dirname, '../../docker/up.sh');
 const PROJECT = `robust-up-${process.pid}`;
-const SOON = { timeout: 60_000, interval: 500 };
+const POLL_OPTIONS = { timeout: 60_000, interval: 500 };
 
 let ports: Record<'MQTT_PORT' | 'KAFKA_PORT' | 'AMQP_PORT' | 'ADMIN_PORT' | 'PROMETHEUS_PORT', string>;
 const run = promisify(execFile);
@@ -43,7 +43,7 @@ afterAll(async () => {
 });
 
 test('the node is ready, and its object store is healthy', async () => {
-  await vi.waitFor(async () => expect(await textOf(ports.ADMIN_PORT, '/readyz')).toBe('ok\n'), SOON);
+  await vi.waitFor(async () => expect(await textOf(ports.ADMIN_PORT, '/readyz')).toBe('ok\n'), POLL_OPTIONS);
   expect(JSON.parse(await textOf(ports.ADMIN_PORT, '/status.json')).engines).toContainEqual(
     expect.objectContaining({ instance: 'cold', use: 's3', health: expect.objectContaining({ status: 'ok' }) }),
   );
@@ -56,12 +56,12 @@ test('a Kafka client connects through the advertised address, and shares a topic
   try {
     await Promise.all([admin.connect(), producer.connect()]);
     await admin.createTopics({ topics: [{ topic: 'up', numPartitions: 1 }] });
-    const heard: string[] = [];
-    mqtt.on('message', (_topic, payload) => heard.push(payload.toString()));
+    const received: string[] = [];
+    mqtt.on('message', (_topic, payload) => received.push(payload.toString()));
     await mqtt.subscribeAsync('up', { qos: 1 });
     await producer.send({ topic: 'up', messages: [{ value: 'by Kafka' }] });
     await mqtt.publishAsync('up', 'by MQTT', { qos: 1 });
-    await vi.waitFor(() => expect(heard).toEqual(['by Kafka', 'by MQTT']), SOON);
+    await vi.waitFor(() => expect(received).toEqual(['by Kafka', 'by MQTT']), POLL_OPTIONS);
     expect(await admin.fetchTopicOffsets('up')).toMatchObject([{ partition: 0, low: '0', high: '2' }]);
   } finally {
     await Promise.all([admin.disconnect(), producer.disconnect(), mqtt.endAsync()]);
@@ -77,7 +77,7 @@ test('Prometheus scrapes the node, and has the alerts', async () => {
     expect(await sampleOf('up{job="robustmq"}')).toBe('1');
     expect(await sampleOf('robust_ready')).toBe('1');
     expect(await textOf(ports.PROMETHEUS_PORT, '/api/v1/rules')).toContain('RobustNotReady');
-  }, SOON);
+  }, POLL_OPTIONS);
 });
 
 test('AMQP is enabled', async () => {

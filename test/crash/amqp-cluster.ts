@@ -17,7 +17,8 @@ await runner.run({
   faults: ['kill', 'pause'],
   counts: () => load.counts,
   async before(id) {
-    // a node that was down owns nothing; this placement also makes dead letters cross nodes
+    // A node that was down owns no shards, so give it the work queue. The other queues go to other nodes, so that dead
+    // letters cross nodes.
     for (const [at, topic] of Object.values(AMQP_QUEUES).entries())
       await runner.move(topic, 0, ((id + at - 1) % 3) + 1);
     await progress('all three');
@@ -25,7 +26,7 @@ await runner.run({
   },
   async during(id, fault) {
     if (fault === 'pause') load.paused(runner.nodes.portsOf(id).amqp);
-    await progress(`the others of node ${id}`);
+    await progress(`the nodes other than node ${id}`);
   },
 });
 await progress('all three');

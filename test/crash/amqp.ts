@@ -8,31 +8,37 @@ import { STUCK_MS, settled } from './settled.ts';
 export const AMQP_QUEUES = { work: 'amqp.work', copy: 'amqp.copy', dead: 'amqp.dead' } as const;
 const { work: WORK, copy: COPY, dead: DEAD } = AMQP_QUEUES;
 const EXCHANGE = 'crash';
-const LETTERS = 'crash.letters';
+const DEAD_LETTER_EXCHANGE = 'crash.letters';
 const PAUSE_MS = 80;
 /** `hold` leaves the message unacknowledged until the connection ends. */
 const OUTCOMES = ['ack', 'ack', 'ack', 'ack', 'ack', 'requeue', 'requeue', 'reject', 'reject', 'hold'] as const;
 /** The maximum life of a consumer's connection, so that held messages are also redelivered without a kill. */
-const VISIT_MS = 2000;
+const MAX_CONNECTION_MS = 2000;
 
-interface Fate {
+interface MessageState {
   readonly body: string;
   isConfirmed?: true;
   /** The outcomes that consumers sent. A kill may have lost any of them. */
-  readonly said: Set<(typeof OUTCOMES)[number]>;
+  readonly outcomesSent: Set<(typeof OUTCOMES)[number]>;
   /** The queues that have delivered it. */
   readonly seenIn: Set<string>;
   /** The queues that delivered it without the `redelivered` flag. */
   readonly freshIn: Set<string>;
-  /** The last pause that had begun when it was published, and when each queue first delivered it; 0: none. */
+  /**
+   * The number of the latest node pause when the message was published, and when each queue first delivered it. 0 means
+   * that no pause had begun.
+   */
   readonly publishedAt: number;
   readonly firstSeenAt: Map<string, number>;
 }
 
-/** A connection. */
-interface Link {
+/** What the load knows about one client connection. */
+interface ConnectionState {
   readonly port: number;
-  /** The pause of its node that it overlapped with, up to when the node had caught up; 0: none. */
+  /**
+   * The number of the pause that this connection overlapped with on its node, counting until the node had caught up. 0
+   * means none.
+   */
   pause: number;
 }
 
@@ -58,11 +64,11 @@ export class AmqpLoad {
   readonly #port: () => number;
   readonly #random: Random;
   readonly #heartbeat: number;
-  readonly #links = new Set<Link>();
+  readonly #connections = new Set<ConnectionState>();
   /** Pauses are numbered from 1. */
   #pauses = 0;
   #pausedPort: number | undefined;
-  readonly #fates = new Map<string, Fate>();
+  readonly #messages = new Map<string, MessageState>();
   #phase: 'running' | 'draining' | 'over' = 'running';
   #publishers: Promise<unknown> = Promise.resolve();
   #consumers: Promise<unknown> = Promise.resolve();
@@ -75,19 +81,22 @@ export class AmqpLoad {
   }
 
   async begin(signal: AbortSignal): Promise<void> {
-    await this.#visit(async (channel) => {
-      for (const name of [EXCHANGE, LETTERS]) await channel.assertExchange(name, 'fanout');
-      await channel.assertQueue(WORK, { deadLetterExchange: LETTERS });
+    await this.#withChannel(async (channel) => {
+      for (const name of [EXCHANGE, DEAD_LETTER_EXCHANGE]) await channel.assertExchange(name, 'fanout');
+      await channel.assertQueue(WORK, { deadLetterExchange: DEAD_LETTER_EXCHANGE });
       for (const name of [COPY, DEAD]) await channel.assertQueue(name);
-      for (const name of [WORK, COPY, DEAD]) await channel.bindQueue(name, name === DEAD ? LETTERS : EXCHANGE, '');
+      for (const name of [WORK, COPY, DEAD])
+        await channel.bindQueue(name, name === DEAD ? DEAD_LETTER_EXCHANGE : EXCHANGE, '');
     });
     signal.addEventListener('abort', () => {
       this.#phase = 'over';
     });
-    this.#publishers = Promise.all([1, 2].map(() => this.#until('draining', (channel) => this.#publish(channel))));
+    this.#publishers = Promise.all(
+      [1, 2].map(() => this.#reconnectUntil('draining', (channel) => this.#publish(channel))),
+    );
     this.#consumers = Promise.all(
       [WORK, WORK, COPY, DEAD].map((queue) =>
-        this.#until('over', (channel, link) => this.#consume(channel, link, queue)),
+        this.#reconnectUntil('over', (channel, link) => this.#consume(channel, link, queue)),
       ),
     );
   }
@@ -96,7 +105,7 @@ export class AmqpLoad {
   paused(port: number): void {
     this.#pauses++;
     this.#pausedPort = port;
-    for (const link of this.#links) if (link.port === port) link.pause = this.#pauses;
+    for (const link of this.#connections) if (link.port === port) link.pause = this.#pauses;
   }
 
   /** To be called when the paused node has resumed and caught up with the cluster. */
@@ -107,32 +116,35 @@ export class AmqpLoad {
   /** Call after the last kill. Waits until every confirmed message is settled and the queues are empty. */
   async finish(): Promise<void> {
     this.#phase = 'draining';
-    await this.#ends('a publisher', this.#publishers);
+    await this.#expectEnd('a publisher', this.#publishers);
     await settled(
       () => this.#unfinished().length === 0,
       () => this.counts.delivered,
     );
     this.#phase = 'over';
-    await this.#ends('a consumer', this.#consumers);
-    await this.#visit(async (channel, link) => {
+    await this.#expectEnd('a consumer', this.#consumers);
+    await this.#withChannel(async (channel, link) => {
       for (const queue of [WORK, COPY, DEAD])
         for (let got = await channel.get(queue); got; got = await channel.get(queue))
-          this.#take(channel, link, queue, got);
+          this.#handleDelivery(channel, link, queue, got);
     });
     const lost = this.#unfinished();
     this.counts.lost = lost.length;
-    for (const [id, { said, seenIn }] of lost.slice(0, 20))
-      this.#found('amqp-lost', `${id} was confirmed; it came from [${[...seenIn]}], consumers said [${[...said]}]`);
-    if (this.counts.confirmed === 0) this.#found('amqp-stuck', 'nothing was confirmed');
+    for (const [id, { outcomesSent, seenIn }] of lost.slice(0, 20))
+      this.#report(
+        'amqp-lost',
+        `${id} was confirmed but lost; delivered by [${[...seenIn]}], outcomes sent by consumers: [${[...outcomesSent]}]`,
+      );
+    if (this.counts.confirmed === 0) this.#report('amqp-stuck', 'nothing was confirmed');
   }
 
   /** Checks that acknowledgements were durable. Call after {@link finish} and a clean restart. */
   async expectEmpty(): Promise<void> {
-    await this.#visit(async (channel) => {
+    await this.#withChannel(async (channel) => {
       for (const queue of [WORK, COPY, DEAD]) {
         const { messageCount } = await channel.checkQueue(queue);
         if (messageCount > 0)
-          this.#found('amqp-repeated', `${queue} was empty, and has ${messageCount} messages again`);
+          this.#report('amqp-repeated', `${queue} was empty, and has ${messageCount} messages again`);
       }
     });
   }
@@ -140,21 +152,21 @@ export class AmqpLoad {
   async #publish(channel: ConfirmChannel): Promise<void> {
     for (; this.#phase === 'running'; await sleep(PAUSE_MS)) {
       for (let left = 1 + Math.floor(this.#random.next() * 8); left > 0; left--) {
-        const messageId = `m${this.#fates.size}`;
+        const messageId = `m${this.#messages.size}`;
         const body = messageId.repeat(1 + this.#random.next() * 100);
-        const fate: Fate = {
+        const state: MessageState = {
           body,
-          said: new Set(),
+          outcomesSent: new Set(),
           seenIn: new Set(),
           freshIn: new Set(),
           publishedAt: this.#pauses,
           firstSeenAt: new Map(),
         };
-        this.#fates.set(messageId, fate);
+        this.#messages.set(messageId, state);
         channel.publish(EXCHANGE, 'key', Buffer.from(body), { messageId, persistent: true }, (error) => {
           if (error?.message === 'message nacked') this.counts.nacked++;
           if (error) return;
-          fate.isConfirmed = true;
+          state.isConfirmed = true;
           this.counts.confirmed++;
         });
       }
@@ -162,47 +174,50 @@ export class AmqpLoad {
     }
   }
 
-  async #consume(channel: ConfirmChannel, link: Link, queue: string): Promise<void> {
+  async #consume(channel: ConfirmChannel, link: ConnectionState, queue: string): Promise<void> {
     await channel.prefetch(64);
     const { consumerTag } = await channel.consume(queue, (message) => {
-      if (message === null) this.#found('amqp-refused', `a consumer of ${queue} was cancelled`);
-      else this.#take(channel, link, queue, message);
+      if (message === null) this.#report('amqp-refused', `a consumer of ${queue} was cancelled`);
+      else this.#handleDelivery(channel, link, queue, message);
     });
-    await sleep(VISIT_MS * this.#random.next());
+    await sleep(MAX_CONNECTION_MS * this.#random.next());
     await channel.cancel(consumerTag);
   }
 
-  #take(channel: ConfirmChannel, link: Link, queue: string, message: Message): void {
+  #handleDelivery(channel: ConfirmChannel, link: ConnectionState, queue: string, message: Message): void {
     const { messageId: id, headers } = message.properties;
-    const fate = this.#fates.get(id);
-    if (fate?.body !== `${message.content}`) {
-      this.#found('amqp-changed', `${id} in ${queue}`);
+    const state = this.#messages.get(id);
+    if (state?.body !== `${message.content}`) {
+      this.#report('amqp-changed', `${id} in ${queue}`);
       channel.ack(message);
       return;
     }
-    const isAgain = fate.seenIn.has(queue);
-    const isLate = !message.fields.redelivered && isLateFirstDelivery(fate, queue, link);
+    const isRepeat = state.seenIn.has(queue);
+    const isLate = !message.fields.redelivered && isLateFirstDelivery(state, queue, link);
     if (isLate) this.counts.late++;
-    if (!isAgain) fate.firstSeenAt.set(queue, this.#pauses);
-    fate.seenIn.add(queue);
-    if (!message.fields.redelivered) fate.freshIn.add(queue);
+    if (!isRepeat) state.firstSeenAt.set(queue, this.#pauses);
+    state.seenIn.add(queue);
+    if (!message.fields.redelivered) state.freshIn.add(queue);
     this.counts.delivered++;
     if (message.fields.redelivered) this.counts.redelivered++;
     if (queue === DEAD) {
-      if (!message.fields.redelivered) this.counts[isAgain ? 'lettersAgain' : 'letters']++;
-      if (!fate.said.has('reject') || headers?.['x-death']?.[0]?.reason !== 'rejected')
-        this.#found('amqp-changed', `${id} is a dead letter; consumers said [${[...fate.said]}]`);
-    } else if (isAgain && !isLate && !message.fields.redelivered)
-      this.#found('amqp-unmarked', `${id} came again from ${queue}`);
+      if (!message.fields.redelivered) this.counts[isRepeat ? 'lettersAgain' : 'letters']++;
+      if (!state.outcomesSent.has('reject') || headers?.['x-death']?.[0]?.reason !== 'rejected')
+        this.#report(
+          'amqp-changed',
+          `${id} is an unexpected dead letter; outcomes sent by consumers: [${[...state.outcomesSent]}]`,
+        );
+    } else if (isRepeat && !isLate && !message.fields.redelivered)
+      this.#report('amqp-unmarked', `${id} was delivered again from ${queue} without the redelivered flag`);
 
-    const byChance = queue === WORK && this.#phase === 'running';
-    const outcome = (byChance && OUTCOMES[Math.floor(this.#random.next() * OUTCOMES.length)]) || 'ack';
-    if (queue === WORK) fate.said.add(outcome);
+    const isRandomOutcome = queue === WORK && this.#phase === 'running';
+    const outcome = (isRandomOutcome && OUTCOMES[Math.floor(this.#random.next() * OUTCOMES.length)]) || 'ack';
+    if (queue === WORK) state.outcomesSent.add(outcome);
     if (outcome === 'ack') channel.ack(message);
     else if (outcome !== 'hold') channel.reject(message, outcome === 'requeue');
   }
 
-  async #ends(who: string, work: Promise<unknown>): Promise<void> {
+  async #expectEnd(who: string, work: Promise<unknown>): Promise<void> {
     let isDone = false;
     void work.then(() => {
       isDone = true;
@@ -211,34 +226,40 @@ export class AmqpLoad {
       () => isDone,
       () => this.counts.confirmed,
     );
-    if (!hasEnded) this.#found('amqp-stuck', `${who} has had no answer in ${STUCK_MS} ms`);
+    if (!hasEnded) this.#report('amqp-stuck', `${who} has had no answer in ${STUCK_MS} ms`);
   }
 
-  #unfinished(): [string, Fate][] {
-    return [...this.#fates].filter(
-      ([, { isConfirmed, said, seenIn }]) =>
-        isConfirmed && !(seenIn.has(COPY) && (said.has('ack') || seenIn.has(DEAD))),
+  #unfinished(): [string, MessageState][] {
+    return [...this.#messages].filter(
+      ([, { isConfirmed, outcomesSent, seenIn }]) =>
+        isConfirmed && !(seenIn.has(COPY) && (outcomesSent.has('ack') || seenIn.has(DEAD))),
     );
   }
 
   /** Reconnects repeatedly. A kill explains any failure except a channel closed by the broker. */
-  async #until(end: 'draining' | 'over', work: (channel: ConfirmChannel, link: Link) => Promise<void>): Promise<void> {
+  async #reconnectUntil(
+    end: 'draining' | 'over',
+    work: (channel: ConfirmChannel, link: ConnectionState) => Promise<void>,
+  ): Promise<void> {
     while (this.#phase !== end && this.#phase !== 'over')
-      await this.#visit(work, this.#heartbeat).catch(() => sleep(PAUSE_MS));
+      await this.#withChannel(work, this.#heartbeat).catch(() => sleep(PAUSE_MS));
   }
 
-  async #visit(work: (channel: ConfirmChannel, link: Link) => Promise<void>, heartbeat = 0): Promise<void> {
+  async #withChannel(
+    work: (channel: ConfirmChannel, link: ConnectionState) => Promise<void>,
+    heartbeat = 0,
+  ): Promise<void> {
     const port = this.#port();
     const url = `${trusted(port) ? 'amqps' : 'amqp'}://127.0.0.1:${port}?heartbeat=${heartbeat}`;
     const connection = await amqp.connect(url, { noDelay: true, timeout: STUCK_MS, ...trusted(port) });
     // amqplib does not settle every call that a kill interrupts
     const closed = new Promise((resolve) => connection.on('error', () => {}).once('close', resolve));
-    const link: Link = { port, pause: port === this.#pausedPort ? this.#pauses : 0 };
-    this.#links.add(link);
+    const link: ConnectionState = { port, pause: port === this.#pausedPort ? this.#pauses : 0 };
+    this.#connections.add(link);
     const visit = async (): Promise<void> => {
       const channel = await connection.createConfirmChannel();
       await work(
-        channel.on('error', ({ message }) => this.#found('amqp-refused', message)),
+        channel.on('error', ({ message }) => this.#report('amqp-refused', message)),
         link,
       );
       // closing the channel sends its acknowledgements first, whereas closing the connection may overtake them
@@ -249,11 +270,11 @@ export class AmqpLoad {
     } finally {
       connection.close().catch(() => {});
       await closed;
-      this.#links.delete(link);
+      this.#connections.delete(link);
     }
   }
 
-  #found(anomaly: string, detail: string): void {
+  #report(anomaly: string, detail: string): void {
     this.violations.push({ anomaly, detail });
   }
 }
@@ -264,11 +285,11 @@ export class AmqpLoad {
  * (`brokers/amqp/test/queue/late-delivery.node.test.ts`).
  */
 function isLateFirstDelivery(
-  { freshIn, publishedAt, firstSeenAt }: Pick<Fate, 'freshIn' | 'publishedAt' | 'firstSeenAt'>,
+  { freshIn: unflaggedIn, publishedAt, firstSeenAt }: Pick<MessageState, 'freshIn' | 'publishedAt' | 'firstSeenAt'>,
   queue: string,
-  { pause }: Pick<Link, 'pause'>,
+  { pause }: Pick<ConnectionState, 'pause'>,
 ): boolean {
   const wasPublishedBeforePause = publishedAt < pause;
   const wasFirstSeenSincePause = firstSeenAt.get(queue) === pause;
-  return wasPublishedBeforePause && wasFirstSeenSincePause && !freshIn.has(queue);
+  return wasPublishedBeforePause && wasFirstSeenSincePause && !unflaggedIn.has(queue);
 }

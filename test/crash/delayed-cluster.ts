@@ -18,7 +18,7 @@ await runner.run({
   faults: ['kill', 'pause'],
   counts: () => load.counts,
   async before(id) {
-    // a node that was down owns nothing
+    // A node that was down owns no shards, so move some to it before the fault.
     await runner.move(DELAYED_TOPIC, 0, id);
     for (let shard = 0; shard < INTERNAL_SHARDS; shard += 3) await runner.move('__later', shard, id);
     await progress('deliveries');

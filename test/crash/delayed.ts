@@ -6,12 +6,12 @@ import { KafkaWire } from '../support/kafka-wire.ts';
 import { STUCK_MS, settled } from './settled.ts';
 
 export const DELAYED_TOPIC = 'delayed';
-const INTAKE = 'delayed-intake';
-export const DELAYED_SETTING = `later.topic=${INTAKE}`;
+const INTAKE_TOPIC = 'delayed-intake';
+export const DELAYED_SETTING = `later.topic=${INTAKE_TOPIC}`;
 const SHARDS = 2;
-const MOST_DELAY_MS = 3000;
+const MAX_DELAY_MS = 3000;
 const PAUSE_MS = 60;
-const ANSWER_MS = 10_000;
+const REQUEST_TIMEOUT_MS = 10_000;
 
 /** Called for each connection; in a cluster they return a different node each time. */
 export interface DelayedPorts {
@@ -20,9 +20,11 @@ export interface DelayedPorts {
   kafka(): number;
 }
 
-interface Sent {
+interface SentMessage {
   readonly dueAt: number;
-  /** `maybe`: the response to its send or its cancellation was lost. */
+  /**
+   * How often the message must be delivered. `maybe` means that the response to its send or its cancellation was lost.
+   */
   wanted: 'once' | 'maybe' | 'never';
   isSeen: boolean;
 }
@@ -37,7 +39,7 @@ export class DelayedLoad {
   readonly counts = { kafka: 0, mqtt: 0, admin: 0, cancelled: 0, delivered: 0, ticks: 0 };
   readonly #ports: DelayedPorts;
   readonly #random: Random;
-  readonly #sent = new Map<string, Sent>();
+  readonly #sent = new Map<string, SentMessage>();
   readonly #positions = Array.from({ length: SHARDS }, () => 0);
   #lastTick = 0;
   #isStopping = false;
@@ -53,12 +55,12 @@ export class DelayedLoad {
 
   /** Call before the first kill. */
   async begin(signal: AbortSignal): Promise<void> {
-    await this.#ask('POST', 'topics', { name: DELAYED_TOPIC, settings: { shards: SHARDS } });
+    await this.#request('POST', 'topics', { name: DELAYED_TOPIC, settings: { shards: SHARDS } });
     this.#cron = await this.#schedule({ cron: '* * * * * *' }, 'tick');
     signal.addEventListener('abort', () => {
       this.#isOver = true;
     });
-    this.#senders = Promise.all([this.#byKafka(), this.#byMqtt(), this.#byAdmin()]);
+    this.#senders = Promise.all([this.#sendByKafka(), this.#sendByMqtt(), this.#sendByAdmin()]);
     this.#reader = this.#read();
   }
 
@@ -79,23 +81,24 @@ export class DelayedLoad {
       throw new Error(`no delayed message was acknowledged in ${STUCK_MS} ms: ${JSON.stringify(counts)}`);
     const missing = () => [...this.#sent].filter(([, { wanted, isSeen }]) => wanted === 'once' && !isSeen);
     const since = Date.now();
-    // the repeating message must not be lost either; by its tick, any wrongly delivered cancelled message has arrived
-    const isDone = () => missing().length === 0 && this.#lastTick > since + MOST_DELAY_MS;
+    // Also wait for a late tick of the repeating message. That shows that it was not lost, and by then any cancelled
+    // message that is wrongly delivered has arrived.
+    const isDone = () => missing().length === 0 && this.#lastTick > since + MAX_DELAY_MS;
     if (!(await settled(isDone, () => counts.delivered)))
-      this.#found(
+      this.#report(
         'lost',
         `last tick at ${this.#lastTick}; ${missing()
           .map(([name]) => name)
           .slice(0, 20)}`,
       );
-    await this.#ask('DELETE', `topics/${DELAYED_TOPIC}/later/${this.#cron}`);
+    await this.#request('DELETE', `topics/${DELAYED_TOPIC}/later/${this.#cron}`);
     this.#isOver = true;
     await this.#reader;
-    const { messages } = JSON.parse(await this.#ask('GET', 'later'));
-    if (messages.length > 0) this.#found('left over', JSON.stringify(messages.slice(0, 5)));
+    const { messages } = JSON.parse(await this.#request('GET', 'later'));
+    if (messages.length > 0) this.#report('left over', JSON.stringify(messages.slice(0, 5)));
   }
 
-  async #byKafka(): Promise<void> {
+  async #sendByKafka(): Promise<void> {
     let producer: { id: number; epoch: number } | undefined;
     let batch: Uint8Array | undefined;
     const recordOf = () => {
@@ -103,32 +106,32 @@ export class DelayedLoad {
       const headers = [header('robust.to', DELAYED_TOPIC), header('robust.at', `${dueAt}`)];
       return { timestamp: Date.now(), key: Buffer.from(name), value: Buffer.from(name), headers };
     };
-    const goesOn = () => !this.#isOver && (!this.#isStopping || batch !== undefined);
-    const speak = async (wire: KafkaWire): Promise<void> => {
+    const shouldContinue = () => !this.#isOver && (!this.#isStopping || batch !== undefined);
+    const produceOn = async (wire: KafkaWire): Promise<void> => {
       if (producer === undefined) {
         const { error, ...given } = await wire.initProducerId();
         if (error !== 0) return;
         producer = given;
       }
-      while (goesOn()) {
+      while (shouldContinue()) {
         batch ??= encodeBatch([recordOf(), recordOf()], { producer: { ...producer, sequence: this.counts.kafka } });
-        if ((await wire.produce(INTAKE, 0, batch)).error !== 0) return;
+        if ((await wire.produce(INTAKE_TOPIC, 0, batch)).error !== 0) return;
         batch = undefined;
         this.counts.kafka += 2;
         await this.#pause();
       }
     };
-    for (; goesOn(); await this.#pause())
+    for (; shouldContinue(); await this.#pause())
       try {
-        const wire = await KafkaWire.open(this.#ports.kafka(), ANSWER_MS);
-        await speak(wire).finally(() => wire.close());
+        const wire = await KafkaWire.open(this.#ports.kafka(), REQUEST_TIMEOUT_MS);
+        await produceOn(wire).finally(() => wire.close());
       } catch {
         // the server is down, so the same batch is sent again
       }
   }
 
-  async #byMqtt(): Promise<void> {
-    const client = new mqtt.MqttClient(() => dial(this.#ports.mqtt(), ANSWER_MS), {
+  async #sendByMqtt(): Promise<void> {
+    const client = new mqtt.MqttClient(() => dial(this.#ports.mqtt(), REQUEST_TIMEOUT_MS), {
       clientId: 'delaying',
       protocolVersion: 5,
       clean: false,
@@ -140,15 +143,17 @@ export class DelayedLoad {
     while (!this.#isStopping && !this.#isOver) {
       const { name, dueAt, sent } = this.#next('mqtt', 'maybe');
       const properties = { userProperties: { 'robust.at': `${dueAt}` } };
-      const isTaken = await client.publishAsync(DELAYED_TOPIC, name, { qos: 2, properties }).then(Boolean, () => false);
-      if (isTaken) sent.wanted = 'once';
-      if (isTaken) this.counts.mqtt++;
+      const isAccepted = await client
+        .publishAsync(DELAYED_TOPIC, name, { qos: 2, properties })
+        .then(Boolean, () => false);
+      if (isAccepted) sent.wanted = 'once';
+      if (isAccepted) this.counts.mqtt++;
       await this.#pause();
     }
     await client.endAsync(true);
   }
 
-  async #byAdmin(): Promise<void> {
+  async #sendByAdmin(): Promise<void> {
     for (; !this.#isStopping && !this.#isOver; await this.#pause())
       try {
         const { name, dueAt, sent } = this.#next('admin', 'maybe');
@@ -158,10 +163,10 @@ export class DelayedLoad {
           sent.wanted = 'once';
           continue;
         }
-        await this.#ask('DELETE', `topics/${DELAYED_TOPIC}/later/${id}`);
+        await this.#request('DELETE', `topics/${DELAYED_TOPIC}/later/${id}`);
         this.counts.cancelled++;
         sent.wanted = 'never';
-        if (sent.isSeen) this.#found('cancelled', name);
+        if (sent.isSeen) this.#report('cancelled', name);
       } catch {
         // the message may or may not be scheduled
       }
@@ -170,54 +175,54 @@ export class DelayedLoad {
   async #read(): Promise<void> {
     for (; !this.#isOver; await sleep(PAUSE_MS))
       for (const [shard, from] of this.#positions.entries()) {
-        const text = await this.#ask('GET', `topics/${DELAYED_TOPIC}/records?shard=${shard}&from=${from}`).catch(
+        const text = await this.#request('GET', `topics/${DELAYED_TOPIC}/records?shard=${shard}&from=${from}`).catch(
           () => '',
         );
         for (const line of text.split('\n').slice(0, -1)) {
           const { offset, timestamp, value, error } = JSON.parse(line);
           if (error !== undefined) break;
           this.#positions[shard] = offset + 1;
-          this.#saw(value, Math.min(timestamp, Date.now()));
+          this.#recordDelivery(value, Math.min(timestamp, Date.now()));
         }
       }
   }
 
-  #saw(name: string, at: number): void {
+  #recordDelivery(name: string, at: number): void {
     const sent = this.#sent.get(name);
     if (name === 'tick') {
-      if (Math.floor(at / 1000) <= Math.floor(this.#lastTick / 1000)) this.#found('twice', `the tick of ${at}`);
+      if (Math.floor(at / 1000) <= Math.floor(this.#lastTick / 1000)) this.#report('twice', `the tick of ${at}`);
       this.#lastTick = at;
       this.counts.ticks++;
-    } else if (sent === undefined) this.#found('made up', name);
+    } else if (sent === undefined) this.#report('made up', name);
     else {
-      if (sent.isSeen) this.#found('twice', name);
-      if (at < sent.dueAt) this.#found('early', `${name} by ${sent.dueAt - at} ms`);
-      if (sent.wanted === 'never') this.#found('cancelled', name);
+      if (sent.isSeen) this.#report('twice', name);
+      if (at < sent.dueAt) this.#report('early', `${name} by ${sent.dueAt - at} ms`);
+      if (sent.wanted === 'never') this.#report('cancelled', name);
       sent.isSeen = true;
       this.counts.delivered++;
     }
   }
 
-  #next(by: string, wanted: Sent['wanted']): { name: string; dueAt: number; sent: Sent } {
+  #next(by: string, wanted: SentMessage['wanted']): { name: string; dueAt: number; sent: SentMessage } {
     const name = `${by}-${this.#sent.size}`;
-    const sent = { dueAt: Date.now() + Math.floor(this.#random.next() * MOST_DELAY_MS), wanted, isSeen: false };
+    const sent = { dueAt: Date.now() + Math.floor(this.#random.next() * MAX_DELAY_MS), wanted, isSeen: false };
     this.#sent.set(name, sent);
     return { name, dueAt: sent.dueAt, sent };
   }
 
   /** @returns its id */
   async #schedule(when: object, value: string): Promise<string> {
-    const answer = await this.#ask('POST', `topics/${DELAYED_TOPIC}/later`, {
+    const answer = await this.#request('POST', `topics/${DELAYED_TOPIC}/later`, {
       ...when,
       records: [{ key: value, value }],
     });
     return JSON.parse(answer).scheduled[0].id;
   }
 
-  async #ask(method: string, path: string, body?: object): Promise<string> {
+  async #request(method: string, path: string, body?: object): Promise<string> {
     const answer = await fetch(`http://127.0.0.1:${this.#ports.admin()}/api/v1/${path}`, {
       method,
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
     const text = await answer.text();
@@ -229,7 +234,7 @@ export class DelayedLoad {
     return sleep(this.#random.next() * 2 * PAUSE_MS);
   }
 
-  #found(anomaly: string, detail: string): void {
+  #report(anomaly: string, detail: string): void {
     this.violations.push({ anomaly: `delayed message: ${anomaly}`, detail });
   }
 }

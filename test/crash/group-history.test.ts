@@ -6,11 +6,11 @@ const P0 = 'orders/0';
 /**
  * Two members: one received and committed 0 to 10; the other continued from there, and its commit was never answered.
  */
-function read(): GroupHistory {
+function historyWithTwoMembers(): GroupHistory {
   const history = new GroupHistory('g');
   history.delivered(P0, 0, 10);
   history.committed(P0, 10);
-  history.found(P0, 10, history.leastPosition(P0));
+  history.fetchedOffset(P0, 10, history.minPosition(P0));
   history.delivered(P0, 10, 20);
   return history;
 }
@@ -21,8 +21,8 @@ function anomalies(history: GroupHistory): string[] {
 
 test('a group may resume at its last acknowledged commit, or at an unanswered one', () => {
   for (const offset of [10, 20]) {
-    const history = read();
-    history.found(P0, offset, history.leastPosition(P0));
+    const history = historyWithTwoMembers();
+    history.fetchedOffset(P0, offset, history.minPosition(P0));
     history.delivered(P0, offset, 30);
     history.expectAll(new Map([[P0, 30]]));
     expect(anomalies(history)).toEqual([]);
@@ -30,36 +30,36 @@ test('a group may resume at its last acknowledged commit, or at an unanswered on
 });
 
 test('a commit acknowledged while the position is being fetched is no violation', () => {
-  const history = read();
-  const least = history.leastPosition(P0);
+  const history = historyWithTwoMembers();
+  const least = history.minPosition(P0);
   history.committed(P0, 20);
-  history.found(P0, 10, least);
+  history.fetchedOffset(P0, 10, least);
   expect(anomalies(history)).toEqual([]);
 });
 
 test('rewound: an acknowledged or observed commit is lost', () => {
   for (const offset of [9, 0, -1]) {
-    const history = read();
-    history.found(P0, offset, history.leastPosition(P0));
+    const history = historyWithTwoMembers();
+    history.fetchedOffset(P0, offset, history.minPosition(P0));
     expect(anomalies(history)).toEqual(['rewound']);
   }
-  const history = read();
-  history.found(P0, 20, history.leastPosition(P0));
-  history.found(P0, 10, history.leastPosition(P0));
+  const history = historyWithTwoMembers();
+  history.fetchedOffset(P0, 20, history.minPosition(P0));
+  history.fetchedOffset(P0, 10, history.minPosition(P0));
   expect(anomalies(history)).toEqual(['rewound']);
 });
 
 test('skipped: a commit or delivery is beyond what any member received', () => {
-  const committed = read();
-  committed.found(P0, 21, committed.leastPosition(P0));
+  const committed = historyWithTwoMembers();
+  committed.fetchedOffset(P0, 21, committed.minPosition(P0));
   expect(anomalies(committed)).toEqual(['skipped']);
-  const delivered = read();
+  const delivered = historyWithTwoMembers();
   delivered.delivered(P0, 21, 30);
   expect(anomalies(delivered)).toEqual(['skipped']);
 });
 
 test('undelivered: the group never received the last records, or a whole shard', () => {
-  const history = read();
+  const history = historyWithTwoMembers();
   history.expectAll(
     new Map([
       [P0, 21],

@@ -34,30 +34,37 @@ export class GroupHistory {
 
   /** Records that a member received the offsets [from, next). */
   delivered(shard: string, from: number, next: number): void {
-    const progress = this.#of(shard);
+    const progress = this.#progressOf(shard);
     this.counts.deliveries += next - from;
     if (from > progress.delivered)
-      this.#report('skipped', `${shard}: a member goes on at ${from}, ${progress.delivered} was never delivered`);
+      this.#report(
+        'skipped',
+        `${shard}: a member continued at offset ${from}, but offset ${progress.delivered} was never delivered`,
+      );
     progress.delivered = Math.max(progress.delivered, next);
   }
 
   /** Records that the server acknowledged a commit. */
   committed(shard: string, offset: number): void {
     this.counts.commits++;
-    const progress = this.#of(shard);
+    const progress = this.#progressOf(shard);
     progress.committed = Math.max(progress.committed, offset);
   }
 
-  /** Call this before asking the server for the position, because commits may be acknowledged meanwhile. */
-  leastPosition(shard: string): number {
-    return this.#of(shard).committed;
+  /**
+   * The lowest offset that the server may return as committed. Call this before sending the request, because more
+   * commits may be acknowledged meanwhile.
+   */
+  minPosition(shard: string): number {
+    return this.#progressOf(shard).committed;
   }
 
   /** Records the offset that the server returned; -1 means none. */
-  found(shard: string, offset: number, least: number): void {
-    const progress = this.#of(shard);
+  fetchedOffset(shard: string, offset: number, minPosition: number): void {
+    const progress = this.#progressOf(shard);
     this.counts.resumed++;
-    if (Math.max(0, offset) < least) this.#report('rewound', `${shard}: ${least} was committed, now it is ${offset}`);
+    if (Math.max(0, offset) < minPosition)
+      this.#report('rewound', `${shard}: offset ${minPosition} was committed, but the server now returns ${offset}`);
     if (offset > progress.delivered)
       this.#report('skipped', `${shard}: ${offset} is committed, ${progress.delivered} was never delivered`);
     // an offset that was observed once counts as acknowledged
@@ -65,22 +72,22 @@ export class GroupHistory {
   }
 
   hasAll(ends: ReadonlyMap<string, number>): boolean {
-    return [...ends].every(([shard, end]) => this.#of(shard).delivered >= end);
+    return [...ends].every(([shard, end]) => this.#progressOf(shard).delivered >= end);
   }
 
   expectAll(ends: ReadonlyMap<string, number>): void {
     for (const [shard, end] of ends) {
-      const { delivered } = this.#of(shard);
+      const { delivered } = this.#progressOf(shard);
       if (delivered < end) this.#report('undelivered', `${shard}: ${delivered} to ${end}`);
     }
   }
 
-  #of(shard: string): Progress {
+  #progressOf(shard: string): Progress {
     const known = this.#shards.get(shard);
     if (known !== undefined) return known;
-    const made = { delivered: 0, committed: 0 };
-    this.#shards.set(shard, made);
-    return made;
+    const created = { delivered: 0, committed: 0 };
+    this.#shards.set(shard, created);
+    return created;
   }
 
   #report(anomaly: GroupAnomaly, detail: string): void {

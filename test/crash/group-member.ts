@@ -39,9 +39,9 @@ export class GroupMember implements Load {
   readonly name: string;
   readonly errors = new Map<number, number>();
   readonly #history: GroupHistory;
-  readonly #to: GroupTarget;
+  readonly #target: GroupTarget;
   #memberId = '';
-  /** Undefined when it has to join first. */
+  /** Undefined while the member has yet to join or rejoin the group. */
   #membership: Membership | undefined;
   #shards: readonly Shard[] = [];
   #stopping = false;
@@ -49,7 +49,7 @@ export class GroupMember implements Load {
   constructor(history: GroupHistory, name: string, to: GroupTarget) {
     this.name = name;
     this.#history = history;
-    this.#to = to;
+    this.#target = to;
   }
 
   /** Leaves the group after committing what it has received. */
@@ -59,12 +59,12 @@ export class GroupMember implements Load {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#memberId === '')) {
-      const wire = await KafkaWire.open(this.#to.port).catch(() => undefined);
+      const wire = await KafkaWire.open(this.#target.port).catch(() => undefined);
       try {
         if (wire !== undefined) await this.#session(wire, signal);
       } catch (error) {
         // any other error means the connection is gone
-        if (error instanceof Refused) this.#refused(error.code);
+        if (error instanceof Refused) this.#handleError(error.code);
       }
       wire?.close();
       await sleep(20);
@@ -79,15 +79,15 @@ export class GroupMember implements Load {
     while (!signal.aborted) {
       for (const [shard, at] of positions) positions.set(shard, await this.#read(wire, member, shard, at));
       check(await heartbeat(wire, member));
-      if (!this.#stopping && this.#to.random.next() > 0.01) continue;
+      if (!this.#stopping && this.#target.random.next() > 0.01) continue;
       check(await leaveGroup(wire, member));
-      this.#forget();
+      this.#resetMembership();
       return;
     }
   }
 
   async #join(wire: KafkaWire): Promise<Membership> {
-    const { group, shards } = this.#to;
+    const { group, shards } = this.#target;
     const topics = [...new Set(shards.map(({ topic }) => topic))];
     const join = () => joinGroup(wire, { group, memberId: this.#memberId }, topics, SESSION_TIMEOUT_MS);
     let joined = await join();
@@ -98,25 +98,25 @@ export class GroupMember implements Load {
     check(joined.error);
     const { generation, memberId, leader, members } = joined;
     const member = { group, generation, memberId };
-    const synced = await syncGroup(wire, member, leader === memberId ? this.#shareOut(members) : new Map());
+    const synced = await syncGroup(wire, member, leader === memberId ? this.#assignShards(members) : new Map());
     check(synced.error);
     this.#shards = synced.shards;
     return member;
   }
 
   /** Assigns each shard to one member, starting from a random member each time. */
-  #shareOut(members: readonly string[]): Map<string, Shard[]> {
+  #assignShards(members: readonly string[]): Map<string, Shard[]> {
     const shares = new Map(members.map((id) => [id, [] as Shard[]]));
-    let turn = Math.floor(this.#to.random.next() * members.length);
-    for (const shard of this.#to.shards) shares.get(members[turn++ % members.length] ?? '')?.push(shard);
+    let turn = Math.floor(this.#target.random.next() * members.length);
+    for (const shard of this.#target.shards) shares.get(members[turn++ % members.length] ?? '')?.push(shard);
     return shares;
   }
 
   async #position(wire: KafkaWire, shard: Shard): Promise<number> {
-    const least = this.#history.leastPosition(nameOf(shard));
-    const { error, offset } = await committedOffset(wire, this.#to.group, shard);
+    const minPosition = this.#history.minPosition(nameOf(shard));
+    const { error, offset } = await committedOffset(wire, this.#target.group, shard);
     check(error);
-    this.#history.found(nameOf(shard), offset, least);
+    this.#history.fetchedOffset(nameOf(shard), offset, minPosition);
     return Math.max(0, offset);
   }
 
@@ -140,13 +140,13 @@ export class GroupMember implements Load {
     return next;
   }
 
-  #refused(code: number): void {
+  #handleError(code: number): void {
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
-    if (code === UNKNOWN_MEMBER_ID) this.#forget();
+    if (code === UNKNOWN_MEMBER_ID) this.#resetMembership();
     if (code === ILLEGAL_GENERATION || code === REBALANCE_IN_PROGRESS) this.#membership = undefined;
   }
 
-  #forget(): void {
+  #resetMembership(): void {
     this.#memberId = '';
     this.#membership = undefined;
   }

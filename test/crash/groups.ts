@@ -55,8 +55,8 @@ export class Groups {
     try {
       for (const { id, history } of this.#groups)
         for (const shard of this.#shards) {
-          const least = history.leastPosition(nameOf(shard));
-          history.found(nameOf(shard), await this.#position(wire, id, shard), least);
+          const least = history.minPosition(nameOf(shard));
+          history.fetchedOffset(nameOf(shard), await this.#position(wire, id, shard), least);
         }
     } finally {
       wire.close();

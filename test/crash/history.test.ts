@@ -6,13 +6,13 @@ const P0 = 'orders/0';
 
 describe('a correct history', () => {
   it('has nothing to report', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3, 4]);
     expect(anomalies(history)).toEqual([]);
   });
 
   it('may or may not contain unacknowledged records', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);
     readAll(history, [0, 1, 2, 3, 4]);
     expect(anomalies(history)).toEqual([]);
@@ -38,7 +38,7 @@ describe('a correct history', () => {
   });
 
   it('is the same when it is read twice', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3, 4]);
     readAll(history, [0, 1, 2, 3, 4]);
     expect(anomalies(history)).toEqual([]);
@@ -47,24 +47,24 @@ describe('a correct history', () => {
 
 describe('an injected fault', () => {
   it('lost: an acknowledged record is not there', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3]);
     expect(anomalies(history)).toEqual(['lost']);
   });
 
   it('lost: every record, if nothing was read', () => {
-    expect(anomalies(written().history)).toEqual(Array(5).fill('lost'));
+    expect(anomalies(acknowledgedHistory().history)).toEqual(Array(5).fill('lost'));
   });
 
   it('lost is reported once', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3]);
     anomalies(history);
     expect(history.outstanding()).toEqual([]);
   });
 
   it('duplicated: an idempotent record is there twice', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3, 4, 4]);
     expect(anomalies(history)).toEqual(['duplicated']);
   });
@@ -90,7 +90,7 @@ describe('an injected fault', () => {
   });
 
   it('renumbered: two acknowledged at the same offset', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);
     history.acknowledged('w', 5, 4);
     readAll(history, [0, 1, 2, 3, 4]);
@@ -99,7 +99,7 @@ describe('an injected fault', () => {
   });
 
   it('reordered: two records of one writer are swapped', () => {
-    const { history } = written({ offsets: false });
+    const { history } = acknowledgedHistory({ offsets: false });
     readAll(history, [0, 2, 1, 3, 4]);
     expect(anomalies(history)).toEqual(['reordered']);
   });
@@ -111,7 +111,7 @@ describe('an injected fault', () => {
   });
 
   it('phantom: a record that was never sent, has an unknown writer, or was sent to another shard', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3, 4, 5]);
     history.read(P0, 6, encodePayload('stranger', 0));
     history.read('orders/1', 0, encodePayload('w', 0));
@@ -120,7 +120,7 @@ describe('an injected fault', () => {
 
   it('changed: one bit of a value', () => {
     for (const at of [0, 6, 9, 20, 40]) {
-      const { history } = written();
+      const { history } = acknowledgedHistory();
       readAll(history, [0, 1, 2, 3]);
       const value = encodePayload('w', 4);
       value[at] = (value[at] ?? 0) ^ 1;
@@ -131,7 +131,7 @@ describe('an injected fault', () => {
 
   it('changed: a truncated or missing value', () => {
     for (const value of [encodePayload('w', 4).subarray(0, 30), Buffer.alloc(0), null]) {
-      const { history } = written();
+      const { history } = acknowledgedHistory();
       readAll(history, [0, 1, 2, 3]);
       history.read(P0, 4, value);
       expect(anomalies(history)).toEqual(['changed', 'lost']);
@@ -139,7 +139,7 @@ describe('an injected fault', () => {
   });
 
   it('changed: another record at an offset that was read before', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);
     readAll(history, [0, 1, 2, 3, 4]);
     history.read(P0, 4, encodePayload('w', 5));
@@ -147,7 +147,7 @@ describe('an injected fault', () => {
   });
 
   it('renumbered: not at the offset it was acknowledged at', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);
     readAll(history, [0, 1, 2, 3]);
     history.read(P0, 5, encodePayload('w', 4));
@@ -156,7 +156,7 @@ describe('an injected fault', () => {
   });
 
   it('gap: an offset without a record', () => {
-    const { history } = written({ offsets: false });
+    const { history } = acknowledgedHistory({ offsets: false });
     for (const [offset, sequence] of [0, 1, 2, 3].entries()) history.read(P0, offset, encodePayload('w', sequence));
     history.read(P0, 5, encodePayload('w', 4));
     expect(anomalies(history)).toEqual(['gap']);
@@ -165,8 +165,8 @@ describe('an injected fault', () => {
 
 describe('records held only in memory', () => {
   it('are counted, not reported, when lost with their process; their offsets are not reused', () => {
-    const { history } = written();
-    history.wentWithProcess(P0, { base: 2, end: 100 });
+    const { history } = acknowledgedHistory();
+    history.markLostWithProcess(P0, { base: 2, end: 100 });
     readAll(history, [0, 1]);
     history.sent('w', 5, P0);
     history.acknowledged('w', 5, 100);
@@ -176,16 +176,16 @@ describe('records held only in memory', () => {
   });
 
   it('lost: a record outside the lost range', () => {
-    const { history } = written();
-    history.wentWithProcess(P0, { base: 2, end: 4 });
+    const { history } = acknowledgedHistory();
+    history.markLostWithProcess(P0, { base: 2, end: 4 });
     readAll(history, [0, 1]);
     expect(anomalies(history)).toEqual(['lost']);
     expect(history.counts.goneWithProcess).toBe(2);
   });
 
   it('without an acknowledged offset count as lost with the process only if their neighbours allow it', () => {
-    const { history } = written({ offsets: false });
-    history.wentWithProcess(P0, { base: 3, end: 50 });
+    const { history } = acknowledgedHistory({ offsets: false });
+    history.markLostWithProcess(P0, { base: 3, end: 50 });
     for (const [offset, sequence] of [
       [0, 0],
       [1, 2],
@@ -201,7 +201,7 @@ describe('records held only in memory', () => {
     history.writer('w', 'once');
     history.sent('w', 0, P0);
     history.read(P0, 0, encodePayload('w', 0));
-    history.wentWithProcess(P0, { base: 0, end: 10 });
+    history.markLostWithProcess(P0, { base: 0, end: 10 });
     history.acknowledged('w', 0, 10);
     history.read(P0, 10, encodePayload('w', 0));
     expect(anomalies(history)).toEqual([]);
@@ -213,7 +213,7 @@ describe('records held only in memory', () => {
 
 describe('read again', () => {
   it('lost: a record that was read before, acknowledged or not', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);
     readAll(history, [0, 1, 2, 3, 4, 5]);
     history.readingAgain(P0);
@@ -223,9 +223,9 @@ describe('read again', () => {
   });
 
   it('records lost with their process are counted', () => {
-    const { history } = written();
+    const { history } = acknowledgedHistory();
     readAll(history, [0, 1, 2, 3, 4]);
-    history.wentWithProcess(P0, { base: 3, end: 100 });
+    history.markLostWithProcess(P0, { base: 3, end: 100 });
     history.readingAgain(P0);
     readAll(history, [0, 1, 2]);
     history.expectAllAgain(P0);
@@ -249,7 +249,7 @@ describe('payloads', () => {
 });
 
 /** Five records of one idempotent writer, acknowledged. */
-function written({ offsets = true } = {}): { history: History } {
+function acknowledgedHistory({ offsets = true } = {}): { history: History } {
   const history = new History();
   history.writer('w', 'once');
   for (let sequence = 0; sequence < 5; sequence++) {

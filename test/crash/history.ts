@@ -39,7 +39,7 @@ interface Writer {
   readonly shards: (string | undefined)[];
   readonly states: (Ack | undefined)[];
   /** The record's first position in its shard. */
-  readonly seen: (Place | undefined)[];
+  readonly seen: (ShardOffset | undefined)[];
   /** The number of sends, for sequences sent more than once. */
   readonly sends: Map<number, number>;
   /** All offsets, for sequences stored more than once. */
@@ -51,30 +51,30 @@ interface Ack {
   readonly offset: number | undefined;
 }
 
-interface Place {
+interface ShardOffset {
   readonly shard: string;
   readonly offset: number;
 }
 
-interface Held {
+interface RecordId {
   readonly writer: Writer;
   readonly sequence: number;
 }
 
 /** A snapshot of the acknowledged sends that have not been read yet. */
-export type Outstanding = readonly Held[];
+export type Outstanding = readonly RecordId[];
 
 /** The offsets [base, end). */
-export interface Stretch {
+export interface OffsetRange {
   readonly base: number;
   readonly end: number;
 }
 
 interface ShardHistory {
-  readonly records: Map<number, Held>;
+  readonly records: Map<number, RecordId>;
   /** The record acknowledged at each offset. */
-  readonly told: Map<number, Held>;
-  readonly gone: Stretch[];
+  readonly acknowledged: Map<number, RecordId>;
+  readonly gone: OffsetRange[];
   /** The offsets read since {@link History.readingAgain}. */
   again: Set<number> | undefined;
 }
@@ -87,7 +87,7 @@ export class History {
   readonly #writers = new Map<string, Writer>();
   readonly #shards = new Map<string, ShardHistory>();
   readonly #gone = new Set<string>();
-  #unseen: Held[] = [];
+  #unseen: RecordId[] = [];
 
   writer(name: string, guarantee: Guarantee): void {
     if (this.#writers.has(name)) throw new Error(`two writers called ${name}`);
@@ -111,14 +111,15 @@ export class History {
 
   acknowledged(name: string, sequence: number, offset?: number): void {
     const writer = this.#writer(name);
-    if (sequence >= writer.shards.length) throw new Error(`${name} was told of ${sequence}, which it never sent`);
+    if (sequence >= writer.shards.length)
+      throw new Error(`${name} got an acknowledgement for sequence ${sequence}, which it never sent`);
     if (writer.states[sequence] !== undefined) return;
     writer.states[sequence] = { offset };
     this.counts.acknowledged++;
-    if (offset !== undefined) this.#checkToldOnce(writer, sequence, offset);
+    if (offset !== undefined) this.#checkAckedOffsetUnique(writer, sequence, offset);
     const place = writer.seen[sequence];
     if (place === undefined) this.#unseen.push({ writer, sequence });
-    else this.#checkNumber(writer, sequence, place);
+    else this.#checkAckedOffset(writer, sequence, place);
   }
 
   /** @returns a function that tells whether anything the writer sends after this call has been acknowledged */
@@ -161,14 +162,14 @@ export class History {
         'changed',
         `${shard} at ${offset}: was ${before.writer.name} ${before.sequence}, is ${writer.name} ${sequence}`,
       );
-    this.#place(writer, sequence, { shard, offset });
+    this.#recordPosition(writer, sequence, { shard, offset });
   }
 
-  #place(writer: Writer, sequence: number, place: Place): void {
+  #recordPosition(writer: Writer, sequence: number, place: ShardOffset): void {
     const first = writer.seen[sequence];
     if (first === undefined) {
       writer.seen[sequence] = place;
-      this.#checkNumber(writer, sequence, place);
+      this.#checkAckedOffset(writer, sequence, place);
       return;
     }
     if (first.shard === place.shard && first.offset === place.offset) return;
@@ -177,7 +178,7 @@ export class History {
       writer.seen[sequence] = place;
   }
 
-  #checkRepeat(writer: Writer, sequence: number, { first, place }: { first: Place; place: Place }): void {
+  #checkRepeat(writer: Writer, sequence: number, { first, place }: { first: ShardOffset; place: ShardOffset }): void {
     if (writer.guarantee === 'atLeastOnce') return;
     const places = writer.repeats.get(sequence) ?? new Set([first.offset]);
     if (first.shard === place.shard && places.has(place.offset)) return;
@@ -192,10 +193,10 @@ export class History {
     );
   }
 
-  #checkToldOnce(writer: Writer, sequence: number, offset: number): void {
+  #checkAckedOffsetUnique(writer: Writer, sequence: number, offset: number): void {
     const shard = writer.shards[sequence];
     if (shard === undefined) return;
-    const { told } = this.#shard(shard);
+    const { acknowledged: told } = this.#shard(shard);
     const other = told.get(offset);
     if (other === undefined) told.set(offset, { writer, sequence });
     else
@@ -205,7 +206,7 @@ export class History {
       );
   }
 
-  #checkNumber(writer: Writer, sequence: number, { shard, offset }: Place): void {
+  #checkAckedOffset(writer: Writer, sequence: number, { shard, offset }: ShardOffset): void {
     const told = writer.states[sequence]?.offset;
     if (told !== undefined && told !== offset)
       this.#report('renumbered', `${writer.name} ${sequence}: acknowledged at ${told}, read at ${offset} of ${shard}`);
@@ -216,31 +217,32 @@ export class History {
    * violations, but acknowledged ones are counted. Their offsets stay used. Records that were read but not acknowledged
    * will reappear at other offsets.
    */
-  wentWithProcess(shard: string, stretch: Stretch): void {
+  markLostWithProcess(shard: string, range: OffsetRange): void {
     const { records, gone } = this.#shard(shard);
-    if (stretch.end <= stretch.base) return;
-    gone.push(stretch);
+    if (range.end <= range.base) return;
+    gone.push(range);
     for (const [offset, { writer, sequence }] of records) {
-      if (offset < stretch.base || offset >= stretch.end || writer.states[sequence] !== undefined) continue;
+      if (offset < range.base || offset >= range.end || writer.states[sequence] !== undefined) continue;
       writer.repeats.get(sequence)?.delete(offset);
       if (writer.seen[sequence]?.offset === offset) writer.seen[sequence] = undefined;
     }
   }
 
   /**
-   * The end of the range passed to {@link wentWithProcess} that contains this offset, or undefined if there is none.
+   * The end of the range passed to {@link markLostWithProcess} that contains this offset, or undefined if there is
+   * none.
    */
-  goneUntil(shard: string, offset: number): number | undefined {
+  lostRangeEnd(shard: string, offset: number): number | undefined {
     return this.#shards.get(shard)?.gone.find(({ base, end }) => base <= offset && offset < end)?.end;
   }
 
-  hasGone(shard: string): boolean {
+  hasLostRanges(shard: string): boolean {
     return (this.#shards.get(shard)?.gone.length ?? 0) > 0;
   }
 
   /** Every record ever read from a shard, by offset, including those since lost with their process. */
   log(shard: string): Map<number, Payload> {
-    const records = this.#shards.get(shard)?.records ?? new Map<number, Held>();
+    const records = this.#shards.get(shard)?.records ?? new Map<number, RecordId>();
     return new Map(
       [...records].map(([offset, { writer, sequence }]) => [offset, { writer: writer.name, sequence }] as const),
     );
@@ -257,7 +259,7 @@ export class History {
       const { writer, sequence } = held;
       if (writer.seen[sequence] !== undefined) continue;
       const offset = writer.states[sequence]?.offset;
-      if (this.#mayBeGone(held)) this.#countGone(held);
+      if (this.#mayBeInLostRange(held)) this.#countLostWithProcess(held);
       else
         this.#report('lost', `${writer.name} ${sequence}, acknowledged${offset === undefined ? '' : ` at ${offset}`}`);
     }
@@ -278,9 +280,9 @@ export class History {
     if (again === undefined) throw new Error(`${shard} has not been read again`);
     for (const [offset, held] of records) {
       if (again.has(offset)) continue;
-      if (this.goneUntil(shard, offset) === undefined)
+      if (this.lostRangeEnd(shard, offset) === undefined)
         this.#report('lost', `${held.writer.name} ${held.sequence}, once read at ${offset} of ${shard}`);
-      else if (isPlaceOf(held, offset)) this.#countGone(held);
+      else if (isFirstOccurrence(held, offset)) this.#countLostWithProcess(held);
     }
   }
 
@@ -292,27 +294,27 @@ export class History {
     for (const [shard, { records }] of this.#shards) this.#checkLog(shard, records);
   }
 
-  #checkLog(shard: string, records: ReadonlyMap<number, Held>): void {
+  #checkLog(shard: string, records: ReadonlyMap<number, RecordId>): void {
     const highest = new Map<Writer, number>();
     let next = 0;
     for (const offset of [...records.keys()].sort((a, b) => a - b)) {
-      this.#checkDense(shard, { base: next, end: offset });
+      this.#checkNoGaps(shard, { base: next, end: offset });
       next = offset + 1;
-      const held = records.get(offset) as Held; // the offset is one of the map's keys
+      const held = records.get(offset) as RecordId; // the offset is one of the map's keys
       const { writer, sequence } = held;
-      const isFirst = isPlaceOf(held, offset);
-      // it was lost with its process, and stored again
-      if (!isFirst && this.goneUntil(shard, offset) !== undefined) continue;
+      const isFirst = isFirstOccurrence(held, offset);
+      // this copy was lost with its process, and the record was stored again
+      if (!isFirst && this.lostRangeEnd(shard, offset) !== undefined) continue;
       const before = highest.get(writer) ?? -1;
       if (sequence > before) highest.set(writer, sequence);
       else if (isFirst) this.#report('reordered', `${shard} at ${offset}: ${writer.name} ${sequence} behind ${before}`);
     }
   }
 
-  #checkDense(shard: string, { base, end }: Stretch): void {
+  #checkNoGaps(shard: string, { base, end }: OffsetRange): void {
     let at = base;
     while (at < end) {
-      const until = this.goneUntil(shard, at);
+      const until = this.lostRangeEnd(shard, at);
       if (until === undefined) this.#report('gap', `${shard} at ${at}: nothing, and ${end} is there`);
       at = until ?? end;
     }
@@ -322,12 +324,12 @@ export class History {
    * Whether the record may have been in a range lost with its process. If its offset is unknown, its neighbours'
    * offsets decide.
    */
-  #mayBeGone({ writer, sequence }: Held): boolean {
+  #mayBeInLostRange({ writer, sequence }: RecordId): boolean {
     const shard = writer.shards[sequence];
     if (shard === undefined) return false;
     const placeOf = (other: number) => writer.states[other]?.offset ?? writer.seen[other]?.offset;
     const told = placeOf(sequence);
-    if (told !== undefined) return this.goneUntil(shard, told) !== undefined;
+    if (told !== undefined) return this.lostRangeEnd(shard, told) !== undefined;
     let before: number | undefined;
     for (let other = sequence - 1; other >= 0 && before === undefined; other--) before = placeOf(other);
     let behind: number | undefined;
@@ -337,7 +339,7 @@ export class History {
     return gone.some(({ base, end }) => Math.max(base, (before ?? -1) + 1) < Math.min(end, behind ?? end));
   }
 
-  #countGone({ writer, sequence }: Held): void {
+  #countLostWithProcess({ writer, sequence }: RecordId): void {
     this.#gone.add(`${writer.name} ${sequence}`);
     this.counts.goneWithProcess = this.#gone.size;
   }
@@ -345,7 +347,7 @@ export class History {
   #shard(shard: string): ShardHistory {
     const known = this.#shards.get(shard);
     if (known !== undefined) return known;
-    const made: ShardHistory = { records: new Map(), told: new Map(), gone: [], again: undefined };
+    const made: ShardHistory = { records: new Map(), acknowledged: new Map(), gone: [], again: undefined };
     this.#shards.set(shard, made);
     return made;
   }
@@ -361,6 +363,6 @@ export class History {
   }
 }
 
-function isPlaceOf({ writer, sequence }: Held, offset: number): boolean {
+function isFirstOccurrence({ writer, sequence }: RecordId, offset: number): boolean {
   return writer.seen[sequence]?.offset === offset;
 }

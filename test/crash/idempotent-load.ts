@@ -19,7 +19,7 @@ export interface IdempotentTarget {
   readonly records?: number;
   /** The average pause after each acknowledgement. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
-  /** Leaves a server that is silent for this long. By default it waits indefinitely. */
+  /** Disconnects from a server that is silent for this long. By default the producer waits indefinitely. */
   readonly timeoutMs?: number;
 }
 
@@ -42,7 +42,7 @@ export class IdempotentLoad implements Load {
   /** Batches sent more than once. */
   resent = 0;
   readonly #history: History;
-  readonly #to: IdempotentTarget;
+  readonly #target: IdempotentTarget;
   readonly #inFlight: Batch[] = [];
   #wire: KafkaWire | undefined;
   #producer: { id: number; epoch: number } | undefined;
@@ -52,7 +52,7 @@ export class IdempotentLoad implements Load {
   constructor(history: History, name: string, to: IdempotentTarget) {
     this.name = name;
     this.#history = history;
-    this.#to = to;
+    this.#target = to;
     history.writer(name, 'once');
   }
 
@@ -65,7 +65,7 @@ export class IdempotentLoad implements Load {
    * resent.
    */
   goDeaf(): void {
-    this.#wire?.goDeaf();
+    this.#wire?.ignoreResponses();
   }
 
   /** Closes the current connection. Unacknowledged batches are sent again on the next one. */
@@ -75,7 +75,7 @@ export class IdempotentLoad implements Load {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#inFlight.length === 0)) {
-      const wire = await KafkaWire.open(this.#to.port(), this.#to.timeoutMs).catch(() => undefined);
+      const wire = await KafkaWire.open(this.#target.port(), this.#target.timeoutMs).catch(() => undefined);
       this.#wire = wire;
       if (wire !== undefined) {
         // the connection is gone, or the server returned an error, so resend
@@ -87,7 +87,7 @@ export class IdempotentLoad implements Load {
   }
 
   async #session(wire: KafkaWire, signal: AbortSignal): Promise<void> {
-    const producer = this.#producer ?? (await this.#introduce(wire));
+    const producer = this.#producer ?? (await this.#initProducerId(wire));
     for (const batch of this.#inFlight) this.#send(wire, producer, batch);
     this.resent += this.#inFlight.length;
     while (!signal.aborted) {
@@ -107,12 +107,12 @@ export class IdempotentLoad implements Load {
   }
 
   async #pause(): Promise<void> {
-    const { random, pauseMs } = this.#to;
+    const { random, pauseMs } = this.#target;
     if (pauseMs !== undefined) await sleep(pauseMs() * 2 * random.next());
     else if (random.next() < 0.2) await sleep(random.next() * 8);
   }
 
-  async #introduce(wire: KafkaWire): Promise<{ id: number; epoch: number }> {
+  async #initProducerId(wire: KafkaWire): Promise<{ id: number; epoch: number }> {
     const { error, id, epoch } = await wire.initProducerId();
     if (error !== OK) throw new Error(`error ${error}`);
     this.#producer = { id, epoch };
@@ -120,7 +120,7 @@ export class IdempotentLoad implements Load {
   }
 
   #next(): Batch {
-    const { topic, partition, random, records = MAX_RECORDS } = this.#to;
+    const { topic, partition, random, records = MAX_RECORDS } = this.#target;
     const count = 1 + Math.floor(random.next() * records);
     const batch: Batch = { first: this.#sent, count, reply: Promise.reject(new Error('not sent')) };
     batch.reply.catch(() => {});
@@ -136,7 +136,7 @@ export class IdempotentLoad implements Load {
       value: encodePayload(this.name, batch.first + i),
     }));
     const bytes = encodeBatch(records, { producer: { ...producer, sequence: batch.first } });
-    batch.reply = wire.produce(this.#to.topic, this.#to.partition, bytes);
+    batch.reply = wire.produce(this.#target.topic, this.#target.partition, bytes);
     batch.reply.catch(() => {}); // awaited when it reaches the head of the queue
   }
 }

@@ -16,13 +16,13 @@ export class KafkajsMember implements Load {
   readonly name: string;
   readonly errors = new Map<string, number>();
   readonly #history: GroupHistory;
-  readonly #to: KafkajsTarget;
+  readonly #target: KafkajsTarget;
   readonly #stop = new AbortController();
 
   constructor(history: GroupHistory, name: string, to: KafkajsTarget) {
     this.name = name;
     this.#history = history;
-    this.#to = to;
+    this.#target = to;
   }
 
   stop(): void {
@@ -51,7 +51,7 @@ export class KafkajsMember implements Load {
    * then starts another.
    */
   #consumer(): { readonly consumer: Consumer; readonly gaveUp: Promise<void> } {
-    const { group, port } = this.#to;
+    const { group, port } = this.#target;
     const retry = { retries: 1000, initialRetryTime: 50, maxRetryTime: 200, restartOnFailure: async () => true };
     const to = { brokers: [`127.0.0.1:${port}`], ssl: trusted(port), connectionTimeout: 10_000 };
     const kafka = new Kafka({ clientId: this.name, ...to, retry, logLevel: logLevel.NOTHING });
@@ -72,7 +72,7 @@ export class KafkajsMember implements Load {
 
   async #start(consumer: Consumer): Promise<void> {
     await consumer.connect();
-    await consumer.subscribe({ topics: [...this.#to.topics], fromBeginning: true });
+    await consumer.subscribe({ topics: [...this.#target.topics], fromBeginning: true });
     await consumer.run({
       eachMessage: async ({ topic, partition, message }) => {
         const offset = Number(message.offset);

@@ -18,7 +18,7 @@ export interface MqttTarget {
   readonly shard?: string;
   /** The average pause between an acknowledgement and the next send. By default pauses are occasional and short. */
   readonly pauseMs?: () => number;
-  /** Leaves a server that is silent for this long. By default it waits indefinitely. */
+  /** Disconnects from a server that is silent for this long. By default the publisher waits indefinitely. */
   readonly timeoutMs?: number;
 }
 const PACKET_IDS = 65_535;
@@ -32,7 +32,7 @@ export class MqttLoad implements Load {
   readonly errors = new Map<string, number>();
   resent = 0;
   readonly #history: History;
-  readonly #to: MqttTarget;
+  readonly #target: MqttTarget;
   /** Sequences, oldest first. */
   readonly #inFlight: number[] = [];
   #sent = 0;
@@ -41,7 +41,7 @@ export class MqttLoad implements Load {
   constructor(history: History, name: string, to: MqttTarget) {
     this.name = name;
     this.#history = history;
-    this.#to = to;
+    this.#target = to;
     history.writer(name, 'oncePerSend');
   }
 
@@ -51,25 +51,25 @@ export class MqttLoad implements Load {
 
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !(this.#stopping && this.#inFlight.length === 0)) {
-      const socket = dial(this.#to.port(), this.#to.timeoutMs);
+      const socket = dial(this.#target.port(), this.#target.timeoutMs);
       const closed = once(socket, 'close').catch(() => undefined);
       socket.on('error', () => {}); // 'close' follows
       const abort = () => socket.destroy();
       signal.addEventListener('abort', abort);
-      this.#speak(socket);
+      this.#runSession(socket);
       await closed;
       signal.removeEventListener('abort', abort);
       await sleep(20);
     }
   }
 
-  #speak(socket: Socket): void {
+  #runSession(socket: Socket): void {
     const parser = mqttPacket.parser({ protocolVersion: 4 });
     const send = (packet: mqttPacket.Packet) => socket.write(mqttPacket.generate(packet));
     let isPaused = false;
-    const goOn = () => {
+    const resume = () => {
       isPaused = false;
-      this.#fill(socket, send);
+      this.#fillWindow(socket, send);
     };
     socket.on('connect', () => send({ cmd: 'connect', clientId: this.name, protocolVersion: 4, clean: true }));
     socket.on('data', (bytes) => parser.parse(bytes));
@@ -92,23 +92,23 @@ export class MqttLoad implements Load {
       }
       const pauseMs = this.#pauseMs();
       // one timer at a time: each fills the whole window, so a timer per acknowledgement would leave no pause
-      if (pauseMs <= 0) return this.#fill(socket, send);
-      if (!isPaused) setTimeout(goOn, pauseMs);
+      if (pauseMs <= 0) return this.#fillWindow(socket, send);
+      if (!isPaused) setTimeout(resume, pauseMs);
       isPaused = true;
     });
   }
 
   #pauseMs(): number {
-    const { random, pauseMs } = this.#to;
+    const { random, pauseMs } = this.#target;
     if (pauseMs !== undefined) return pauseMs() * 2 * random.next();
     return random.next() < 0.2 ? random.next() * 8 : 0;
   }
 
-  #fill(socket: Socket, send: (packet: mqttPacket.Packet) => unknown): void {
+  #fillWindow(socket: Socket, send: (packet: mqttPacket.Packet) => unknown): void {
     if (socket.destroyed) return;
     while (!this.#stopping && this.#inFlight.length < IN_FLIGHT) {
       const sequence = this.#sent++;
-      this.#history.sent(this.name, sequence, this.#to.shard);
+      this.#history.sent(this.name, sequence, this.#target.shard);
       this.#inFlight.push(sequence);
       send(this.#publish(sequence, false));
     }
@@ -119,7 +119,7 @@ export class MqttLoad implements Load {
     const payload = encodePayload(this.name, sequence);
     return {
       cmd: 'publish',
-      topic: this.#to.topic,
+      topic: this.#target.topic,
       payload,
       qos: 1,
       dup,

@@ -17,10 +17,10 @@ export class MqttSessions {
   readonly #retained;
 
   constructor(port, random) {
-    const found = (anomaly, detail) => this.violations.push({ anomaly, detail });
+    const report = (anomaly, detail) => this.violations.push({ anomaly, detail });
     this.#publishers = ['p0', 'p1'].map((name) => new Publisher(name, port));
-    this.#readers = ['r0', 'r1', 'r2'].map((name) => new Reader(name, port, random, this.#publishers, found));
-    this.#retained = new Retained(port, found);
+    this.#readers = ['r0', 'r1', 'r2'].map((name) => new Reader(name, port, random, this.#publishers, report));
+    this.#retained = new RetainedChecker(port, report);
   }
 
   get members() {
@@ -158,17 +158,17 @@ class Reader extends Client {
   isSubscribed = false;
   #random;
   #publishers;
-  #found;
+  #report;
   /** The packet ids received but not yet released, which are part of the client's session state. */
   #ids = new Set();
   #next = new Map();
   #isStaying = false;
 
-  constructor(name, port, random, publishers, found) {
+  constructor(name, port, random, publishers, report) {
     super(name, port);
     this.#random = random;
     this.#publishers = publishers;
-    this.#found = found;
+    this.#report = report;
   }
 
   describe() {
@@ -198,7 +198,7 @@ class Reader extends Client {
     if (cmd === 'connack') {
       if (returnCode !== 0) return this.fail(`connect refused: ${returnCode}`);
       this.connections++;
-      if (this.isSubscribed && !sessionPresent) this.#found('session lost', this.name);
+      if (this.isSubscribed && !sessionPresent) this.#report('session lost', this.name);
       if (!this.isSubscribed)
         for (const filter of this.#publishers.map(({ name }) => `crash/sessions/${name}`))
           this.send({ cmd: 'subscribe', messageId: 9, subscriptions: [{ topic: filter, qos: 2 }] });
@@ -218,23 +218,23 @@ class Reader extends Client {
     this.#ids.add(messageId);
     this.count++;
     const next = this.#next.get(topic) ?? 0;
-    if (sequence > next) this.#found('lost', `${this.name} got ${topic} ${sequence}, ${next} is missing`);
-    if (sequence < next) this.#found('duplicated', `${this.name} got ${topic} ${sequence} again, it was at ${next}`);
+    if (sequence > next) this.#report('lost', `${this.name} got ${topic} ${sequence}, ${next} is missing`);
+    if (sequence < next) this.#report('duplicated', `${this.name} got ${topic} ${sequence} again, it was at ${next}`);
     this.#next.set(topic, sequence + 1);
   }
 }
 
 /** Publishes an increasing retained value, and periodically reads it as a new subscriber. */
-class Retained extends Client {
+class RetainedChecker extends Client {
   acknowledged = 0;
   looks = 0;
-  #found;
+  #report;
   #sent = 0;
   #stopping = false;
 
-  constructor(port, found) {
+  constructor(port, report) {
     super('retained', port);
-    this.#found = found;
+    this.#report = report;
   }
 
   stop() {
@@ -242,7 +242,7 @@ class Retained extends Client {
   }
 
   async run(signal) {
-    const looking = this.#look(signal);
+    const looking = this.#pollRetained(signal);
     while (!signal.aborted && !this.#stopping) {
       await this.session(signal, ({ cmd, messageId }) => {
         if (cmd === 'puback') this.acknowledged = Math.max(this.acknowledged, messageId);
@@ -258,11 +258,11 @@ class Retained extends Client {
     this.send({ cmd: 'publish', topic: RETAINED, payload: `${this.#sent}`, qos: 1, retain: true, messageId });
   }
 
-  async #look(signal) {
+  async #pollRetained(signal) {
     const newcomer = new Client('newcomer', this.port);
     let newest = 0;
     while (!signal.aborted && !this.#stopping) {
-      const least = Math.max(newest, this.acknowledged);
+      const minimum = Math.max(newest, this.acknowledged);
       let value: number | undefined;
       await newcomer.session(
         signal,
@@ -278,7 +278,8 @@ class Retained extends Client {
       );
       if (value === undefined) continue; // the server was killed meanwhile, or is slow
       this.looks++;
-      if (value < least) this.#found('older retained value', `${value}, ${least} was there before`);
+      if (value < minimum)
+        this.#report('older retained value', `got ${value}, but ${minimum} had already been seen or acknowledged`);
       newest = value;
     }
   }

@@ -26,7 +26,7 @@ interface Delivery extends Stored {
   readonly receipt: string;
 }
 
-interface Fate {
+interface MessageState {
   readonly deliveries: Set<number>;
   /** The delivery whose settlement was acknowledged, and its outcome. */
   ended?: { readonly delivery: number; readonly outcome: 'accept' | 'reject' };
@@ -34,7 +34,7 @@ interface Fate {
   mayBeAccepted?: boolean;
 }
 
-type Letters = { readonly letters: readonly { readonly id: string }[] };
+type DeadLetterPage = { readonly letters: readonly { readonly id: string }[] };
 
 /**
  * A queue ordered by key, with consumers that accept, release, reject and abandon messages, and an operator that
@@ -49,7 +49,7 @@ export class QueueLoad {
   readonly #random: Random;
   readonly #acknowledged = new Set<string>();
   /** Keyed by `shard:offset`, as are dead letters. */
-  readonly #fates = new Map<string, Fate>();
+  readonly #states = new Map<string, MessageState>();
   readonly #handled = new Map<string, 'retry' | 'drop'>();
   /** The highest offset that consumers have received for each key. */
   readonly #newest = new Map<string, number>();
@@ -65,13 +65,13 @@ export class QueueLoad {
   /** Call before the first kill. */
   async begin(signal: AbortSignal): Promise<void> {
     const settings = { shards: SHARDS, deadLetterTopic: DEAD, maxDeliveries: MAX_DELIVERIES };
-    await this.#must('POST', 'topics', { name: DEAD, settings: { shards: SHARDS } });
-    await this.#must('POST', 'topics', { name: SOURCE, settings });
-    await this.#must('PATCH', QUEUE, { from: 'earliest', order: 'key', visibilityMs: 500 });
+    await this.#callOrThrow('POST', 'topics', { name: DEAD, settings: { shards: SHARDS } });
+    await this.#callOrThrow('POST', 'topics', { name: SOURCE, settings });
+    await this.#callOrThrow('PATCH', QUEUE, { from: 'earliest', order: 'key', visibilityMs: 500 });
     signal.addEventListener('abort', () => {
       this.#phase = 'over';
     });
-    const watched = (work: Promise<void>) => work.catch((error: unknown) => this.#found('queue-failed', `${error}`));
+    const watched = (work: Promise<void>) => work.catch((error: unknown) => this.#report('queue-failed', `${error}`));
     this.#writers = Promise.all([this.#publish(), this.#operate()].map(watched));
     this.#consumers = Promise.all(Array.from({ length: CONSUMERS }, () => watched(this.#consume())));
   }
@@ -84,7 +84,7 @@ export class QueueLoad {
     this.#phase = 'draining';
     await this.#writers;
     let backlog = Number.POSITIVE_INFINITY;
-    const looking = (async () => {
+    const polling = (async () => {
       for (; backlog !== 0 && this.#phase === 'draining'; await sleep(PAUSE_MS)) backlog = await this.#backlog();
     })();
     const isEmpty = await settled(
@@ -92,19 +92,19 @@ export class QueueLoad {
       () => this.counts.delivered,
     );
     this.#phase = 'over';
-    await Promise.all([looking, this.#consumers]);
-    if (!isEmpty) return this.#found('queue-stranded', `no delivery in ${STUCK_MS} ms with a backlog of ${backlog}`);
+    await Promise.all([polling, this.#consumers]);
+    if (!isEmpty) return this.#report('queue-stranded', `no delivery in ${STUCK_MS} ms with a backlog of ${backlog}`);
     // the last dead letters become readable shortly after their messages are settled
     const until = performance.now() + STUCK_MS;
     let found = await this.#compare();
     while (found.length > 0 && performance.now() < until) found = await sleep(500).then(() => this.#compare());
-    for (const [anomaly, detail] of found.slice(0, 20)) this.#found(anomaly, detail);
+    for (const [anomaly, detail] of found.slice(0, 20)) this.#report(anomaly, detail);
   }
 
   async #publish(): Promise<void> {
     for (let sent = 0; this.#phase === 'running'; await sleep(PAUSE_MS)) {
       const records = [1, 2, 3].map(() => ({ key: `k${Math.floor(this.#random.next() * KEYS)}`, value: `m${sent++}` }));
-      if ((await this.#ask('POST', `topics/${SOURCE}/records`, { records })) === undefined) continue;
+      if ((await this.#tryCall('POST', `topics/${SOURCE}/records`, { records })) === undefined) continue;
       for (const { value } of records) this.#acknowledged.add(value);
       this.counts.acknowledged += records.length;
     }
@@ -113,8 +113,9 @@ export class QueueLoad {
   async #consume(): Promise<void> {
     while (!this.#isOver()) {
       const before = new Map(this.#newest);
-      const wish = { topic: SOURCE, max: 8, waitMs: 200 };
-      const { messages = [] } = (await this.#ask<{ messages: Delivery[] }>('POST', `${QUEUE}/receive`, wish)) ?? {};
+      const request = { topic: SOURCE, max: 8, waitMs: 200 };
+      const { messages = [] } =
+        (await this.#tryCall<{ messages: Delivery[] }>('POST', `${QUEUE}/receive`, request)) ?? {};
       for (const message of messages) this.#delivered(message, before);
       await Promise.all(messages.map((message) => this.#settle(message)));
     }
@@ -123,13 +124,13 @@ export class QueueLoad {
   /** Responses can overtake each other, so ordering is checked only against what was known `before` the request. */
   #delivered(message: Delivery, before: ReadonlyMap<string, number>): void {
     const { key, offset, deliveries } = message;
-    const fate = this.#fateOf(message);
-    const what = `${placeOf(message)}, delivery ${deliveries}`;
+    const state = this.#stateOf(message);
+    const what = `${positionOf(message)}, delivery ${deliveries}`;
     this.counts.delivered++;
-    if (fate.deliveries.has(deliveries) || deliveries > MAX_DELIVERIES) this.#found('queue-miscounted', what);
-    fate.deliveries.add(deliveries);
-    if (deliveries > (fate.ended?.delivery ?? deliveries)) this.#found('queue-repeated', what);
-    if (offset < (before.get(key) ?? 0)) this.#found('queue-reordered', `${what} came after ${before.get(key)}`);
+    if (state.deliveries.has(deliveries) || deliveries > MAX_DELIVERIES) this.#report('queue-miscounted', what);
+    state.deliveries.add(deliveries);
+    if (deliveries > (state.ended?.delivery ?? deliveries)) this.#report('queue-repeated', what);
+    if (offset < (before.get(key) ?? 0)) this.#report('queue-reordered', `${what} came after ${before.get(key)}`);
     this.#newest.set(key, Math.max(offset, this.#newest.get(key) ?? 0));
   }
 
@@ -138,37 +139,49 @@ export class QueueLoad {
     const outcome = OUTCOMES[Math.floor(this.#random.next() * OUTCOMES.length)] ?? 'accept';
     if (outcome === 'abandon') return;
     await sleep(this.#random.next() * 20);
-    const fate = this.#fateOf(message);
+    const state = this.#stateOf(message);
     const newest = this.#newest.get(key) ?? 0;
-    const answer = await this.#ask<{ notHeld: string[] }>('POST', `${QUEUE}/settle`, { receipts: [receipt], outcome });
-    if (answer === undefined && outcome === 'accept') fate.mayBeAccepted = true;
+    const answer = await this.#tryCall<{ notHeld: string[] }>('POST', `${QUEUE}/settle`, {
+      receipts: [receipt],
+      outcome,
+    });
+    if (answer === undefined && outcome === 'accept') state.mayBeAccepted = true;
     if (answer === undefined || answer.notHeld.length > 0) return;
-    if (offset < newest) this.#found('queue-reordered', `${placeOf(message)} was still held when ${newest} came`);
+    if (offset < newest)
+      this.#report(
+        'queue-reordered',
+        `${positionOf(message)} was still unsettled when offset ${newest} with the same key was delivered`,
+      );
     if (outcome === 'release') return;
-    if (fate.ended !== undefined || Math.max(...fate.deliveries) > delivery)
-      this.#found('queue-repeated', `${placeOf(message)} was ended in delivery ${delivery}, and came again`);
-    fate.ended = { delivery, outcome };
+    if (state.ended !== undefined || Math.max(...state.deliveries) > delivery)
+      this.#report(
+        'queue-repeated',
+        `${positionOf(message)} was settled in delivery ${delivery}, but was delivered again`,
+      );
+    state.ended = { delivery, outcome };
     if (outcome === 'accept') this.counts.accepted++;
   }
 
   /** Sends each action twice concurrently, and repeats it until it is answered. */
   async #operate(): Promise<void> {
     for (; this.#phase === 'running'; await sleep(PAUSE_MS)) {
-      const ids = (await this.#ask<Letters>('GET', `dead-letters/${DEAD}?limit=5`))?.letters.map(({ id }) => id) ?? [];
+      const ids =
+        (await this.#tryCall<DeadLetterPage>('GET', `dead-letters/${DEAD}?limit=5`))?.letters.map(({ id }) => id) ?? [];
       if (ids.length === 0) continue;
       const action = this.#random.next() < 0.7 ? 'retry' : 'drop';
       for (const id of ids) {
-        if (this.#handled.has(id)) this.#found('letter-back', `${id} is listed after its ${this.#handled.get(id)}`);
+        if (this.#handled.has(id))
+          this.#report('letter-back', `dead letter ${id} is still listed after its ${this.#handled.get(id)}`);
         this.#handled.set(id, action);
       }
-      const say = () => this.#ask('POST', `dead-letters/${DEAD}/${action}`, { ids });
-      while ((await Promise.all([say(), say()])).includes(undefined)) if (this.#isOver()) return;
+      const sendAction = () => this.#tryCall('POST', `dead-letters/${DEAD}/${action}`, { ids });
+      while ((await Promise.all([sendAction(), sendAction()])).includes(undefined)) if (this.#isOver()) return;
       this.counts[action === 'retry' ? 'retried' : 'dropped'] += ids.length;
     }
   }
 
   async #backlog(): Promise<number> {
-    const { positions = [] } = (await this.#ask<{ positions: { backlog?: number }[] }>('GET', QUEUE)) ?? {};
+    const { positions = [] } = (await this.#tryCall<{ positions: { backlog?: number }[] }>('GET', QUEUE)) ?? {};
     return positions.length < SHARDS ? Number.NaN : positions.reduce((sum, { backlog = 1 }) => sum + backlog, 0);
   }
 
@@ -176,26 +189,31 @@ export class QueueLoad {
     const found: [string, string][] = [];
     const [messages, letters] = await Promise.all([this.#records(SOURCE), this.#records(DEAD)]);
     this.counts.letters = letters.length;
-    const lettersOf = Map.groupBy(letters, (letter) => `${history(letter, 'shard')}:${history(letter, 'offset')}`);
+    const lettersOf = Map.groupBy(
+      letters,
+      (letter) => `${deadLetterHeader(letter, 'shard')}:${deadLetterHeader(letter, 'offset')}`,
+    );
     for (const message of messages) {
-      const { ended, mayBeAccepted } = this.#fateOf(message);
-      const own = lettersOf.get(placeOf(message)) ?? [];
-      const what = `${placeOf(message)} (${ended?.outcome ?? 'not ended'}) has ${own.length} letters`;
+      const { ended, mayBeAccepted } = this.#stateOf(message);
+      const own = lettersOf.get(positionOf(message)) ?? [];
+      const what = `${positionOf(message)} (${ended?.outcome ?? 'not ended'}) has ${own.length} letters`;
       if (own.length > (ended?.outcome === 'accept' ? 0 : 1)) found.push(['letter-doubled', what]);
       if (own.length === 0 && (ended === undefined ? !mayBeAccepted : ended.outcome === 'reject'))
         found.push(['queue-lost', what]);
       if (own.some(({ key, value }) => key !== message.key || value !== message.value))
         found.push(['letter-changed', what]);
     }
-    const lifeOf = (record: Stored, more = 0): string => `${record.value}/${history(record, 'retries') + more}`;
-    const lives = Map.groupBy(messages, (message) => lifeOf(message));
+    const attemptKeyOf = (record: Stored, more = 0): string =>
+      `${record.value}/${deadLetterHeader(record, 'retries') + more}`;
+    const attempts = Map.groupBy(messages, (message) => attemptKeyOf(message));
     for (const value of this.#acknowledged)
-      if (lives.get(`${value}/0`)?.length !== 1) found.push(['queue-lost', `${value} is not in its topic once`]);
+      if (attempts.get(`${value}/0`)?.length !== 1)
+        found.push(['queue-lost', `${value} does not appear exactly once in its topic`]);
     for (const letter of letters) {
-      const action = this.#handled.get(placeOf(letter));
-      const times = lives.get(lifeOf(letter, 1))?.length ?? 0;
+      const action = this.#handled.get(positionOf(letter));
+      const times = attempts.get(attemptKeyOf(letter, 1))?.length ?? 0;
       if (times !== (action === 'retry' ? 1 : 0))
-        found.push(['retry-not-once', `${placeOf(letter)} (${action ?? 'untouched'}) was published ${times} times`]);
+        found.push(['retry-not-once', `${positionOf(letter)} (${action ?? 'untouched'}) was published ${times} times`]);
     }
     return found;
   }
@@ -204,7 +222,7 @@ export class QueueLoad {
     const records: Stored[] = [];
     for (let shard = 0; shard < SHARDS; shard++)
       for (let from = 0; ; ) {
-        const text = await this.#must('GET', `topics/${topic}/records?shard=${shard}&from=${from}&limit=1000`);
+        const text = await this.#callOrThrow('GET', `topics/${topic}/records?shard=${shard}&from=${from}&limit=1000`);
         const page: Stored[] = text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]));
         const last = page.at(-1);
         if (last === undefined) break;
@@ -214,8 +232,8 @@ export class QueueLoad {
     return records;
   }
 
-  /** Returns undefined if the outcome is unknown. @throws a refusal that no kill explains */
-  async #ask<Answer>(method: string, path: string, body?: object): Promise<Answer | undefined> {
+  /** Returns undefined if the outcome is unknown. @throws on an error response that a kill cannot explain */
+  async #tryCall<Answer>(method: string, path: string, body?: object): Promise<Answer | undefined> {
     const answer = await this.#send(method, path, body).catch(() => undefined);
     if (answer !== undefined && answer.status < 300) return JSON.parse(answer.text);
     if (answer !== undefined && answer.status <= 500) throw new Error(`${method} ${path}: ${answer.text}`);
@@ -224,7 +242,7 @@ export class QueueLoad {
     return undefined;
   }
 
-  async #must(method: string, path: string, body?: object): Promise<string> {
+  async #callOrThrow(method: string, path: string, body?: object): Promise<string> {
     const { status, text } = await this.#send(method, path, body);
     if (status >= 300) throw new Error(`${method} ${path}: ${text}`);
     return text;
@@ -243,21 +261,21 @@ export class QueueLoad {
     return this.#phase === 'over';
   }
 
-  #fateOf(message: Stored): Fate {
-    const fate = this.#fates.get(placeOf(message)) ?? { deliveries: new Set() };
-    this.#fates.set(placeOf(message), fate);
-    return fate;
+  #stateOf(message: Stored): MessageState {
+    const state = this.#states.get(positionOf(message)) ?? { deliveries: new Set() };
+    this.#states.set(positionOf(message), state);
+    return state;
   }
 
-  #found(anomaly: string, detail: string): void {
+  #report(anomaly: string, detail: string): void {
     this.violations.push({ anomaly, detail });
   }
 }
 
-function placeOf({ shard, offset }: Stored): string {
+function positionOf({ shard, offset }: Stored): string {
   return `${shard}:${offset}`;
 }
 
-function history({ headers }: Stored, name: string): number {
+function deadLetterHeader({ headers }: Stored, name: string): number {
   return Number(headers?.find(({ key }) => key === `robust.dead.${name}`)?.value ?? 0);
 }

@@ -13,8 +13,8 @@ await load.begin(new AbortController().signal);
 await runner.run({
   faults: ['kill'],
   counts: () => load.counts,
-  before: () => progress('all three'),
-  during: (id) => progress(`the others of node ${id}`),
+  before: () => progress('all three nodes'),
+  during: (id) => progress(`the nodes other than node ${id}`),
 });
 await load.finish();
 await load.readAgain();
@@ -24,5 +24,5 @@ function progress(who: string): Promise<void> {
   const before = { ...load.counts };
   const hasGrown = () =>
     (['halves', 'checks', 'pulled', 'received'] as const).every((key) => load.counts[key] > before[key] + 20);
-  return until(`messages and checks by ${who}`, () => hasGrown() || JSON.stringify(load.counts));
+  return until(`messages and transaction checks from ${who}`, () => hasGrown() || JSON.stringify(load.counts));
 }

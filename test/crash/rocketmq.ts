@@ -23,10 +23,10 @@ const KINDS = ['plain', 'plain', 'commit', 'commit', 'rollback'] as const;
 const [HALF, COMMIT, ROLLBACK] = [4, 8, 12];
 const PAUSE_MS = 80;
 
-interface Fate {
+interface TrackedMessage {
   readonly id: string;
   readonly body: string;
-  /** Chosen before it is sent, so that each check gets the same answer. */
+  /** Chosen before the message is sent, so that each transaction check gets the same answer. */
   readonly kind: (typeof KINDS)[number];
   isAcknowledged?: true;
   /** `queue/offset` */
@@ -47,10 +47,10 @@ export class RocketLoad {
   readonly counts = { acknowledged: 0, halves: 0, checks: 0, pulled: 0, received: 0, offsets: 0, lost: 0 };
   readonly #ports: () => { readonly rocketmq: number; readonly remoting: number };
   readonly #random: Random;
-  readonly #fates = new Map<string, Fate>();
+  readonly #messages = new Map<string, TrackedMessage>();
   /** Transactions sent over gRPC that are not known to have ended. */
-  readonly #open = new Set<Fate>();
-  readonly #pulled = new Set<Fate>();
+  readonly #open = new Set<TrackedMessage>();
+  readonly #pulled = new Set<TrackedMessage>();
   readonly #next = QUEUES.map(() => 0);
   readonly #committed = QUEUES.map(() => -1);
   readonly #errors = new Set<string>();
@@ -63,7 +63,7 @@ export class RocketLoad {
   }
 
   async begin(signal: AbortSignal): Promise<void> {
-    await this.#byRemoting(async (wire) => {
+    await this.#withRemoting(async (wire) => {
       await wire.setTopic(ROCKET_TOPIC, QUEUES.length);
       await wire.must(CODES.setGroup, {}, { groupName: RECEIVERS, retryMaxTimes: 100 });
     });
@@ -71,10 +71,10 @@ export class RocketLoad {
       this.#phase = 'over';
     });
     this.#working = Promise.all([
-      this.#again(() => this.#byRemoting((wire) => this.#produceByRemoting(wire))),
-      this.#again(() => this.#byRemoting((wire) => this.#pull(wire))),
-      this.#again(() => this.#byGrpc((grpc) => this.#produceByGrpc(grpc))),
-      this.#again(() => this.#byGrpc((grpc) => this.#receive(grpc))),
+      this.#runWithRetry(() => this.#withRemoting((wire) => this.#produceByRemoting(wire))),
+      this.#runWithRetry(() => this.#withRemoting((wire) => this.#pull(wire))),
+      this.#runWithRetry(() => this.#withGrpc((grpc) => this.#produceByGrpc(grpc))),
+      this.#runWithRetry(() => this.#withGrpc((grpc) => this.#receive(grpc))),
     ]);
   }
 
@@ -82,19 +82,22 @@ export class RocketLoad {
   async finish(): Promise<void> {
     this.#phase = 'draining';
     const progress = (): number => this.counts.pulled + this.counts.received;
-    let missing: Fate[] = [];
+    let missing: TrackedMessage[] = [];
     await settled(() => {
       missing = this.#missing();
       return missing.length === 0;
     }, progress);
     this.#phase = 'over';
     if ((await Promise.race([this.#working, sleep(STUCK_MS, 'stuck', { ref: false })])) === 'stuck')
-      this.#found('rocketmq-stuck', `a request has had no answer in ${STUCK_MS} ms`);
+      this.#report('rocketmq-stuck', `a request has had no answer in ${STUCK_MS} ms`);
     this.counts.lost = missing.length;
-    for (const fate of missing.slice(0, 20))
-      this.#found('rocketmq-lost', JSON.stringify({ ...fate, body: undefined, isPulled: this.#pulled.has(fate) }));
+    for (const tracked of missing.slice(0, 20))
+      this.#report(
+        'rocketmq-lost',
+        JSON.stringify({ ...tracked, body: undefined, isPulled: this.#pulled.has(tracked) }),
+      );
     if (missing.length > 0 || this.counts.acknowledged === 0)
-      this.#found(
+      this.#report(
         'rocketmq-stuck',
         `${this.counts.acknowledged} acknowledged; errors: ${[...this.#errors].join('; ')}`,
       );
@@ -105,16 +108,16 @@ export class RocketLoad {
     const before = [...this.#pulled];
     this.#pulled.clear();
     this.#next.fill(0);
-    await this.#byRemoting(async (wire) => {
+    await this.#withRemoting(async (wire) => {
       for (const queue of QUEUES) while (await this.#pullFrom(wire, queue));
     });
-    for (const { id } of before.filter((fate) => !this.#pulled.has(fate)).slice(0, 20))
-      this.#found('rocketmq-lost', `${id} was in the topic, and is no more`);
+    for (const { id } of before.filter((tracked) => !this.#pulled.has(tracked)).slice(0, 20))
+      this.#report('rocketmq-lost', `${id} was in the topic, but is now missing`);
   }
 
   async #produceByRemoting(wire: RemotingWire): Promise<void> {
-    const end = ({ id, kind }: Fate, fromTransactionCheck: boolean): void =>
-      wire.tell(CODES.endTransaction, {
+    const end = ({ id, kind }: TrackedMessage, fromTransactionCheck: boolean): void =>
+      wire.sendOneWay(CODES.endTransaction, {
         producerGroup: PRODUCERS,
         msgId: id,
         transactionId: id,
@@ -124,21 +127,21 @@ export class RocketLoad {
         fromTransactionCheck,
       });
     wire.onRequest = ({ code, body }) => {
-      const fate = code === CODES.checkTransaction ? this.#fateOf(messagesOf(body)[0]?.body ?? '') : undefined;
-      if (fate === undefined) return;
+      const tracked = code === CODES.checkTransaction ? this.#messageOf(messagesOf(body)[0]?.body ?? '') : undefined;
+      if (tracked === undefined) return;
       this.counts.checks++;
-      end(fate, true);
+      end(tracked, true);
     };
     const heartbeat = { clientID: 'crash', producerDataSet: [{ groupName: PRODUCERS }], consumerDataSet: [] };
-    const send = async (fate: Fate): Promise<void> => {
-      const isHalf = fate.kind !== 'plain';
-      const properties = { UNIQ_KEY: fate.id, ...(isHalf && { TRAN_MSG: true, PGROUP: PRODUCERS }) };
+    const send = async (tracked: TrackedMessage): Promise<void> => {
+      const isHalf = tracked.kind !== 'plain';
+      const properties = { UNIQ_KEY: tracked.id, ...(isHalf && { TRAN_MSG: true, PGROUP: PRODUCERS }) };
       const fields = {
         producerGroup: PRODUCERS,
         topic: ROCKET_TOPIC,
         defaultTopic: 'TBW102',
         defaultTopicQueueNums: 4,
-        queueId: this.#below(QUEUES.length),
+        queueId: this.#randomBelow(QUEUES.length),
         sysFlag: isHalf ? HALF : 0,
         bornTimestamp: Date.now(),
         flag: 0,
@@ -146,30 +149,30 @@ export class RocketLoad {
           .map(([name, value]) => `${name}\x01${value}\x02`)
           .join(''),
       };
-      const { extFields } = await wire.must(CODES.send, fields, fate.body);
-      this.#acknowledged(fate);
-      if (!isHalf) this.#place(fate, `${extFields?.queueId}/${extFields?.queueOffset}`);
-      else for (let times = this.#below(3); times > 0; times--) end(fate, false);
+      const { extFields } = await wire.must(CODES.send, fields, tracked.body);
+      this.#acknowledged(tracked);
+      if (!isHalf) this.#checkPosition(tracked, `${extFields?.queueId}/${extFields?.queueOffset}`);
+      else for (let times = this.#randomBelow(3); times > 0; times--) end(tracked, false);
     };
     for (; this.#phase !== 'over'; await sleep(PAUSE_MS)) {
       // also detects a closed connection when nothing else is being sent
       await wire.must(CODES.heartbeat, {}, heartbeat);
-      await Promise.all(this.#someFates().map(send));
+      await Promise.all(this.#newMessages().map(send));
     }
   }
 
   async #produceByGrpc(grpc: RocketGrpc): Promise<void> {
-    const send = async (fate: Fate): Promise<void> => {
-      await grpc.send(fate.id, fate.body, fate.kind !== 'plain');
-      this.#acknowledged(fate);
-      if (fate.kind !== 'plain') this.#open.add(fate);
+    const send = async (tracked: TrackedMessage): Promise<void> => {
+      await grpc.send(tracked.id, tracked.body, tracked.kind !== 'plain');
+      this.#acknowledged(tracked);
+      if (tracked.kind !== 'plain') this.#open.add(tracked);
     };
-    const end = async (fate: Fate): Promise<void> => {
-      await grpc.end(fate.id, fate.kind === 'commit');
-      this.#open.delete(fate);
+    const end = async (tracked: TrackedMessage): Promise<void> => {
+      await grpc.end(tracked.id, tracked.kind === 'commit');
+      this.#open.delete(tracked);
     };
     for (; this.#phase !== 'over'; await sleep(PAUSE_MS))
-      await Promise.all([...[...this.#open].map(end), ...this.#someFates().map(send)]);
+      await Promise.all([...[...this.#open].map(end), ...this.#newMessages().map(send)]);
   }
 
   async #pull(wire: RemotingWire): Promise<void> {
@@ -178,10 +181,10 @@ export class RocketLoad {
       if (committed < 0) continue;
       const asked = wire.ask(CODES.queryOffset, of(queue));
       const answer = await Promise.race([asked, sleep(QUERY_TIMEOUT_MS, undefined, { ref: false })]);
-      if (answer === undefined) throw new Error('the query of an offset has timed out');
+      if (answer === undefined) throw new Error('the offset query timed out');
       const { code, extFields } = answer;
       if (!(Number(extFields?.offset) >= committed))
-        this.#found(
+        this.#report(
           'rocketmq-offset',
           `${committed} was committed in ${queue}; now ${extFields?.offset}, code ${code}`,
         );
@@ -213,14 +216,14 @@ export class RocketLoad {
       suspendTimeoutMillis: 0,
     });
     for (const message of code === 0 ? messagesOf(body) : []) {
-      const fate = this.#visible(message.body);
-      if (fate === undefined) continue;
-      this.#place(fate, `${queueId}/${message.offset}`);
-      this.#pulled.add(fate);
+      const tracked = this.#checkDelivered(message.body);
+      if (tracked === undefined) continue;
+      this.#checkPosition(tracked, `${queueId}/${message.offset}`);
+      this.#pulled.add(tracked);
       this.counts.pulled++;
     }
     const next = Number(extFields?.nextBeginOffset ?? queueOffset);
-    if (next < queueOffset) this.#found('rocketmq-lost', `queue ${queueId} went back from ${queueOffset} to ${next}`);
+    if (next < queueOffset) this.#report('rocketmq-lost', `queue ${queueId} went back from ${queueOffset} to ${next}`);
     this.#next[queueId] = next;
     return next > queueOffset;
   }
@@ -228,64 +231,66 @@ export class RocketLoad {
   async #receive(grpc: RocketGrpc): Promise<void> {
     while (this.#phase !== 'over') {
       const acks = (await grpc.receive(RECEIVERS, 3)).map(async (received) => {
-        const fate = this.#visible(received.body);
-        if (fate === undefined) return;
-        if (fate.isSettled) this.#found('rocketmq-repeated', `${fate.id} came after its acknowledgement`);
-        if (!fate.isReceived) this.counts.received++;
-        fate.isReceived = true;
+        const tracked = this.#checkDelivered(received.body);
+        if (tracked === undefined) return;
+        if (tracked.isSettled) this.#report('rocketmq-repeated', `${tracked.id} came after its acknowledgement`);
+        if (!tracked.isReceived) this.counts.received++;
+        tracked.isReceived = true;
         await grpc.ack(RECEIVERS, received);
-        fate.isSettled = true;
+        tracked.isSettled = true;
       });
       await Promise.all(acks);
       await sleep(PAUSE_MS);
     }
   }
 
-  #someFates(): Fate[] {
-    return Array.from({ length: this.#phase === 'running' ? 1 + this.#below(3) : 0 }, () => {
-      const id = `01${this.#fates.size.toString(16).toUpperCase().padStart(32, '0')}`;
-      const fate = {
+  #newMessages(): TrackedMessage[] {
+    return Array.from({ length: this.#phase === 'running' ? 1 + this.#randomBelow(3) : 0 }, () => {
+      const id = `01${this.#messages.size.toString(16).toUpperCase().padStart(32, '0')}`;
+      const tracked = {
         id,
-        body: `${id} `.repeat(1 + this.#below(10)),
-        kind: KINDS[this.#below(KINDS.length)] ?? 'plain',
+        body: `${id} `.repeat(1 + this.#randomBelow(10)),
+        kind: KINDS[this.#randomBelow(KINDS.length)] ?? 'plain',
       };
-      this.#fates.set(id, fate);
-      return fate;
+      this.#messages.set(id, tracked);
+      return tracked;
     });
   }
 
-  #acknowledged(fate: Fate): void {
-    fate.isAcknowledged = true;
+  #acknowledged(tracked: TrackedMessage): void {
+    tracked.isAcknowledged = true;
     this.counts.acknowledged++;
-    if (fate.kind !== 'plain') this.counts.halves++;
+    if (tracked.kind !== 'plain') this.counts.halves++;
   }
 
-  #place(fate: Fate, place: string): void {
-    fate.place ??= place;
-    if (fate.place !== place) this.#found('rocketmq-twice', `${fate.id} (${fate.kind}): at ${fate.place} and ${place}`);
+  #checkPosition(tracked: TrackedMessage, place: string): void {
+    tracked.place ??= place;
+    if (tracked.place !== place)
+      this.#report('rocketmq-twice', `${tracked.id} (${tracked.kind}): at ${tracked.place} and ${place}`);
   }
 
-  #fateOf(body: string): Fate | undefined {
-    const fate = this.#fates.get(body.slice(0, body.indexOf(' ')));
-    if (fate?.body === body) return fate;
-    this.#found('rocketmq-changed', body.slice(0, 100));
+  #messageOf(body: string): TrackedMessage | undefined {
+    const tracked = this.#messages.get(body.slice(0, body.indexOf(' ')));
+    if (tracked?.body === body) return tracked;
+    this.#report('rocketmq-changed', body.slice(0, 100));
     return undefined;
   }
 
-  #visible(body: string): Fate | undefined {
-    const fate = this.#fateOf(body);
-    if (fate?.kind === 'rollback') this.#found('rocketmq-uncommitted', `${fate.id} was never committed`);
-    return fate;
+  #checkDelivered(body: string): TrackedMessage | undefined {
+    const tracked = this.#messageOf(body);
+    if (tracked?.kind === 'rollback') this.#report('rocketmq-uncommitted', `${tracked.id} was never committed`);
+    return tracked;
   }
 
-  #missing(): Fate[] {
-    return [...this.#fates.values()].filter(
-      (fate) => fate.isAcknowledged && fate.kind !== 'rollback' && !(fate.isReceived && this.#pulled.has(fate)),
+  #missing(): TrackedMessage[] {
+    return [...this.#messages.values()].filter(
+      (tracked) =>
+        tracked.isAcknowledged && tracked.kind !== 'rollback' && !(tracked.isReceived && this.#pulled.has(tracked)),
     );
   }
 
   /** Retries after any failure, since a kill can explain it. */
-  async #again(work: () => Promise<void>): Promise<void> {
+  async #runWithRetry(work: () => Promise<void>): Promise<void> {
     while (this.#phase !== 'over')
       await work().catch((error: Error) => {
         if (this.#errors.size < 20) this.#errors.add(error.message.slice(0, 100));
@@ -293,21 +298,21 @@ export class RocketLoad {
       });
   }
 
-  #byRemoting(work: (wire: RemotingWire) => Promise<void>): Promise<void> {
+  #withRemoting(work: (wire: RemotingWire) => Promise<void>): Promise<void> {
     const wire = new RemotingWire(this.#ports().remoting);
     return work(wire).finally(() => wire.close());
   }
 
-  #byGrpc(work: (grpc: RocketGrpc) => Promise<void>): Promise<void> {
+  #withGrpc(work: (grpc: RocketGrpc) => Promise<void>): Promise<void> {
     const grpc = new RocketGrpc(this.#ports().rocketmq, ROCKET_TOPIC);
     return work(grpc).finally(() => grpc.close());
   }
 
-  #below(count: number): number {
+  #randomBelow(count: number): number {
     return Math.floor(this.#random.next() * count);
   }
 
-  #found(anomaly: string, detail: string): void {
+  #report(anomaly: string, detail: string): void {
     this.violations.push({ anomaly, detail });
   }
 }

@@ -121,7 +121,7 @@ try {
   groups = new Groups(ports.kafka, shards(), random);
   const reading = Promise.all(groups.members.map((member) => member.run(stop.signal)));
   sessions = new MqttSessions(ports.mqtt, random);
-  const visiting = sessions.run(stop.signal);
+  const sessionsRunning = sessions.run(stop.signal);
   delayed = new DelayedLoad({ admin: () => ports.admin, mqtt: () => ports.mqtt, kafka: () => ports.kafka }, random);
   await delayed.begin(stop.signal);
   const alterations = new Alterations(ports.admin, random, [
@@ -133,18 +133,18 @@ try {
     ROCKET_TOPIC,
   ]);
   if (flags.alter) alterations.start(stop.signal);
-  await Promise.race([...[running, reading, visiting, transacting].map(failed), killAgainAndAgain(ports)]);
+  await Promise.race([...[running, reading, sessionsRunning, transacting].map(failureOf), killRepeatedly(ports)]);
   await alterations.stop();
   for (const load of loads) load.stop();
   if (!(await settles(running, () => history.counts.acknowledged)))
-    throw new Error(`no acknowledgement in ${STUCK_MS} ms, while some sends wait: ${describe(loads)}`);
+    throw new Error(`no acknowledgement in ${STUCK_MS} ms, although sends are pending: ${describe(loads)}`);
   await check(ports.kafka);
   transactions.stop();
   if (!(await settles(transacting, () => 0))) throw new Error(`after ${STUCK_MS} ms a transaction is still open`);
   await others.expectAll();
   await Promise.all([queues.finish(), amqp.finish(), rocket.finish()]);
   sessions.stop();
-  if (!(await settles(visiting, () => sessions?.counts.delivered ?? 0)))
+  if (!(await settles(sessionsRunning, () => sessions?.counts.delivered ?? 0)))
     throw new Error(
       `no message in ${STUCK_MS} ms, while some MQTT sessions have not got everything: ${sessions.describe()}`,
     );
@@ -165,7 +165,7 @@ try {
   await groups.checkPositions();
   console.log(describe([...loads, ...groups.members, ...sessions.members]));
   if (flags.alter)
-    console.log(`engine changes: ${alterations.done}, refused while the server was away: ${alterations.refused}`);
+    console.log(`engine changes: ${alterations.done}, refused while the server was down: ${alterations.refused}`);
 } catch (error) {
   failure = error;
 }
@@ -173,11 +173,11 @@ stop.abort();
 await server.kill();
 await report();
 
-async function killAgainAndAgain(ports: ServerProcess['ports']): Promise<void> {
+async function killRepeatedly(ports: ServerProcess['ports']): Promise<void> {
   const seconds = Number(flags.seconds);
   while (rounds < Number(flags.rounds) && performance.now() - began < seconds * 1000) {
     await sleep(50 + random.next() * 450);
-    if (!server.running) throw new Error(`the server ended by itself:\n${server.log}`);
+    if (!server.running) throw new Error(`the server exited unexpectedly:\n${server.log}`);
     await server.kill();
     server = new ServerProcess({ ...common, ports });
     while (random.next() < 0.2) {
@@ -207,7 +207,7 @@ async function check(port: number): Promise<void> {
   const outstanding = history.outstanding();
   for (const { name, shards } of Object.values(topics)) {
     await reader.catchUp(port, name, shards);
-    await reader.lookBack(port, name, shards, random);
+    await reader.rereadRandomRange(port, name, shards, random);
   }
   history.expectSeen(outstanding);
   await groups?.checkPositions();
@@ -255,7 +255,7 @@ function settles(running: Promise<unknown>, progress: () => number): Promise<boo
 }
 
 /** Rejects when a load does; never resolves. */
-function failed(running: Promise<unknown>): Promise<never> {
+function failureOf(running: Promise<unknown>): Promise<never> {
   return new Promise((_, reject) => {
     running.catch(reject);
   });
@@ -316,7 +316,7 @@ async function report(): Promise<void> {
     }),
   );
   if (clean) await rm(data, { recursive: true });
-  else console.error(`The data directory stays: ${data}\nThe server's last words:\n${server.log}`);
+  else console.error(`The data directory was kept: ${data}\nThe server's log:\n${server.log}`);
   // client libraries may still be trying to reconnect
   process.exit(clean ? 0 : 1);
 }

@@ -15,7 +15,7 @@ const rule_files = [join(ROOT, 'docker/alerts.yml')];
 const read = (path) => readFileSync(join(ROOT, path), 'utf8');
 const [{ rules }, { rules: clusterRules }] = parse(read('docker/alerts.yml')).groups;
 const queries = JSON.parse(read('docker/grafana/robustmq.json')).panels.flatMap(({ targets = [] }) => targets);
-const isOfCluster = ({ expr }) => /robust_(cluster|meta)_/.test(expr);
+const isClusterQuery = ({ expr }) => /robust_(cluster|meta)_/.test(expr);
 
 /** For each alert: its metric, and an hour of healthy and of unhealthy values. */
 const CASES = {
@@ -106,14 +106,14 @@ test('each cluster alert fires alone, and none fires for a healthy cluster of th
         },
       ],
     });
-    const ofOne = {
+    const singleNode = {
       robust_cluster_nodes_up: '1+0',
       robust_cluster_nodes_expected: '1+0',
       robust_cluster_tolerated_failures: '0+0',
     };
     expectToPass(folder, [
       check({}, []),
-      check(ofOne, []),
+      check(singleNode, []),
       ...clusterRules.map(({ alert }) => check(CLUSTER_CASES[alert], [alert])),
     ]);
   }));
@@ -133,7 +133,7 @@ test("each panel's query returns data from a real node", () =>
     await expectData(
       cwd,
       new URL(node.url).host,
-      queries.filter((query) => !isOfCluster(query)),
+      queries.filter((query) => !isClusterQuery(query)),
     ).finally(() => consumer.disconnect());
   }));
 
@@ -142,7 +142,7 @@ test("each cluster panel's query returns data from a real cluster", () =>
     const nodes = new ClusterNodes({ folder, sets: [] });
     try {
       await nodes.begin();
-      await expectData(folder, `127.0.0.1:${nodes.portsOf(1).admin}`, queries.filter(isOfCluster));
+      await expectData(folder, `127.0.0.1:${nodes.portsOf(1).admin}`, queries.filter(isClusterQuery));
     } finally {
       await nodes.kill();
     }

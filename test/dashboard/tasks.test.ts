@@ -13,23 +13,23 @@ import { startBusyNode } from './busy-node.ts';
 import { startChromium } from './chromium.ts';
 
 const MARKUP = '<img src=x onerror=alert(1)></td><script>alert(2)</script>';
-const SOON = { timeout: 30_000, interval: 100 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 100 };
 
 const node = await startBusyNode(['engines.second.use=local-file', 'storage.maintenanceIntervalMs=300']);
 const browser = await startChromium();
 const page = await browser.newPage({ viewport: { width: 1200, height: 760 } });
-const complaints = [];
+const browserErrors = [];
 
 beforeAll(() => {
-  page.on('pageerror', (error) => complaints.push(error.stack));
+  page.on('pageerror', (error) => browserErrors.push(error.stack));
   page.on(
     'console',
-    (line) => line.type() === 'error' && !/Failed to load/.test(line.text()) && complaints.push(line.text()),
+    (line) => line.type() === 'error' && !/Failed to load/.test(line.text()) && browserErrors.push(line.text()),
   );
-  page.on('request', (one) => one.url().startsWith('http://127.0.0.1:') || complaints.push(one.url()));
+  page.on('request', (one) => one.url().startsWith('http://127.0.0.1:') || browserErrors.push(one.url()));
 });
 afterEach(async () => {
-  expect(complaints.splice(0)).toEqual([]);
+  expect(browserErrors.splice(0)).toEqual([]);
   expect(await page.locator('body :is(img, script)').count()).toBe(0);
 });
 afterAll(() => Promise.all([browser.close(), node.stop()]));
@@ -41,18 +41,19 @@ async function open(path) {
 }
 const field = (label) => page.getByLabel(label, { exact: true });
 const press = (name) => page.getByRole('button', { name, exact: true }).click();
-const shows = (text, where = page.locator('main')) => expect.poll(() => where.innerText(), SOON).toMatch(text);
+const expectText = (text, where = page.locator('main')) =>
+  expect.poll(() => where.innerText(), POLL_OPTIONS).toMatch(text);
 const card = (name) => page.getByRole('region', { name, exact: true });
-async function picture(name) {
+async function takeScreenshot(name) {
   const folder = process.env.ROBUST_PICTURES;
   if (folder) await page.screenshot({ path: join(folder, `${name}.png`) });
 }
 
 test('topics are listed with their storage and live rates, and can be searched by name', async () => {
   await open('topics');
-  await shows(/orders\s+3\s+local\s+local [\d.]+ \w+\s+[1-9]/);
+  await expectText(/orders\s+3\s+local\s+local [\d.]+ \w+\s+[1-9]/);
   await field('Search topics').fill('MQ');
-  await expect.poll(() => page.locator('tbody a').allInnerTexts(), SOON).toEqual(['mqtt']);
+  await expect.poll(() => page.locator('tbody a').allInnerTexts(), POLL_OPTIONS).toEqual(['mqtt']);
 });
 
 test('a topic is created by keyboard alone', async () => {
@@ -67,13 +68,13 @@ test('a topic is created by keyboard alone', async () => {
     await tabTo(page.getByRole('link', { name }));
     await page.keyboard.press('Enter');
   }
-  await shows(/Roll the segment at this size/);
+  await expectText(/Roll the segment at this size/);
   for (const [label, text] of Object.entries({ Name: 'audit', shards: '2', 'retention.ms': '3d' })) {
     await tabTo(field(label));
     await page.keyboard.type(text);
   }
   await page.keyboard.press('Enter');
-  await shows(/Shard 1/);
+  await expectText(/Shard 1/);
   expect(await node.api('topics/audit')).toMatchObject({ shardCount: 2, settings: { retention: { ms: 259_200_000 } } });
 });
 
@@ -82,14 +83,14 @@ test('a setting can be refused with a reason, changed and reset, without overwri
   await open('topics/altered/settings');
   await field('segment.bytes').fill('plenty');
   await press('Save');
-  await shows(/REQUEST_INVALID: .*segment.bytes/);
+  await expectText(/REQUEST_INVALID: .*segment.bytes/);
   await node.api('topics/altered', { settings: { segment: { ms: 5000 } } }, 'PATCH');
   expect(await field('retention.ms').inputValue()).toBe('3d');
   await field('retention.ms').fill('');
   await field('segment.bytes').fill('2MiB');
   await press('Save');
-  await shows(/Saved/);
-  await picture('settings');
+  await expectText(/Saved/);
+  await takeScreenshot('settings');
   expect(await node.api('topics/altered')).toMatchObject({
     settings: { segment: { bytes: 2 ** 21, ms: 5000 } },
     origins: { 'retention.ms': 'default' },
@@ -101,11 +102,11 @@ test('a message is published, and its markup is shown as text', async () => {
   await open('topics/published/publish');
   for (const label of ['Key', 'Value', 'Headers']) await field(label).fill(MARKUP);
   await press('Publish');
-  await shows(/Published to shard 0 at offset 0/);
+  await expectText(/Published to shard 0 at offset 0/);
   expect(await node.api('topics/published/records')).toMatchObject({ key: MARKUP, value: MARKUP });
   await page.getByRole('link', { name: 'Messages' }).click();
   await card('Messages').locator('summary').click();
-  await shows(MARKUP, page.locator('pre'));
+  await expectText(MARKUP, page.locator('pre'));
   expect((await card('Messages').innerText()).split(MARKUP)).toHaveLength(5);
 });
 
@@ -123,27 +124,27 @@ test('messages can be found by key, offset and time, shown in their format, and 
     timestamp: `${Date.UTC(2024, 0, 1 + i)}`,
   }));
   await node.producer.send({ topic: 'kinds', messages });
-  const finds = async (key, from, keys) => {
+  const expectSearchResults = async (key, from, keys) => {
     await field('Key').fill(key);
     await field('From offset or time').fill(from);
     await press('Search');
-    await expect.poll(() => page.locator('tbody td:nth-child(4)').allInnerTexts(), SOON).toEqual(keys);
+    await expect.poll(() => page.locator('tbody td:nth-child(4)').allInnerTexts(), POLL_OPTIONS).toEqual(keys);
     await card('Messages').locator('summary').first().click();
   };
   await open('topics/kinds/messages');
-  await finds('text', '', ['text']);
-  await shows(/Text\s+grüße/);
-  await finds('', '1', ['json', 'binary', 'avro']);
-  await shows('{\n  "id": 9007199254740993,');
-  await picture('messages');
-  await finds('', '2024-01-03', ['binary', 'avro']);
-  await shows(/0000 {2}ff 00 41 +\.\.A/);
+  await expectSearchResults('text', '', ['text']);
+  await expectText(/Text\s+grüße/);
+  await expectSearchResults('', '1', ['json', 'binary', 'avro']);
+  await expectText('{\n  "id": 9007199254740993,');
+  await takeScreenshot('messages');
+  await expectSearchResults('', '2024-01-03', ['binary', 'avro']);
+  await expectText(/0000 {2}ff 00 41 +\.\.A/);
   const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download the value').click()]);
   expect(await readFile(await download.path())).toEqual(values.binary);
-  await finds('avro', '', ['avro']);
+  await expectSearchResults('avro', '', ['avro']);
   await card('Search').getByText('Avro').click();
   await field('Schema as JSON').fill(JSON.stringify(type.schema()));
-  await shows('"city": "Oslo"');
+  await expectText('"city": "Oslo"');
 });
 
 test('a group shows its lag, and clients and sessions show their subscriptions', async () => {
@@ -154,19 +155,19 @@ test('a group shows its lag, and clients and sessions show their subscriptions',
   await consumer.run({ autoCommit: false, eachMessage: async () => {} });
   await consumer.commitOffsets([{ topic: 'lagging', partition: 0, offset: '2' }]);
   await open('groups');
-  await shows(/Stable\s+1\s+5/);
+  await expectText(/Stable\s+1\s+5/);
   await page.getByRole('link', { name: MARKUP }).click();
-  await shows(/lagging\s+0\s+2\s+7\s+5/);
-  await shows('shop', card('Members'));
+  await expectText(/lagging\s+0\s+2\s+7\s+5/);
+  await expectText('shop', card('Members'));
 
-  const sleeper = await node.mqtt({ clientId: MARKUP, clean: false });
-  await sleeper.subscribeAsync(`alarms/${MARKUP}`, { qos: 1 });
-  await sleeper.endAsync();
+  const offlineClient = await node.mqtt({ clientId: MARKUP, clean: false });
+  await offlineClient.subscribeAsync(`alarms/${MARKUP}`, { qos: 1 });
+  await offlineClient.endAsync();
   await open('clients');
-  await shows(/sensor-1\s+mqtt.*sensors\/#/s, card('Connected'));
-  await shows(/shop\s+kafka/, card('Connected'));
-  await shows(`${MARKUP}\toffline for`, card('Persistent MQTT sessions'));
-  await shows(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
+  await expectText(/sensor-1\s+mqtt.*sensors\/#/s, card('Connected'));
+  await expectText(/shop\s+kafka/, card('Connected'));
+  await expectText(`${MARKUP}\toffline for`, card('Persistent MQTT sessions'));
+  await expectText(`alarms/${MARKUP}`, card('Persistent MQTT sessions'));
 });
 
 test('a topic moves to another engine under load, and to a less durable one only after confirmation', async () => {
@@ -174,37 +175,37 @@ test('a topic moves to another engine under load, and to a less durable one only
     field('Engine')
       .selectOption(engine)
       .then(() => press('Move'));
-  const strips = (engines) => page.getByRole('img', { name: `Segments on ${engines}`, exact: true }).count();
+  const countSegmentBars = (engines) => page.getByRole('img', { name: `Segments on ${engines}`, exact: true }).count();
   await open('topics/orders');
-  await shows(/local\s+sealed.*KiB\s+[\d.]+ (s|min)/, card('Segments of shard 0'));
+  await expectText(/local\s+sealed.*KiB\s+[\d.]+ (s|min)/, card('Segments of shard 0'));
   page.once('dialog', (dialog) => dialog.dismiss());
   await moveTo('memory');
-  await shows(/Nothing was changed/);
+  await expectText(/Nothing was changed/);
   expect((await node.api('topics/orders')).settings.engine).toBe('local');
   await moveTo('second');
-  await expect.poll(() => strips('second'), SOON).toBe(3);
+  await expect.poll(() => countSegmentBars('second'), POLL_OPTIONS).toBe(3);
   expect((await node.api('usage?topic=orders')).topics[0].stored).toMatchObject([{ instance: 'second' }]);
   page.once('dialog', (dialog) => dialog.accept());
   await moveTo('memory');
-  await expect.poll(() => strips('second, memory'), SOON).toBe(3);
-  await shows(/memory [\d.]+ KiB\s+[1-9]/, card('Storage'));
-  await picture('topic');
+  await expect.poll(() => countSegmentBars('second, memory'), POLL_OPTIONS).toBe(3);
+  await expectText(/memory [\d.]+ KiB\s+[1-9]/, card('Storage'));
+  await takeScreenshot('topic');
 });
 
 test('engines show their health and usage', async () => {
   await open('engines');
-  await shows(/Health: ok.*Topics store [1-9].*Its disk holds/s, card('local'));
-  await shows(/Its memory holds/, card('memory'));
+  await expectText(/Health: ok.*Topics store [1-9].*Its disk holds/s, card('local'));
+  await expectText(/Its memory holds/, card('memory'));
 });
 
 test('charts include data from before the page was opened, and the theme follows the system', async () => {
   await open('');
-  await shows(/written\s*[1-9]/, card('Records/s'));
+  await expectText(/written\s*[1-9]/, card('Records/s'));
   const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
   const light = await background();
   await page.emulateMedia({ colorScheme: 'dark' });
   expect(await background()).not.toBe(light);
-  await picture('overview');
+  await takeScreenshot('overview');
 });
 
 test('each view fits a phone', async () => {
@@ -219,10 +220,10 @@ test('each view fits a phone', async () => {
   };
   for (const [path, text] of Object.entries(views)) {
     await page.goto(`${node.url}#/${path}`);
-    await shows(text);
+    await expectText(text);
     expect(await page.evaluate(() => document.documentElement.scrollWidth), path).toBe(360);
   }
-  await picture('phone');
+  await takeScreenshot('phone');
 });
 
 test('the page notices a killed node, and shows the reasons from /readyz after its restart', () =>
@@ -234,14 +235,14 @@ test('the page notices a killed node, and shows the reasons from /readyz after i
       await server.ready();
       await command(['topic', 'create', 't', '--engine', 'old', '--admin', url]);
       await page.goto(url);
-      await shows(/the node is ready/);
+      await expectText(/the node is ready/);
       await server.kill();
-      await shows(/The node is not responding/);
+      await expectText(/The node is not responding/);
       server = new ServerProcess({ data, ports });
       await server.ready();
       const [, reason] = (await (await fetch(`${url}readyz`)).text()).split('\n');
       expect(reason).toMatch(/^ENGINE_UNKNOWN/);
-      await shows(reason, card('Needs attention'));
+      await expectText(reason, card('Needs attention'));
     } finally {
       await server.kill();
     }
@@ -253,6 +254,6 @@ test('a password-protected cluster node shows its nodes after login', async () =
     expect((await fetch(urlOf(member))).status).toBe(401);
     const own = await browser.newPage({ httpCredentials: { username: 'admin', password: member.firstPassword } });
     await own.goto(urlOf(member));
-    await shows(/1 \(this node\)\s+up/, own.locator('main'));
+    await expectText(/1 \(this node\)\s+up/, own.locator('main'));
   });
 });

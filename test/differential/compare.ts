@@ -19,7 +19,10 @@ export function againstOriginal(protocol: Protocol<unknown>, original: Target, o
   };
 }
 
-/** The expected run only drops its connections at the interrupt. The other one suffers the target's fault there. */
+/**
+ * Compares two runs on one target. At the interrupt step, the reference run only drops its connections, while the other
+ * run also gets the target's fault.
+ */
 export function throughFault(protocol: Protocol<unknown>, target: FaultTarget): Comparison {
   const reduce = (outcome: Outcome): Outcome =>
     outcome instanceof Error ? outcome : protocol.withoutRedelivery(outcome);
@@ -78,7 +81,7 @@ async function playAll(
 }
 
 function differences(expected: Outcome, actual: Outcome): string[] {
-  if (expected instanceof Error) return [`the expected run failed: ${expected.stack}`];
+  if (expected instanceof Error) return [`the reference run failed: ${expected.stack}`];
   if (actual instanceof Error) return [`the run failed: ${actual.stack}`];
   const keys = [...new Set([...Object.keys(expected), ...Object.keys(actual)])];
   return keys.flatMap((key) => {

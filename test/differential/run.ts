@@ -77,7 +77,7 @@ async function runMode(protocol: Protocol<unknown>, mode: string, compare: Compa
   }
 }
 
-/** Each scenario meets one of the faults that were asked for. */
+/** Assigns each scenario one of the requested faults, and returns the seeds that get this one. */
 function seedsOfFault(fault: string): number[] {
   if (flags.steps !== undefined) return seeds;
   const asked = modes.filter((mode) => FAULTS.includes(mode));

@@ -1,4 +1,4 @@
-/** The brokers that scenarios are played against, and the fault that each of ours suffers. */
+/** The brokers that scenarios are played against, and the fault injected into each of ours. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -24,16 +24,16 @@ afterAll(() => rm(home, { recursive: true, force: true, maxRetries: 3 }));
 
 describe.each(engines)('the engine %s', (name) => {
   it('loads by path, serves a topic to Kafka and MQTT, and loses nothing acknowledged to kill -9', async () => {
-    await carry(join(home, `${name}-path-data`), {}, `./examples/robust-engine-${name}`);
+    await expectSurvivesKill(join(home, `${name}-path-data`), {}, `./examples/robust-engine-${name}`);
   });
 
   it('is loaded as an installed package by an installed server, and does the same there', async () => {
     const bin = join(user, 'node_modules/.bin/robust-server');
-    await carry(join(home, `${name}-package-data`), { bin, cwd: user }, name);
+    await expectSurvivesKill(join(home, `${name}-package-data`), { bin, cwd: user }, name);
   });
 });
 
-async function carry(data: string, server: { bin?: string; cwd?: string }, use: string): Promise<void> {
+async function expectSurvivesKill(data: string, server: { bin?: string; cwd?: string }, use: string): Promise<void> {
   const sets = [`engines.mine.use=${use}`, 'defaults.engine=mine'];
   await using stack = new AsyncDisposableStack();
   const start = async (ports?: ServerProcess['ports']): Promise<ServerProcess> => {
@@ -48,21 +48,21 @@ async function carry(data: string, server: { bin?: string; cwd?: string }, use: 
   // otherwise MQTT messages published before Kafka creates the topic go to the catch-all topic
   await createTopic(first);
   expect(await engineOf(first)).toBe('mine');
-  await readBothWays(first, 'calm', acknowledged, stack);
+  await writeAndReadBack(first, 'calm', acknowledged, stack);
 
-  const storm = writeBoth(first, 'storm', 2000, acknowledged);
+  const heavyLoad = writeBoth(first, 'storm', 2000, acknowledged);
   await eventually(
     () => acknowledged.size,
     (size) => size > 500,
   );
   await first.kill();
-  await storm;
+  await heavyLoad;
   expect(acknowledged.size).toBeLessThan(4200);
 
   const second = await start(first.ports);
   expect(await engineOf(second)).toBe('mine');
   expect(missing(acknowledged, await readKafka(second))).toEqual([]);
-  await readBothWays(second, 'again', acknowledged, stack);
+  await writeAndReadBack(second, 'again', acknowledged, stack);
   expect(await second.stop()).toBe(0);
 }
 
@@ -70,15 +70,15 @@ async function carry(data: string, server: { bin?: string; cwd?: string }, use: 
  * Writes 200 messages, half through each protocol. An MQTT subscriber must receive them all live, and a Kafka fetch
  * from the beginning afterwards.
  */
-async function readBothWays(
+async function writeAndReadBack(
   server: ServerProcess,
-  word: string,
+  label: string,
   acknowledged: Set<string>,
   stack: AsyncDisposableStack,
 ): Promise<void> {
   const before = new Set(acknowledged);
   const subscriber = await subscribe(server, stack);
-  await writeBoth(server, word, 100, acknowledged);
+  await writeBoth(server, label, 100, acknowledged);
   const wanted = new Set([...acknowledged].filter((value) => !before.has(value)));
   expect(wanted.size).toBe(200);
   await eventually(
@@ -104,7 +104,7 @@ function missing(wanted: ReadonlySet<string>, there: ReadonlySet<string>): strin
  * Writes `count` messages through each protocol, and adds the acknowledged ones to `acknowledged`. Returns early if the
  * server stops.
  */
-async function writeBoth({ ports }: ServerProcess, word: string, count: number, acknowledged: Set<string>) {
+async function writeBoth({ ports }: ServerProcess, label: string, count: number, acknowledged: Set<string>) {
   const client = await connectAsync(`mqtt://127.0.0.1:${ports.mqtt}`, { reconnectPeriod: 0 });
   client.on('error', () => {});
   const kafka = kafkaOf(ports.kafka);
@@ -112,8 +112,8 @@ async function writeBoth({ ports }: ServerProcess, word: string, count: number, 
   try {
     await producer.connect();
     await Promise.all([
-      writeMqtt(client, word, count, acknowledged),
-      writeKafka(producer, word, count, acknowledged),
+      writeMqtt(client, label, count, acknowledged),
+      writeKafka(producer, label, count, acknowledged),
     ]).catch(() => {});
   } finally {
     await producer.disconnect().catch(() => {});
@@ -121,13 +121,13 @@ async function writeBoth({ ports }: ServerProcess, word: string, count: number, 
   }
 }
 
-async function writeMqtt(client: MqttClient, word: string, count: number, acknowledged: Set<string>): Promise<void> {
+async function writeMqtt(client: MqttClient, label: string, count: number, acknowledged: Set<string>): Promise<void> {
   const closed = new Promise<never>((_, reject) => {
     client.once('close', () => reject(new Error('the server is gone')));
   });
   closed.catch(() => {});
   for (let i = 0; i < count; i += 20) {
-    const values = Array.from({ length: 20 }, (_, k) => `mqtt ${word} ${i + k}`);
+    const values = Array.from({ length: 20 }, (_, k) => `mqtt ${label} ${i + k}`);
     const sends = values.map(async (value) => {
       await client.publishAsync(TOPIC, value, { qos: 1 });
       acknowledged.add(value);
@@ -137,9 +137,9 @@ async function writeMqtt(client: MqttClient, word: string, count: number, acknow
   }
 }
 
-async function writeKafka(producer: Producer, word: string, count: number, acknowledged: Set<string>): Promise<void> {
+async function writeKafka(producer: Producer, label: string, count: number, acknowledged: Set<string>): Promise<void> {
   for (let i = 0; i < count; i += 20) {
-    const values = Array.from({ length: 20 }, (_, k) => `kafka ${word} ${i + k}`);
+    const values = Array.from({ length: 20 }, (_, k) => `kafka ${label} ${i + k}`);
     await producer.send({ topic: TOPIC, acks: -1, messages: values.map((value) => ({ value })) });
     for (const value of values) acknowledged.add(value);
   }

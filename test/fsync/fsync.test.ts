@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { Kafka, logLevel } from 'kafkajs';
 import { connectAsync } from 'mqtt';
 import { expect, test } from 'vitest';
-import { findBrokenPromises } from './trace.ts';
+import { findDurabilityViolations } from './trace.ts';
 
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 const CALLS = 'openat,read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg';
@@ -22,8 +22,8 @@ interface Traced {
 async function startTraced(folder: string): Promise<Traced> {
   const file = join(folder, 'trace');
   const sets = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka.port=0'].flatMap((set) => ['--set', set]);
-  const words = ['-f', '-xx', '-s', '1024', '-e', `trace=${CALLS}`, '-o', file, BIN, 'start', '--json', ...sets];
-  const child: ChildProcess = spawn('strace', words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  const args = ['-f', '-xx', '-s', '1024', '-e', `trace=${CALLS}`, '-o', file, BIN, 'start', '--json', ...sets];
+  const child: ChildProcess = spawn('strace', args, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit');
   if (child.stdout === null) throw new Error('no stdout');
   const line = await Promise.race([
@@ -62,7 +62,7 @@ test('the write of a record with O_DSYNC has returned before its PUBACK and its 
     await producer.disconnect();
 
     const trace = await node.stop();
-    expect(findBrokenPromises(trace, [...viaMqtt, ...viaKafka])).toEqual([]);
+    expect(findDurabilityViolations(trace, [...viaMqtt, ...viaKafka])).toEqual([]);
   } finally {
     await rm(folder, { recursive: true });
   }
@@ -75,7 +75,7 @@ test('the checker detects an early reply, a write without O_DSYNC and a failed w
   const begin = `8 pwritev(9, [{iov_base="${hex('<m>')}", iov_len=3}], 1, 0 <unfinished ...>`;
   const end = '8 <... pwritev resumed>) = 3';
   const reply = '7 write(5, "\\x40\\x02\\x00\\x01", 4) = 4';
-  const problems = (...lines: string[]): string[] => findBrokenPromises(lines, ['<m>']);
+  const problems = (...lines: string[]): string[] => findDurabilityViolations(lines, ['<m>']);
   expect(problems(open('O_DSYNC'), read, begin, end, reply)).toEqual([]);
   expect(problems(open('O_DSYNC'), read, begin, reply, end)).toEqual([expect.stringContaining('began before')]);
   expect(problems(open('O_CREAT'), read, begin, end, reply)).toEqual([

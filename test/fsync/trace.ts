@@ -45,7 +45,7 @@ const READS = new Set(['read', 'readv', 'recvfrom', 'recvmsg']);
  * Returns the violations of this order: each marker arrives on a descriptor, is then written successfully to a file
  * opened with O_DSYNC (or O_SYNC), and only after that is anything written back to that descriptor.
  */
-export function findBrokenPromises(lines: readonly string[], markers: readonly string[]): string[] {
+export function findDurabilityViolations(lines: readonly string[], markers: readonly string[]): string[] {
   const calls = parseTrace(lines);
   const durable = durableWrites(calls);
   return markers.flatMap((marker) => {

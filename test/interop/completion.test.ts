@@ -12,7 +12,7 @@ const BIN = join(import.meta.dirname, '../../bin/robust-server');
  * Scripts that print the result of pressing TAB on a line: the completions in bash and fish, and the completed line in
  * zsh.
  */
-const ASK = {
+const COMPLETION_SCRIPTS = {
   bash: `source "$1"
     read -ra COMP_WORDS <<<"$2"
     [[ $2 == *' ' ]] && COMP_WORDS+=('')
@@ -45,15 +45,17 @@ describe.each(['bash', 'zsh', 'fish'] as const)('%s completes', (shell) => {
 
   async function completed(line: string): Promise<string> {
     const quiet = { bash: ['--norc'], zsh: ['-f'], fish: ['--no-config'] }[shell];
-    const { stdout } = await run(shell, [...quiet, '-c', ASK[shell], shell, script, line], { timeout: 60_000 });
+    const { stdout } = await run(shell, [...quiet, '-c', COMPLETION_SCRIPTS[shell], shell, script, line], {
+      timeout: 60_000,
+    });
     return stdout;
   }
 
   test.each([
     ['a verb', 'robust-server expl', 'explain'],
-    ['the second word of a verb', 'robust-server topic cr', 'create'],
-    ['a flag behind an operand', 'robust-server topic create orders --retention-b', '--retention-bytes'],
-    ['a word that is one of a few', 'robust-server completion fi', 'fish'],
+    ['the second word of a command', 'robust-server topic cr', 'create'],
+    ['a flag after an operand', 'robust-server topic create orders --retention-b', '--retention-bytes'],
+    ['one of a fixed set of values', 'robust-server completion fi', 'fish'],
   ])('%s', async (_, line, found) => {
     expect((await completed(line)).split(/\s/)).toContain(found);
   });

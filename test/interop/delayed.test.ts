@@ -19,8 +19,8 @@ test('messages delayed by mosquitto_pub, kcat and the command line reach kcat, a
   });
   await server.ready();
   const clients = new Clients(server.ports);
-  const kcat = (line: string, ...words: string[]) => {
-    const running = run('kcat', ['-b', `127.0.0.1:${server.ports.kafka}`, '-P', '-t', 'later', '-K:', ...words]);
+  const kcat = (line: string, ...args: string[]) => {
+    const running = run('kcat', ['-b', `127.0.0.1:${server.ports.kafka}`, '-P', '-t', 'later', '-K:', ...args]);
     running.child.stdin?.end(`${line}\n`);
     return running;
   };

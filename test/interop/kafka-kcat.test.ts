@@ -22,8 +22,8 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-async function kcat(words: readonly string[], input = ''): Promise<string> {
-  const running = run('kcat', ['-b', `127.0.0.1:${server.ports.kafka}`, ...words], { timeout: 30_000 });
+async function kcat(args: readonly string[], input = ''): Promise<string> {
+  const running = run('kcat', ['-b', `127.0.0.1:${server.ports.kafka}`, ...args], { timeout: 30_000 });
   running.child.stdin?.end(input);
   return (await running).stdout;
 }

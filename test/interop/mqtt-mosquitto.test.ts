@@ -24,18 +24,18 @@ describe('mosquitto clients', () => {
     await rm(data, { recursive: true });
   });
 
-  const at = (): string[] => ['-h', '127.0.0.1', '-p', String(server.ports.mqtt)];
+  const addressArgs = (): string[] => ['-h', '127.0.0.1', '-p', String(server.ports.mqtt)];
 
-  async function publish(...words: string[]): Promise<{ stdout: string; stderr: string }> {
-    return run('mosquitto_pub', [...at(), ...words], { timeout: 30_000 });
+  async function publish(...args: string[]): Promise<{ stdout: string; stderr: string }> {
+    return run('mosquitto_pub', [...addressArgs(), ...args], { timeout: 30_000 });
   }
 
   /**
    * Starts mosquitto_sub with line-buffered output, since it buffers on a pipe, and waits for its SUBACK. `lines`
    * resolves with its output when it exits.
    */
-  async function subscribe(...words: string[]): Promise<{ lines: Promise<string[]> }> {
-    const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...at(), '-d', '-W', '30', ...words], {
+  async function subscribe(...args: string[]): Promise<{ lines: Promise<string[]> }> {
+    const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...addressArgs(), '-d', '-W', '30', ...args], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let out = '';
@@ -80,7 +80,7 @@ describe('mosquitto clients', () => {
 
   test('a thousand lines, in order', async () => {
     const { lines } = await subscribe('-t', 'lines', '-q', '1', '-C', '1000', '-F', 'got %p');
-    const publisher = spawn('mosquitto_pub', [...at(), '-t', 'lines', '-q', '1', '-l'], {
+    const publisher = spawn('mosquitto_pub', [...addressArgs(), '-t', 'lines', '-q', '1', '-l'], {
       stdio: ['pipe', 'inherit', 'inherit'],
     });
     publisher.stdin.end(Array.from({ length: 1000 }, (_, line) => `${line}\n`).join(''));
@@ -90,8 +90,8 @@ describe('mosquitto clients', () => {
   test('request and response with MQTT 5 properties', async () => {
     const { lines } = await subscribe('-V', '5', '-t', 'ask', '-q', '1', '-C', '1', '-F', 'got %R %D %C %P %p');
     const properties = ['response-topic', 'answer', 'correlation-data', 'c7', 'content-type', 'text/plain'];
-    const words = [0, 2, 4].flatMap((from) => ['-D', 'publish', ...properties.slice(from, from + 2)]);
-    await publish('-V', '5', '-t', 'ask', '-q', '1', '-m', 'why', ...words, '-D', 'publish', 'user-property', 'k', 'v');
+    const args = [0, 2, 4].flatMap((from) => ['-D', 'publish', ...properties.slice(from, from + 2)]);
+    await publish('-V', '5', '-t', 'ask', '-q', '1', '-m', 'why', ...args, '-D', 'publish', 'user-property', 'k', 'v');
     expect(await lines).toEqual(['got answer c7 text/plain k:v why']);
   });
 });

@@ -21,10 +21,10 @@ test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume w
     const http = await HttpStore.start({ bucket, interfere: (request) => trap?.(request) ?? false });
     onTestFinished(() => http.close());
     /** Resolves at the first matching request, which is left unanswered. */
-    const caught = (isMeant: (request: WireRequest) => boolean) =>
+    const interceptRequest = (matches: (request: WireRequest) => boolean) =>
       new Promise<void>((resolve) => {
         trap = (request) => {
-          if (!isMeant(request)) return false;
+          if (!matches(request)) return false;
           trap = undefined;
           resolve();
           return true;
@@ -56,8 +56,8 @@ test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume w
         '-i',
         'device',
       ];
-      const device = async (...words: string[]) =>
-        (await run('mosquitto_sub', [...session, '-W', '60', ...words])).stdout;
+      const device = async (...args: string[]) =>
+        (await run('mosquitto_sub', [...session, '-W', '60', ...args])).stdout;
       return { server, clients: new Clients(server.ports), device };
     };
 
@@ -68,7 +68,7 @@ test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume w
     await node.device('-E');
     await node.clients.kcatPublish('orders', numbers(100, 200));
 
-    const lastWrite = caught(({ method, key }) => method === 'PUT' && key.includes('/manifests/'));
+    const lastWrite = interceptRequest(({ method, key }) => method === 'PUT' && key.includes('/manifests/'));
     const killed = command(['snapshot', 'create', 'one', '--admin', node.clients.admin]);
     await lastWrite;
     await node.server.kill();
@@ -78,14 +78,14 @@ test('kill -9 leaves no partial snapshot or restore; kcat and mosquitto resume w
     await node.clients.robust('snapshot', 'create', 'one');
     await node.server.kill();
 
-    const words = ['snapshot', 'restore', 'one', '--data', join(folder, 'new'), ...flags];
-    const lastChunk = caught(({ key }) => Buffer.from(bucket.objects.get(key)?.bytes ?? []).includes('n199'));
-    const restoring = spawn(BIN, words, { stdio: 'ignore' });
+    const args = ['snapshot', 'restore', 'one', '--data', join(folder, 'new'), ...flags];
+    const lastChunk = interceptRequest(({ key }) => Buffer.from(bucket.objects.get(key)?.bytes ?? []).includes('n199'));
+    const restoring = spawn(BIN, args, { stdio: 'ignore' });
     await lastChunk;
     restoring.kill('SIGKILL');
     await once(restoring, 'exit');
     await expect(start('new')).rejects.toThrow('RESTORE_UNFINISHED');
-    expect(await command(words)).toMatchObject({ code: 0 });
+    expect(await command(args)).toMatchObject({ code: 0 });
 
     node = await start('new');
     await node.clients.mosquittoPub('orders', '-m', 'n200');

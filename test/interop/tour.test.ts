@@ -89,23 +89,8 @@ test('an MQTT subscriber reads what kcat writes', async () => {
     const { ports } = server;
     const clients = new Clients(ports);
     await clients.robust('topic', 'create', 'orders');
-    const words = [
-      '-h',
-      '127.0.0.1',
-      '-p',
-      String(ports.mqtt),
-      '-t',
-      '#',
-      '-q',
-      '1',
-      '-C',
-      '3',
-      '-W',
-      '60',
-      '-v',
-      '-d',
-    ];
-    subscriber = spawn('mosquitto_sub', words, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const args = ['-h', '127.0.0.1', '-p', String(ports.mqtt), '-t', '#', '-q', '1', '-C', '3', '-W', '60', '-v', '-d'];
+    subscriber = spawn('mosquitto_sub', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     let out = '';
     subscriber.stdout?.setEncoding('utf8').on('data', (text: string) => {
       out += text;

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { Daemon } from '../support/servers/daemon.ts';
-import { BUILT, SMALL_JVM } from './program.ts';
+import { BUILD_DIR, SMALL_JVM } from './program.ts';
 
 /** Long enough for a kill to find the transaction open. */
 const COMMIT_MS = 2000;
@@ -53,8 +53,8 @@ function application(main: string, folder: string, settings: Readonly<Record<str
   const file = join(folder, 'application.properties');
   const lines = Object.entries(settings).map(([name, value]) => `${name}=${value}\n`);
   writeFileSync(file, lines.join(''));
-  const classes = [join(BUILT, 'java'), join(kafkaJars('streams-connect'), '*')].join(':');
+  const classes = [join(BUILD_DIR, 'java'), join(kafkaJars('streams-connect'), '*')].join(':');
   // a JVM that is killed leaves its temporary files
-  const tidy = [`-Djava.io.tmpdir=${folder}`, '-XX:-UsePerfData'];
-  return new Daemon(['java', ...SMALL_JVM, ...tidy, '-Dlog4j2.level=WARN', '-cp', classes, main, file]);
+  const tempFileFlags = [`-Djava.io.tmpdir=${folder}`, '-XX:-UsePerfData'];
+  return new Daemon(['java', ...SMALL_JVM, ...tempFileFlags, '-Dlog4j2.level=WARN', '-cp', classes, main, file]);
 }

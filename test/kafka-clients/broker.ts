@@ -6,7 +6,7 @@ import { expect, vi } from 'vitest';
 const { ConfigResourceTypes, Kafka, logLevel } = kafkajs;
 
 const run = promisify(execFile);
-const WITHIN_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Observes a client's effects through other clients, and writes records for it to read. */
 export class Broker {
@@ -46,24 +46,24 @@ export class Broker {
       const { topics } = await this.#admin.fetchTopicMetadata({ topics: [topic] });
       return topics[0]?.partitions.length;
     };
-    await vi.waitFor(async () => expect(await partitions()).toBe(count), { timeout: WITHIN_MS });
+    await vi.waitFor(async () => expect(await partitions()).toBe(count), { timeout: TIMEOUT_MS });
   }
 
   async untilConfig(topic: string, name: string, value: string): Promise<void> {
-    const asked = { type: ConfigResourceTypes.TOPIC, name: topic, configNames: [name] };
+    const resource = { type: ConfigResourceTypes.TOPIC, name: topic, configNames: [name] };
     const config = async (): Promise<string | undefined> => {
-      const { resources } = await this.#admin.describeConfigs({ resources: [asked], includeSynonyms: false });
+      const { resources } = await this.#admin.describeConfigs({ resources: [resource], includeSynonyms: false });
       return resources[0]?.configEntries[0]?.configValue;
     };
-    await vi.waitFor(async () => expect(await config()).toBe(value), { timeout: WITHIN_MS });
+    await vi.waitFor(async () => expect(await config()).toBe(value), { timeout: TIMEOUT_MS });
   }
 
   /** Returns `OFFSET VALUE` for every record that a reader of partition 0 gets from the beginning. */
   async records(topic: string, isolation = 'read_committed'): Promise<string[]> {
-    const words = ['-b', this.address, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-f', '%o %s\n'];
+    const args = ['-b', this.address, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-f', '%o %s\n'];
     // stop at the end without waiting for more
     const toEnd = ['-e', '-q', '-X', 'fetch.wait.max.ms=10'];
-    const { stdout } = await run('kcat', [...words, ...toEnd, '-X', `isolation.level=${isolation}`], {
+    const { stdout } = await run('kcat', [...args, ...toEnd, '-X', `isolation.level=${isolation}`], {
       timeout: 60_000,
     });
     return stdout.split('\n').slice(0, -1);

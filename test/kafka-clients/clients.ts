@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { kafkaJars } from '../support/servers/apache-kafka.ts';
 import { Kcat } from './kcat.ts';
-import { BUILT, type Program, SMALL_JVM, startProgram } from './program.ts';
+import { BUILD_DIR, type Program, SMALL_JVM, startProgram } from './program.ts';
 
 /** A client's credentials, used over TLS. */
 export interface Login {
@@ -24,8 +24,8 @@ export interface Client {
 const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
 
 const NODE = [process.execPath, join(import.meta.dirname, 'node/main.ts')];
-const PYTHON = [join(BUILT, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
-const GO = [join(BUILT, 'go-clients')];
+const PYTHON = [join(BUILD_DIR, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
+const GO = [join(BUILD_DIR, 'go-clients')];
 
 /** The clients and the features that each supports. */
 export const CLIENTS = {
@@ -40,23 +40,31 @@ export const CLIENTS = {
   java: [{ name: 'the Java client', codecs: ALL_CODECS, lacks: [], start: startJava }],
   node: [
     // the other codecs need third-party plug-ins
-    { ...of(NODE, 'kafkajs'), codecs: ['none', 'gzip'] },
-    of(NODE, '@platformatic/kafka'),
+    { ...defineClient(NODE, 'kafkajs'), codecs: ['none', 'gzip'] },
+    defineClient(NODE, '@platformatic/kafka'),
   ],
-  python: [of(PYTHON, 'confluent-kafka'), of(PYTHON, 'aiokafka'), of(PYTHON, 'kafka-python')],
-  go: [of(GO, 'sarama'), { ...of(GO, 'kafka-go'), lacks: ['idempotence', 'transactions', 'trim'] }, of(GO, 'franz-go')],
+  python: [
+    defineClient(PYTHON, 'confluent-kafka'),
+    defineClient(PYTHON, 'aiokafka'),
+    defineClient(PYTHON, 'kafka-python'),
+  ],
+  go: [
+    defineClient(GO, 'sarama'),
+    { ...defineClient(GO, 'kafka-go'), lacks: ['idempotence', 'transactions', 'trim'] },
+    defineClient(GO, 'franz-go'),
+  ],
 } satisfies Readonly<Record<string, readonly Client[]>>;
 
-function of(command: readonly string[], name: string): Client {
+function defineClient(command: readonly string[], name: string): Client {
   return {
     name,
     codecs: ALL_CODECS,
     lacks: [],
-    start: (broker, login) => startProgram(command, name, broker, ...wordsOf(login)),
+    start: (broker, login) => startProgram(command, name, broker, ...loginArgs(login)),
   };
 }
 
-function wordsOf(login?: Login): string[] {
+function loginArgs(login?: Login): string[] {
   return login === undefined ? [] : [login.mechanism, login.user, login.password, login.authority];
 }
 
@@ -73,12 +81,12 @@ export const NEWEST_JAVA_CLIENT: Client = {
   name: 'java',
   codecs: ALL_CODECS,
   lacks: [],
-  start: (broker, login) => startJavaWith([join(BUILT, 'java-newest/*')], broker, login),
+  start: (broker, login) => startJavaWith([join(BUILD_DIR, 'java-newest/*')], broker, login),
 };
 
 /** `jars` take precedence over those of Apache Kafka. */
 function startJavaWith(jars: readonly string[], broker: string, login?: Login): Program {
-  const classes = [join(BUILT, 'java'), ...jars, join(kafkaJars(), '*')].join(':');
+  const classes = [join(BUILD_DIR, 'java'), ...jars, join(kafkaJars(), '*')].join(':');
   const command = ['java', ...SMALL_JVM, '-cp', classes, 'JavaClient'];
-  return startProgram(command, 'the Java client', broker, ...wordsOf(login));
+  return startProgram(command, 'the Java client', broker, ...loginArgs(login));
 }

@@ -7,9 +7,11 @@ import { type StartedBroker, startBroker } from './start-broker.ts';
 
 const TOPIC = 'crash';
 /** The clients that have reliably continued after a kill. */
-const ALL = [...CLIENTS.node, ...CLIENTS.go].filter(({ name }) => ['kafkajs', 'sarama', 'kafka-go'].includes(name));
+const RESUMING_CLIENTS = [...CLIENTS.node, ...CLIENTS.go].filter(({ name }) =>
+  ['kafkajs', 'sarama', 'kafka-go'].includes(name),
+);
 /** Generous, because the machine may be busy. */
-const START_MS = 300_000;
+const START_TIMEOUT_MS = 300_000;
 
 describe('a group member continues after its broker is killed with -9 and restarted', () => {
   const programs = new Map<string, Program>();
@@ -30,31 +32,31 @@ describe('a group member continues after its broker is killed with -9 and restar
     address = `127.0.0.1:${node.port}`;
     await send('before 0', 'before 1');
     await Promise.all(
-      ALL.map(async ({ name, start }) => {
+      RESUMING_CLIENTS.map(async ({ name, start }) => {
         const program = start(address);
         programs.set(name, program);
         await program.do('join', { group: name, topic: TOPIC });
-        await read(program, 2, AbortSignal.timeout(START_MS));
+        await read(program, 2, AbortSignal.timeout(START_TIMEOUT_MS));
       }),
     );
     await node.restart();
     await send('after 0', 'after 1');
-  }, START_MS);
+  }, START_TIMEOUT_MS);
 
   afterAll(async () => {
     await Promise.all([...programs.values()].map((program) => program.end()));
     await node.stop();
   });
 
-  test.each(ALL)('$name', async ({ name }) => {
+  test.each(RESUMING_CLIENTS)('$name', async ({ name }) => {
     const program = programs.get(name);
     const got = new Set<unknown>();
     // some clients report the outage to their program, and uncommitted records are delivered again
-    const readOn = async (): Promise<unknown[]> => {
+    const readMore = async (): Promise<unknown[]> => {
       const values = await program?.do('read', { count: 1, ms: 500 });
       for (const value of values as string[]) got.add(value);
       return [...got];
     };
-    await expect.poll(readOn, { timeout: 100_000 }).toEqual(expect.arrayContaining(['after 0', 'after 1']));
+    await expect.poll(readMore, { timeout: 100_000 }).toEqual(expect.arrayContaining(['after 0', 'after 1']));
   });
 });

@@ -7,12 +7,12 @@ import { read } from './group-reading.ts';
 const { CompressionTypes, Kafka, logLevel } = kafkajs;
 
 const TOPIC = 'filtered-orders';
-const IN_SIGNS = `${TOPIC}?region=eu`;
-const IN_WORDS = `${TOPIC}__where__region__is__eu`;
+const QUERY_STYLE_NAME = `${TOPIC}?region=eu`;
+const UNDERSCORE_STYLE_NAME = `${TOPIC}__where__region__is__eu`;
 /** Clients that reject a name containing `?` before contacting the broker. */
-const NEED_WORDS: readonly string[] = ['kafka-python'];
+const CLIENTS_REJECTING_QUERY_STYLE: readonly string[] = ['kafka-python'];
 /** The number of consecutive non-matching records: several times a client's fetch size. */
-const STRETCH = 3000;
+const NON_MATCHING_RECORDS = 3000;
 
 describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its name', () => {
   const broker = new Broker(inject('kafka'));
@@ -34,7 +34,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its na
       const transaction = await producer.transaction();
       const messages = [record('us', 'before'), record('eu', value), record('us', 'behind')];
       await transaction.send({ topic: TOPIC, messages, compression: CompressionTypes.GZIP });
-      for (let sent = 0; sent < STRETCH; sent += others.length)
+      for (let sent = 0; sent < NON_MATCHING_RECORDS; sent += others.length)
         await transaction.send({ topic: TOPIC, messages: others });
       await transaction[end]();
     }
@@ -44,14 +44,20 @@ describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its na
   afterAll(() => Promise.all([broker.disconnect(), admin.disconnect(), live.disconnect()]));
 
   test('is read by kcat to its end, with the offsets of the topic', async () => {
-    expect(await broker.records(IN_SIGNS)).toEqual(['1 first', '6009 second']);
-    expect(await broker.records(IN_WORDS, 'read_uncommitted')).toEqual(['1 first', '3005 aborted', '6009 second']);
+    expect(await broker.records(QUERY_STYLE_NAME)).toEqual(['1 first', '6009 second']);
+    expect(await broker.records(UNDERSCORE_STYLE_NAME, 'read_uncommitted')).toEqual([
+      '1 first',
+      '3005 aborted',
+      '6009 second',
+    ]);
     expect(await broker.records(`${TOPIC}?region=mars`)).toEqual([]);
   });
 
   test.concurrent.for(Object.values(CLIENTS).flat())('is read in a group by $name', async (client, { signal }) => {
     const groupId = `filtered-${client.name.replaceAll(/\W+/g, '-')}`;
-    const topic = NEED_WORDS.includes(client.name) ? `${IN_WORDS}__or__${groupId}` : `${IN_SIGNS},${groupId}&key!=*`;
+    const topic = CLIENTS_REJECTING_QUERY_STYLE.includes(client.name)
+      ? `${UNDERSCORE_STYLE_NAME}__or__${groupId}`
+      : `${QUERY_STYLE_NAME},${groupId}&key!=*`;
     const program = client.start(broker.address);
     try {
       await program.do('join', { group: groupId, topic });
@@ -70,6 +76,6 @@ describe.skipIf(process.env.KAFKA === 'apache')('a topic with a filter in its na
     }
     const [committed, ...others] = await admin.fetchOffsets({ groupId });
     expect([committed?.topic, ...others]).toEqual([topic]);
-    expect(Number(committed?.partitions[0]?.offset)).toBeGreaterThan(3 * STRETCH);
+    expect(Number(committed?.partitions[0]?.offset)).toBeGreaterThan(3 * NON_MATCHING_RECORDS);
   });
 });

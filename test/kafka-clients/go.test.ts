@@ -1,4 +1,4 @@
 import { CLIENTS } from './clients.ts';
-import { promisesOf } from './promises.ts';
+import { defineClientTests } from './promises.ts';
 
-CLIENTS.go.forEach(promisesOf);
+CLIENTS.go.forEach(defineClientTests);

@@ -35,7 +35,7 @@ export class GroupReading {
   }
 
   /** Reads until every record sent has been read by some member. */
-  async untilNoneIsLeft(member: Program): Promise<void> {
+  async untilAllRead(member: Program): Promise<void> {
     while (this.#readers.size < this.#sent.flat().length) await this.#read(member, 1);
   }
 

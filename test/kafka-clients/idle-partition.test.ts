@@ -19,7 +19,7 @@ import type { Program } from './program.ts';
 
 const BIN = join(import.meta.dirname, '../../bin/robust-server');
 const DIRECTORY_ENGINE = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
-const NAMES = ['confluent-kafka', 'franz-go', 'java'];
+const CLIENT_NAMES = ['confluent-kafka', 'franz-go', 'java'];
 const VALUE = 'written before';
 const READ_MS = 20_000;
 const QUICK_GROUPS = 'brokers.kafka.groupInitialRebalanceDelayMs=0';
@@ -107,13 +107,13 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     await server.ready();
   }
 
-  async function online(...words: string[]): Promise<void> {
-    await run(BIN, [...words, '--admin', `http://127.0.0.1:${server.ports.admin}`]);
+  async function online(...args: string[]): Promise<void> {
+    await run(BIN, [...args, '--admin', `http://127.0.0.1:${server.ports.admin}`]);
   }
 
-  async function offline(data: string, ...words: string[]): Promise<string> {
+  async function offline(data: string, ...args: string[]): Promise<string> {
     const sets = settings().flatMap((set) => ['--set', set]);
-    return (await run(BIN, [...words, '--data', join(folder, data), ...sets])).stdout;
+    return (await run(BIN, [...args, '--data', join(folder, data), ...sets])).stdout;
   }
 });
 
@@ -174,10 +174,10 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
   }
 });
 
-/** In the order of {@link NAMES}. */
+/** In the order of {@link CLIENT_NAMES}. */
 function startPrograms(address: string): Program[] {
   const clients = [...CLIENTS.python, ...CLIENTS.go, NEWEST_JAVA_CLIENT];
-  return NAMES.flatMap((name) => clients.find((client) => client.name === name)?.start(address) ?? []);
+  return CLIENT_NAMES.flatMap((name) => clients.find((client) => client.name === name)?.start(address) ?? []);
 }
 
 /** Creates a topic for each client, with one record. @returns their names */
@@ -186,7 +186,7 @@ async function write(
   port: number,
   beforeWrite?: (topics: string[]) => Promise<void>,
 ): Promise<string[]> {
-  const topics = NAMES.map((name) => `${prefix}-${name}`);
+  const topics = CLIENT_NAMES.map((name) => `${prefix}-${name}`);
   const broker = new Broker(`127.0.0.1:${port}`);
   await broker.connect();
   try {

@@ -20,7 +20,7 @@ const TOOLS = {
 };
 
 const broker = inject('kafka');
-const at = ['--bootstrap-server', broker];
+const bootstrapArgs = ['--bootstrap-server', broker];
 let program: Program;
 
 beforeAll(() => {
@@ -35,30 +35,32 @@ async function kafkaTool(tool: keyof typeof TOOLS, words: readonly string[], inp
 }
 
 const create = (topic: string, ...words: string[]): Promise<string> =>
-  kafkaTool('kafka-topics', [...at, '--create', '--topic', topic, ...words]);
+  kafkaTool('kafka-topics', [...bootstrapArgs, '--create', '--topic', topic, ...words]);
 
 const produce = (topic: string, ...lines: string[]): Promise<string> =>
-  kafkaTool('kafka-console-producer', [...at, '--topic', topic], lines.map((line) => `${line}\n`).join(''));
+  kafkaTool('kafka-console-producer', [...bootstrapArgs, '--topic', topic], lines.map((line) => `${line}\n`).join(''));
 
 describe('the tools of Apache Kafka', () => {
   test('kafka-topics creates, describes, extends and deletes a topic', async () => {
     await create('tool', '--partitions', '3', '--config', 'retention.ms=60000');
-    await kafkaTool('kafka-topics', [...at, '--alter', '--topic', 'tool', '--partitions', '5']);
-    const described = await kafkaTool('kafka-topics', [...at, '--describe', '--topic', 'tool']);
+    await kafkaTool('kafka-topics', [...bootstrapArgs, '--alter', '--topic', 'tool', '--partitions', '5']);
+    const described = await kafkaTool('kafka-topics', [...bootstrapArgs, '--describe', '--topic', 'tool']);
     expect(described).toMatch(/PartitionCount: 5\s+ReplicationFactor: 1/);
     expect(described).toMatch(/retention\.ms=60000/);
     await expect(create('tool')).rejects.toThrow(/exists already|already exists/);
-    await kafkaTool('kafka-topics', [...at, '--delete', '--topic', 'tool']);
-    expect(await kafkaTool('kafka-topics', [...at, '--list'])).not.toMatch(/^tool$/m);
+    await kafkaTool('kafka-topics', [...bootstrapArgs, '--delete', '--topic', 'tool']);
+    expect(await kafkaTool('kafka-topics', [...bootstrapArgs, '--list'])).not.toMatch(/^tool$/m);
   });
 
   test('kafka-configs alters and describes configs', async () => {
     await create('tool-configs');
     const topic = ['--entity-type', 'topics', '--entity-name', 'tool-configs'];
-    await kafkaTool('kafka-configs', [...at, ...topic, '--alter', '--add-config', 'retention.ms=60000']);
-    expect(await kafkaTool('kafka-configs', [...at, ...topic, '--describe'])).toContain('retention.ms=60000');
-    await kafkaTool('kafka-configs', [...at, ...topic, '--alter', '--delete-config', 'retention.ms']);
-    expect(await kafkaTool('kafka-configs', [...at, ...topic, '--describe'])).not.toContain('retention.ms');
+    await kafkaTool('kafka-configs', [...bootstrapArgs, ...topic, '--alter', '--add-config', 'retention.ms=60000']);
+    expect(await kafkaTool('kafka-configs', [...bootstrapArgs, ...topic, '--describe'])).toContain(
+      'retention.ms=60000',
+    );
+    await kafkaTool('kafka-configs', [...bootstrapArgs, ...topic, '--alter', '--delete-config', 'retention.ms']);
+    expect(await kafkaTool('kafka-configs', [...bootstrapArgs, ...topic, '--describe'])).not.toContain('retention.ms');
   });
 
   test('kafka-delete-records deletes records, and kafka-get-offsets sees what is left', async () => {
@@ -67,42 +69,48 @@ describe('the tools of Apache Kafka', () => {
     const dir = await mkdtemp(join(tmpdir(), 'robust-kafka-tools-'));
     onTestFinished(() => rm(dir, { recursive: true }));
     await writeFile(join(dir, 'offsets.json'), JSON.stringify({ version: 1, partitions }));
-    await kafkaTool('kafka-delete-records', [...at, '--offset-json-file', join(dir, 'offsets.json')]);
+    await kafkaTool('kafka-delete-records', [...bootstrapArgs, '--offset-json-file', join(dir, 'offsets.json')]);
     const offsets = ['--topic', 'tool-trimmed', '--time'];
-    expect(await kafkaTool('kafka-get-offsets', [...at, ...offsets, 'earliest'])).toContain('tool-trimmed:0:2');
-    expect(await kafkaTool('kafka-get-offsets', [...at, ...offsets, 'latest'])).toContain('tool-trimmed:0:3');
+    expect(await kafkaTool('kafka-get-offsets', [...bootstrapArgs, ...offsets, 'earliest'])).toContain(
+      'tool-trimmed:0:2',
+    );
+    expect(await kafkaTool('kafka-get-offsets', [...bootstrapArgs, ...offsets, 'latest'])).toContain(
+      'tool-trimmed:0:3',
+    );
   });
 
   test('kafka-console-consumer reads in a group, and kafka-consumer-groups lists, describes, resets and deletes it', async () => {
     const group = ['--group', 'tool-group'];
     const read = async (): Promise<string[]> => {
       const words = ['--topic', 'tool-read', '--from-beginning', '--max-messages', '2'];
-      const printed = await kafkaTool('kafka-console-consumer', [...at, ...group, ...words]);
+      const printed = await kafkaTool('kafka-console-consumer', [...bootstrapArgs, ...group, ...words]);
       return printed.split('\n').filter((line) => line.startsWith('line'));
     };
     await produce('tool-read', 'line 0', 'line 1', 'line 2', 'line 3');
     expect(await read()).toEqual(['line 0', 'line 1']);
-    expect(await kafkaTool('kafka-consumer-groups', [...at, '--list'])).toMatch(/^tool-group$/m);
+    expect(await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, '--list'])).toMatch(/^tool-group$/m);
     const describe = ['--describe', ...group];
     // group, topic, partition, committed, end, lag
-    expect(await kafkaTool('kafka-consumer-groups', [...at, ...describe])).toMatch(/tool-group +tool-read +0 +2 +4 +2/);
+    expect(await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, ...describe])).toMatch(
+      /tool-group +tool-read +0 +2 +4 +2/,
+    );
     expect(await read()).toEqual(['line 2', 'line 3']);
     const toOne = ['--reset-offsets', ...group, '--topic', 'tool-read', '--to-offset', '1', '--execute'];
-    await kafkaTool('kafka-consumer-groups', [...at, ...toOne]);
+    await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, ...toOne]);
     expect(await read()).toEqual(['line 1', 'line 2']);
-    await kafkaTool('kafka-consumer-groups', [...at, '--delete', ...group]);
-    expect(await kafkaTool('kafka-consumer-groups', [...at, '--list'])).not.toMatch(/^tool-group$/m);
+    await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, '--delete', ...group]);
+    expect(await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, '--list'])).not.toMatch(/^tool-group$/m);
   });
 
   test('kafka-console-consumer decodes the commits, members and tombstones in __consumer_offsets', async () => {
     const group = 'tool-monitored';
     await produce('tool-watched', 'a', 'b');
     const words = ['--topic', 'tool-watched', '--from-beginning', '--max-messages', '2', '--group', group];
-    await kafkaTool('kafka-console-consumer', [...at, ...words, '--consumer-property', 'client.id=watched']);
-    await kafkaTool('kafka-consumer-groups', [...at, '--delete', '--group', group]);
+    await kafkaTool('kafka-console-consumer', [...bootstrapArgs, ...words, '--consumer-property', 'client.id=watched']);
+    await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, '--delete', '--group', group]);
     const decoded = async (formatter: string, idleMs: number) => {
       const printed = await kafkaTool('kafka-console-consumer', [
-        ...[...at, '--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', `${idleMs}`],
+        ...[...bootstrapArgs, '--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', `${idleMs}`],
         ...['--formatter', `org.apache.kafka.tools.consumer.${formatter}`],
       ]);
       const records = printed.match(/\{"key":.*?(\}\}\}|"value":null\})/g) ?? [];
@@ -132,7 +140,7 @@ describe('the tools of Apache Kafka', () => {
 
   test('kafka-log-dirs says how large a topic is', async () => {
     await produce('tool-stored', 'a');
-    const printed = await kafkaTool('kafka-log-dirs', [...at, '--describe', '--topic-list', 'tool-stored']);
+    const printed = await kafkaTool('kafka-log-dirs', [...bootstrapArgs, '--describe', '--topic-list', 'tool-stored']);
     expect(printed).toMatch(/"partition":"tool-stored-0","size":[1-9]/);
   });
 
@@ -154,11 +162,18 @@ test('kafka-transactions shows what a transactional producer has done', async ()
     '--producer-props',
     `bootstrap.servers=${broker}`,
   ]);
-  expect(await kafkaTool('kafka-transactions', [...at, 'list'])).toMatch(/tool-tx.*Commit/);
-  expect(await kafkaTool('kafka-transactions', [...at, 'describe', '--transactional-id', 'tool-tx'])).toMatch(
-    /tool-tx.*Commit/,
-  );
+  expect(await kafkaTool('kafka-transactions', [...bootstrapArgs, 'list'])).toMatch(/tool-tx.*Commit/);
   expect(
-    await kafkaTool('kafka-transactions', [...at, 'describe-producers', '--topic', 'tool-tx', '--partition', '0']),
+    await kafkaTool('kafka-transactions', [...bootstrapArgs, 'describe', '--transactional-id', 'tool-tx']),
+  ).toMatch(/tool-tx.*Commit/);
+  expect(
+    await kafkaTool('kafka-transactions', [
+      ...bootstrapArgs,
+      'describe-producers',
+      '--topic',
+      'tool-tx',
+      '--partition',
+      '0',
+    ]),
   ).toMatch(/\b9\b.*None/);
 });

@@ -9,7 +9,7 @@ import type { Program } from './program.ts';
 const run = promisify(execFile);
 const POLL_MS = 10;
 
-interface ProduceWords {
+interface ProduceParams {
   readonly topic: string;
   readonly values: readonly string[];
   readonly codec: string;
@@ -18,12 +18,12 @@ interface ProduceWords {
 
 /** Implements a program's steps with kcat commands, as a user would type them. */
 export class Kcat implements Program {
-  readonly #to: readonly string[];
-  readonly #got: string[] = [];
+  readonly #connectionArgs: readonly string[];
+  readonly #received: string[] = [];
   #member: ChildProcess | undefined;
 
   constructor(broker: string, login?: Login) {
-    this.#to = ['-b', broker, ...(login === undefined ? [] : settingsOf(login))];
+    this.#connectionArgs = ['-b', broker, ...(login === undefined ? [] : settingsOf(login))];
   }
 
   async do(step: string, words: Readonly<Record<string, unknown>> = {}): Promise<unknown> {
@@ -33,17 +33,21 @@ export class Kcat implements Program {
         return topics.map(({ topic }: { readonly topic: string }) => topic);
       }
       case 'produce':
-        return this.#produce(words as unknown as ProduceWords);
+        return this.#produce(words as unknown as ProduceParams);
       case 'join':
         return this.#join(String(words.group), String(words.topic));
       case 'read':
-        for (let waited = 0; this.#got.length < Number(words.count) && waited < Number(words.ms); waited += POLL_MS)
+        for (
+          let waited = 0;
+          this.#received.length < Number(words.count) && waited < Number(words.ms);
+          waited += POLL_MS
+        )
           await sleep(POLL_MS);
-        return this.#got.splice(0);
+        return this.#received.splice(0);
       case 'leave':
         return this.end();
       default:
-        throw new Error(`kcat has nothing for ${step}`);
+        throw new Error(`kcat does not support the step ${step}`);
     }
   }
 
@@ -52,22 +56,22 @@ export class Kcat implements Program {
     if (this.#member?.kill('SIGTERM') === true) await once(this.#member, 'exit');
   }
 
-  #produce({ topic, values, codec, idempotent }: ProduceWords): Promise<string> {
+  #produce({ topic, values, codec, idempotent }: ProduceParams): Promise<string> {
     const settings = ['-X', 'acks=all', '-X', `enable.idempotence=${idempotent}`];
     return this.#kcat(values.map((value) => `${value}\n`).join(''), '-P', '-t', topic, '-z', codec, ...settings);
   }
 
   #join(group: string, topic: string): void {
     const settings = ['-X', 'auto.offset.reset=earliest', '-X', 'heartbeat.interval.ms=500'];
-    const member = spawn('kcat', [...this.#to, '-G', group, '-q', '-u', ...settings, topic], {
+    const member = spawn('kcat', [...this.#connectionArgs, '-G', group, '-q', '-u', ...settings, topic], {
       stdio: ['ignore', 'pipe', 'ignore'],
     });
-    createInterface({ input: member.stdout }).on('line', (line) => this.#got.push(line));
+    createInterface({ input: member.stdout }).on('line', (line) => this.#received.push(line));
     this.#member = member;
   }
 
   async #kcat(input: string, ...words: string[]): Promise<string> {
-    const running = run('kcat', [...this.#to, ...words], { timeout: 60_000 });
+    const running = run('kcat', [...this.#connectionArgs, ...words], { timeout: 60_000 });
     running.child.stdin?.end(input);
     return (await running).stdout;
   }

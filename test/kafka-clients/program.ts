@@ -31,8 +31,8 @@ export interface Program {
   end(): Promise<void>;
 }
 
-/** Where `tools/install/kafka-clients.sh` puts what the programs are made of. */
-export const BUILT: string = join(import.meta.dirname, '../../.cache/kafka-clients');
+/** Where `tools/install/kafka-clients.sh` puts the built programs and their dependencies. */
+export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/kafka-clients');
 
 export const SMALL_JVM: readonly string[] = ['-Xmx256m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
 

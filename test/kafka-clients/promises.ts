@@ -7,7 +7,7 @@ import type { Program } from './program.ts';
 const PARTITIONS = 4;
 
 /** Defines a test for each feature that this client supports. */
-export function promisesOf({ name, codecs, lacks, start }: Client): void {
+export function defineClientTests({ name, codecs, lacks, start }: Client): void {
   describe(name, () => {
     const broker = new Broker(inject('kafka'));
     const topicOf = (what: string): string => `${name.replaceAll(/\W+/g, '-')}-${what}`;
@@ -91,7 +91,7 @@ export function promisesOf({ name, codecs, lacks, start }: Client): void {
       await reading.untilShared(program, second);
       await second.do('leave');
       await reading.untilShared(program);
-      await reading.untilNoneIsLeft(program);
+      await reading.untilAllRead(program);
       await program.do('leave');
     });
 

@@ -1,4 +1,4 @@
 import { CLIENTS } from './clients.ts';
-import { promisesOf } from './promises.ts';
+import { defineClientTests } from './promises.ts';
 
-CLIENTS.python.forEach(promisesOf);
+CLIENTS.python.forEach(defineClientTests);

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { kafkaJars } from '../support/servers/apache-kafka.ts';
-import { BUILT, SMALL_JVM } from './program.ts';
+import { BUILD_DIR, SMALL_JVM } from './program.ts';
 
 /**
  * Tests unmodified third-party serializers against the registry, and their records against topics that validate them.
@@ -39,7 +39,7 @@ message Order {
   oneof end { State state = 6; }
 }`;
 
-async function ask(method, path, body) {
+async function callHttp(method, path, body) {
   const headers = { 'content-type': 'application/json' };
   const answer = await fetch(url + path, { method, headers, body: JSON.stringify(body) });
   const text = await answer.text();
@@ -49,7 +49,7 @@ async function ask(method, path, body) {
 
 beforeAll(async () => {
   await server.ready();
-  await ask('PUT', '/api/v1/users/app', { role: 'admin', password: 'a-secret-word' });
+  await callHttp('PUT', '/api/v1/users/app', { role: 'admin', password: 'a-secret-word' });
 });
 
 afterAll(async () => {
@@ -58,24 +58,29 @@ afterAll(async () => {
 });
 
 test("Confluent's serializers for Python write and read Avro, JSON Schema and Protobuf; schemas outlive kill -9", async () => {
-  await ask('POST', '/subjects/shop%2Fmoney.proto/versions', { schemaType: 'PROTOBUF', schema: MONEY });
+  await callHttp('POST', '/subjects/shop%2Fmoney.proto/versions', { schemaType: 'PROTOBUF', schema: MONEY });
   const references = [{ name: 'shop/money.proto', subject: 'shop/money.proto', version: 1 }];
-  await ask('POST', '/subjects/proto-text-value/versions', { schemaType: 'PROTOBUF', schema: ORDER, references });
+  await callHttp('POST', '/subjects/proto-text-value/versions', { schemaType: 'PROTOBUF', schema: ORDER, references });
 
-  const words = [join(import.meta.dirname, 'python/serializers.py'), broker, url, 'app:a-secret-word'];
-  const { stdout } = await run(join(BUILT, 'python/bin/python'), words, { timeout: 100_000 });
-  const back = (read) => ({ read, damaged: 'INVALID_RECORD' });
-  const noted = back({ price: { cents: 2 ** 40 }, note: 'für dich' });
+  const args = [join(import.meta.dirname, 'python/serializers.py'), broker, url, 'app:a-secret-word'];
+  const { stdout } = await run(join(BUILD_DIR, 'python/bin/python'), args, { timeout: 100_000 });
+  const roundTripResult = (read) => ({ read, damaged: 'INVALID_RECORD' });
+  const noted = roundTripResult({ price: { cents: 2 ** 40 }, note: 'für dich' });
   expect(JSON.parse(stdout)).toEqual({
     avro: {
-      first: back({ price: { cents: 2 ** 40 } }),
+      first: roundTripResult({ price: { cents: 2 ** 40 } }),
       second: noted,
       incompatible: [409, 409],
       latest: noted,
       header: noted,
     },
-    json: { first: back({ at: 'roof' }), unchecked: 'INVALID_RECORD' },
-    protobuf: { 'found as text': back(true), 'latest as text': back(true), registered: back(true), header: back(true) },
+    json: { first: roundTripResult({ at: 'roof' }), unchecked: 'INVALID_RECORD' },
+    protobuf: {
+      'found as text': roundTripResult(true),
+      'latest as text': roundTripResult(true),
+      registered: roundTripResult(true),
+      header: roundTripResult(true),
+    },
     client: {
       compatible: false,
       rule: ['BACKWARD', { compatibility: 'NONE' }],
@@ -89,20 +94,24 @@ test("Confluent's serializers for Python write and read Avro, JSON Schema and Pr
       stranger: [401, 40_101],
     },
   });
-  expect(await ask('GET', '/subjects/proto-value/versions/1/schema')).toContain('map<string, int32> tags = 3;');
+  expect(await callHttp('GET', '/subjects/proto-value/versions/1/schema')).toContain('map<string, int32> tags = 3;');
 
-  const before = await ask('GET', '/schemas');
+  const before = await callHttp('GET', '/schemas');
   await server.kill();
   server = start();
   await server.ready();
-  expect(await ask('GET', '/schemas')).toBe(before);
+  expect(await callHttp('GET', '/schemas')).toBe(before);
 });
 
 test("Spring's Avro serializer uses the registry, and the Java producer learns which record of a batch is invalid", async () => {
-  await ask('POST', '/api/v1/topics', { name: 'visits', settings: { valueSchema: 'visit' } });
-  const classes = [join(BUILT, 'java-schemas/classes'), join(BUILT, 'java-schemas/lib/*'), join(kafkaJars(), '*')];
-  const words = [...SMALL_JVM, '-cp', classes.join(':'), 'SpringAvro', broker, url, 'app', 'a-secret-word'];
-  const { stdout } = await run('java', words, { timeout: 100_000 });
+  await callHttp('POST', '/api/v1/topics', { name: 'visits', settings: { valueSchema: 'visit' } });
+  const classes = [
+    join(BUILD_DIR, 'java-schemas/classes'),
+    join(BUILD_DIR, 'java-schemas/lib/*'),
+    join(kafkaJars(), '*'),
+  ];
+  const args = [...SMALL_JVM, '-cp', classes.join(':'), 'SpringAvro', broker, url, 'app', 'a-secret-word'];
+  const { stdout } = await run('java', args, { timeout: 100_000 });
   expect(stdout.split('\n').filter((line) => !/ERROR|WARN/.test(line))).toEqual([
     'application/vnd.visit.v1+avro',
     '{"page": "home"}',

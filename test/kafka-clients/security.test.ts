@@ -6,19 +6,19 @@ import { ServerProcess } from '../support/server-process.ts';
 import { CLIENTS, type Login, startJava } from './clients.ts';
 import { read } from './group-reading.ts';
 
-const ALL = Object.values(CLIENTS).flat();
+const ALL_CLIENTS = Object.values(CLIENTS).flat();
 const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
-const right = { user: 'admin', password: 'pencil', authority: pem('authority') };
+const validLogin = { user: 'admin', password: 'pencil', authority: pem('authority') };
 
 /** Generous, because several JVMs run at once on a machine that may be busy. */
-const WITHIN_MS = 300_000;
-vi.setConfig({ testTimeout: WITHIN_MS });
+const TIMEOUT_MS = 300_000;
+vi.setConfig({ testTimeout: TIMEOUT_MS });
 
 // a real Apache Kafka would need other settings
 describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
   let data: string;
   let node: ServerProcess;
-  const as = (login: Partial<Login>): Login => ({ ...right, mechanism: 'PLAIN', ...login });
+  const as = (login: Partial<Login>): Login => ({ ...validLogin, mechanism: 'PLAIN', ...login });
 
   beforeAll(async () => {
     data = await mkdtemp(join(tmpdir(), 'robust-kafka-security-'));
@@ -26,7 +26,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
     const sets = [
       `brokers.kafka.listeners=${JSON.stringify([listener])}`,
       'access.anonymous=refused',
-      `access.adminPassword=${right.password}`,
+      `access.adminPassword=${validLogin.password}`,
     ];
     node = new ServerProcess({ data, sets });
     await node.ready();
@@ -38,7 +38,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
   });
 
   describe.each(['PLAIN', 'SCRAM-SHA-512'] as const)('by %s', (mechanism) => {
-    test.concurrent.for(ALL)(
+    test.concurrent.for(ALL_CLIENTS)(
       '$name produces, and reads in a group',
       async ({ name, lacks, start }, { onTestFinished }) => {
         const topic = `${name.replaceAll(/\W+/g, '-')}-${mechanism}`;
@@ -48,13 +48,13 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
         if (!lacks.some((lack) => lack === 'create')) await program.do('create', { topic, partitions: 1 });
         await program.do('produce', { topic, values: ['a', 'b'], codec: 'none', idempotent: false });
         await program.do('join', { group: topic, topic });
-        expect(await read(program, 2, AbortSignal.timeout(WITHIN_MS))).toEqual(['a', 'b']);
+        expect(await read(program, 2, AbortSignal.timeout(TIMEOUT_MS))).toEqual(['a', 'b']);
         await program.do('leave');
       },
     );
   });
 
-  test.concurrent.for(ALL)('$name reports a wrong password', async ({ start }, { onTestFinished }) => {
+  test.concurrent.for(ALL_CLIENTS)('$name reports a wrong password', async ({ start }, { onTestFinished }) => {
     const program = start(`127.0.0.1:${node.ports.kafka}`, as({ mechanism: 'SCRAM-SHA-256', password: 'pen' }));
     onTestFinished(() => program.end());
     const refused = program.do('produce', { topic: 'refused', values: ['a'], codec: 'none', idempotent: false });
@@ -75,7 +75,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
         'sasl.mechanism': 'SCRAM-SHA-512',
         'sasl.jaas.config': login,
         'ssl.truststore.type': 'PEM',
-        'ssl.truststore.location': right.authority,
+        'ssl.truststore.location': validLogin.authority,
       };
       await writeFile(
         file,

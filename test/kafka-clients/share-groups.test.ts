@@ -14,13 +14,13 @@ import { CLIENTS, startJava } from './clients.ts';
 import type { Program } from './program.ts';
 import { type StartedBroker, startRobust } from './start-broker.ts';
 
-const WITHIN = { timeout: 60_000 };
+const WAIT_OPTIONS = { timeout: 60_000 };
 /** So long that no redelivery within a test is caused by a lock timeout. */
 const LONG_LOCK = 'share.record.lock.duration.ms=600000';
 
 let node: StartedBroker;
 let address: string;
-/** Produces, and runs the tools. */
+/** The Java program, which produces the records and runs the command line tools. */
 let java: Program;
 
 // Apache Kafka 4.1 has share groups as a preview, without dead letters and with other limits
@@ -48,33 +48,33 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
     afterAll(() => one.end());
 
     test('gets each committed record once, of all codecs and partitions', async () => {
-      const topic = await queue(named('all'), LONG_LOCK, 3);
+      const topic = await createShareTopic(named('all'), LONG_LOCK, 3);
       const sent = client.codecs.map((codec) => Array.from({ length: 700 }, (_, at) => `${codec}-${at}`));
       await java.do('transact', { topic, values: ['first', 'aborted', 'last'] });
       for (const [at, codec] of client.codecs.entries()) await produce(topic, sent[at] ?? [], codec);
       await one.do('share', { group: topic, topic });
       const expected = ['first', 'last', ...sent.flat()].map((value) => `${value} 1`);
-      expect((await work(one, expected.length)).sort()).toEqual(expected.sort());
+      expect((await takeAndSettle(one, expected.length)).sort()).toEqual(expected.sort());
       await one.do('unshare');
     });
 
     test('gets released records again; records rejected or released too often become dead letters', async () => {
-      const topic = await queue(named('outcomes'), `${LONG_LOCK},share.delivery.count.limit=3`);
+      const topic = await createShareTopic(named('outcomes'), `${LONG_LOCK},share.delivery.count.limit=3`);
       await produce(topic, ['accept', 'release', 'reject'].map(named));
       await one.do('share', { group: topic, topic });
-      const got = await work(one, 5, (record) => record.split('-')[0] ?? '');
+      const got = await takeAndSettle(one, 5, (record) => record.split('-')[0] ?? '');
       const released = [1, 2, 3].map((count) => `${named('release')} ${count}`);
       expect(got.sort()).toEqual([`${named('accept')} 1`, `${named('reject')} 1`, ...released]);
-      const letters = async (): Promise<string[]> =>
+      const deadLetters = async (): Promise<string[]> =>
         (await new Broker(address).records('dead'))
           .map((line) => line.split(' ')[1] ?? '')
           .filter((value) => value.endsWith(named('')));
-      await vi.waitFor(async () => expect(await letters()).toEqual(['reject', 'release'].map(named)), WITHIN);
+      await vi.waitFor(async () => expect(await deadLetters()).toEqual(['reject', 'release'].map(named)), WAIT_OPTIONS);
       await one.do('unshare');
     });
 
     test('gets the records of a killed member, and releases its own when it closes', async () => {
-      const topic = await queue(named('gone'), LONG_LOCK);
+      const topic = await createShareTopic(named('gone'), LONG_LOCK);
       const other = client.start(address);
       onTestFinished(() => other.end());
       await produce(topic, ['a']);
@@ -86,12 +86,15 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       await one.do('unshare');
       await one.do('share', { group: topic, topic });
       // an in-flight fetch may have acquired it once more
-      expect(await work(one, 1)).toEqual([expect.stringMatching(/^a [34]$/)]);
+      expect(await takeAndSettle(one, 1)).toEqual([expect.stringMatching(/^a [34]$/)]);
       await one.do('unshare');
     });
 
     test('loses a record to another member when its lock expires, and gets an error', async () => {
-      const topic = await queue(named('late'), 'share.record.lock.duration.ms=300,share.delivery.count.limit=100');
+      const topic = await createShareTopic(
+        named('late'),
+        'share.record.lock.duration.ms=300,share.delivery.count.limit=100',
+      );
       await produce(topic, ['a']);
       await java.do('share', { group: topic, topic });
       expect(await take(java)).toEqual(['a 1']);
@@ -102,19 +105,19 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
     });
 
     test('continues after kill -9 of the node, without redelivery of accepted records', async () => {
-      const topic = await queue(named('crash'), LONG_LOCK);
+      const topic = await createShareTopic(named('crash'), LONG_LOCK);
       await produce(topic, ['done']);
       await one.do('share', { group: topic, topic });
-      expect(await work(one, 1)).toEqual(['done 1']);
+      expect(await takeAndSettle(one, 1)).toEqual(['done 1']);
       await node.restart();
       await produce(topic, ['after']);
-      expect(await work(one, 1)).toEqual(['after 1']);
+      expect(await takeAndSettle(one, 1)).toEqual(['after 1']);
       await one.do('unshare');
     });
   });
 
   test('the Java client accepts implicitly, by its next poll', async () => {
-    const topic = await queue('implicit', LONG_LOCK);
+    const topic = await createShareTopic('implicit', LONG_LOCK);
     await java.do('share', { group: topic, topic, mode: 'implicit' });
     for (const value of ['a', 'b']) {
       await produce(topic, [value]);
@@ -122,12 +125,12 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
     }
     await java.do('unshare');
     await java.do('share', { group: topic, topic });
-    expect(await work(java, 1)).toEqual([expect.stringMatching(/^b [23]$/)]);
+    expect(await takeAndSettle(java, 1)).toEqual([expect.stringMatching(/^b [23]$/)]);
     await java.do('unshare');
   });
 
   test('kafka-console-share-consumer reads, and kafka-share-groups lists, describes and deletes its group', async () => {
-    const topic = await queue('tools', LONG_LOCK);
+    const topic = await createShareTopic('tools', LONG_LOCK);
     const groups = (...words: string[]): Promise<string> =>
       tool('org.apache.kafka.tools.consumer.group.ShareGroupCommand', ...words);
     const group = ['--group', topic];
@@ -141,7 +144,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
     expect(await groups('--describe', ...group)).toMatch(/tools +tools +0 +2/);
     await java.do('share', { group: topic, topic });
     await produce(topic, ['line 2']);
-    await work(java, 1);
+    await takeAndSettle(java, 1);
     expect(await groups('--describe', ...group, '--members')).toMatch(/127\.0\.0\.1.* tools:0/);
     expect(await groups('--describe', ...group, '--state')).toMatch(/Stable +1/);
     expect(await groups('--delete', ...group).catch(String)).toMatch(/not EMPTY|GroupNotEmpty/);
@@ -161,7 +164,7 @@ function configs(group: string, ...words: string[]): Promise<string> {
 }
 
 /** Creates a topic, and a share group of the same name that starts from its first record. */
-async function queue(topic: string, config: string, partitions = 1): Promise<string> {
+async function createShareTopic(topic: string, config: string, partitions = 1): Promise<string> {
   await java.do('create', { topic, partitions });
   await configs(topic, '--alter', '--add-config', `share.auto.offset.reset=earliest,${config}`);
   return topic;
@@ -172,13 +175,17 @@ async function produce(topic: string, values: readonly string[], codec = 'none')
 }
 
 async function take(member: Program): Promise<string[]> {
-  const records = (await member.do('take', { ms: WITHIN.timeout })) as string[];
+  const records = (await member.do('take', { ms: WAIT_OPTIONS.timeout })) as string[];
   expect(records, member.log).not.toEqual([]);
   return records;
 }
 
 /** Takes and settles records until it has received `count`. */
-async function work(member: Program, count: number, outcomeOf = (_record: string) => 'accept'): Promise<string[]> {
+async function takeAndSettle(
+  member: Program,
+  count: number,
+  outcomeOf = (_record: string) => 'accept',
+): Promise<string[]> {
   const got: string[] = [];
   while (got.length < count) {
     const records = await take(member);

@@ -9,8 +9,8 @@ import { Broker } from './broker.ts';
 import { type StartedBroker, startBroker } from './start-broker.ts';
 
 /** Generous, because the machine may be busy. */
-const SOON = { timeout: 240_000, interval: 250 };
-const WHOLE = { timeout: 480_000 };
+const POLL_OPTIONS = { timeout: 240_000, interval: 250 };
+const TEST_OPTIONS = { timeout: 480_000 };
 
 let node: StartedBroker;
 let broker: Broker;
@@ -32,7 +32,7 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-test('a word count on Kafka Streams counts each word once, through kill -9 of either side', WHOLE, async () => {
+test('a word count on Kafka Streams counts each word once, through kill -9 of either side', TEST_OPTIONS, async () => {
   application = wordCount(folder, broker.address);
   await broker.create('lines', 2);
   await broker.create('counts');
@@ -40,7 +40,7 @@ test('a word count on Kafka Streams counts each word once, through kill -9 of ei
   const words = Array.from({ length: 20 }, (_, i) => `word${i}`);
   const line = words.flatMap((word) => Array(5).fill(word)).join(' ');
   const expected: string[] = [];
-  await throughKills('counts', async (round) => {
+  await runWithKills('counts', async (round) => {
     await broker.send('lines', [line, line]);
     for (let i = 1; i <= 10; i++) expected.push(...words.map((word) => `${word} ${10 * round + i}`));
     return expected;
@@ -50,7 +50,7 @@ test('a word count on Kafka Streams counts each word once, through kill -9 of ei
 
 test(
   'Connect copies each line of a file once to a topic and then to another file, through kill -9 of either side',
-  WHOLE,
+  TEST_OPTIONS,
   async () => {
     const url = `http://127.0.0.1:${await freePort()}`;
     application = connectWorker(folder, broker.address, url, 1);
@@ -65,7 +65,7 @@ test(
       'transaction.boundary': 'interval',
     });
     const expected: string[] = [];
-    await throughKills('copied', async (round) => {
+    await runWithKills('copied', async (round) => {
       const lines = Array.from({ length: 200 }, (_, i) => `line ${round}.${i}`);
       await appendFile(source, `${lines.join('\n')}\n`);
       expected.push(...lines);
@@ -74,7 +74,7 @@ test(
     expect(await valuesOf('copied')).toEqual(expected);
     // the file sink guarantees only at-least-once delivery
     await expect
-      .poll(async () => [...new Set((await readFile(sink, 'utf8')).trim().split('\n'))], SOON)
+      .poll(async () => [...new Set((await readFile(sink, 'utf8')).trim().split('\n'))], POLL_OPTIONS)
       .toEqual(expected);
   },
 );
@@ -83,14 +83,14 @@ test(
  * Each kill happens as soon as the application has written part of a round.
  * @param feed returns all results expected so far
  */
-async function throughKills(topic: string, feed: (round: number) => Promise<readonly string[]>): Promise<void> {
+async function runWithKills(topic: string, feed: (round: number) => Promise<readonly string[]>): Promise<void> {
   const written = async (): Promise<number> => (await broker.records(topic, 'read_uncommitted')).length;
   for (const [round, victim] of [node, application, undefined].entries()) {
     const before = await written();
     const due = await feed(round);
-    await expect.poll(written, SOON).toBeGreaterThan(before);
+    await expect.poll(written, POLL_OPTIONS).toBeGreaterThan(before);
     await victim?.restart();
-    await expect.poll(() => valuesOf(topic), SOON).toEqual(expect.arrayContaining([...due]));
+    await expect.poll(() => valuesOf(topic), POLL_OPTIONS).toEqual(expect.arrayContaining([...due]));
   }
 }
 
@@ -102,6 +102,6 @@ async function addConnector(url: string, name: string, config: object): Promise<
   const body = JSON.stringify({ 'connector.class': name, ...config });
   const request = { method: 'PUT', headers: { 'content-type': 'application/json' }, body };
   await expect
-    .poll(async () => (await fetch(`${url}/connectors/${name}/config`, request)).json(), SOON)
+    .poll(async () => (await fetch(`${url}/connectors/${name}/config`, request)).json(), POLL_OPTIONS)
     .toMatchObject({ name });
 }

@@ -11,7 +11,7 @@ export function oneRecord(
 }
 
 /** A batch with wrong header fields but a valid CRC, so that nothing else is wrong with it. */
-export function lying(header: Partial<BatchHeader>): Buffer {
+export function withWrongHeader(header: Partial<BatchHeader>): Buffer {
   const batch = oneRecord();
   writeHeader(batch, { ...readHeader(batch), ...header });
   writeCrc(batch);

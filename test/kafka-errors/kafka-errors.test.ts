@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ServerProcess } from '../support/server-process.ts';
 import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-kafka.ts';
-import { AskedBroker } from './asked-broker.ts';
 import { prepare } from './prepare.ts';
+import { RawBrokerClient } from './raw-broker-client.ts';
 import { TABLE } from './table.ts';
 import type { Prepared } from './wrong-request.ts';
 
-interface Ready {
-  readonly broker: AskedBroker;
+interface PreparedBroker {
+  readonly broker: RawBrokerClient;
   readonly at: Prepared;
 }
 
@@ -18,8 +18,8 @@ let data: string;
 let server: ServerProcess | undefined;
 let kafka: ApacheKafka | undefined;
 /** Both brokers, each with its prepared state. */
-let ours: Ready;
-let theirs: Ready;
+let ours: PreparedBroker;
+let theirs: PreparedBroker;
 
 beforeAll(async () => {
   data = await mkdtemp(join(tmpdir(), 'robust-errors-'));
@@ -39,8 +39,8 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-async function ready(port: number, internalTopic: string): Promise<Ready> {
-  const broker = new AskedBroker(port);
+async function ready(port: number, internalTopic: string): Promise<PreparedBroker> {
+  const broker = new RawBrokerClient(port);
   return { broker, at: await prepare(broker, internalTopic) };
 }
 
@@ -48,6 +48,7 @@ describe('an invalid request gets the same error code as from Apache Kafka 4.1',
   test.each(TABLE)('$api $version: $about', async (row) => {
     const [our, their] = await Promise.all([ours, theirs].map(({ broker, at }) => broker.errors(row, at)));
     if (row.differs === undefined) expect(our).toEqual(their);
-    else expect(our, `the same, so this reason is not needed: ${row.differs}`).not.toEqual(their);
+    else
+      expect(our, `both brokers answer the same, so remove this listed difference: ${row.differs}`).not.toEqual(their);
   });
 });

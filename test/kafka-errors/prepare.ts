@@ -1,6 +1,6 @@
 import { ERRORS } from '../../brokers/kafka/src/error-codes.ts';
-import type { AskedBroker } from './asked-broker.ts';
 import { oneRecord } from './batches.ts';
+import type { RawBrokerClient } from './raw-broker-client.ts';
 import type { Member, Message, Prepared } from './wrong-request.ts';
 
 const NO_ID = '00000000-0000-0000-0000-000000000000';
@@ -8,7 +8,7 @@ const NO_ID = '00000000-0000-0000-0000-000000000000';
 const SESSION = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000 };
 
 /** Creates the state that the table relies on in a new broker. */
-export async function prepare(broker: AskedBroker, internalTopic: string): Promise<Prepared> {
+export async function prepare(broker: RawBrokerClient, internalTopic: string): Promise<Prepared> {
   const topics = [
     topic('known', 2),
     topic('compacted', 1, { 'cleanup.policy': 'compact' }),
@@ -25,20 +25,23 @@ export async function prepare(broker: AskedBroker, internalTopic: string): Promi
     topics: [{ name: 'trimmed', partitions: [{ partitionIndex: 0, offset: 1 }] }],
     timeoutMs: 10_000,
   });
-  const producer = await untilRight(broker, 'InitProducerId', 4, { transactionalId: null, transactionTimeoutMs: 1000 });
+  const producer = await retryUntilOk(broker, 'InitProducerId', 4, {
+    transactionalId: null,
+    transactionTimeoutMs: 1000,
+  });
   const producerId = Number(producer.producerId);
   await write(broker, 'known', 1, oneRecord({ producer: { id: producerId, epoch: 0, sequence: 0 } }));
 
   // creates the internal topics
-  await untilRight(broker, 'FindCoordinator', 4, { keyType: 0, coordinatorKeys: ['committed'] });
-  await untilRight(broker, 'FindCoordinator', 4, { keyType: 1, coordinatorKeys: ['tx'] });
+  await retryUntilOk(broker, 'FindCoordinator', 4, { keyType: 0, coordinatorKeys: ['committed'] });
+  await retryUntilOk(broker, 'FindCoordinator', 4, { keyType: 1, coordinatorKeys: ['tx'] });
   for (const groupId of ['committed', 'deleted']) await commit(broker, groupId);
   await joinAlone(broker, 'workers', { protocolType: 'connect' });
   const stable = await joinAlone(broker, 'stable');
   const fixed = await joinAlone(broker, 'static', { groupInstanceId: 'one' });
   const rebalancing = await joinAlone(broker, 'rebalancing');
-  await broker.leaveWaiting('JoinGroup', 3, joining('rebalancing'));
-  const open = await untilRight(broker, 'InitProducerId', 4, {
+  await broker.sendWithoutWaiting('JoinGroup', 3, joinRequest('rebalancing'));
+  const open = await retryUntilOk(broker, 'InitProducerId', 4, {
     transactionalId: 'open',
     transactionTimeoutMs: 600_000,
   });
@@ -64,29 +67,31 @@ function topic(name: string, numPartitions: number, configs: Record<string, stri
 }
 
 /** Retries until the broker knows the topic. */
-async function write(broker: AskedBroker, name: string, index: number, batch: Buffer): Promise<void> {
+async function write(broker: RawBrokerClient, name: string, index: number, batch: Buffer): Promise<void> {
   const topicData = [{ name, topicId: NO_ID, partitionData: [{ index, records: [batch] }] }];
-  await untilRight(broker, 'Produce', 9, { transactionalId: null, acks: -1, timeoutMs: 5000, topicData });
+  await retryUntilOk(broker, 'Produce', 9, { transactionalId: null, acks: -1, timeoutMs: 5000, topicData });
 }
 
-async function commit(broker: AskedBroker, groupId: string): Promise<void> {
+async function commit(broker: RawBrokerClient, groupId: string): Promise<void> {
   const partitions = [{ partitionIndex: 0, committedOffset: 1, committedMetadata: '' }];
-  await untilRight(broker, 'OffsetCommit', 8, { groupId, memberId: '', topics: [{ name: 'known', partitions }] });
+  await retryUntilOk(broker, 'OffsetCommit', 8, { groupId, memberId: '', topics: [{ name: 'known', partitions }] });
 }
 
-async function joinAlone(broker: AskedBroker, groupId: string, rest: Message = {}): Promise<Member> {
-  const joined = await untilRight(broker, 'JoinGroup', 5, joining(groupId, rest), ERRORS.MEMBER_ID_REQUIRED);
+async function joinAlone(broker: RawBrokerClient, groupId: string, rest: Message = {}): Promise<Member> {
+  const joined = await retryUntilOk(broker, 'JoinGroup', 5, joinRequest(groupId, rest), ERRORS.MEMBER_ID_REQUIRED);
   const memberId = String(joined.memberId);
   const member =
-    joined.errorCode === 0 ? joined : await untilRight(broker, 'JoinGroup', 5, joining(groupId, { ...rest, memberId }));
+    joined.errorCode === 0
+      ? joined
+      : await retryUntilOk(broker, 'JoinGroup', 5, joinRequest(groupId, { ...rest, memberId }));
   const generationId = Number(member.generationId);
   const assignments = [{ memberId, assignment: Buffer.alloc(0) }];
-  await untilRight(broker, 'SyncGroup', 3, { groupId, generationId, memberId, assignments });
+  await retryUntilOk(broker, 'SyncGroup', 3, { groupId, generationId, memberId, assignments });
   return { memberId, generationId };
 }
 
 /** A consumer of the topic `known`. */
-function joining(groupId: string, rest: Message = {}): Message {
+function joinRequest(groupId: string, rest: Message = {}): Message {
   // version, one topic, no user data
   const metadata = Buffer.from('\0\0\0\0\0\x01\0\x05known\0\0\0\0', 'latin1');
   return {
@@ -100,8 +105,8 @@ function joining(groupId: string, rest: Message = {}): Message {
 }
 
 /** Retries while the broker returns an error, because it may not be ready yet. */
-async function untilRight(
-  broker: AskedBroker,
+async function retryUntilOk(
+  broker: RawBrokerClient,
   api: string,
   version: number,
   request: Message,

@@ -21,7 +21,7 @@ export function setupOf(number: string): Setup {
   return ['0109', '0115', '0119'].includes(number) ? 'rules' : 'plain';
 }
 
-const ALL_BY_RULES = [
+const ALLOW_ALL_BY_RULES = [
   'access.anonymous=none',
   `access.rules=${JSON.stringify(
     Object.entries({ cluster: '', topic: '*', group: '*' }).map(([resource, name]) => ({
@@ -41,14 +41,14 @@ export async function startOurs(scenario: Cluster['scenario'], data: string, set
     `autoCreateTopics=${scenario === 'default'}`,
     'storage.maintenanceIntervalMs=5s',
   ];
-  if (setup === 'rules') sets.push(...ALL_BY_RULES);
-  if (setup === 'three nodes') return startThree(data, sets);
+  if (setup === 'rules') sets.push(...ALLOW_ALL_BY_RULES);
+  if (setup === 'three nodes') return startThreeNodes(data, sets);
   const server = new ServerProcess({ data, sets });
   await server.ready();
   return { port: server.ports.kafka, stop: () => server.stop() };
 }
 
-async function startThree(folder: string, sets: readonly string[]): Promise<Broker> {
+async function startThreeNodes(folder: string, sets: readonly string[]): Promise<Broker> {
   const nodes = new ClusterNodes({ folder, sets: [...sets, 'engines.journal.use=journal', 'defaults.engine=journal'] });
   process.on('exit', () => void nodes.kill());
   await nodes.begin();

@@ -44,16 +44,16 @@ try {
   await rm(directory, { recursive: true, force: true, maxRetries: 3 });
 }
 
-const wrong = results.filter((result) => result.passed !== shouldPass(result.name));
-for (const { name, passed, output } of wrong) {
+const unexpected = results.filter((result) => result.passed !== shouldPass(result.name));
+for (const { name, passed, output } of unexpected) {
   const exception = EXCEPTIONS[name];
-  if (passed) console.log(`\n=== ${name} passes: take it off the exceptions (${exception?.reason})`);
-  else console.log(`\n=== ${name} printed last\n${output.trimEnd().split('\n').slice(-SHOWN_LINES).join('\n')}`);
+  if (passed) console.log(`\n=== ${name} passes: remove it from exceptions.ts (${exception?.reason})`);
+  else console.log(`\n=== last output of ${name}\n${output.trimEnd().split('\n').slice(-SHOWN_LINES).join('\n')}`);
 }
 const excepted = results.filter((result) => !result.passed && !shouldPass(result.name)).length;
-if (excepted > 0) console.log(`\n${excepted} do not pass, as exceptions.ts says`);
-console.log(`passed ${results.length - excepted - wrong.length}, failed ${wrong.length}`);
-process.exit(wrong.length === 0 && results.length > 0 ? 0 : 1);
+if (excepted > 0) console.log(`\n${excepted} expected failures, listed in exceptions.ts`);
+console.log(`passed ${results.length - excepted - unexpected.length}, failed ${unexpected.length}`);
+process.exit(unexpected.length === 0 && results.length > 0 ? 0 : 1);
 
 function shouldPass(name: string): boolean {
   const exception = EXCEPTIONS[name];
@@ -64,9 +64,9 @@ function shouldPass(name: string): boolean {
 async function runInTheirScenario(numbers: readonly string[], setup: Setup): Promise<void> {
   let left = numbers;
   for (const scenario of ['default', 'noautocreate'] as const) {
-    const told = await runAll(left, scenario, setup);
-    results.push(...told.filter(({ skipped }) => !skipped));
-    left = [...new Set(told.filter(({ skipped }) => skipped).map(numberOf))];
+    const scenarioResults = await runAll(left, scenario, setup);
+    results.push(...scenarioResults.filter(({ skipped }) => !skipped));
+    left = [...new Set(scenarioResults.filter(({ skipped }) => skipped).map(numberOf))];
   }
 }
 
@@ -81,16 +81,16 @@ async function runAll(numbers: readonly string[], scenario: Cluster['scenario'],
   await withCluster(scenario, setup, async (cluster) => {
     const work = async (): Promise<void> => {
       for (let number = waiting.shift(); number !== undefined; number = waiting.shift())
-        first.push(...(await tell(runner.run(number, cluster))));
+        first.push(...(await printResults(runner.run(number, cluster))));
     };
     await Promise.all(Array.from({ length: Number(flags.jobs) }, work));
   });
   const failed = first.filter(({ name, passed, skipped }) => !passed && !skipped && shouldPass(name));
-  const again = new Set(failed.map(numberOf));
+  const retried = new Set(failed.map(numberOf));
   const second: TestResult[] = [];
-  for (const number of again)
-    second.push(...(await withCluster(scenario, setup, (cluster) => tell(runner.run(number, cluster)))));
-  return [...first.filter((result) => !again.has(numberOf(result))), ...second];
+  for (const number of retried)
+    second.push(...(await withCluster(scenario, setup, (cluster) => printResults(runner.run(number, cluster)))));
+  return [...first.filter((result) => !retried.has(numberOf(result))), ...second];
 }
 
 async function withCluster<Result>(
@@ -112,7 +112,7 @@ function numberOf({ name }: TestResult): string {
   return name.slice(0, 4);
 }
 
-async function tell(running: Promise<TestResult[]>): Promise<TestResult[]> {
+async function printResults(running: Promise<TestResult[]>): Promise<TestResult[]> {
   const results = await running;
   for (const { name, passed, skipped, seconds, output } of results) {
     if (skipped) continue;

@@ -31,14 +31,14 @@ export interface Cluster {
 }
 
 /** A test still running after this time is considered hung. The slowest takes ten minutes. */
-const LIMIT_MS = 1_200_000;
+const TIMEOUT_MS = 1_200_000;
 const OUTPUT_BYTES = 262_144;
 const LAST_OUTPUT_MS = 2000;
 /**
  * Tests to leave out. Most mock and local tests also declare this to the runner; those from 8000 on are meant to be run
  * by hand.
  */
-const NOT_MEANT = /_(mock|local)$|^[^0-7]/;
+const EXCLUDED_TESTS = /_(mock|local)$|^[^0-7]/;
 
 /** Runs librdkafka's own test runner with one process per test number, because a timeout ends the whole process. */
 export class TestRunner {
@@ -58,12 +58,12 @@ export class TestRunner {
     const version = /^package=.*@(.*)$/m.exec(readFileSync(installer, 'utf8'))?.[1] ?? '';
     const home = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'librdkafka', version);
     if (!existsSync(join(home, 'java')))
-      throw new Error(`librdkafka's tests are not there (${home}). Build them once: tools/install/librdkafka.sh`);
+      throw new Error(`librdkafka's tests were not found in ${home}. Build them once: tools/install/librdkafka.sh`);
     // one test reads ../src/statistics_schema.json
     await symlink(home, join(directory, 'src'));
     const runner = new TestRunner(home, directory);
     const { tests } = await runner.#spawn('none', {}, join(directory, 'none'));
-    runner.#names = Object.keys(tests ?? {}).filter((name) => !NOT_MEANT.test(name));
+    runner.#names = Object.keys(tests ?? {}).filter((name) => !EXCLUDED_TESTS.test(name));
     return runner;
   }
 
@@ -120,7 +120,7 @@ export class TestRunner {
       stream.setEncoding('utf8').on('data', (text: string) => {
         output = (output + text).slice(-OUTPUT_BYTES);
       });
-    const limit = setTimeout(() => child.kill('SIGKILL'), LIMIT_MS);
+    const limit = setTimeout(() => child.kill('SIGKILL'), TIMEOUT_MS);
     // a command started by a test may outlive it and keep its output open
     await Promise.race([once(child, 'close'), once(child, 'exit').then(() => sleep(LAST_OUTPUT_MS))]);
     clearTimeout(limit);

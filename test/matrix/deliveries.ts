@@ -17,42 +17,42 @@ export interface ReadLog {
  * @returns the violations
  */
 export function checkDeliveries(log: ReadLog, deliveries: readonly Delivery[]): string[] {
-  const places = new Map<string, number[]>();
+  const offsetsByRecord = new Map<string, number[]>();
   for (const [offset, payload] of [...log.records].toSorted(([a], [b]) => a - b))
-    places.set(keyOf(payload), [...(places.get(keyOf(payload)) ?? []), offset]);
+    offsetsByRecord.set(keyOf(payload), [...(offsetsByRecord.get(keyOf(payload)) ?? []), offset]);
   return deliveries.flatMap((delivery, index) => {
-    const wrong = check(log, places, delivery, index === 0);
+    const wrong = check(log, offsetsByRecord, delivery, index === 0);
     return wrong === undefined ? [] : [`connection ${index + 1} of the subscriber: ${wrong}`];
   });
 }
 
 function check(
   log: ReadLog,
-  places: ReadonlyMap<string, readonly number[]>,
+  offsetsByRecord: ReadonlyMap<string, readonly number[]>,
   delivery: Delivery,
   isFirst: boolean,
 ): string | undefined {
-  const first = delivery.findIndex((payload) => payload !== undefined && places.has(keyOf(payload)));
+  const first = delivery.findIndex((payload) => payload !== undefined && offsetsByRecord.has(keyOf(payload)));
   const anchor = delivery[first];
   if (anchor === undefined)
-    return delivery.length === 0 || log.hasGone ? undefined : 'nothing of it was ever in the log';
+    return delivery.length === 0 || log.hasGone ? undefined : 'none of its messages was ever in the log';
   // a resent publish is stored at two offsets, and one of them must fit
-  const found = (places.get(keyOf(anchor)) ?? []).map((offset) => {
+  const found = (offsetsByRecord.get(keyOf(anchor)) ?? []).map((offset) => {
     const start = offset - first;
     if (isFirst && start !== 0) return `begins at offset ${start}`;
-    return misfit(log, delivery, start);
+    return findMismatch(log, delivery, start);
   });
   return found.includes(undefined) ? undefined : found[0];
 }
 
-function misfit({ records, isGone }: ReadLog, delivery: Delivery, start: number): string | undefined {
+function findMismatch({ records, isGone }: ReadLog, delivery: Delivery, start: number): string | undefined {
   for (const [index, payload] of delivery.entries()) {
     const offset = start + index;
-    if (payload === undefined) return `message ${index} is not what anybody wrote`;
+    if (payload === undefined) return `message ${index} was not written by any writer`;
     const stored = records.get(offset);
     if (stored === undefined ? isGone(offset) : keyOf(stored) === keyOf(payload)) continue;
     const there = stored === undefined ? 'nothing' : keyOf(stored);
-    return `message ${index} is ${keyOf(payload)}, and at offset ${offset} of the log is ${there}`;
+    return `message ${index} is ${keyOf(payload)}, but the log has ${there} at offset ${offset}`;
   }
   return undefined;
 }

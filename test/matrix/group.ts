@@ -3,11 +3,11 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '@robustmq/core';
-import type { Pair, Stores } from './family.ts';
-import { shardsLeft } from './left.ts';
+import type { Pair, Stores } from './engines.ts';
 import { Node } from './node.ts';
-import { type Amount, type Described, PairRun } from './pair-run.ts';
+import { type Amount, PairRun, type TopicDescription } from './pair-run.ts';
 import type { Row } from './row.ts';
+import { readShardsAfterKill } from './state-after-kill.ts';
 
 /** The number of segments stored when the move begins. */
 const SEGMENTS = 14;
@@ -16,11 +16,11 @@ const SEGMENT_BYTES = 16 * 1024;
 const HEAD_SEGMENTS = 3;
 const MAX_KILLS = 4;
 /** Generous, because the machine may be busy. */
-const FILL_MS = 180_000;
-const MOVE_MS = 180_000;
-const AFTER_MS = 1000;
-const LOOK_MS = 30;
-const FILL_LOOK_MS = 100;
+const FILL_TIMEOUT_MS = 180_000;
+const MOVE_TIMEOUT_MS = 180_000;
+const LOAD_AFTER_MOVE_MS = 1000;
+const POLL_INTERVAL_MS = 30;
+const FILL_POLL_INTERVAL_MS = 100;
 /** The maximum time between the last acknowledgement that a producer receives and the kill. */
 const MAX_DEAF_MS = 60;
 
@@ -90,9 +90,9 @@ export class Group {
     await this.#configure();
     await this.#node.start();
     await Promise.all(this.#runs.map((run) => run.start(this.#fail)));
-    if (this.#runs.every(({ follows }) => follows)) await this.#moveWhatFollows();
-    else await this.#moveWhatWasArchived();
-    await sleep(AFTER_MS);
+    if (this.#runs.every(({ follows }) => follows)) await this.#moveStoredData();
+    else await this.#moveArchivedData();
+    await sleep(LOAD_AFTER_MOVE_MS);
     await Promise.all(this.#runs.map((run) => run.finish()));
     // moved data must be as durable as its new engine declares
     await this.#crash(false);
@@ -123,13 +123,13 @@ export class Group {
   }
 
   /** `topic alter --engine` moves the stored data along with the topic. */
-  async #moveWhatFollows(): Promise<void> {
-    await this.#untilEach(FILL_MS, async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= SEGMENTS);
+  async #moveStoredData(): Promise<void> {
+    await this.#untilEach(FILL_TIMEOUT_MS, async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= SEGMENTS);
     await Promise.all(this.#runs.map((run) => run.alter('--engine', run.pair.to.name)));
-    await this.#crashInTheMiddle();
+    await this.#crashDuringMoves();
     for (const run of this.#runs) {
       const behind = await this.#sealedOn(run, run.pair.from.name);
-      if (behind > 0) throw new Error(`${run.name}: ${behind} segments stayed behind`);
+      if (behind > 0) throw new Error(`${run.name}: ${behind} segments remained on the old engine`);
     }
   }
 
@@ -138,9 +138,12 @@ export class Group {
    * it is stored there as an archive. So this moves the head, archives new data to the original engine, and brings it
    * back.
    */
-  async #moveWhatWasArchived(): Promise<void> {
+  async #moveArchivedData(): Promise<void> {
     const { random } = this.#options;
-    await this.#untilEach(FILL_MS, async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= HEAD_SEGMENTS);
+    await this.#untilEach(
+      FILL_TIMEOUT_MS,
+      async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= HEAD_SEGMENTS,
+    );
     await Promise.all(
       this.#runs.map((run) => {
         const { from, to } = run.pair;
@@ -150,14 +153,14 @@ export class Group {
     );
     const archived = async (run: PairRun) => (await this.#status()).get(run.topic)?.archived.segments ?? 0;
     const some = 2 + Math.floor(random.next() * (SEGMENTS / 2));
-    await this.#untilEach(FILL_MS, async (run) => (await archived(run)) >= some);
+    await this.#untilEach(FILL_TIMEOUT_MS, async (run) => (await archived(run)) >= some);
     await this.#crash(false);
-    await this.#untilEach(FILL_MS, async (run) => (await archived(run)) >= SEGMENTS);
+    await this.#untilEach(FILL_TIMEOUT_MS, async (run) => (await archived(run)) >= SEGMENTS);
     await Promise.all(this.#runs.map((run) => run.alter('--archive-to', 'none')));
-    await this.#crashInTheMiddle();
+    await this.#crashDuringMoves();
     for (const run of this.#runs) {
       const stayed = await this.#sealedOn(run, run.pair.from.name);
-      if (stayed === 0) throw new Error(`${run.name}: what was never archived went to where it is less safe`);
+      if (stayed === 0) throw new Error(`${run.name}: data that was never archived was moved to a less durable engine`);
     }
   }
 
@@ -165,11 +168,11 @@ export class Group {
    * Kills the node at random points in the moves' progress, until each move has been interrupted or is done. Then waits
    * for the rest.
    */
-  async #crashInTheMiddle(): Promise<void> {
+  async #crashDuringMoves(): Promise<void> {
     for (let kills = 0; kills < MAX_KILLS; kills++) {
       const share = 0.15 + 0.5 * this.#options.random.next();
-      await this.#until(MOVE_MS, async () => {
-        await this.#look();
+      await this.#until(MOVE_TIMEOUT_MS, async () => {
+        await this.#pollStatus();
         const open = this.#runs.filter((run) => !run.wasInTheMiddle && run.waiting.segments > 0);
         if (open.length === 0) return true;
         const furthest = Math.max(...open.map((run) => run.share));
@@ -179,8 +182,8 @@ export class Group {
       await this.#crash(true);
     }
     const left = new Set(this.#runs);
-    await this.#until(MOVE_MS, async () => {
-      await this.#look();
+    await this.#until(MOVE_TIMEOUT_MS, async () => {
+      await this.#pollStatus();
       for (const run of left) {
         if (run.waiting.segments > 0) continue;
         run.done();
@@ -194,7 +197,7 @@ export class Group {
     for (const run of this.#runs) run.beforeKill();
     await sleep(this.#options.random.next() * MAX_DEAF_MS);
     await this.#node.kill();
-    const left = await shardsLeft(
+    const left = await readShardsAfterKill(
       this.#data,
       this.#runs.map(({ topicId }) => topicId),
     );
@@ -204,13 +207,13 @@ export class Group {
     for (const { topic } of this.#runs) await this.#node.command('archive', 'status', topic);
   }
 
-  async #look(): Promise<void> {
+  async #pollStatus(): Promise<void> {
     const status = await this.#status();
     for (const run of this.#runs) {
       const shard = status.get(run.topic);
       if (shard?.failed !== undefined)
         throw new Error(`${run.name}: a move failed: ${shard.failed.code}: ${shard.failed.message}`);
-      run.looked(shard?.waiting ?? { segments: 0, bytes: 0 });
+      run.recordWaiting(shard?.waiting ?? { segments: 0, bytes: 0 });
     }
   }
 
@@ -220,24 +223,29 @@ export class Group {
   }
 
   async #sealedOn(run: PairRun, instance: string): Promise<number> {
-    const { shards } = await this.#node.command<Described>('topic', 'describe', run.topic);
+    const { shards } = await this.#node.command<TopicDescription>('topic', 'describe', run.topic);
     return shards[0].segments.filter((segment) => segment.state === 'SEALED' && segment.instance === instance).length;
   }
 
   async #untilEach(ms: number, isReached: (run: PairRun) => Promise<boolean>): Promise<void> {
     const wait = async (run: PairRun): Promise<void> => {
-      await this.#until(ms, () => isReached(run), run.name, FILL_LOOK_MS);
+      await this.#until(ms, () => isReached(run), run.name, FILL_POLL_INTERVAL_MS);
       run.isAhead = true;
     };
     await Promise.all(this.#runs.map(wait));
     for (const run of this.#runs) run.isAhead = false;
   }
 
-  async #until(ms: number, isReached: () => Promise<boolean>, what = 'moves', lookMs = LOOK_MS): Promise<void> {
+  async #until(
+    ms: number,
+    isReached: () => Promise<boolean>,
+    what = 'moves',
+    pollMs = POLL_INTERVAL_MS,
+  ): Promise<void> {
     const end = performance.now() + ms;
     while (!(await isReached())) {
-      if (performance.now() > end) throw new Error(`${what}: not there after ${ms} ms`);
-      await sleep(lookMs);
+      if (performance.now() > end) throw new Error(`${what}: timed out after ${ms} ms`);
+      await sleep(pollMs);
     }
   }
 }

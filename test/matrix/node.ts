@@ -6,7 +6,7 @@ export class Node {
   /** Ready, and not killed yet. */
   isUp = false;
   /** The number of starts so far. */
-  life = 0;
+  startCount = 0;
   readonly #data: string;
   readonly #config: string;
   #server: ServerProcess | undefined;
@@ -35,7 +35,7 @@ export class Node {
     });
     await this.#server.ready();
     this.#ports = this.#server.ports;
-    this.life++;
+    this.startCount++;
     this.isUp = true;
   }
 
@@ -53,13 +53,13 @@ export class Node {
   }
 
   /** Runs a `robust-server` command with `--json`. @returns its output; @throws if it does not exit with 0 */
-  async command<T>(...words: string[]): Promise<T> {
+  async command<T>(...args: string[]): Promise<T> {
     let out = '';
     let error = '';
-    const code = await runCommand([...words, '--json'], {
+    const code = await runCommand([...args, '--json'], {
       env: { ROBUST_ADMIN_URL: `http://127.0.0.1:${this.ports.admin}` },
       cwd: this.#data,
-      stdin: nothing(),
+      stdin: emptyInput(),
       out: (text) => {
         out += text;
       },
@@ -68,11 +68,11 @@ export class Node {
       },
       signal: AbortSignal.timeout(COMMAND_MS),
     });
-    if (code !== 0) throw new Error(`robust-server ${words.join(' ')}: ${error}`);
+    if (code !== 0) throw new Error(`robust-server ${args.join(' ')}: ${error}`);
     return JSON.parse(out) as T; // each caller knows what its command prints
   }
 }
 
 const COMMAND_MS = 30_000;
 
-async function* nothing(): AsyncGenerator<Uint8Array> {}
+async function* emptyInput(): AsyncGenerator<Uint8Array> {}

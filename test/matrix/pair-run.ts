@@ -6,10 +6,10 @@ import type { Load } from '../crash/load.ts';
 import { LogReader } from '../crash/log-reader.ts';
 import { MqttLoad } from '../crash/mqtt-load.ts';
 import { checkDeliveries } from './deliveries.ts';
-import { dataFollows, type Pair } from './family.ts';
-import { goneStretches, type ShardLeft } from './left.ts';
+import { dataFollows, type Pair } from './engines.ts';
 import type { Node } from './node.ts';
 import type { Row } from './row.ts';
+import { lostRanges, type ShardAfterKill } from './state-after-kill.ts';
 import { Subscriber } from './subscriber.ts';
 import { Tail } from './tail.ts';
 
@@ -28,7 +28,7 @@ export interface Amount {
 const NOTHING: Amount = { segments: 0, bytes: 0 };
 
 /** The part of the output of `topic describe` and `archive status` that is needed here, for a topic with one shard. */
-export interface Described {
+export interface TopicDescription {
   readonly shards: readonly [{ readonly segments: readonly { instance: string; state: string; bytes: number }[] }];
 }
 
@@ -102,7 +102,7 @@ export class PairRun {
     await this.#node.command('topic', 'alter', this.topic, ...words, '--allow-weaker-durability');
   }
 
-  looked(waiting: Amount): void {
+  recordWaiting(waiting: Amount): void {
     this.waiting = waiting;
     if (waiting.segments > this.total.segments) this.total = waiting;
   }
@@ -121,12 +121,12 @@ export class PairRun {
   }
 
   /** Records the state that the killed node left. */
-  killed(left: ShardLeft, isMoving: boolean): void {
-    const keepsNothing = (instance: string) => instance === 'memory';
-    for (const stretch of goneStretches(left, keepsNothing)) this.history.wentWithProcess(this.shard, stretch);
+  killed(left: ShardAfterKill, isMoving: boolean): void {
+    const isVolatile = (instance: string) => instance === 'memory';
+    for (const stretch of lostRanges(left, isVolatile)) this.history.markLostWithProcess(this.shard, stretch);
     if (!isMoving) return;
     this.kills++;
-    const here = this.#amountHere(left);
+    const here = this.#amountOnSource(left);
     this.#addMoved(minus(this.total, here));
     const hasBegun = here.segments < this.total.segments || left.copies > 0;
     this.wasInTheMiddle ||= here.segments > 0 && hasBegun;
@@ -149,7 +149,7 @@ export class PairRun {
     for (const load of this.#loads) load.stop();
     const settled = await Promise.race([this.#writing.then(() => true), sleep(SETTLE_MS, false, { ref: false })]);
     if (!settled)
-      throw new Error(`${this.name}: after ${SETTLE_MS} ms some sends are not acknowledged: ${this.#said()}`);
+      throw new Error(`${this.name}: after ${SETTLE_MS} ms some sends are not acknowledged: ${this.#describeErrors()}`);
     const outstanding = this.history.outstanding();
     await this.#tail.stop();
     this.history.expectSeen(outstanding);
@@ -171,8 +171,8 @@ export class PairRun {
     this.history.checkLogs();
     const log = {
       records: this.history.log(this.shard),
-      isGone: (offset: number) => this.history.goneUntil(this.shard, offset) !== undefined,
-      hasGone: this.history.hasGone(this.shard),
+      isGone: (offset: number) => this.history.lostRangeEnd(this.shard, offset) !== undefined,
+      hasLostRanges: this.history.hasLostRanges(this.shard),
     };
     const deliveries = checkDeliveries(log, this.#subscriber.deliveries);
     const { violations, counts } = this.history;
@@ -204,10 +204,10 @@ export class PairRun {
       this.#subscriber.last?.writer === last?.writer && this.#subscriber.last?.sequence === last?.sequence;
     while (!has() && performance.now() < until) await sleep(20);
     this.#subscriber.stop();
-    if (!has()) throw new Error(`${this.name}: the subscriber has not had ${last?.writer} ${last?.sequence}`);
+    if (!has()) throw new Error(`${this.name}: the subscriber has not received ${last?.writer} ${last?.sequence}`);
   }
 
-  #amountHere({ rows }: ShardLeft): Amount {
+  #amountOnSource({ rows }: ShardAfterKill): Amount {
     const here = rows.filter(
       (row) =>
         row.state === 'SEALED' && row.instance === this.pair.from.name && (this.follows || row.archived === true),
@@ -219,7 +219,7 @@ export class PairRun {
     this.moved = { segments: this.moved.segments + segments, bytes: this.moved.bytes + bytes };
   }
 
-  #said(): string {
+  #describeErrors(): string {
     return this.#loads.map(({ name, errors }) => `${name} ${JSON.stringify(Object.fromEntries(errors))}`).join(', ');
   }
 }

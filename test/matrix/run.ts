@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import type { Random } from '@robustmq/core';
 import { SeededRandom } from '@robustmq/core/testing';
 import { seed as defaultSeed } from '../support/seeds.ts';
-import { dataFollows, FAMILY, type Pair, pairsOf, Stores } from './family.ts';
+import { dataFollows, ENGINES, type Pair, pairsOf, Stores } from './engines.ts';
 import { Group } from './group.ts';
 import { HEAD, isClean, line, type Row } from './row.ts';
 
@@ -23,7 +23,7 @@ const GROUP_SIZE = 6;
 
 const { values: flags } = parseArgs({
   options: {
-    engines: { type: 'string', default: FAMILY.map(({ name }) => name).join(',') },
+    engines: { type: 'string', default: ENGINES.map(({ name }) => name).join(',') },
     pair: { type: 'string' },
     seed: { type: 'string', default: String(defaultSeed) },
     seconds: { type: 'string', default: 'Infinity' },
@@ -37,27 +37,27 @@ const dir = await mkdtemp(join(tmpdir(), 'robust-matrix-'));
 const stores = new Stores();
 const rows: Row[] = [];
 let current: Group | undefined;
-let isGivenUp = false;
-for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, giveUp);
+let isAborted = false;
+for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, abortRun);
 let failures = 0;
 console.log(`seed ${seed}, data in ${dir}\n${HEAD}`);
 for (const [index, pairs] of groups.entries()) {
-  if (isGivenUp || (index > 0 && elapsedSeconds() > Number(flags.seconds))) break;
+  if (isAborted || (index > 0 && elapsedSeconds() > Number(flags.seconds))) break;
   await runGroup(pairs, index);
 }
 await stores.stop();
-const isWhole = rows.length > 0 && (flags.seconds !== 'Infinity' || rows.length === all.length);
-const clean = failures === 0 && isWhole && rows.every(isClean);
+const isComplete = rows.length > 0 && (flags.seconds !== 'Infinity' || rows.length === all.length);
+const clean = failures === 0 && isComplete && rows.every(isClean);
 report();
 if (clean) await rm(dir, { recursive: true });
 process.exit(clean ? 0 : 1);
 
 async function runGroup(pairs: readonly Pair[], index: number): Promise<void> {
   const place = `matrix-${index + 1}`;
-  const own = join(dir, place);
-  await mkdir(own);
+  const groupDir = join(dir, place);
+  await mkdir(groupDir);
   const random = new SeededRandom(seed + index);
-  const group = new Group({ pairs, place, dir: own, stores, random });
+  const group = new Group({ pairs, place, dir: groupDir, stores, random });
   current = group;
   try {
     const found = await group.run();
@@ -66,37 +66,37 @@ async function runGroup(pairs: readonly Pair[], index: number): Promise<void> {
       console.log(line(row, seed));
       for (const detail of row.details) console.error(`  ${detail}`);
     }
-    if (found.every(isClean)) await rm(own, { recursive: true });
-    else console.error(`Its data stays: ${own}`);
+    if (found.every(isClean)) await rm(groupDir, { recursive: true });
+    else console.error(`The group's data was kept in ${groupDir}`);
   } catch (error) {
     failures++;
     const names = pairs.map(({ from, to }) => `${from.name}:${to.name}`).join(', ');
-    console.error(`Its data stays: ${own}\nThe server's last words:\n${group.log}`);
+    console.error(`The group's data was kept in ${groupDir}\nThe server's log:\n${group.log}`);
     console.error(`${names} with seed ${seed}:`, error);
   }
 }
 
 /** Stops all processes, and keeps the data. */
-function giveUp(signal: NodeJS.Signals): void {
-  isGivenUp = true;
-  console.error(`${signal}: given up`);
+function abortRun(signal: NodeJS.Signals): void {
+  isAborted = true;
+  console.error(`${signal}: aborting`);
   const end = () => process.exit(1);
   Promise.all([current?.kill(), stores.stop()]).then(end, end);
 }
 
 function choosePairs(): Pair[] {
   const names = flags.engines.split(',');
-  const members = names.map((name) => FAMILY.find((member) => member.name === name) ?? unknown(name));
+  const members = names.map((name) => ENGINES.find((member) => member.name === name) ?? exitWithUnknownName(name));
   const pairs = pairsOf(members);
   if (flags.pair === undefined) return pairs;
   return flags.pair
     .split(',')
-    .map((name) => pairs.find(({ from, to }) => `${from.name}:${to.name}` === name) ?? unknown(name));
+    .map((name) => pairs.find(({ from, to }) => `${from.name}:${to.name}` === name) ?? exitWithUnknownName(name));
 }
 
-function unknown(name: string): never {
+function exitWithUnknownName(name: string): never {
   console.error(
-    `There is no ${name}. The engines are: ${FAMILY.map((member) => member.name).join(', ')}; a pair is a:b.`,
+    `There is no ${name}. The engines are: ${ENGINES.map((member) => member.name).join(', ')}; a pair is a:b.`,
   );
   process.exit(2);
 }

@@ -19,7 +19,7 @@ export class Subscriber {
   readonly #port: () => number;
   /** Resolves when the first connection has subscribed. */
   readonly subscribed: Promise<void>;
-  #tellSubscribed: () => void = () => {};
+  #resolveSubscribed: () => void = () => {};
   readonly #stop = new AbortController();
 
   constructor(name: string, topic: string, port: () => number) {
@@ -27,7 +27,7 @@ export class Subscriber {
     this.#topic = topic;
     this.#port = port;
     this.subscribed = new Promise((resolve) => {
-      this.#tellSubscribed = resolve;
+      this.#resolveSubscribed = resolve;
     });
   }
 
@@ -42,7 +42,7 @@ export class Subscriber {
       socket.on('error', () => {}); // 'close' follows
       const abort = () => socket.destroy();
       this.#stop.signal.addEventListener('abort', abort);
-      this.#speak(socket);
+      this.#runSession(socket);
       await closed;
       this.#stop.signal.removeEventListener('abort', abort);
       await sleep(20);
@@ -53,7 +53,7 @@ export class Subscriber {
     this.#stop.abort();
   }
 
-  #speak(socket: Socket): void {
+  #runSession(socket: Socket): void {
     const parser = mqttPacket.parser({ protocolVersion: 4 });
     const send = (packet: mqttPacket.Packet) => socket.write(mqttPacket.generate(packet));
     const delivery: Delivery = [];
@@ -66,7 +66,7 @@ export class Subscriber {
       } else if (packet.cmd === 'suback') {
         if (packet.granted[0] !== 1) return void socket.destroy();
         this.deliveries.push(delivery);
-        this.#tellSubscribed();
+        this.#resolveSubscribed();
       } else if (packet.cmd === 'publish') {
         delivery.push(decodePayload(Buffer.from(packet.payload)));
         if (packet.messageId !== undefined) send({ cmd: 'puback', messageId: packet.messageId });

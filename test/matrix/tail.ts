@@ -33,11 +33,11 @@ export class Tail {
 
   async #run(): Promise<void> {
     while (!this.#stopping) {
-      const { life } = this.#node;
+      const { startCount: life } = this.#node;
       try {
         if (this.#node.isUp) await this.#reader.catchUp(this.#node.ports.kafka, this.#topic, 1);
       } catch (error) {
-        if (this.#node.isUp && this.#node.life === life) throw error;
+        if (this.#node.isUp && this.#node.startCount === life) throw error;
       }
       await sleep(PAUSE_MS);
     }

@@ -6,17 +6,17 @@ import { type Node, startNode } from './start-node.ts';
 
 /** Longer than a message's round trip over the bridge. */
 const QUIET_MS = 1000;
-const ends: (() => Promise<unknown>)[] = [];
+const cleanups: (() => Promise<unknown>)[] = [];
 
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 /** A client that records what it receives, and resumes its session on reconnect. */
 async function listen({ port }: Pick<Node, 'port'>): Promise<{ got: string[]; publish(payload: string): unknown }> {
   const session = { clientId: 'listener', clean: false, reconnectPeriod: 100 };
   const client = await mqtt.connectAsync({ host: '127.0.0.1', port, ...session });
-  ends.push(() => client.endAsync());
+  cleanups.push(() => client.endAsync());
   const got: string[] = [];
   client.on('message', (topic, payload) => got.push(`${topic} ${payload}`));
   await client.subscribeAsync('house/#', { qos: 2 });
@@ -25,7 +25,7 @@ async function listen({ port }: Pick<Node, 'port'>): Promise<{ got: string[]; pu
 
 async function node(): Promise<Node> {
   const started = await startNode();
-  ends.push(started.stop);
+  cleanups.push(started.stop);
   return started;
 }
 
@@ -42,9 +42,9 @@ describe.each(['mqttv311', 'mqttv50'])('a mosquitto bridge with %s', (version) =
   test('forwards each message once, in both directions', async () => {
     const ours = await node();
     const mosquitto = await startMosquitto(bridgeTo('ours', ours, version));
-    ends.push(mosquitto.stop);
+    cleanups.push(mosquitto.stop);
     const [here, there] = [await listen(ours), await listen(mosquitto)];
-    await untilJoined(here, there);
+    await untilBridged(here, there);
     await here.publish('from here');
     await there.publish('from there');
     const both = ['house/lamp from here', 'house/lamp from there'];
@@ -60,9 +60,9 @@ describe.each(['mqttv311', 'mqttv50'])('a mosquitto bridge with %s', (version) =
       ...bridgeTo('one', nodes[0], version),
       ...bridgeTo('two', nodes[1], version),
     ]);
-    ends.push(mosquitto.stop);
+    cleanups.push(mosquitto.stop);
     const [one, two] = [await listen(nodes[0]), await listen(nodes[1])];
-    await untilJoined(one, two);
+    await untilBridged(one, two);
     await one.publish('from one');
     await two.publish('from two');
     const both = ['house/lamp from one', 'house/lamp from two'];
@@ -76,9 +76,9 @@ describe.each(['mqttv311', 'mqttv50'])('a mosquitto bridge with %s', (version) =
 test('a QoS 2 bridge forwards each message once, even if the node is killed meanwhile', async () => {
   const ours = await node();
   const mosquitto = await startMosquitto(bridgeTo('ours', ours, 'mqttv311'));
-  ends.push(mosquitto.stop);
+  cleanups.push(mosquitto.stop);
   const [here, there] = [await listen(ours), await listen(mosquitto)];
-  await untilJoined(here, there);
+  await untilBridged(here, there);
   const sent = Array.from({ length: 60 }, (_, at) => `${at + 10}`);
   const publishing = (async () => {
     for (const payload of sent) {
@@ -102,7 +102,7 @@ type Listener = Awaited<ReturnType<typeof listen>>;
 /**
  * Waits until the bridge forwards in both directions. Messages published before it has subscribed are not forwarded.
  */
-async function untilJoined(one: Listener, two: Listener): Promise<void> {
+async function untilBridged(one: Listener, two: Listener): Promise<void> {
   for (const [from, to] of [
     [one, two],
     [two, one],

@@ -8,11 +8,11 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Debian's package, which `tools/install/mqtt-clients.sh` brings where it can. */
+/** The path of Debian's Chromium, which `tools/install/mqtt-clients.sh` installs where possible. */
 export const CHROMIUM: string | undefined = ['/usr/bin/chromium'].find(existsSync);
 
 const MQTT_JS = join(import.meta.dirname, '../../node_modules/mqtt/dist/mqtt.min.js');
-const WITHIN_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /**
  * Runs `body` as an async function in a page with MQTT.js and returns its result. `certificate` is the PEM file of the
@@ -32,7 +32,7 @@ export async function inChromium(body: string, certificate: string): Promise<unk
   const profile = await mkdtemp(join(tmpdir(), 'robust-chromium-'));
   const key = new X509Certificate(await readFile(certificate)).publicKey.export({ type: 'spki', format: 'der' });
   const trusted = createHash('sha256').update(key).digest('base64');
-  const words = [
+  const args = [
     ...['--headless', '--disable-gpu', '--no-first-run', '--disable-background-networking', '--disable-dev-shm-usage'],
     // the sandbox needs more privileges than containers grant; the browser loads only this page
     '--no-sandbox',
@@ -40,9 +40,9 @@ export async function inChromium(body: string, certificate: string): Promise<unk
     `--ignore-certificate-errors-spki-list=${trusted}`,
     `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
   ];
-  const browser = spawn(CHROMIUM ?? '', words, { stdio: 'ignore', detached: true });
+  const browser = spawn(CHROMIUM ?? '', args, { stdio: 'ignore', detached: true });
   const ended = once(browser, 'exit');
-  const late = AbortSignal.timeout(WITHIN_MS);
+  const late = AbortSignal.timeout(TIMEOUT_MS);
   try {
     return await Promise.race([result, ended.then(() => 'chromium has ended'), once(late, 'abort').then(() => 'late')]);
   } finally {

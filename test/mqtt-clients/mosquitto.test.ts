@@ -5,14 +5,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Program } from '../kafka-clients/program.ts';
 import type { Message } from './program.ts';
-import { promisesOf } from './promises.ts';
+import { defineClientTests } from './promises.ts';
 
 const run = promisify(execFile);
 const POLL_MS = 10;
 
-promisesOf({ name: 'mosquitto_pub and mosquitto_sub', start: (broker) => new Mosquitto(broker) });
+defineClientTests({ name: 'mosquitto_pub and mosquitto_sub', start: (broker) => new Mosquitto(broker) });
 
-interface ConnectWords {
+interface ConnectParams {
   readonly id: string;
   readonly version: number;
   readonly clean: boolean;
@@ -20,26 +20,26 @@ interface ConnectWords {
 }
 
 /** Each connection is a mosquitto_sub process. No process runs while there is nothing to subscribe to. */
-interface Connection extends ConnectWords {
+interface Connection extends ConnectParams {
   readonly got: Message[];
   child?: ChildProcess;
 }
 
 /** Implements the steps of a program with the commands that a user would type. */
 class Mosquitto implements Program {
-  readonly #at: readonly string[];
+  readonly #addressArgs: readonly string[];
   readonly #connections = new Map<string, Connection>();
   /** The topic filter of each persistent session, by client id. */
   readonly #filters = new Map<string, string>();
 
   constructor(broker: string) {
     const [host = '', port = ''] = broker.split(':');
-    this.#at = ['-h', host, '-p', port];
+    this.#addressArgs = ['-h', host, '-p', port];
   }
 
   async do(step: string, words: Readonly<Record<string, unknown>> = {}): Promise<unknown> {
     const id = String(words.id);
-    if (step === 'connect') return this.#connect(words as unknown as ConnectWords);
+    if (step === 'connect') return this.#connect(words as unknown as ConnectParams);
     const connection = this.#connections.get(id);
     if (connection === undefined) throw new Error(`${id} is not connected`);
     switch (step) {
@@ -62,7 +62,7 @@ class Mosquitto implements Program {
     for (const connection of this.#connections.values()) await stop(connection, 'SIGTERM');
   }
 
-  async #connect(words: ConnectWords): Promise<boolean> {
+  async #connect(words: ConnectParams): Promise<boolean> {
     const { id, will } = words;
     const connection: Connection = { ...words, got: [] };
     this.#connections.set(id, connection);
@@ -74,14 +74,25 @@ class Mosquitto implements Program {
   async #subscribe(connection: Connection, filter: string): Promise<number> {
     const { id, version, clean, will, got } = connection;
     const session = clean ? [] : ['-c', ...(version === 5 ? ['-x', '600'] : [])];
-    const last = will && [
+    const willArgs = will && [
       ...['--will-topic', will.topic, '--will-payload', will.payload, '--will-qos', `${will.qos}`],
       ...(will.retain ? ['--will-retain'] : []),
     ];
-    const words = ['-V', version === 5 ? '5' : '311', '-i', id, '-q', '2', '-t', filter, ...session, ...(last ?? [])];
+    const words = [
+      '-V',
+      version === 5 ? '5' : '311',
+      '-i',
+      id,
+      '-q',
+      '2',
+      '-t',
+      filter,
+      ...session,
+      ...(willArgs ?? []),
+    ];
     // stdbuf forces line buffering on the pipe; -d also prints the packets received from the broker
     const shown = ['-d', '-F', 'got %q %r %t %p'];
-    const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...this.#at, ...words, ...shown], {
+    const child = spawn('stdbuf', ['-oL', 'mosquitto_sub', ...this.#addressArgs, ...words, ...shown], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     connection.child = child;
@@ -99,7 +110,7 @@ class Mosquitto implements Program {
 
   async #publish({ version }: Connection, { topic, payload, qos, retain }: Message): Promise<void> {
     const message = ['-t', topic, '-q', `${qos}`, ...(payload === '' ? ['-n'] : ['-m', payload])];
-    const words = [...this.#at, '-V', version === 5 ? '5' : '311', ...message, ...(retain ? ['-r'] : [])];
+    const words = [...this.#addressArgs, '-V', version === 5 ? '5' : '311', ...message, ...(retain ? ['-r'] : [])];
     await run('mosquitto_pub', words, { timeout: 60_000 });
   }
 }

@@ -3,10 +3,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePort } from '../support/free-port.ts';
 import { Daemon } from '../support/servers/daemon.ts';
-import { BUILT } from './program.ts';
+import { BUILD_DIR } from './program.ts';
 
-const [RED = 'node-red is not there: tools/install/mqtt-clients.sh'] = globSync(
-  join(BUILT, 'node-red@*/node_modules/node-red/red.js'),
+const [RED = 'node-red is not installed: run tools/install/mqtt-clients.sh'] = globSync(
+  join(BUILD_DIR, 'node-red@*/node_modules/node-red/red.js'),
 );
 
 /** Node-RED without its editor, not yet started. */

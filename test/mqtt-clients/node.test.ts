@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { startProgram } from '../kafka-clients/program.ts';
-import { promisesOf } from './promises.ts';
+import { defineClientTests } from './promises.ts';
 
 const COMMAND = [process.execPath, join(import.meta.dirname, 'node/main.ts')];
 
-promisesOf({ name: 'MQTT.js', start: (broker) => startProgram(COMMAND, 'MQTT.js', broker) });
+defineClientTests({ name: 'MQTT.js', start: (broker) => startProgram(COMMAND, 'MQTT.js', broker) });

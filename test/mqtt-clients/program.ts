@@ -22,5 +22,5 @@ export interface Message {
   readonly retain: boolean;
 }
 
-/** Where `tools/install/mqtt-clients.sh` puts what the programs are made of. */
-export const BUILT: string = join(import.meta.dirname, '../../.cache/mqtt-clients');
+/** Where `tools/install/mqtt-clients.sh` puts the built programs and their dependencies. */
+export const BUILD_DIR: string = join(import.meta.dirname, '../../.cache/mqtt-clients');

@@ -8,12 +8,12 @@ export interface Client {
   start(broker: string): Program;
 }
 
-const WITHIN_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 /** How long to wait for a message that must not arrive. */
 const QUIET_MS = 300;
 
 /** The tests for one row of the client table, run for each protocol version. */
-export function promisesOf({ name, start }: Client): void {
+export function defineClientTests({ name, start }: Client): void {
   describe.each([
     ['3.1.1', 4],
     ['5', 5],
@@ -31,7 +31,7 @@ export function promisesOf({ name, start }: Client): void {
       program.do('connect', { id, version, clean: true, ...more });
     const publish = (id: string, topic: string, payload: string, more = {}): Promise<unknown> =>
       program.do('publish', { id, topic, payload, qos: 1, retain: false, ...more });
-    const read = (id: string, count: number, ms = WITHIN_MS): Promise<Message[]> =>
+    const read = (id: string, count: number, ms = TIMEOUT_MS): Promise<Message[]> =>
       program.do('read', { id, count, ms }) as Promise<Message[]>;
     const leave = async (...ids: readonly string[]): Promise<void> => {
       for (const id of ids) await program.do('leave', { id });
@@ -99,7 +99,7 @@ export function promisesOf({ name, start }: Client): void {
       const sent = Array.from({ length: 20 }, (_, at) => `${at + 10}`);
       for (const payload of sent) await publish(writer, topic, payload);
       const got: string[][] = members.map(() => []);
-      for (const end = Date.now() + WITHIN_MS; got.flat().length < sent.length && Date.now() < end; )
+      for (const end = Date.now() + TIMEOUT_MS; got.flat().length < sent.length && Date.now() < end; )
         for (const [at, id] of members.entries())
           got[at]?.push(...(await read(id, sent.length, 50)).map(({ payload }) => payload));
       expect(got.flat().sort()).toEqual(sent);

@@ -7,10 +7,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { startProgram } from '../kafka-clients/program.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { CHROMIUM, inChromium } from './chromium.ts';
-import { BUILT } from './program.ts';
+import { BUILD_DIR } from './program.ts';
 
 const run = promisify(execFile);
-const PYTHON = [join(BUILT, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
+const PYTHON = [join(BUILD_DIR, 'python/bin/python3'), join(import.meta.dirname, 'python/main.py')];
 const pem = (name: string): string => join(import.meta.dirname, `../certificates/${name}.pem`);
 const tls = { certificate: pem('server'), key: pem('server-key') };
 const LISTENERS = [{ tls }, { tls: { ...tls, clientAuthorities: pem('authority') } }, { tls, webSocket: true }];

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { BUILT } from './program.ts';
+import { BUILD_DIR } from './program.ts';
 
 const run = promisify(execFile);
 
@@ -14,7 +14,7 @@ test('the Go program is formatted and vetted', async () => {
 
 test('the Python program is formatted and linted', async () => {
   const cwd = join(import.meta.dirname, 'python');
-  const ruff = join(BUILT, 'python/bin/ruff');
+  const ruff = join(BUILD_DIR, 'python/bin/ruff');
   await run(ruff, ['format', '--no-cache', '--check'], { cwd });
   await run(ruff, ['check', '--no-cache'], { cwd });
 });

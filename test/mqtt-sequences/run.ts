@@ -1,26 +1,26 @@
 /**
  * `npm test -- mqtt-sequences [FOLDER]` plays packet sequences against a node and compares byte for byte. Sequences
- * that the node answers differently are listed in `not-yet.ts` with the reason; a listed sequence that passes also
- * fails the run. The default folder is `ROBUSTMQ_MQTT_SEQUENCES`.
+ * that the node answers differently are listed in `known-differences.ts` with the reason; a listed sequence that passes
+ * also fails the run. The default folder is `ROBUSTMQ_MQTT_SEQUENCES`.
  */
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { load, PROFILE, suiteFolder } from '../../brokers/mqtt/test/sequences/load.ts';
-import { NOT_YET } from '../../brokers/mqtt/test/sequences/not-yet.ts';
+import { KNOWN_DIFFERENCES } from '../../brokers/mqtt/test/sequences/known-differences.ts';
+import { BROKER_LIMITS, loadSequences, suiteFolder } from '../../brokers/mqtt/test/sequences/load.ts';
 import { play } from '../../brokers/mqtt/test/sequences/run.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
 const folder = process.argv[2] ?? suiteFolder();
-const sequences = folder !== undefined && existsSync(folder) ? load(folder) : [];
+const sequences = folder !== undefined && existsSync(folder) ? loadSequences(folder) : [];
 if (sequences.length === 0) {
   console.error(`There are no packet sequences in ${folder ?? 'ROBUSTMQ_MQTT_SEQUENCES'}: name a folder of them.`);
   process.exit(1);
 }
 
 const data = await mkdtemp(join(tmpdir(), 'robust-mqtt-sequences-'));
-const profile = Object.entries(PROFILE).map(([name, value]) => `brokers.mqtt.${name}=${value}`);
+const profile = Object.entries(BROKER_LIMITS).map(([name, value]) => `brokers.mqtt.${name}=${value}`);
 const server = new ServerProcess({ data, sets: [...profile, 'defaults.engine=memory'] });
 await server.ready();
 
@@ -30,16 +30,16 @@ let excepted = 0;
 // run sequentially: they share client ids and topics
 for (const sequence of sequences) {
   const problem = await play(sequence, server.ports.mqtt);
-  const exception = NOT_YET[sequence.id];
+  const exception = KNOWN_DIFFERENCES[sequence.id];
   if (problem === undefined && exception === undefined) passed++;
   else if (problem !== undefined && exception !== undefined) excepted++;
   else {
     failed++;
-    console.log(`${sequence.id}: ${problem ?? `it passes: take it off the list (${exception})`}`);
+    console.log(`${sequence.id}: ${problem ?? `passes now: remove it from not-yet.ts (${exception})`}`);
   }
 }
 await server.stop();
 await rm(data, { recursive: true });
-if (excepted > 0) console.log(`${excepted} are answered in another way, as not-yet.ts says`);
+if (excepted > 0) console.log(`${excepted} expected differences, listed in not-yet.ts`);
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);

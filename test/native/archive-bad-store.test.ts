@@ -3,24 +3,24 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { command, inFolder } from '../../server/test/node-fixture.ts';
-import { failsWith, said, VERBS, verbsFail } from './archive-verbs.ts';
-import { archiveIn, configureArchive, fillArchive, placesIn } from './archived.ts';
+import { expectFailure, expectSubcommandsFail, runArchiveProcess, SUBCOMMANDS } from './archive-verbs.ts';
+import { archivedLocations, archiveIn, configureArchive, fillArchive } from './archived.ts';
 import { readyz, whileRunning } from './bad-store.ts';
-import { answering, HTML, problem, xml } from './s3-answers.ts';
-import { type OwnStore, s3AtHand } from './store-at-hand.ts';
+import { type DedicatedStore, startS3Store } from './direct-store.ts';
+import { HTML, s3ErrorBody, withFixedResponse, xml } from './s3-responses.ts';
 import { type EngineSettings, Log } from './stress.ts';
 
 /** Short timeouts, because only the error messages are tested. */
-const IMPATIENT = { requestTimeoutMs: '3s', patienceMs: '500ms' };
+const SHORT_TIMEOUTS = { requestTimeoutMs: '3s', patienceMs: '500ms' };
 const ANOTHER_CLUSTER = '11111111-1111-4111-8111-111111111111';
 
-let store: OwnStore;
+let store: DedicatedStore;
 let cwd: string;
 beforeAll(async () => {
   // isolate the test from any ambient AWS configuration
   vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
   for (const name of ['AWS_SHARED_CREDENTIALS_FILE', 'AWS_CONFIG_FILE']) vi.stubEnv(name, '/nowhere');
-  store = await s3AtHand();
+  store = await startS3Store();
   cwd = await mkdtemp(join(tmpdir(), 'robust-archive-'));
   await fillArchive(cwd, store.engine);
 }, 120_000);
@@ -34,7 +34,7 @@ interface Row {
   /** Overrides of the working store settings. */
   readonly settings?: EngineSettings;
   /** The response to every request. */
-  readonly answer?: Parameters<typeof answering>[0];
+  readonly answer?: Parameters<typeof withFixedResponse>[0];
   readonly words?: readonly string[];
   readonly code: string;
   readonly hint: RegExp;
@@ -45,18 +45,18 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
     what: 'where nothing listens',
     settings: { endpoint: 'http://127.0.0.1:9' },
     code: 'STORE_UNAVAILABLE',
-    hint: /Check the setting endpoint/,
+    hint: /Check the endpoint setting/,
   },
   {
     what: 'whose name does not resolve',
     settings: { endpoint: 'http://no-such-host.invalid' },
     code: 'STORE_UNAVAILABLE',
-    hint: /Check the setting endpoint/,
+    hint: /Check the endpoint setting/,
   },
   { what: 'that does not answer', answer: () => {}, code: 'STORE_UNAVAILABLE', hint: /raise requestTimeoutMs/ },
   {
-    what: 'that asks for fewer requests',
-    answer: xml(503, problem('SlowDown')),
+    what: 'that throttles requests',
+    answer: xml(503, s3ErrorBody('SlowDown')),
     code: 'STORE_UNAVAILABLE',
     hint: /throttling requests/,
   },
@@ -73,7 +73,7 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
     hint: /accessKeyId/,
   },
   {
-    what: 'that has another secret',
+    what: 'that rejects the secret key',
     settings: { secretAccessKey: 'wrong-secret' },
     code: 'STORE_DENIED',
     hint: /secretAccessKey/,
@@ -86,19 +86,19 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
   },
   {
     what: 'where this user may not read',
-    answer: xml(403, problem('AccessDenied')),
+    answer: xml(403, s3ErrorBody('AccessDenied')),
     code: 'STORE_DENIED',
     hint: /s3:GetObject.*s3:ListBucket/,
   },
   {
-    what: 'with a clock of its own',
-    answer: xml(403, problem('RequestTimeTooSkewed')),
+    what: 'whose clock differs from ours',
+    answer: xml(403, s3ErrorBody('RequestTimeTooSkewed')),
     code: 'STORE_DENIED',
     hint: /synchronise/,
   },
   {
-    what: 'for which the credentials are too old',
-    answer: xml(400, problem('ExpiredToken')),
+    what: 'for which the credentials have expired',
+    answer: xml(400, s3ErrorBody('ExpiredToken')),
     code: 'STORE_DENIED',
     hint: /Renew the credentials/,
   },
@@ -108,7 +108,12 @@ const ROWS: readonly (Row & { readonly what: string })[] = [
     code: 'STORE_MISCONFIGURED',
     hint: /Create the bucket .*createBucket/,
   },
-  { what: 'that is none', answer: xml(200, HTML), code: 'STORE_UNAVAILABLE', hint: /endpoint names an S3 store/ },
+  {
+    what: 'that is not an S3 store',
+    answer: xml(200, HTML),
+    code: 'STORE_UNAVAILABLE',
+    hint: /endpoint setting names an S3 store/,
+  },
   {
     what: 'with nothing of ours under the prefix',
     settings: { prefix: 'elsewhere/' },
@@ -131,11 +136,11 @@ describe('Every archive subcommand reports the error with a hint and exits, on a
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
   test.each(ROWS)('$what', async ({ settings = {}, answer, words = [], code, hint }) => {
-    const run = async (own: EngineSettings): Promise<void> => {
-      await verbsFail(folder, { ...store.engine, ...IMPATIENT, ...own }, { code, hint, words });
+    const run = async (overrides: EngineSettings): Promise<void> => {
+      await expectSubcommandsFail(folder, { ...store.engine, ...SHORT_TIMEOUTS, ...overrides }, { code, hint, words });
     };
     if (answer === undefined) await run(settings);
-    else await answering(answer, (endpoint) => run({ endpoint }));
+    else await withFixedResponse(answer, (endpoint) => run({ endpoint }));
   });
 
   test('and leaves nothing behind: a restore into the same directory succeeds', async () => {
@@ -147,12 +152,12 @@ describe('Every archive subcommand reports the error with a hint and exits, on a
 
 describe('On a store where someone has', () => {
   /** Changes an object while `run` runs, and restores it afterwards. */
-  async function having(
+  async function withChangedObject(
     object: string,
     change: (before: Buffer) => Uint8Array | undefined,
     run: () => Promise<void>,
   ): Promise<void> {
-    const { cluster } = await placesIn(cwd);
+    const { cluster } = await archivedLocations(cwd);
     const before = await store.read(cluster, object);
     const after = change(before);
     if (after === undefined) await store.delete(cluster, object);
@@ -173,14 +178,14 @@ describe('On a store where someone has', () => {
     ['cut a segment short', halved, 'CORRUPT', /The object was modified externally: restore it/],
     ['changed one bit of a segment', flipped, 'CORRUPT', /Restore the original object/],
   ] as const)('%s, verify and cat report it with a hint', async (_, change, code, hint) => {
-    const { places } = await placesIn(cwd);
-    await having(places[0]?.object ?? '', change, async () => {
-      const verified = await said(cwd, ['verify']);
-      failsWith(verified, code, hint);
+    const { places } = await archivedLocations(cwd);
+    await withChangedObject(places[0]?.object ?? '', change, async () => {
+      const verified = await runArchiveProcess(cwd, ['verify']);
+      expectFailure(verified, code, hint);
       expect(verified.out).toMatch(new RegExp(`^audit +\\d+ .*${code}`, 'm'));
       const { wrong } = JSON.parse((await archiveIn(cwd)('verify', '--json')).out);
       expect(wrong[0]).toMatchObject({ topic: 'audit', code, hint: expect.stringMatching(hint) });
-      failsWith(await said(cwd, ['cat', 'audit']), code, hint);
+      expectFailure(await runArchiveProcess(cwd, ['cat', 'audit']), code, hint);
     });
     expect(await archiveIn(cwd)('verify')).toMatchObject({ code: 0, error: '' });
   });
@@ -193,17 +198,17 @@ describe('On a store where someone has', () => {
     const archive = archiveIn(cwd);
     const numbers = (await archive('ls', '--manifests')).out.trim().split('\n');
     const [older, newest] = numbers.slice(-2);
-    await having(`manifest/${newest?.padStart(16, '0')}`, change, async () => {
-      for (const verb of VERBS)
-        failsWith(await archive(...verb), 'CORRUPT', /Select an older manifest with --manifest/);
+    await withChangedObject(`manifest/${newest?.padStart(16, '0')}`, change, async () => {
+      for (const verb of SUBCOMMANDS)
+        expectFailure(await archive(...verb), 'CORRUPT', /Select an older manifest with --manifest/);
       expect(await archive('ls', '--manifest', older ?? '')).toMatchObject({ code: 0 });
     });
     expect(await archive('ls')).toMatchObject({ code: 0 });
   });
 
   test('deleted a manifest, selecting it fails with a hint on how to list the available ones', async () => {
-    failsWith(
-      await said(cwd, ['ls', '--manifest', '99999']),
+    expectFailure(
+      await runArchiveProcess(cwd, ['ls', '--manifest', '99999']),
       'IO_ERROR',
       /archive ls --manifests lists the available manifests/,
     );
@@ -212,24 +217,24 @@ describe('On a store where someone has', () => {
 
 describe('An archiving node reports the same error in its log, on /readyz and in archive status, on a store', () => {
   test.each([
-    ['where nothing listens', { endpoint: 'http://127.0.0.1:9' }, /STORE_UNAVAILABLE/, /Check the setting endpoint/],
-    ['that has another secret', { secretAccessKey: 'wrong-secret' }, /STORE_DENIED/, /secretAccessKey/],
-  ] as const)('%s', (_, own, code, hint) =>
+    ['where nothing listens', { endpoint: 'http://127.0.0.1:9' }, /STORE_UNAVAILABLE/, /Check the endpoint setting/],
+    ['that rejects the secret key', { secretAccessKey: 'wrong-secret' }, /STORE_DENIED/, /secretAccessKey/],
+  ] as const)('%s', (_, overrides, code, hint) =>
     inFolder(async (folder) => {
-      await configureArchive(folder, { ...store.engine, ...IMPATIENT, ...own });
+      await configureArchive(folder, { ...store.engine, ...SHORT_TIMEOUTS, ...overrides });
       const log = new Log();
       await whileRunning(
         folder,
         async (node) => {
           await command(['pub', 'audit', 'a'], { node });
-          const told = async (): Promise<readonly string[]> => {
+          const reports = async (): Promise<readonly string[]> => {
             const { code: exit, out } = await command(['archive', 'status', 'audit'], { node });
             expect(exit).toBe(0);
             return [out, await readyz(node), log.text];
           };
           await vi.waitFor(
             async () => {
-              for (const text of await told()) {
+              for (const text of await reports()) {
                 expect(text).toMatch(code);
                 expect(text).toMatch(hint);
               }

@@ -4,19 +4,19 @@ import { silentLogger } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { type CommandResult, command, inFolder } from '../../server/test/node-fixture.ts';
 import { startMinio, startVersitygw } from '../support/servers/s3-server.ts';
-import { ALL_ARCHIVED, archiveIn, fillArchive, lines, placesIn, RECORDS } from './archived.ts';
-import { hdfsAtHand, type OwnStore, s3AtHand } from './store-at-hand.ts';
+import { ARCHIVE_WAIT_OPTIONS, archivedLocations, archiveIn, fillArchive, lines, RECORDS } from './archived.ts';
+import { type DedicatedStore, startHdfsStore, startS3Store } from './direct-store.ts';
 import { type EngineSettings, startIn } from './stress.ts';
 
 interface Archived {
-  readonly store: OwnStore;
+  readonly store: DedicatedStore;
   readonly cwd: string;
   archive(...words: string[]): Promise<CommandResult>;
 }
 
 /** Provides a real store that holds all records of a topic. The node that wrote them has stopped. */
 function withArchive(
-  startStore: () => Promise<OwnStore>,
+  startStore: () => Promise<DedicatedStore>,
   own: EngineSettings,
   run: (archived: Archived) => Promise<void>,
 ): Promise<void> {
@@ -34,13 +34,13 @@ function withArchive(
 const sent = Array.from({ length: RECORDS }, (_, i) => `v${i}`).sort();
 
 test.each([
-  ['MinIO, by aws', { client: 'aws' }, () => s3AtHand(startMinio)],
-  ['MinIO, by minio', { client: 'minio' }, () => s3AtHand(startMinio)],
-  ['versitygw, by aws', { client: 'aws' }, () => s3AtHand(startVersitygw)],
-  ['versitygw, by minio', { client: 'minio' }, () => s3AtHand(startVersitygw)],
-  ['HDFS', {}, () => hdfsAtHand()],
+  ['MinIO with the aws client', { client: 'aws' }, () => startS3Store(startMinio)],
+  ['MinIO with the minio client', { client: 'minio' }, () => startS3Store(startMinio)],
+  ['versitygw with the aws client', { client: 'aws' }, () => startS3Store(startVersitygw)],
+  ['versitygw with the minio client', { client: 'minio' }, () => startS3Store(startVersitygw)],
+  ['HDFS', {}, () => startHdfsStore()],
 ] as const)(
-  'on %s: with nothing left but the store every record is read, checked, and restored',
+  'on %s: with only the store left, every record can be read, verified and restored',
   { timeout: 120_000 },
   (_, own, startStore) =>
     withArchive(startStore, own, async ({ cwd, archive }) => {
@@ -55,7 +55,10 @@ test.each([
         const read = await command(['sub', 'audit', '--from', 'start', '--no-follow'], { node });
         expect(lines(read).sort()).toEqual(sent);
         await command(['pub', 'audit', 'after', '--key', 'z'], { node });
-        await vi.waitFor(async () => expect(lines(await archive('cat', 'audit'))).toContain('after'), ALL_ARCHIVED);
+        await vi.waitFor(
+          async () => expect(lines(await archive('cat', 'audit'))).toContain('after'),
+          ARCHIVE_WAIT_OPTIONS,
+        );
       } finally {
         await node.stop();
       }
@@ -64,14 +67,14 @@ test.each([
 );
 
 test.each([
-  ['MinIO', s3AtHand],
-  ['HDFS', hdfsAtHand],
+  ['MinIO', startS3Store],
+  ['HDFS', startHdfsStore],
 ] as const)(
-  'on %s: what somebody changed or deleted is found, and a restore makes a hole of what is gone',
+  'on %s: changed and deleted objects are detected, and a restore leaves a gap for the deleted ones',
   { timeout: 120_000 },
   (_, startStore) =>
     withArchive(startStore, {}, async ({ store, cwd, archive }) => {
-      const { cluster, places } = await placesIn(cwd);
+      const { cluster, places } = await archivedLocations(cwd);
       const [changed] = places;
       const gone = places.find(({ object }) => object !== changed?.object);
       if (changed === undefined || gone === undefined) throw new Error('there is only one object');

@@ -6,7 +6,7 @@ import { type CommandResult, command } from '../../server/test/node-fixture.ts';
 import { type EngineSettings, startIn } from './stress.ts';
 
 export const RECORDS = 60;
-export const ALL_ARCHIVED = { timeout: 30_000, interval: 200 };
+export const ARCHIVE_WAIT_OPTIONS = { timeout: 30_000, interval: 200 };
 
 const configFor = (cold: EngineSettings): string => `
 engines: { cold: ${JSON.stringify(cold)} }
@@ -37,20 +37,23 @@ export async function fillArchive(cwd: string, cold: EngineSettings): Promise<vo
     try {
       for (let i = until - RECORDS / 2; i < until; i++)
         await command(['pub', 'audit', `v${i}`, '--key', `k${i}`], { node });
-      await vi.waitFor(async () => expect(lines(await archive('cat', 'audit'))).toHaveLength(until), ALL_ARCHIVED);
+      await vi.waitFor(
+        async () => expect(lines(await archive('cat', 'audit'))).toHaveLength(until),
+        ARCHIVE_WAIT_OPTIONS,
+      );
     } finally {
       await node.stop();
     }
   }
 }
 
-export interface ArchivedPlaces {
+export interface ArchivedLocations {
   readonly cluster: string;
   readonly places: readonly { readonly object: string; readonly from?: number; at: number; bytes: number }[];
 }
 
 /** The locations of the segments of `audit` in the store. */
-export async function placesIn(cwd: string): Promise<ArchivedPlaces> {
+export async function archivedLocations(cwd: string): Promise<ArchivedLocations> {
   const archive = archiveIn(cwd);
   const { topics } = JSON.parse((await archive('ls', 'audit', '--json')).out);
   const places = topics[0].shards.flatMap(({ segments }: { segments: { place: object }[] }) =>

@@ -8,7 +8,7 @@ import type { RunningNode } from '@robustmq/server';
 import { expect, vi } from 'vitest';
 import { MEDIUM_KEY, mediumCodec, segmentCodec, segmentKey } from '../../engines/objects/src/meta/rows.ts';
 import { command, inFolder, urlOf } from '../../server/test/node-fixture.ts';
-import type { StoreAtHand } from './store-at-hand.ts';
+import type { DirectStore } from './direct-store.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
 export const BIN = join(import.meta.dirname, '../../bin/robust-server');
@@ -30,7 +30,7 @@ export async function readyz(node: RunningNode): Promise<string> {
   return (await fetch(`${urlOf(node)}/readyz`)).text();
 }
 
-async function saysWhy(node: RunningNode, log: Log, code: RegExp, hint: RegExp): Promise<void> {
+async function expectErrorReported(node: RunningNode, log: Log, code: RegExp, hint: RegExp): Promise<void> {
   await vi.waitFor(async () => expect(await readyz(node)).toMatch(code), { timeout: 15_000 });
   expect(await readyz(node)).toMatch(hint);
   for (const what of [code, hint]) expect(log.text).toMatch(what);
@@ -44,7 +44,7 @@ export async function configure(cwd: string, lake: EngineSettings): Promise<void
  * Asserts that a node with an unusable store starts, reports the error and a hint in the log and on `/readyz`, and
  * serves topics stored elsewhere. Records acknowledged earlier are readable again once the store is usable.
  */
-export async function startsWithout(
+export async function expectStartsWithoutStore(
   { good, bad }: { readonly good: EngineSettings; readonly bad: EngineSettings },
   code: RegExp,
   hint: RegExp,
@@ -59,7 +59,7 @@ export async function startsWithout(
     await whileRunning(
       cwd,
       async (node) => {
-        await saysWhy(node, log, code, hint);
+        await expectErrorReported(node, log, code, hint);
         expect(await (await shardOf(node, 'elsewhere')).append([batch('b')])).toMatchObject({ base: 0 });
         const lake = await shardOf(node, 'lake');
         await expect(lake.append([batch('c')])).rejects.toMatchObject({ name: 'StorageError' });
@@ -77,7 +77,7 @@ export async function startsWithout(
 /**
  * Asserts that a node started without its store reports that, and starts using the store automatically after `heal`.
  */
-export async function startsBefore(
+export async function expectRecoversWithStore(
   heal: () => Promise<void>,
   lake: EngineSettings,
   code: RegExp,
@@ -89,7 +89,7 @@ export async function startsBefore(
     await whileRunning(
       cwd,
       async (node) => {
-        await saysWhy(node, log, code, hint);
+        await expectErrorReported(node, log, code, hint);
         await heal();
         const shard = await shardOf(node, 'lake');
         await vi.waitFor(async () => expect(await shard.append([batch('a')])).toMatchObject({ base: 0 }), {
@@ -103,7 +103,7 @@ export async function startsBefore(
 }
 
 /** Asserts that a node with invalid settings does not start, and that the command prints the error and a hint. */
-export async function refusesToStart(lake: EngineSettings, code: string, hint: RegExp): Promise<void> {
+export async function expectStartRefused(lake: EngineSettings, code: string, hint: RegExp): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, lake);
     const words = ['start', '-c', 'robust.yaml', '--data', 'data'];
@@ -117,7 +117,7 @@ export async function refusesToStart(lake: EngineSettings, code: string, hint: R
 }
 
 /** Asserts that a different or emptied store is not mistaken for the previous one. */
-export async function isNotTakenFor(other: EngineSettings, before: EngineSettings): Promise<void> {
+export async function expectStoreChangeDetected(other: EngineSettings, before: EngineSettings): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, before);
     await whileRunning(cwd, async (node) => void (await (await shardOf(node, 'lake')).append([batch('a')])));
@@ -129,7 +129,7 @@ export async function isNotTakenFor(other: EngineSettings, before: EngineSetting
 export type Damage = 'deleted' | 'cut short' | 'changed in one bit';
 
 /** Asserts that external damage to one segment's image is reported, and that nothing else is affected. */
-export async function damageIsTold(store: StoreAtHand, damage: Damage, code: string): Promise<void> {
+export async function expectDamageReported(store: DirectStore, damage: Damage, code: string): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, store.engine);
     // one segment per run, because stopping the node seals it
@@ -158,9 +158,9 @@ export async function damageIsTold(store: StoreAtHand, damage: Damage, code: str
         expect(await lake.append([batch('third')])).toMatchObject({ base: 2 });
         const read = await command(['sub', 'lake', '--from', 'start', '--no-follow'], { node: again });
         expect(read.code).toBe(1);
-        for (const told of [await readyz(again), log.text, read.error]) {
-          expect(told).toContain(code);
-          expect(told).toContain(hint);
+        for (const report of [await readyz(again), log.text, read.error]) {
+          expect(report).toContain(code);
+          expect(report).toContain(hint);
         }
       },
       log,
@@ -189,7 +189,7 @@ async function imageOf(meta: Meta | undefined, segment: string): Promise<ImagePl
   return { cluster, object: place.object, from: (place.from ?? 0) + place.at, bytes: place.bytes };
 }
 
-async function change(store: StoreAtHand, { cluster, object, from, bytes }: ImagePlace, damage: Damage): Promise<void> {
+async function change(store: DirectStore, { cluster, object, from, bytes }: ImagePlace, damage: Damage): Promise<void> {
   if (damage === 'deleted') return await store.delete(cluster, object);
   const before = await store.read(cluster, object);
   const middle = from + (bytes >> 1);

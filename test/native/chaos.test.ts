@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { flakyProxy } from '@robustmq/conformance';
 import { describe, expect, test, vi } from 'vitest';
 import { type NativeS3Server, startMinio, startVersitygw } from '../support/servers/s3-server.ts';
-import { type Stage, underStress } from './stress.ts';
+import { type StressContext, underStress } from './stress.ts';
 
 const run = promisify(execFile);
 const BUCKET = 'chaos';
@@ -15,18 +15,18 @@ const DISK_BYTES = 64 * 1024 * 1024;
 /** Runs the stress test on a dedicated server, directly or through a proxy. */
 async function onServer(
   startServer: () => Promise<NativeS3Server>,
-  disturb: (stage: Stage & { readonly server: NativeS3Server }) => Promise<void>,
+  disturb: (stage: StressContext & { readonly server: NativeS3Server }) => Promise<void>,
   through?: (server: NativeS3Server) => Promise<{ readonly endpoint: string; close(): Promise<void> }>,
 ): Promise<void> {
   const server = await startServer();
-  const way = await through?.(server);
+  const proxied = await through?.(server);
   try {
     await server.createBucket(BUCKET);
     const { accessKeyId, secretAccessKey } = server;
     const lake = {
       use: 's3',
       bucket: BUCKET,
-      endpoint: way?.endpoint ?? server.endpoint,
+      endpoint: proxied?.endpoint ?? server.endpoint,
       accessKeyId,
       secretAccessKey,
       flushIntervalMs: 20,
@@ -35,7 +35,7 @@ async function onServer(
     };
     await underStress(lake, (stage) => disturb({ ...stage, server }));
   } finally {
-    await way?.close();
+    await proxied?.close();
     await server.stop();
   }
 }
@@ -46,7 +46,7 @@ describe('A failing store', () => {
       await server.kill();
       await says(/STORE_UNAVAILABLE/);
       expect(await ready()).toBe(false);
-      expect(await problems()).toMatch(/Check the setting endpoint/);
+      expect(await problems()).toMatch(/Check the endpoint setting/);
       await server.start();
     });
   }, 180_000);
@@ -60,17 +60,17 @@ describe('A failing store', () => {
   }, 180_000);
 
   test('that loses every third reply', async () => {
-    let lose = (): void => {};
+    let startDroppingReplies = (): void => {};
     await onServer(
       startMinio,
       async ({ live }) => {
         const before = live.acknowledged.size;
-        lose();
+        startDroppingReplies();
         await vi.waitFor(() => expect(live.acknowledged.size).toBeGreaterThan(before + 100), { timeout: 60_000 });
       },
       async ({ port }) => {
         const proxy = await flakyProxy({ port });
-        lose = () => void proxy.fail(1, { how: 'drop-reply', every: 3 });
+        startDroppingReplies = () => void proxy.fail(1, { how: 'drop-reply', every: 3 });
         return { endpoint: `http://${proxy.host}:${proxy.port}`, close: () => proxy.close() };
       },
     );

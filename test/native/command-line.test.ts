@@ -23,7 +23,7 @@ afterAll(async () => {
 });
 
 /** Starts a node as a user would, with an S3 instance with these settings. */
-async function started(name: string, settings: Readonly<Record<string, string>>): Promise<ServerProcess> {
+async function startWithStore(name: string, settings: Readonly<Record<string, string>>): Promise<ServerProcess> {
   const lines = Object.entries(settings).map(([key, value]) => `    ${key}: ${value}\n`);
   await writeFile(
     join(cwd, 'robust.yaml'),
@@ -35,7 +35,7 @@ async function started(name: string, settings: Readonly<Record<string, string>>)
 describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => {
   const settingsOf = (): Record<string, string> => {
     const server = servers.find((one) => one.name === name);
-    if (server === undefined) throw new Error(`${name} does not run`);
+    if (server === undefined) throw new Error(`${name} is not running`);
     const { endpoint, region, accessKeyId, secretAccessKey } = server;
     return { bucket: BUCKET, endpoint, region, accessKeyId, secretAccessKey };
   };
@@ -44,7 +44,7 @@ describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => 
     ['a bucket that does not exist', { bucket: 'no-such-bucket' }, /Create the bucket/],
     ['another region', { region: 'eu-north-1' }, /correct the region setting/],
   ] as const)('reports %s, and serves other topics', async (what, change, hint) => {
-    const node = await started(`${name}-${what.length}`, { ...settingsOf(), ...change });
+    const node = await startWithStore(`${name}-${what.length}`, { ...settingsOf(), ...change });
     try {
       await node.ready();
       await eventually(
@@ -64,16 +64,16 @@ describe.each(['minio', 'versitygw'])('robust-server start, with %s', (name) => 
     vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', join(cwd, 'none'));
     vi.stubEnv('AWS_CONFIG_FILE', join(cwd, 'none'));
     const { bucket = '', endpoint = '', region = '' } = settingsOf();
-    const node = await started(`${name}-none`, { bucket, endpoint, region });
+    const node = await startWithStore(`${name}-none`, { bucket, endpoint, region });
     try {
       await node.ready();
       const clients = new Clients(node.ports);
-      const said = await eventually(
+      const readiness = await eventually(
         async () => (await fetch(`${clients.admin}/readyz`)).text(),
         (text) => /STORE_DENIED/.test(text),
         15_000,
       );
-      expect(said).toMatch(/AWS_ACCESS_KEY_ID/);
+      expect(readiness).toMatch(/AWS_ACCESS_KEY_ID/);
       expect(node.log).toMatch(/STORE_DENIED/);
       await clients.kcatPublish('elsewhere', ['a']);
       expect(await clients.kcatAll('elsewhere', '%s\n')).toEqual(['a']);

@@ -10,7 +10,7 @@ import { manifestObject } from '../../engines/objects/src/keys.ts';
 import { command, inFolder, urlOf } from '../../server/test/node-fixture.ts';
 import { namesBelow } from '../support/servers/hdfs-request.ts';
 import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
-import { lakeOn, theActive } from './hdfs-lake.ts';
+import { activeNameNode, hdfsSettings } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';
 import { type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
@@ -24,8 +24,8 @@ const TOPICS = {
   large: { after: '3s', segmentBytes: '3MiB', load: { inFlight: 2, valueBytes: 16_384 } },
 } as const;
 
-/** Makes a DataNode that writes for us ask each NameNode only once for its next block. */
-const GIVES_UP = { 'dfs.client.failover.max.attempts': 1, 'dfs.blocksize': 4 * 1024 * 1024 };
+/** Makes the DataNode that performs our write ask each NameNode only once for its next block. */
+const NO_FAILOVER_RETRY = { 'dfs.client.failover.max.attempts': 1, 'dfs.blocksize': 4 * 1024 * 1024 };
 
 const RULES = Object.entries(TOPICS).map(
   ([name, { after, segmentBytes }]) =>
@@ -52,14 +52,14 @@ test('a node keeps archiving when the active NameNode is killed, without data lo
 
 describe('A 40 MiB segment that is being uploaded when the active NameNode is killed', () => {
   test.each([
-    ['by a DataNode that asks the other one then', {}, false],
-    ['by a DataNode that gives up at the end of a block', GIVES_UP, true],
+    ['by a DataNode that fails over to the other NameNode', {}, false],
+    ['by a DataNode that gives up at the end of a block', NO_FAILOVER_RETRY, true],
   ] as const)(
     '%s, is archived as soon as the other NameNode is active',
     async (what, settings, breaks) => {
       const pair = await startHdfsPair({ automatic: true, settings });
       try {
-        await killWhileOneIsUnderway(pair, what, breaks);
+        await killDuringUpload(pair, what, breaks);
       } finally {
         await pair.stop();
       }
@@ -70,38 +70,38 @@ describe('A 40 MiB segment that is being uploaded when the active NameNode is ki
 
 const HUGE_MIB = 40;
 /** The segment fills up before it is old enough to be archived. */
-const HUGE = `  - { match: "huge", archive: { to: lake, after: 10s, keepLocal: 0 }, segment: { bytes: ${HUGE_MIB}MiB } }`;
+const HUGE_TOPIC_RULE = `  - { match: "huge", archive: { to: lake, after: 10s, keepLocal: 0 }, segment: { bytes: ${HUGE_MIB}MiB } }`;
 
-async function killWhileOneIsUnderway(pair: HdfsPair, what: string, breaks: boolean): Promise<void> {
+async function killDuringUpload(pair: HdfsPair, what: string, breaks: boolean): Promise<void> {
   await inFolder(async (cwd) => {
-    const lake = lakeOn(pair, { path: PATH, orphanGraceMs: '1s', fileBytes: '2MiB' });
-    await writeFile(join(cwd, 'robust.yaml'), configFor(lake, [...RULES, HUGE]));
+    const lake = hdfsSettings(pair, { path: PATH, orphanGraceMs: '1s', fileBytes: '2MiB' });
+    await writeFile(join(cwd, 'robust.yaml'), configFor(lake, [...RULES, HUGE_TOPIC_RULE]));
     let meta: Meta | undefined;
     const node = await startIn(cwd, new Log(), { wrapMeta: (opened) => (meta = opened) });
     try {
       const shard = await shardOf(node, 'huge');
       const producer = new Producer(shard, 'huge', { inFlight: 4, valueBytes: 128 * 1024 });
-      const beside = new Producer(await shardOf(node, 'small'), 'small', TOPICS.small.load);
-      const active = await theActive(pair);
+      const smallProducer = new Producer(await shardOf(node, 'small'), 'small', TOPICS.small.load);
+      const active = await activeNameNode(pair);
       await vi.waitFor(async () => expect((await shard.segments()).length).toBe(3), { timeout: 60_000, interval: 50 });
       await producer.finish();
-      const { base, ofBytes } = await underway(node);
+      const { base, ofBytes } = await untilPartlyUploaded(node);
       const killed = performance.now();
       await active.kill();
       expect(ofBytes).toBeGreaterThan(32 * 1024 * 1024);
       const sinceKill = (): number => Math.round(performance.now() - killed);
-      const [sent] = await Promise.all([sentAgain(node, base, sinceKill), untilArchived(shard, base)]);
+      const [sent] = await Promise.all([untilResent(node, base, sinceKill), untilArchived(shard, base)]);
       const afterMs = sinceKill();
       await untilAllArchived(shard);
-      await beside.finish();
+      await smallProducer.finish();
       await untilAllArchived(await shardOf(node, 'small'));
       const metrics = await (await fetch(`${urlOf(node)}/metrics`)).text();
       const failures = Number(/^robust_move_failures_total (\d+)/m.exec(metrics)?.[1]);
       console.log(`a stream ${what}: ${sent}, archived ${afterMs} ms after the kill, ${failures} moves failed`);
       expect(afterMs).toBeLessThan(30_000);
       if (breaks) expect(failures).toBeGreaterThan(0);
-      for (const one of [producer, beside]) await one.check();
-      await nothingIsLeft(await theActive(pair), meta);
+      for (const one of [producer, smallProducer]) await one.check();
+      await expectNoOrphans(await activeNameNode(pair), meta);
     } finally {
       await node.stop();
     }
@@ -109,7 +109,7 @@ async function killWhileOneIsUnderway(pair: HdfsPair, what: string, breaks: bool
 }
 
 /** Waits until a segment is archived, or half of it has been resent after its stream broke. */
-async function sentAgain({ storage }: RunningNode, base: number, sinceKill: () => number): Promise<string> {
+async function untilResent({ storage }: RunningNode, base: number, sinceKill: () => number): Promise<string> {
   let broken: number | undefined;
   for (;;) {
     const [{ moving, failed, waiting } = { waiting: { segments: 0 } }] = (await storage.archiveStatus('huge')).shards;
@@ -123,7 +123,9 @@ async function sentAgain({ storage }: RunningNode, base: number, sinceKill: () =
 }
 
 /** Waits until a segment is partly uploaded. */
-async function underway({ storage }: RunningNode): Promise<{ readonly base: number; readonly ofBytes: number }> {
+async function untilPartlyUploaded({
+  storage,
+}: RunningNode): Promise<{ readonly base: number; readonly ofBytes: number }> {
   for (;;) {
     const [{ moving } = {}] = (await storage.archiveStatus('huge')).shards;
     if (moving !== undefined && moving.bytes > moving.ofBytes / 8 && moving.bytes < moving.ofBytes / 2) return moving;
@@ -135,7 +137,7 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
   await inFolder(async (cwd) => {
     await writeFile(
       join(cwd, 'robust.yaml'),
-      configFor(lakeOn(pair, { path: PATH, fileBytes: '2MiB', orphanGraceMs: '1s' })),
+      configFor(hdfsSettings(pair, { path: PATH, fileBytes: '2MiB', orphanGraceMs: '1s' })),
     );
     let meta: Meta | undefined;
     let node = await startIn(cwd, new Log(), { wrapMeta: (opened) => (meta = opened) });
@@ -146,7 +148,7 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
         producers.push({ name, shard, producer: new Producer(shard, name, load) });
       }
       for (const { shard } of producers) await untilArchived(shard, 0);
-      const active = await theActive(pair);
+      const active = await activeNameNode(pair);
       const marks = await Promise.all(
         producers.map(async ({ shard }) => {
           const base = (await shard.segments()).find(({ instance }) => instance !== 'lake')?.base ?? 0;
@@ -172,12 +174,12 @@ async function archiveThroughAFailover(pair: HdfsPair): Promise<void> {
         await producer.check();
       }
       // the node cleans up after the interrupted uploads without a restart
-      await nothingIsLeft(await theActive(pair), meta);
+      await expectNoOrphans(await activeNameNode(pair), meta);
       await active.start();
       await node.stop();
       node = await startIn(cwd, new Log(), { wrapMeta: (opened) => (meta = opened) });
       for (const { name, producer } of producers) await producer.check(await shardOf(node, name));
-      await nothingIsLeft(await theActive(pair), meta);
+      await expectNoOrphans(await activeNameNode(pair), meta);
       const verified = await command(['archive', 'verify', '-c', 'robust.yaml'], { cwd });
       expect(verified).toMatchObject({ code: 0, out: expect.stringContaining('No other objects are in the store') });
     } finally {
@@ -210,7 +212,7 @@ async function untilAllArchived(shard: Shard): Promise<void> {
  * Asserts that, once uploads with unknown outcome have been swept, HDFS holds only the files referenced in Meta, the
  * marker and the manifests.
  */
-async function nothingIsLeft(nameNode: PairedNameNode, meta: Meta | undefined): Promise<void> {
+async function expectNoOrphans(nameNode: PairedNameNode, meta: Meta | undefined): Promise<void> {
   const [cluster = ''] = await namesBelow(nameNode, PATH).then((names) => names.map((name) => name.split('/')[0]));
   const root = `${PATH}/${cluster}`;
   const paths = new Paths(PATH, '');
@@ -221,8 +223,8 @@ async function nothingIsLeft(nameNode: PairedNameNode, meta: Meta | undefined): 
       const known = objects.map((object) => paths.of(`${cluster}/${object}`).slice(root.length + 1));
       const names = await namesBelow(nameNode, root);
       // the directories that every run of the node creates may remain
-      const strays = names.filter((name) => !known.includes(name) && !/^(tmp|tmp\/[^/]+|probe)\/$/.test(name));
-      expect(strays).toEqual([]);
+      const orphans = names.filter((name) => !known.includes(name) && !/^(tmp|tmp\/[^/]+|probe)\/$/.test(name));
+      expect(orphans).toEqual([]);
       expect(known.filter((name) => !names.includes(name))).toEqual([]);
       expect(known.length).toBeGreaterThan(3);
     },

@@ -6,11 +6,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
-import { lakeOn } from './hdfs-lake.ts';
+import { hdfsSettings } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
 /** A DataNode that was in the middle of calling the NameNode may report the failure first. */
-const GONE = /STORE_UNAVAILABLE.*(Check nameNodes|Check the NameNode)/s;
+const NAMENODE_DOWN_ERROR = /STORE_UNAVAILABLE.*(Check nameNodes|Check the NameNode)/s;
 
 describe('A node writes and archives to a failing HDFS:', () => {
   let server: HdfsServer;
@@ -26,10 +26,10 @@ describe('A node writes and archives to a failing HDFS:', () => {
   };
 
   test.each(['the DataNode', 'the NameNode', 'both'] as const)('%s is killed and restarted', async (what) => {
-    await underStress(lakeOn(server, { path: '/kill' }), async ({ live, says, ready }) => {
+    await underStress(hdfsSettings(server, { path: '/kill' }), async ({ live, says, ready }) => {
       const target = daemons[what]();
       await target.kill();
-      await says(what === 'the DataNode' ? /STORE_UNAVAILABLE/ : GONE);
+      await says(what === 'the DataNode' ? /STORE_UNAVAILABLE/ : NAMENODE_DOWN_ERROR);
       expect(await ready()).toBe(false);
       await target.start();
       console.log(`${what} was killed: acknowledged again ${await timeToAcknowledge(live)} ms after it was ready`);
@@ -37,7 +37,7 @@ describe('A node writes and archives to a failing HDFS:', () => {
   });
 
   test('HDFS enters and leaves safe mode', async () => {
-    await underStress(lakeOn(server, { path: '/safe' }), async ({ live, says, ready }) => {
+    await underStress(hdfsSettings(server, { path: '/safe' }), async ({ live, says, ready }) => {
       await server.nameNode.safeMode('enter');
       await says(/STORE_UNAVAILABLE.*safe mode.*dfsadmin -safemode leave/s);
       expect(await ready()).toBe(false);
@@ -47,7 +47,7 @@ describe('A node writes and archives to a failing HDFS:', () => {
   });
 
   test('the DataNode is full, then has free space again', async () => {
-    await underStress(lakeOn(server, { path: '/full' }), async ({ live, says, problems }) => {
+    await underStress(hdfsSettings(server, { path: '/full' }), async ({ live, says, problems }) => {
       await server.dataNode.kill();
       await server.dataNode.start({ capacityBytes: 0 });
       // When no DataNode has space for a CREATE, the NameNode reports the same error as when the DataNode is down.
@@ -57,7 +57,7 @@ describe('A node writes and archives to a failing HDFS:', () => {
       console.log(`the DataNode is full: ${(await problems()).slice(0, 400)}`);
       await server.dataNode.kill();
       await server.dataNode.start();
-      console.log(`there is room again: acknowledged after ${await timeToAcknowledge(live)} ms`);
+      console.log(`space is free again: acknowledged after ${await timeToAcknowledge(live)} ms`);
     });
   });
 });
@@ -79,16 +79,16 @@ test.skipIf(process.getuid?.() !== 0)(
       const settings = { ...SMALL_DISK, 'dfs.datanode.data.dir': `file://${mount}/dn` };
       const server = await startHdfs({ settings });
       try {
-        await underStress(lakeOn(server, { path: '/disk' }), async ({ live, says, problems }) => {
+        await underStress(hdfsSettings(server, { path: '/disk' }), async ({ live, says, problems }) => {
           const ballast = join(mount, 'ballast');
           await writeFile(ballast, Buffer.alloc(DISK_BYTES)).catch(() => {}); // writes until the disk is full
           // occasionally a small block still fits, and the node is briefly healthy
           await says(/DISK_FULL|STORE_UNAVAILABLE/);
           console.log(`the disk is full: ${(await problems()).slice(0, 400)}`);
           await rm(ballast);
-          const itself = await Promise.race([timeToAcknowledge(live), sleep(15_000)]);
-          if (typeof itself === 'number') {
-            console.log(`there is room on the disk again: acknowledged after ${itself} ms`);
+          const recoveryMs = await Promise.race([timeToAcknowledge(live), sleep(15_000)]);
+          if (typeof recoveryMs === 'number') {
+            console.log(`there is room on the disk again: acknowledged after ${recoveryMs} ms`);
             return;
           }
           // a DataNode drops a disk after a failed write, and exits when it has none left

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { makeDirectory } from '../support/servers/hdfs-request.ts';
 import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
-import { clientOf, lakeOn, theActive } from './hdfs-lake.ts';
+import { activeNameNode, clientOf, hdfsSettings } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
 describe('A node writes and archives to a NameNode pair with automatic failover:', () => {
@@ -12,9 +12,9 @@ describe('A node writes and archives to a NameNode pair with automatic failover:
   afterAll(() => pair?.stop());
 
   test('the active NameNode is killed', async () => {
-    const active = await theActive(pair);
+    const active = await activeNameNode(pair);
     try {
-      await underStress(lakeOn(pair, { path: '/killed' }), async ({ live }) => {
+      await underStress(hdfsSettings(pair, { path: '/killed' }), async ({ live }) => {
         await active.kill();
         console.log(`an append was acknowledged ${await timeToAcknowledge(live)} ms after the kill`);
       });
@@ -25,21 +25,21 @@ describe('A node writes and archives to a NameNode pair with automatic failover:
   });
 
   test('the active NameNode is paused, and resumes after the other has taken over', async () => {
-    const active = await theActive(pair);
-    await underStress(lakeOn(pair, { path: '/paused' }), async ({ live, logs }) => {
+    const active = await activeNameNode(pair);
+    await underStress(hdfsSettings(pair, { path: '/paused' }), async ({ live, logs }) => {
       await active.pause();
       const other = pair.nameNodes.find((nameNode) => nameNode !== active);
       const paused = performance.now();
-      const taken = vi
+      const takeoverMs = vi
         .waitFor(async () => expect(await other?.haState()).toBe('active'), { timeout: 60_000, interval: 50 })
         .then(() => Math.round(performance.now() - paused));
       const [afterMs] = await Promise.all([timeToAcknowledge(live), logs(/STORE_UNAVAILABLE.*nameNodeTimeoutMs/s)]);
-      console.log(`an append was acknowledged ${afterMs} ms after the active one stood still`);
-      console.log(`the other one was active ${await taken} ms after`);
-      if (other === undefined) throw new Error('there is no other one');
+      console.log(`an append was acknowledged ${afterMs} ms after the active NameNode was paused`);
+      console.log(`the standby NameNode became active after ${await takeoverMs} ms`);
+      if (other === undefined) throw new Error('there is no second NameNode');
       expect(await makeDirectory(other, '/made-since', 'root')).toBe('200');
       await active.resume();
-      await believesTheRightOne([active, other], '/made-since');
+      await expectUsesActiveNameNode([active, other], '/made-since');
     });
     // a NameNode exits when it learns from the journal that it is no longer active
     await active.kill();
@@ -48,7 +48,7 @@ describe('A node writes and archives to a NameNode pair with automatic failover:
 });
 
 /** The first NameNode may still consider itself active, and does not know the directory. */
-async function believesTheRightOne(nameNodes: readonly PairedNameNode[], path: string): Promise<void> {
+async function expectUsesActiveNameNode(nameNodes: readonly PairedNameNode[], path: string): Promise<void> {
   const client = clientOf(nameNodes);
   try {
     for (let i = 0; i < 50; i++) expect(await client.status(path, {})).toMatchObject({ type: 'DIRECTORY' });

@@ -7,19 +7,22 @@ import type { HdfsPair, HdfsServer, PairedNameNode } from '../support/servers/hd
 import type { EngineSettings } from './stress.ts';
 
 /** The engine settings that a user would choose for this server. */
-export function lakeOn({ nameNodes }: Pick<HdfsServer, 'nameNodes'>, own: EngineSettings = {}): EngineSettings {
+export function hdfsSettings(
+  { nameNodes }: Pick<HdfsServer, 'nameNodes'>,
+  overrides: EngineSettings = {},
+): EngineSettings {
   return {
     use: 'hdfs',
     nameNodes: nameNodes.map(({ httpAddress }) => httpAddress),
     path: '/robust',
     user: 'root',
     flushIntervalMs: 50,
-    ...own,
+    ...overrides,
   };
 }
 
 /** Returns the active NameNode, waiting for a failover in progress. */
-export async function theActive(pair: HdfsPair): Promise<PairedNameNode> {
+export async function activeNameNode(pair: HdfsPair): Promise<PairedNameNode> {
   return await vi.waitFor(
     async () => {
       const active = await pair.active();

@@ -5,10 +5,10 @@ import { Kafka, logLevel } from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { inFolder } from '../../server/test/node-fixture.ts';
 import { ServerProcess } from '../support/server-process.ts';
-import { at, bytesOf, namesBelow, put } from '../support/servers/hdfs-request.ts';
+import { bytesOf, callNameNode, namesBelow, put } from '../support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { batch, configure, type Damage, readyz, valuesOf, whileRunning } from './bad-store.ts';
-import { lakeOn } from './hdfs-lake.ts';
+import { hdfsSettings } from './hdfs-lake.ts';
 import { Log, shardOf } from './stress.ts';
 
 const USER = 'root';
@@ -32,7 +32,7 @@ async function logFiles(path: string): Promise<string[]> {
 
 async function damageFile(path: string, damage: Damage): Promise<void> {
   if (damage === 'deleted') {
-    const { body } = await at(server.nameNode, 'DELETE', `${path}?op=DELETE&user.name=${USER}`);
+    const { body } = await callNameNode(server.nameNode, 'DELETE', `${path}?op=DELETE&user.name=${USER}`);
     expect(body.toString()).toContain('true');
     return;
   }
@@ -44,7 +44,7 @@ async function damageFile(path: string, damage: Damage): Promise<void> {
 }
 
 /** Starts a node as a user would, and kills it when each topic has acknowledged records that exist only in the log. */
-async function writeAndDie(cwd: string): Promise<void> {
+async function writeThenKill(cwd: string): Promise<void> {
   const node = new ServerProcess({ data: join(cwd, 'data'), config: join(cwd, 'robust.yaml'), cwd });
   try {
     await node.ready();
@@ -61,7 +61,7 @@ async function writeAndDie(cwd: string): Promise<void> {
 }
 
 /** Reads from the start as far as possible. Returns the values and the error that stopped the read, if any. */
-async function readAsFarAsItGoes(shard: Shard): Promise<{ readonly values: string[]; readonly error: unknown }> {
+async function readUntilError(shard: Shard): Promise<{ readonly values: string[]; readonly error: unknown }> {
   const values: string[] = [];
   try {
     for (let from = 0; ; ) {
@@ -89,8 +89,8 @@ describe('A log file with the only copy of acknowledged records that was externa
     async (damage, code) => {
       await inFolder(async (cwd) => {
         const path = `/log-${damage.replaceAll(' ', '-')}`;
-        await configure(cwd, lakeOn(server, { path, patienceMs: '1s' }));
-        await writeAndDie(cwd);
+        await configure(cwd, hdfsSettings(server, { path, patienceMs: '1s' }));
+        await writeThenKill(cwd);
         const files = await logFiles(path);
         expect(files).toHaveLength(1);
         await damageFile(files[0] ?? '', damage);
@@ -99,13 +99,13 @@ describe('A log file with the only copy of acknowledged records that was externa
           cwd,
           async (node) => {
             const lake = await shardOf(node, 'lake');
-            const { values, error } = await readAsFarAsItGoes(lake);
+            const { values, error } = await readUntilError(lake);
             expect(error).toMatchObject({ code, where: expect.any(String), hint: expect.any(String) });
             expect(values.length).toBeLessThan(RECORDS);
             expect(values).toEqual(values.map((_, i) => recordOf(i)));
-            for (const told of [await readyz(node), log.text]) {
-              expect(told).toMatch(code);
-              expect(told).toContain((error as StorageError).hint); // the hint exists, as asserted above
+            for (const report of [await readyz(node), log.text]) {
+              expect(report).toMatch(code);
+              expect(report).toContain((error as StorageError).hint); // the hint exists, as asserted above
             }
             await expect(lake.append([batch('more')])).rejects.toMatchObject({ code });
             // topics on other engines, and topics without data in that file, keep working

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { inFolder, urlOf } from '../../server/test/node-fixture.ts';
 import { type SecureHdfs, startSecureHdfs } from '../support/servers/secure-hdfs.ts';
-import { startsWithout } from './bad-store.ts';
-import { lakeOn } from './hdfs-lake.ts';
+import { expectStartsWithoutStore } from './bad-store.ts';
+import { hdfsSettings } from './hdfs-lake.ts';
 import { Producer } from './producer.ts';
 import { configFor, type EngineSettings, Log, shardOf, startIn } from './stress.ts';
 
@@ -22,10 +22,12 @@ beforeAll(async () => {
 afterAll(() => hdfs?.stop());
 
 const lake = (own: EngineSettings): EngineSettings =>
-  lakeOn(hdfs.server, { user: undefined, caFile: hdfs.caFile, patienceMs: '600ms', ...own });
+  hdfsSettings(hdfs.server, { user: undefined, caFile: hdfs.caFile, patienceMs: '600ms', ...own });
 
 /** Runs one node once per entry. Records acknowledged in one run must be present in all later runs. */
-async function lives(...runs: readonly (readonly [EngineSettings, (life: Life) => Promise<void>])[]): Promise<void> {
+async function runInSequence(
+  ...runs: readonly (readonly [EngineSettings, (life: NodeRun) => Promise<void>])[]
+): Promise<void> {
   await inFolder(async (cwd) => {
     const before: Producer[] = [];
     for (const [settings, run] of runs) {
@@ -54,14 +56,14 @@ async function lives(...runs: readonly (readonly [EngineSettings, (life: Life) =
   });
 }
 
-interface Life {
+interface NodeRun {
   readonly producer: Producer;
   says(what: RegExp): Promise<void>;
 }
 
 test('TLS: a certificate from an untrusted authority is reported, and data written over TLS is readable once it is trusted', async () => {
   const delegationToken = await hdfs.token();
-  await startsWithout(
+  await expectStartsWithoutStore(
     { good: lake({ delegationToken }), bad: lake({ delegationToken, caFile: undefined }) },
     /STORE_DENIED.*certificate/s,
     /caFile/,
@@ -70,7 +72,7 @@ test('TLS: a certificate from an untrusted authority is reported, and data writt
 
 test('delegation token: cancelling it under a running node is reported, and nothing acknowledged is lost with the next token', async () => {
   const [first, second] = [await hdfs.token(), await hdfs.token()];
-  await lives(
+  await runInSequence(
     [
       lake({ delegationToken: first, path: '/robust/token' }),
       async ({ says }) => {
@@ -83,7 +85,7 @@ test('delegation token: cancelling it under a running node is reported, and noth
 });
 
 test("SPNEGO: the example module writes and reads with a ticket per request, as its keytab's user", async () => {
-  await lives(
+  await runInSequence(
     [lake({ authorize: SPNEGO, path: '/robust/spnego' }), async () => {}],
     [lake({ authorize: SPNEGO, path: '/robust/spnego' }), async () => {}],
   );

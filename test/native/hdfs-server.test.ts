@@ -27,13 +27,13 @@ describe('HDFS as processes, in a dedicated directory', () => {
   });
 
   test("Hadoop's default settings enforce permissions", async () => {
-    const strange = { 'hadoop.http.staticuser.user': 'nobody' };
-    const own = { 'hadoop.http.staticuser.user': userInfo().username };
-    for (const settings of [strange, own]) {
+    const otherUser = { 'hadoop.http.staticuser.user': 'nobody' };
+    const currentUser = { 'hadoop.http.staticuser.user': userInfo().username };
+    for (const settings of [otherUser, currentUser]) {
       const server = await startHdfs({ hadoopDefaults: true, settings });
       try {
-        const said = await put(server.nameNode, '/file', 'x');
-        expect(said).toBe(settings === strange ? '403 AccessControlException' : 'created');
+        const result = await put(server.nameNode, '/file', 'x');
+        expect(result).toBe(settings === otherUser ? '403 AccessControlException' : 'created');
       } finally {
         await server.stop();
       }

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { makeDirectory } from '../support/servers/hdfs-request.ts';
 import { type HdfsPair, type PairedNameNode, startHdfsPair } from '../support/servers/hdfs-server.ts';
-import { startsBefore, startsWithout } from './bad-store.ts';
-import { clientOf, lakeOn, theActive } from './hdfs-lake.ts';
+import { expectRecoversWithStore, expectStartsWithoutStore } from './bad-store.ts';
+import { activeNameNode, clientOf, hdfsSettings } from './hdfs-lake.ts';
 import { timeToAcknowledge, underStress } from './stress.ts';
 
 const STANDBY = /STORE_UNAVAILABLE.*state standby/s;
@@ -16,7 +16,7 @@ describe('With a NameNode pair with manual failover, a node', () => {
   afterAll(() => pair?.stop());
 
   const roles = async (): Promise<{ readonly active: PairedNameNode; readonly standby: PairedNameNode }> => {
-    const active = await theActive(pair);
+    const active = await activeNameNode(pair);
     const [first, second] = pair.nameNodes;
     return { active, standby: active === first ? second : first };
   };
@@ -27,16 +27,20 @@ describe('With a NameNode pair with manual failover, a node', () => {
     await standby.transition('active');
   };
   const only = (nameNode: PairedNameNode, path: string) =>
-    lakeOn({ nameNodes: [nameNode] }, { path, patienceMs: '600ms' });
+    hdfsSettings({ nameNodes: [nameNode] }, { path, patienceMs: '600ms' });
 
   test('that knows only the standby starts, reports it, and finds the acknowledged records once it knows both again', async () => {
     const { standby } = await roles();
-    await startsWithout({ good: lakeOn(pair, { path: '/both' }), bad: only(standby, '/both') }, STANDBY, HINT);
+    await expectStartsWithoutStore(
+      { good: hdfsSettings(pair, { path: '/both' }), bad: only(standby, '/both') },
+      STANDBY,
+      HINT,
+    );
   });
 
   test('that knows only the standby at its first start continues automatically when that NameNode becomes active', async () => {
     const { standby } = await roles();
-    await startsBefore(failOver, only(standby, '/first'), STANDBY, HINT);
+    await expectRecoversWithStore(failOver, only(standby, '/first'), STANDBY, HINT);
   });
 
   test('that knows only the active NameNode waits while it is standby, and continues when it is active again', async () => {
@@ -86,7 +90,7 @@ describe('With a NameNode pair with manual failover, a node', () => {
   });
 
   test('that knows both continues when the roles are swapped', async () => {
-    await underStress(lakeOn(pair, { path: '/swapped' }), async ({ live }) => {
+    await underStress(hdfsSettings(pair, { path: '/swapped' }), async ({ live }) => {
       await failOver();
       console.log(`the roles were swapped: acknowledged ${await timeToAcknowledge(live)} ms after`);
     });

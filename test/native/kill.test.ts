@@ -3,8 +3,8 @@ import { namesBelow } from '../support/servers/hdfs-request.ts';
 import { startHdfs } from '../support/servers/hdfs-server.ts';
 import { startMinio } from '../support/servers/s3-server.ts';
 import { eventually } from '../support/wait.ts';
-import { lakeOn } from './hdfs-lake.ts';
-import { killedInTrouble } from './kills.ts';
+import { hdfsSettings } from './hdfs-lake.ts';
+import { killDuringStoreFaults } from './kills.ts';
 
 const BUCKET = 'kills';
 
@@ -15,7 +15,7 @@ describe('a node killed while its store is failing loses and duplicates nothing'
       await server.createBucket(BUCKET);
       const { endpoint, accessKeyId, secretAccessKey } = server;
       const lake = { use: 's3', bucket: BUCKET, endpoint, accessKeyId, secretAccessKey };
-      await killedInTrouble(server, { ...lake, flushIntervalMs: 20, requestTimeoutMs: '1s', patienceMs: '2s' });
+      await killDuringStoreFaults(server, { ...lake, flushIntervalMs: 20, requestTimeoutMs: '1s', patienceMs: '2s' });
     } finally {
       await server.stop();
     }
@@ -24,7 +24,7 @@ describe('a node killed while its store is failing loses and duplicates nothing'
   test('on HDFS', async () => {
     const server = await startHdfs();
     try {
-      await killedInTrouble(server, lakeOn(server, { orphanGraceMs: '1s' }), async () => {
+      await killDuringStoreFaults(server, hdfsSettings(server, { orphanGraceMs: '1s' }), async () => {
         // no incomplete files of earlier runs remain
         const lives = async (): Promise<string[]> =>
           (await namesBelow(server.nameNode, '/robust')).flatMap((name) => /\/tmp\/([^/]+)\//.exec(name)?.[1] ?? []);

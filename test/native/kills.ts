@@ -9,14 +9,14 @@ import { eventually } from '../support/wait.ts';
 import type { EngineSettings } from './stress.ts';
 
 const TOPICS = ['live', 'old'];
-const LIVES = 3;
+const ROUNDS = 3;
 const WRITERS = 8;
 const WRITES = 150;
 /**
  * If HDFS is killed while writing a file, it closes the file one or two minutes after its restart. Until then the shard
  * cannot be opened.
  */
-const BEGINS_WITHIN_MS = 300_000;
+const FIRST_WRITES_TIMEOUT_MS = 300_000;
 
 const configFor = (lake: EngineSettings): string => `
 engines: { lake: ${JSON.stringify(lake)} }
@@ -27,7 +27,7 @@ storage: { maintenanceIntervalMs: 100, deleteGraceMs: 100, recoverTimeoutMs: 3s 
 `;
 
 /** A store server that is made to fail before the node is killed. */
-export interface Troubled {
+export interface FaultableStore {
   kill(): Promise<void>;
   start(): Promise<void>;
   pause(): Promise<void>;
@@ -39,29 +39,29 @@ export interface Troubled {
  * duplicated.
  * @param afterwards further assertions, made with the node running again
  */
-export async function killedInTrouble(
-  server: Troubled,
+export async function killDuringStoreFaults(
+  server: FaultableStore,
   lake: EngineSettings,
   afterwards: () => Promise<void> = async () => {},
 ): Promise<void> {
   await inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(lake));
-    const lives = new Lives(server, cwd);
-    for (let round = 0; round < LIVES; round++) await lives.live(round);
-    await lives.check(afterwards);
+    const rounds = new KillRounds(server, cwd);
+    for (let round = 0; round < ROUNDS; round++) await rounds.live(round);
+    await rounds.check(afterwards);
   });
 }
 
-class Lives {
+class KillRounds {
   /** By topic, the value at each offset. */
   readonly #acknowledged = new Map<string, Map<number, string>>(TOPICS.map((topic) => [topic, new Map()]));
   readonly #sent = new Set<string>();
-  readonly #server: Troubled;
+  readonly #server: FaultableStore;
   readonly #cwd: string;
-  /** The same in every run. */
+  /** The node's ports, which stay the same in every round. */
   #ports: Ports | undefined;
 
-  constructor(server: Troubled, cwd: string) {
+  constructor(server: FaultableStore, cwd: string) {
     this.#server = server;
     this.#cwd = cwd;
   }
@@ -93,9 +93,9 @@ class Lives {
       await eventually(
         () => this.#counts().map((count, i) => count - (before[i] ?? 0)),
         (grown) => grown.every((count) => count > WRITES),
-        BEGINS_WITHIN_MS,
+        FIRST_WRITES_TIMEOUT_MS,
       ).catch((error: unknown) => {
-        throw new Error(`in life ${round}: ${error instanceof Error ? error.message : error}\n${node.log}`);
+        throw new Error(`in round ${round}: ${error instanceof Error ? error.message : error}\n${node.log}`);
       });
       if (round % 2 === 0) await this.#server.pause();
       else await this.#server.kill();
@@ -115,7 +115,7 @@ class Lives {
     const node = this.#node();
     try {
       await node.ready();
-      await (LIVES % 2 === 1 ? this.#server.resume() : this.#server.start());
+      await (ROUNDS % 2 === 1 ? this.#server.resume() : this.#server.start());
       const clients = new Clients(node.ports);
       await eventually(
         async () => (await fetch(`${clients.admin}/readyz`)).ok,
@@ -129,7 +129,7 @@ class Lives {
         for (const [, value] of found) expect(this.#sent.has(value ?? ''), value).toBe(true);
         const there = new Map(found.map(([offset, value]) => [Number(offset), value]));
         const kept = this.#acknowledged.get(topic) ?? new Map<number, string>();
-        expect(kept.size).toBeGreaterThan(LIVES * WRITES);
+        expect(kept.size).toBeGreaterThan(ROUNDS * WRITES);
         for (const [offset, value] of kept) expect(there.get(offset)).toBe(value);
       }
       await afterwards();

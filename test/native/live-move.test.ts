@@ -11,7 +11,7 @@ import { command, inFolder, portOf } from '../../server/test/node-fixture.ts';
 import { Clients } from '../support/clients.ts';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
-import { lakeOn } from './hdfs-lake.ts';
+import { hdfsSettings } from './hdfs-lake.ts';
 
 let s3: S3Server;
 let hdfs: HdfsServer;
@@ -33,7 +33,7 @@ engines:
     accessKeyId: ${accessKeyId}
     secretAccessKey: ${secretAccessKey}
     flushIntervalMs: 50
-  lake: ${JSON.stringify(lakeOn(hdfs))}
+  lake: ${JSON.stringify(hdfsSettings(hdfs))}
 topics:
   - { match: "mqtt", engine: memory, segment: { bytes: 16KiB } }
 storage: { maintenanceIntervalMs: 100, deleteGraceMs: 200 }

@@ -2,7 +2,7 @@ import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { describe, expect, test, vi } from 'vitest';
-import { archiveAmounts, strayFiles, strayUploads } from '../../bench/archive/leaks.ts';
+import { archiveAmounts, orphanFiles, orphanUploads } from '../../bench/archive/leaks.ts';
 import { command, inFolder } from '../../server/test/node-fixture.ts';
 import { ServerProcess } from '../support/server-process.ts';
 import { type S3Moment, type S3Proxy, s3Proxy } from '../support/servers/s3-proxy.ts';
@@ -21,7 +21,7 @@ const SEGMENTS = 2;
 const PARTS = 3;
 const TOPIC = 'large';
 const BUCKET = 'multipart';
-const SOON = { timeout: 60_000, interval: 100 };
+const POLL_OPTIONS = { timeout: 60_000, interval: 100 };
 
 /** Nothing is old enough to be archived until the test changes the setting. */
 const configFor = (lake: EngineSettings): string => `
@@ -33,57 +33,60 @@ storage: { maintenanceIntervalMs: 100, manifestIntervalMs: 500, deleteGraceMs: 1
 
 describe.concurrent('A multipart upload that is interrupted', () => {
   test('by a kill and restart of MinIO during a part continues', async () => {
-    await withArchive({ patienceMs: '5m' }, async (stage) => {
-      await stage.archiveUntil('PART', 'half', PARTS);
-      await stage.minio.kill();
-      await stage.minio.start();
-      await stage.isWhole();
-      expect(stage.proxy.count()).toMatchObject({ 'MULTIPART-BEGIN': 1 });
+    await withArchive({ patienceMs: '5m' }, async (fixture) => {
+      await fixture.archiveUntil('PART', 'half', PARTS);
+      await fixture.minio.kill();
+      await fixture.minio.start();
+      await fixture.expectFullyArchived();
+      expect(fixture.proxy.count()).toMatchObject({ 'MULTIPART-BEGIN': 1 });
     });
   }, 180_000);
 
   test('by a MinIO outage longer than patienceMs is replaced by a new upload', async () => {
-    await withArchive({ patienceMs: 0 }, async (stage) => {
-      await stage.archiveUntil('PART', 'half', PARTS);
-      await stage.minio.kill();
-      await vi.waitFor(async () => expect(await stage.status()).toMatchObject({ failed: { to: 'lake' } }), SOON);
-      expect(await stage.parts()).not.toEqual([]);
-      await stage.minio.start();
-      await stage.isWhole();
-      expect(stage.proxy.count()['MULTIPART-BEGIN']).toBeGreaterThan(1);
+    await withArchive({ patienceMs: 0 }, async (fixture) => {
+      await fixture.archiveUntil('PART', 'half', PARTS);
+      await fixture.minio.kill();
+      await vi.waitFor(
+        async () => expect(await fixture.status()).toMatchObject({ failed: { to: 'lake' } }),
+        POLL_OPTIONS,
+      );
+      expect(await fixture.parts()).not.toEqual([]);
+      await fixture.minio.start();
+      await fixture.expectFullyArchived();
+      expect(fixture.proxy.count()['MULTIPART-BEGIN']).toBeGreaterThan(1);
     });
   }, 180_000);
 
   test('by a lost reply to its completion request counts as complete', async () => {
-    await withArchive({}, async (stage) => {
-      const lost = stage.proxy.rule({ kind: 'MULTIPART-END', fault: { how: 'lose-reply' } });
-      await stage.archiveUntil('MULTIPART-END', 'asked', 1);
-      stage.goOn();
-      await stage.isWhole();
+    await withArchive({}, async (fixture) => {
+      const lost = fixture.proxy.rule({ kind: 'MULTIPART-END', fault: { how: 'lose-reply' } });
+      await fixture.archiveUntil('MULTIPART-END', 'asked', 1);
+      fixture.release();
+      await fixture.expectFullyArchived();
       expect(lost()).toBe(1);
-      expect(stage.proxy.count()).toMatchObject({ 'MULTIPART-BEGIN': 1, 'MULTIPART-END': 2 });
+      expect(fixture.proxy.count()).toMatchObject({ 'MULTIPART-BEGIN': 1, 'MULTIPART-END': 2 });
     });
   }, 180_000);
 
   test('by a kill -9 of the node during a part is replaced by a new upload after the restart', async () => {
-    await withArchive({}, async (stage) => {
-      await stage.archiveUntil('PART', 'half', PARTS);
-      await stage.node.kill();
-      expect(await stage.parts()).not.toEqual([]);
-      await stage.start();
-      await stage.isWhole();
-      expect(stage.proxy.count()['MULTIPART-BEGIN']).toBeGreaterThan(1);
+    await withArchive({}, async (fixture) => {
+      await fixture.archiveUntil('PART', 'half', PARTS);
+      await fixture.node.kill();
+      expect(await fixture.parts()).not.toEqual([]);
+      await fixture.start();
+      await fixture.expectFullyArchived();
+      expect(fixture.proxy.count()['MULTIPART-BEGIN']).toBeGreaterThan(1);
     });
   }, 180_000);
 });
 
 /** Provides a node whose topic has two segments on the local disk, and a MinIO to archive them to. */
-async function withArchive(own: EngineSettings, run: (stage: Stage) => Promise<void>): Promise<void> {
+async function withArchive(own: EngineSettings, run: (fixture: UploadFixture) => Promise<void>): Promise<void> {
   await inFolder(async (cwd) => {
     const dir = join(cwd, 'minio');
     await mkdir(dir);
     const minio = await startMinio({ dir });
-    const hold = new Hold();
+    const hold = new RequestHold();
     const proxy = await s3Proxy(minio, { pause: (what, moment) => hold.pause(what, moment) });
     const { accessKeyId, secretAccessKey } = minio;
     const lake = { use: 's3', bucket: BUCKET, endpoint: proxy.endpoint, accessKeyId, secretAccessKey };
@@ -91,29 +94,29 @@ async function withArchive(own: EngineSettings, run: (stage: Stage) => Promise<v
       join(cwd, 'robust.yaml'),
       configFor({ ...lake, requestTimeoutMs: '1m', orphanGraceMs: '1s', ...own }),
     );
-    const stage = new Stage(cwd, minio, proxy, hold);
+    const fixture = new UploadFixture(cwd, minio, proxy, hold);
     try {
       await minio.createBucket(BUCKET);
-      await stage.start();
-      await stage.fill();
-      await run(stage);
+      await fixture.start();
+      await fixture.fill();
+      await run(fixture);
     } finally {
-      await stage.node.kill();
+      await fixture.node.kill();
       await proxy.close();
       await minio.stop();
     }
   });
 }
 
-class Stage {
+class UploadFixture {
   node: ServerProcess;
   readonly minio: NativeS3Server;
   readonly proxy: S3Proxy;
   readonly #cwd: string;
-  readonly #hold: Hold;
+  readonly #hold: RequestHold;
   readonly #records = new LargeRecords(TOPIC);
 
-  constructor(cwd: string, minio: NativeS3Server, proxy: S3Proxy, hold: Hold) {
+  constructor(cwd: string, minio: NativeS3Server, proxy: S3Proxy, hold: RequestHold) {
     this.#cwd = cwd;
     this.minio = minio;
     this.proxy = proxy;
@@ -138,17 +141,17 @@ class Stage {
     const isHeld = this.#hold.at(kind, moment, nth);
     const altered = await command(['topic', 'alter', TOPIC, '--archive-after', '1ms', '--admin', this.#admin]);
     expect(altered).toMatchObject({ code: 0 });
-    await vi.waitFor(() => expect(isHeld()).toBe(true), SOON);
-    await vi.waitFor(async () => expect(await this.parts()).not.toEqual([]), SOON);
+    await vi.waitFor(() => expect(isHeld()).toBe(true), POLL_OPTIONS);
+    await vi.waitFor(async () => expect(await this.parts()).not.toEqual([]), POLL_OPTIONS);
   }
 
-  goOn(): void {
-    this.#hold.goOn();
+  release(): void {
+    this.#hold.release();
   }
 
   /** The parts of incomplete uploads. */
   parts(): Promise<string[]> {
-    return strayUploads(join(this.#cwd, 'minio'));
+    return orphanUploads(join(this.#cwd, 'minio'));
   }
 
   /** The output of `archive status` for the topic. */
@@ -161,19 +164,19 @@ class Stage {
    * Asserts that everything gets archived automatically and exactly once, with no leftovers in the store or on the
    * local disk.
    */
-  async isWhole(): Promise<void> {
+  async expectFullyArchived(): Promise<void> {
     await vi.waitFor(async () => {
       const segments = await this.#segments();
       for (const { instance, state } of segments) expect([instance, state]).toEqual(['lake', 'SEALED']);
       expect(segments).toHaveLength(SEGMENTS);
-    }, SOON);
+    }, POLL_OPTIONS);
     expect(await this.status()).not.toHaveProperty('failed');
     const { admin, kafka } = this.node.ports;
     expect(await archiveAmounts(admin)).toMatchObject({ waiting: 0, copies: 0 });
     const local = join(this.#cwd, 'data/engines/local/segments');
-    await vi.waitFor(async () => expect(await strayFiles(admin, local)).toEqual([]), SOON);
+    await vi.waitFor(async () => expect(await orphanFiles(admin, local)).toEqual([]), POLL_OPTIONS);
     expect(await readdir(local)).toEqual([]);
-    await vi.waitFor(async () => expect(await this.parts()).toEqual([]), SOON);
+    await vi.waitFor(async () => expect(await this.parts()).toEqual([]), POLL_OPTIONS);
     await this.#records.check(kafka);
     // each attempt uses its own object name
     expect(await objectsIn(this.minio)).toHaveLength(SEGMENTS);
@@ -211,24 +214,24 @@ async function objectsIn({ endpoint, region, accessKeyId, secretAccessKey }: Nat
 }
 
 /** Holds one request at the proxy. */
-class Hold {
-  #waited: { readonly kind: S3Kind; readonly moment: S3Moment; left: number } | undefined;
+class RequestHold {
+  #target: { readonly kind: S3Kind; readonly moment: S3Moment; left: number } | undefined;
   #isHeld = false;
-  goOn = (): void => {};
+  release = (): void => {};
 
   /** @returns a function that reports whether the request is being held */
   at(kind: S3Kind, moment: S3Moment, nth: number): () => boolean {
-    this.#waited = { kind, moment, left: nth };
+    this.#target = { kind, moment, left: nth };
     return () => this.#isHeld;
   }
 
   pause({ kind }: S3Request, moment: S3Moment): Promise<void> | undefined {
-    const waited = this.#waited;
+    const waited = this.#target;
     if (waited === undefined || kind !== waited.kind || moment !== waited.moment || --waited.left > 0) return undefined;
-    this.#waited = undefined;
+    this.#target = undefined;
     this.#isHeld = true;
     return new Promise((resolve) => {
-      this.goOn = resolve;
+      this.release = resolve;
     });
   }
 }

@@ -9,7 +9,7 @@ import { QueueLoad } from '../crash/queues.ts';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
-const SOON = { timeout: 90_000, interval: 100 };
+const POLL_OPTIONS = { timeout: 90_000, interval: 100 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-queue-cluster-'));
 const nodes = new Map();
 
@@ -23,8 +23,8 @@ beforeAll(async () => {
     nodes.set(id, new ServerProcess({ flags, sets, data: join(folder, `${id}`) }));
     await nodes.get(id).ready();
   }
-  const voters = async () => (await ask('cluster')).meta?.members.filter(({ isVoter }) => isVoter).length;
-  await vi.waitUntil(async () => (await voters()) === 3, SOON);
+  const voters = async () => (await callAdmin('cluster')).meta?.members.filter(({ isVoter }) => isVoter).length;
+  await vi.waitUntil(async () => (await voters()) === 3, POLL_OPTIONS);
 }, 240_000);
 
 afterAll(async () => {
@@ -35,7 +35,7 @@ afterAll(async () => {
 let turn = 0;
 const anyNode = () => [...nodes.values()][turn++ % nodes.size];
 
-async function ask(path, body) {
+async function callAdmin(path, body) {
   const post = body && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
   return (await fetch(`http://127.0.0.1:${anyNode().ports.admin}/api/v1/${path}`, post)).json();
 }
@@ -45,11 +45,11 @@ const stateShardOf = (id) => shardOf(Buffer.from(id), 16);
 test('a queue, a shared subscription and their dead letters keep working when the node that owns their state is killed', async () => {
   const stop = new AbortController();
   onTestFinished(() => stop.abort());
-  await ask('topics', { name: 'jobs', settings: { deadLetterTopic: 'failed' } });
+  await callAdmin('topics', { name: 'jobs', settings: { deadLetterTopic: 'failed' } });
   const load = new QueueLoad(() => anyNode().ports.admin, new SeededRandom(1));
   await load.begin(stop.signal);
-  const victim = async () => (await ask('topics/__queues')).shards?.[stateShardOf('queue:crash')].owner;
-  await expect.poll(victim, SOON).toBeDefined();
+  const victim = async () => (await callAdmin('topics/__queues')).shards?.[stateShardOf('queue:crash')].owner;
+  await expect.poll(victim, POLL_OPTIONS).toBeDefined();
   const owner = await victim();
 
   const names = Array.from({ length: 200 }, (_, at) => `g${at}`);
@@ -70,9 +70,10 @@ test('a queue, a shared subscription and their dead letters keep working when th
   // a retried request may store its records twice, and each copy is a separate message
   const publish = (...values) =>
     expect
-      .poll(() => ask('topics/jobs/records', { records: values.map((value) => ({ value })) }), SOON)
+      .poll(() => callAdmin('topics/jobs/records', { records: values.map((value) => ({ value })) }), POLL_OPTIONS)
       .toHaveProperty('written');
-  const letters = async () => (await ask('dead-letters/failed')).letters?.map(({ history }) => history.offset).sort();
+  const deadLetters = async () =>
+    (await callAdmin('dead-letters/failed')).letters?.map(({ history }) => history.offset).sort();
   const rejected = async () => {
     const text = await (await fetch(`http://127.0.0.1:${anyNode().ports.admin}/api/v1/topics/jobs/records`)).text();
     const records = text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]));
@@ -80,17 +81,19 @@ test('a queue, a shared subscription and their dead letters keep working when th
   };
 
   await publish('bad 1', 'good 1');
-  await expect.poll(letters, SOON).toEqual(await rejected());
-  await expect.poll(() => load.counts.retried, SOON).toBeGreaterThan(0);
+  await expect.poll(deadLetters, POLL_OPTIONS).toEqual(await rejected());
+  await expect.poll(() => load.counts.retried, POLL_OPTIONS).toBeGreaterThan(0);
   await publish('bad 2', 'good 2');
   const killed = nodes.get(owner);
   nodes.delete(owner);
   await killed.kill();
   await publish('bad 3', 'good 3');
   const { accepted, retried } = load.counts;
-  await expect.poll(() => load.counts.accepted > accepted + 20 && load.counts.retried > retried, SOON).toBe(true);
+  await expect
+    .poll(() => load.counts.accepted > accepted + 20 && load.counts.retried > retried, POLL_OPTIONS)
+    .toBe(true);
   await load.finish();
   expect(load.violations).toEqual([]);
-  await expect.poll(() => got.size, SOON).toBe(6);
-  await expect.poll(letters, SOON).toEqual(await rejected());
+  await expect.poll(() => got.size, POLL_OPTIONS).toBe(6);
+  await expect.poll(deadLetters, POLL_OPTIONS).toEqual(await rejected());
 }, 400_000);

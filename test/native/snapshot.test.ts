@@ -9,11 +9,11 @@ import { expectRestored, valuesOf } from '../crash/transactions/restored.ts';
 import { socketsTo } from '../crash/transactions/sockets.ts';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { until } from '../support/wait.ts';
+import { startS3Store } from './direct-store.ts';
 import { NumberedLoad } from './numbered-load.ts';
-import { s3AtHand } from './store-at-hand.ts';
 
 const networkOf = (nodes: ClusterNodes) => socketsTo(() => nodes.ids.map((id) => nodes.portsOf(id).kafka));
-const placesOf = (nodes: ClusterNodes) => ({
+const loadPortsOf = (nodes: ClusterNodes) => ({
   publish: nodes.portsOf(1).mqtt,
   subscribe: nodes.portsOf(3).mqtt,
   kafka: nodes.portsOf(2).kafka,
@@ -21,7 +21,7 @@ const placesOf = (nodes: ClusterNodes) => ({
 
 test('a snapshot of three nodes under load is restored from MinIO to three new nodes: groups, sessions and transactions continue', () =>
   inFolder(async (folder) => {
-    const store = await s3AtHand();
+    const store = await startS3Store();
     const sets = [
       ...[`engines.backup=${JSON.stringify(store.engine)}`, 'snapshots.engine=backup'],
       ...[
@@ -44,7 +44,7 @@ test('a snapshot of three nodes under load is restored from MinIO to three new n
       const transactions = new ExactlyOnce(networkOf(old), new SeededRandom(1));
       await transactions.createTopics();
       const running = transactions.run(0);
-      const numbers = await new NumberedLoad().connect(placesOf(old), true);
+      const numbers = await new NumberedLoad().connect(loadPortsOf(old), true);
       await Promise.race([running, Promise.all([numbers.run(), until('commits', transactions.progress())])]);
       await old.admin(3, 'POST', 'snapshots', { name: 'first' });
       const { sent } = numbers;
@@ -55,15 +55,15 @@ test('a snapshot of three nodes under load is restored from MinIO to three new n
       await old.kill();
 
       await restored.begin();
-      const goingOn = new NumberedLoad().connect(placesOf(restored), false);
+      const resumedLoad = new NumberedLoad().connect(loadPortsOf(restored), false);
       expect(Math.min(...(await expectRestored(transactions, networkOf(restored))))).toBeGreaterThan(0);
       const network = networkOf(restored);
       const values = (await valuesOf(new Partition(network, 'numbers', 0), network)).map(Number);
       const end = values.length;
       expect(values).toEqual(Array.from({ length: end }, (_, i) => i));
       expect(end).toBeGreaterThanOrEqual(sent);
-      await (await goingOn).expectGoesOn(had, end);
-      await (await goingOn).close();
+      await (await resumedLoad).expectResumes(had, end);
+      await (await resumedLoad).close();
       expect(JSON.parse(await restored.admin(3, 'GET', 'topics/numbers')).settings.engine).toBe('journal');
     } finally {
       await Promise.all([old.kill(), restored.kill(), store.stop()]);

@@ -61,16 +61,16 @@ export class Log implements Logger {
 
   #note(fields: object, message: string): void {
     this.#lines.push(
-      `${message} ${JSON.stringify(fields, (_, value) => (value instanceof Error ? told(value) : value))}`,
+      `${message} ${JSON.stringify(fields, (_, value) => (value instanceof Error ? errorFields(value) : value))}`,
     );
   }
 }
 
-function told(error: Error): object {
+function errorFields(error: Error): object {
   return { ...error, message: error.message };
 }
 
-export interface Stage {
+export interface StressContext {
   readonly live: Producer;
   readonly old: Producer;
   /** The body of `/readyz`, which says why the node is not ready. */
@@ -83,7 +83,10 @@ export interface Stage {
 }
 
 /** Runs `disturb` while a node writes and archives to a store, then asserts that the node recovers automatically. */
-export async function underStress(lake: EngineSettings, disturb: (stage: Stage) => Promise<void>): Promise<void> {
+export async function underStress(
+  lake: EngineSettings,
+  disturb: (stage: StressContext) => Promise<void>,
+): Promise<void> {
   await inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(lake));
     const log = new Log();

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { reports, writtenReports } from '../../tools/api-report.ts';
 
 test('the public types of every package match docs/api', () => {
-  const advice = 'node tools/api-report.ts --write shows the difference to git; docs/versioning.md says what it means';
+  const advice =
+    'run node tools/api-report.ts --write and review the git diff; docs/versioning.md says which changes are allowed';
   expect(Object.fromEntries(reports()), advice).toEqual(Object.fromEntries(writtenReports()));
 }, 60_000);

@@ -37,7 +37,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true }));
 
-function broken(manifest: Partial<Manifest> = {}, files: Readonly<Record<string, string | undefined>> = {}): string[] {
+function violations(
+  manifest: Partial<Manifest> = {},
+  files: Readonly<Record<string, string | undefined>> = {},
+): string[] {
   for (const [path, text] of Object.entries({ ...FILES, ...files })) {
     if (text === undefined) continue;
     mkdirSync(dirname(join(folder, path)), { recursive: true });
@@ -46,7 +49,7 @@ function broken(manifest: Partial<Manifest> = {}, files: Readonly<Record<string,
   return brokenRules(folder, { ...MANIFEST, ...manifest });
 }
 
-test('a package that follows every rule has no violations', () => expect(broken()).toEqual([]));
+test('a package that follows every rule has no violations', () => expect(violations()).toEqual([]));
 
 describe('a package is not published when', () => {
   test.each<[string, string, Partial<Manifest>, Record<string, string | undefined>]>([
@@ -61,28 +64,28 @@ describe('a package is not published when', () => {
     ],
     ['an entry has no types', 'has no types', { exports: { '.': './dist/index.js' } }, {}],
     [
-      'a pattern opens a folder',
+      'an export pattern exposes a folder',
       'opens a whole folder',
       { exports: { ...MANIFEST.exports, './*': './dist/*.js' } },
       {},
     ],
     ['it depends on a folder', 'depends on core as file:', { dependencies: { core: 'file:../core' } }, {}],
-    ['it runs a script where it is installed', 'at install: postinstall', { scripts: { postinstall: 'node x' } }, {}],
+    ['it has an install script', 'at install: postinstall', { scripts: { postinstall: 'node x' } }, {}],
     ['it has no licence', 'no LICENSE', {}, { LICENSE: undefined }],
     [
-      'its README shows no use',
+      'its README has no usage example',
       'no lines that use it',
       {},
       { 'README.md': '# x\n\nSomething that is long enough to be a description.\n' },
     ],
     [
-      'its README links to what is not there',
+      'its README links to a missing file',
       'links to src/gone.ts',
       {},
       { 'README.md': `${FILES['README.md']}[x](src/gone.ts)\n` },
     ],
     ['it ships tests', 'ships src/x.test.ts', {}, { 'src/x.test.ts': '' }],
-    ['it ships what an old build left', 'dist/old.js has no source', {}, { 'dist/old.js': '' }],
+    ['it ships stale build output', 'dist/old.js has no source', {}, { 'dist/old.js': '' }],
     ['a source was not built', 'src/new.ts was not built', {}, { 'src/new.ts': '' }],
     [
       'a map names a source that is not shipped',
@@ -98,6 +101,6 @@ describe('a package is not published when', () => {
       { 'dist/index.js': `const at = '${'/'}home/me/x';\n` },
     ],
   ])('%s', (_when, expected, manifest, files) => {
-    expect(broken(manifest, files)).toEqual(expect.arrayContaining([expect.stringContaining(expected)]));
+    expect(violations(manifest, files)).toEqual(expect.arrayContaining([expect.stringContaining(expected)]));
   });
 });

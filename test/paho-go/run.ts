@@ -19,38 +19,38 @@ interface Run {
 }
 
 const { values: flags } = parseArgs({ options: { mosquitto: { type: 'boolean', default: false } } });
-const BUILT = join(import.meta.dirname, '../../.cache/paho-go');
+const BUILD_DIR = join(import.meta.dirname, '../../.cache/paho-go');
 /** Time limit for all tests together. They take 40 s on an idle machine. */
-const LIMIT = '6m';
+const TIMEOUT = '6m';
 /** How many lines of output to show for an unexpected failure. */
 const SHOWN_LINES = 20;
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-paho-go-'));
 const { port, stop } = await (flags.mosquitto ? startMosquitto() : startOurs());
-const names = (await readFile(join(BUILT, 'names'), 'utf8')).trim().split('\n');
-const { outcomes } = await play(names);
-const wrong: string[] = [];
+const names = (await readFile(join(BUILD_DIR, 'names'), 'utf8')).trim().split('\n');
+const { outcomes } = await runTests(names);
+const unexpected: string[] = [];
 for (const name of names) {
   let outcome = outcomes.get(name);
   let output = '';
   // some tests allow the broker only one second, which a busy machine may miss, so retry a failed test on its own
   if (outcome !== 'PASS' && outcome !== 'SKIP' && shouldPass(name)) {
-    const again = await play([name]);
+    const again = await runTests([name]);
     outcome = again.outcomes.get(name);
     output = again.output;
   }
-  console.log(`${outcome ?? 'no end'}  ${name}`);
+  console.log(`${outcome ?? 'unfinished'}  ${name}`);
   if (outcome === 'SKIP' || (outcome === 'PASS') === shouldPass(name)) continue;
-  wrong.push(name);
-  if (outcome === 'PASS') console.log(`  it passes: take it off the exceptions (${EXCEPTIONS[name]?.reason})`);
+  unexpected.push(name);
+  if (outcome === 'PASS') console.log(`  passes now: remove it from exceptions.ts (${EXCEPTIONS[name]?.reason})`);
   else console.log(output.split('\n').slice(0, SHOWN_LINES).join('\n'));
 }
 await stop();
 await rm(directory, { recursive: true, maxRetries: 3 });
 const left = names.filter((name) => outcomes.get(name) === 'SKIP' || !shouldPass(name)).length;
-if (left > 0) console.log(`${left} cannot run here, or do not pass as exceptions.ts says`);
-console.log(`${names.length - left - wrong.filter(shouldPass).length} passed, ${wrong.length} failed`);
-process.exit(wrong.length === 0 ? 0 : 1);
+if (left > 0) console.log(`${left} skipped, or expected to fail according to exceptions.ts`);
+console.log(`${names.length - left - unexpected.filter(shouldPass).length} passed, ${unexpected.length} failed`);
+process.exit(unexpected.length === 0 ? 0 : 1);
 
 function shouldPass(name: string): boolean {
   const exception = EXCEPTIONS[name];
@@ -63,11 +63,11 @@ async function startOurs(): Promise<{ readonly port: number; stop(): Promise<unk
   return { port: server.ports.mqtt, stop: () => server.stop() };
 }
 
-async function play(tests: readonly string[]): Promise<Run> {
-  const words = ['-test.v', `-test.timeout=${LIMIT}`, `-test.run=^(${tests.join('|')})$`];
+async function runTests(tests: readonly string[]): Promise<Run> {
+  const args = ['-test.v', `-test.timeout=${TIMEOUT}`, `-test.run=^(${tests.join('|')})$`];
   // the tests append `:1883` to the address; the slash turns that into the URL's path, which is ignored
   const env = { ...process.env, TEST_FVT_ADDR: `127.0.0.1:${port}/` };
-  const child = spawn(join(BUILT, 'tests'), words, { cwd: directory, env, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(join(BUILD_DIR, 'tests'), args, { cwd: directory, env, stdio: ['ignore', 'pipe', 'inherit'] });
   let output = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     output += text;

@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
 
 const ROOT = join(import.meta.dirname, '../..');
-const BUILT = join(ROOT, '.cache/raft-core');
-const LIMIT_MS = 240_000;
+const BUILD_DIR = join(ROOT, '.cache/raft-core');
+const TIMEOUT_MS = 240_000;
 
 const digest = (bytes) => createHash('sha256').update(bytes).digest('hex');
 const shipped = digest(brotliDecompressSync(readFileSync(join(ROOT, 'meta/raft-core/raft.wasm.br'))));
-const rebuilt = digest(readFileSync(join(BUILT, 'raft.wasm')));
+const rebuilt = digest(readFileSync(join(BUILD_DIR, 'raft.wasm')));
 let passed = 0;
 let failed = 0;
 if (shipped === rebuilt) passed++;
@@ -22,12 +22,12 @@ else {
 }
 
 for (const name of ['', 'confchange', 'quorum', 'tracker']) {
-  const cwd = join(BUILT, 'etcd', name);
-  const words = ['--no-warnings', join(import.meta.dirname, 'wasi.ts'), 'tests.wasm', '-test.v'];
-  const { status, stdout, stderr } = spawnSync(process.execPath, words, {
+  const cwd = join(BUILD_DIR, 'etcd', name);
+  const args = ['--no-warnings', join(import.meta.dirname, 'wasi.ts'), 'tests.wasm', '-test.v'];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd,
     encoding: 'utf8',
-    timeout: LIMIT_MS,
+    timeout: TIMEOUT_MS,
     maxBuffer: 2 ** 30,
   });
   const ends = [...stdout.matchAll(/^\s*--- (PASS|FAIL): (\S+)/gm)].map(([, end, test]) => ({ end, test }));

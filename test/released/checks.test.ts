@@ -9,10 +9,14 @@ const TIMEOUT_MS = 300_000;
 
 /** Each part uses 40 ports from `firstPort`, so that all can run at once. `freePort` stays below them. */
 const PARTS = [
-  { part: 'cluster', firstPort: 25_100, promise: 'the data of three nodes opens whole' },
-  { part: 'single', firstPort: 25_140, promise: 'the data of a single node opens whole' },
-  { part: 'snapshot', firstPort: 25_180, promise: 'a snapshot is restored whole' },
-  { part: 'surface', firstPort: 25_220, promise: 'no export, command, flag, setting, route or metric has gone' },
+  { part: 'cluster', firstPort: 25_100, promise: 'the data of three nodes opens intact' },
+  { part: 'single', firstPort: 25_140, promise: 'the data of a single node opens intact' },
+  { part: 'snapshot', firstPort: 25_180, promise: 'a snapshot is restored intact' },
+  {
+    part: 'surface',
+    firstPort: 25_220,
+    promise: 'no export, command, flag, setting, route or metric has been removed',
+  },
 ];
 
 test.concurrent.for(PARTS)(

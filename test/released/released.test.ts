@@ -11,12 +11,12 @@ import { ServerProcess } from '../support/server-process.ts';
 
 const run = promisify(execFile);
 /** Preserves raw bytes, because a header may contain any byte. */
-const BYTES = { encoding: 'latin1', maxBuffer: 1 << 30 } as const;
+const RAW_OUTPUT = { encoding: 'latin1', maxBuffer: 1 << 30 } as const;
 
 const releases = readdirSync(import.meta.dirname, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map(({ name }) => name);
-const having = (file: string) => releases.filter((name) => existsSync(join(import.meta.dirname, name, file)));
+const releasesWith = (file: string) => releases.filter((name) => existsSync(join(import.meta.dirname, name, file)));
 
 let work: string;
 let server: ServerProcess | undefined;
@@ -41,10 +41,10 @@ async function start(
 }
 
 /** The output of kcat for a partition, one line per record. */
-async function served({ ports }: ServerProcess, topic: string, partition: string): Promise<string[]> {
+async function readPartition({ ports }: ServerProcess, topic: string, partition: string): Promise<string[]> {
   const words = ['-C', '-q', '-e', '-o', 'beginning', '-f', '%t %p %o %T %K %k %S %s %h\n'];
   const at = ['-b', `127.0.0.1:${ports.kafka}`, '-t', topic, '-p', partition];
-  const { stdout } = await run('kcat', [...at, ...words], BYTES);
+  const { stdout } = await run('kcat', [...at, ...words], RAW_OUTPUT);
   return stdout.split('\n').slice(0, -1);
 }
 
@@ -54,30 +54,30 @@ function newest(lines: readonly string[]): string[] {
 }
 
 const uses = [
-  { as: 'by a node alone', flags: [] },
+  { as: 'by a standalone node', flags: [] },
   { as: 'by the first node of a cluster', flags: ['--cluster', 'init'] },
 ];
-const cases = having('data.tar.xz').flatMap((release) => uses.map((use) => ({ release, ...use })));
+const cases = releasesWith('data.tar.xz').flatMap((release) => uses.map((use) => ({ release, ...use })));
 
 test.each(cases)(
   'data stored by $release is opened $as, and every record is served unchanged',
   async ({ release, flags }) => {
     const folder = join(import.meta.dirname, release);
     await run('tar', ['xf', join(folder, 'data.tar.xz'), '-C', work]);
-    const { stdout } = await run('xz', ['-dc', join(folder, 'expected.txt.xz')], BYTES);
+    const { stdout } = await run('xz', ['-dc', join(folder, 'expected.txt.xz')], RAW_OUTPUT);
     const expected = Map.groupBy(stdout.split('\n').slice(0, -1), (line) => line.split(' ', 2).join(' '));
     expect(expected.size).toBeGreaterThan(0);
     const node = await start(join(folder, 'robust.yaml'), [`meta.port=${await freePort()}`], flags);
     for (const [place, lines] of expected) {
       const [topic = '', partition = ''] = place.split(' ');
-      const got = await served(node, topic, partition);
+      const got = await readPartition(node, topic, partition);
       if (topic === 'table') expect(newest(got)).toEqual(newest(lines));
       else expect(got).toEqual(lines);
     }
   },
 );
 
-test.each(having('engine'))('an engine written for %s preserves a topic across kill -9', async (release) => {
+test.each(releasesWith('engine'))('an engine written for %s preserves a topic across kill -9', async (release) => {
   const use = join(import.meta.dirname, release, 'engine/src/index.ts');
   const sets = [`engines.old.use=${use}`, 'defaults.engine=old'];
   const first = await start(undefined, sets);
@@ -85,7 +85,7 @@ test.each(having('engine'))('an engine written for %s preserves a topic across k
   const names = ['1', '2', '3', '4', '5'];
   for (const name of names) await client.publishAsync(`old/${name}`, `message ${name}`, { qos: 1 });
   await first.kill();
-  const got = await served(await start(undefined, sets), 'mqtt', '0');
+  const got = await readPartition(await start(undefined, sets), 'mqtt', '0');
   const read = got.map((line) => line.split(' ').slice(5, 9).join(' '));
   expect(read).toEqual(names.map((name) => `old/${name} 9 message ${name}`));
 });

@@ -17,9 +17,9 @@ const logger = { debug() {}, info() {}, warn: console.error, error: console.erro
 const sessionCredentials = { accessKey: 'app', accessSecret: 'a secret' };
 const broker = { endpoints, sessionCredentials, namespace: '', sslEnabled: false, requestTimeout: 60_000, logger };
 const ALL = FilterExpression.SUB_ALL;
-const WITHIN_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 /** How long to wait for a message that should not arrive. */
-const AFTER_MS = 1000;
+const QUIET_MS = 1000;
 
 process.stdin.resume().on('end', () => process.exit());
 for (const name of names)
@@ -31,15 +31,15 @@ async function run(name: string): Promise<string> {
   const check = async ({ body }: MessageView) => TransactionResolution[`${body}` === 'checked' ? 'COMMIT' : 'ROLLBACK'];
   const producer = new Producer({ ...broker, topic: name, checker: { check } });
   await producer.startup();
-  const heard: string[] = [];
+  const received: string[] = [];
   const message = (body: string, more?: Partial<MessageOptions>) => ({ topic: name, body: Buffer.from(body), ...more });
-  const note = (what: unknown): boolean => heard.push(`${what}`) > 0;
+  const note = (what: unknown): boolean => received.push(`${what}`) > 0;
 
   switch (name.replace('node-', '')) {
     case 'fields': {
       const properties = new Map([['region', 'eu']]);
       const { messageId } = await producer.send(message('grüße', { tag: 'new', keys: ['k1', 'k2'], properties }));
-      const consumer = await simple();
+      const consumer = await startSimpleConsumer();
       const got = await next(consumer);
       await consumer.ack(got);
       const id = got.messageId === messageId ? 'same id' : 'another id';
@@ -47,7 +47,7 @@ async function run(name: string): Promise<string> {
     }
     case 'invisible': {
       await producer.send(message('job'));
-      const consumer = await simple();
+      const consumer = await startSimpleConsumer();
       const first = await next(consumer);
       await consumer.changeInvisibleDuration(first, 1000);
       const second = await next(consumer);
@@ -62,20 +62,20 @@ async function run(name: string): Promise<string> {
       for (const body of ['hard', 'poison']) await producer.send(message(body));
       await listen(({ body, deliveryAttempt: n }) => note(`${body} ${n}`) && `${body}` === 'hard' && n !== 1);
       await listen(({ body }) => note(`${body} dead`), ALL, `%DLQ%${name}`);
-      return (await hear(5)).sort().join(', ');
+      return (await waitForMessages(5)).sort().join(', ');
     case 'fifo': {
       for (const body of 'a1 b1 a2 b2 a3 b3 a4 b4'.split(' '))
         await producer.send(message(body, { messageGroup: body.charAt(0) }));
       let failures = 0;
       await listen(({ body }) => (`${body}` !== 'a2' || failures++ > 0) && note(body));
-      return (await hear(8)).sort((a, b) => a.charCodeAt(0) - b.charCodeAt(0)).join(' ');
+      return (await waitForMessages(8)).sort((a, b) => a.charCodeAt(0) - b.charCodeAt(0)).join(' ');
     }
     case 'delay': {
       await listen(({ body }) => note(Date.now() < Number(`${body}`) ? 'early' : 'not early'));
       // Apache's timer counts in whole seconds, and rounds down
       const due = Date.now() + 3000;
       await producer.send(message(`${due - 1000}`, { deliveryTimestamp: new Date(due) }));
-      return (await hear(1)).join(', ');
+      return (await waitForMessages(1)).join(', ');
     }
     case 'transactions':
       await listen(({ body }) => note(body));
@@ -85,7 +85,7 @@ async function run(name: string): Promise<string> {
         if (body === 'committed') await transaction.commit();
         if (body === 'undone') await transaction.rollback();
       }
-      return [...new Set(await hear(2))].sort().join(', ');
+      return [...new Set(await waitForMessages(2))].sort().join(', ');
     default:
       throw new Error(`there is no ${name}`);
   }
@@ -94,10 +94,10 @@ async function run(name: string): Promise<string> {
     for (const [at, tag] of ['red', 'green', 'blue', 'black'].entries())
       await producer.send(message(tag, { tag, properties: new Map([['size', `${at + 1}`]]) }));
     await listen(({ body }) => note(body), filter);
-    return (await hear(2)).sort().join(', ');
+    return (await waitForMessages(2)).sort().join(', ');
   }
 
-  async function simple(): Promise<SimpleConsumer> {
+  async function startSimpleConsumer(): Promise<SimpleConsumer> {
     const subscriptions = new Map([[name, ALL]]);
     const consumer = new SimpleConsumer({ ...broker, consumerGroup: name, subscriptions, awaitDuration: 1000 });
     await consumer.startup();
@@ -114,10 +114,11 @@ async function run(name: string): Promise<string> {
   }
 
   /** Waits for `count` messages, and briefly for any extra ones. */
-  async function hear(count: number): Promise<string[]> {
-    for (const end = performance.now() + WITHIN_MS; heard.length < count && performance.now() < end; ) await sleep(50);
-    await sleep(AFTER_MS);
-    return heard;
+  async function waitForMessages(count: number): Promise<string[]> {
+    for (const end = performance.now() + TIMEOUT_MS; received.length < count && performance.now() < end; )
+      await sleep(50);
+    await sleep(QUIET_MS);
+    return received;
   }
 }
 

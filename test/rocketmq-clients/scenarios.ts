@@ -17,11 +17,11 @@ export const SCENARIOS = {
   fields: ['body, tag, keys, properties and id arrive', 'grüße new k1+k2 eu same id'],
   system: ['a consumer gets the system properties', 'DefaultCluster DefaultRegion true'],
   sends: ['asynchronous, one way, in a batch, compressed', 'async, batch 1, batch 2, compressed, one way'],
-  invisible: ['a simple consumer gets again what it has not acknowledged', 'job 1, job 2'],
-  pull: ['a pull consumer goes on at its offset', 'first at 0, second at 1'],
-  tags: ['a filter of tags', 'blue, red'],
+  invisible: ['a simple consumer gets an unacknowledged message again', 'job 1, job 2'],
+  pull: ['a pull consumer resumes at its offset', 'first at 0, second at 1'],
+  tags: ['a tag filter', 'blue, red'],
   sql: ['a filter in SQL92', 'black, green'],
-  dead: ['what fails comes again, then is a dead letter', 'hard 1, hard 2, poison 1, poison 2, poison dead'],
+  dead: ['a failed message is redelivered, then dead-lettered', 'hard 1, hard 2, poison 1, poison 2, poison dead'],
   fifo: ['order holds through a failure', 'a1 a2 a3 a4 b1 b2 b3 b4'],
   delay: ['a delayed message', 'not early'],
   transactions: ['committed and rolled back, by the producer and by a check', 'checked, committed'],
@@ -49,8 +49,8 @@ export interface Program {
   end(): Promise<void>;
 }
 
-/** Where `tools/install/rocketmq-clients.sh` puts what the programs are made of. */
-const BUILT = join(import.meta.dirname, '../../.cache/rocketmq-clients');
+/** Where `tools/install/rocketmq-clients.sh` puts the built programs and their dependencies. */
+const BUILD_DIR = join(import.meta.dirname, '../../.cache/rocketmq-clients');
 const COMMON = ['fields', 'tags', 'sql', 'dead', 'fifo', 'delay', 'transactions'] as const;
 
 export const CLIENTS: readonly Client[] = [
@@ -67,12 +67,12 @@ export const CLIENTS: readonly Client[] = [
     scenarios: [...COMMON, 'system', 'sends', 'pull', 'rebalance', 'request', 'lookup', 'create', 'mqadmin'],
     command: (home) => java('Java4', home),
   },
-  { name: 'go', protocol: 'remoting', scenarios: [...COMMON, 'pull'], command: () => [join(BUILT, 'go')] },
+  { name: 'go', protocol: 'remoting', scenarios: [...COMMON, 'pull'], command: () => [join(BUILD_DIR, 'go')] },
 ];
 
 /** Clients write their logs and offsets below `home`. */
 export function java(main: string, home: string, flags = SMALL_JVM): readonly string[] {
-  const built = join(BUILT, main.endsWith('5') ? 'java5' : 'java4');
+  const built = join(BUILD_DIR, main.endsWith('5') ? 'java5' : 'java4');
   mkdirSync(join(home, 'conf'), { recursive: true });
   writeFileSync(join(home, 'conf/logback_tools.xml'), '<configuration/>');
   const properties = [`user.home=${home}`, `rocketmq.home.dir=${home}`, 'file.encoding=UTF-8'];
@@ -105,7 +105,8 @@ export function startProgram(
     else note(`${line}\n`);
   });
   return {
-    answer: async (name) => `${await Promise.race([answers.get(name)?.promise, ended.then(() => 'it has ended')])}`,
+    answer: async (name) =>
+      `${await Promise.race([answers.get(name)?.promise, ended.then(() => 'the program has exited')])}`,
     log: () => log,
     async end() {
       child.kill('SIGKILL');

@@ -12,7 +12,7 @@ import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { until } from '../support/wait.ts';
 
 const MiB = 2 ** 20;
-const FULL = 3;
+const FULL_NODE = 3;
 /** Enough MQTT topic names to reach every shard. */
 const NAMES = Array.from({ length: 24 }, (_, i) => `state/${i}`);
 
@@ -56,12 +56,12 @@ test.each([
     };
     await round();
 
-    await disks.whileFull(nodes.diskOf(FULL), leftBytes, async () => {
+    await disks.whileFull(nodes.diskOf(FULL_NODE), leftBytes, async () => {
       let longestMs = 0;
       // run longer than it takes for shards to move and for sessions to store their positions
       for (const end = performance.now() + 12_000; performance.now() < end; )
         longestMs = Math.max(longestMs, await round());
-      expect(await nodes.admin(FULL, 'GET', '/readyz').catch(String)).toContain('DISK_FULL');
+      expect(await nodes.admin(FULL_NODE, 'GET', '/readyz').catch(String)).toContain('DISK_FULL');
       for (let i = 16; i < 24; i++) await subscribe(i, i >= 20);
       longestMs = Math.max(longestMs, await round());
       expect(longestMs).toBeLessThan(10_000);
@@ -74,7 +74,7 @@ test.each([
 async function startCluster(): Promise<{ nodes: ClusterNodes; disks: Disks }> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-full-'));
   const nodes = new ClusterNodes({ folder, sets: ['defaults.shards=6', 'defaults.segment.bytes=16KiB'] });
-  const disk = nodes.diskOf(FULL);
+  const disk = nodes.diskOf(FULL_NODE);
   const disks = new Disks();
   await disks.make(disk);
   onTestFinished(async () => {
@@ -84,9 +84,9 @@ async function startCluster(): Promise<{ nodes: ClusterNodes; disks: Disks }> {
   });
   await nodes.begin();
   await nodes.admin(1, 'POST', 'topics', { name: 'mqtt' });
-  await until(`node ${FULL} to own shards`, async () => {
+  await until(`node ${FULL_NODE} to own shards`, async () => {
     await nodes.admin(1, 'POST', 'cluster/balance');
-    return (await nodes.status(1)).nodes.some(({ id, shards }) => id === FULL && shards > 0);
+    return (await nodes.status(1)).nodes.some(({ id, shards }) => id === FULL_NODE && shards > 0);
   });
   return { nodes, disks };
 }

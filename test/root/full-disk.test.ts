@@ -106,12 +106,12 @@ test('groups and persistent sessions read from a node that producers have filled
     try {
       await server.ready();
       let clients = new Clients(server.ports);
-      const kept = async (...words: string[]): Promise<string> => {
+      const subscribePersistently = async (...words: string[]): Promise<string> => {
         const session = ['-h', '127.0.0.1', '-p', String(server.ports.mqtt), '-c', '-i', 'kept', '-q', '1'];
         return (await run('mosquitto_sub', [...session, '-t', 'few', ...words], { timeout: 60_000 })).stdout;
       };
       await clients.kcatPublish('few', ['before']);
-      await kept('-E');
+      await subscribePersistently('-E');
       await clients.kcatPublish('few', ['waits']);
 
       // many shards with little data each: what they buffer in memory needs disk space later
@@ -132,13 +132,13 @@ test('groups and persistent sessions read from a node that producers have filled
       await writeFile(join(mount, 'ballast'), Buffer.alloc(8 * 1024 * 1024));
 
       expect(await clients.kcatGroup('g', 'few', '%s\n')).toEqual(['before', 'waits']);
-      expect(await kept('-C', '1')).toBe('waits\n');
+      expect(await subscribePersistently('-C', '1')).toBe('waits\n');
       await server.kill();
       server = new ServerProcess({ data: join(mount, 'data') });
       await server.ready();
       clients = new Clients(server.ports);
       expect(await clients.kcatGroup('g', 'few', '%s\n')).toEqual([]);
-      await kept('-E');
+      await subscribePersistently('-E');
       expect((await readyz(clients)).body).toMatch(/DISK_FULL/);
       await clients.robust('topic', 'delete', 'many');
       await eventually(

@@ -15,7 +15,7 @@ export async function withBrokenCopy(folder, { name, changes }, file, use) {
       const path = join(dir, 'src', broken);
       const source = await readFile(path, 'utf8');
       if (source.split(from).length !== 2)
-        throw new Error(`${name}: the line to break is not there once, in ${broken}: ${from}`);
+        throw new Error(`${name}: the line to mutate does not occur exactly once in ${broken}: ${from}`);
       await writeFile(
         path,
         source.replace(from, () => to),

@@ -16,19 +16,19 @@ export class Clients {
     this.#ports = ports;
   }
 
-  async mosquittoPub(topic: string, ...words: string[]): Promise<void> {
-    await run('mosquitto_pub', ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', ...words]);
+  async mosquittoPub(topic: string, ...args: string[]): Promise<void> {
+    await run('mosquitto_pub', ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', ...args]);
   }
 
   /** Starts a mosquitto_pub that publishes each input line and exits when all are acknowledged. */
   mosquittoLines(topic: string): ChildProcess {
-    const words = ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', '-l'];
-    return spawn('mosquitto_pub', words, { stdio: ['pipe', 'inherit', 'inherit'] });
+    const args = ['-h', '127.0.0.1', '-p', String(this.#ports.mqtt), '-t', topic, '-q', '1', '-l'];
+    return spawn('mosquitto_pub', args, { stdio: ['pipe', 'inherit', 'inherit'] });
   }
 
   /** Returns kcat's output for a whole partition. */
   async kcatAll(topic: string, format: string, partition = 0): Promise<string[]> {
-    const words = [
+    const args = [
       '-b',
       this.#kafka,
       '-C',
@@ -43,21 +43,21 @@ export class Clients {
       '-f',
       format,
     ];
-    const { stdout } = await run('kcat', words, { maxBuffer: 64 * 1024 * 1024 });
+    const { stdout } = await run('kcat', args, { maxBuffer: 64 * 1024 * 1024 });
     return stdout.split('\n').slice(0, -1);
   }
 
   /** Returns kcat's output as a consumer group member that reads to the end and leaves. */
   async kcatGroup(group: string, topic: string, format: string): Promise<string[]> {
-    const words = ['-b', this.#kafka, '-G', group, '-X', 'auto.offset.reset=earliest', '-e', '-q', '-f', format, topic];
-    const { stdout } = await run('kcat', words, { maxBuffer: 64 * 1024 * 1024 });
+    const args = ['-b', this.#kafka, '-G', group, '-X', 'auto.offset.reset=earliest', '-e', '-q', '-f', format, topic];
+    const { stdout } = await run('kcat', args, { maxBuffer: 64 * 1024 * 1024 });
     return stdout.split('\n').slice(0, -1);
   }
 
   /** Starts a kcat that follows the partition and appends to `lines`. */
   kcatFollow(topic: string, format: string): { readonly lines: string[]; stop(): Promise<void> } {
-    const words = ['-b', this.#kafka, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-u', '-q', '-f', format];
-    const child = spawn('kcat', words, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const args = ['-b', this.#kafka, '-C', '-t', topic, '-p', '0', '-o', 'beginning', '-u', '-q', '-f', format];
+    const child = spawn('kcat', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const lines: string[] = [];
     createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
     return {
@@ -71,16 +71,16 @@ export class Clients {
 
   /** Publishes lines with kcat; resolves when the broker has acknowledged all of them. */
   async kcatPublish(topic: string, lines: readonly string[]): Promise<void> {
-    const words = ['-b', this.#kafka, '-P', '-t', topic, '-p', '0', '-X', 'acks=all', '-X', 'enable.idempotence=true'];
-    const child = spawn('kcat', words, { stdio: ['pipe', 'inherit', 'inherit'] });
+    const args = ['-b', this.#kafka, '-P', '-t', topic, '-p', '0', '-X', 'acks=all', '-X', 'enable.idempotence=true'];
+    const child = spawn('kcat', args, { stdio: ['pipe', 'inherit', 'inherit'] });
     child.stdin.end(lines.map((line) => `${line}\n`).join(''));
     const [code] = await once(child, 'exit');
     if (code !== 0) throw new Error(`kcat ended with ${code}`);
   }
 
   /** Runs the `robust-server` CLI. */
-  async robust(...words: string[]): Promise<string> {
-    const { stdout } = await run(BIN, [...words, '--admin', this.admin]);
+  async robust(...args: string[]): Promise<string> {
+    const { stdout } = await run(BIN, [...args, '--admin', this.admin]);
     return stdout;
   }
 

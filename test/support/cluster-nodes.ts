@@ -8,7 +8,7 @@ import { KafkaWire } from './kafka-wire.ts';
 import { BIN, type Ports, ServerProcess } from './server-process.ts';
 import { inTime, until } from './wait.ts';
 
-const ANSWER_MS = 20_000;
+const REQUEST_TIMEOUT_MS = 20_000;
 /** A decommission copies every segment of the node. */
 const COMMAND_TIMEOUT_MS = 300_000;
 
@@ -162,14 +162,14 @@ export class ClusterNodes {
 
   /** Returns the port of a different node on each call, round-robin. */
   port(protocol: 'kafka' | 'mqtt' | 'amqp'): number {
-    return this.portsOf(this.#any())[protocol];
+    return this.portsOf(this.#nextId())[protocol];
   }
 
   /** @param path relative to `/api/v1/`, unless it begins with `/` */
   async admin(id: number, method: string, path: string, body?: object): Promise<string> {
     const answer = await fetch(new URL(path, `http://127.0.0.1:${this.portsOf(id).admin}/api/v1/`), {
       method,
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
       ...(body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) }),
     });
     const text = await answer.text();
@@ -178,10 +178,10 @@ export class ClusterNodes {
   }
 
   /** Runs the node's own CLI against its Admin API. @returns standard output */
-  async command(id: number, ...words: string[]): Promise<string> {
+  async command(id: number, ...args: string[]): Promise<string> {
     const admin = ['--admin', `http://127.0.0.1:${this.portsOf(id).admin}`];
     const options = { timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-    return (await promisify(execFile)(this.#binOf(id), [...words, ...admin], options)).stdout;
+    return (await promisify(execFile)(this.#binOf(id), [...args, ...admin], options)).stdout;
   }
 
   async status(id: number): Promise<ClusterJson> {
@@ -205,7 +205,7 @@ export class ClusterNodes {
   async leader(): Promise<number> {
     let leader = 0;
     await until('a leader', async () => {
-      leader = (await this.meta(this.#any()))?.leader ?? 0;
+      leader = (await this.meta(this.#nextId()))?.leader ?? 0;
       return leader !== 0;
     });
     return leader;
@@ -219,7 +219,7 @@ export class ClusterNodes {
     let found = 0;
     const serves = async (id: number): Promise<number> => {
       const port = this.portsOf(id).kafka;
-      const wire = await KafkaWire.open(port, ANSWER_MS);
+      const wire = await KafkaWire.open(port, REQUEST_TIMEOUT_MS);
       const { error } = await wire.listOffset(topic, partition, -1).finally(() => wire.close());
       if (error !== 0) throw new Error(`error ${error}`);
       return port;
@@ -260,7 +260,7 @@ export class ClusterNodes {
     return this.#bins.get(id) ?? this.#options.bin ?? BIN;
   }
 
-  #any(): number {
+  #nextId(): number {
     return this.ids[this.#turn++ % this.ids.length] ?? 1;
   }
 

@@ -13,7 +13,7 @@ export interface FaultSteps {
   readonly faults: readonly Fault[];
   /** The load's counters, which are printed with each fault. */
   readonly counts: () => object;
-  /** Gives the node work to lose, and waits until the load makes progress on all three. */
+  /** Gives the node work that the fault could lose, and waits until the load makes progress on all three nodes. */
   before(id: number): Promise<void>;
   /** Waits until the load makes progress without the node. */
   during(id: number, fault: Fault): Promise<void>;

@@ -36,7 +36,7 @@ export async function joinGroup(
   for (const topic of topics) subscription.string(topic);
   subscription.int32(-1); // no user data
   const body = new Fields().string(group).int32(sessionTimeoutMs).int32(10_000).string(memberId).string('consumer');
-  body.int32(1).string(PROTOCOL).bytes(subscription.whole());
+  body.int32(1).string(PROTOCOL).bytes(subscription.toBuffer());
   const reply = await wire.request(11, 4, body);
   reply.takeInt32(); // throttle
   const error = reply.takeInt16();
@@ -111,7 +111,7 @@ function writeMember({ group, generation, memberId }: Membership): Fields {
 function encodeAssignment(shards: readonly Shard[]): Buffer {
   const fields = new Fields().int16(0).int32(shards.length);
   for (const { topic, partition } of shards) fields.string(topic).int32(1).int32(partition);
-  return fields.int32(-1).whole(); // no user data
+  return fields.int32(-1).toBuffer(); // no user data
 }
 
 function decodeAssignment(bytes: Buffer): Shard[] {

@@ -8,7 +8,7 @@ export class Fields {
     this.#bytes = bytes;
   }
 
-  whole(): Buffer {
+  toBuffer(): Buffer {
     return Buffer.concat(this.#parts);
   }
 
@@ -42,31 +42,31 @@ export class Fields {
   }
 
   takeInt8(): number {
-    return this.#bytes.readInt8(this.#move(1));
+    return this.#bytes.readInt8(this.#advance(1));
   }
 
   takeInt16(): number {
-    return this.#bytes.readInt16BE(this.#move(2));
+    return this.#bytes.readInt16BE(this.#advance(2));
   }
 
   takeInt32(): number {
-    return this.#bytes.readInt32BE(this.#move(4));
+    return this.#bytes.readInt32BE(this.#advance(4));
   }
 
   takeInt64(): number {
-    return Number(this.#bytes.readBigInt64BE(this.#move(8)));
+    return Number(this.#bytes.readBigInt64BE(this.#advance(8)));
   }
 
   takeString(): string | null {
     const length = this.takeInt16();
     if (length < 0) return null;
-    return this.#bytes.toString('utf8', this.#move(length), this.#at);
+    return this.#bytes.toString('utf8', this.#advance(length), this.#at);
   }
 
   /** Returns an empty buffer for null. */
   takeBytes(): Buffer {
     const length = Math.max(0, this.takeInt32());
-    return this.#bytes.subarray(this.#move(length), this.#at);
+    return this.#bytes.subarray(this.#advance(length), this.#at);
   }
 
   takeArray<T>(take: () => T): T[] {
@@ -82,7 +82,7 @@ export class Fields {
     return this;
   }
 
-  #move(count: number): number {
+  #advance(count: number): number {
     const at = this.#at;
     this.#at += count;
     return at;

@@ -17,9 +17,9 @@ export class KafkaWire {
   #pieces: Buffer[] = [];
   #bytes = 0;
   /** Size of the next response, once known. */
-  #wanted = LENGTH_BYTES;
+  #neededBytes = LENGTH_BYTES;
   #nextId = 1;
-  #isDeaf = false;
+  #isIgnoringResponses = false;
 
   static async open(port: number, timeoutMs?: number): Promise<KafkaWire> {
     const socket = dial(port, timeoutMs);
@@ -45,8 +45,8 @@ export class KafkaWire {
   }
 
   /** Discards all further responses on this connection. The server notices nothing. */
-  goDeaf(): void {
-    this.#isDeaf = true;
+  ignoreResponses(): void {
+    this.#isIgnoringResponses = true;
   }
 
   async createTopic(name: string, partitions: number, replicas = 1): Promise<number> {
@@ -147,29 +147,29 @@ export class KafkaWire {
   request(apiKey: number, version: number, body: Fields): Promise<Fields> {
     const id = this.#nextId++;
     const payload = Buffer.concat([
-      new Fields().int16(apiKey).int16(version).int32(id).string('crash-rounds').whole(),
-      body.whole(),
+      new Fields().int16(apiKey).int16(version).int32(id).string('crash-rounds').toBuffer(),
+      body.toBuffer(),
     ]);
     return new Promise((resolve, reject) => {
       if (this.#socket.destroyed) return reject(new Error('connection lost'));
       this.#waiting.set(id, { resolve, reject });
-      this.#socket.write(new Fields().bytes(payload).whole());
+      this.#socket.write(new Fields().bytes(payload).toBuffer());
     });
   }
 
   #take(bytes: Buffer): void {
-    if (this.#isDeaf) return;
+    if (this.#isIgnoringResponses) return;
     this.#pieces.push(bytes);
     this.#bytes += bytes.length;
-    while (this.#bytes >= this.#wanted) {
+    while (this.#bytes >= this.#neededBytes) {
       const received = Buffer.concat(this.#pieces);
       const end = LENGTH_BYTES + received.readInt32BE(0);
-      const isWhole = received.length >= end;
-      const rest = isWhole ? received.subarray(end) : received;
+      const isComplete = received.length >= end;
+      const rest = isComplete ? received.subarray(end) : received;
       this.#pieces = [rest];
       this.#bytes = rest.length;
-      this.#wanted = isWhole ? LENGTH_BYTES : end;
-      if (!isWhole) continue;
+      this.#neededBytes = isComplete ? LENGTH_BYTES : end;
+      if (!isComplete) continue;
       const reply = new Fields(received.subarray(LENGTH_BYTES, end));
       const id = reply.takeInt32();
       this.#waiting.get(id)?.resolve(reply);
@@ -190,6 +190,6 @@ export function takePartition<T>(reply: Fields, take: () => T): T {
     });
   });
   const [answer] = partitions ?? [];
-  if (answer === undefined) throw new Error('a reply without the partition asked for');
+  if (answer === undefined) throw new Error('the response lacks the requested partition');
   return answer;
 }

@@ -32,8 +32,8 @@ export const CODES = {
 
 /** The version that RocketMQ 4.9.8 sends. */
 const VERSION = 409;
-const IS_ANSWER = 1;
-const ONE_WAY = 2;
+const RESPONSE_FLAG = 1;
+const ONE_WAY_FLAG = 2;
 
 /**
  * A RocketMQ remoting client with JSON headers that shares no code with the broker. It never retries, so a test knows
@@ -69,8 +69,8 @@ export class RemotingWire {
     return answer;
   }
 
-  tell(code: number, fields: object): void {
-    this.#write(code, ONE_WAY, fields, '');
+  sendOneWay(code: number, fields: object): void {
+    this.#write(code, ONE_WAY_FLAG, fields, '');
   }
 
   async setTopic(topic: string, queues: number): Promise<void> {
@@ -103,7 +103,7 @@ export class RemotingWire {
       const header = JSON.parse(this.#unread.toString('utf8', 8, bodyAt));
       const command: Command = { ...header, body: this.#unread.subarray(bodyAt, end) };
       this.#unread = this.#unread.subarray(end);
-      if ((header.flag & IS_ANSWER) === 0) this.onRequest(command);
+      if ((header.flag & RESPONSE_FLAG) === 0) this.onRequest(command);
       else {
         this.#waiting.get(header.opaque)?.resolve(command);
         this.#waiting.delete(header.opaque);

@@ -76,7 +76,7 @@ export class ServerProcess {
       ...sets,
     ];
     const file = config === undefined ? [] : ['--config', config];
-    const words = [
+    const args = [
       'start',
       ...flags,
       ...file,
@@ -85,7 +85,7 @@ export class ServerProcess {
       '--json',
       ...settings.flatMap((setting) => ['--set', setting]),
     ];
-    this.#child = spawn(bin, words, { cwd, gid, stdio: ['ignore', 'pipe', 'pipe'] });
+    this.#child = spawn(bin, args, { cwd, gid, stdio: ['ignore', 'pipe', 'pipe'] });
     this.#exit = once(this.#child, 'close');
     if (this.#child.stderr === null) throw new Error('no stderr');
     createInterface({ input: this.#child.stderr }).on('line', (line) => {
@@ -127,11 +127,11 @@ export class ServerProcess {
   }
 
   /** Resolves when the server prints its ready line. */
-  async ready(withinMs: number = START_TIMEOUT_MS): Promise<void> {
+  async ready(timeoutMs: number = START_TIMEOUT_MS): Promise<void> {
     const { stdout } = this.#child;
     if (stdout === null) throw new Error('no stdout');
     const lines = createInterface({ input: stdout });
-    const timeout = AbortSignal.timeout(withinMs);
+    const timeout = AbortSignal.timeout(timeoutMs);
     const first = once(lines, 'line', { signal: timeout });
     const gone = this.#exit.then(() => undefined);
     const line: unknown[] | undefined = await Promise.race([first, gone]).catch(() => undefined);
@@ -163,8 +163,8 @@ export class ServerProcess {
     return this.#child.exitCode;
   }
 
-  #port(isMeant: (listener: Listener) => boolean): number {
+  #port(matches: (listener: Listener) => boolean): number {
     if (this.#listeners.length === 0) throw new Error('not ready yet');
-    return this.#listeners.find(isMeant)?.port ?? 0;
+    return this.#listeners.find(matches)?.port ?? 0;
   }
 }

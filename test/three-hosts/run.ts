@@ -32,7 +32,7 @@ await hosts.run(secrets.host, secrets.script);
 for (const node of ['two', 'three']) await copyFile(hosts.path('one', 'token'), hosts.path(node, 'token'));
 await copyFile(hosts.path('one', 'app-password'), hosts.path('client', 'app-password'));
 for (const { host, script } of starts) await hosts.start(host, script);
-await threeVoters();
+await untilThreeVoters();
 console.log(await hosts.run(admin.host, admin.script));
 
 await runClientStep();
@@ -41,10 +41,10 @@ const beforeSubscription = written.length;
 await writeEverywhere('before', NODES);
 console.log('ok: clients use all three nodes');
 
-await assert.rejects(after(client, 'mosquitto_pub -h two.example.com -t orders -m anonymous'), /not authorised/);
-await assert.rejects(after(client, 'kcat -b $BROKERS -L -m 2'), /Failed to acquire metadata/);
-await assert.rejects(after(client, ': < /dev/tcp/two.example.com/9644'), /Connection refused/);
-console.log('ok: clients need a password, and do not reach the Admin HTTP');
+await assert.rejects(runInStep(client, 'mosquitto_pub -h two.example.com -t orders -m anonymous'), /not authorised/);
+await assert.rejects(runInStep(client, 'kcat -b $BROKERS -L -m 2'), /Failed to acquire metadata/);
+await assert.rejects(runInStep(client, ': < /dev/tcp/two.example.com/9644'), /Connection refused/);
+console.log('ok: clients need a password, and cannot reach the Admin API');
 
 await hosts.powerOff('one');
 await writeEverywhere('without-one', ['two', 'three']);
@@ -55,7 +55,7 @@ console.log('ok: two nodes serve all records and the MQTT session');
 
 hosts.powerOn('one');
 await hosts.start('one', starts[0].script);
-await threeVoters();
+await untilThreeVoters();
 await writeEverywhere('after', NODES);
 await runClientStep();
 console.log('ok: the lost host rejoins with the same command');
@@ -64,13 +64,13 @@ for (const node of NODES) await hosts.powerOff(node);
 await rm(folder, { recursive: true });
 
 /** Runs a command in the shell of a step of the manual, with the variables that the step exports. */
-function after({ host, script }: Step, command: string): Promise<string> {
+function runInStep({ host, script }: Step, command: string): Promise<string> {
   return hosts.run(host, [...(script.match(/^export .*$/gm) ?? []), command].join('\n'));
 }
 
-function threeVoters(): Promise<void> {
+function untilThreeVoters(): Promise<void> {
   return until('three nodes to be up and vote', async () => {
-    const { nodes, meta }: ClusterJson = JSON.parse(await after(admin, 'robust-server cluster status --json'));
+    const { nodes, meta }: ClusterJson = JSON.parse(await runInStep(admin, 'robust-server cluster status --json'));
     const voters = meta?.members.filter(({ isVoter }) => isVoter);
     return nodes.filter(({ state }) => state === 'up').length === 3 && voters?.length === 3;
   });
@@ -87,7 +87,7 @@ async function runClientStep(): Promise<void> {
 async function writeEverywhere(label: string, nodes: readonly string[]): Promise<void> {
   for (const partition of [0, 1, 2]) {
     const text = `${label}-${partition}-kafka`;
-    await after(
+    await runInStep(
       client,
       `echo ${text} | kcat -b $BROKERS $LOGIN -X enable.idempotence=true -P -t orders -p ${partition}`,
     );
@@ -95,14 +95,17 @@ async function writeEverywhere(label: string, nodes: readonly string[]): Promise
   }
   for (const node of nodes) {
     const text = `${label}-${node}-mqtt`;
-    await after(client, `mosquitto_pub -h ${node}.example.com -u app -P $PASSWORD -q 1 -t orders -m ${text}`);
+    await runInStep(client, `mosquitto_pub -h ${node}.example.com -u app -P $PASSWORD -q 1 -t orders -m ${text}`);
     written.push(text);
   }
 }
 
 /** Subscribes with a persistent session. */
 function subscribe(node: string, flags: string): Promise<string> {
-  return after(client, `mosquitto_sub -h ${node}.example.com -u app -P $PASSWORD -i reader -c -q 1 -t orders ${flags}`);
+  return runInStep(
+    client,
+    `mosquitto_sub -h ${node}.example.com -u app -P $PASSWORD -i reader -c -q 1 -t orders ${flags}`,
+  );
 }
 
 function linesOf(output: string): string[] {

@@ -61,7 +61,7 @@ async function restartWith(cluster: LoadedCluster, [id, version]: Step): Promise
   // --force, because the topic on the nodes' local disks is unavailable meanwhile
   await nodes.command(id, 'cluster', 'drain', `${id}`, '--force');
   await nodes.stop(id);
-  await workload.served('replicated');
+  await workload.waitUntilServed('replicated');
   nodes.install(id, BINS[version]);
   await nodes.start(id);
   await nodes.allUp();

@@ -22,7 +22,7 @@ export async function pages(): Promise<readonly { readonly path: string; readonl
   return [
     {
       path: 'docs/configuration.md',
-      text: filled('docs/configuration.md', {
+      text: fillSections('docs/configuration.md', {
         'topic settings': settingsTable({ properties: TOPIC_SETTINGS }),
         'node settings': nodeSettings(),
         'engine settings': await engineSettings(),
@@ -31,7 +31,7 @@ export async function pages(): Promise<readonly { readonly path: string; readonl
     },
     {
       path: 'docs/metrics-and-errors.md',
-      text: filled('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
+      text: fillSections('docs/metrics-and-errors.md', { metrics: metricsTable(), errors: errorsExplained() }),
     },
   ];
 }
@@ -62,13 +62,13 @@ export function codesInSource(): Set<string> {
     if (path.endsWith('errors-explained.ts')) continue;
     for (const pattern of patterns)
       for (const [, code = ''] of text.matchAll(pattern))
-        if (!SYSTEM_CODES.test(code) && !NO_ERRORS.has(code)) codes.add(code);
+        if (!SYSTEM_CODES.test(code) && !NOT_ERROR_CODES.has(code)) codes.add(code);
   }
   return codes;
 }
 
 /** Message kinds used between threads, and names of Kafka protocol error codes. */
-const NO_ERRORS = new Set(['THREAD', 'KAFKA_STORAGE_ERROR']);
+const NOT_ERROR_CODES = new Set(['THREAD', 'KAFKA_STORAGE_ERROR']);
 
 /** Error codes from outside this project, such as Node's and the operating system's. */
 const SYSTEM_CODES = /^(E[A-Z0-9]{2,}|ERR_.*|LEVEL_.*)$/;
@@ -193,7 +193,7 @@ function isUnit(unit: unknown): unit is Unit {
 // ---- files
 
 /** Returns the page with each text inserted between the pair of markers of that name. */
-function filled(path: string, texts: Readonly<Record<string, string>>): string {
+function fillSections(path: string, texts: Readonly<Record<string, string>>): string {
   let page = readFileSync(join(ROOT, path), 'utf8');
   for (const [mark, text] of Object.entries(texts)) {
     const [begin, end] = [`<!-- ${mark}: written by npm run docs -->\n`, `<!-- end of ${mark} -->`];

@@ -1,6 +1,6 @@
 /**
- * A need names a script `tools/install/NAME.sh` and its arguments, such as `kafka` or `commands kcat`. A script does
- * nothing if everything is already installed.
+ * Each `need` names a script `tools/install/NAME.sh` and its arguments, such as `kafka` or `commands kcat`. A script
+ * does nothing if everything is already installed.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
@@ -8,13 +8,13 @@ import { join } from 'node:path';
 /** Exits if a script fails. The script prints the reason. */
 export function install(...needs: readonly string[]): void {
   for (const need of new Set(needs)) {
-    const [script, ...words] = installCommand(need);
-    const { status } = spawnSync(script, words, { stdio: 'inherit' });
+    const [script, ...args] = installCommand(need);
+    const { status } = spawnSync(script, args, { stdio: 'inherit' });
     if (status !== 0) process.exit(1);
   }
 }
 
 export function installCommand(need: string): readonly string[] {
-  const [name, ...words] = need.split(' ');
-  return [join(import.meta.dirname, `${name}.sh`), ...words];
+  const [name, ...args] = need.split(' ');
+  return [join(import.meta.dirname, `${name}.sh`), ...args];
 }

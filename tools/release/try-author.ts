@@ -13,7 +13,7 @@ export interface Author {
   readonly env: NodeJS.ProcessEnv;
 }
 
-interface Break {
+interface InjectedBug {
   readonly fault: string;
   readonly file: string;
   readonly text: string;
@@ -25,9 +25,9 @@ interface Break {
   readonly seen?: RegExp;
 }
 
-const BREAKS: readonly Break[] = [
+const INJECTED_BUGS: readonly InjectedBug[] = [
   {
-    fault: 'forgets where the next append goes',
+    fault: 'does not track the next append offset',
     file: 'writer.ts',
     text: 'this.#dispatched = next;\n',
     instead: '\n',
@@ -35,7 +35,7 @@ const BREAKS: readonly Break[] = [
     line: "throw new StorageError('OFFSET_MISMATCH'",
   },
   {
-    fault: 'takes its own copy, sent again, for that of a stranger',
+    fault: 'mistakes a retry of its own copy for a conflicting segment',
     file: 'segments.ts',
     text: ', state, meta.uid)',
     instead: ', state)',
@@ -56,53 +56,60 @@ const BREAKS: readonly Break[] = [
 export function tryAsAuthor(author: Author): readonly boolean[] {
   mkdirSync(author.folder);
   const engine = join(author.folder, 'robust-engine-mine');
-  const first = told('from an empty folder: the template, and its whole scorecard', () => firstCard(author, engine));
+  const first = reportCheck('from an empty folder: the template, and its whole scorecard', () =>
+    runFirstScorecard(author, engine),
+  );
   // without an installed engine there is nothing to break
   if (!existsSync(join(engine, 'node_modules'))) return [false];
   // the `test` script runs the suite that has just passed
   const scripts = author.isShort ? ['check', 'build'] : ['check', 'test', 'build'];
   return [
     first,
-    told(`the engine of the template passes ${scripts.join(', ')}`, () => {
+    reportCheck(`the engine of the template passes ${scripts.join(', ')}`, () => {
       for (const script of scripts) succeed(author.env, engine, 'npm', 'run', script);
       return '';
     }),
-    ...BREAKS.map((one, i) =>
-      told(`an engine that ${one.fault} is caught by ${one.caughtBy}, which leads there`, () =>
-        catches(one, engine, author.env, { again: i === 0 }),
+    ...INJECTED_BUGS.map((one, i) =>
+      reportCheck(`an engine that ${one.fault} is caught by ${one.caughtBy}, whose report points to the bug`, () =>
+        expectCaught(one, engine, author.env, { again: i === 0 }),
       ),
     ),
   ];
 }
 
-function firstCard({ folder, tarballs, env }: Author, engine: string): string {
+function runFirstScorecard({ folder, tarballs, env }: Author, engine: string): string {
   const generator = readdirSync(tarballs).find((name) => name.startsWith('create-robust-engine-'));
   succeed(env, folder, 'npx', '--yes', `file:${join(tarballs, generator ?? '')}`, 'mine', '--packages', tarballs);
   npmInstall(engine, env);
   const card = succeed(env, engine, 'npm', 'run', 'conformance');
-  wants(card, /^All MUST passed\.$/m);
+  expectMatch(card, /^All MUST passed\.$/m);
   return `${/passed +\d+/.exec(card)?.[0].replace(/ +/, ' ')}, of it the suite ${/took +(.*)/.exec(card)?.[1]}`;
 }
 
-function catches(one: Break, engine: string, env: NodeJS.ProcessEnv, { again }: { readonly again: boolean }): string {
+function expectCaught(
+  one: InjectedBug,
+  engine: string,
+  env: NodeJS.ProcessEnv,
+  { again }: { readonly again: boolean },
+): string {
   const path = join(engine, 'src', one.file);
-  const sound = readFileSync(path, 'utf8');
-  const broken = sound.replace(one.text, one.instead);
-  if (broken === sound) throw new Error(`${one.file} has no ${JSON.stringify(one.text)}`);
+  const original = readFileSync(path, 'utf8');
+  const broken = original.replace(one.text, one.instead);
+  if (broken === original) throw new Error(`${one.file} has no ${JSON.stringify(one.text)}`);
   writeFileSync(path, broken);
   try {
     const card = fail(env, engine, 'npm', 'run', 'conformance', '--', '--only', one.caughtBy);
     const wanted =
       one.line === undefined ? [] : [new RegExp(`^ {2}at .*/src/${one.file}:${lineOf(one.line, broken)}:`, 'm')];
     for (const pattern of [new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'), ...wanted, one.seen ?? /./])
-      wants(card, pattern);
+      expectMatch(card, pattern);
     if (!again) return '';
     // run the printed command verbatim, as if pasted into a shell
     const run = /^ {2}run {3}(npx .*)$/m.exec(card)?.[1] ?? '';
-    wants(fail(env, engine, 'sh', '-c', run), new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'));
-    return 'and again by its run line';
+    expectMatch(fail(env, engine, 'sh', '-c', run), new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'));
+    return 'and again by the command that the report prints';
   } finally {
-    writeFileSync(path, sound);
+    writeFileSync(path, original);
   }
 }
 
@@ -110,39 +117,39 @@ function lineOf(text: string, source: string): number {
   return source.split('\n').findIndex((line) => line.includes(text)) + 1;
 }
 
-function told(promise: string, run: () => string): boolean {
+function reportCheck(description: string, run: () => string): boolean {
   const began = performance.now();
   try {
     const more = run();
     const seconds = Math.round((performance.now() - began) / 1000);
-    console.log(`ok     ${promise} (${seconds} s${more === '' ? '' : `: ${more}`})`);
+    console.log(`ok     ${description} (${seconds} s${more === '' ? '' : `: ${more}`})`);
     return true;
   } catch (error) {
-    console.log(`not ok ${promise}\n${error instanceof Error ? error.message : error}`);
+    console.log(`not ok ${description}\n${error instanceof Error ? error.message : error}`);
     return false;
   }
 }
 
-function wants(text: string, pattern: RegExp): void {
+function expectMatch(text: string, pattern: RegExp): void {
   if (!pattern.test(text)) throw new Error(`${pattern} is not in\n${text}`);
 }
 
-function succeed(env: NodeJS.ProcessEnv, cwd: string, ...words: readonly [string, ...string[]]): string {
-  return ended(env, cwd, 0, words);
+function succeed(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
+  return runExpectingCode(env, cwd, 0, args);
 }
 
-function fail(env: NodeJS.ProcessEnv, cwd: string, ...words: readonly [string, ...string[]]): string {
-  return ended(env, cwd, 1, words);
+function fail(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
+  return runExpectingCode(env, cwd, 1, args);
 }
 
-function ended(
+function runExpectingCode(
   env: NodeJS.ProcessEnv,
   cwd: string,
   code: number,
-  [command, ...words]: readonly [string, ...string[]],
+  [command, ...args]: readonly [string, ...string[]],
 ): string {
   // the whole suite can take long on a busy machine
-  const { status, error, stdout, stderr } = spawnSync(command, words, { cwd, env, encoding: 'utf8', timeout: 600_000 });
+  const { status, error, stdout, stderr } = spawnSync(command, args, { cwd, env, encoding: 'utf8', timeout: 600_000 });
   if (status === code) return stdout;
-  throw new Error(`${[command, ...words].join(' ')}: ${error?.message ?? status}, not ${code}\n${stdout}${stderr}`);
+  throw new Error(`${[command, ...args].join(' ')}: ${error?.message ?? status}, not ${code}\n${stdout}${stderr}`);
 }

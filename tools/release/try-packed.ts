@@ -8,7 +8,7 @@ import { delimiter, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { npmInstall } from './npm-install.ts';
 import { tryAsAuthor } from './try-author.ts';
-import { installsAsOne } from './try-root.ts';
+import { tryRootInstall } from './try-root.ts';
 
 interface Step {
   readonly promise: string;
@@ -47,8 +47,8 @@ const TSCONFIG = {
 };
 
 let failures = 0;
-const wanted = majors.length > 0 ? majors : ['22', ...newest];
-for (const major of wanted) failures += tryOn(major);
+const nodeMajors = majors.length > 0 ? majors : ['22', ...newest];
+for (const major of nodeMajors) failures += tryOn(major);
 // Node 20 is the oldest that may run npm here, and 24 is the version that the package bundles
 if (majors.length === 0) for (const major of ['20', ...newest]) failures += tryRootOn(major);
 process.exitCode = failures === 0 ? 0 : 1;
@@ -63,7 +63,7 @@ function tryOn(major: string): number {
     const results = [
       ...steps(user).map((step) => succeeds(step, user, env)),
       // run only once, because it takes as long as everything else
-      ...(major === wanted.at(-1) ? tryAsAuthor({ folder: join(home, 'author'), tarballs, env, isShort }) : []),
+      ...(major === nodeMajors.at(-1) ? tryAsAuthor({ folder: join(home, 'author'), tarballs, env, isShort }) : []),
     ];
     const failed = results.filter((result) => !result).length;
     const seconds = Math.round((performance.now() - began) / 1000);
@@ -79,10 +79,10 @@ function tryRootOn(major: string): number {
   const home = mkdtempSync(join(tmpdir(), `robust-root-${major}-`));
   try {
     const env = { ...process.env, PATH: `${dirname(nodeOf(major, home))}${delimiter}${process.env.PATH}` };
-    const ways = major === '20' && !isShort ? (['tarball', 'git'] as const) : (['tarball'] as const);
+    const sources = major === '20' && !isShort ? (['tarball', 'git'] as const) : (['tarball'] as const);
     const isOldNode = Number(major) < 22;
-    const failed = ways.filter((from) => !installsAsOne({ folder: join(home, from), env, from, isOldNode })).length;
-    console.log(`as one package on Node ${major}: passed ${ways.length - failed}, failed ${failed}`);
+    const failed = sources.filter((from) => !tryRootInstall({ folder: join(home, from), env, from, isOldNode })).length;
+    console.log(`as one package on Node ${major}: passed ${sources.length - failed}, failed ${failed}`);
     return failed;
   } finally {
     rmSync(home, { recursive: true, maxRetries: 3 });
@@ -150,15 +150,15 @@ function steps(user: string): readonly Step[] {
 
 function succeeds({ promise, commands }: Step, cwd: string, env: NodeJS.ProcessEnv): boolean {
   const began = performance.now();
-  for (const [command = '', ...words] of commands) {
-    const { status, error, stdout, stderr } = spawnSync(command, words, {
+  for (const [command = '', ...args] of commands) {
+    const { status, error, stdout, stderr } = spawnSync(command, args, {
       cwd,
       env,
       encoding: 'utf8',
       timeout: 180_000,
     });
     if (status === 0) continue;
-    console.log(`not ok ${promise}\n${[command, ...words].join(' ')}: ${error?.message ?? status}\n${stdout}${stderr}`);
+    console.log(`not ok ${promise}\n${[command, ...args].join(' ')}: ${error?.message ?? status}\n${stdout}${stderr}`);
     return false;
   }
   console.log(`ok     ${promise} (${Math.round((performance.now() - began) / 1000)} s)`);

@@ -6,8 +6,8 @@ import { basename, join } from 'node:path';
 import { npmInstall } from './npm-install.ts';
 
 /** Longer than other install timeouts, because there are 150 packages and a git URL must be built first. */
-const INSTALL_MS = 600_000;
-const LEFT_OUT = ['.git', 'node_modules', 'dist', 'built', 'packed', 'data', '.cache'];
+const INSTALL_TIMEOUT_MS = 600_000;
+const EXCLUDED = ['.git', 'node_modules', 'dist', 'built', 'packed', 'data', '.cache'];
 const ROOT = join(import.meta.dirname, '../..');
 
 export interface RootInstall {
@@ -20,27 +20,27 @@ export interface RootInstall {
   readonly isOldNode: boolean;
 }
 
-export function installsAsOne({ folder, env, from, isOldNode }: RootInstall): boolean {
+export function tryRootInstall({ folder, env, from, isOldNode }: RootInstall): boolean {
   const began = performance.now();
   mkdirSync(folder);
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }');
   cpSync(join(ROOT, 'test/packed/root'), folder, { recursive: true });
-  const promise = `npm install of ${from === 'git' ? 'a git URL' : 'the tarball of npm pack'}, then npx robust-server start`;
+  const description = `npm install of ${from === 'git' ? 'a git URL' : 'the tarball of npm pack'}, then npx robust-server start`;
   try {
     npmInstall(
       folder,
       env,
       [from === 'git' ? `git+file://${repository(`${folder}-repository`)}` : packed(folder)],
-      INSTALL_MS,
+      INSTALL_TIMEOUT_MS,
     );
     // the Node that was installed with the package
     runProgram(join(folder, 'node_modules/node/bin/node'), 'program.mjs', folder, env);
     if (isOldNode) runProgram('node', 'old-node.mjs', folder, env);
   } catch (error) {
-    console.log(`not ok ${promise}\n${error instanceof Error ? error.message : error}`);
+    console.log(`not ok ${description}\n${error instanceof Error ? error.message : error}`);
     return false;
   }
-  console.log(`ok     ${promise} (${Math.round((performance.now() - began) / 1000)} s)`);
+  console.log(`ok     ${description} (${Math.round((performance.now() - began) / 1000)} s)`);
   return true;
 }
 
@@ -54,11 +54,11 @@ function runProgram(node: string, file: string, cwd: string, env: NodeJS.Process
  * owned by another user.
  */
 function repository(folder: string): string {
-  const isLeftOut = (path: string): boolean => LEFT_OUT.includes(basename(path));
+  const isLeftOut = (path: string): boolean => EXCLUDED.includes(basename(path));
   cpSync(ROOT, folder, { recursive: true, filter: (path) => path === ROOT || !isLeftOut(path) });
   if (spawnSync('git', ['--version']).status !== 0)
     execFileSync(join(ROOT, 'tools/install/apt-install.sh'), ['an installation from git', 'git'], { stdio: 'inherit' });
-  const git = (...words: string[]): unknown => execFileSync('git', words, { cwd: folder, stdio: 'pipe' });
+  const git = (...args: string[]): unknown => execFileSync('git', args, { cwd: folder, stdio: 'pipe' });
   git('init', '--quiet');
   git('add', '--all');
   git('-c', 'user.name=test', '-c', 'user.email=test@localhost', 'commit', '--quiet', '--message', 'all');
@@ -66,6 +66,6 @@ function repository(folder: string): string {
 }
 
 function packed(folder: string): string {
-  const words = ['pack', '--silent', '--pack-destination', folder];
-  return join(folder, execFileSync('npm', words, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n').at(-1) ?? '');
+  const args = ['pack', '--silent', '--pack-destination', folder];
+  return join(folder, execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n').at(-1) ?? '');
 }

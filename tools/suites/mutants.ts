@@ -17,10 +17,10 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { allMutants, type FoundMutant } from '../../conformance/mutants/all.ts';
 import { describeMutants } from '../../conformance/mutants/describe.ts';
 import type { Scope, Verdict } from '../../conformance/mutants/run.ts';
-import { SOUND } from '../../conformance/mutants/sound.ts';
+import { CORRECT_ENGINES } from '../../conformance/mutants/sound.ts';
 import { seed as defaultSeed } from '../../test/support/seeds.ts';
 
-const LIMIT_MS = 600_000;
+const TIMEOUT_MS = 600_000;
 
 const { values } = parseArgs({
   options: {
@@ -46,20 +46,22 @@ async function runAll(): Promise<boolean> {
   if (named.length === 0) throw new Error(`no mutant is called ${values.only}`);
   const random = new SeededRandom(Number(values.seed));
   if (values.some !== undefined || values.sample !== undefined) console.log(`seed ${values.seed}`);
-  const asked = values.some === undefined ? named : shuffled(named, random).slice(0, Number(values.some));
+  const selected = values.some === undefined ? named : shuffled(named, random).slice(0, Number(values.some));
   const scope = values.meant ? 'meant' : values.quick ? 'quick' : values.search ? 'search' : 'whole';
-  const drawn = new Set(values.sample === undefined ? asked : shuffled(asked, random).slice(0, Number(values.sample)));
+  const sampled = new Set(
+    values.sample === undefined ? selected : shuffled(selected, random).slice(0, Number(values.sample)),
+  );
   let [caught, asDeclared] = [0, 0];
-  await eachOf(asked, async (mutant) => {
-    const verdict = await inProcess(mutant.file, drawn.has(mutant) ? scope : 'meant', 1);
+  await forEachConcurrently(selected, async (mutant) => {
+    const verdict = await runInSubprocess(mutant.file, sampled.has(mutant) ? scope : 'meant', 1);
     if (verdict.caught) caught++;
     if (isAsDeclared(verdict)) asDeclared++;
     console.log(row(mutant, verdict));
   });
-  console.log(`caught ${caught}/${asked.length}`);
-  if (asDeclared < asked.length) console.log(`${asked.length - asDeclared} not as declared`);
+  console.log(`caught ${caught}/${selected.length}`);
+  if (asDeclared < selected.length) console.log(`${selected.length - asDeclared} not as declared`);
   const alarms = await falseAlarms(Number(values.seeds), scope);
-  return caught === asked.length && asDeclared === asked.length && alarms === 0;
+  return caught === selected.length && asDeclared === selected.length && alarms === 0;
 }
 
 function shuffled(given: readonly FoundMutant[], random: SeededRandom): FoundMutant[] {
@@ -91,10 +93,10 @@ function row({ name, incident, caughtBy }: FoundMutant, verdict: Verdict): strin
 async function falseAlarms(seeds: number, scope: Scope): Promise<number> {
   if (seeds === 0) return 0;
   let alarms = 0;
-  const sound = Object.keys(SOUND);
+  const sound = Object.keys(CORRECT_ENGINES);
   const runs = Array.from({ length: seeds }, (_, i) => sound.map((name) => ({ name, seed: i + 1 }))).flat();
-  await eachOf(runs, async ({ name, seed }) => {
-    const { surprises, message, passed, seconds } = await inProcess(name, scope, seed);
+  await forEachConcurrently(runs, async ({ name, seed }) => {
+    const { surprises, message, passed, seconds } = await runInSubprocess(name, scope, seed);
     alarms += surprises.length;
     const found = surprises.length === 0 ? 'no alarm' : `FALSE ALARM ${surprises.join(' ')}\n${message}`;
     console.log(`${name}  seed ${seed}  passed ${passed}  ${seconds.toFixed(1)} s  ${found}`);
@@ -103,19 +105,19 @@ async function falseAlarms(seeds: number, scope: Scope): Promise<number> {
   return alarms;
 }
 
-async function eachOf<T>(all: readonly T[], run: (one: T) => Promise<void>): Promise<void> {
+async function forEachConcurrently<T>(all: readonly T[], run: (one: T) => Promise<void>): Promise<void> {
   const left = [...all];
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (let one = left.shift(); one !== undefined; one = left.shift()) await run(one);
   };
-  await Promise.all(Array.from({ length: Number(values.jobs) }, lane));
+  await Promise.all(Array.from({ length: Number(values.jobs) }, worker));
 }
 
 /** Runs a mutant in its own process, because it may hang, crash or leak resources. */
-function inProcess(file: string, scope: Scope, seed: number): Promise<Verdict> {
+function runInSubprocess(file: string, scope: Scope, seed: number): Promise<Verdict> {
   const program = fileURLToPath(new URL('../../conformance/mutants/run-one.ts', import.meta.url));
   return new Promise((resolve) => {
-    const options = { timeout: LIMIT_MS, killSignal: 'SIGKILL', maxBuffer: 2 ** 26 } as const;
+    const options = { timeout: TIMEOUT_MS, killSignal: 'SIGKILL', maxBuffer: 2 ** 26 } as const;
     execFile(process.execPath, [program, file, scope, String(seed)], options, (error, stdout, stderr) => {
       const nothing = { file, caught: false, surprises: ['its process'], missed: [], found: [], passed: 0, seconds: 0 };
       if (error !== null || stdout === '')

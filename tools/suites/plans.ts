@@ -47,11 +47,11 @@ export const CI: readonly Step[] = [
   { suite: 's3-archive', maySkip: true, minutes: 8 },
 ];
 
-const WHOLE = { ROBUST_TEST_WHOLE: '1' };
+const FULL_RUN_ENV = { ROBUST_TEST_WHOLE: '1' };
 
 export const ALL: readonly Step[] = [
   { suite: 'native', minutes: 60, env: { ROBUST_CONFORMANCE_QUICK: 'again' } },
-  { suite: 'long', minutes: 40, env: { ...WHOLE, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
+  { suite: 'long', minutes: 40, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
   // `native` runs all conformance checks on the same engines and servers
@@ -62,7 +62,7 @@ export const ALL: readonly Step[] = [
   { suite: 'kafka-clients', minutes: 15 },
   { suite: 'librdkafka', flags: ['--quick'], minutes: 10 },
   { suite: 'mutants', flags: ['--quick', '--some', '50', '--sample', '4'], minutes: 15 },
-  { suite: 'quick', maySkip: true, minutes: 12, env: WHOLE },
+  { suite: 'quick', maySkip: true, minutes: 12, env: FULL_RUN_ENV },
   { suite: 'differential', minutes: 30 },
   { suite: 'amqp-fuzz', minutes: 15 },
   { suite: 'sim', flags: ['--seeds', '40'], minutes: 15 },

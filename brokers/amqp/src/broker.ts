@@ -29,14 +29,17 @@ import { Connection } from './v091/connection.ts';
 const PROTOCOL = 'amqp';
 /** Received bytes processed per event loop iteration. */
 const BYTES_PER_TICK = 262_144;
-/** The shortest heartbeat timeout is one second, in which two heartbeats must be sent. */
-const SWEEP_MS = 200;
+/**
+ * Interval between deadline checks. It is short because the minimum heartbeat timeout is one second, and two heartbeats
+ * must be sent in that time.
+ */
+const SWEEP_INTERVAL_MS = 200;
 /** How long clients get to disconnect after being notified of a shutdown. */
 const DISCONNECT_GRACE_MS = 1000;
 /** How long connections get to release their resources during shutdown. */
-const CLOSE_MS = 5000;
-/** Connections that may have `maxTransactionBytes` uncommitted at the same time. */
-const FULL_TRANSACTIONS = 4;
+const CLOSE_TIMEOUT_MS = 5000;
+/** How many connections may each hold `maxTransactionBytes` of uncommitted messages at the same time. */
+const MAX_FULL_TRANSACTIONS = 4;
 /** The default user name and password of AMQP clients. */
 const GUEST = 'guest';
 
@@ -72,8 +75,8 @@ export class AmqpBroker implements Broker {
       logger,
       memory,
       clusterId: ctx.node.clusterId,
-      uncommitted: new MemoryShare('uncommitted', FULL_TRANSACTIONS * settings.maxTransactionBytes),
-      sweep: new DeadlineSweep(clock, SWEEP_MS),
+      uncommitted: new MemoryShare('uncommitted', MAX_FULL_TRANSACTIONS * settings.maxTransactionBytes),
+      sweep: new DeadlineSweep(clock, SWEEP_INTERVAL_MS),
       reading: new TickBudget(BYTES_PER_TICK),
       traffic: {
         messages: {
@@ -155,31 +158,31 @@ export class AmqpBroker implements Broker {
     this.#unwatchIsolation();
     for (const listener of this.#listeners) listener.stop();
     const gone = Promise.all([...this.#connections].map((connection) => connection.destroy()));
-    await settlesWithin(this.#ctx.clock, CLOSE_MS, gone);
+    await settlesWithin(this.#ctx.clock, CLOSE_TIMEOUT_MS, gone);
     await this.#hosts.close();
   }
 
   #accept(stream: Duplex, peer: Peer): void {
     const log = this.#gate.admit(stream, peer.host, this.#connections.size);
     if (log === undefined) return;
-    const speak = async (version: ProtocolVersion): Promise<void> => {
+    const startProtocol = async (version: ProtocolVersion): Promise<void> => {
       try {
-        const ConnectionClass = await connectionOf(version);
+        const ConnectionClass = await loadConnectionClass(version);
         if (stream.destroyed) return;
         this.#connections.add(new ConnectionClass(stream, this.#services, log, peer));
-        arrival.handOver();
+        pending.handOver();
       } catch (error) {
         log.error({ err: error }, 'closing an AMQP connection because of an internal broker error');
-        await arrival.destroy();
+        await pending.destroy();
       }
     };
-    const arrival = new PendingConnection(stream, this.#services, (version) => void speak(version));
-    this.#connections.add(arrival);
+    const pending = new PendingConnection(stream, this.#services, (version) => void startProtocol(version));
+    this.#connections.add(pending);
   }
 }
 
 /** The AMQP 1.0 code is loaded on first use. */
-async function connectionOf(
+async function loadConnectionClass(
   version: ProtocolVersion,
 ): Promise<new (stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) => ClientConnection> {
   return version === '1.0' ? (await import('./v10/connection.ts')).Connection : Connection;
@@ -187,10 +190,11 @@ async function connectionOf(
 
 async function identify(ctx: BrokerContext, login: Login): Promise<Principal | undefined> {
   const { authenticator, authorizer } = ctx;
-  const isUnnamed = (login.user ?? login.password ?? login.token) === undefined || isGuest(ctx, login);
-  if (authenticator !== undefined && !isUnnamed) return authenticator.login(login);
+  const isAnonymous = (login.user ?? login.password ?? login.token) === undefined || isGuest(ctx, login);
+  if (authenticator !== undefined && !isAnonymous) return authenticator.login(login);
   const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
-  // fail like any other login: with an increasing delay, and logged
+  // Anonymous access is not allowed. Use the normal login path, so that the failure is logged and delayed like any
+  // other.
   if (principal === undefined) return authenticator?.login(login);
   return authorizer.authorize(principal, 'connect', { type: 'cluster' }) ? principal : undefined;
 }

@@ -24,11 +24,11 @@ export class PendingConnection implements ClientConnection, Deadline {
   readonly #onVersion: (version: ProtocolVersion) => void;
   #bytes: Buffer = Buffer.alloc(0);
 
-  /** When `known` is called, the stream is paused and all bytes read so far have been pushed back. */
-  constructor(stream: Duplex, services: AmqpServices, known: (version: ProtocolVersion) => void) {
+  /** When `onVersion` is called, the stream is paused and all bytes read so far have been pushed back. */
+  constructor(stream: Duplex, services: AmqpServices, onVersion: (version: ProtocolVersion) => void) {
     this.#stream = stream;
     this.#services = services;
-    this.#onVersion = known;
+    this.#onVersion = onVersion;
     this.dueAt = services.clock.monotonic() + services.settings.connectTimeoutMs;
     services.sweep.add(this);
     stream.on('error', () => {}); // 'close' follows

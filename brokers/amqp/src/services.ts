@@ -31,7 +31,7 @@ export interface AmqpServices {
   readonly sweep: DeadlineSweep;
   /** Limits the received bytes processed per event loop iteration. */
   readonly reading: TickBudget;
-  readonly traffic: { readonly messages: Flow; readonly bytes: Flow };
+  readonly traffic: { readonly messages: TrafficCounters; readonly bytes: TrafficCounters };
   /**
    * Without user and password, the client is identified by its certificate or is anonymous. Undefined if the login is
    * refused.
@@ -43,14 +43,14 @@ export interface AmqpServices {
   closed(connection: ClientConnection): void;
 }
 
-export interface Flow {
+export interface TrafficCounters {
   readonly received: Counter;
   readonly sent: Counter;
 }
 
 /** The interface that connections of both versions implement for the broker. */
 export interface ClientConnection {
-  /** Undefined before it has logged in. */
+  /** Undefined until the client has logged in. */
   describe(): ConnectedClient | undefined;
   /** Rechecks permissions after users or rules have changed. */
   checkRights(): void;

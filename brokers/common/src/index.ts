@@ -1,6 +1,6 @@
 /**
- * What protocol brokers share: publish and subscribe over shards, MQTT's names and messages on topics and records, the
- * shell of a connection.
+ * Code shared by the protocol brokers: publishing and subscribing over shards, the mapping of MQTT names and messages
+ * to topics and records, and connection handling.
  */
 export {
   /** @deprecated */

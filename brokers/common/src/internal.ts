@@ -8,7 +8,13 @@ export { withAuthor } from './delayed/intake-author.ts';
 export { DELAY_HEADERS, parseIntakeRequest } from './delayed/when.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
-export { type AmqpSender, Bridge, type BridgeCopy, type MqttEnd, type OnSkipped } from './mqtt/bridge.ts';
+export {
+  type AmqpSender,
+  Bridge,
+  type BridgeCopy,
+  type MqttEndpoint as MqttEnd,
+  type OnSkipped,
+} from './mqtt/bridge.ts';
 export { subscriptionWants } from './mqtt/fanout/subscription.ts';
 export { StringCache } from './mqtt/message/string-cache.ts';
 export { ChunkBuffer } from './net/chunk-buffer.ts';

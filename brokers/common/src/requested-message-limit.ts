@@ -20,8 +20,8 @@ export function capMessageBytes(overrides: TopicOverrides, limit: number): Topic
 }
 
 /**
- * Undefined unless the setting is a capped request. It may have been changed since by a tool that leaves the annotation
- * behind.
+ * The limit that the client requested, if the setting was capped. Undefined otherwise, or if a tool has since changed
+ * the setting without removing the annotation.
  */
 export function requestedMessageBytes({ annotations, settings, origins }: Topic): number | undefined {
   const [requested, effective] = annotations?.[ANNOTATION]?.split('/').map(Number) ?? [];

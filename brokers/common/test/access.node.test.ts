@@ -157,14 +157,14 @@ describe('users', () => {
     };
     expect(run('pencil')).toMatchObject({ user: 'us,er', isRight: true, answer: expect.stringMatching(/^v=/) });
     expect(run('pen')).toMatchObject({ isRight: false, answer: 'e=invalid-proof' });
-    // as older versions of librdkafka do
+    // older versions of librdkafka repeat the client nonce in front of the combined nonce
     expect(run('pencil', { inFront: 'client' })).toMatchObject({ isRight: true });
   });
 });
 
 describe('rules', () => {
   const alice = { name: 'alice', tenant: 'default', clientId: 'meter-1', host: '10.0.0.7' };
-  const may = (rules, operation, resource, who = alice) =>
+  const isAllowed = (rules, operation, resource, who = alice) =>
     new RuleBook(rules).decide(who, 'none', operation, resource).allowed;
   const topic = (name) => ({ type: 'topic', name });
   const mqtt = (name, ...topics) => ({ type: 'mqtt-topic', name, topics: () => topics });
@@ -182,18 +182,30 @@ describe('rules', () => {
   test.each([
     ['a name', [rule({ name: 'orders' })], 'read', topic('orders'), true],
     ['another name', [rule({ name: 'orders' })], 'read', topic('orders-2'), false],
-    ['the beginning of names', [rule({ name: 'orders*' })], 'read', topic('orders-2'), true],
-    ['what denies wins', [rule({}), rule({ effect: 'deny', name: 'orders' })], 'read', topic('orders'), false],
-    ['another host', [rule({ host: '10.0.0.8' })], 'read', topic('orders'), false],
-    ['who reads may know of it', [rule({ operation: 'read' })], 'describe', topic('orders'), true],
-    ['who reads may not write', [rule({ operation: 'read' })], 'write', topic('orders'), false],
-    ['who writes may do so idempotently', [rule({ operation: 'write' })], 'write', { type: 'cluster' }, true],
-    ['a group is no topic', [rule({})], 'read', { type: 'group', name: 'orders' }, false],
-    ['a topic by its name in MQTT', [rule({ name: 'orders' })], 'write', mqtt('orders', 'orders'), true],
-    ['a topic behind names of MQTT', [rule({ name: 'mqtt' })], 'write', mqtt('a/b', 'mqtt'), true],
-    ['one of several', [rule({ name: 'mqtt' })], 'read', mqtt('#', 'mqtt', 'orders'), false],
+    ['a name prefix', [rule({ name: 'orders*' })], 'read', topic('orders-2'), true],
     [
-      'a filter that could give what is denied',
+      'a deny rule overrides an allow rule',
+      [rule({}), rule({ effect: 'deny', name: 'orders' })],
+      'read',
+      topic('orders'),
+      false,
+    ],
+    ['another host', [rule({ host: '10.0.0.8' })], 'read', topic('orders'), false],
+    ['read permission implies describe', [rule({ operation: 'read' })], 'describe', topic('orders'), true],
+    ['read permission does not imply write', [rule({ operation: 'read' })], 'write', topic('orders'), false],
+    ['write permission implies idempotent write', [rule({ operation: 'write' })], 'write', { type: 'cluster' }, true],
+    ['a topic rule does not apply to a group', [rule({})], 'read', { type: 'group', name: 'orders' }, false],
+    ['an MQTT name that equals the topic name', [rule({ name: 'orders' })], 'write', mqtt('orders', 'orders'), true],
+    ['an MQTT name that maps to the topic', [rule({ name: 'mqtt' })], 'write', mqtt('a/b', 'mqtt'), true],
+    [
+      'a filter over several topics, of which only one is allowed',
+      [rule({ name: 'mqtt' })],
+      'read',
+      mqtt('#', 'mqtt', 'orders'),
+      false,
+    ],
+    [
+      'a filter that could match a denied topic',
       [rule({}), rule({ effect: 'deny', name: 'orders' })],
       'read',
       mqtt('#', 'mqtt'),
@@ -221,14 +233,14 @@ describe('rules', () => {
       false,
     ],
   ])('%s', (_, rules, operation, resource, expected) => {
-    expect(may(rules, operation, resource)).toBe(expected);
+    expect(isAllowed(rules, operation, resource)).toBe(expected);
   });
 
   test.each(['+', '#', 'a/b', ''])('the client id "%s" does not widen a filter', (clientId) => {
     const own = [rule({ resource: 'mqtt-topic', name: 'devices/%c/#' })];
-    expect(may(own, 'write', mqtt('devices/meter-2/t'), { ...alice, clientId })).toBe(false);
+    expect(isAllowed(own, 'write', mqtt('devices/meter-2/t'), { ...alice, clientId })).toBe(false);
     const denied = [rule({}), rule({ resource: 'mqtt-topic', effect: 'deny', name: 'devices/%c/#' })];
-    expect(may(denied, 'write', mqtt('devices/meter-2/t', 'mqtt'), { ...alice, clientId })).toBe(false);
+    expect(isAllowed(denied, 'write', mqtt('devices/meter-2/t', 'mqtt'), { ...alice, clientId })).toBe(false);
   });
 });
 

@@ -45,16 +45,16 @@ describe('logging caused by clients', () => {
 
   it('uses bounded memory for any number of clients, and loses no count', async () => {
     const limit = new LogLimit(clock, { maxLines: 10 });
-    const say = (client: number) => new ClientLog(limit, logger, `host-${client}`).error({}, 'refused');
-    for (let client = 0; client < 1000; client++) for (let i = 0; i < 3; i++) say(client);
+    const logError = (client: number) => new ClientLog(limit, logger, `host-${client}`).error({}, 'refused');
+    for (let client = 0; client < 1000; client++) for (let i = 0; i < 3; i++) logError(client);
     // ten clients, plus one line for all the others
     expect(lines).toHaveLength(11);
     await clock.advance(60_000);
     // evicts the first client
-    say(5000);
+    logError(5000);
     const others = 990 * 3 - 1;
     expect(lines.at(-1)).toEqual({ message: 'refused', suppressedOfOthers: others + 2 });
-    say(3);
+    logError(3);
     expect(lines.at(-1)).toEqual({ message: 'refused', suppressed: 2 });
   });
 

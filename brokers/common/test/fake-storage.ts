@@ -57,7 +57,7 @@ export class FakeStorage implements StorageAdapter {
 
   async createTopic(name: string, options: CreateTopicOptions = {}): Promise<Topic> {
     if (!/^[a-zA-Z0-9._-]{1,249}$/.test(name) || name === '.' || name === '..')
-      throw new StorageError('TOPIC_INVALID', `${name} is no topic name`);
+      throw new StorageError('TOPIC_INVALID', `${name} is not a valid topic name`);
     if (this.#topics.has(name)) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists`);
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const row = { id: randomUUID(), name, shards: overrides.shards ?? DEFAULTS.shards, overrides };
@@ -65,7 +65,7 @@ export class FakeStorage implements StorageAdapter {
     if (options.validateOnly === true) return topic;
     const shards = Array.from({ length: topic.shards }, (_, i) => new FakeShard(topic, i, this.#waiting));
     this.#topics.set(name, { row, topic, shards });
-    for (const tell of this.#watchers) tell({ type: 'created', topic });
+    for (const notify of this.#watchers) notify({ type: 'created', topic });
     return topic;
   }
 
@@ -88,7 +88,7 @@ export class FakeStorage implements StorageAdapter {
     for (let i = known.shards.length; i < topic.shards; i++) known.shards.push(new FakeShard(topic, i, this.#waiting));
     known.row = row;
     known.topic = topic;
-    for (const tell of this.#watchers) tell({ type: 'altered', topic });
+    for (const notify of this.#watchers) notify({ type: 'altered', topic });
     return topic;
   }
 
@@ -104,7 +104,7 @@ export class FakeStorage implements StorageAdapter {
     const topic = this.topic(name);
     if (topic === undefined) throw new StorageError('TOPIC_UNKNOWN', `no topic ${name}`);
     this.#topics.delete(name);
-    for (const tell of this.#watchers) tell({ type: 'deleted', topic });
+    for (const notify of this.#watchers) notify({ type: 'deleted', topic });
   }
 
   topic(name: string): Topic | undefined {
@@ -122,11 +122,11 @@ export class FakeStorage implements StorageAdapter {
   async *watch(signal: AbortSignal): AsyncIterable<TopicEvent> {
     const events: TopicEvent[] = [...this.topics()].map((topic) => ({ type: 'created', topic }));
     let wake: () => void = () => {};
-    const tell = (event: TopicEvent): void => {
+    const notify = (event: TopicEvent): void => {
       events.push(event);
       wake();
     };
-    this.#watchers.add(tell);
+    this.#watchers.add(notify);
     signal.addEventListener('abort', () => wake());
     while (!signal.aborted) {
       for (let event = events.shift(); event !== undefined; event = events.shift()) yield event;
@@ -134,7 +134,7 @@ export class FakeStorage implements StorageAdapter {
         wake = resolve;
       });
     }
-    this.#watchers.delete(tell);
+    this.#watchers.delete(notify);
   }
 
   shard(topic: Topic, index: number): FakeShard {
@@ -178,8 +178,8 @@ export class FakeStorage implements StorageAdapter {
     options: { readonly maxWaitMs: number; readonly signal?: AbortSignal },
   ): Promise<void> {
     // all shards of this storage are fakes
-    const news = (): boolean => positions.some(({ shard, from }) => (shard as FakeShard).end > from);
-    return waitFor(news, this.#waiting, options);
+    const hasNewRecords = (): boolean => positions.some(({ shard, from }) => (shard as FakeShard).end > from);
+    return waitFor(hasNewRecords, this.#waiting, options);
   }
 }
 
@@ -193,13 +193,13 @@ export class FakeShard implements Shard {
   end = 0;
   /** The next appends fail with these errors, one each. */
   failures: StorageError[] = [];
-  /** If set, appends wait for it before they take effect. */
+  /** If set, appends wait for this promise before they take effect. */
   gate: Promise<void> | undefined;
   /** The value that `ready` returns. */
   credit: Promise<void> | undefined;
   /** Offsets below this count as archived. */
   coldBelow = 0;
-  /** Reads wait for it. */
+  /** If set, each read waits for the promise that this function returns. */
   readGate: (() => Promise<void>) | undefined;
   /** Number of reads so far. */
   reads = 0;
@@ -228,7 +228,7 @@ export class FakeShard implements Shard {
     // an append that fails with an unknown outcome is still applied
     if (failure !== undefined && !(isStorageError(failure) && failure.outcome === 'unknown')) throw failure;
     const base = this.end;
-    for (const batch of batches) if (!this.#take(batch)) return { base, next: base, duplicate: true };
+    for (const batch of batches) if (!this.#storeBatch(batch)) return { base, next: base, duplicate: true };
     const next = this.end;
     for (const check of [...this.#waiting]) check();
     if (failure !== undefined) throw failure;
@@ -236,7 +236,7 @@ export class FakeShard implements Shard {
   }
 
   /** Returns false for a batch that its producer has sent before. */
-  #take(batch: Uint8Array): boolean {
+  #storeBatch(batch: Uint8Array): boolean {
     const { producerId, baseSequence, recordCount, lastOffsetDelta } = readHeader(batch);
     if (producerId >= 0) {
       const expected = this.#sequences.get(producerId) ?? 0;
@@ -308,15 +308,15 @@ export class FakeShard implements Shard {
 }
 
 /**
- * Waits until `isSo` is true, the timeout expires or the signal is aborted. `waiting` holds the callbacks that each
- * append runs.
+ * Waits until `condition` is true, the timeout expires or the signal is aborted. `waiting` holds the callbacks that
+ * each append runs.
  */
 async function waitFor(
-  isSo: () => boolean,
+  condition: () => boolean,
   waiting: Set<() => void>,
   { maxWaitMs, signal }: { readonly maxWaitMs: number; readonly signal?: AbortSignal },
 ): Promise<void> {
-  if (isSo() || signal?.aborted) return;
+  if (condition() || signal?.aborted) return;
   await new Promise<void>((resolve) => {
     const done = (): void => {
       clearTimeout(timer);
@@ -324,7 +324,7 @@ async function waitFor(
       resolve();
     };
     const check = (): void => {
-      if (isSo()) done();
+      if (condition()) done();
     };
     const timer = setTimeout(done, maxWaitMs);
     waiting.add(check);

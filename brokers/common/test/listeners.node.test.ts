@@ -57,7 +57,7 @@ async function openEcho(listener, clock = new VirtualClock()) {
 }
 
 /** Returns the data received once `bytes` bytes have arrived or the connection closes. */
-async function heard(socket, bytes) {
+async function readText(socket, bytes) {
   let text = '';
   socket.on('error', () => {});
   socket.on('data', (chunk) => {
@@ -74,21 +74,21 @@ describe('a listener', () => {
     expect(listener).toMatchObject({ protocol: 'echo-tls', setting: 'brokers.echo.listeners.0.port' });
     const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted });
     socket.write('hello');
-    expect(await heard(socket, 25)).toBe('127.0.0.1 localhost:hello');
+    expect(await readText(socket, 25)).toBe('127.0.0.1 localhost:hello');
   });
 
   test('accepts only certificates from its authorities when it requires client certificates', async () => {
     const { port, listener, count, reasons } = await openEcho({ tls: { ...tls, clientAuthorities: pem('authority') } });
     expect(listener.knowsClients).toBe(true);
-    const by = async (name) => {
+    const connectAs = async (name) => {
       const own = name && { cert: await readFile(pem(name)), key: await readFile(pem(`${name}-key`)) };
       const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted, ...own });
       socket.write('hello');
-      return heard(socket, 25);
+      return readText(socket, 25);
     };
-    expect(await by('client')).toContain('hello');
-    for (const name of ['stranger', 'expired', undefined]) expect(await by(name)).toBe('');
-    await heard(connectTcp(port, '127.0.0.1').end('not a TLS record'), 100);
+    expect(await connectAs('client')).toContain('hello');
+    for (const name of ['stranger', 'expired', undefined]) expect(await connectAs(name)).toBe('');
+    await readText(connectTcp(port, '127.0.0.1').end('not a TLS record'), 100);
     await expect.poll(() => count('robust_listener_handshakes_failed_total')).toBe(4);
     expect(reasons).toEqual([
       'its certificate is refused: UNABLE_TO_VERIFY_LEAF_SIGNATURE',
@@ -101,7 +101,7 @@ describe('a listener', () => {
   test('names a client whose certificate has no common name, so that it is not anonymous', async () => {
     const { port, peers } = await openEcho({ tls: { ...tls, clientAuthorities: pem('nameless') } });
     const own = { cert: await readFile(pem('nameless')), key: await readFile(pem('nameless-key')) };
-    await heard(connectTls({ port, host: '127.0.0.1', ca: trusted, ...own }), 1);
+    await readText(connectTls({ port, host: '127.0.0.1', ca: trusted, ...own }), 1);
     expect(peers).toMatchObject([{ certificate: 'DNS:meter-2' }]);
   });
 
@@ -113,7 +113,7 @@ describe('a listener', () => {
         const { port } = await openEcho({ tls: settings });
         const options = { port, host: '127.0.0.1', ca: trusted, maxVersion, ...own };
         let session: Buffer | undefined;
-        await heard(
+        await readText(
           connectTls(options).on('session', (given) => (session = given)),
           1,
         );
@@ -188,10 +188,10 @@ describe('a listener', () => {
     raw.write(header.subarray(20));
     const socket = settings.tls ? connectTls({ socket: raw, servername: 'localhost', ca: trusted }) : raw;
     socket.write('hello');
-    expect(await heard(socket, 25)).toMatch(/^192.0.2.7 .*:hello/);
+    expect(await readText(socket, 25)).toMatch(/^192.0.2.7 .*:hello/);
     const without = connectTcp(port, '127.0.0.1');
     without.write('GET / HTTP/1.1\r\n\r\n');
-    expect(await heard(without, 1)).toBe('');
+    expect(await readText(without, 1)).toBe('');
   });
 
   test.each([
@@ -205,7 +205,7 @@ describe('a listener', () => {
     const { port } = await openEcho({ proxyProtocol: true });
     const socket = connectTcp(port, '127.0.0.1');
     socket.write(`${line}hello`);
-    expect(await heard(socket, answer.length || 1)).toBe(answer);
+    expect(await readText(socket, answer.length || 1)).toBe(answer);
   });
 
   test.each([{}, { tls }, { webSocket: true }])(
@@ -213,8 +213,8 @@ describe('a listener', () => {
     async (settings) => {
       const { port, peers, reasons, count } = await openEcho({ ...settings, proxyProtocol: true });
       const local = Buffer.from('0d0a0d0a000d0a515549540a20000000', 'hex');
-      await heard(connectTcp(port, '127.0.0.1').end(local), 1);
-      await heard(connectTcp(port, '127.0.0.1').end('no header'), 1);
+      await readText(connectTcp(port, '127.0.0.1').end(local), 1);
+      await readText(connectTcp(port, '127.0.0.1').end('no header'), 1);
       expect(reasons).toEqual(['it does not begin with a PROXY header']);
       expect(count('robust_listener_handshakes_failed_total')).toBe(1);
       expect(peers).toEqual([]);
@@ -225,14 +225,14 @@ describe('a listener', () => {
     const { port, clock, count } = await openEcho({ tls, maxConnections: 2, maxConnectionsPerSecond: 3 });
     const silent = [connectTcp(port, '127.0.0.1'), connectTcp(port, '127.0.0.1')];
     await Promise.all(silent.map((socket) => once(socket, 'connect')));
-    expect(await heard(connectTcp(port, '127.0.0.1'), 1)).toBe('');
+    expect(await readText(connectTcp(port, '127.0.0.1'), 1)).toBe('');
     expect(count('robust_listener_refused_total')).toBe(1);
-    const ends = silent.map((socket) => heard(socket, 1));
+    const ends = silent.map((socket) => readText(socket, 1));
     await clock.advance(10_000);
     expect(await Promise.all(ends)).toEqual(['', '']);
     expect(count('robust_listener_handshakes_failed_total')).toBe(2);
     const socket = connectTls({ port, host: '127.0.0.1', servername: 'localhost', ca: trusted });
-    expect(await heard(socket, 5)).toContain('127.0');
+    expect(await readText(socket, 5)).toContain('127.0');
   });
 
   test('passes on a WebSocket message before it is complete, and answers the latest ping', async () => {

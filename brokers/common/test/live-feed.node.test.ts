@@ -80,7 +80,7 @@ describe('the live feed', () => {
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     await put(shard, 'a', 'before');
     const offsets = shard.offsets.bind(shard);
-    shard.offsets = () => Promise.reject(new StorageError('NODE_DOWN', 'it has died'));
+    shard.offsets = () => Promise.reject(new StorageError('NODE_DOWN', 'the node is down'));
     const sink = new Sink();
     let isSubscribed = false;
     const subscribed = feed.subscribe(new Inbox(sink, feed), subscription('a')).then(() => {
@@ -190,10 +190,12 @@ describe('the live feed', () => {
     await feed.subscribe(new Inbox(sink, feed), subscription('#'));
     await put(shard, 'a/#', 'no name');
     await shard.append([encodeBatch([{ timestamp: 1, key: Buffer.from('a'), value: null }], { control: true })]);
-    const lying = encodeBatch([{ timestamp: 1, key: Buffer.from('a'), value: Buffer.from('z') }], { codec: 'gzip' });
-    lying.fill(0, BATCH_HEADER_BYTES);
-    new DataView(lying.buffer, lying.byteOffset).setUint32(17, crc32c(lying.subarray(CRC_FROM)));
-    await shard.append([lying]);
+    const undecodable = encodeBatch([{ timestamp: 1, key: Buffer.from('a'), value: Buffer.from('z') }], {
+      codec: 'gzip',
+    });
+    undecodable.fill(0, BATCH_HEADER_BYTES);
+    new DataView(undecodable.buffer, undecodable.byteOffset).setUint32(17, crc32c(undecodable.subarray(CRC_FROM)));
+    await shard.append([undecodable]);
     await put(shard, 'a', 'good');
     await expect.poll(() => sink.payloads).toEqual(['good']);
   });
@@ -334,7 +336,7 @@ describe('a subscriber that resumes', () => {
 
   test.each([
     ['one batch', 200, 1],
-    ['a batch each', 1, 2],
+    ['one batch per message', 1, 2],
   ])('gets 200 messages stored in %s redelivered without a read for each', async (_, perBatch, expectedReads) => {
     const clock = new VirtualClock();
     const { feed, storage } = start(clock);
@@ -389,17 +391,17 @@ describe('a subscriber that resumes', () => {
     const records = keys.map((key) => ({ timestamp: Date.now(), key, value }));
     for (let at = 0; at < 20; at++) await shard.append([encodeBatch(records)]);
     await settled();
-    const comeBack = async (name: string, sink: Sink): Promise<Inbox> => {
+    const resumeSubscriber = async (name: string, sink: Sink): Promise<Inbox> => {
       const inbox = new Inbox(sink, feed);
       await feed.resume(inbox, [subscription(name)], () => 0);
       return inbox;
     };
     const before = shard.reads;
     const first = new Sink(1);
-    const inbox = await comeBack('first', first);
+    const inbox = await resumeSubscriber('first', first);
     await settled();
     const crowd = names.slice(1).map(() => new Sink());
-    for (const sink of crowd) await comeBack('crowd', sink);
+    for (const sink of crowd) await resumeSubscriber('crowd', sink);
     first.room = 10;
     inbox.pump();
     await settled();
@@ -498,7 +500,7 @@ describe('a subscriber that resumes', () => {
 });
 
 describe('a subscriber that connects while a shard is unavailable', () => {
-  async function away() {
+  async function startWithUnavailableShard() {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.ensureTopic('mqtt'), 0);
     await put(shard, 'a', 'a0', 'a1');
@@ -507,15 +509,15 @@ describe('a subscriber that connects while a shard is unavailable', () => {
     await settled();
     const down = vi.spyOn(shard, 'offsets').mockRejectedValue(new StorageError('IO_ERROR', 'away'));
     const sink = new Sink();
-    const gets = (...payloads: string[]) => expect.poll(() => sink.payloads, PATIENT).toEqual(payloads);
+    const gets = (...payloads: string[]) => expect.poll(() => sink.payloads, LONG_TIMEOUT).toEqual(payloads);
     return { feed, shard, gets, inbox: new Inbox(sink, feed), back: () => down.mockRestore() };
   }
-  const PATIENT = { timeout: 10_000 };
+  const LONG_TIMEOUT = { timeout: 10_000 };
 
   test.each([0, 1])(
     'gets what its old subscriptions missed from offset %i, without waiting for a new message',
     async (at) => {
-      const { feed, inbox, back, gets } = await away();
+      const { feed, inbox, back, gets } = await startWithUnavailableShard();
       await feed.resume(inbox, [subscription('a')], () => at);
       await feed.subscribe(inbox, subscription('b'));
       back();
@@ -524,7 +526,7 @@ describe('a subscriber that connects while a shard is unavailable', () => {
   );
 
   test('can rewind in that shard', async () => {
-    const { feed, shard, inbox, back, gets } = await away();
+    const { feed, shard, inbox, back, gets } = await startWithUnavailableShard();
     await feed.subscribe(inbox, subscription('a'));
     feed.rewind(inbox, new Map([[shard, 1]]));
     back();
@@ -532,14 +534,14 @@ describe('a subscriber that connects while a shard is unavailable', () => {
   });
 
   test('and leaves again, gets what it missed the next time', async () => {
-    const { feed, shard, inbox, back, gets } = await away();
+    const { feed, shard, inbox, back, gets } = await startWithUnavailableShard();
     const first = new Inbox(new Sink(), feed);
     await feed.resume(first, [subscription('a')], () => 1);
     feed.hold(first, 600_000);
     feed.leave(first);
     const read = vi.spyOn(shard, 'read');
     back();
-    await vi.waitUntil(() => read.mock.calls.length > 0, PATIENT);
+    await vi.waitUntil(() => read.mock.calls.length > 0, LONG_TIMEOUT);
     await put(shard, 'b', 'b4');
     await settled();
     await feed.resume(inbox, [subscription('a')], () => 1);

@@ -16,7 +16,7 @@ test('the index finds every message that a filter matches and skips most others,
       fc.integer({ min: 65_400, max: 65_600 }),
       (names, cuts, base) => {
         const shared = new NameIndexes();
-        for (const filter of FILTERS) shared.expect(filter);
+        for (const filter of FILTERS) shared.enableFor(filter);
         const index = new NameIndex(shared);
         const end = base + names.length;
         const cutsAt = [0, ...cuts.filter((cut) => cut < names.length).sort((a, b) => a - b), names.length];
@@ -41,7 +41,7 @@ test('the index finds every message that a filter matches and skips most others,
 
 test('the index skips nothing for a leading wildcard, an unindexed depth or an evicted block', () => {
   const shared = new NameIndexes(100_000);
-  shared.expect('a/b');
+  shared.enableFor('a/b');
   const index = new NameIndex(shared);
   const records = (from, to) => Array.from({ length: to - from }, (_, i) => ({ offset: from + i, name: 'a/b' }));
   index.add(10, 20, records(10, 20));

@@ -89,26 +89,26 @@ describe('the corked writer', () => {
 });
 
 test('a burst of tasks runs a few per tick, in order', async () => {
-  const few = new TickBudget(3);
+  const budget = new TickBudget(3);
   const done: number[] = [];
-  for (let at = 0; at < 8; at++) few.run(() => done.push(at));
+  for (let at = 0; at < 8; at++) budget.run(() => done.push(at));
   expect(done).toEqual([0, 1, 2]);
   const seen: number[] = [];
   while (done.length < 8) {
     await new Promise((resolve) => setImmediate(resolve));
     seen.push(done.length);
   }
-  few.run(() => done.push(8));
+  budget.run(() => done.push(8));
   while (done.length < 9) await new Promise((resolve) => setImmediate(resolve));
   expect(done).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
   expect(seen).toContain(6);
 });
 
 test('tasks of different sizes share the budget of a tick by size, and wait in order', async () => {
-  const few = new TickBudget(100);
+  const budget = new TickBudget(100);
   const done: string[] = [];
   const ran = Object.entries({ a: 80, b: 300, c: 1, d: 1 }).map(([name, amount]) =>
-    few.run(() => done.push(name), amount),
+    budget.run(() => done.push(name), amount),
   );
   expect([ran, done]).toEqual([
     [true, true, false, false],
@@ -120,11 +120,11 @@ test('tasks of different sizes share the budget of a tick by size, and wait in o
 
 test('handshakes get as much event loop time as all other work, and at least one task per tick', async () => {
   let now = 0;
-  const half = new HandshakeScheduler({ monotonic: () => now });
-  const doneIn = async (turns, othersMs) => {
+  const scheduler = new HandshakeScheduler({ monotonic: () => now });
+  const tasksDoneIn = async (turns, othersMs) => {
     let done = 0;
     for (let at = 0; at < 100; at++)
-      half.run(() => {
+      scheduler.run(() => {
         now += 1;
         done++;
       });
@@ -137,21 +137,21 @@ test('handshakes get as much event loop time as all other work, and at least one
     await new Promise((resolve) => setImmediate(resolve));
     return inTurns;
   };
-  expect(await doneIn(10, 0)).toBe(10);
-  expect(await doneIn(10, 5)).toBe(1 + 9 * 5);
-  expect(await doneIn(10, 1000)).toBe(1 + 9 * 8);
+  expect(await tasksDoneIn(10, 0)).toBe(10);
+  expect(await tasksDoneIn(10, 5)).toBe(1 + 9 * 5);
+  expect(await tasksDoneIn(10, 1000)).toBe(1 + 9 * 8);
 });
 
 describe('the deadline sweep', () => {
   test('fires each deadline when due, follows changes to it, and has no timer when there are none', async () => {
     const clock = new VirtualClock();
     const sweep = new DeadlineSweep(clock, 500);
-    const told: string[] = [];
+    const expiredNames: string[] = [];
     const deadline = (name: string, dueAt: number): Deadline & { dueAt: number } => {
       const made = {
         dueAt,
         expired: () => {
-          told.push(name);
+          expiredNames.push(name);
           sweep.delete(made);
         },
       };
@@ -164,9 +164,9 @@ describe('the deadline sweep', () => {
     await clock.advance(900);
     moved.dueAt = 3000;
     await clock.advance(600);
-    expect(told).toEqual(['first']);
+    expect(expiredNames).toEqual(['first']);
     await clock.advance(2000);
-    expect(told).toEqual(['first', 'second']);
+    expect(expiredNames).toEqual(['first', 'second']);
     expect(clock.pending).toBe(1);
   });
 });

@@ -8,7 +8,7 @@ interface Setup {
   readonly publisher: Publisher;
   readonly shard: FakeShard;
   readonly memory: MemoryShare;
-  readonly told: string[];
+  readonly outcomes: string[];
   readonly sink: PublishSink;
 }
 
@@ -24,9 +24,9 @@ async function setup(limits: { pending?: number; memory?: number; clock?: Virtua
     maxPendingBytes: limits.pending ?? 100_000,
     retryForMs: 1000,
   });
-  const told: string[] = [];
-  const sink: PublishSink = { published: (token, error) => told.push(`${token} ${error?.code ?? 'ok'}`) };
-  return { publisher, shard, memory, told, sink };
+  const outcomes: string[] = [];
+  const sink: PublishSink = { published: (token, error) => outcomes.push(`${token} ${error?.code ?? 'ok'}`) };
+  return { publisher, shard, memory, outcomes, sink };
 }
 
 function record(text: string): { timestamp: number; key: null; value: Uint8Array } {
@@ -39,13 +39,13 @@ async function valuesIn(shard: FakeShard): Promise<string[][]> {
 }
 
 /** Advances the clock in steps, so that timers set by the promises of earlier timers also fire within `ms`. */
-async function pass(clock: VirtualClock, ms: number): Promise<void> {
+async function advanceInSteps(clock: VirtualClock, ms: number): Promise<void> {
   for (let at = 0; at < ms; at += 10) await clock.advance(10);
 }
 
 describe('the publisher', () => {
   test('puts what arrives while an append is in flight into the next batch, in order', async () => {
-    const { publisher, shard, told, sink } = await setup();
+    const { publisher, shard, outcomes, sink } = await setup();
     let open: () => void = () => {};
     shard.gate = new Promise((resolve) => {
       open = resolve;
@@ -55,34 +55,34 @@ describe('the publisher', () => {
     await Promise.resolve();
     await Promise.resolve();
     for (let token = 3; token < 6; token++) publisher.publish(shard, record(`${token}`), 0, sink, token, 'n');
-    expect(told).toEqual([]);
+    expect(outcomes).toEqual([]);
     open();
     await publisher.drain();
     expect(await valuesIn(shard)).toEqual([
       ['a', 'b'],
       ['3', '4', '5'],
     ]);
-    expect(told).toEqual(['1 ok', '2 ok', '3 ok', '4 ok', '5 ok']);
+    expect(outcomes).toEqual(['1 ok', '2 ok', '3 ok', '4 ok', '5 ok']);
   });
 
   test('stores no later messages of a client that disconnects on a failure and will resend them', async () => {
-    const { publisher, shard, told, sink } = await setup();
-    const quitter = {
+    const { publisher, shard, outcomes, sink } = await setup();
+    const disconnectingSink = {
       hasEnded: false,
       published: (token: number, error: StorageError | undefined) => {
-        told.push(`${token} ${error?.code ?? 'ok'}`);
-        quitter.hasEnded = true;
+        outcomes.push(`${token} ${error?.code ?? 'ok'}`);
+        disconnectingSink.hasEnded = true;
       },
     };
     shard.failures.push(new StorageError('CORRUPT', 'broken'));
-    publisher.publish(shard, record('a'), 0, quitter, 1, 'n');
+    publisher.publish(shard, record('a'), 0, disconnectingSink, 1, 'n');
     await Promise.resolve();
     await Promise.resolve();
-    publisher.publish(shard, record('b'), 0, quitter, 2, 'n');
+    publisher.publish(shard, record('b'), 0, disconnectingSink, 2, 'n');
     publisher.publish(shard, record('c'), 0, sink, 3, 'n');
     await publisher.drain();
     expect(await valuesIn(shard)).toEqual([['c']]);
-    expect(told).toEqual(['1 CORRUPT', '2 CORRUPT', '3 ok']);
+    expect(outcomes).toEqual(['1 CORRUPT', '2 CORRUPT', '3 ok']);
   });
 
   test('limits pending bytes per shard, and signals when capacity is available again', async () => {
@@ -93,10 +93,10 @@ describe('the publisher', () => {
     });
     expect(publisher.reserve(shard, 900)).toBeUndefined();
     publisher.publish(shard, record('a'), 900, sink, 1, 'n');
-    const room = publisher.reserve(shard, 200);
-    expect(room).toBeInstanceOf(Promise);
+    const capacity = publisher.reserve(shard, 200);
+    expect(capacity).toBeInstanceOf(Promise);
     open();
-    await room;
+    await capacity;
     expect(publisher.reserve(shard, 200)).toBeUndefined();
   });
 
@@ -114,33 +114,33 @@ describe('the publisher', () => {
 
   test('retries temporary failures until the timeout', async () => {
     const clock = new VirtualClock();
-    const { publisher, shard, told, sink } = await setup({ clock });
+    const { publisher, shard, outcomes, sink } = await setup({ clock });
     shard.failures = [new StorageError('DISK_FULL', 'full'), new StorageError('BACKPRESSURE', 'no credit')];
     publisher.publish(shard, record('a'), 0, sink, 1, 'n');
-    await pass(clock, 100);
-    expect(told).toEqual(['1 ok']);
+    await advanceInSteps(clock, 100);
+    expect(outcomes).toEqual(['1 ok']);
     shard.failures = Array.from({ length: 1000 }, () => new StorageError('DISK_FULL', 'full'));
     publisher.publish(shard, record('b'), 0, sink, 2, 'n');
-    await pass(clock, 2000);
-    expect(told).toEqual(['1 ok', '2 DISK_FULL']);
+    await advanceInSteps(clock, 2000);
+    expect(outcomes).toEqual(['1 ok', '2 DISK_FULL']);
   });
 
   test('does not retry a QoS 0 message that may have been stored', async () => {
     const clock = new VirtualClock();
-    const { publisher, shard, told, sink } = await setup({ clock });
-    shard.failures = [new StorageError('TIMEOUT', 'who knows')]; // the fake still applies the append
+    const { publisher, shard, outcomes, sink } = await setup({ clock });
+    shard.failures = [new StorageError('TIMEOUT', 'outcome unknown')]; // the fake still applies the append
     publisher.publishAtMostOnce(shard, record('qos 0'), 0);
     publisher.publish(shard, record('qos 1'), 0, sink, 1, 'n');
-    await pass(clock, 100);
-    expect(told).toEqual(['1 ok']);
+    await advanceInSteps(clock, 100);
+    expect(outcomes).toEqual(['1 ok']);
     expect(await valuesIn(shard)).toEqual([['qos 0', 'qos 1'], ['qos 1']]);
   });
 
   test('does not retry permanent failures', async () => {
-    const { publisher, shard, told, sink } = await setup();
+    const { publisher, shard, outcomes, sink } = await setup();
     shard.failures = [new StorageError('BATCH_TOO_LARGE', 'large')];
     publisher.publish(shard, record('a'), 0, sink, 1, 'n');
     await publisher.drain();
-    expect(told).toEqual(['1 BATCH_TOO_LARGE']);
+    expect(outcomes).toEqual(['1 BATCH_TOO_LARGE']);
   });
 });

@@ -7,10 +7,10 @@ const alice = { user: 'alice', clientId: 'a', protocol: 'kafka' };
 describe('quotas', () => {
   test('allow a burst of one second’s quota, then refill over time', async () => {
     const clock = new VirtualClock();
-    const book = new QuotaTracker(clock);
-    const meter = book.meter(alice);
+    const tracker = new QuotaTracker(clock);
+    const meter = tracker.meter(alice);
     expect(meter.take({ bytesIn: 1e9 })).toBe(0);
-    book.set([{ user: 'alice', bytesIn: 1000, messagesIn: 10 }]);
+    tracker.set([{ user: 'alice', bytesIn: 1000, messagesIn: 10 }]);
     expect(meter.take({ bytesIn: 1000 })).toBe(0);
     expect(meter.take({ bytesIn: 500 })).toBe(500);
     expect(meter.take({ bytesOut: 1e9 })).toBe(0);
@@ -20,8 +20,8 @@ describe('quotas', () => {
   });
 
   test('apply the most specific match, separately for each user', () => {
-    const book = new QuotaTracker(new VirtualClock());
-    book.set([
+    const tracker = new QuotaTracker(new VirtualClock());
+    tracker.set([
       { user: 'alice', clientId: 'a', bytesIn: 1 },
       { user: 'alice', bytesIn: 10 },
       { user: '*', bytesIn: 100 },
@@ -29,7 +29,7 @@ describe('quotas', () => {
       { user: '*', protocol: 'mqtt', bytesIn: 10_000 },
     ]);
     const expectRate = (of, bytesIn) => {
-      const meter = book.meter({ ...alice, ...of });
+      const meter = tracker.meter({ ...alice, ...of });
       expect([meter.take({ bytesIn }), meter.take({ bytesIn })]).toEqual([0, 1000]);
     };
     expectRate({}, 1);

@@ -16,9 +16,9 @@ test.each([
   ['many records', records(20_000), 8192],
   ['many headers', records(6, { headers: Array(5000).fill({ key: '', value: null }) }), 2],
   ['large values', records(4, { value: Buffer.alloc(4 * 1024 * 1024) }), 2],
-])('a small batch of %s is read in bounded pieces, each record once', async (_, all, most) => {
+])('a small batch of %s is read in bounded pieces, each record once', async (_, all, maxPerPiece) => {
   const offsets = await pieces([encodeBatch(all, { codec: 'zstd' })], 1);
-  expect(offsets[0]).toHaveLength(most);
+  expect(offsets[0]).toHaveLength(maxPerPiece);
   expect(offsets.flat()).toEqual([...all.keys()].slice(1));
 });
 

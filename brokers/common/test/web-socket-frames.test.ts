@@ -55,7 +55,7 @@ test.each([
   ['no mask', [frame(BINARY, 'a', { mask: false })], 1002],
   ['a reserved bit', [frame(BINARY, 'a', { rsv1: true })], 1002],
   ['a reserved opcode', [frame(11)], 1002],
-  ['a continuation of nothing', [frame(CONTINUATION, 'a')], 1002],
+  ['a continuation frame without a message', [frame(CONTINUATION, 'a')], 1002],
   ['a message within a message', [frame(BINARY, '', { fin: false }), frame(BINARY, 'a')], 1002],
   ['a fragmented ping', [frame(PING, '', { fin: false })], 1002],
   ['a long ping', [frame(PING, 'a'.repeat(126))], 1002],

@@ -30,20 +30,20 @@ export interface ConnectionPort {
  */
 const MIN_BYTES_PER_MS = 64;
 const ARRIVAL_GRACE_MS = 30_000;
-const CLAIM_GRACE_MS = 10_000;
+const RESERVED_ARRIVAL_GRACE_MS = 10_000;
 /** How long a client may take to read the remaining responses after its connection is closed. */
 const LINGER_MS = 10_000;
 /** How long the remaining requests of a disconnected producer may wait for storage. */
-const LAST_REQUESTS_MS = 30_000;
+const REMAINING_REQUESTS_TIMEOUT_MS = 30_000;
 
 /** How long requests in flight may take once the node is isolated: enough for a sync of its own disk. */
 const ISOLATED_GRACE_MS = 500;
 
 /**
- * Up to this many Produce requests, each started within `CHEAP_MS`, are processed without checking the connection's
- * time budget.
+ * Up to this many pipelined Produce requests, each started within `CHEAP_MS`, are processed without checking whether
+ * the connection should yield to others.
  */
-const CHEAP_REQUESTS = 256;
+const MAX_CHEAP_REQUESTS = 256;
 const CHEAP_MS = 2;
 
 /**
@@ -84,7 +84,7 @@ export class Connection implements Receiver {
   #draining = false;
   #closed = false;
   /** Limits how long the remaining requests of a disconnected acks=0 producer may run. */
-  #lastRequests: Timer | undefined;
+  #remainingRequestsTimer: Timer | undefined;
   #abort: AbortController | undefined;
   #lastActive: number;
   #frameSince = 0;
@@ -179,8 +179,8 @@ export class Connection implements Receiver {
   }
 
   /**
-   * Requests in flight may be waiting for unreachable nodes and block the ones behind them. If they do not finish soon,
-   * the connection is closed and the client retries elsewhere.
+   * Called when this node becomes isolated. Requests in flight may be waiting for unreachable nodes and block the ones
+   * behind them. If they do not finish soon, the connection is closed and the client retries elsewhere.
    */
   isolated(): void {
     const newest = this.#slots.at(-1);
@@ -197,7 +197,9 @@ export class Connection implements Receiver {
   hungUp(): void {
     if (!this.#dispatcher.wantsNoAcks) this.close('client');
     if (this.#closed) return;
-    this.#lastRequests ??= this.#services.clock.timer(LAST_REQUESTS_MS, () => this.close('client'));
+    this.#remainingRequestsTimer ??= this.#services.clock.timer(REMAINING_REQUESTS_TIMEOUT_MS, () =>
+      this.close('client'),
+    );
     this.outputFull(false);
   }
 
@@ -209,7 +211,7 @@ export class Connection implements Receiver {
       return;
     }
     const { idleTimeoutMs } = this.#services.settings;
-    const grace = this.#admittedBytes > 0 ? CLAIM_GRACE_MS : ARRIVAL_GRACE_MS;
+    const grace = this.#admittedBytes > 0 ? RESERVED_ARRIVAL_GRACE_MS : ARRIVAL_GRACE_MS;
     const allowed = grace + this.#frames.availableBytes / MIN_BYTES_PER_MS;
     const expecting = this.#frames.partial && (this.#reading || (this.#outputFull && this.#admittedBytes > 0));
     if (expecting && now - this.#frameSince > allowed) this.close('stalled', 'a request did not arrive in time');
@@ -221,7 +223,7 @@ export class Connection implements Receiver {
   close(reason: CloseReason, why?: string): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#lastRequests?.cancel();
+    this.#remainingRequestsTimer?.cancel();
     this.#lastActive = this.#services.clock.monotonic();
     this.#services.metrics.disconnects[reason].value++;
     if (why !== undefined) this.#log.info({ why }, `closing a Kafka connection: ${reason}`);
@@ -237,20 +239,20 @@ export class Connection implements Receiver {
     if (this.#pumping || this.#closed) return;
     this.#pumping = true;
     try {
-      let starved = false;
+      let needsMoreData = false;
       const admit = (bytes: number, apiKey: number): boolean => this.#admit(bytes, apiKey);
-      while (!this.#closed && !starved && this.#mayTake()) {
-        const frame = this.#frames.next(admit, this.#host.identity.expectsBareToken ? 1 : undefined);
+      while (!this.#closed && !needsMoreData && this.#canStartRequest()) {
+        const frame = this.#frames.next(admit, this.#host.identity.expectsRawToken ? 1 : undefined);
         if (frame === 'full') this.#awaitMemory();
-        else if (frame === 'more') starved = true;
+        else if (frame === 'more') needsMoreData = true;
         else {
-          this.#take(frame);
+          this.#startRequest(frame);
           if (this.#frames.partial) this.#yieldToOthers(frame);
         }
       }
-      if (this.#lastRequests !== undefined && starved && this.#slots.length === 0) this.close('client');
+      if (this.#remainingRequestsTimer !== undefined && needsMoreData && this.#slots.length === 0) this.close('client');
       // pause the socket only when part of the next request is buffered and cannot be processed
-      if (!this.#closed) this.#setReading(starved || !this.#frames.partial);
+      if (!this.#closed) this.#setReading(needsMoreData || !this.#frames.partial);
     } catch (error) {
       this.#fail(error);
     } finally {
@@ -265,12 +267,12 @@ export class Connection implements Receiver {
   #yieldToOthers(taken: Buffer): void {
     const isProduce = taken[0] === 0 && taken[1] === PRODUCE_KEY;
     const wasCheap = isProduce && this.#services.clock.monotonic() - this.#frameSince < CHEAP_MS;
-    if (wasCheap && ++this.#cheapRequests < CHEAP_REQUESTS) return;
+    if (wasCheap && ++this.#cheapRequests < MAX_CHEAP_REQUESTS) return;
     this.#cheapRequests = 0;
     void this.#budget.betweenRequests()?.then(this.#hold());
   }
 
-  #mayTake(): boolean {
+  #canStartRequest(): boolean {
     return (
       this.#holds === 0 &&
       !this.#outputFull &&
@@ -312,7 +314,7 @@ export class Connection implements Receiver {
     });
   }
 
-  #take(frame: Buffer): void {
+  #startRequest(frame: Buffer): void {
     this.#frameSince = this.#services.clock.monotonic();
     const slot: Slot = {
       frame,

@@ -72,10 +72,13 @@ export class Frames {
    * @returns `more` if bytes are missing, `full` if `admit` refused.
    * @throws KAFKA_FRAME_INVALID
    */
-  next(admit: (bytes: number, apiKey: number) => boolean, least: number = MIN_REQUEST_BYTES): Buffer | 'more' | 'full' {
+  next(
+    admit: (bytes: number, apiKey: number) => boolean,
+    minBytes: number = MIN_REQUEST_BYTES,
+  ): Buffer | 'more' | 'full' {
     if (this.#size === undefined) {
       if (this.#available < 4) return 'more';
-      this.#size = this.#check(this.#take(4).readInt32BE(), least);
+      this.#size = this.#check(this.#take(4).readInt32BE(), minBytes);
     }
     if (!this.#admitted) {
       if (this.#available < Math.min(this.#size, ADMISSION_BYTES)) return 'more';
@@ -125,13 +128,13 @@ export class Frames {
     return head.length >= 2 || next === undefined ? head.readInt16BE() : ((head[0] ?? 0) << 8) | (next[0] ?? 0);
   }
 
-  #check(size: number, least: number): number {
-    if (size >= least && size <= this.#maxBytes) return size;
+  #check(size: number, minBytes: number): number {
+    if (size >= minBytes && size <= this.#maxBytes) return size;
     throw new KafkaProtocolError(
       'KAFKA_FRAME_INVALID',
       size > this.#maxBytes
         ? `a request of ${size} bytes, the limit is ${this.#maxBytes}`
-        : `a request of ${size} bytes, the minimum is ${least}`,
+        : `a request of ${size} bytes, the minimum is ${minBytes}`,
       {
         hint:
           otherProtocolHint(size >>> 24) ??

@@ -1,12 +1,12 @@
 /**
  * Headers of requests and responses.
  *
- *     request size int32 | api key int16 | api version int16 | correlation id int32 | client id nullable string |
- *     [tags]
+ *     request   size int32 | api key int16 | api version int16 | correlation id int32 |
+ *               client id nullable string | [tags]
  *     response  size int32 | correlation id int32 | [tags]
  *
- * The tags are there in flexible versions; never in ApiVersions responses, so that a client can read one before it
- * knows us.
+ * Only flexible versions have tags. ApiVersions responses never have them, so that a client can read one before it
+ * knows which versions the broker supports.
  */
 import type { Pace } from '@robustmq/core';
 import type { Api } from './api/api.ts';
@@ -42,24 +42,24 @@ export function skipHeaderTags(reader: Reader): void {
 }
 
 type ResponseHeader = Pick<RequestHeader, 'apiVersion' | 'correlationId'>;
-type Responding = Pick<Api, 'key' | 'response'>;
+type ResponseSchema = Pick<Api, 'key' | 'response'>;
 
 /** Encodes a complete frame, including the size prefix. */
 export function encodeResponse(
-  api: Responding,
+  api: ResponseSchema,
   header: ResponseHeader,
   message: Encodable<MessageTable>,
   syncLimit?: number,
 ): readonly Uint8Array[] {
   const codec = codecOf(api.response, header.apiVersion);
-  const writer = begin(api, header, syncLimit);
+  const writer = beginResponse(api, header, syncLimit);
   codec.encode(writer, message);
-  return end(writer);
+  return finishResponse(writer);
 }
 
 /** Like {@link encodeResponse}, but yields while encoding a large response. */
 export function encodePaced(
-  api: Responding,
+  api: ResponseSchema,
   header: ResponseHeader,
   message: Encodable<MessageTable>,
   paced: { readonly pace: Pace },
@@ -68,10 +68,10 @@ export function encodePaced(
     return encodeResponse(api, header, message, MAX_SYNC_ELEMENTS);
   } catch (error) {
     if (error !== SYNC_LIMIT_EXCEEDED) throw error;
-    const writer = begin(api, header);
+    const writer = beginResponse(api, header);
     return paced.pace
       .run(codecOf(api.response, header.apiVersion).encodeSteps(writer, message))
-      .then(() => end(writer));
+      .then(() => finishResponse(writer));
   }
 }
 
@@ -92,7 +92,7 @@ export function decodePaced<T extends MessageTable>(
   }
 }
 
-function begin(api: Responding, { apiVersion, correlationId }: ResponseHeader, syncLimit?: number): Writer {
+function beginResponse(api: ResponseSchema, { apiVersion, correlationId }: ResponseHeader, syncLimit?: number): Writer {
   const writer = new Writer(syncLimit);
   writer.int32(0);
   writer.int32(correlationId);
@@ -100,7 +100,7 @@ function begin(api: Responding, { apiVersion, correlationId }: ResponseHeader, s
   return writer;
 }
 
-function end(writer: Writer): readonly Uint8Array[] {
+function finishResponse(writer: Writer): readonly Uint8Array[] {
   const length = writer.length;
   const parts = writer.finish();
   const first = parts[0];

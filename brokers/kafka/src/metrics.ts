@@ -15,7 +15,7 @@ export const CLOSE_REASONS = [
 ] as const;
 export type CloseReason = (typeof CLOSE_REASONS)[number];
 
-const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 30];
+const LATENCY_BUCKETS_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 30];
 
 export interface ApiMetrics {
   readonly requests: Counter;
@@ -54,7 +54,7 @@ export function createMetrics(
         seconds: metrics.histogram(
           'robust_kafka_request_seconds',
           'Time from receiving a complete Kafka request to its response, including fetch waits',
-          SECONDS,
+          LATENCY_BUCKETS_SECONDS,
           { api: name },
         ),
       };
@@ -65,7 +65,7 @@ export function createMetrics(
       const counter =
         errors.get(code) ??
         metrics.counter('robust_kafka_errors_total', 'Error codes sent to Kafka clients', {
-          error: NAMES.get(code) ?? 'other',
+          error: ERROR_NAMES.get(code) ?? 'other',
         });
       errors.set(code, counter);
       counter.value++;
@@ -73,7 +73,7 @@ export function createMetrics(
   };
 }
 
-const NAMES: ReadonlyMap<number, ErrorName> = new Map(
+const ERROR_NAMES: ReadonlyMap<number, ErrorName> = new Map(
   // Object.entries loses the key type
   (Object.entries(ERRORS) as [ErrorName, number][]).map(([name, code]) => [code, name]),
 );

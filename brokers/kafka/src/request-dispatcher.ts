@@ -13,7 +13,7 @@ import { Reader } from './wire/reader.ts';
 export const PRODUCE_KEY = 0;
 const FETCH_KEY = 1;
 /** SaslHandshake, ApiVersions, SaslAuthenticate. */
-const BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
+const APIS_BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
 
 /** How the dispatcher reports to its connection. */
 export interface RequestOutcomes {
@@ -46,8 +46,8 @@ export class RequestDispatcher {
   /** Starts the request in `slot`. If this throws, the caller must settle the slot. */
   start(slot: Slot): void {
     const { frame } = slot;
-    if (this.#host.identity.expectsBareToken)
-      this.#orFail(slot, this.#takeToken(frame, slot).finally(this.#host.hold()));
+    if (this.#host.identity.expectsRawToken)
+      this.#closeOnFailure(slot, this.#takeToken(frame, slot).finally(this.#host.hold()));
     else this.#dispatch(frame, slot);
   }
 
@@ -79,7 +79,9 @@ export class RequestDispatcher {
       this.#outcomes.settle(slot, unsupportedApiVersions(header, this.#apis));
       return;
     }
-    const refusal = BEFORE_LOGIN.has(header.apiKey) ? undefined : this.#host.identity.refusal(this.#services.clock);
+    const refusal = APIS_BEFORE_LOGIN.has(header.apiKey)
+      ? undefined
+      : this.#host.identity.refusal(this.#services.clock);
     if (refusal !== undefined) {
       this.#outcomes.settle(slot, []);
       this.#outcomes.refuse(`${entry.api.name} ${refusal}`);
@@ -95,7 +97,7 @@ export class RequestDispatcher {
     }
     // later requests on this connection must not overtake this one
     const release = this.#host.hold();
-    this.#orFail(slot, request.then((whole) => this.#handle(pending, whole)).finally(release));
+    this.#closeOnFailure(slot, request.then((whole) => this.#handle(pending, whole)).finally(release));
   }
 
   #handle(pending: PendingRequest, request: Decoded<MessageTable>): void {
@@ -110,7 +112,7 @@ export class RequestDispatcher {
     };
     const answer = api.handle(request, pending);
     const done = answer instanceof Promise ? answer.then(answered) : answered(answer);
-    if (done !== undefined) this.#orFail(pending.slot, done);
+    if (done !== undefined) this.#closeOnFailure(pending.slot, done);
   }
 
   /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
@@ -133,7 +135,7 @@ export class RequestDispatcher {
   }
 
   /** Closes the connection if building the response fails. */
-  #orFail(slot: Slot, done: Promise<void>): void {
+  #closeOnFailure(slot: Slot, done: Promise<void>): void {
     done.catch((error: unknown) => {
       if (!slot.done) this.#outcomes.settle(slot, []);
       this.#outcomes.fail(error);

@@ -63,10 +63,10 @@ export interface KafkaFailure {
 }
 
 /** Messages may quote client input, and a protocol string holds at most 32,767 bytes. */
-const MAX_MESSAGE = 1000;
+const MAX_MESSAGE_LENGTH = 1000;
 
 export function failure(error: ErrorName, message: string): KafkaFailure {
-  return { error, code: ERRORS[error], message: message.slice(0, MAX_MESSAGE) };
+  return { error, code: ERRORS[error], message: message.slice(0, MAX_MESSAGE_LENGTH) };
 }
 
 /**

@@ -25,15 +25,15 @@ describe('a connection', () => {
   it('answers in order when a later request is done first', async () => {
     const client = new CoreClient();
     const topic = await client.storage.createTopic('t');
-    let go = (): void => {};
+    let openGate = (): void => {};
     client.storage.shard(topic, 0).gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     client.send(0, 7, produceTo('t'));
     client.send(API_VERSIONS, 0, {});
     await settled();
     expect(client.frames).toEqual([]);
-    go();
+    openGate();
     await settled();
     expect(client.correlationIds()).toEqual([1, 2]);
   });
@@ -41,9 +41,9 @@ describe('a connection', () => {
   it('limits in-flight requests and stops reading at the limit', async () => {
     const client = new CoreClient({ settings: { maxInFlightPerConnection: 2 } });
     const topic = await client.storage.createTopic('t');
-    let go = (): void => {};
+    let openGate = (): void => {};
     client.storage.shard(topic, 0).gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     for (let i = 0; i < 5; i++) client.send(0, 7, produceTo('t'));
     await settled();
@@ -51,7 +51,7 @@ describe('a connection', () => {
     expect(client.reading).toBe(false);
     expect(client.storage.shard(topic, 0).given.length).toBe(2);
     client.storage.shard(topic, 0).gate = undefined;
-    go();
+    openGate();
     await settled();
     expect(client.correlationIds()).toEqual([1, 2, 3, 4, 5]);
     expect(client.reading).toBe(true);
@@ -99,9 +99,9 @@ describe('a connection', () => {
     const memory = new MemoryShare('in flight', 1_000_000);
     const client = new CoreClient({ memory });
     const topic = await client.storage.createTopic('t');
-    let go = (): void => {};
+    let openGate = (): void => {};
     client.storage.shard(topic, 0).gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     client.send(0, 7, produceTo('t'));
     client.send(1, 11, fetchOne('t', 0));
@@ -109,7 +109,7 @@ describe('a connection', () => {
     await settled();
     expect(memory.used).toBeGreaterThan(0);
     client.connection.close('client');
-    go();
+    openGate();
     await settled();
     expect(memory.used).toBe(0);
     expect(client.services.output.held).toBe(0);
@@ -129,16 +129,16 @@ describe('a connection', () => {
   it('finishes in-flight requests when the node drains, and accepts no new ones', async () => {
     const client = new CoreClient();
     const topic = await client.storage.createTopic('t');
-    let go = (): void => {};
+    let openGate = (): void => {};
     client.storage.shard(topic, 0).gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     client.send(0, 7, produceTo('t'));
     client.connection.drain();
     client.send(API_VERSIONS, 0, {});
     await settled();
     expect(client.closed).toBeUndefined();
-    go();
+    openGate();
     await settled();
     expect(client.correlationIds()).toEqual([1]);
     expect(client.closed).toBe('flushed');
@@ -202,7 +202,7 @@ describe('a connection', () => {
 describe('a connection is closed with a log line, and the node keeps running, for', () => {
   it.each([
     ['a negative length', Buffer.from('ffffffff', 'hex'), /a request of -1 bytes, the minimum is 8/],
-    ['a length below any request', Buffer.from('00000003', 'hex'), /a request of 3 bytes/],
+    ['a length below the minimum request size', Buffer.from('00000003', 'hex'), /a request of 3 bytes/],
     ['a length above the limit', Buffer.from('7fffffff', 'hex'), /2147483647 bytes, the limit is 104857600/],
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'), /1195725856 bytes/],
     ['an unknown API', framed(Buffer.from('7fff000000000001ffff', 'hex')), /API key 32767 is not supported/],

@@ -8,10 +8,10 @@ import { CoreClient, type Message } from './support/core-client.ts';
 
 /** A clock that advances 10 ms on every reading, so that each time slice expires immediately. */
 class BusyClock extends VirtualClock {
-  #looks = 0;
+  #readings = 0;
 
   override monotonic(): number {
-    return 10 * this.#looks++;
+    return 10 * this.#readings++;
   }
 }
 
@@ -80,34 +80,36 @@ it('Metadata of 1,000 topics yields to the event loop', async () => {
 });
 
 /** Resolves when the method has been called `times` times. */
-function once(target: Storage, method: 'wait', times: number): Promise<void> {
+function untilCalled(target: Storage, method: 'wait', times: number): Promise<void> {
   const spy = vi.spyOn(target, method);
   return vi.waitFor(() => expect(spy).toHaveBeenCalledTimes(times), 20_000).finally(() => spy.mockRestore());
 }
 
 /** More partitions than are read or written at once. */
-const MANY = 3000;
+const READ_PARTITIONS = 3000;
 /** More partitions than are appended to at once. */
-const SOME = 600;
+const PRODUCE_PARTITIONS = 600;
 
 it.each([
   [
     'Produce',
     0,
-    SOME,
+    PRODUCE_PARTITIONS,
     'responses',
     'partitionResponses',
     {
       transactionalId: null,
       acks: -1,
       timeoutMs: 1000,
-      topicData: [{ name: 't', partitionData: each(SOME, (index) => ({ index, records: [makeBatch()] })) }],
+      topicData: [
+        { name: 't', partitionData: each(PRODUCE_PARTITIONS, (index) => ({ index, records: [makeBatch()] })) },
+      ],
     },
   ],
   [
     'Fetch',
     1,
-    MANY,
+    READ_PARTITIONS,
     'responses',
     'partitions',
     {
@@ -119,7 +121,7 @@ it.each([
       topics: [
         {
           topic: 't',
-          partitions: each(MANY, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 })),
+          partitions: each(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 })),
         },
       ],
     },
@@ -127,13 +129,15 @@ it.each([
   [
     'ListOffsets',
     2,
-    MANY,
+    READ_PARTITIONS,
     'topics',
     'partitions',
     {
       replicaId: -1,
       isolationLevel: 0,
-      topics: [{ name: 't', partitions: each(MANY, (partitionIndex) => ({ partitionIndex, timestamp: -1 })) }],
+      topics: [
+        { name: 't', partitions: each(READ_PARTITIONS, (partitionIndex) => ({ partitionIndex, timestamp: -1 })) },
+      ],
     },
   ],
 ])(
@@ -153,11 +157,11 @@ it.each([
 );
 
 it('a Fetch waiting on thousands of partitions completes when any of them gets a record', async () => {
-  const topic = await storage.createTopic('t', { overrides: { shards: MANY } });
-  const partitions = each(MANY, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
+  const topic = await storage.createTopic('t', { overrides: { shards: READ_PARTITIONS } });
+  const partitions = each(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
   const wait = { maxWaitMs: 1_000_000_000, minBytes: 1, maxBytes: 1_000_000, isolationLevel: 0 };
-  for (const partition of [0, MANY - 1]) {
-    const waiting = once(storage, 'wait', 3);
+  for (const partition of [0, READ_PARTITIONS - 1]) {
+    const waiting = untilCalled(storage, 'wait', 3);
     const answering = client.call(1, 7, { ...wait, topics: [{ topic: 't', partitions }], forgottenTopicsData: [] });
     await waiting;
     const shard = storage.shard(topic, partition);
@@ -172,17 +176,17 @@ it('a Fetch waiting on thousands of partitions completes when any of them gets a
 });
 
 it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event loop', async () => {
-  await storage.createTopic('t', { overrides: { shards: MANY } });
+  await storage.createTopic('t', { overrides: { shards: READ_PARTITIONS } });
   const member = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null };
-  const offsets = each(MANY, (partitionIndex) => ({
+  const offsets = each(READ_PARTITIONS, (partitionIndex) => ({
     partitionIndex,
     committedOffset: partitionIndex,
     committedMetadata: null,
   }));
   const turns = await turnsDuring(() => client.call(8, 7, { ...member, topics: [{ name: 't', partitions: offsets }] }));
   // each step decides, applies and writes a few hundred records without yielding
-  expect(turns).toBeGreaterThanOrEqual(MANY / 200);
-  const partitionIndexes = each(MANY, (i) => i);
+  expect(turns).toBeGreaterThanOrEqual(READ_PARTITIONS / 200);
+  const partitionIndexes = each(READ_PARTITIONS, (i) => i);
   const { topics } = (await client.call(9, 5, { groupId: 'g', topics: [{ name: 't', partitionIndexes }] })) as {
     topics: { partitions: { committedOffset: number }[] }[];
   };
@@ -190,8 +194,8 @@ it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event l
 });
 
 it('a topic deleted during a request is reported as unknown for its remaining partitions', async () => {
-  await storage.createTopic('t', { overrides: { shards: SOME } });
-  const partitions = each(SOME, (partition) => ({ partition, currentLeaderEpoch: -1, leaderEpoch: 0 }));
+  await storage.createTopic('t', { overrides: { shards: PRODUCE_PARTITIONS } });
+  const partitions = each(PRODUCE_PARTITIONS, (partition) => ({ partition, currentLeaderEpoch: -1, leaderEpoch: 0 }));
   const answering = client.call(23, 2, { topics: [{ topic: 't', partitions }] });
   await storage.deleteTopic('t');
   const { topics } = (await answering) as { topics: { partitions: { errorCode: number }[] }[] };

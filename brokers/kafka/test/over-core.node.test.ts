@@ -33,7 +33,7 @@ async function fetched(offset: number, options: Parameters<typeof fetchOne>[2] =
   return firstPartition(await client.call(1, 12, fetchOne('t', offset, options)), 'responses');
 }
 
-describe('over core’s own storage', () => {
+describe('the Kafka broker on the real storage layer', () => {
   it('Metadata, Fetch and stored batches use the same leader epoch', async () => {
     await produced();
     const metadata = await client.call(3, 9, { topics: [{ name: 't' }] });
@@ -91,7 +91,7 @@ describe('over core’s own storage', () => {
     expect(await fetched(0)).toMatchObject({ errorCode: ERRORS.UNKNOWN_TOPIC_OR_PARTITION });
   });
 
-  it('a waiting fetch is not disturbed when its topic gets more partitions, and those can be fetched at once', async () => {
+  it('adding partitions does not disturb a waiting fetch, and the new partitions are usable immediately', async () => {
     await produced();
     client.send(1, 12, fetchOne('t', 3, { maxWaitMs: 60_000 }));
     await settled();
@@ -117,7 +117,7 @@ describe('over core’s own storage', () => {
     expect(await produce('__debezium-heartbeat.server1')).toBe(0);
   });
 
-  it('refuses a new topic name that collides with another by . and _, while existing collisions keep working', async () => {
+  it('refuses a new topic name that differs from an existing one only in "." and "_", but existing collisions keep working', async () => {
     await storage.createTopic('a.b');
     const create = async (name: string) => {
       const wanted = { name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] };
@@ -135,7 +135,7 @@ describe('over core’s own storage', () => {
     expect([await create('a-b'), await use('a.c')]).toEqual([0, 0]);
     await storage.createTopic('a_b'); // such a topic may already exist
     expect([await use('a_b'), await use('a.b')]).toEqual([0, 0]);
-    // no name requires a scan of all topics
+    // the collision check never scans all topics
     const all = vi.spyOn(storage, 'topics');
     expect([await create('x.y_z.1'), await create('x_y.z.1')]).toEqual([0, ERRORS.INVALID_TOPIC_EXCEPTION]);
     expect([await create('x.'.repeat(40)), await create('x_'.repeat(40))]).toEqual([0, ERRORS.INVALID_TOPIC_EXCEPTION]);

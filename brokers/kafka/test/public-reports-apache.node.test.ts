@@ -1,6 +1,6 @@
 /**
- * Regression tests for Apache Kafka's transaction and share group bugs, by issue number. Those about the log are in
- * core's tests.
+ * Regression tests for Apache Kafka's transaction and share group bugs, by issue number. Tests for bugs in the log are
+ * in `core`.
  */
 import { systemClock } from '@robustmq/core';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -58,7 +58,7 @@ describe('offsets in a transaction', () => {
     ['both commit', true, 't/0 20'],
     ['the later one aborts', false, 't/0 10'],
   ])(
-    'KAFKA-5247: apply in the order they were sent, not the order their transactions ended: %s',
+    'KAFKA-5247: are applied in the order they were sent, not the order their transactions ended: %s',
     (_, isCommit, expected) => {
       for (const changesOwner of [false, true]) {
         const script = new GroupScript();
@@ -97,7 +97,7 @@ describe('offsets in a transaction', () => {
     expect(script.committed()).toEqual([]);
   });
 
-  test('KAFKA-19163: outlive the clean-up of a group that has no others', () => {
+  test('KAFKA-19163: survive the clean-up of a group that has no other offsets', () => {
     const script = new GroupScript();
     script.join('a');
     script.leave('a');
@@ -110,7 +110,7 @@ describe('offsets in a transaction', () => {
 });
 
 describe('a transactional producer', () => {
-  test('KAFKA-20785: that commits after the timeout gets PRODUCER_FENCED, which Streams can recover from', async () => {
+  test('KAFKA-20785: gets PRODUCER_FENCED, which Streams can recover from, when it commits after the timeout', async () => {
     const { call, shard } = await broker();
     const producer = new Producer(call);
     await producer.init(1);
@@ -121,30 +121,30 @@ describe('a transactional producer', () => {
     expect(await committedValues(shard)).toEqual([]);
   });
 
-  test('KAFKA-20357: that retries its epoch bump on the next coordinator is not fenced', async () => {
+  test('KAFKA-20357: is not fenced when it retries its epoch bump on the next coordinator', async () => {
     const { call, restart } = await broker();
     const producer = new Producer(call);
     await producer.init();
     const before = producer.who;
     await producer.init();
-    const unheard = producer.who;
+    const lostResponse = producer.who;
     await restart();
     producer.who = before;
-    expect([await producer.init(), producer.who]).toEqual(['NONE', unheard]);
+    expect([await producer.init(), producer.who]).toEqual(['NONE', lostResponse]);
   });
 });
 
 describe('a share group', () => {
   const RELEASE = 2;
 
-  /** `fetch` returns the ranges that the member acquired, as `partition:first-last`. */
+  /** A share group member. Its `fetch` returns the acquired ranges as `partition:first-last`. */
   function member({ call, topic }, groupId, memberId) {
     let epoch = 0;
-    const about = (...partitions) => ({ groupId, memberId, topics: [{ topicId: topic.id, partitions }] });
+    const requestFor = (...partitions) => ({ groupId, memberId, topics: [{ topicId: topic.id, partitions }] });
     return {
       async fetch(maxRecords) {
         const { responses } = await call(78, 1, {
-          ...about(...[0, 1].map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))),
+          ...requestFor(...[0, 1].map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))),
           shareSessionEpoch: epoch++,
           maxWaitMs: 30_000,
           minBytes: 0,
@@ -158,9 +158,12 @@ describe('a share group', () => {
       },
       release(offset) {
         const acknowledgementBatches = [{ firstOffset: offset, lastOffset: offset, acknowledgeTypes: [RELEASE] }];
-        return call(79, 1, { ...about({ partitionIndex: 0, acknowledgementBatches }), shareSessionEpoch: epoch++ });
+        return call(79, 1, {
+          ...requestFor({ partitionIndex: 0, acknowledgementBatches }),
+          shareSessionEpoch: epoch++,
+        });
       },
-      close: () => call(79, 1, { ...about(), shareSessionEpoch: -1 }),
+      close: () => call(79, 1, { ...requestFor(), shareSessionEpoch: -1 }),
     };
   }
 

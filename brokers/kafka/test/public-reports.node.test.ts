@@ -1,5 +1,5 @@
 /**
- * Regression tests for bugs in other Kafka-compatible brokers, by GitHub issue number. Those about logins are in
+ * Regression tests for bugs in other Kafka-compatible brokers, by GitHub issue number. Tests for login bugs are in
  * `access/sasl.long.test.ts`.
  */
 import { encodeBatch, patchMaxTimestamp, writeCrc } from '@robustmq/core';
@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { Nodes } from '../../../core/test/cluster/nodes.ts';
 import { ERRORS } from '../src/error-codes.ts';
 import { makeBatch } from './support/batch.ts';
-import { decodeAnswer } from './support/core-client.ts';
+import { decodeResponse } from './support/core-client.ts';
 import { RawClient } from './support/raw-client.ts';
 import { fetchOne, produceTo } from './support/requests.ts';
 import { runBrokerOver } from './support/run-broker.ts';
@@ -20,14 +20,14 @@ beforeAll(async () => {
   for (const id of [1, 2]) {
     const { storage } = await nodes.start(id, { traits: { zone: `zone-${id}` } });
     const one = await runBrokerOver(storage, {}, { node: { id, clusterId: 'two' } });
-    // what a node announces when it listens on all addresses and has no `advertised` setting
+    // a node announces these addresses when it listens on all interfaces and has no `advertised` setting
     await storage.announce([
       { setting: 'brokers.kafka.port', host: '0.0.0.0', port: one.port },
       { setting: 'cluster.port', host: `node-${id}.test`, port: 9645 },
     ]);
     running.set(id, one);
   }
-  await vi.waitUntil(async () => (await call(3, 1, { topics: [] })).brokers.length === 2, PATIENT);
+  await vi.waitUntil(async () => (await call(3, 1, { topics: [] })).brokers.length === 2, POLL_OPTIONS);
 });
 
 afterAll(async () => {
@@ -35,12 +35,12 @@ afterAll(async () => {
   await nodes.close();
 });
 
-const PATIENT = { timeout: 20_000, interval: 10 };
+const POLL_OPTIONS = { timeout: 20_000, interval: 10 };
 
 async function call(apiKey, version, message, node = 1) {
   const client = await RawClient.connect(running.get(node).port);
   client.send(apiKey, version, message);
-  return decodeAnswer(await client.frame().finally(() => client.close()), apiKey, version);
+  return decodeResponse(await client.frame().finally(() => client.close()), apiKey, version);
 }
 
 async function create(set = {}, more = {}) {
@@ -53,14 +53,15 @@ async function create(set = {}, more = {}) {
 async function partition(configs = {}) {
   const { name } = await create(configs);
   const { storage } = running.get(1);
-  const ask = (...request) => call(...request, storage.ownerOf(storage.topic(name), 0).node);
+  const callNode = (...request) => call(...request, storage.ownerOf(storage.topic(name), 0).node);
   const at = async (timestamp) => {
     const asked = [{ name, partitions: [{ partitionIndex: 0, timestamp }] }];
-    return (await ask(2, 1, { replicaId: -1, topics: asked })).topics[0].partitions[0];
+    return (await callNode(2, 1, { replicaId: -1, topics: asked })).topics[0].partitions[0];
   };
-  const produce = async (batch) => (await ask(0, 8, produceTo(name, { batch }))).responses[0].partitionResponses[0];
-  await expect.poll(() => at(-1), PATIENT).toMatchObject({ errorCode: 0 });
-  return { name, ask, at, produce };
+  const produce = async (batch) =>
+    (await callNode(0, 8, produceTo(name, { batch }))).responses[0].partitionResponses[0];
+  await expect.poll(() => at(-1), POLL_OPTIONS).toMatchObject({ errorCode: 0 });
+  return { name, ask: callNode, at, produce };
 }
 
 const valuesOf = ({ configs }) => Object.fromEntries(configs.map(({ name, value }) => [name, value]));
@@ -74,7 +75,7 @@ async function configsOf(resourceType, resourceName) {
 describe('a topic is created', () => {
   test.each([
     ['redpanda-data/redpanda#135', { 'min.insync.replicas': '2', 'flush.messages': '1', 'flush.ms': '0' }, {}],
-    ['redpanda-data/redpanda#292, all by default', {}, {}],
+    ['redpanda-data/redpanda#292, with all defaults', {}, {}],
     [
       'redpanda-data/redpanda#4149',
       { 'unclean.leader.election.enable': 'true', preallocate: 'true', 'segment.jitter.ms': '10' },
@@ -83,15 +84,19 @@ describe('a topic is created', () => {
     ['redpanda-data/redpanda#10379', { 'min.insync.replicas': '2' }, { numPartitions: 3, replicationFactor: 2 }],
     ['karafka/karafka-web#450', { 'retention.ms': '3600000', 'segment.ms': '86400000' }, {}],
     ['redpanda-data/redpanda#998', { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': '1' }, {}],
-    ['tuned for disks', { 'compression.type': 'lz4', 'file.delete.delay.ms': '0', 'local.retention.ms': '1' }, {}],
-    ['with a default of Kafka 3', { 'message.downconversion.enable': 'true' }, {}],
+    [
+      'with disk tuning configs',
+      { 'compression.type': 'lz4', 'file.delete.delay.ms': '0', 'local.retention.ms': '1' },
+      {},
+    ],
+    ['with a default config from Kafka 3', { 'message.downconversion.enable': 'true' }, {}],
   ])('%s', async (_, configs, more) => {
     const created = await create(configs, more);
     expect(created).toMatchObject({ errorCode: 0, errorMessage: null });
     expect(await configsOf(2, created.name)).toMatchObject(configs);
   });
 
-  test('redpanda-data/redpanda#16578: and the answer has all its configs', async () => {
+  test('redpanda-data/redpanda#16578: and the response lists all its configs', async () => {
     const created = await create();
     expect(valuesOf(created)).toEqual(await configsOf(2, created.name));
   });
@@ -128,7 +133,7 @@ describe('a topic is created', () => {
   });
 });
 
-describe('tools see', () => {
+describe('admin tools see', () => {
   test('each broker with its zone as rack, and with a non-wildcard address', async () => {
     const brokers = [
       { host: '127.0.0.1', rack: 'zone-1' },
@@ -151,8 +156,8 @@ describe('tools see', () => {
         .flatMap(({ results }) => results.flatMap((dir) => dir.topics))
         .flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex))
         .toSorted();
-    await expect.poll(() => running.get(2).storage.topic(name), PATIENT).toBeDefined();
-    await expect.poll(listed, PATIENT).toEqual([0, 1, 2, 3]);
+    await expect.poll(() => running.get(2).storage.topic(name), POLL_OPTIONS).toBeDefined();
+    await expect.poll(listed, POLL_OPTIONS).toEqual([0, 1, 2, 3]);
   });
 
   test('that no reassignment is under way (KIP-455)', async () => {
@@ -161,7 +166,7 @@ describe('tools see', () => {
 });
 
 describe('a lookup by timestamp', () => {
-  const NONE = { errorCode: 0, offset: -1, timestamp: -1 };
+  const NOT_FOUND = { errorCode: 0, offset: -1, timestamp: -1 };
 
   test.each([
     ['streamnative/kop#334: between batches', [[2], [4], [6], [8]]],
@@ -173,14 +178,14 @@ describe('a lookup by timestamp', () => {
   });
 
   test('redpanda-data/redpanda#19937: in an empty partition', async () => {
-    expect(await (await partition()).at(5)).toMatchObject(NONE);
+    expect(await (await partition()).at(5)).toMatchObject(NOT_FOUND);
   });
 
   test('redpanda-data/redpanda#4308: when all records are gone', async () => {
-    const { name, ask, produce, at } = await partition();
+    const { name, ask: callNode, produce, at } = await partition();
     await produce(batchAt(10, 20));
-    await ask(21, 1, { topics: [{ name, partitions: [{ partitionIndex: 0, offset: -1 }] }], timeoutMs: 1 });
-    expect(await at(5)).toMatchObject(NONE);
+    await callNode(21, 1, { topics: [{ name, partitions: [{ partitionIndex: 0, offset: -1 }] }], timeoutMs: 1 });
+    expect(await at(5)).toMatchObject(NOT_FOUND);
   });
 
   test('redpanda-data/redpanda#25200: in a batch whose producer left maxTimestamp unset', async () => {
@@ -203,8 +208,8 @@ test('redpanda-data/redpanda#3824: an idempotent producer without timestamps is 
 });
 
 test('streamnative/kop#699: a fetch waits for its minBytes', async () => {
-  const { name, ask, produce } = await partition();
-  const fetching = ask(1, 11, fetchOne(name, 0, { minBytes: 2500, maxWaitMs: 60_000 }));
+  const { name, ask: callNode, produce } = await partition();
+  const fetching = callNode(1, 11, fetchOne(name, 0, { minBytes: 2500, maxWaitMs: 60_000 }));
   for (let i = 0; i < 3; i++) await produce(makeBatch({ payload: 1000 }));
   expect((await fetching).responses[0].partitions[0].records.length).toBeGreaterThan(3000);
 });
@@ -212,12 +217,12 @@ test('streamnative/kop#699: a fetch waits for its minBytes', async () => {
 test('redpanda-data/redpanda#9851: a committed offset comes back with its leader epoch', async () => {
   const { name } = await partition();
   const committed = { partitionIndex: 0, committedOffset: 5, committedLeaderEpoch: 3 };
-  const ask = async (apiKey, version, topic) => {
+  const callNode = async (apiKey, version, topic) => {
     const { nodeId } = await call(10, 1, { key: 'g', keyType: 0 });
     const request = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', topics: [{ name, ...topic }] };
     return (await call(apiKey, version, request, nodeId)).topics[0].partitions;
   };
-  const commit = () => ask(8, 6, { partitions: [{ ...committed, committedMetadata: null }] });
-  await expect.poll(commit, PATIENT).toMatchObject([{ errorCode: 0 }]);
-  expect(await ask(9, 5, { partitionIndexes: [0] })).toMatchObject([committed]);
+  const commit = () => callNode(8, 6, { partitions: [{ ...committed, committedMetadata: null }] });
+  await expect.poll(commit, POLL_OPTIONS).toMatchObject([{ errorCode: 0 }]);
+  expect(await callNode(9, 5, { partitionIndexes: [0] })).toMatchObject([committed]);
 });

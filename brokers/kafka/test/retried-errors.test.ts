@@ -4,7 +4,7 @@ import { ERRORS } from '../src/error-codes.ts';
 import { CoreClient } from './support/core-client.ts';
 import { fetchOne, produceTo } from './support/requests.ts';
 
-const TRANSIENT = Object.keys(STORAGE_CODES)
+const TRANSIENT_ERRORS = Object.keys(STORAGE_CODES)
   .map((code) => new StorageError(code, 'for now'))
   .filter(({ retryable }) => retryable);
 
@@ -19,14 +19,18 @@ async function withShard() {
 }
 
 it('Fetch maps every transient failure to a code that the Java consumer recovers from', async () => {
-  const survived = [ERRORS.NOT_LEADER_OR_FOLLOWER, ERRORS.KAFKA_STORAGE_ERROR, ERRORS.UNKNOWN_TOPIC_OR_PARTITION];
-  expect(TRANSIENT.map(({ code }) => code)).toContain('STORE_UNAVAILABLE');
-  for (const error of TRANSIENT) {
+  const recoverableCodes = [
+    ERRORS.NOT_LEADER_OR_FOLLOWER,
+    ERRORS.KAFKA_STORAGE_ERROR,
+    ERRORS.UNKNOWN_TOPIC_OR_PARTITION,
+  ];
+  expect(TRANSIENT_ERRORS.map(({ code }) => code)).toContain('STORE_UNAVAILABLE');
+  for (const error of TRANSIENT_ERRORS) {
     const { shard, fetch } = await withShard();
     vi.spyOn(shard, 'read').mockRejectedValue(error);
-    expect(survived, error.code).toContain(await fetch(11));
+    expect(recoverableCodes, error.code).toContain(await fetch(11));
     shard.unavailable = error;
-    expect(survived, error.code).toContain(await fetch(11));
+    expect(recoverableCodes, error.code).toContain(await fetch(11));
   }
 });
 
@@ -54,7 +58,7 @@ it.each([
   ['JoinGroup', 11, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, COORDINATOR_LOAD_IN_PROGRESS]],
   ['Heartbeat', 12, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, NONE]],
   ['SyncGroup', 14, [NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE, REBALANCE_IN_PROGRESS]],
-])('%s maps coordinator failures to a code that the Java consumer recovers from', async (_, key, survived) => {
+])('%s maps coordinator failures to a code that the Java consumer recovers from', async (_, key, recoverableCodes) => {
   const client = new CoreClient();
   const request = {
     groupId: 'g',
@@ -66,9 +70,9 @@ it.each([
     protocols: [],
     assignments: [],
   };
-  const moving = ['NOT_COORDINATOR', 'COORDINATOR_LOADING'].map((code) => new RobustError(code, 'for now'));
-  for (const error of [...TRANSIENT, ...moving]) {
+  const coordinatorErrors = ['NOT_COORDINATOR', 'COORDINATOR_LOADING'].map((code) => new RobustError(code, 'for now'));
+  for (const error of [...TRANSIENT_ERRORS, ...coordinatorErrors]) {
     vi.spyOn(client.services.groups, 'request').mockRejectedValue(error);
-    expect(survived, error.code).toContain((await client.call(key, 2, request)).errorCode);
+    expect(recoverableCodes, error.code).toContain((await client.call(key, 2, request)).errorCode);
   }
 });

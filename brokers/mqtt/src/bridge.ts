@@ -31,7 +31,7 @@ interface BridgeOptions {
   mayPublish(principal: Principal, name: string): boolean;
 }
 
-/** Without `amqpVirtualHost` this returns `publishing` itself. */
+/** Wraps `publishing` in the bridge. Returns `publishing` itself if `amqpVirtualHost` is not set. */
 export function withBridge(options: BridgeOptions): PublishPath {
   const { ctx, publishing } = options;
   const { amqpVirtualHost } = ctx.config;

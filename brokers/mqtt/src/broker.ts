@@ -209,7 +209,7 @@ export class MqttBroker implements Broker {
     const retained = new Retained({ storage, mapping, clock, logger, metrics, cluster, expired });
     const broker: MqttBroker = new MqttBroker(ctx, mapping, retained);
     try {
-      ctx.authenticator?.onChange(() => void broker.#checkRights());
+      ctx.authenticator?.onChange(() => void broker.#recheckPermissions());
       broker.#listeners = await openListeners({
         protocol: PROTOCOL,
         settings: config,
@@ -246,8 +246,8 @@ export class MqttBroker implements Broker {
     for (const listener of this.#listeners) listener.stop();
     for (const connection of this.#connections) connection.hold();
     await this.#services.publishing.drain();
-    for (const { session } of this.#connections) session.kick(REASON.serverShuttingDown, 'the node stops');
-    await this.#services.publishing.drain(); // wills
+    for (const { session } of this.#connections) session.kick(REASON.serverShuttingDown, 'the node is stopping');
+    await this.#services.publishing.drain(); // wait for the wills of the clients that were just disconnected
   }
 
   close(): Promise<void> {
@@ -279,8 +279,8 @@ export class MqttBroker implements Broker {
     );
   }
 
-  async #checkRights(): Promise<void> {
-    await new Pace(this.#ctx.clock).map(this.#connections, (connection) => connection.checkRights());
+  async #recheckPermissions(): Promise<void> {
+    await new Pace(this.#ctx.clock).map(this.#connections, (connection) => connection.recheckPermissions());
     await this.#services.sessions.usersChanged();
   }
 
@@ -293,6 +293,6 @@ export class MqttBroker implements Broker {
 /** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
 function topicsBehind(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
   if (!hasWildcard(name)) return [mapping.destination(name, (topic) => storage.topic(topic)?.internal === false).topic];
-  const there = [...storage.topics()].filter((topic) => mapping.mayHold(topic, name)).map((topic) => topic.name);
-  return [...new Set([...mapping.configured(name), ...there])];
+  const existing = [...storage.topics()].filter((topic) => mapping.mayHold(topic, name)).map((topic) => topic.name);
+  return [...new Set([...mapping.configured(name), ...existing])];
 }

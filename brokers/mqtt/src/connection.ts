@@ -42,7 +42,7 @@ import { SysTopics } from './sys-topics.ts';
 import { Transport, type TransportOwner } from './transport.ts';
 
 /** How long a SUBSCRIBE waits for the client's earlier messages to be stored. */
-const OWN_MESSAGES_MS = 5000;
+const EARLIER_PUBLISH_TIMEOUT_MS = 5000;
 export const TAKEN_OVER = 'another connection uses this client id';
 
 export interface ConnectionServices extends MqttServices {
@@ -57,7 +57,7 @@ export class Connection implements SessionPort, TransportOwner {
   readonly #services: ConnectionServices;
   readonly #log: ClientLog;
   readonly #peer: Peer;
-  /** Set once its CONNECT is authenticated. */
+  /** Set once the client's CONNECT is authenticated. */
   #principal: Principal | undefined;
   readonly #since: number;
   readonly #transport: Transport;
@@ -68,7 +68,7 @@ export class Connection implements SessionPort, TransportOwner {
   #clean: CleanSession | undefined;
   /** Set once the persistent session has received a QoS 2 message. */
   #qos2: Qos2Receiver | undefined;
-  /** The shards that it has published to since its last SUBSCRIBE. */
+  /** The shards that the client has published to since its last SUBSCRIBE. */
   #shards: Set<Shard> | undefined;
   #ended = false;
 
@@ -109,8 +109,8 @@ export class Connection implements SessionPort, TransportOwner {
     });
     const opening =
       found instanceof Promise
-        ? found.then((principal) => this.#enter(request, principal))
-        : this.#enter(request, found);
+        ? found.then((principal) => this.#onAuthenticated(request, principal))
+        : this.#onAuthenticated(request, found);
     if (opening !== undefined) this.#transport.block(opening);
   }
 
@@ -134,7 +134,7 @@ export class Connection implements SessionPort, TransportOwner {
     return this.#principal !== undefined && this.#services.mayRead(this.#principal, name);
   }
 
-  /** Undefined before its CONNECT. */
+  /** Describes the client for operators. Undefined before its CONNECT. */
   describe(): ConnectedClient | undefined {
     const connectedMs = Math.round(this.#services.clock.monotonic() - this.#since);
     const user = this.#principal?.name;
@@ -145,20 +145,20 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** Rechecks permissions after users or rules have changed. */
-  checkRights(): void {
+  recheckPermissions(): void {
     if (this.#principal !== undefined && !this.#services.isValid(this.#principal)) {
       this.kickInvalidLogin();
       return;
     }
     for (const filter of this.#subscriber.readable())
       if (!this.authorize('read', filter)) {
-        this.session.kick(REASON.notAuthorized, `it may no longer read ${filter.slice(0, 200)}`);
+        this.session.kick(REASON.notAuthorized, `the client may no longer read ${filter.slice(0, 200)}`);
         return;
       }
   }
 
   kickInvalidLogin(): void {
-    this.session.kick(REASON.notAuthorized, 'its login is no longer valid');
+    this.session.kick(REASON.notAuthorized, "the client's login is no longer valid");
   }
 
   newClientId(): string {
@@ -191,7 +191,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Called by the publisher once per token. For QoS 0 it is called only if the message is refused. */
   published(token: number, error: StorageError | undefined, topic: string): void {
-    this.#settled(token, error, topic, error === undefined ? this.#successOf(topic) : 0);
+    this.#settled(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }
 
   subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
@@ -219,17 +219,17 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   drained(): void {
-    this.#persistent?.moved();
+    this.#persistent?.markDirty();
     this.#subscriber.pump();
   }
 
   close(end: SessionEnd): void {
     if (this.#ended) return;
-    const { will, why, isGraceful: isGoodbye } = end;
+    const { will, why, isGraceful: isGraceful } = end;
     this.#ended = true;
     const { wills, sessions, clock } = this.#services;
     const fields = { peer: this.#address, why };
-    if (isGoodbye) this.#log.debug(fields, 'an MQTT client has left');
+    if (isGraceful) this.#log.debug(fields, 'an MQTT client has left');
     else this.#log.ended(fields, 'an MQTT connection has ended');
     const awayMs = this.#persistent === undefined ? 0 : end.expiry * 1000;
     this.#persistent?.leave(end);
@@ -250,7 +250,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Closes immediately, without notifying the client. Used at node shutdown. */
   destroy(): void {
-    this.session.lost('the node stops');
+    this.session.lost('the node is stopping');
     this.#transport.destroy();
   }
 
@@ -259,18 +259,18 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** @throws ConnectRefused */
-  #enter(request: SessionRequest, principal: Principal | undefined): Promise<void> | undefined {
+  #onAuthenticated(request: SessionRequest, principal: Principal | undefined): Promise<void> | undefined {
     const { clientId, user, will } = request;
     if (this.#ended) return undefined;
     const { version = 4 } = this.session;
     if (principal === undefined)
       throw user === undefined
-        ? new ConnectRefused(version, REASON.notAuthorized, 5, 'it sent no credentials')
+        ? new ConnectRefused(version, REASON.notAuthorized, 5, 'the client sent no credentials')
         : new ConnectRefused(version, REASON.badUserNameOrPassword, 4, 'wrong user name or password');
     this.#principal = principal;
     this.#transport.loggedIn(principal, clientId);
     if (will !== undefined && !this.authorize('write', will.message.topic))
-      throw new ConnectRefused(version, REASON.notAuthorized, 5, 'it may not publish its will');
+      throw new ConnectRefused(version, REASON.notAuthorized, 5, 'the client may not publish its will');
     this.#services.attach(clientId, this);
     const earlierWill = this.#services.sessions.cleanups.wait(clientId);
     if (earlierWill === undefined) return this.#start(request, principal);
@@ -298,10 +298,10 @@ export class Connection implements SessionPort, TransportOwner {
       .catch((error: unknown) => {
         // the other connection may be an earlier, dead one of the same client, and MQTT.js never reconnects after a
         // refusal
-        if (isStorageError(error, 'FENCED')) this.session.lost('another connection has taken its client id');
+        if (isStorageError(error, 'FENCED')) this.session.lost('another connection has taken over the client id');
         this.#log.warn({ peer: this.#address, err: error }, 'a session cannot be opened now');
         const { version = 4 } = this.session;
-        throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'its session cannot be opened now');
+        throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'the session cannot be opened now');
       });
     // rules may have changed, and a session without an owner can be resumed by any user
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };
@@ -313,8 +313,8 @@ export class Connection implements SessionPort, TransportOwner {
       failed: (failure: RobustError) => this.#lostSession(failure),
     };
     if (isStored) {
-      const standing = (isLeaving?: boolean): Positions => this.#subscriber.standing(isLeaving);
-      this.#persistent = new PersistentSession({ ...own, standing });
+      const standing = (isLeaving?: boolean): Positions => this.#subscriber.currentPositions(isLeaving);
+      this.#persistent = new PersistentSession({ ...own, currentPositions: standing });
       if (this.#ended) this.#persistent.leave({ expiry, will: undefined, why: '', isGraceful: false });
     } else if (sessions.isCluster) {
       this.#clean = new CleanSession(own);
@@ -343,7 +343,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   #lostSession(failure: RobustError): void {
     if (isStorageError(failure, 'FENCED')) this.#takenOver(false);
-    else this.session.kick(REASON.serverBusy, `its session cannot be stored: ${failure.message}`);
+    else this.session.kick(REASON.serverBusy, `the session cannot be stored: ${failure.message}`);
   }
 
   /** Called when a message is stored or refused. A refusal is logged, since not every client can be told the reason. */
@@ -372,7 +372,7 @@ export class Connection implements SessionPort, TransportOwner {
       const { publishing, clock } = this.#services;
       const stored = Promise.all([publishing.settled(this.#shards), this.#qos2?.allStored()]);
       this.#shards = undefined;
-      await settlesWithin(clock, OWN_MESSAGES_MS, stored);
+      await settlesWithin(clock, EARLIER_PUBLISH_TIMEOUT_MS, stored);
       if (this.#ended) return;
     }
     const answers = await this.#subscriber.subscribe(requests, codes);
@@ -386,7 +386,7 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** MQTT 5 has a reason code for a message without matching subscribers. */
-  #successOf(topic: string): number {
+  #successReasonFor(topic: string): number {
     const { feed, sessions, publishing } = this.#services;
     // there may be subscribers on other nodes or in AMQP
     if (this.session.version !== 5 || sessions.isCluster || publishing.isBridged || feed.hasSubscriber(topic))

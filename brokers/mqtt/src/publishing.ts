@@ -19,11 +19,11 @@ export interface Sender {
   readonly principal: Principal | undefined;
   /** Stored with the record, for subscriptions with No Local. */
   readonly note?: string | undefined;
-  /** Collects the shards that its messages go to, for {@link Publishing.settled}. */
+  /** Collects the shards that the sender's messages go to, for {@link Publishing.settled}. */
   readonly shards?: Set<Shard>;
 }
 
-/** What connections publish through: {@link Publishing}, or the bridge to AMQP around it. */
+/** The interface that connections publish through: {@link Publishing}, or the AMQP bridge that wraps it. */
 export interface PublishPath extends Pick<Publishing, 'publish' | 'publishWill' | 'prepare' | 'settled' | 'drain'> {
   readonly isBridged?: boolean;
 }

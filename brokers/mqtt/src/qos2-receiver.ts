@@ -59,12 +59,12 @@ export class Qos2Receiver {
       else if (error instanceof RobustError) this.#outcomes.failed(error);
       else throw error;
     }
-    await this.#below(MAX_RECEIVING);
+    await this.#waitUntilFewerThan(MAX_RECEIVING);
   }
 
   /** Resolves when every message is stored or refused, or the connection has ended. */
   allStored(): Promise<void> {
-    return this.#below(1);
+    return this.#waitUntilFewerThan(1);
   }
 
   close(): void {
@@ -72,7 +72,7 @@ export class Qos2Receiver {
     this.#changed.notifyAll();
   }
 
-  async #below(count: number): Promise<void> {
+  async #waitUntilFewerThan(count: number): Promise<void> {
     while (this.#receiving >= count && !this.#isClosed) await this.#changed.wait();
   }
 }

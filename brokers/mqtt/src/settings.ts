@@ -55,7 +55,7 @@ export const settingsSchema: JsonSchema = {
       maximum: 268_435_460,
       default: 17_825_792,
       description:
-        'Largest packet a client may send, header included; MQTT 5 clients are told. A message must also fit in maxMessageBytes of its topic.',
+        'Largest packet a client may send, header included. The limit is announced to MQTT 5 clients. A message must also fit in maxMessageBytes of its topic.',
     },
     receiveMaximum: {
       type: 'integer',
@@ -119,14 +119,15 @@ export const settingsSchema: JsonSchema = {
       type: 'integer',
       minimum: 0,
       default: 5000,
-      description: 'How long to retry a message that storage refuses temporarily (disk full, no credit).',
+      description: 'How long to retry a message that storage refuses temporarily (disk full, backpressure).',
     },
     catchAll: {
       type: 'string',
       format: 'topic-name',
       pattern: '^[A-Za-z0-9._-]{1,249}$',
       default: 'mqtt',
-      description: 'Topic for MQTT names that no mapping matches and no topic is named after.',
+      description:
+        'Topic that stores messages whose MQTT topic name matches neither a mapping nor the name of a topic.',
     },
     amqpVirtualHost: {
       type: 'string',
@@ -154,7 +155,7 @@ export const settingsSchema: JsonSchema = {
             type: 'string',
             format: 'topic-name',
             pattern: '^[A-Za-z0-9._-]{1,249}$',
-            description: 'Topic for these names.',
+            description: 'Topic that stores the matching messages.',
           },
           shards: { type: 'integer', minimum: 1, description: 'Shards of the topic when it is created by this rule.' },
           template: {

@@ -21,7 +21,7 @@ import type { Outbound } from './session/outbox.ts';
 import { placesOf, sentOf, shardAt, storedFilter } from './session/persistent-session.ts';
 import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
-import type { Positions, StoredFilter, StoredPlace } from './session/records.ts';
+import type { Positions, StoredFilter, StoredShardOffset } from './session/records.ts';
 import { RetainedSender } from './session/retained-sender.ts';
 import { resend } from './session/send-again.ts';
 import type { Session } from './session/session.ts';
@@ -40,10 +40,10 @@ interface SharedSubscription {
  * copies.
  */
 const MAX_STORED_ID_LENGTH = 16 * 1024 * 1024;
-const LONG_ID = 1024;
+const LONG_ID_LENGTH = 1024;
 /** Time slice for processing a SUBSCRIBE with thousands of filters. */
 const TIME_SLICE_MS = 2;
-/** Longer than a failover takes. */
+/** How long to retry recording a rejection. Longer than a failover takes. */
 const REJECT_TIMEOUT_MS = 60_000;
 
 /** All subscriptions of one client, whatever their source: the log, shared groups, retained messages or `$SYS`. */
@@ -57,7 +57,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** The newest value of each `$SYS` name that is waiting for capacity in the queue. */
   readonly #pendingSys = new Map<string, Outbound>();
   readonly #retained: RetainedSender;
-  readonly #check: ReadCheck;
+  readonly #readCheck: ReadCheck;
   /**
    * For a persistent session, by filter: the start positions of a subscription that was made while the client had a
    * backlog.
@@ -68,14 +68,14 @@ export class Subscriber implements DeliverySink, GroupMember {
   /** The client's positions when it connected. They apply until its subscriptions are active again. */
   resumeFrom: Positions | undefined;
   /** QoS 2 messages below these offsets were sent before the node was killed. */
-  readonly #done = new Map<Shard, number>();
+  readonly #sentBeforeCrash = new Map<Shard, number>();
   readonly #capacityChanged = new Condition();
 
   constructor(session: Session, services: MqttServices) {
     this.#session = session;
     this.#services = services;
     this.inbox = new Inbox(this, services.feed);
-    this.#check = new ReadCheck(session);
+    this.#readCheck = new ReadCheck(session);
     this.#retained = new RetainedSender(session, services, {
       room: () => this.#waitForCapacity(() => this.#hasCapacityForRetained()),
       take: (outbound) => this.#takeIfAllowed(outbound),
@@ -90,11 +90,14 @@ export class Subscriber implements DeliverySink, GroupMember {
     return this.inbox.subscriptions.size + this.#shared.size + this.#sys.size;
   }
 
-  /** Filters and names that its user has to be allowed to read, or the connection must end. */
+  /**
+   * The filters and topic names that the client's user must be allowed to read. If one is denied, the connection must
+   * be closed.
+   */
   *readable(): IterableIterator<string> {
     for (const filter of [...this.inbox.subscriptions.keys(), ...this.#sys.keys()])
-      if (!this.#check.isRestricted(filter)) yield filter;
-    if (this.#check.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
+      if (!this.#readCheck.isRestricted(filter)) yield filter;
+    if (this.#readCheck.checksEachName) yield* [...this.#session.outbox.queuedNames(), ...this.#pendingSys.keys()];
     for (const { subscription } of this.#shared.values()) yield subscription.filter;
   }
 
@@ -107,16 +110,16 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   take(delivery: Delivery | Outbound): void {
-    if (this.#done.size > 0 && this.#isDone(delivery)) return;
+    if (this.#sentBeforeCrash.size > 0 && this.#wasSentBeforeCrash(delivery)) return;
     if (this.#takeIfAllowed(delivery)) return;
     // a wildcard subscription skips a forbidden message; a subscription to this exact name ends the connection
-    if (this.#check.checksEachName || !this.inbox.subscriptions.has(delivery.message.topic)) return;
-    this.#check.refuse(delivery);
+    if (this.#readCheck.checksEachName || !this.inbox.subscriptions.has(delivery.message.topic)) return;
+    this.#readCheck.refuse(delivery);
     this.#session.take(delivery);
   }
 
   takeSys(outbound: Outbound): void {
-    if (!this.#check.allows(outbound)) return;
+    if (!this.#readCheck.allows(outbound)) return;
     this.#pendingSys.set(outbound.message.topic, outbound);
     this.#sendSys();
   }
@@ -127,20 +130,23 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   takeShared(outbound: Outbound, group: GroupMembership): void {
     // a forbidden message stays in the queue until the connection has ended, and then goes to another member
-    if (!this.#check.allows(outbound)) this.#check.refuse(outbound);
+    if (!this.#readCheck.allows(outbound)) this.#readCheck.refuse(outbound);
     this.#session.take({ ...outbound, group });
   }
 
   /**
-   * The client refuses a message of a group. If `then` is never called, the message stays in flight and goes to other
-   * members when the connection ends.
+   * Handles a group's message that the client rejected. If `then` is never called, the message stays in flight and goes
+   * to other members when the connection ends.
    */
   reject(group: GroupMembership, { shard, offset }: ShardOffset, then: () => void): void {
     const { queues, clock, logger } = this.#services;
     retryUntil(clock, clock.monotonic() + REJECT_TIMEOUT_MS, () =>
       queues.giveBack('subscription', group.id, shard, offset, 'rejected'),
     ).then(then, (err: unknown) =>
-      logger.warn({ err, client: this.clientId }, 'a refused message stays with its client'),
+      logger.warn(
+        { err, client: this.clientId },
+        'failed to record that a client rejected a message; the message stays in flight',
+      ),
     );
   }
 
@@ -172,7 +178,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** The granted subscriptions as a persistent session stores them. */
   stored(granted: readonly SubscriptionRequest[]): StoredFilter[] {
-    const next = this.#positions(this.standing().next);
+    const next = this.#positions(this.currentPositions().next);
     return granted.map(({ group, subscription }) => {
       const written = writtenFilter(group, subscription.filter);
       const starts = [...(this.#starts.get(written) ?? [])];
@@ -184,7 +190,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** @returns false if there was no such subscription. */
   unsubscribe(filter: string): boolean {
-    this.#check.unsubscribed(filter);
+    this.#readCheck.unsubscribed(filter);
     this.#starts.delete(filter);
     this.#retained.unsubscribed(filter);
     const shared = this.#shared.get(filter);
@@ -207,9 +213,9 @@ export class Subscriber implements DeliverySink, GroupMember {
       const { name, filter = written } = sharedParts(written);
       const subscription = { noLocal: false, retainAsPublished: false, identifier: undefined, ...options, filter };
       if (subscription.noLocal) this.#session.isNoLocal = true;
-      if (name === undefined) this.#check.subscribed(filter);
+      if (name === undefined) this.#readCheck.subscribed(filter);
       if (name !== undefined)
-        await this.#share(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
+        await this.#joinGroup(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
       else if (SysTopics.isIn(filter)) {
         this.#sys.set(filter, subscription);
         sys.subscribe(this, subscription);
@@ -218,7 +224,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     const next = this.#positions(resumeFrom.next);
     for (const place of resumeFrom.done) {
       const shard = shardAt(storage, place);
-      if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#done.set(shard, place[2]);
+      if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#sentBeforeCrash.set(shard, place[2]);
     }
     await feed.resume(
       this.inbox,
@@ -243,7 +249,7 @@ export class Subscriber implements DeliverySink, GroupMember {
    * The client's positions in the log. With `isLeaving`, its in-flight messages of shared subscriptions are left to
    * other members.
    */
-  standing(isLeaving = false): Positions {
+  currentPositions(isLeaving = false): Positions {
     if (this.resumeFrom !== undefined) return this.resumeFrom;
     const { outbox } = this.#session;
     const { feed } = this.#services;
@@ -254,7 +260,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     return {
       next: placesOf(feed.positions(this.inbox), outbox.unsent(undefined)),
       sent: sentOf([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
-      ...this.#retained.owed(),
+      ...this.#retained.progress(),
       ...(groups.length > 0 && { groups: Object.fromEntries(groups) }),
     };
   }
@@ -281,7 +287,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     feed.leave(this.inbox);
     for (const filter of this.#sys.keys()) sys.unsubscribe(this, filter);
     for (const { name, subscription, group } of this.#shared.values())
-      shared.leave(name, subscription.filter, this, this.#session.left(group), awayMs);
+      shared.leave(name, subscription.filter, this, this.#session.unacknowledgedAtDisconnect(group), awayMs);
     this.#shared.clear();
     this.#capacityChanged.notifyAll();
   }
@@ -289,13 +295,13 @@ export class Subscriber implements DeliverySink, GroupMember {
   get #maxSubscriptions(): number {
     const { id, expiry } = this.#session.client;
     const { maxSubscriptions } = this.#services.settings;
-    return expiry > 0 && id.length > LONG_ID
+    return expiry > 0 && id.length > LONG_ID_LENGTH
       ? Math.min(maxSubscriptions, Math.floor(MAX_STORED_ID_LENGTH / id.length))
       : maxSubscriptions;
   }
 
   #takeIfAllowed(outbound: Outbound): boolean {
-    const isAllowed = this.#check.allows(outbound);
+    const isAllowed = this.#readCheck.allows(outbound);
     if (isAllowed) this.#session.take(outbound);
     return isAllowed;
   }
@@ -312,7 +318,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     }
   }
 
-  #positions(places: readonly StoredPlace[]): Map<Shard, number> {
+  #positions(places: readonly StoredShardOffset[]): Map<Shard, number> {
     const found = new Map<Shard, number>();
     for (const place of places) {
       const shard = shardAt(this.#services.storage, place);
@@ -327,10 +333,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     return !this.inbox.closed;
   }
 
-  #isDone({ qos, tail, offset = 0 }: Outbound): boolean {
-    const done = tail === undefined ? undefined : this.#done.get(tail.shard);
+  #wasSentBeforeCrash({ qos, tail, offset = 0 }: Outbound): boolean {
+    const done = tail === undefined ? undefined : this.#sentBeforeCrash.get(tail.shard);
     if (tail === undefined || done === undefined) return false;
-    if (offset >= done) this.#done.delete(tail.shard);
+    if (offset >= done) this.#sentBeforeCrash.delete(tail.shard);
     return qos === 2 && offset < done;
   }
 
@@ -343,10 +349,10 @@ export class Subscriber implements DeliverySink, GroupMember {
     const { feed, sys } = this.#services;
     const { filter } = subscription;
     if (name !== undefined) {
-      await this.#share(writtenFilter(name, filter), name, subscription);
+      await this.#joinGroup(writtenFilter(name, filter), name, subscription);
       return; // shared subscriptions get no retained messages (section 4.8.2)
     }
-    this.#check.subscribed(filter);
+    this.#readCheck.subscribed(filter);
     const wantsRetained = (isNew: boolean): boolean => retainHandling === 0 || (retainHandling === 1 && isNew);
     if (SysTopics.isIn(filter)) {
       const isNew = !this.#sys.has(filter);
@@ -361,7 +367,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#retained.add(subscription);
   }
 
-  async #share(
+  async #joinGroup(
     written: string,
     share: string,
     subscription: Subscription,

@@ -11,7 +11,7 @@ const PREFIX = '$SYS/';
 /** The same interval as mosquitto's. */
 const INTERVAL_MS = 10_000;
 /** Maximum number of states that bridges report about themselves. */
-const MAX_STATES = 1000;
+const MAX_BRIDGE_STATES = 1000;
 
 /**
  * `$SYS`: the state of the broker as topics, with mosquitto's names, since dashboards know them. They exist only in
@@ -23,7 +23,7 @@ export class SysTopics {
   readonly #values = new Map<string, string>();
   /** Names whose value has changed since subscribers were last notified. */
   readonly #changed = new Set<string>();
-  readonly #states = new Map<string, Message>();
+  readonly #bridgeStates = new Map<string, Message>();
   readonly #trie = new SubscriptionTrie<SysSubscriber, Subscription>();
   #timer: Timer | undefined;
 
@@ -57,9 +57,9 @@ export class SysTopics {
 
   /** Publishes the state that a bridge reports. */
   publish(message: Message): void {
-    if (message.payload.length === 0) this.#states.delete(message.topic);
-    else if (message.retain && (this.#states.has(message.topic) || this.#states.size < MAX_STATES))
-      this.#states.set(message.topic, { ...message, payload: Uint8Array.from(message.payload) });
+    if (message.payload.length === 0) this.#bridgeStates.delete(message.topic);
+    else if (message.retain && (this.#bridgeStates.has(message.topic) || this.#bridgeStates.size < MAX_BRIDGE_STATES))
+      this.#bridgeStates.set(message.topic, { ...message, payload: Uint8Array.from(message.payload) });
     this.#notify(message);
   }
 
@@ -89,7 +89,7 @@ export class SysTopics {
 
   *#messages(): Iterable<Message> {
     for (const [name, value] of this.#values) yield this.#messageOf(name, value);
-    yield* this.#states.values();
+    yield* this.#bridgeStates.values();
   }
 
   #messageOf(name: string, value: string): Message {

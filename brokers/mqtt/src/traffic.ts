@@ -8,7 +8,7 @@ export interface Flow {
 /** Counters of the traffic between clients and a broker. */
 export interface Traffic {
   readonly packets: Flow;
-  /** PUBLISH packets among them. */
+  /** Counts only PUBLISH packets. */
   readonly messages: Flow;
   readonly bytes: Flow;
   readonly denied: Counter;

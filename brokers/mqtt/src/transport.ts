@@ -20,7 +20,7 @@ const HARD_BACKLOG_BYTES = 1_048_576;
 /** How long a peer may take to disconnect after we have closed our side. */
 const LINGER_MS = 2000;
 /** How long the remaining packets of a disconnected peer may wait for storage. */
-const LAST_PACKETS_MS = 30_000;
+const LAST_PACKETS_TIMEOUT_MS = 30_000;
 
 export interface TransportOwner {
   readonly session: Session;
@@ -41,11 +41,11 @@ export class Transport implements Deadline {
   #budget: TimeBudget | undefined;
   #meter: QuotaMeter | undefined;
   #idleDeadline: number;
-  /** When its token expires. */
+  /** The monotonic time at which the client's login token expires. */
   #validUntil = Number.POSITIVE_INFINITY;
   /** A packet is waiting for storage or memory, so later packets are not processed. */
   #blocked = false;
-  #held = false;
+  #isStopped = false;
   /** Received data is waiting for the next event loop iteration. */
   #isYielding = false;
   /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
@@ -73,7 +73,9 @@ export class Transport implements Deadline {
     stream.on('close', () => services.leaving.run(() => this.#afterLastPacket(() => this.#onClose())));
   }
 
-  /** The monotonic time at which silence, or a stalled packet, closes the connection. */
+  /**
+   * The monotonic time at which the connection is closed if the client stays idle or a partly received packet stalls.
+   */
   get dueAt(): number {
     return Math.min(this.#hangUp?.dueAt ?? this.#idleDeadline, this.#reservation.dueAt, this.#validUntil);
   }
@@ -90,7 +92,7 @@ export class Transport implements Deadline {
     else if (this.#validUntil <= this.#services.clock.monotonic()) this.#owner.kickInvalidLogin();
     else if (this.#reservation.dueAt <= this.#services.clock.monotonic())
       this.#session.kick(REASON.implementationSpecific, 'a large packet did not arrive in time');
-    else if (this.#blocked || this.#held || this.#isYielding)
+    else if (this.#blocked || this.#isStopped || this.#isYielding)
       this.connected(); // the client may have sent data while we were not reading
     else if (this.#session.connected)
       this.#session.kick(REASON.keepAliveTimeout, 'nothing received for 1.5 keep alive intervals');
@@ -130,7 +132,7 @@ export class Transport implements Deadline {
   connected(): void {
     if (!this.#session.connected) return;
     this.#framer.onlyConnect = false;
-    this.#idleDeadline = this.#services.clock.monotonic() + this.#session.silenceMs;
+    this.#idleDeadline = this.#services.clock.monotonic() + this.#session.idleTimeoutMs;
   }
 
   failed(error: unknown): void {
@@ -156,7 +158,7 @@ export class Transport implements Deadline {
 
   /** Stops processing packets permanently. */
   hold(): void {
-    this.#held = true;
+    this.#isStopped = true;
     this.#setFlow();
   }
 
@@ -177,7 +179,7 @@ export class Transport implements Deadline {
     if (this.#owner.hasEnded) return;
     const { clock, traffic } = this.#services;
     traffic.bytes.received.value += chunk.length;
-    if (this.#session.connected) this.#idleDeadline = clock.monotonic() + this.#session.silenceMs;
+    if (this.#session.connected) this.#idleDeadline = clock.monotonic() + this.#session.idleTimeoutMs;
     this.#framer.push(chunk);
     if (this.#services.reading.run(this.#resume, chunk.length)) return;
     this.#isYielding = true;
@@ -194,7 +196,7 @@ export class Transport implements Deadline {
     const session = this.#session;
     const { packets, messages } = this.#services.traffic;
     try {
-      while (!this.#blocked && !this.#held && !session.closed) {
+      while (!this.#blocked && !this.#isStopped && !session.closed) {
         const body = this.#framer.next();
         if (body === undefined) {
           this.#reserveMemory();
@@ -205,17 +207,17 @@ export class Transport implements Deadline {
         packets.received.value++;
         if (packet.type === 'publish') messages.received.value++;
         handle(session, packet);
-        if (packet.type === 'publish') this.#slowDown(this.#meter?.take({ bytesIn: body.length, messagesIn: 1 }) ?? 0);
+        if (packet.type === 'publish') this.#throttle(this.#meter?.take({ bytesIn: body.length, messagesIn: 1 }) ?? 0);
       }
     } catch (error) {
       this.failed(error);
     }
-    if (this.#hangUp !== undefined && !this.#hasPackets) this.#finishHangUp();
+    if (this.#hangUp !== undefined && !this.#hasPendingPackets) this.#finishHangUp();
     this.#setFlow();
   }
 
   /** Delays the next packets of a client that is over its quota. */
-  #slowDown(waitMs: number): void {
+  #throttle(waitMs: number): void {
     if (waitMs > 0 && !this.#blocked) this.block(sleep({ clock: this.#services.clock }, waitMs));
   }
 
@@ -245,7 +247,7 @@ export class Transport implements Deadline {
   #setFlow(): void {
     if (this.#owner.hasEnded) return;
     const hasReplyBacklog = Math.min(this.#replyBytes, this.#socket.backlog) > HARD_BACKLOG_BYTES;
-    const pause = this.#blocked || this.#held || this.#isYielding || hasReplyBacklog;
+    const pause = this.#blocked || this.#isStopped || this.#isYielding || hasReplyBacklog;
     // the pause does not count as the client's silence
     if (this.#socket.setPaused(pause) && !pause) this.connected();
   }
@@ -255,13 +257,16 @@ export class Transport implements Deadline {
    * messages, and a DISCONNECT that cancels the will.
    */
   #afterLastPacket(finish: () => void): void {
-    this.#hangUp = { finish, dueAt: this.#services.clock.monotonic() + LAST_PACKETS_MS };
-    if (this.#hasPackets) this.#session.writable(false);
+    this.#hangUp = { finish, dueAt: this.#services.clock.monotonic() + LAST_PACKETS_TIMEOUT_MS };
+    if (this.#hasPendingPackets) this.#session.writable(false);
     else this.#finishHangUp();
   }
 
-  /** A lone CONNECT or a partial packet is not worth waiting for. */
-  get #hasPackets(): boolean {
+  /**
+   * Whether received packets are still waiting to be processed. A lone CONNECT or a partial packet does not count,
+   * because it is not worth waiting for.
+   */
+  get #hasPendingPackets(): boolean {
     if (this.#owner.hasEnded || !(this.#blocked || this.#isYielding)) return false;
     return this.#framer.hasUnread || (this.#session.connected && this.#framer.expected === 0);
   }

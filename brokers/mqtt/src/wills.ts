@@ -4,7 +4,7 @@ import { isServerOnly } from './handlers/publish.ts';
 import type { PublishPath, Sender } from './publishing.ts';
 import { SysTopics } from './sys-topics.ts';
 
-/** Sends a will where a PUBLISH of the same name would go. */
+/** Routes a will in the same way as a PUBLISH with the same topic name. */
 export class Wills {
   readonly #publishing: PublishPath;
   readonly #sys: SysTopics;
@@ -14,12 +14,15 @@ export class Wills {
     this.#sys = sys;
   }
 
-  /** For a session that ends with its connection. Resolves when the will is stored or refused. */
+  /** Publishes the will of a session that ends with its connection. Resolves when the will is stored or refused. */
   async publish(will: Message, author: Principal | undefined): Promise<void> {
     if (!this.#takeReserved(will)) await this.#publishing.publishWill(will, author);
   }
 
-  /** For a stored will. `undefined`: there is nothing to store. @throws StorageError */
+  /**
+   * Prepares the will of a stored session for appending. Returns `undefined` if there is nothing to store.
+   * @throws StorageError
+   */
   async prepare(will: Message, sender: Sender): Promise<Publish | undefined> {
     if (this.#takeReserved(will)) return undefined;
     const publish = await this.#publishing.prepare(will, sender);

@@ -47,12 +47,14 @@ describe('an MQTT client', () => {
     [5, 0x86, 0x87],
   ])(
     'of version %i logs in with its password, or gets the reason for the refusal',
-    async (protocolVersion, wrong, nobody) => {
+    async (protocolVersion, badPasswordCode, anonymousCode) => {
       const { connect } = await brokerWithUsers();
       const client = await connect({ ...alice, protocolVersion });
       await client.publishAsync('a', 'b', { qos: 1 });
-      await expect(connect({ ...alice, password: 'pen', protocolVersion })).rejects.toMatchObject({ code: wrong });
-      await expect(connect({ protocolVersion })).rejects.toMatchObject({ code: nobody });
+      await expect(connect({ ...alice, password: 'pen', protocolVersion })).rejects.toMatchObject({
+        code: badPasswordCode,
+      });
+      await expect(connect({ protocolVersion })).rejects.toMatchObject({ code: anonymousCode });
     },
   );
 
@@ -63,10 +65,10 @@ describe('an MQTT client', () => {
   ])('connects over %s', async (_, listener) => {
     const { connect } = await brokerWithUsers({}, listener);
     const client = await connect(alice);
-    const came = new Promise((resolve) => client.on('message', (topic, payload) => resolve(`${topic} ${payload}`)));
+    const received = new Promise((resolve) => client.on('message', (topic, payload) => resolve(`${topic} ${payload}`)));
     await client.subscribeAsync('a/#', { qos: 1 });
     await client.publishAsync('a/b', 'x'.repeat(300_000), { qos: 1 });
-    expect(await came).toBe(`a/b ${'x'.repeat(300_000)}`);
+    expect(await received).toBe(`a/b ${'x'.repeat(300_000)}`);
   });
 
   test('is authenticated by its certificate', async () => {
@@ -77,8 +79,12 @@ describe('an MQTT client', () => {
       { external: 'none', rules },
       { tls: { ...tls, clientAuthorities: pem('authority').pathname } },
     );
-    const own = { cert: await readFile(pem('client')), key: await readFile(pem('client-key')), protocolVersion: 5 };
-    const client = await connect(own);
+    const certificateLogin = {
+      cert: await readFile(pem('client')),
+      key: await readFile(pem('client-key')),
+      protocolVersion: 5,
+    };
+    const client = await connect(certificateLogin);
     await client.publishAsync('devices/meter-1/t', '20', { qos: 1 });
     await expect(client.publishAsync('devices/meter-2/t', '20', { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
     await expect(client.subscribeAsync('devices/meter-1/t')).rejects.toThrow();
@@ -107,7 +113,12 @@ describe('an MQTT client', () => {
 
 describe('state that outlives a permission check', () => {
   const bob = { username: 'bob', password: 'pencil' };
-  const kept = { clientId: 'worker', clean: false, protocolVersion: 5, properties: { sessionExpiryInterval: 600 } };
+  const persistentSession = {
+    clientId: 'worker',
+    clean: false,
+    protocolVersion: 5,
+    properties: { sessionExpiryInterval: 600 },
+  };
   const deny = (fields) => ({ effect: 'deny', user: 'bob', host: '*', operation: 'all', resource: 'topic', ...fields });
 
   async function brokerWithBob(settings) {
@@ -118,7 +129,7 @@ describe('state that outlives a permission check', () => {
 
   /** Leaves a session with one message that was sent and not acknowledged. */
   async function leaveUnacknowledged({ connect, writer }, login) {
-    const client = await connect({ ...login, ...kept, customHandleAcks: () => client.stream.destroy() });
+    const client = await connect({ ...login, ...persistentSession, customHandleAcks: () => client.stream.destroy() });
     await client.subscribeAsync('hr/salaries', { qos: 1 });
     await writer.publishAsync('hr/salaries', 'secret', { qos: 1 });
     await client.gone;
@@ -133,14 +144,14 @@ describe('state that outlives a permission check', () => {
   }
 
   test.each([
-    ['goes back to its user', bob, bob, true],
-    ['does not go to another user', alice, bob, false],
-    ['does not go to an anonymous client', bob, {}, false],
-    ['of an anonymous client goes to a user', {}, bob, true],
+    ['is resumed by the same user', bob, bob, true],
+    ['is not resumed by another user', alice, bob, false],
+    ['is not resumed by an anonymous client', bob, {}, false],
+    ['of an anonymous client can be resumed by a user', {}, bob, true],
   ])('a persistent session %s', async (_, first, second, isResumed) => {
     const broker = await brokerWithBob({ anonymous: 'write' });
     await leaveUnacknowledged(broker, first);
-    const client = await broker.connect({ ...second, ...kept });
+    const client = await broker.connect({ ...second, ...persistentSession });
     expect(client.connack.sessionPresent).toBe(isResumed);
     expect(await receivedBy(client, broker.writer)).toEqual(isResumed ? ['secret'] : []);
   });
@@ -149,21 +160,21 @@ describe('state that outlives a permission check', () => {
     const broker = await brokerWithBob();
     await leaveUnacknowledged(broker, bob);
     await broker.access.addRule(deny({ resource: 'mqtt-topic', name: 'hr/#' }));
-    const client = await broker.connect({ ...bob, ...kept });
+    const client = await broker.connect({ ...bob, ...persistentSession });
     expect(client.connack.sessionPresent).toBe(true);
     expect(await receivedBy(client, broker.writer)).toEqual([]);
   });
 
   test('a recreated user does not get the sessions of the deleted one', async () => {
     const { access, connect, broker } = await brokerWithBob();
-    await (await connect({ ...bob, ...kept })).endAsync();
-    await connect({ ...bob, ...kept, clientId: 'connected' });
-    await (await connect({ ...alice, ...kept, clientId: 'other' })).endAsync();
+    await (await connect({ ...bob, ...persistentSession })).endAsync();
+    await connect({ ...bob, ...persistentSession, clientId: 'connected' });
+    await (await connect({ ...alice, ...persistentSession, clientId: 'other' })).endAsync();
     await access.deleteUser('bob');
     const sessions = () => broker.clients.sessions({ most: 10, search: '' });
     await expect.poll(sessions).toMatchObject([{ clientId: 'other' }]);
     await access.setUser('bob', { password: 'pencil', role: 'write' });
-    expect((await connect({ ...bob, ...kept })).connack.sessionPresent).toBe(false);
+    expect((await connect({ ...bob, ...persistentSession })).connack.sessionPresent).toBe(false);
   });
 
   test.each([
@@ -174,12 +185,12 @@ describe('state that outlives a permission check', () => {
     const { access, connect, writer } = await brokerWithBob();
     await writer.subscribeAsync('valves/+', { qos: 1 });
     const will = (payload) => ({ topic: 'valves/1', payload, qos: 1 });
-    const client = await connect({ ...bob, ...kept, will: will('will') });
+    const client = await connect({ ...bob, ...persistentSession, will: will('will') });
     await change(access);
     client.stream.destroy();
     await client.gone;
-    // a second will with the same client id takes the same route, so it comes after the first
-    (await connect({ ...alice, ...kept, will: will('last') })).stream.destroy();
+    // a second will with the same client id takes the same route, so it arrives after the first
+    (await connect({ ...alice, ...persistentSession, will: will('last') })).stream.destroy();
     await expect.poll(() => writer.got, { timeout: 10_000 }).toContain('last');
     expect([...new Set(writer.got)]).toEqual([...expected, 'last']);
   });
@@ -194,14 +205,14 @@ describe('state that outlives a permission check', () => {
     };
     await storage.createTopic('payroll');
     await publishBoth('retained', { retain: true });
-    const first = await connect({ ...bob, ...kept });
+    const first = await connect({ ...bob, ...persistentSession });
     await first.subscribeAsync('#', { qos: 1 });
     await publishBoth('live');
     expect(await receivedBy(first, writer)).toEqual(['retained', 'live']);
     await expect(first.subscribeAsync('$share/team/#')).rejects.toThrow();
     await first.endAsync();
     await publishBoth('missed');
-    expect(await receivedBy(await connect({ ...bob, ...kept }), writer)).toEqual(['missed']);
+    expect(await receivedBy(await connect({ ...bob, ...persistentSession }), writer)).toEqual(['missed']);
   });
 
   test('a wildcard subscription gets nothing from a denied topic that is created later, and keeps working', async () => {

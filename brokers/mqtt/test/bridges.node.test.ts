@@ -7,7 +7,7 @@ test.each([
   [3, 'MQIsdp'],
   [4, 'MQTT'],
 ])(
-  'a bridge, which sets the top bit of level %i, gets the messages of others but not its own',
+  'a bridge, which sets the top bit of protocol level %i, gets messages from other clients but not its own',
   async (version, protocolId) => {
     const { port } = await startBroker();
     const bridge = await Peer.connect(port, 'bridge', { version, protocolId, bridgeMode: true });
@@ -22,7 +22,7 @@ test.each([
   },
 );
 
-test('level 0x85 is a bridge with MQTT 5', async () => {
+test('protocol level 0x85 identifies an MQTT 5 bridge', async () => {
   const { port } = await startBroker();
   const connect = connectBytes(5, 'bridge');
   connect[8] = 0x85;

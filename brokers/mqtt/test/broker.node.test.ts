@@ -28,15 +28,15 @@ describe('acknowledgements', () => {
   test('a PUBACK is not sent before the append has settled', async () => {
     const started = await startBroker();
     const shard = await shardOf(started);
-    let open: () => void = () => {};
+    let openGate: () => void = () => {};
     shard.gate = new Promise((resolve) => {
-      open = resolve;
+      openGate = resolve;
     });
     const wire = await connected(started.port, 4, 'a');
     wire.send(publishBytes(4, 'x', '1', 1, 7));
     wire.send(Buffer.of(0xc0, 0));
     expect(hex(await wire.next())).toBe('d000'); // the ping that follows is answered in the meantime
-    open();
+    openGate();
     expect(hex(await wire.next())).toBe('40020007');
     wire.destroy();
   });
@@ -71,7 +71,7 @@ describe('acknowledgements', () => {
     wire.destroy();
   });
 
-  test('a name for which no topic may be created is refused, and QoS 0 to it is dropped', async () => {
+  test('a publish is refused (dropped at QoS 0) if its topic may not be created', async () => {
     const started = await startBroker();
     started.storage.autoCreate = false;
     const wire = await connected(started.port, 5, 'a');
@@ -82,7 +82,7 @@ describe('acknowledgements', () => {
     wire.destroy();
   });
 
-  test('a message above the topic’s maxMessageBytes is refused alone, or dropped and counted', async () => {
+  test('a message above the topic’s maxMessageBytes is refused, or dropped and counted, without affecting others', async () => {
     const started = await startBroker();
     const wire = await connected(started.port, 5, 'a');
     wire.send(publishBytes(5, 'x', 'x'.repeat(1_100_000), 0));
@@ -128,7 +128,7 @@ describe('connections', () => {
   test('[MQTT-3.1.2-22] 1.5 keep alive intervals without a packet close the connection; a packet in time keeps it open', async () => {
     const clock = new VirtualClock();
     const { port } = await startBroker({}, { clock });
-    const wire = await connected(port, 5, 'quiet'); // keep alive: a minute
+    const wire = await connected(port, 5, 'quiet'); // the keep alive interval is one minute
     for (let round = 0; round < 3; round++) {
       await clock.advance(80_000);
       wire.send(Buffer.of(0xc0, 0));
@@ -143,15 +143,15 @@ describe('connections', () => {
     const clock = new VirtualClock();
     const started = await startBroker({}, { clock, memory: new MemoryShare('inflight', 200) });
     const shard = await shardOf(started);
-    let open: () => void = () => {};
+    let openGate: () => void = () => {};
     shard.gate = new Promise((resolve) => {
-      open = resolve;
+      openGate = resolve;
     });
     const wire = await connected(started.port, 5, 'patient');
     wire.send(Buffer.concat([publishBytes(5, 'x', '1', 1, 1), publishBytes(5, 'x', '2', 1, 2), Buffer.of(0xc0, 0)]));
     await until(() => started.memory.waiting > 0);
     await clock.advance(500_000);
-    open();
+    openGate();
     expect([hex(await wire.next()), hex(await wire.next()), hex(await wire.next())].sort()).toEqual([
       '4003000110',
       '4003000210',
@@ -219,16 +219,16 @@ describe('connections', () => {
 
   test('drain stores a message whose topic is still being created', async () => {
     const { port, broker, storage } = await startBroker();
-    const [asked, created] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const [creationRequested, created] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const ensureTopic = storage.ensureTopic.bind(storage);
     storage.ensureTopic = async (name) => {
-      asked.resolve();
+      creationRequested.resolve();
       await created.promise;
       return ensureTopic(name);
     };
     const wire = await connected(port, 5, 'a');
     wire.send(publishBytes(5, 'x', '1', 1, 7));
-    await asked.promise;
+    await creationRequested.promise;
     const drained = broker.drain();
     setImmediate(created.resolve);
     await drained;
@@ -249,7 +249,7 @@ describe('bad input', () => {
     ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\n\r\n').toString('hex')],
     ['a TLS hello', '16030100c6010000c20303'],
     ['a packet above the limit', '10ffffff7f'],
-    ['a CONNECT cut off inside, with its length right', '1006' + '00044d515454'],
+    ['a truncated CONNECT with a matching remaining length', '1006' + '00044d515454'],
   ])('%s closes the connection, and the broker keeps running', async (_what, bytes) => {
     const { port, metric } = await startBroker();
     const wire = new Wire(port);
@@ -296,22 +296,22 @@ describe('limits', () => {
     const clock = new VirtualClock();
     const memory = new MemoryShare('inflight', 1_000_000);
     const { port, metric } = await startBroker({ maxPacketBytes: 2_000_000 }, { clock, memory });
-    const whole = publishBytes(4, 'x', 'x'.repeat(600_000), 1, 7);
+    const largePacket = publishBytes(4, 'x', 'x'.repeat(600_000), 1, 7);
     const first = await connected(port, 4, 'first');
-    first.send(whole.subarray(0, 300_000));
+    first.send(largePacket.subarray(0, 300_000));
     await until(() => memory.used > 600_000);
     const second = await connected(port, 4, 'second');
-    second.send(whole); // waits, because there is not enough memory for two
+    second.send(largePacket); // waits, because there is not enough memory for two
     await until(() => memory.waiting > 0);
     expect(memory.used).toBeLessThan(700_000);
-    first.send(whole.subarray(300_000));
+    first.send(largePacket.subarray(300_000));
     expect(hex(await first.next())).toBe('40020007');
     expect(hex(await second.next())).toBe('40020007');
     await until(() => memory.used === 0);
     const stuck = await connected(port, 5, 'stuck');
-    stuck.send(whole.subarray(0, 300_000));
+    stuck.send(largePacket.subarray(0, 300_000));
     await until(() => memory.used > 600_000);
-    await clock.advance(40_000); // less than its keep alive
+    await clock.advance(40_000); // shorter than the keep alive interval
     expect(hex(await stuck.next())).toBe('e00183');
     expect(await stuck.closes()).toBe(true);
     expect(memory.used).toBe(0);
@@ -337,9 +337,9 @@ describe('pressure', () => {
     const memory = new MemoryShare('inflight', 500_000);
     const started = await startBroker({}, { memory });
     const shard = await shardOf(started);
-    let open: () => void = () => {};
+    let openGate: () => void = () => {};
     shard.gate = new Promise((resolve) => {
-      open = resolve;
+      openGate = resolve;
     });
     const wire = await connected(started.port, 4, 'a');
     const payload = 'x'.repeat(1000);
@@ -349,7 +349,7 @@ describe('pressure', () => {
     for (let turn = 0; turn < 50; turn++) await new Promise((resolve) => setImmediate(resolve));
     expect(memory.used).toBeLessThanOrEqual(500_000);
     expect(wire.socket.writableLength).toBeGreaterThan(1_000_000); // the backlog stays in the client's send buffer
-    open();
+    openGate();
     shard.gate = undefined;
     for (let at = 1; at <= count; at++) {
       const ack = await wire.next();
@@ -364,16 +364,16 @@ describe('pressure', () => {
     const memory = new MemoryShare('inflight', 5000);
     const started = await startBroker({}, { memory });
     const shard = await shardOf(started);
-    let open: () => void = () => {};
+    let openGate: () => void = () => {};
     shard.gate = new Promise((resolve) => {
-      open = resolve;
+      openGate = resolve;
     });
     const wire = await connected(started.port, 4, 'a');
     for (let at = 0; at < 100; at++) wire.send(publishBytes(4, 'x', 'x'.repeat(1000), 0));
     wire.send(Buffer.of(0xc0, 0));
     expect(await wire.next(100)).toBe('silence'); // the socket is not read meanwhile
     expect(memory.used).toBeLessThanOrEqual(5000);
-    open();
+    openGate();
     expect(hex(await wire.next())).toBe('d000');
     expect(started.metric('robust_publish_dropped_total')).toBe(0);
     wire.destroy();
@@ -381,13 +381,13 @@ describe('pressure', () => {
 
   test('a subscriber that does not read uses bounded memory and blocks no one; later it gets every QoS 1 message in order', async () => {
     const started = await startBroker({ maxQueuedBytes: 100_000, maxInflight: 65_535 });
-    const dead = await connected(started.port, 4, 'dead');
-    dead.send(subscribeBytes(4, 'x', 1));
-    await dead.next();
-    dead.socket.pause();
-    const quick = await connected(started.port, 4, 'quick');
-    quick.send(subscribeBytes(4, 'x', 1));
-    await quick.next();
+    const stalledSubscriber = await connected(started.port, 4, 'dead');
+    stalledSubscriber.send(subscribeBytes(4, 'x', 1));
+    await stalledSubscriber.next();
+    stalledSubscriber.socket.pause();
+    const fastSubscriber = await connected(started.port, 4, 'quick');
+    fastSubscriber.send(subscribeBytes(4, 'x', 1));
+    await fastSubscriber.next();
     const publisher = await connected(started.port, 4, 'publisher');
     const count = 4000;
     const payload = 'x'.repeat(5000);
@@ -398,16 +398,16 @@ describe('pressure', () => {
       for (let each = 0; each < 100; each++) await publisher.next();
       peak = Math.max(peak, started.metric('robust_mqtt_queued_bytes'));
     }
-    for (let at = 1; at <= count; at++) expect(await quick.next()).toBeInstanceOf(Buffer);
+    for (let at = 1; at <= count; at++) expect(await fastSubscriber.next()).toBeInstanceOf(Buffer);
     expect(peak).toBeLessThan(1_000_000); // out of 20 MB published
     expect(started.metric('robust_subscriber_fell_behind_total')).toBeGreaterThan(0);
-    dead.socket.resume();
+    stalledSubscriber.socket.resume();
     for (let at = 1; at <= count; at++) {
-      const packet = await dead.next();
+      const packet = await stalledSubscriber.next();
       if (!(packet instanceof Buffer)) throw new Error(`message ${at}: ${packet}`);
       expect(packet.subarray(8, 8 + `${at} x`.length).toString()).toBe(`${at} x`);
     }
-    for (const wire of [dead, quick, publisher]) wire.destroy();
+    for (const wire of [stalledSubscriber, fastSubscriber, publisher]) wire.destroy();
   });
 
   test('the broker stops reading from a client that sends pings and reads no responses', async () => {

@@ -35,7 +35,7 @@ function inbox(client: MqttClient): { packets: IPublishPacket[]; count(wanted: n
   return { packets, count };
 }
 
-async function coresOwn(): Promise<StorageAdapter> {
+async function openRealStorage(): Promise<StorageAdapter> {
   const node = await openNode();
   onTestFinished(() => node.close());
   return node.storage;
@@ -43,7 +43,7 @@ async function coresOwn(): Promise<StorageAdapter> {
 
 const storages: [string, () => Promise<StorageAdapter>][] = [
   ['a fake storage', async () => new FakeStorage()],
-  ['the storage layer', coresOwn],
+  ['the storage layer', openRealStorage],
 ];
 
 describe.each(storages)('a topic gets more shards, on %s', (_name, open) => {
@@ -77,19 +77,19 @@ async function subscribed(client: MqttClient, filter: string): Promise<MqttClien
 }
 
 test('the name of an internal topic is an ordinary MQTT name, and does not map to that topic', async () => {
-  const { url, storage } = await startOn(await coresOwn());
-  const own = await storage.internalTopic('__groups');
+  const { url, storage } = await startOn(await openRealStorage());
+  const internal = await storage.internalTopic('__groups');
   const subscriber = await connect(url, {});
   const got = inbox(subscriber);
   await subscribed(subscriber, '__groups');
   await subscriber.publishAsync('__groups', 'x', { qos: 1 });
   expect((await got.count(1)).map(({ topic }) => topic)).toEqual(['__groups']);
-  const ends = await Promise.all(storage.shards(own).map(async (shard) => (await shard.offsets()).committed));
+  const ends = await Promise.all(storage.shards(internal).map(async (shard) => (await shard.offsets()).committed));
   expect(ends.every((end) => end === 0)).toBe(true);
 });
 
 test('a message without a key is refused by a compacted topic, without failing other messages', async () => {
-  const { url, storage } = await startOn(await coresOwn());
+  const { url, storage } = await startOn(await openRealStorage());
   await storage.createTopic('state', { overrides: { cleanup: 'compact' } });
   const client = await connect(url, { protocolVersion: 5 });
   const userProperties = { 'robust.key.null': '' };
@@ -103,7 +103,7 @@ test('a message without a key is refused by a compacted topic, without failing o
 
 describe.each(storages)('on %s', (_name, open) => {
   describe.each([4, 5] as const)('the mqtt client, protocol version %i', (protocolVersion) => {
-    test('publishes QoS 0 and 1 and reads both back by wildcards, with the smaller QoS', async () => {
+    test('publishes at QoS 0 and 1 and receives both through wildcards, at the lower QoS', async () => {
       const { url } = await startOn(await open());
       const subscriber = await connect(url, { protocolVersion });
       const got = inbox(subscriber);
@@ -128,15 +128,17 @@ describe.each(storages)('on %s', (_name, open) => {
       await subscriber.subscribeAsync('crowd/#', { qos: 1 });
       const publishers = await Promise.all(Array.from({ length: 8 }, () => connect(url, { protocolVersion })));
       await Promise.all(
-        publishers.flatMap((publisher, who) =>
-          Array.from({ length: 200 }, (_, at) => publisher.publishAsync(`crowd/${who}`, `${at}`, { qos: 1 })),
+        publishers.flatMap((publisher, publisherIndex) =>
+          Array.from({ length: 200 }, (_, at) =>
+            publisher.publishAsync(`crowd/${publisherIndex}`, `${at}`, { qos: 1 }),
+          ),
         ),
       );
       const packets = await got.count(1600);
-      for (let who = 0; who < 8; who++)
-        expect(packets.filter(({ topic }) => topic === `crowd/${who}`).map(({ payload }) => Number(payload))).toEqual(
-          Array.from({ length: 200 }, (_, at) => at),
-        );
+      for (let publisherIndex = 0; publisherIndex < 8; publisherIndex++)
+        expect(
+          packets.filter(({ topic }) => topic === `crowd/${publisherIndex}`).map(({ payload }) => Number(payload)),
+        ).toEqual(Array.from({ length: 200 }, (_, at) => at));
     });
 
     test('stops getting what it has unsubscribed from', async () => {
@@ -152,7 +154,7 @@ describe.each(storages)('on %s', (_name, open) => {
       expect((await got.count(2)).map(({ payload }) => String(payload))).toEqual(['1', '3']);
     });
 
-    test('carries a payload of almost the largest packet, and an empty one', async () => {
+    test('carries a payload close to the maximum packet size, and an empty payload', async () => {
       const { url } = await startOn(await open());
       const client = await connect(url, { protocolVersion });
       const got = inbox(client);
@@ -177,7 +179,7 @@ describe.each(storages)('on %s', (_name, open) => {
       expect(String(packet?.payload)).toBe('bye');
     });
 
-    test('reads the records that Kafka wrote: by the topic’s name, or by the key where a mapping says so', async () => {
+    test('reads records written through Kafka, addressed by topic name, or by key if a mapping says so', async () => {
       const storage = await open();
       const { url } = await startOn(storage, {
         mappings: [{ match: 'devices/+/state', topic: 'devices', template: 'devices/{key}/state' }],
@@ -186,7 +188,7 @@ describe.each(storages)('on %s', (_name, open) => {
       const client = await connect(url, { protocolVersion });
       const got = inbox(client);
       await client.subscribeAsync('#', { qos: 1 });
-      // created after the subscription, so it is read from the beginning
+      // this topic is created after the subscription, so it is read from the beginning
       const devices = await storage.createTopic('devices');
       const record = (key: string | null, value: string | null): Uint8Array =>
         encodeBatch(
@@ -231,7 +233,7 @@ describe.each(storages)('on %s', (_name, open) => {
     });
   });
 
-  test('[MQTT-3.8.3-3] a no-local subscription does not bring back one’s own messages', async () => {
+  test('[MQTT-3.8.3-3] a no-local subscription does not receive the client’s own messages', async () => {
     const { url } = await startOn(await open());
     const client = await connect(url, { protocolVersion: 5 });
     const other = await connect(url, { protocolVersion: 5 });

@@ -10,7 +10,7 @@ afterEach(() => cluster.close());
 
 const STEPS = 100;
 const PAIRS = 3;
-const AT_ONCE = 5;
+const CONCURRENT_PUBLISHES = 5;
 
 /** Starts a writer and a reader that each connect to any available node. */
 async function startPair(name, nodes) {
@@ -30,20 +30,20 @@ async function startPair(name, nodes) {
   reader.on('message', (_topic, payload) => pair.seen.push(Number(payload)));
   await reader.subscribeAsync(`${name}`, { qos: 2 });
   const write = async (from) => {
-    for (let at = from; !pair.isOver; at += AT_ONCE)
+    for (let at = from; !pair.isOver; at += CONCURRENT_PUBLISHES)
       // MQTT.js rejects a publish made just as the connection breaks
       await writer.publishAsync(`${name}`, `${at}`, { qos: 2 }).then(
         () => pair.stored.push(at),
         () => {},
       );
   };
-  pair.done = Promise.all(Array.from({ length: AT_ONCE }, (_, from) => write(from)));
+  pair.done = Promise.all(Array.from({ length: CONCURRENT_PUBLISHES }, (_, from) => write(from)));
   return pair;
 }
 
 test('QoS 2 is exactly once while shards move, connections break and nodes are killed', async () => {
   const nodes = [];
-  // reserved: clients keep dialling a killed node, and must not reach another test's broker there
+  // reserve the ports, because clients keep dialling a killed node and must not reach another test's broker there
   const ports = await freePorts(3);
   for (const [at, port] of ports.entries()) nodes.push(await cluster.start(at + 1, { settings: { port } }));
   const pairs = await Promise.all(Array.from({ length: PAIRS }, (_, name) => startPair(name, nodes)));

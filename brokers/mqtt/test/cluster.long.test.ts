@@ -3,9 +3,9 @@ import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Cluster } from './cluster.ts';
 import { Peer } from './peer.ts';
-import { expectWillsInOrder, SESSIONS } from './quick-reconnects.ts';
+import { expectWillsInOrder, SESSION_VARIANTS } from './quick-reconnects.ts';
 
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 let cluster = new Cluster();
 
 afterEach(async () => {
@@ -26,16 +26,16 @@ describe('a client of a cluster', () => {
       const id = `client${owner.id}`;
       await cluster.own(id, owner);
       const [here, there] = nodes;
-      const first = await Peer.connect(here.port, id, KEPT);
+      const first = await Peer.connect(here.port, id, PERSISTENT_SESSION);
       expect(first.connack.sessionPresent).toBe(false);
       await first.subscribe(`${id}/#`, { qos: 2 });
-      const second = await Peer.connect(there.port, id, KEPT);
+      const second = await Peer.connect(there.port, id, PERSISTENT_SESSION);
       expect(second.connack.sessionPresent).toBe(true);
       expect(await first.next()).toMatchObject({ cmd: 'disconnect', reasonCode: 0x8e });
       await second.leave();
       const other = await Peer.connect(there.port, 'other');
       for (const text of ['0', '1']) await other.publish(`${id}/a`, text);
-      const third = await Peer.connect(here.port, id, KEPT);
+      const third = await Peer.connect(here.port, id, PERSISTENT_SESSION);
       expect(third.connack.sessionPresent).toBe(true);
       expect(await third.take(2)).toEqual(['0', '1']);
       const clean = await Peer.connect(there.port, id);
@@ -57,7 +57,7 @@ describe('a client of a cluster', () => {
     const returning = { same: { username: 'alice' }, other: { username: 'bob' }, anonymous: {} };
     for (const id of Object.keys(returning)) {
       await cluster.own(id, three);
-      const first = await Peer.connect(one.port, id, { ...KEPT, username: 'alice' });
+      const first = await Peer.connect(one.port, id, { ...PERSISTENT_SESSION, username: 'alice' });
       await first.subscribe('a', { qos: 1 });
       await first.leave();
     }
@@ -65,7 +65,7 @@ describe('a client of a cluster', () => {
     const present = {};
     for (const [id, login] of Object.entries(returning)) {
       await cluster.own(id, one);
-      const { connack } = await Peer.connect(two.port, id, { ...KEPT, ...login });
+      const { connack } = await Peer.connect(two.port, id, { ...PERSISTENT_SESSION, ...login });
       expect(connack.reasonCode).toBe(0);
       present[id] = connack.sessionPresent;
     }
@@ -75,7 +75,7 @@ describe('a client of a cluster', () => {
   test('stays connected when the node with its session is killed: QoS 2 continues, and each message arrives once', async () => {
     const [one, two, three] = await startNodes(3);
     for (const id of ['writer', 'reader']) await cluster.own(id, three);
-    const options = { protocolVersion: 5, clean: false, properties: KEPT.properties, reconnectPeriod: 0 };
+    const options = { protocolVersion: 5, clean: false, properties: PERSISTENT_SESSION.properties, reconnectPeriod: 0 };
     const reader = await mqtt.connectAsync(one.url, { ...options, clientId: 'reader' });
     const writer = await mqtt.connectAsync(two.url, { ...options, clientId: 'writer' });
     const seen = [];
@@ -103,18 +103,18 @@ describe('a client of a cluster', () => {
     await watcher.subscribe('will');
     const will = { topic: 'will', qos: 1, retain: false };
     await Peer.connect(two.port, 'clean', { will: { ...will, payload: 'clean' } });
-    const kept = await Peer.connect(two.port, 'kept', KEPT);
+    const kept = await Peer.connect(two.port, 'kept', PERSISTENT_SESSION);
     await kept.subscribe('a');
     // the CONNACK does not wait for the will to be stored
     await expect.poll(() => cluster.stored('clean', one), { timeout: 20_000 }).toContain('"will"');
     await two.kill();
-    expect((await Peer.connect(one.port, 'kept', KEPT)).connack.sessionPresent).toBe(true);
+    expect((await Peer.connect(one.port, 'kept', PERSISTENT_SESSION)).connack.sessionPresent).toBe(true);
     // the clean start ends its previous session
-    await Peer.connect(one.port, 'clean', { ...KEPT, clean: true });
+    await Peer.connect(one.port, 'clean', { ...PERSISTENT_SESSION, clean: true });
     expect(await watcher.next()).toMatchObject({ cmd: 'publish', payload: Buffer.from('clean') });
   });
 
-  test.each(SESSIONS)(
+  test.each(SESSION_VARIANTS)(
     'with %s that returns at once to another node has its will published once, and in time',
     async (_, session) => {
       const ports = (await startNodes(3)).map(({ port }) => port);
@@ -153,19 +153,19 @@ describe('a client of a cluster', () => {
       await member.subscribeAsync('$share/g/a', { qos: 1 });
     }
     const writer = await connect(one.url);
-    const isSeen = async (from) => {
+    const expectDelivery = async (from) => {
       const texts = Array.from({ length: 10 }, (_, at) => `${from + at}`);
       for (const text of texts) await writer.publishAsync('a', text, { qos: 1 });
       const missing = () => texts.filter((text) => !seen.some((each) => each.has(text)));
       await expect.poll(missing, { timeout: 20_000 }).toEqual([]);
     };
-    await isSeen(10);
+    await expectDelivery(10);
     expect(seen.map(({ size }) => size > 0)).toEqual([true, true]);
     expect(seen[0].size + seen[1].size).toBeLessThan(20); // the group may have moved meanwhile
     await three.kill();
-    await isSeen(20);
+    await expectDelivery(20);
     await two.kill();
-    await isSeen(30);
+    await expectDelivery(30);
     for (const client of [...members, writer]) await client.endAsync(true);
   });
 });

@@ -6,7 +6,7 @@ import { Nodes } from '../../../core/test/cluster/nodes.ts';
 import { readAll } from '../../../core/test/storage/harness.ts';
 import { startOn } from './start-broker.ts';
 
-/** MQTT brokers of several nodes in this process. */
+/** Runs a cluster of MQTT brokers in this process. */
 export class Cluster {
   readonly #nodes = new Nodes();
   readonly #links = new LocalNodes(systemClock);
@@ -15,10 +15,10 @@ export class Cluster {
   async start(id, { settings = {}, clock = systemClock, authenticator = undefined, ...options } = {}) {
     const { storage } = await this.#nodes.start(id, options);
     const process = { isDead: false };
-    const own = this.#links.of(id);
+    const moveShardOf = this.#links.of(id);
     const call = async (...request) => {
-      if (process.isDead) throw new StorageError('NODE_DOWN', 'it is dead');
-      return own.call(...request);
+      if (process.isDead) throw new StorageError('NODE_DOWN', 'the node was killed');
+      return moveShardOf.call(...request);
     };
     // timers of a dead node fire immediately
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
@@ -26,7 +26,7 @@ export class Cluster {
       clock: { ...clock, timer },
       authenticator,
       node: id,
-      nodes: { ...own, call },
+      nodes: { ...moveShardOf, call },
     });
     const kill = async () => {
       process.isDead = true;

@@ -7,30 +7,33 @@ import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { closeWorlds, World } from '../../common/test/state/world.ts';
 import { Peer } from './peer.ts';
-import { expectWillsInOrder, SESSIONS } from './quick-reconnects.ts';
+import { expectWillsInOrder, SESSION_VARIANTS } from './quick-reconnects.ts';
 import { startBroker, startOn } from './start-broker.ts';
 
 afterEach(closeWorlds);
 
-const NARROW = { clean: false, properties: { sessionExpiryInterval: 600, receiveMaximum: 2 } };
-const NAMES = Array.from({ length: 12 }, (_, at) => `r/${at}`);
+const SMALL_WINDOW_SESSION = { clean: false, properties: { sessionExpiryInterval: 600, receiveMaximum: 2 } };
+const TOPIC_NAMES = Array.from({ length: 12 }, (_, at) => `r/${at}`);
 
-async function node(settings = {}) {
+async function startNode(settings = {}) {
   return startOn((await new World().host()).node.storage, settings);
 }
 
 async function retainNames(port) {
-  const office = await Peer.connect(port, 'office');
-  for (const name of NAMES) await office.publish(name, name, { retain: true });
-  return office;
+  const publisher = await Peer.connect(port, 'office');
+  for (const name of TOPIC_NAMES) await publisher.publish(name, name, { retain: true });
+  return publisher;
 }
 
-test.each(SESSIONS)('the will of %s is published once, before the next connection publishes', async (_, session) => {
-  await expectWillsInOrder([(await node()).port], session);
-});
+test.each(SESSION_VARIANTS)(
+  'the will of %s is published once, before the next connection publishes',
+  async (_, session) => {
+    await expectWillsInOrder([(await startNode()).port], session);
+  },
+);
 
 test('a SUBSCRIBE takes effect after the QoS 0 message that its client sent before it', async () => {
-  const device = await Peer.connect((await node()).port, 'device');
+  const device = await Peer.connect((await startNode()).port, 'device');
   await device.publish('command', 'reboot', { retain: true });
   await device.publish('command', '', { qos: 0, retain: true });
   await device.subscribe('command');
@@ -39,29 +42,29 @@ test('a SUBSCRIBE takes effect after the QoS 0 message that its client sent befo
 });
 
 test('all retained messages are delivered, ahead of live ones of the same names', async () => {
-  const { port } = await node({ maxQueuedMessages: 2 });
-  const office = await retainNames(port);
-  const reader = await Peer.connect(port, 'reader', NARROW);
+  const { port } = await startNode({ maxQueuedMessages: 2 });
+  const publisher = await retainNames(port);
+  const reader = await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION);
   await reader.subscribe('r/#');
-  for (const name of NAMES) await office.publish(name, 'live');
-  const got = await reader.take(2 * NAMES.length);
-  expect(got.slice(0, NAMES.length).sort()).toEqual([...NAMES].sort());
-  expect(got.slice(NAMES.length)).toEqual(NAMES.map(() => 'live'));
+  for (const name of TOPIC_NAMES) await publisher.publish(name, 'live');
+  const got = await reader.take(2 * TOPIC_NAMES.length);
+  expect(got.slice(0, TOPIC_NAMES.length).sort()).toEqual([...TOPIC_NAMES].sort());
+  expect(got.slice(TOPIC_NAMES.length)).toEqual(TOPIC_NAMES.map(() => 'live'));
 });
 
 test.each([2, 1000])(
   'a persistent session gets the rest of its retained messages once (queue of %i)',
   async (maxQueuedMessages) => {
-    const { port } = await node({ maxQueuedMessages });
+    const { port } = await startNode({ maxQueuedMessages });
     await retainNames(port);
-    const first = await Peer.connect(port, 'reader', NARROW);
+    const first = await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION);
     await first.subscribe('r/#');
     await first.next();
     first.drop();
-    const second = await Peer.connect(port, 'reader', NARROW);
-    expect((await second.atLeast(NAMES.length)).sort()).toEqual([...NAMES].sort());
+    const second = await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION);
+    expect((await second.atLeast(TOPIC_NAMES.length)).sort()).toEqual([...TOPIC_NAMES].sort());
     await second.leave();
-    expect(await (await Peer.connect(port, 'reader', NARROW)).payloads()).toEqual([]);
+    expect(await (await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION)).payloads()).toEqual([]);
   },
 );
 
@@ -72,27 +75,27 @@ test.each([
 ])(
   'acknowledged retained messages are not redelivered (QoS %i, queue of %i, %i bytes)',
   async (qos, maxQueuedMessages, bytes) => {
-    const { port } = await node({ maxQueuedMessages });
-    const office = await Peer.connect(port, 'office');
-    const names = [...NAMES, 'r', 'r/é', 'r/😀', 'r/\uffee', 's/1', 's/2', 's/3'].reverse();
-    for (const name of names) await office.publish(name, name.padEnd(bytes), { qos, retain: true });
-    let reader = await Peer.connect(port, 'reader', NARROW);
+    const { port } = await startNode({ maxQueuedMessages });
+    const publisher = await Peer.connect(port, 'office');
+    const names = [...TOPIC_NAMES, 'r', 'r/é', 'r/😀', 'r/\uffee', 's/1', 's/2', 's/3'].reverse();
+    for (const name of names) await publisher.publish(name, name.padEnd(bytes), { qos, retain: true });
+    let reader = await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION);
     reader.send({ cmd: 'subscribe', messageId: 1, subscriptions: ['r/#', 's/#'].map((topic) => ({ topic, qos })) });
     const got = [];
     while (got.length + 3 < names.length) {
       got.push(...(await reader.take(3)));
       await reader.leave();
-      reader = await Peer.connect(port, 'reader', NARROW);
+      reader = await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION);
     }
     got.push(...(await reader.atLeast(names.length - got.length)));
     expect(got.map((text) => text.trimEnd()).sort()).toEqual(names.sort());
   },
 );
 
-test.each(SESSIONS)(
-  'the will of %s with the name of a bridge state reaches subscribers of $SYS',
+test.each(SESSION_VARIANTS)(
+  'the will of %s on a bridge state topic reaches subscribers of $SYS',
   async (_, session) => {
-    const { port } = await node();
+    const { port } = await startNode();
     const topic = '$SYS/broker/connection/edge/state';
     const watcher = await Peer.connect(port, 'watcher');
     await watcher.subscribe(topic);
@@ -102,21 +105,21 @@ test.each(SESSIONS)(
 );
 
 test('a subscription made during a backlog gets no older messages after a reconnect', async () => {
-  const { port } = await node();
-  const office = await Peer.connect(port, 'office');
-  const first = await Peer.connect(port, 'device', NARROW);
+  const { port } = await startNode();
+  const publisher = await Peer.connect(port, 'office');
+  const first = await Peer.connect(port, 'device', SMALL_WINDOW_SESSION);
   await first.subscribe('a/news');
   await first.leave();
-  for (const name of NAMES)
-    for (const kind of ['news', 'commands']) await office.publish(`a/${kind}`, `${kind} ${name}`);
-  const second = await Peer.connect(port, 'device', NARROW);
+  for (const name of TOPIC_NAMES)
+    for (const kind of ['news', 'commands']) await publisher.publish(`a/${kind}`, `${kind} ${name}`);
+  const second = await Peer.connect(port, 'device', SMALL_WINDOW_SESSION);
   await second.next();
   await second.next();
   expect(await second.subscribe('a/commands')).toEqual([1]);
   second.drop();
-  await office.publish('a/commands', 'new');
-  const third = await Peer.connect(port, 'device', NARROW);
-  expect(await third.take(NAMES.length + 1)).toEqual([...NAMES.map((name) => `news ${name}`), 'new']);
+  await publisher.publish('a/commands', 'new');
+  const third = await Peer.connect(port, 'device', SMALL_WINDOW_SESSION);
+  expect(await third.take(TOPIC_NAMES.length + 1)).toEqual([...TOPIC_NAMES.map((name) => `news ${name}`), 'new']);
 });
 
 test.each([
@@ -124,7 +127,7 @@ test.each([
   ['256 levels', `${'a/'.repeat(255)}a`],
   ['spaces and emoji', ' Küche 😀'],
 ])('a name with %s is stored and retained', async (_, name) => {
-  const client = await Peer.connect((await node()).port, 'c', NARROW);
+  const client = await Peer.connect((await startNode()).port, 'c', SMALL_WINDOW_SESSION);
   await client.publish(name, 'value', { retain: true });
   expect(await client.subscribe(name)).toEqual([1]);
   expect(await client.take(1)).toEqual(['value']);
@@ -155,8 +158,8 @@ test('the pings of a client are read while a large message waits for its slow li
   send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'firmware', qos: 0 }] });
   await once(socket, 'data');
   socket.pause();
-  const office = await Peer.connect(port, 'office');
-  for (let at = 0; at < 2; at++) await office.publish('firmware', Buffer.alloc(8_000_000));
+  const publisher = await Peer.connect(port, 'office');
+  for (let at = 0; at < 2; at++) await publisher.publish('firmware', Buffer.alloc(8_000_000));
   await expect.poll(() => metric('robust_mqtt_queued_bytes'), { timeout: 10_000 }).toBeGreaterThan(2_000_000);
   for (let second = 0; second < 5; second++) {
     const before = metric('robust_mqtt_packets_received_total');

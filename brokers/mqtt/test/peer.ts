@@ -11,7 +11,7 @@ export class Peer {
     this.#version = version;
   }
 
-  /** @returns the peer, with its CONNACK */
+  /** Connects and returns the peer, with the broker's response in its `connack` property. */
   static async connect(port, clientId, { version = 5, ...options } = {}) {
     const peer = new Peer(port, version);
     peer.send({ cmd: 'connect', protocolVersion: version, clientId, clean: true, keepalive: 60, ...options });
@@ -22,7 +22,7 @@ export class Peer {
     this.#wire.send(mqttPacket.generate(packet, { protocolVersion: this.#version }));
   }
 
-  /** The next packet, `closed`, or `silence`. */
+  /** Returns the next packet, `closed` if the connection has closed, or `silence` on timeout. */
   async next(timeoutMs) {
     const bytes = await this.#wire.next(timeoutMs);
     if (typeof bytes === 'string') return bytes;
@@ -38,7 +38,7 @@ export class Peer {
     return (await this.next()).granted;
   }
 
-  /** With QoS 1 and 2, waits for the acknowledgement. */
+  /** Publishes a message. With QoS 1 and 2, also waits for the acknowledgement. */
   async publish(topic, payload, { qos = 1, messageId = 1, ...more } = {}) {
     this.send({ cmd: 'publish', topic, payload, qos, messageId, dup: false, retain: false, ...more });
     if (qos > 0) await this.next();
@@ -51,7 +51,7 @@ export class Peer {
   async payloads(quietMs = 150) {
     const found = [];
     for (let packet = await this.next(quietMs); packet.cmd !== undefined; packet = await this.next(quietMs))
-      found.push(...this.#take(packet));
+      found.push(...this.#acknowledge(packet));
     return found;
   }
 
@@ -61,18 +61,18 @@ export class Peer {
     while (found.length < count) {
       const packet = await this.next();
       if (packet.cmd === undefined) throw new Error(`${packet} after ${found}`);
-      found.push(...this.#take(packet));
+      found.push(...this.#acknowledge(packet));
     }
     return found;
   }
 
-  /** Waits for `count` payloads, and adds any that follow them, so that a comparison also notices one too many. */
+  /** Waits for `count` payloads and also returns any that follow, so that a comparison detects extra messages. */
   async atLeast(count) {
     return [...(await this.take(count)), ...(await this.payloads())];
   }
 
   /** Acknowledges a packet. @returns its payload, if it is a PUBLISH */
-  #take({ cmd, qos, messageId, payload }) {
+  #acknowledge({ cmd, qos, messageId, payload }) {
     if (cmd === 'publish' && qos > 0) this.send({ cmd: qos === 1 ? 'puback' : 'pubrec', messageId });
     if (cmd === 'pubrel') this.send({ cmd: 'pubcomp', messageId });
     return cmd === 'publish' ? [payload.toString()] : [];

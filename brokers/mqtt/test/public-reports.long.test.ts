@@ -7,19 +7,19 @@ import { Peer } from './peer.ts';
 import { startOn } from './start-broker.ts';
 import { connectBytes, publishBytes, subscribeBytes, Wire } from './wire.ts';
 
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 3600 } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 3600 } };
 const WILL = { topic: 'a/state', payload: 'will', qos: 1 };
-const A_MINUTE = { properties: { messageExpiryInterval: 60 } };
+const EXPIRES_IN_A_MINUTE = { properties: { messageExpiryInterval: 60 } };
 const RETAIN = { retain: true };
 
 let storage: Storage;
 let port: number;
 let publisher: Peer;
-let passedMs: number;
+let clockOffsetMs: number;
 
 beforeEach(async () => {
-  passedMs = 0;
-  const clock = Object.assign(Object.create(systemClock), { wall: () => systemClock.wall() + passedMs });
+  clockOffsetMs = 0;
+  const clock = Object.assign(Object.create(systemClock), { wall: () => systemClock.wall() + clockOffsetMs });
   ({ storage } = await openNode());
   ({ port } = await startOn(storage, {}, { clock }));
   publisher = await connect('publisher');
@@ -58,7 +58,10 @@ describe('a client that disconnects', () => {
 
   test('before its CONNACK still has its packets processed (section 3.1.4)', async () => {
     const watcher = await subscriber('a/#');
-    new Peer(port).end({ cmd: 'connect', protocolVersion: 5, clientId: 'device', will: WILL, ...KEPT }, state('on'));
+    new Peer(port).end(
+      { cmd: 'connect', protocolVersion: 5, clientId: 'device', will: WILL, ...PERSISTENT_SESSION },
+      state('on'),
+    );
     await expectOnly(watcher, WILL.topic, ['on', 'will']);
   });
 
@@ -73,7 +76,7 @@ describe('a client that disconnects', () => {
 describe('a takeover', () => {
   test.each([
     ['eclipse-mosquitto/mosquitto#1946, clean', { version: 4 }],
-    ['eclipse-mosquitto/mosquitto#3509, kept', KEPT],
+    ['eclipse-mosquitto/mosquitto#3509, kept', PERSISTENT_SESSION],
   ])('%s: publishes the will before the messages of the new connection', async (_, options) => {
     const watcher = await subscriber('a/#');
     await connect('device', { ...options, will: WILL });
@@ -82,10 +85,10 @@ describe('a takeover', () => {
   });
 
   test('eclipse-mosquitto/mosquitto#1650: redelivers messages sent to the half-open connection', async () => {
-    const old = await subscriber('a/b', KEPT);
+    const old = await subscriber('a/b', PERSISTENT_SESSION);
     await publisher.publish('a/b', 'unanswered');
     await old.next();
-    await expectOnly(await connect('subscriber', KEPT), 'a/b', ['unanswered']);
+    await expectOnly(await connect('subscriber', PERSISTENT_SESSION), 'a/b', ['unanswered']);
   });
 });
 
@@ -104,19 +107,22 @@ describe('a client that reconnects', () => {
   });
 
   test('eclipse-mosquitto/mosquitto#3202: gets what it missed, though it subscribes again', async () => {
-    await (await subscriber('a/b', { ...KEPT, qos: 2 })).leave();
+    await (await subscriber('a/b', { ...PERSISTENT_SESSION, qos: 2 })).leave();
     await publisher.publish('a/b', 'missed', { qos: 2 });
-    const peer = await connect('subscriber', KEPT);
+    const peer = await connect('subscriber', PERSISTENT_SESSION);
     peer.send({ cmd: 'subscribe', messageId: 1, subscriptions: [{ topic: 'a/b', qos: 2 }] });
     await expectOnly(peer, 'a/b', ['missed']);
   });
 
   test('and sends its outstanding PUBREC does not get the message again [MQTT-4.3.3-6]', async () => {
-    const old = await subscriber('a/b', { ...KEPT, qos: 2 });
+    const old = await subscriber('a/b', { ...PERSISTENT_SESSION, qos: 2 });
     for (const payload of ['first', 'second']) await publisher.publish('a/b', payload, { qos: 2 });
     await old.next();
     const { messageId } = await old.next();
-    const peer = await connect('subscriber', { ...KEPT, properties: { ...KEPT.properties, receiveMaximum: 1 } });
+    const peer = await connect('subscriber', {
+      ...PERSISTENT_SESSION,
+      properties: { ...PERSISTENT_SESSION.properties, receiveMaximum: 1 },
+    });
     peer.send({ cmd: 'pubrec', messageId });
     await expectOnly(peer, 'a/b', ['first']);
   });
@@ -125,43 +131,47 @@ describe('a client that reconnects', () => {
 describe('expiry', () => {
   test.each([
     ['clean', {}],
-    ['kept', KEPT],
+    ['kept', PERSISTENT_SESSION],
   ])('of the will of a %s session counts from its publication (section 3.1.3.2.4)', async (_, options) => {
     const watcher = await subscriber('a/#');
-    const device = await connect('device', { ...options, will: { ...WILL, ...A_MINUTE } });
-    passedMs = 120_000;
+    const device = await connect('device', { ...options, will: { ...WILL, ...EXPIRES_IN_A_MINUTE } });
+    clockOffsetMs = 120_000;
     device.drop();
     expect(await watcher.take(1)).toEqual(['will']);
   });
 
   test('eclipse-mosquitto/mosquitto#2609: removes all messages queued for a client', async () => {
-    await (await subscriber('a/b', KEPT)).leave();
-    for (let i = 0; i < 30; i++) await publisher.publish('a/b', 'old', A_MINUTE);
-    passedMs = 120_000;
-    await expectOnly(await connect('subscriber', KEPT), 'a/b', []);
+    await (await subscriber('a/b', PERSISTENT_SESSION)).leave();
+    for (let i = 0; i < 30; i++) await publisher.publish('a/b', 'old', EXPIRES_IN_A_MINUTE);
+    clockOffsetMs = 120_000;
+    await expectOnly(await connect('subscriber', PERSISTENT_SESSION), 'a/b', []);
   });
 
   test.each([
     ['emqx/emqx#14462', 1],
     ['rmqtt/rmqtt#513', 2],
-  ])('%s: spares a delivery of QoS %i that has begun [MQTT-3.3.2-5, 4.3.3-7]', async (_, qos) => {
-    const old = await subscriber('a/b', { ...KEPT, qos });
-    await publisher.publish('a/b', 'begun', { qos, ...A_MINUTE });
+  ])('%s: does not cancel a QoS %i delivery that has begun [MQTT-3.3.2-5, 4.3.3-7]', async (_, qos) => {
+    const old = await subscriber('a/b', { ...PERSISTENT_SESSION, qos });
+    await publisher.publish('a/b', 'begun', { qos, ...EXPIRES_IN_A_MINUTE });
     const { messageId } = await old.next();
-    passedMs = 120_000;
-    expect(await (await connect('subscriber', KEPT)).next()).toMatchObject({ cmd: 'publish', dup: true, messageId });
+    clockOffsetMs = 120_000;
+    expect(await (await connect('subscriber', PERSISTENT_SESSION)).next()).toMatchObject({
+      cmd: 'publish',
+      dup: true,
+      messageId,
+    });
   });
 
   test('hivemq/hivemq-community-edition#784: of a retained message counts down', async () => {
-    await publisher.publish('a/b', 'x', { ...RETAIN, ...A_MINUTE });
-    passedMs = 20_000;
+    await publisher.publish('a/b', 'x', { ...RETAIN, ...EXPIRES_IN_A_MINUTE });
+    clockOffsetMs = 20_000;
     expect((await (await subscriber('a/b')).next()).properties.messageExpiryInterval).toBeLessThanOrEqual(40);
   });
 
   test('nanomq/nanomq#525: removes a retained message', async () => {
-    await publisher.publish('a/1', 'old', { ...RETAIN, ...A_MINUTE });
+    await publisher.publish('a/1', 'old', { ...RETAIN, ...EXPIRES_IN_A_MINUTE });
     await publisher.publish('a/2', 'lasting', RETAIN);
-    passedMs = 120_000;
+    clockOffsetMs = 120_000;
     await expectOnly(await subscriber('a/+'), 'a/1', ['lasting']);
   });
 });
@@ -177,10 +187,10 @@ describe('retained messages', () => {
     expect((await (await subscriber(filter)).take(names.length)).toSorted()).toEqual(names);
   });
 
-  test('emqx/emqx#1614: come again with a repeated subscription', async () => {
+  test('emqx/emqx#1614: are sent again for a repeated subscription', async () => {
     await publisher.publish('a/b', 'x', RETAIN);
     for (let round = 0; round < 2; round++) {
-      const peer = await subscriber('a/b', KEPT);
+      const peer = await subscriber('a/b', PERSISTENT_SESSION);
       expect(await peer.take(1)).toEqual(['x']);
       await peer.leave();
     }
@@ -194,13 +204,13 @@ describe('filters', () => {
     await expectOnly(peer, 'a/b', []);
   });
 
-  test('dotnet/MQTTnet#1612: one may be a prefix of another', async () => {
+  test('dotnet/MQTTnet#1612: one filter may be a prefix of another', async () => {
     const peer = await subscriber('house/+/room');
     await peer.subscribe('house/+/room/+');
     for (const name of ['house/1/room', 'house/1/room/bed']) await expectOnly(peer, name, []);
   });
 
-  test('emqx/emqx#881: shared ones may have empty levels; $queue is refused rather than silent', async () => {
+  test('emqx/emqx#881: shared filters may have empty levels; $queue is refused instead of silently matching nothing', async () => {
     const peer = await subscriber('$share/g//observations/');
     await expectOnly(peer, '/observations/', []);
     expect(await peer.subscribe('$queue/a')).toEqual([0x8f]);
@@ -208,8 +218,8 @@ describe('filters', () => {
 
   test.each([
     ['emqx/emqx#5063, clean', {}],
-    ['emqx/emqx#3243, kept', KEPT],
-  ])('%s: a member that has left gets no share', async (_, options) => {
+    ['emqx/emqx#3243, kept', PERSISTENT_SESSION],
+  ])('%s: a member that has left its shared group is assigned no messages', async (_, options) => {
     const staying = await subscriber('$share/g/a/+', options);
     await (await subscriber('$share/g/a/+', { ...options, id: 'leaving' })).leave();
     for (const payload of '1234') await publisher.publish('a/b', payload);
@@ -219,9 +229,13 @@ describe('filters', () => {
 
 describe('topic aliases', () => {
   test.each([
-    ['emqx/emqx#18797: are not sent unasked', {}, {}],
+    ['emqx/emqx#18797: are not sent unless the client allows them', {}, {}],
     ['emqx/emqx#3614: leave other properties alone', { topicAliasMaximum: 5 }, { topicAlias: 1 }],
-    ['make no packet too large [MQTT-3.1.2-24]', { topicAliasMaximum: 5, maximumPacketSize: 64 }, {}],
+    [
+      'do not make a packet exceed the maximum size [MQTT-3.1.2-24]',
+      { topicAliasMaximum: 5, maximumPacketSize: 64 },
+      {},
+    ],
   ])('%s', async (_, properties, alias) => {
     const peer = await subscriber('a/b', { properties });
     await publisher.publish('a/b', 'x'.repeat(50), { properties: { contentType: 't', topicAlias: 7 } });

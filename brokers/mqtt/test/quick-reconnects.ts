@@ -1,10 +1,10 @@
 import { expect } from 'vitest';
 import { Peer } from './peer.ts';
 
-export const SESSIONS = [
+export const SESSION_VARIANTS = [
   ['a clean session', {}],
-  ['a kept session', { clean: false, properties: { sessionExpiryInterval: 600 } }],
-  ['a kept session with a clean start', { properties: { sessionExpiryInterval: 600 } }],
+  ['a persistent session', { clean: false, properties: { sessionExpiryInterval: 600 } }],
+  ['a persistent session with a clean start', { properties: { sessionExpiryInterval: 600 } }],
 ];
 
 /**

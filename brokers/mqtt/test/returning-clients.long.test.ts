@@ -12,7 +12,7 @@ afterEach(async () => {
   await closeWorlds();
 });
 
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const WILL = { topic: 'state', payload: 'offline', qos: 1 };
 
 async function startNode() {
@@ -27,16 +27,16 @@ async function restart({ broker, storage }) {
 
 test('a resumed session whose expiry interval is 0 ends when it is taken over', async () => {
   const { port } = await startNode();
-  await (await Peer.connect(port, 'device', KEPT)).leave();
+  await (await Peer.connect(port, 'device', PERSISTENT_SESSION)).leave();
   expect((await Peer.connect(port, 'device', { clean: false })).connack.sessionPresent).toBe(true);
-  expect((await Peer.connect(port, 'device', KEPT)).connack.sessionPresent).toBe(false);
+  expect((await Peer.connect(port, 'device', PERSISTENT_SESSION)).connack.sessionPresent).toBe(false);
 });
 
 test('a subscription with No Local does not get the will of its own client', async () => {
   const { port } = await startNode();
-  const first = await Peer.connect(port, 'device', { ...KEPT, will: WILL });
+  const first = await Peer.connect(port, 'device', { ...PERSISTENT_SESSION, will: WILL });
   await first.subscribe('state', { qos: 1, nl: true });
-  const second = await Peer.connect(port, 'device', KEPT);
+  const second = await Peer.connect(port, 'device', PERSISTENT_SESSION);
   await (await Peer.connect(port, 'office')).publish('state', 'next');
   expect(await second.take(1)).toEqual(['next']);
 });
@@ -47,14 +47,14 @@ test.each([
   [1, ''],
 ])('a retained message in flight with QoS %i is sent again after %j has replaced it', async (qos, payload) => {
   const { port } = await startNode();
-  const office = await Peer.connect(port, 'office');
-  await office.publish('config', 'old', { qos, retain: true });
-  const first = await Peer.connect(port, 'device', KEPT);
+  const publisher = await Peer.connect(port, 'office');
+  await publisher.publish('config', 'old', { qos, retain: true });
+  const first = await Peer.connect(port, 'device', PERSISTENT_SESSION);
   await first.subscribe('config', { qos });
   const { messageId } = await first.next();
   await first.leave();
-  await office.publish('config', payload, { qos, retain: true });
-  const second = await Peer.connect(port, 'device', KEPT);
+  await publisher.publish('config', payload, { qos, retain: true });
+  const second = await Peer.connect(port, 'device', PERSISTENT_SESSION);
   expect(await second.next()).toMatchObject({ messageId, dup: true, retain: true, payload: Buffer.from('old') });
   expect(await second.take(1)).toEqual([payload]);
 });
@@ -62,33 +62,35 @@ test.each([
 describe('after a restart, a shared group', () => {
   test("delivers an absent member's backlog once, although a new member came first", async () => {
     const before = await startNode();
-    const member = await Peer.connect(before.port, 'member', KEPT);
+    const member = await Peer.connect(before.port, 'member', PERSISTENT_SESSION);
     await member.subscribe('$share/g/jobs');
     await member.leave();
     await (await Peer.connect(before.port, 'office')).publish('jobs', 'old');
     const { port } = await restart(before);
-    const office = await Peer.connect(port, 'office');
-    const newcomer = await Peer.connect(port, 'newcomer', KEPT);
+    const publisher = await Peer.connect(port, 'office');
+    const newcomer = await Peer.connect(port, 'newcomer', PERSISTENT_SESSION);
     await newcomer.subscribe('$share/g/jobs');
-    await office.publish('jobs', 'new');
+    await publisher.publish('jobs', 'new');
     expect(await newcomer.take(1)).toEqual(['new']);
     await newcomer.leave();
-    const late = await Peer.connect(port, 'member', KEPT);
+    const late = await Peer.connect(port, 'member', PERSISTENT_SESSION);
     expect(await late.take(1)).toEqual(['old']);
-    await office.publish('jobs', 'last');
+    await publisher.publish('jobs', 'last');
     expect(await late.take(1)).toEqual(['last']);
   });
 
   test('delivers what one member had not acknowledged, although another one came first', async () => {
     const before = await startNode();
-    const [slow, quick] = await Promise.all(['slow', 'quick'].map((id) => Peer.connect(before.port, id, KEPT)));
+    const [slow, quick] = await Promise.all(
+      ['slow', 'quick'].map((id) => Peer.connect(before.port, id, PERSISTENT_SESSION)),
+    );
     await slow.subscribe('$share/g/jobs');
     await (await Peer.connect(before.port, 'office')).publish('jobs', 'open');
     await slow.next();
     await quick.subscribe('$share/g/jobs');
     await quick.leave();
     const { port } = await restart(before);
-    expect(await (await Peer.connect(port, 'quick', KEPT)).take(1)).toEqual(['open']);
+    expect(await (await Peer.connect(port, 'quick', PERSISTENT_SESSION)).take(1)).toEqual(['open']);
   });
 });
 

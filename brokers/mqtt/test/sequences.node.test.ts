@@ -1,12 +1,12 @@
 import { beforeAll, describe, expect, test } from 'vitest';
-import { load, PROFILE, suiteFolder } from './sequences/load.ts';
-import { NOT_YET } from './sequences/not-yet.ts';
+import { KNOWN_DIFFERENCES } from './sequences/known-differences.ts';
+import { BROKER_LIMITS, loadSequences, suiteFolder } from './sequences/load.ts';
 import { play } from './sequences/run.ts';
 import { startBroker } from './start-broker.ts';
 
 const folder = suiteFolder();
-const sequences = folder === undefined ? [] : load(folder);
-const LANES = 12;
+const sequences = folder === undefined ? [] : loadSequences(folder);
+const PARALLEL_BROKERS = 12;
 
 if (sequences.length === 0) console.warn('SKIPPED: no packet sequences; set ROBUSTMQ_MQTT_SEQUENCES to their folder');
 
@@ -14,12 +14,12 @@ describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite
   const problems = new Map<string, string | undefined>();
 
   beforeAll(async () => {
-    // each lane has its own broker, because sequences share client ids and topics
+    // run on several brokers in parallel, one sequence at a time on each, because sequences share client ids and topics
     await Promise.all(
-      Array.from({ length: LANES }, async (_, lane) => {
-        const { broker, port } = await startBroker(PROFILE);
+      Array.from({ length: PARALLEL_BROKERS }, async (_, lane) => {
+        const { broker, port } = await startBroker(BROKER_LIMITS);
         for (const [at, sequence] of sequences.entries())
-          if (at % LANES === lane) problems.set(sequence.id, await play(sequence, port));
+          if (at % PARALLEL_BROKERS === lane) problems.set(sequence.id, await play(sequence, port));
         await broker.close();
       }),
     );
@@ -28,15 +28,15 @@ describe.skipIf(sequences.length === 0)('packet exchanges of the Mosquitto suite
   test('sequence names are unique, and the exclusion list names only existing ones', () => {
     expect(new Set(sequences.map(({ id }) => id)).size).toBe(sequences.length);
     const names = new Set(sequences.map(({ id }) => id));
-    expect(Object.keys(NOT_YET).filter((id) => !names.has(id))).toEqual([]);
+    expect(Object.keys(KNOWN_DIFFERENCES).filter((id) => !names.has(id))).toEqual([]);
   });
 
-  const due = sequences.filter(({ id }) => NOT_YET[id] === undefined);
-  test.each(due.map(({ id }) => [id]))('%s', (id) => {
+  const expectedToPass = sequences.filter(({ id }) => KNOWN_DIFFERENCES[id] === undefined);
+  test.each(expectedToPass.map(({ id }) => [id]))('%s', (id) => {
     expect(problems.get(id)).toBeUndefined();
   });
 
-  test.each(Object.entries(NOT_YET))('not yet: %s (%s)', (id) => {
-    expect(problems.get(id), 'it passes now: take it off the list').toBeDefined();
+  test.each(Object.entries(KNOWN_DIFFERENCES))('known difference: %s (%s)', (id) => {
+    expect(problems.get(id), 'this sequence now passes: remove it from KNOWN_DIFFERENCES').toBeDefined();
   });
 });

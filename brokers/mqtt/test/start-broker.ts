@@ -54,14 +54,14 @@ export async function startOn<Storage extends StorageAdapter>(
   settings: Partial<MqttSettings> = {},
   options: StartOptions = {},
 ): Promise<StartedBroker<Storage>> {
-  const read = new Map<string, () => number>();
+  const metricReaders = new Map<string, () => number>();
   const metrics: Metrics = {
     counter: (name) => {
       const counter: Counter = { value: 0 };
-      read.set(name, () => counter.value);
+      metricReaders.set(name, () => counter.value);
       return counter;
     },
-    gauge: (name, _, value) => void read.set(name, value),
+    gauge: (name, _, value) => void metricReaders.set(name, value),
     histogram: () => ({ observe: () => {} }),
   };
   const memory = options.memory ?? new MemoryShare('inflight', 64 * 1024 * 1024);
@@ -88,7 +88,7 @@ export async function startOn<Storage extends StorageAdapter>(
     port,
     url: `mqtt://127.0.0.1:${port}`,
     memory,
-    metric: (name) => read.get(name)?.() ?? Number.NaN,
+    metric: (name) => metricReaders.get(name)?.() ?? Number.NaN,
   };
 }
 

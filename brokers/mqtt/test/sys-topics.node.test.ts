@@ -4,7 +4,7 @@ import { Peer } from './peer.ts';
 import { startBroker } from './start-broker.ts';
 
 /** Collects values until no more arrive, keyed by their names after `$SYS/broker/`. */
-async function values(peer) {
+async function collectSysValues(peer) {
   const found = {};
   for (let packet = await peer.next(); packet.cmd !== undefined; packet = await peer.next(150))
     found[packet.topic.replace('$SYS/broker/', '')] = packet.payload.toString();
@@ -16,7 +16,7 @@ test('a dashboard gets the broker state under the mosquitto names, and changed v
   const { port } = await startBroker({}, { clock });
   const dashboard = await Peer.connect(port, 'dashboard');
   expect(await dashboard.subscribe('$SYS/broker/#', { qos: 0 })).toEqual([0]);
-  expect(await values(dashboard)).toMatchObject({
+  expect(await collectSysValues(dashboard)).toMatchObject({
     version: expect.stringMatching(/^RobustMQ \d/),
     uptime: '0 seconds',
     'clients/connected': '1',
@@ -30,10 +30,10 @@ test('a dashboard gets the broker state under the mosquitto names, and changed v
   const other = await Peer.connect(port, 'other');
   for (let at = 1; at <= 6; at++) await other.publish('a', 'x', { messageId: at });
   await clock.advance(10_000);
-  const changed = await values(dashboard);
+  const changed = await collectSysValues(dashboard);
   expect(changed).toMatchObject({ uptime: '10 seconds', 'clients/connected': '2', 'publish/messages/received': '6' });
   expect(changed).not.toHaveProperty('version');
-  // a rate of 36 per minute, for one sixth of a minute
+  // the one-minute moving average after 10 s at 36 messages per minute
   expect(Number(changed['load/publish/received/1min'])).toBeCloseTo(36 * (1 - Math.exp(-1 / 6)), 1);
 });
 

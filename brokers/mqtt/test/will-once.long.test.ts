@@ -9,12 +9,12 @@ import { startOn } from './start-broker.ts';
 
 afterEach(closeWorlds);
 
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
-const DEVICE = { ...KEPT, will: { topic: 'status', payload: 'offline', qos: 1, retain: false } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const DEVICE_OPTIONS = { ...PERSISTENT_SESSION, will: { topic: 'status', payload: 'offline', qos: 1, retain: false } };
 
 /** Starts a new session for the device, which makes any pending will due. @returns all messages on its status topic */
 async function statusAfterReturn(port) {
-  const device = await Peer.connect(port, 'device', { ...KEPT, clean: true });
+  const device = await Peer.connect(port, 'device', { ...PERSISTENT_SESSION, clean: true });
   await device.publish('status', 'back');
   await device.subscribe('status', { qos: 1 }, { userProperties: { from: 'beginning' } });
   const got = [];
@@ -27,16 +27,19 @@ test.each([
   [
     'a clean start ends its delay',
     { willDelayInterval: 600 },
-    (_, port) => void Peer.connect(port, 'device', { ...KEPT, clean: true }),
+    (_, port) => void Peer.connect(port, 'device', { ...PERSISTENT_SESSION, clean: true }),
   ],
-])('a will is published once, at whichever storage call the node dies after %s', async (_, properties, end) => {
+])('a will is published once, whichever storage call the node crashes at after %s', async (_, properties, end) => {
   for (let step = 0, hasCrashed = true; hasCrashed; step++) {
     const world = new World();
     const { steps, node } = await world.host();
     // a dead node does not wait for its storage when it is closed
     const timer = (ms, run) => systemClock.timer(steps.crashed ? Math.min(ms, 20) : ms, run);
     const { port, broker } = await startOn(node.storage, {}, { clock: { ...systemClock, timer } });
-    const device = await Peer.connect(port, 'device', { ...DEVICE, will: { ...DEVICE.will, properties } });
+    const device = await Peer.connect(port, 'device', {
+      ...DEVICE_OPTIONS,
+      will: { ...DEVICE_OPTIONS.will, properties },
+    });
     await device.publish('status', 'online');
     const watcher = await Peer.connect(port, 'watcher');
     await watcher.subscribe('status');
@@ -63,7 +66,7 @@ test.each(['write', 'commit'])(
     onTestFinished(() => cluster.close());
     const [one, two, three] = [await cluster.start(1), await cluster.start(2), await cluster.start(3)];
     await cluster.own('device', three);
-    const device = await Peer.connect(one.port, 'device', DEVICE);
+    const device = await Peer.connect(one.port, 'device', DEVICE_OPTIONS);
     await device.publish('status', 'online');
     const { write } = Target.prototype;
     const stopped = Promise.withResolvers();
@@ -80,7 +83,7 @@ test.each(['write', 'commit'])(
   },
 );
 
-test('a subscription begins after acknowledged messages that the transaction of a will still hides', async () => {
+test('a subscription starts after all acknowledged messages, even those hidden by the open transaction of a will', async () => {
   const { storage } = (await new World().host()).node;
   const clock = new VirtualClock();
   const { port, metric } = await startOn(storage, {}, { clock });
@@ -93,7 +96,10 @@ test('a subscription begins after acknowledged messages that the transaction of 
     await commit.call(this);
   });
   onTestFinished(() => spy.mockRestore());
-  await Peer.connect(port, 'device', { ...DEVICE, will: { ...DEVICE.will, properties: { willDelayInterval: 600 } } });
+  await Peer.connect(port, 'device', {
+    ...DEVICE_OPTIONS,
+    will: { ...DEVICE_OPTIONS.will, properties: { willDelayInterval: 600 } },
+  });
   await Peer.connect(port, 'device');
   await other.publish('command', '', { retain: true });
   const subscribed = other.subscribe('command');

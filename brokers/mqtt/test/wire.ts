@@ -1,16 +1,16 @@
 import { connect, type Socket } from 'node:net';
 
-/** One raw connection: bytes out, whole packets in. */
+/** A raw MQTT connection that sends bytes and receives complete packets. */
 export class Wire {
   readonly socket: Socket;
   readonly #packets: Buffer[] = [];
-  #rest: Buffer = Buffer.alloc(0);
+  #buffered: Buffer = Buffer.alloc(0);
   #closed = false;
   #wake: () => void = () => {};
 
   constructor(port: number, allowHalfOpen = false) {
     this.socket = connect({ port, host: '127.0.0.1', noDelay: true, allowHalfOpen });
-    this.socket.on('data', (chunk) => this.#take(chunk));
+    this.socket.on('data', (chunk) => this.#onData(chunk));
     this.socket.on('error', () => {});
     for (const event of ['end', 'close'])
       this.socket.on(event, () => {
@@ -54,11 +54,11 @@ export class Wire {
     this.socket.destroy();
   }
 
-  #take(chunk: Buffer): void {
-    this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
-    for (let size = sizeOf(this.#rest); size !== undefined; size = sizeOf(this.#rest)) {
-      this.#packets.push(this.#rest.subarray(0, size));
-      this.#rest = this.#rest.subarray(size);
+  #onData(chunk: Buffer): void {
+    this.#buffered = this.#buffered.length === 0 ? chunk : Buffer.concat([this.#buffered, chunk]);
+    for (let size = sizeOf(this.#buffered); size !== undefined; size = sizeOf(this.#buffered)) {
+      this.#packets.push(this.#buffered.subarray(0, size));
+      this.#buffered = this.#buffered.subarray(size);
     }
     this.#wake();
   }
@@ -75,7 +75,7 @@ function sizeOf(bytes: Buffer): number | undefined {
   return undefined;
 }
 
-/** A CONNECT with clean start and a keep alive of a minute. */
+/** Encodes a CONNECT with clean start and a keep alive of one minute. */
 export function connectBytes(version: number, clientId: string, properties: Uint8Array = Buffer.of(0)): Buffer {
   const name = version === 3 ? 'MQIsdp' : 'MQTT';
   const id = Buffer.from(clientId);

@@ -5,8 +5,8 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import type { RocketSettings } from './settings.ts';
 
-/** `undefined`: this access key has no secret key, so there is nothing to check. */
-export function isSigned(
+/** Verifies a signature. Returns `undefined` if the access key has no secret key, so there is nothing to check. */
+export function verifySignature(
   { secretKeys }: Pick<RocketSettings, 'secretKeys'>,
   accessKey: string | undefined,
   read: () => { readonly signature: Uint8Array; readonly signed: readonly (string | Uint8Array)[] },
@@ -15,6 +15,6 @@ export function isSigned(
   const { signature, signed } = read();
   const hmac = createHmac('sha1', secretKeys[accessKey] ?? '');
   for (const part of signed) hmac.update(part);
-  const right = hmac.digest();
-  return signature.length === right.length && timingSafeEqual(signature, right);
+  const expected = hmac.digest();
+  return signature.length === expected.length && timingSafeEqual(signature, expected);
 }

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { PullReadCache, ReadCursor } from '../src/model/read-ahead.ts';
 
 const SHARD = { topic: { id: 'id' }, index: 0 } as Shard;
-/** Offsets 0 to 4, 10 to 14, and a gap up to 20. */
+/** Two batches with offsets 0 to 4 and 10 to 14. The read ends at offset 20, after another gap. */
 const chunks = [0, 10].map((base) => {
   const batch = Buffer.from(encodeBatch(Array(5).fill({ timestamp: 1, key: null, value: Buffer.alloc(100) })));
   batch.writeBigInt64BE(BigInt(base));

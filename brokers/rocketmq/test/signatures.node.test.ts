@@ -25,7 +25,7 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-test('each remoting request needs the signature of its own fields and body, by the key of a user', async () => {
+test('each remoting request must be signed over its own fields and body with the key of an existing user', async () => {
   const wire = new Wire(server.ports.remoting);
   const ask = async (AccessKey, Signature, body = 'body') =>
     (await wire.ask(Request.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, { z: 'last', AccessKey, Signature }, body)).code;

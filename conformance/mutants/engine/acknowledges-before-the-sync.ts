@@ -12,10 +12,10 @@ class Broken extends OneFileLog {
 export const mutant: Mutant = {
   name: 'acknowledges before the sync',
   incident:
-    'nats-server #7564 (Jepsen, 2025): JetStream acknowledged what it would sync within two minutes. kill -9 does not show it, the next power cut does',
+    'nats-server #7564 (Jepsen, 2025): JetStream acknowledged writes that it synced up to two minutes later. kill -9 does not expose this, but a power failure does',
   stage: 'engine',
   caughtBy: 'SHARD-216',
-  // the failed sync was not awaited
+  // SHARD-210 fails a sync, which this engine does not await
   alsoFails: ['SHARD-210'],
   // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],

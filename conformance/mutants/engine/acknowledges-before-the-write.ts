@@ -29,7 +29,7 @@ class Broken extends OneFileLog {
 export const mutant: Mutant = {
   name: 'acknowledges before the write',
   incident:
-    'etcd #14370: with a single member a put was answered before it was in the log. A clean stop writes everything, kill -9 nothing of it',
+    'etcd #14370: a single-member cluster acknowledged a put before it was in the log. A clean stop writes everything, but kill -9 loses the pending writes',
   stage: 'engine',
   caughtBy: 'SHARD-021',
   // each of these crashes right after an acknowledgement, or fails or stalls the late write

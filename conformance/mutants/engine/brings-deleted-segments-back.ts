@@ -12,10 +12,10 @@ class Broken extends OneFileEngine {
 export const mutant: Mutant = {
   name: 'brings deleted segments back after a restart',
   incident:
-    'Bitcask #82: a merge dropped the mark of a deletion and kept the older file with the key: after a restart what had been deleted was served again',
+    'Bitcask #82: a merge dropped a tombstone but kept the older file with the key, so deleted data was served again after a restart',
   stage: 'engine',
   caughtBy: 'SHARD-103',
-  // deletes a segment and restarts
+  // SHARD-210 deletes a segment and restarts
   alsoFails: ['SHARD-210'],
   // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],

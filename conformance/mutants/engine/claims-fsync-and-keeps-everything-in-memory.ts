@@ -1,12 +1,12 @@
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
   name: 'claims fsync and keeps everything in memory',
   incident:
-    'kafka-docker #517: each new container made itself a log directory of a new name, and what the one before had kept was gone',
+    "kafka-docker #517: each new container created a log directory with a new name, so the previous container's data was lost",
   stage: 'engine',
   caughtBy: 'SHARD-020',
-  // every check that reads after a restart, including the one with ten thousand segments
+  // these are all the checks that read after a restart, including the one with ten thousand segments
   alsoFails: [
     'SHARD-011',
     'SHARD-021',
@@ -29,7 +29,7 @@ export const mutant: Mutant = {
   // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   // without a fixed incarnation, the engine would not even reopen
-  definition: broken(MEMORY, () => ({ incarnation: 'the-same' }), { durability: 'fsync' }),
+  definition: broken(MEMORY_ENGINE, () => ({ incarnation: 'the-same' }), { durability: 'fsync' }),
 };
 
 export default mutant.definition;

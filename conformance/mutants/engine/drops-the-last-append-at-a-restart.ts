@@ -19,7 +19,7 @@ class Broken extends OneFileEngine {
 export const mutant: Mutant = {
   name: 'drops the last append of an open segment at a restart',
   incident:
-    'Lance #6532: a restart left out what was in the log and not flushed yet: acknowledged rows were gone, without a word',
+    'Lance #6532: a restart skipped data that was in the log but not yet flushed, and silently lost acknowledged rows',
   stage: 'engine',
   caughtBy: 'SHARD-020',
   // each of these recovers acknowledged appends after a restart

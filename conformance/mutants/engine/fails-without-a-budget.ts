@@ -1,15 +1,15 @@
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'fails when it may make no request',
+  name: 'fails maintenance when its request budget is zero',
   incident:
-    'IoTDB #11774: a rate limit below 0, meant as none, made the limiter of compactions throw: housekeeping failed over what it may spend',
+    'IoTDB #11774: a negative rate limit, meant as unlimited, made the compaction rate limiter throw, so maintenance failed because of its budget',
   stage: 'engine',
   caughtBy: 'SHARD-143',
   alsoFails: [],
-  definition: broken(MEMORY, () => ({
+  definition: broken(MEMORY_ENGINE, () => ({
     maintain: async ({ requestBudget }) => {
-      if (requestBudget < 1) throw new Error('not enough');
+      if (requestBudget < 1) throw new Error('the request budget is too small');
     },
   })),
 };

@@ -11,8 +11,7 @@ class Broken extends OneFileEngine {
 
 export const mutant: Mutant = {
   name: 'fences in memory only',
-  incident:
-    'BP-46: bookies that kept the fence without writing it down let the old writer in again after their restart',
+  incident: 'BP-46: bookies that did not persist the fence accepted the old writer again after a restart',
   stage: 'engine',
   caughtBy: 'SHARD-043',
   alsoFails: [],

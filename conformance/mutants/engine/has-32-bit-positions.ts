@@ -2,9 +2,9 @@ import type { EngineDefinition, FileSystem } from '@robustmq/core';
 import localFile from '@robustmq/engine-local-file';
 import type { Mutant } from '../mutant.ts';
 
-const sound = localFile as EngineDefinition; // the suite builds the config from the engine's schema
+const correctEngine = localFile as EngineDefinition; // the suite builds the config from the engine's schema
 
-function cut(fs: FileSystem): FileSystem {
+function with32BitPositions(fs: FileSystem): FileSystem {
   return {
     ...fs,
     open: async (path, flags) => {
@@ -22,13 +22,13 @@ function cut(fs: FileSystem): FileSystem {
 }
 
 export const mutant: Mutant = {
-  name: 'keeps positions in a file in 32 bits',
+  name: 'stores file positions in 32 bits',
   incident:
-    'Redpanda #1443: an index had 32 bits for a position, and some segments had more than 4 GiB: readers went back to the middle of an old batch',
+    'Redpanda #1443: an index stored positions in 32 bits, but some segments exceeded 4 GiB, so readers jumped back into the middle of an old batch',
   stage: 'engine',
   caughtBy: 'SHARD-299',
   alsoFails: [],
-  definition: { ...sound, open: (ctx) => sound.open({ ...ctx, fs: cut(ctx.fs) }) },
+  definition: { ...correctEngine, open: (ctx) => correctEngine.open({ ...ctx, fs: with32BitPositions(ctx.fs) }) },
 };
 
 export default mutant.definition;

@@ -1,14 +1,14 @@
 import { readHeader } from '@robustmq/core';
-import { brokenWriter, MEMORY, type Mutant } from '../mutant.ts';
+import { brokenWriter, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
   name: "keeps a reference to the caller's bytes",
   incident:
-    'netty #485, nats-server #2040: bytes were handed on without a copy, in a buffer that its owner filled anew',
+    'netty #485, nats-server #2040: bytes were passed on without a copy, in a buffer that its owner then reused',
   stage: 'engine',
   caughtBy: 'SHARD-075',
   alsoFails: [],
-  definition: brokenWriter(MEMORY, (writer) => {
+  definition: brokenWriter(MEMORY_ENGINE, (writer) => {
     const newest = new Map<number, Uint8Array>();
     return {
       append: (batches, options) => {

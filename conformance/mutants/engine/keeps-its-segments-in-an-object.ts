@@ -1,15 +1,16 @@
 import { StorageError } from '@robustmq/core';
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'looks its segments up in an object, which has some without being told',
-  incident: 'medea #56: a store kept its keys in an object, and found one named constructor that nobody had put there',
+  name: 'looks up segments in a plain object, which has inherited keys',
+  incident:
+    'medea #56: a store kept its keys in a plain object, and found a key named constructor that was never stored',
   stage: 'engine',
   caughtBy: 'SHARD-300',
   alsoFails: [],
-  definition: broken(MEMORY, (engine) => {
+  definition: broken(MEMORY_ENGINE, (engine) => {
     const refuseKnown = (id: string): void => {
-      if (id in {}) throw new StorageError('SEGMENT_EXISTS', 'there is such a segment', { where: id });
+      if (id in {}) throw new StorageError('SEGMENT_EXISTS', 'the segment already exists', { where: id });
     };
     return {
       create: async (id, options) => {

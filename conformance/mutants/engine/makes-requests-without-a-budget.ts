@@ -3,25 +3,26 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { ServiceAddress } from '@robustmq/conformance';
 import type { EngineDefinition } from '@robustmq/core';
-import { MEMORY, type Mutant, override } from '../mutant.ts';
+import { MEMORY_ENGINE, type Mutant, override } from '../mutant.ts';
 
-const own = MEMORY.configSchema.properties as object; // a config schema always has `properties`
+const baseProperties = MEMORY_ENGINE.configSchema.properties as object; // a config schema always has `properties`
 
 const definition: EngineDefinition = {
-  ...MEMORY,
+  ...MEMORY_ENGINE,
   configSchema: {
     type: 'object',
     additionalProperties: false,
-    properties: { ...own, host: { type: 'string' }, port: { type: 'integer' } },
+    properties: { ...baseProperties, host: { type: 'string' }, port: { type: 'integer' } },
   },
   // the schema above adds `host` and `port` to the config
-  open: async (ctx) => override(await MEMORY.open(ctx), { maintain: () => look(ctx.config as ServiceAddress) }),
+  open: async (ctx) =>
+    override(await MEMORY_ENGINE.open(ctx), { maintain: () => sendListRequest(ctx.config as ServiceAddress) }),
 };
 
 /** Sends a listing request regardless of the budget. */
-async function look({ host, port }: ServiceAddress): Promise<void> {
-  const asked = get({ host, port, agent: false });
-  const [reply] = await once(asked, 'response');
+async function sendListRequest({ host, port }: ServiceAddress): Promise<void> {
+  const listRequest = get({ host, port, agent: false });
+  const [reply] = await once(listRequest, 'response');
   reply.resume();
   await once(reply, 'end');
 }
@@ -32,13 +33,14 @@ async function service(): Promise<ServiceAddress> {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   server.unref();
-  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }; // it listens on a TCP port
+  // the cast is safe because the server listens on a TCP port
+  return { host: '127.0.0.1', port: (server.address() as AddressInfo).port };
 }
 
 export const mutant: Mutant = {
-  name: 'makes requests in its housekeeping whatever the budget',
+  name: 'makes maintenance requests regardless of the budget',
   incident:
-    "SlateDB #1993, Litestream #234: an idle database listed its bucket each minute, or each second: 99 % of somebody's bill",
+    "SlateDB #1993, Litestream #234: an idle database listed its bucket every minute or every second, which made up 99% of one user's bill",
   stage: 'engine',
   caughtBy: 'SHARD-143',
   alsoFails: [],

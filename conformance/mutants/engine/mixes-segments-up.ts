@@ -1,15 +1,15 @@
 import type { SegmentWriter } from '@robustmq/core';
-import { broken, MEMORY, type Mutant, override } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant, override } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'mixes up segments that are written at once',
+  name: 'mixes up segments that are written concurrently',
   incident:
-    'redis-py #2624, 2023: one cancelled call, and each answer on that connection went to whoever asked next. ChatGPT had an outage over it',
+    'redis-py #2624, 2023: after one cancelled call, each response on that connection went to the next caller. This caused a ChatGPT outage',
   stage: 'engine',
   caughtBy: 'SHARD-110',
-  // one reads a second segment alongside the first, and the other uses many segments
+  // SHARD-076 reads a second segment alongside the first, and SHARD-250 uses many segments
   alsoFails: ['SHARD-076', 'SHARD-250'],
-  definition: broken(MEMORY, (engine) => {
+  definition: broken(MEMORY_ENGINE, (engine) => {
     const writers: SegmentWriter[] = [];
     return {
       create: async (id, options) => {

@@ -15,11 +15,11 @@ class Broken extends OneFileEngine {
 export const mutant: Mutant = {
   name: 'never syncs the directory of a new file',
   incident:
-    'etcd #6368, LevelDB #196: the file was synced and the directory that names it was not: after a power cut there may be no such file',
+    'etcd #6368, LevelDB #196: a file was synced but its directory was not, so the file could be missing after a power failure',
   stage: 'engine',
   caughtBy: 'SHARD-200',
   alsoFails: [],
-  // this search is also time-limited
+  // SHARD-297 is a time-limited search, so a slow machine may miss the bug
   mayFail: ['SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -26,10 +26,10 @@ class Broken extends OneFileEngine {
 export const mutant: Mutant = {
   name: 'publishes the pointer before the data',
   incident:
-    'Tansu moves watermark.json, then writes the batch: a crash in between is a hole below the high watermark, for good',
+    'Tansu updates watermark.json before it writes the batch, so a crash in between leaves a permanent gap below the high watermark',
   stage: 'engine',
   caughtBy: 'SHARD-061',
-  // interrupts an ingest between the pointer and the data
+  // SHARD-210 interrupts an ingest between the pointer and the data
   alsoFails: ['SHARD-210'],
   // these searches are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],

@@ -1,13 +1,12 @@
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'recovers a segment without a record to offset 0',
-  incident:
-    'nats-server #2068: a stream whose messages had all been consumed came back from kill -9 with its sequence at 0',
+  name: 'recovers an empty segment to offset 0',
+  incident: 'nats-server #2068: a stream whose messages had all been consumed restarted at sequence 0 after kill -9',
   stage: 'engine',
   caughtBy: 'SHARD-052',
   alsoFails: [],
-  definition: broken(MEMORY, (engine) => {
+  definition: broken(MEMORY_ENGINE, (engine) => {
     const bases = new Map<string, number>();
     return {
       create: async (id, options) => {

@@ -1,15 +1,15 @@
 import type { SegmentWriter } from '@robustmq/core';
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'recovers without fencing the writer that is still there',
+  name: 'recovers without fencing the active writer',
   incident:
-    "BookKeeper's recovery read entries without the fence (#2614, found with TLA+): the old writer went on meanwhile",
+    'BookKeeper #2614 (found with TLA+): recovery read entries without fencing, so the old writer continued meanwhile',
   stage: 'engine',
   caughtBy: 'SHARD-040',
   // these also expect the fenced writer to be rejected
   alsoFails: ['SHARD-111', 'SHARD-290'],
-  definition: broken(MEMORY, (engine) => {
+  definition: broken(MEMORY_ENGINE, (engine) => {
     const writers = new Map<string, { readonly writer: SegmentWriter; readonly epoch: number }>();
     const late = new Map<string, number>();
     return {

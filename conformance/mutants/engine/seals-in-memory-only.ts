@@ -12,7 +12,7 @@ class Broken extends OneFileEngine {
 export const mutant: Mutant = {
   name: 'seals in memory only',
   incident:
-    'YugabyteDB #3490: a log went on in a new segment before the end of the old one was synced: after a crash there was a gap between the two',
+    'YugabyteDB #3490: a log continued in a new segment before the end of the old one was synced, leaving a gap between them after a crash',
   stage: 'engine',
   caughtBy: 'SHARD-022',
   // each of these reads a sealed segment after a restart

@@ -1,25 +1,25 @@
 import type { SegmentReader, SegmentState } from '@robustmq/core';
-import { broken, MEMORY, type Mutant, override } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant, override } from '../mutant.ts';
 
 /** Shared by all instances and keyed only by segment id. */
 const states = new Map<string, SegmentState>();
 
-function knowing(reader: SegmentReader, id: string): Partial<SegmentReader> {
+function withSharedState(reader: SegmentReader, id: string): Partial<SegmentReader> {
   return { state: async () => states.get(id) ?? (await reader.state()) };
 }
 
 export const mutant: Mutant = {
-  name: 'keeps the states of all its instances in one variable',
+  name: 'shares one map of segment states among all its instances',
   incident:
-    'cacheable #742: calls on their way were kept by their key in one map for all caches of a process, and one cache gave out what was in the other',
+    "cacheable #742: in-flight calls were stored by key in one map for all caches in a process, so one cache returned another's values",
   stage: 'engine',
   caughtBy: 'SHARD-301',
   alsoFails: [],
-  definition: broken(MEMORY, (engine) => ({
+  definition: broken(MEMORY_ENGINE, (engine) => ({
     create: async (id, options) => {
       const writer = await engine.create(id, options);
       states.set(id, options.state.slice());
-      return override(writer, knowing(writer, id));
+      return override(writer, withSharedState(writer, id));
     },
     ingest: async (id, options, batches) => {
       const result = await engine.ingest(id, options, batches);
@@ -28,7 +28,7 @@ export const mutant: Mutant = {
     },
     openReader: async (id) => {
       const reader = await engine.openReader(id);
-      return override(reader, knowing(reader, id));
+      return override(reader, withSharedState(reader, id));
     },
   })),
 };

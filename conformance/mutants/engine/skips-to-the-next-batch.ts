@@ -1,13 +1,14 @@
-import { brokenWriter, MEMORY, type Mutant } from '../mutant.ts';
+import { brokenWriter, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'skips to the next batch for an offset inside one',
-  incident: 'Tansu looked for a batch that begins at the offset asked for: a consumer inside of one waited for ever',
+  name: 'skips to the next batch when reading from the middle of a batch',
+  incident:
+    'Tansu looked for a batch that starts at the requested offset, so a consumer in the middle of a batch waited for ever',
   stage: 'engine',
   caughtBy: 'SHARD-070',
-  // reads from every offset of multi-record batches
+  // SHARD-077 reads from every offset of multi-record batches
   alsoFails: ['SHARD-077'],
-  definition: brokenWriter(MEMORY, (writer) => ({
+  definition: brokenWriter(MEMORY_ENGINE, (writer) => ({
     read: async (from, options) => {
       const read = await writer.read(from, options);
       const base = read.bytes.length === 0 ? from : Number(Buffer.from(read.bytes).readBigInt64BE(0));

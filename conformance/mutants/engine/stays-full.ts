@@ -19,9 +19,9 @@ class Broken extends OneFileLog {
 }
 
 export const mutant: Mutant = {
-  name: 'stays full when there is room again',
+  name: 'keeps reporting a full disk after space is freed',
   incident:
-    'elasticsearch #39334: indices that a full disk had made read-only stayed so with room again, until each was told otherwise',
+    'elasticsearch #39334: indices made read-only by a full disk stayed read-only after space was freed, until each was reset',
   stage: 'engine',
   caughtBy: 'SHARD-275',
   alsoFails: [],

@@ -1,13 +1,13 @@
-import { broken, MEMORY, type Mutant } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'takes a segment without settings for an orphan',
+  name: 'treats a segment without settings as an orphan',
   incident:
-    'Ours, 2026: the suite passed such an engine, since it gave `maintain` no `configs`. They have no settings for any archived segment',
+    'RobustMQ, 2026: the suite passed such an engine because it passed no `configs` to `maintain`. In production, `configs` has no settings for archived segments',
   stage: 'engine',
   caughtBy: 'SHARD-279',
   alsoFails: [],
-  definition: broken(MEMORY, (engine) => ({
+  definition: broken(MEMORY_ENGINE, (engine) => ({
     maintain: async (options) => {
       await engine.maintain?.(options);
       if (options.configs === undefined) return;

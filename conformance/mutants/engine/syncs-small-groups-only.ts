@@ -3,7 +3,7 @@ import { oneFile } from '../one-file/one-file.ts';
 import { OneFileEngine } from '../one-file/one-file-engine.ts';
 import { OneFileLog } from '../one-file/one-file-log.ts';
 
-const LARGE = 16;
+const LARGE_GROUP_FRAMES = 16;
 
 class Broken extends OneFileLog {
   #frames = 0;
@@ -14,14 +14,14 @@ class Broken extends OneFileLog {
   }
 
   protected override async sync(): Promise<void> {
-    if (this.#frames < LARGE) await super.sync();
+    if (this.#frames < LARGE_GROUP_FRAMES) await super.sync();
   }
 }
 
 export const mutant: Mutant = {
-  name: 'syncs small groups only',
+  name: 'syncs only small commit groups',
   incident:
-    'turso #9237: a group commit went by what its leader had asked for: others of the group were told of a sync that there was not',
+    'turso #9237: a group commit synced only if its leader had requested it, so other members were told of a sync that never happened',
   stage: 'engine',
   caughtBy: 'SHARD-216',
   alsoFails: [],

@@ -1,16 +1,16 @@
-import { MEMORY, type Mutant, wrongWriter } from '../mutant.ts';
+import { MEMORY_ENGINE, type Mutant, writerOverrides } from '../mutant.ts';
 
 export const mutant: Mutant = {
   name: 'settles appends out of order (a wrapper)',
   incident:
-    'pulsar-client-go #335: a producer that counts on acknowledgements in their order stood still at the first that was out of it',
+    'pulsar-client-go #335: a producer that expects acknowledgements in order hung at the first out-of-order one',
   stage: 'engine',
   caughtBy: 'SHARD-002',
-  // a flush finishes before the delayed append
+  // in SHARD-094, a flush finishes before the delayed append
   alsoFails: ['SHARD-094'],
-  definition: MEMORY,
+  definition: MEMORY_ENGINE,
   wrapper: (engine) =>
-    wrongWriter(engine, (writer) => ({
+    writerOverrides(engine, (writer) => ({
       append: async (batches, options) => {
         const appended = await writer.append(batches, options);
         if (appended.next % 10 === 1) await new Promise((resolve) => setImmediate(resolve));

@@ -1,13 +1,13 @@
-import { broken, MEMORY, type Mutant, override } from '../mutant.ts';
+import { broken, MEMORY_ENGINE, type Mutant, override } from '../mutant.ts';
 
 export const mutant: Mutant = {
-  name: 'writes back with a checkpoint the end that it had read before',
+  name: 'writes a stale end offset with a checkpoint',
   incident:
-    'Ours, 2026: the suite passed such an engine, since it took checkpoints of idle writers only. Core takes them under load',
+    'RobustMQ, 2026: the suite passed such an engine because it checkpointed only idle writers. Core takes checkpoints under load',
   stage: 'engine',
   caughtBy: 'SHARD-305',
   alsoFails: [],
-  definition: broken(MEMORY, (engine) => {
+  definition: broken(MEMORY_ENGINE, (engine) => {
     const staleEnds = new Map<string, number>();
     return {
       create: async (id, options) => {

@@ -28,7 +28,7 @@ export class OneFileEngine implements StorageEngine {
   readonly #lock: { release(): Promise<void> };
   readonly #writers = new Map<string, OneFileWriter>();
   /** Ids whose creation is being written. */
-  readonly #making = new Set<string>();
+  readonly #creating = new Set<string>();
 
   constructor(log: OneFileLog, ctx: EngineContext, lock: { release(): Promise<void> }) {
     this.log = log;
@@ -50,17 +50,17 @@ export class OneFileEngine implements StorageEngine {
    * The previous process may have been killed, so the file and its directory entry may exist only in the page cache.
    */
   protected async syncFile(isNew: boolean): Promise<void> {
-    if (!isNew) await this.log.syncFound();
+    if (!isNew) await this.log.syncExistingData();
     await this.#ctx.fs.syncDirectory(this.#ctx.dir);
   }
 
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
     this.refuseExisting(id);
-    this.#making.add(id);
-    await this.write({ does: 'create', id, base, epoch }, state.slice()).finally(() => this.#making.delete(id));
+    this.#creating.add(id);
+    await this.write({ does: 'create', id, base, epoch }, state.slice()).finally(() => this.#creating.delete(id));
     const segment = this.find(id);
     // a concurrent ingest won
-    if (segment.taken !== undefined) throw exists(id);
+    if (segment.taken !== undefined) throw existsError(id);
     const writer = this.writerOf(segment);
     this.#writers.set(id, writer);
     return writer;
@@ -73,7 +73,7 @@ export class OneFileEngine implements StorageEngine {
       await this.write({ does: 'recover', id, epoch });
     }
     // a concurrent recovery may have won
-    if (epoch < segment.epoch) throw fenced(`Epoch ${segment.epoch} has the segment`, id);
+    if (epoch < segment.epoch) throw fencedError(`The segment is owned by epoch ${segment.epoch}`, id);
     return { end: this.find(id).end };
   }
 
@@ -94,13 +94,14 @@ export class OneFileEngine implements StorageEngine {
     const step = { does: 'publish', id, base, end, epoch, uid, bytes, crc, entries: entries.flat() };
     await this.write(step, state.slice());
     const { taken } = this.find(id);
-    if (taken?.uid !== uid) throw exists(id);
+    if (taken?.uid !== uid) throw existsError(id);
     return { bytes: taken.bytes, crc: taken.crc };
   }
 
   async openReader(id: string): Promise<SegmentReader> {
     const segment = this.find(id);
-    if (!segment.sealed) throw new StorageError('SEGMENT_NOT_SEALED', 'It is read through its writer', { where: id });
+    if (!segment.sealed)
+      throw new StorageError('SEGMENT_NOT_SEALED', 'An open segment must be read through its writer', { where: id });
     return this.readerOf(segment);
   }
 
@@ -144,7 +145,7 @@ export class OneFileEngine implements StorageEngine {
   }
 
   protected fence(id: string, why: string): void {
-    this.#writers.get(id)?.fail(fenced(why, id));
+    this.#writers.get(id)?.fail(fencedError(why, id));
     this.#writers.delete(id);
   }
 
@@ -155,7 +156,7 @@ export class OneFileEngine implements StorageEngine {
   }
 
   protected refuseExisting(id: string): void {
-    if (this.segments.has(id) || this.#making.has(id)) throw exists(id);
+    if (this.segments.has(id) || this.#creating.has(id)) throw existsError(id);
   }
 
   /** The only method that changes the in-memory state. A step that no longer applies is ignored. */
@@ -164,11 +165,17 @@ export class OneFileEngine implements StorageEngine {
     const segment = this.segments.get(id);
     if (step.does === 'begin') this.incarnation = String(step.incarnation);
     else if (step.does === 'create' && segment === undefined)
-      this.segments.set(id, { ...opened(step, payload), end: Number(step.base), sealed: false, taken: undefined });
+      this.segments.set(id, {
+        ...newSegmentFields(step, payload),
+        end: Number(step.base),
+        sealed: false,
+        taken: undefined,
+      });
     else if (step.does === 'publish' && segment === undefined)
       this.segments.set(id, {
-        ...opened(step, payload),
-        entries: rows(step.entries as readonly number[]), // as `ingest` wrote it
+        ...newSegmentFields(step, payload),
+        // `ingest` wrote the entries as a flat array of numbers
+        entries: unflattenEntries(step.entries as readonly number[]),
         end: Number(step.end),
         sealed: true,
         taken: { uid: String(step.uid), bytes: Number(step.bytes), crc: Number(step.crc) },
@@ -192,7 +199,10 @@ export class OneFileEngine implements StorageEngine {
   }
 }
 
-function opened(step: Step, state: Uint8Array): Pick<Segment, 'id' | 'base' | 'epoch' | 'state' | 'entries' | 'gone'> {
+function newSegmentFields(
+  step: Step,
+  state: Uint8Array,
+): Pick<Segment, 'id' | 'base' | 'epoch' | 'state' | 'entries' | 'gone'> {
   const { id, base, epoch } = step;
   return { id: String(id), base: Number(base), epoch: Number(epoch), state: state.slice(), entries: [], gone: false };
 }
@@ -205,15 +215,15 @@ function entriesOf(bytes: Uint8Array, position: number): Entry[] {
   return found;
 }
 
-function rows(flat: readonly number[]): Entry[] {
+function unflattenEntries(flat: readonly number[]): Entry[] {
   // five numbers per entry
   return Array.from({ length: flat.length / 5 }, (_, i) => flat.slice(i * 5, i * 5 + 5) as unknown as Entry);
 }
 
-function fenced(message: string, where: string): StorageError {
+function fencedError(message: string, where: string): StorageError {
   return new StorageError('FENCED', message, { where, outcome: 'none' });
 }
 
-function exists(where: string): StorageError {
-  return new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where });
+function existsError(where: string): StorageError {
+  return new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where });
 }

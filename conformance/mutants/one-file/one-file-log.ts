@@ -23,7 +23,7 @@ export interface FoundFrame extends Frame {
   readonly stored: number;
 }
 
-interface Waiting {
+interface PendingWrite {
   readonly step: Step;
   readonly payload: readonly Uint8Array[];
   done(position: number): void;
@@ -31,8 +31,8 @@ interface Waiting {
 }
 
 /** Idle time after which a mark is written to prove that the last group was synced. */
-const IDLE_MS = 20;
-const GROUP_STEPS = 16;
+const IDLE_MARK_DELAY_MS = 20;
+const MAX_STEPS_PER_GROUP = 16;
 
 /**
  * An append-only file of frames with group commit: one write and one sync for everything that arrived during the
@@ -52,9 +52,9 @@ export class OneFileLog {
   protected readonly file: FileHandle;
   protected end = 0;
   /** Set after a failed write or sync: the file must be truncated to `end` before the next write. */
-  protected ragged = false;
+  protected needsTruncation = false;
   readonly #ctx: EngineContext;
-  readonly #queue: Waiting[] = [];
+  readonly #queue: PendingWrite[] = [];
   #writing: Promise<void> | undefined;
   #idle: { cancel(): void } | undefined;
   #closed = false;
@@ -74,8 +74,11 @@ export class OneFileLog {
     }
     if (this.end === bytes.length) return;
     if (this.isProven(bytes))
-      throw new StorageError('CORRUPT', `Damaged at byte ${this.end}, and a later frame proves that it was whole`);
-    await this.cut();
+      throw new StorageError(
+        'CORRUPT',
+        `Damaged at byte ${this.end}, and a later frame proves that these bytes had been synced`,
+      );
+    await this.truncateToEnd();
   }
 
   /** Resolves with the payload's file position once it is durable. Steps take effect in call order. */
@@ -117,7 +120,7 @@ export class OneFileLog {
     return this.file.datasync();
   }
 
-  syncFound(): Promise<void> {
+  syncExistingData(): Promise<void> {
     return this.file.datasync();
   }
 
@@ -133,16 +136,16 @@ export class OneFileLog {
     return found?.crc === found?.stored ? found : undefined;
   }
 
-  protected async cut(): Promise<void> {
+  protected async truncateToEnd(): Promise<void> {
     await this.file.truncate(this.end);
     await this.file.datasync();
-    this.ragged = false;
+    this.needsTruncation = false;
   }
 
   async #writeAll(): Promise<void> {
     await null; // group all writes made in this tick
     while (this.#queue.length > 0) {
-      const group = this.#queue.splice(0, GROUP_STEPS);
+      const group = this.#queue.splice(0, MAX_STEPS_PER_GROUP);
       try {
         await this.#writeGroup(group);
       } catch (error) {
@@ -153,9 +156,9 @@ export class OneFileLog {
     this.#writing = undefined;
   }
 
-  async #writeGroup(group: readonly Waiting[]): Promise<void> {
+  async #writeGroup(group: readonly PendingWrite[]): Promise<void> {
     this.#idle?.cancel();
-    if (this.ragged) await this.cut();
+    if (this.needsTruncation) await this.truncateToEnd();
     let at = this.end;
     const parts: Uint8Array[] = [];
     const positions = group.map(({ step, payload }) => {
@@ -165,14 +168,14 @@ export class OneFileLog {
       at = payload.reduce((sum, { length }) => sum + length, position);
       return position;
     });
-    this.ragged = true;
+    this.needsTruncation = true;
     await this.put(Buffer.concat(parts), this.end);
     await this.sync();
-    this.ragged = false;
+    this.needsTruncation = false;
     this.end = at;
     for (const [i, { done }] of group.entries()) done(positions[i] ?? 0);
     if (group.some(({ step }) => step.does !== 'mark'))
-      this.#idle = this.#ctx.clock.timer(IDLE_MS, () => void this.write({ does: 'mark' }).catch(() => {}));
+      this.#idle = this.#ctx.clock.timer(IDLE_MARK_DELAY_MS, () => void this.write({ does: 'mark' }).catch(() => {}));
   }
 
   /**
@@ -182,12 +185,12 @@ export class OneFileLog {
   async #failure(error: unknown): Promise<StorageError> {
     const full =
       isDiskFull(error) &&
-      (await this.cut().then(
+      (await this.truncateToEnd().then(
         () => true,
         () => false,
       ));
     return full
-      ? new StorageError('DISK_FULL', 'No room for it', { cause: error })
+      ? new StorageError('DISK_FULL', 'The disk is full', { cause: error })
       : new StorageError('IO_ERROR', 'The file was not written', { cause: error });
   }
 }
@@ -219,7 +222,8 @@ function frameAt(bytes: Buffer, at: number): FoundFrame | undefined {
   const crc = crc32(bytes.subarray(at + HEAD_BYTES, end), crc32(bytes.subarray(at, at + 28)));
   return {
     get step() {
-      return JSON.parse(bytes.toString('utf8', at + HEAD_BYTES, position)) as Step; // the CRC shows that it is intact
+      // the CRC shows that the JSON is intact
+      return JSON.parse(bytes.toString('utf8', at + HEAD_BYTES, position)) as Step;
     },
     payload: bytes.subarray(position, end),
     position,

@@ -17,12 +17,12 @@ export class OneFileReader implements SegmentReader {
   }
 
   async state(): Promise<Uint8Array> {
-    this.refuseGone();
+    this.throwIfDeleted();
     return this.segment.state;
   }
 
   async read(from: number, { maxBytes }: { readonly maxBytes: number }): Promise<SegmentRead> {
-    this.refuseGone();
+    this.throwIfDeleted();
     const { entries, end } = this.segment;
     const first = indexOf(entries, from);
     const reads: Promise<Uint8Array>[] = [];
@@ -38,7 +38,7 @@ export class OneFileReader implements SegmentReader {
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
-    this.refuseGone();
+    this.throwIfDeleted();
     return this.segment.entries.find(([, , , , maxTimestamp]) => maxTimestamp >= timestamp)?.[0];
   }
 
@@ -50,7 +50,7 @@ export class OneFileReader implements SegmentReader {
     return bytes;
   }
 
-  protected refuseGone(): void {
+  protected throwIfDeleted(): void {
     if (this.segment.gone) throw new StorageError('SEGMENT_UNKNOWN', 'The segment has been deleted');
   }
 }

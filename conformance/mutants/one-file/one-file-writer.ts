@@ -43,7 +43,7 @@ export class OneFileWriter extends OneFileReader implements SegmentWriter {
     if (this.#sealing !== undefined || this.segment.sealed)
       return Promise.reject(new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: this.segment.id }));
     if (base !== this.dispatched)
-      return Promise.reject(new StorageError('OFFSET_MISMATCH', `${this.dispatched} is next`));
+      return Promise.reject(new StorageError('OFFSET_MISMATCH', `The next offset is ${this.dispatched}`));
     const bytes = batches.reduce((sum, { length }) => sum + length, 0);
     this.#inFlightBytes += bytes;
     this.dispatched = batches.reduce((next, batch) => next + readHeader(batch).lastOffsetDelta + 1, base);
@@ -90,7 +90,7 @@ export class OneFileWriter extends OneFileReader implements SegmentWriter {
       throw error;
     }
     if (this.segment.end >= next) return { next };
-    throw new StorageError('OFFSET_MISMATCH', 'An append in front of it was refused');
+    throw new StorageError('OFFSET_MISMATCH', 'An earlier append was refused');
   }
 
   async #seal(): Promise<{ readonly end: number }> {

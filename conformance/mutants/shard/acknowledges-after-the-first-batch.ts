@@ -1,13 +1,13 @@
-import { MEMORY, type Mutant } from '../mutant.ts';
+import { MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
   name: 'acknowledges an append of several batches after the first',
   incident:
-    'Logstash #1631: the answer to a bulk request was 200, also if some of it had been refused, and the rejected documents were lost',
+    'Logstash #1631: a bulk request returned 200 even if part of it was rejected, and the rejected documents were lost',
   stage: 'shard',
   caughtBy: 'SHARD-010',
   alsoFails: [],
-  definition: MEMORY,
+  definition: MEMORY_ENGINE,
   shard: (shard) => ({
     append: (batches, options) => shard.append(batches.length === 5 ? batches.slice(0, 1) : batches, options),
   }),

@@ -2,9 +2,9 @@ import { brokenReader, type Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'lies on an engine that loses the state',
+  name: 'runs on an engine that loses the state',
   incident:
-    'Tansu stored what it knew of producers apart from the data: after a crash in between a retry vanished, or was stored twice',
+    'Tansu stored producer state separately from the data, so after a crash between the two writes a retry was dropped or stored twice',
   stage: 'shard',
   caughtBy: 'SHARD-170',
   alsoFails: [],

@@ -2,8 +2,8 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'brings back after a restart what was trimmed',
-  incident: 'jgroups-raft #9: what had been truncated was not known any more when the log was closed and opened again',
+  name: 'forgets a trim after a restart',
+  incident: 'jgroups-raft #9: a truncation was forgotten when the log was closed and reopened',
   stage: 'shard',
   caughtBy: 'SHARD-163',
   alsoFails: [],

@@ -3,8 +3,9 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'knows no producer of before its restart',
-  incident: 'nats-server #3272: an id that was known as a repeat, also after a purge, was stored again after a restart',
+  name: 'forgets its producers at a restart',
+  incident:
+    'nats-server #3272: a message id that was recognized as a duplicate, even after a purge, was stored again after a restart',
   stage: 'shard',
   caughtBy: 'SHARD-152',
   // each of these resends, after a restart, a batch stored before it

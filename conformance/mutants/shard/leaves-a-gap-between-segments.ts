@@ -2,9 +2,9 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'names a segment that ends before the next one begins',
+  name: 'reports a segment that ends before the next one begins',
   incident:
-    'Redpanda #11121: reads from tiered storage had gaps in them. Redpanda refuses such uploads, and its scrubber looks for them',
+    'Redpanda #11121: reads from tiered storage had gaps. Redpanda refuses such uploads, and its scrubber looks for them',
   stage: 'shard',
   caughtBy: 'SHARD-161',
   alsoFails: [],

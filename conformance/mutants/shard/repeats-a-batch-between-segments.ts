@@ -2,8 +2,9 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'repeats the first batch behind a border of segments',
-  incident: 'Redpanda #14911: segments that were merged meanwhile were uploaded as [0, 25) and [20, 30)',
+  name: 'repeats the first batch after a segment boundary',
+  incident:
+    'Redpanda #14911: concurrently merged segments were uploaded as the overlapping ranges [0, 25) and [20, 30)',
   stage: 'shard',
   caughtBy: 'SHARD-164',
   // each of these reads across segments

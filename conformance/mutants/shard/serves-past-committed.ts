@@ -2,9 +2,8 @@ import type { Mutant } from '../mutant.ts';
 import { oneFile } from '../one-file/one-file.ts';
 
 export const mutant: Mutant = {
-  name: 'serves past committed while appends are in flight',
-  incident:
-    'Redpanda #14794: consumers were shown batches that no majority had yet, and that were not there with the next leader',
+  name: 'serves past the committed offset while appends are in flight',
+  incident: 'Redpanda #14794: consumers saw batches that no majority had yet, and that the next leader did not have',
   stage: 'shard',
   caughtBy: 'SHARD-031',
   alsoFails: [],

@@ -1,14 +1,13 @@
-import { MEMORY, type Mutant } from '../mutant.ts';
+import { MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 
 export const mutant: Mutant = {
   name: 'wakes readers before the commit',
-  incident:
-    'KAFKA-14334: a long poll at a follower was not looked at when the records had come, and slept through what it waited for',
+  incident: 'KAFKA-14334: a long poll on a follower was not rechecked when records arrived, so it kept waiting',
   stage: 'shard',
   caughtBy: 'SHARD-162',
-  // a long-polling reader also gets nothing
+  // the long-polling reader of SHARD-273 also gets nothing
   alsoFails: ['SHARD-273'],
-  definition: MEMORY,
+  definition: MEMORY_ENGINE,
   shard: (shard) => {
     let wake: () => void = () => {};
     return {

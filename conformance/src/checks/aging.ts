@@ -3,7 +3,7 @@ import { type Clock, isStorageError, type OpenEngineInstance, type StorageEngine
 import { MemoryMeta } from '@robustmq/core/testing';
 import { type Check, durable, type EngineFactory, type EngineTrial, NotClaimed } from '../check.ts';
 import { withScratch } from '../faults/scratch.ts';
-import { FAILURES, isFailure, withTimeout } from '../faults-io/ledger.ts';
+import { IO_FAILURE_CODES, isIoFailure, withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { LeapingClock } from '../time/leaping-clock.ts';
 import { type SegmentSummaries, summarizeSegments, writeOneOfEach } from './one-of-each.ts';
@@ -11,10 +11,10 @@ import { runMaintenance } from './upkeep.ts';
 
 const DAY_MS = 86_400_000;
 /** Clock jumps in days: an hour, a weekend, a month and a year. Together they exceed any plausible expiry time. */
-const LEAPS = [1 / 24, 2, 38, 360];
-const DAYS = 400;
+const CLOCK_JUMP_DAYS = [1 / 24, 2, 38, 360];
+const TOTAL_DAYS = 400;
 /** A restarted store may have a lot to read before it responds. */
-const BACK_WITHIN_MS = 60_000;
+const STORE_RESTART_TIMEOUT_MS = 60_000;
 
 /** Checks that stored data survives the passing of time and a restart of the store. */
 export const agingChecks: readonly Check[] = [
@@ -26,7 +26,7 @@ export const agingChecks: readonly Check[] = [
     promise: 'keep acknowledged data however many days pass, and when the clock is set back',
     why: 'Data in transit often gets an expiry time, and a bug can leave it set after the upload completes. Tests finish before it fires; a day later the only copy of a segment is gone.',
     timeoutMs: 240_000,
-    run: daysPass,
+    run: checkClockJumps,
   },
   {
     id: 'SHARD-303',
@@ -37,11 +37,11 @@ export const agingChecks: readonly Check[] = [
     why: 'A store that keeps everything in memory passes every test but this one. Someone else may have configured it that way, as a cache.',
     timeoutMs: 240_000,
     claimed: durable,
-    run: storeRestarts,
+    run: checkStoreRestart,
   },
 ];
 
-async function storeRestarts(trial: EngineTrial): Promise<void> {
+async function checkStoreRestart(trial: EngineTrial): Promise<void> {
   const { harness, note } = trial;
   const { restartService } = harness;
   if (restartService === undefined) {
@@ -55,13 +55,13 @@ async function storeRestarts(trial: EngineTrial): Promise<void> {
   note({ storeRestart: 'shown' });
 }
 
-async function daysPass(trial: EngineTrial): Promise<void> {
+async function checkClockJumps(trial: EngineTrial): Promise<void> {
   const { restartServiceAhead } = trial.harness;
   const onlyEngineClockMoves = hasExternalStore(trial) && restartServiceAhead === undefined;
   const assertSame = (seen: SegmentSummaries, before: SegmentSummaries, when: string): void => {
     // a store that rejects requests because of clock skew has not lost data
-    if (onlyEngineClockMoves && Object.values(seen).some((answer) => REFUSALS.has(answer)))
-      throw new NotClaimed(REFUSED);
+    if (onlyEngineClockMoves && Object.values(seen).some((answer) => REFUSAL_CODES.has(answer)))
+      throw new NotClaimed(CLOCK_SKEW_REASON);
     assert.deepEqual(seen, before, `segments ${when}, compared with before`);
   };
   // let the check's timeout timer be set on the real clock first
@@ -71,36 +71,38 @@ async function daysPass(trial: EngineTrial): Promise<void> {
     const atOnce = await summariesAfter(trial, clock, (engine) => summarizeSegments(engine));
     const later = await summariesAfter(trial, clock, async (engine) => {
       const before = await summarizeSegments(engine);
-      for (const days of LEAPS) {
+      for (const days of CLOCK_JUMP_DAYS) {
         clock.leap(days * DAY_MS);
         await pause(10);
         await runMaintenance(engine);
       }
-      assertSame(await summarizeSegments(engine), before, `${DAYS} days later`);
-      await restartServiceAhead?.(DAYS);
+      assertSame(await summarizeSegments(engine), before, `${TOTAL_DAYS} days later`);
+      await restartServiceAhead?.(TOTAL_DAYS);
     });
-    assertSame(later, atOnce, `when it is opened ${DAYS} days later`);
+    assertSame(later, atOnce, `when it is opened ${TOTAL_DAYS} days later`);
     await restartServiceAhead?.(0);
     const back = await summariesAfter(trial, clock, async (engine) => {
       await summarizeSegments(engine);
-      clock.setBack(2 * DAYS * DAY_MS);
+      clock.setBack(2 * TOTAL_DAYS * DAY_MS);
     });
-    assertSame(back, atOnce, `when it is opened with a clock that was set back by ${2 * DAYS} days`);
+    assertSame(back, atOnce, `when it is opened with a clock that was set back by ${2 * TOTAL_DAYS} days`);
   } catch (error) {
-    // likewise if the engine keeps retrying such requests
+    // an engine that keeps retrying requests rejected for clock skew has not lost data either
     if (!onlyEngineClockMoves || error instanceof assert.AssertionError) throw error;
-    trial.note({ daysPassed: `not shown: ${REFUSED}; ${DAYS_HINT}` });
-    throw new NotClaimed(REFUSED, { cause: error });
+    trial.note({ daysPassed: `not shown: ${CLOCK_SKEW_REASON}; ${DAYS_HINT}` });
+    throw new NotClaimed(CLOCK_SKEW_REASON, { cause: error });
   } finally {
     clock.end();
   }
-  trial.note({ daysPassed: onlyEngineClockMoves ? `${DAYS} for the engine, none for its store: ${DAYS_HINT}` : DAYS });
+  trial.note({
+    daysPassed: onlyEngineClockMoves ? `${TOTAL_DAYS} for the engine, none for its store: ${DAYS_HINT}` : TOTAL_DAYS,
+  });
 }
 
-const REFUSED = 'its store rejects an engine whose clock is ahead';
+const CLOCK_SKEW_REASON = 'its store rejects an engine whose clock is ahead';
 const DAYS_HINT = "use {days} in the --restart-service command to set the store's clock";
-const TRANSIENT_CODES: ReadonlySet<string> = new Set(FAILURES);
-const REFUSALS: ReadonlySet<string> = new Set([...TRANSIENT_CODES, 'STORE_DENIED', 'STORE_MISCONFIGURED']);
+const TRANSIENT_CODES: ReadonlySet<string> = new Set(IO_FAILURE_CODES);
+const REFUSAL_CODES: ReadonlySet<string> = new Set([...TRANSIENT_CODES, 'STORE_DENIED', 'STORE_MISCONFIGURED']);
 
 /** Whether the engine's data is kept by a separate service with its own lifecycle and clock. */
 function hasExternalStore({ harness, definition }: EngineTrial): boolean {
@@ -108,13 +110,13 @@ function hasExternalStore({ harness, definition }: EngineTrial): boolean {
 }
 
 /**
- * Writes segments, runs `happen`, then closes and reopens the engine. An engine that is not durable is not reopened.
+ * Writes segments, runs `action`, then closes and reopens the engine. An engine that is not durable is not reopened.
  * @returns the summaries of its segments afterwards
  */
 async function summariesAfter(
   trial: EngineTrial,
   clock: Clock,
-  happen: (engine: StorageEngine) => Promise<unknown>,
+  action: (engine: StorageEngine) => Promise<unknown>,
 ): Promise<SegmentSummaries> {
   const { workshop } = trial.harness;
   if (workshop === undefined) throw new NotClaimed('the harness has no workshop');
@@ -123,13 +125,13 @@ async function summariesAfter(
     let { instance } = await withTimeout('open', workshop.open(place));
     try {
       await writeOneOfEach(trial, instance.engine, 'kept');
-      await happen(instance.engine);
+      await action(instance.engine);
       if (durable(trial.definition.capabilities, trial.harness)) {
         // close may fail, since the store may have been restarted
         await withTimeout('close', instance.close()).catch(() => {});
-        instance = await openWhenBack(() => workshop.open(place));
+        instance = await openWhenAvailable(() => workshop.open(place));
       }
-      return await summariesWhenBack(instance.engine);
+      return await summariesWhenAvailable(instance.engine);
     } catch (error) {
       if (isStorageError(error)) return { opened: error.code };
       throw error;
@@ -140,8 +142,8 @@ async function summariesAfter(
 }
 
 /** Retries until the store responds, since an engine may open before that. */
-async function summariesWhenBack(engine: StorageEngine): Promise<SegmentSummaries> {
-  const until = systemClock.monotonic() + BACK_WITHIN_MS;
+async function summariesWhenAvailable(engine: StorageEngine): Promise<SegmentSummaries> {
+  const until = systemClock.monotonic() + STORE_RESTART_TIMEOUT_MS;
   for (;;) {
     const answers = await summarizeSegments(engine, 2);
     const waits = Object.values(answers).some(
@@ -152,13 +154,13 @@ async function summariesWhenBack(engine: StorageEngine): Promise<SegmentSummarie
   }
 }
 
-async function openWhenBack(open: () => ReturnType<EngineFactory['open']>): Promise<OpenEngineInstance> {
-  const until = systemClock.monotonic() + BACK_WITHIN_MS;
+async function openWhenAvailable(open: () => ReturnType<EngineFactory['open']>): Promise<OpenEngineInstance> {
+  const until = systemClock.monotonic() + STORE_RESTART_TIMEOUT_MS;
   for (;;)
     try {
       return (await withTimeout('open', open())).instance;
     } catch (error) {
-      if (!isFailure(error) || systemClock.monotonic() > until) throw error;
+      if (!isIoFailure(error) || systemClock.monotonic() > until) throw error;
       await pause(250);
     }
 }

@@ -5,9 +5,9 @@ import { settled } from '../expect.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
-const BYTES = 1024 * 1024;
+const BATCH_BYTES = 1024 * 1024;
 /** Far more than is needed to saturate any disk. */
-const MAX_BYTES = 128 * BYTES;
+const MAX_BYTES = 128 * BATCH_BYTES;
 const MAX_BATCHES = 8;
 
 export const boundChecks: readonly Check[] = [
@@ -21,18 +21,21 @@ export const boundChecks: readonly Check[] = [
     claimed: appendsDurably,
     async run({ engine, definition }) {
       const writer = await open(engine);
-      const most = Math.max(MAX_BYTES, MAX_BATCHES * definition.capabilities.maxBatchBytes);
+      const maxBytes = Math.max(MAX_BYTES, MAX_BATCHES * definition.capabilities.maxBatchBytes);
       const calls: Promise<unknown>[] = [];
       let dispatched = 0;
       // Nothing can settle within one tick, so this loop behaves as if the disk had stalled.
-      while (dispatched * BYTES < most && writer.ready(BYTES) === undefined) {
-        calls.push(settled(writer.append([batchOfBytes(BYTES, dispatched)], { base: dispatched })));
+      while (dispatched * BATCH_BYTES < maxBytes && writer.ready(BATCH_BYTES) === undefined) {
+        calls.push(settled(writer.append([batchOfBytes(BATCH_BYTES, dispatched)], { base: dispatched })));
         dispatched++;
       }
       const { committed } = writer.offsets();
-      const inFlightBytes = (dispatched - committed) * BYTES;
+      const inFlightBytes = (dispatched - committed) * BATCH_BYTES;
       await withTimeout('an append', Promise.all(calls));
-      assert.ok(inFlightBytes < most, `${inFlightBytes} bytes are in flight and ready() still applies no backpressure`);
+      assert.ok(
+        inFlightBytes < maxBytes,
+        `${inFlightBytes} bytes are in flight and ready() still applies no backpressure`,
+      );
     },
   },
 ];

@@ -8,7 +8,7 @@ import type { FlakyLink } from '../faults-net/flaky-link.ts';
 import { pause } from '../resources.ts';
 import { chunks, fill, open } from './segments.ts';
 
-const KNOWN = {
+const VALID_VALUES = {
   durability: ['none', 'fsync', 'pipeline', 'quorum', 'object-store'],
   placement: ['node', 'cluster'],
   append: [true, false],
@@ -29,9 +29,10 @@ export const capabilityChecks: readonly Check[] = [
     async run({ definition }) {
       const { maxBatchBytes, ...claims } = definition.capabilities;
       assert.ok(Number.isSafeInteger(maxBatchBytes) && maxBatchBytes >= 1024 * 1024, `maxBatchBytes ${maxBatchBytes}`);
-      assert.deepEqual(Object.keys(claims).sort(), Object.keys(KNOWN).sort());
-      for (const [name, values] of Object.entries(KNOWN)) {
-        const value: unknown = claims[name as keyof typeof KNOWN]; // the assertion above shows that the keys match
+      assert.deepEqual(Object.keys(claims).sort(), Object.keys(VALID_VALUES).sort());
+      for (const [name, values] of Object.entries(VALID_VALUES)) {
+        // the assertion above shows that the keys match
+        const value: unknown = claims[name as keyof typeof VALID_VALUES];
         assert.ok((values as readonly unknown[]).includes(value), `${name} ${String(value)}`);
       }
       assert.deepEqual(structuredClone(definition.capabilities), definition.capabilities);

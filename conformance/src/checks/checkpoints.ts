@@ -5,7 +5,7 @@ import { assertHolds, settled } from '../expect.ts';
 import { assertReads, fill, open } from './segments.ts';
 import { runMaintenance } from './upkeep.ts';
 
-const LARGE = 200_000;
+const LARGE_STATE_BYTES = 200_000;
 
 export const checkpointChecks: readonly Check[] = [
   {
@@ -25,8 +25,8 @@ export const checkpointChecks: readonly Check[] = [
         if (writer.checkpoint === undefined) throw new NotClaimed('its writers do not support checkpoints');
         const held = await fill(writer, 5);
         if (id !== 'none') {
-          await writer.checkpoint({ at: 12, state: Buffer.alloc(LARGE, 1) });
-          const state = Buffer.alloc(id === 'small' ? 30 : LARGE, id);
+          await writer.checkpoint({ at: 12, state: Buffer.alloc(LARGE_STATE_BYTES, 1) });
+          const state = Buffer.alloc(id === 'small' ? 30 : LARGE_STATE_BYTES, id);
           await writer.checkpoint({ at: 15, state });
           kept.set(id, { at: 15, state: Buffer.from(state) });
           // the engine must not keep a reference to the buffer
@@ -59,13 +59,13 @@ export const checkpointChecks: readonly Check[] = [
     why: "Core does not wait for a checkpoint. A checkpoint that writes back a stale copy of its segment's row moves the end backwards or undoes the seal.",
     claimed: appends,
     async run(trial) {
-      await overlap(trial, 'running');
-      if (durable(trial.definition.capabilities, trial.harness)) await overlap(trial, 'restarted');
+      await checkOverlappingCheckpoints(trial, 'running');
+      if (durable(trial.definition.capabilities, trial.harness)) await checkOverlappingCheckpoints(trial, 'restarted');
     },
   },
 ];
 
-async function overlap(trial: EngineTrial, recoveredBy: 'running' | 'restarted'): Promise<void> {
+async function checkOverlappingCheckpoints(trial: EngineTrial, recoveredBy: 'running' | 'restarted'): Promise<void> {
   const checkpoint = { at: 3, state: Buffer.from('state') };
   const held: { readonly id: string; readonly bodies: Buffer[]; readonly isOpen: boolean }[] = [];
   for (const when of ['before-appends', 'behind-appends', 'behind-recovery'] as const) {

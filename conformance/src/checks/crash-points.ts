@@ -18,7 +18,7 @@ export const crashPointChecks: readonly Check[] = [
   },
 ];
 
-/** Separate so that they come after the other checks in the list. */
+/** These checks are exported separately so that they come after the other checks in the list. */
 export const laterCrashPointChecks: readonly Check[] = [
   {
     id: 'SHARD-297',
@@ -35,9 +35,9 @@ export const laterCrashPointChecks: readonly Check[] = [
 ];
 
 /** Time budget for each of the two recordings. */
-const KILLS_MS = 4500;
+const KILLS_BUDGET_MS = 4500;
 const CHOICES = 3;
-const SEEDED_MS = 6000;
+const SEEDED_BUDGET_MS = 6000;
 const MAX_DURATION_MS = 90_000;
 
 function cutPower(trial: EngineTrial): Promise<void> {
@@ -47,7 +47,7 @@ function cutPower(trial: EngineTrial): Promise<void> {
     const { points, disks } = await cutEverywhere(workshop, recording, {
       seed,
       choices: CHOICES * effort,
-      forMs: SEEDED_MS * effort,
+      forMs: SEEDED_BUDGET_MS * effort,
       atMostMs: MAX_DURATION_MS,
       dir,
     });
@@ -62,7 +62,7 @@ async function cutAfterAKill(trial: EngineTrial): Promise<void> {
   let of = 0;
   for (const workload of [ingestAndDelete, mixedWorkload(appends)]) {
     const kills = await withRecording(trial, workload, {}, ({ workshop, recording, dir }) =>
-      cutAfterKills(workshop, recording, { seed, forMs: KILLS_MS * effort, appends, dir }),
+      cutAfterKills(workshop, recording, { seed, forMs: KILLS_BUDGET_MS * effort, appends, dir }),
     );
     tried += kills.tried;
     of += kills.of;

@@ -4,7 +4,7 @@ import { appends, type Check, durable } from '../check.ts';
 import { assertHolds, refused, settled } from '../expect.ts';
 import { chunks, fill, open, singleRecordBatches, storeSegment } from './segments.ts';
 
-const GONE = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'] as const;
+const SEGMENT_GONE_CODES = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'] as const;
 
 export const deletionChecks: readonly Check[] = [
   {
@@ -27,8 +27,8 @@ export const deletionChecks: readonly Check[] = [
       for (const id of ['open', 'sealed', 'recovered', 'taken-in', 'never']) {
         await engine.delete(id);
         await engine.delete(id);
-        await refused(engine.openReader(id), GONE);
-        await refused(engine.recover(id, { epoch: 3 }), GONE);
+        await refused(engine.openReader(id), SEGMENT_GONE_CODES);
+        await refused(engine.recover(id, { epoch: 3 }), SEGMENT_GONE_CODES);
       }
       assert.deepEqual(await engine.list({ prefix: '', limit: 10 }), []);
     },
@@ -101,7 +101,7 @@ export const deletionChecks: readonly Check[] = [
       for (const id of ['taken-in', 'open', 'sealed']) await trial.engine.delete(id);
       await trial.harness.reopen({ crash: trial.harness.canCrash });
       assert.deepEqual(await trial.engine.list({ prefix: '', limit: 10 }), ['kept']);
-      for (const id of ['taken-in', 'open', 'sealed']) await refused(trial.engine.openReader(id), GONE);
+      for (const id of ['taken-in', 'open', 'sealed']) await refused(trial.engine.openReader(id), SEGMENT_GONE_CODES);
     },
   },
   {
@@ -121,7 +121,11 @@ export const deletionChecks: readonly Check[] = [
       await engine.delete('s-1');
       for (const read of await Promise.all(reads)) {
         if ('value' in read) assertHolds(read.value, 0, bodies);
-        else assert.ok([...GONE, 'CLOSED'].includes(read.error.code), `${read.error.code}: ${read.error.message}`);
+        else
+          assert.ok(
+            [...SEGMENT_GONE_CODES, 'CLOSED'].includes(read.error.code),
+            `${read.error.code}: ${read.error.message}`,
+          );
       }
       await settled(reader.close());
     },

@@ -7,8 +7,8 @@ import { environmentFor } from '../faults-io/every-step.ts';
 import { outcomeOf, withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
-const BEFORE = 3;
-const IN_FLIGHT = 40;
+const INITIAL_APPENDS = 3;
+const IN_FLIGHT_APPENDS = 40;
 const WRITER_ENDED_CODES = ['FENCED', 'WRITER_FAILED', 'SEGMENT_SEALED'] as const;
 
 export const failingChecks: readonly Check[] = [
@@ -50,7 +50,7 @@ async function failSteps(trial: EngineTrial): Promise<void> {
   }
 }
 
-type Disturb = (writer: SegmentWriter, id: string) => Promise<unknown>;
+type Disturbance = (writer: SegmentWriter, id: string) => Promise<unknown>;
 
 /**
  * Disturbs in-flight appends, then checks that their results agree with recovery and that the next segment continues
@@ -59,16 +59,18 @@ type Disturb = (writer: SegmentWriter, id: string) => Promise<unknown>;
 async function assertFailsPermanently(
   engine: StorageEngine,
   id: string,
-  disturb: Disturb,
+  disturb: Disturbance,
   heal: () => void = () => {},
 ): Promise<void> {
   const writer = await open(engine, { id });
-  const made = Array.from({ length: BEFORE + IN_FLIGHT }, (_, base) => batch({ base, tag: `${id}-${base}` }));
+  const made = Array.from({ length: INITIAL_APPENDS + IN_FLIGHT_APPENDS }, (_, base) =>
+    batch({ base, tag: `${id}-${base}` }),
+  );
   const append = (base: number) => settled(writer.append(made.slice(base, base + 1), { base }));
-  for (let base = 0; base < BEFORE; base++) await append(base);
-  const first = append(BEFORE);
+  for (let base = 0; base < INITIAL_APPENDS; base++) await append(base);
+  const first = append(INITIAL_APPENDS);
   const disturbed = disturb(writer, id);
-  const behind = Array.from({ length: IN_FLIGHT - 1 }, (_, i) => append(BEFORE + 1 + i));
+  const behind = Array.from({ length: IN_FLIGHT_APPENDS - 1 }, (_, i) => append(INITIAL_APPENDS + 1 + i));
   const results = await withTimeout('appends', Promise.all([first, ...behind]));
   await disturbed;
   heal();
@@ -77,19 +79,22 @@ async function assertFailsPermanently(
   for (const [i, result] of results.entries())
     assert.equal('value' in result, i < acknowledged, `append ${i}, with ${acknowledged} acknowledged`);
   if (failure !== undefined || id === 'fenced') {
-    const base = BEFORE + acknowledged;
+    const base = INITIAL_APPENDS + acknowledged;
     await refused(writer.append([batch({ base, tag: 'late' })], { base }), WRITER_ENDED_CODES, 'none');
     await refused(writer.ready(10) ?? Promise.resolve(), WRITER_ENDED_CODES);
   }
 
   const { end } = await engine.recover(id, { epoch: 3 });
   assert.ok(
-    end >= BEFORE + acknowledged && end <= made.length,
+    end >= INITIAL_APPENDS + acknowledged && end <= made.length,
     `the recovered end is ${end}, but ${acknowledged} in-flight appends were acknowledged`,
   );
   const untouched = results.findIndex((result) => 'error' in result && result.error.outcome === 'none');
   if (untouched !== -1)
-    assert.ok(end <= BEFORE + untouched, `append ${untouched} failed with outcome none, but recovery found it`);
+    assert.ok(
+      end <= INITIAL_APPENDS + untouched,
+      `append ${untouched} failed with outcome none, but recovery found it`,
+    );
   const next = await open(engine, { id: `${id}-next`, base: end, epoch: 3 });
   for (let base = end; base < made.length; base++) await next.append(made.slice(base, base + 1), { base });
   await next.seal();

@@ -3,7 +3,7 @@ import { batch, logOf, readAll } from '../batches.ts';
 import { appends, appendsDurably, type Check } from '../check.ts';
 import { assertEnd, assertHolds, refused, settled } from '../expect.ts';
 import { fill, open } from './segments.ts';
-import { recoverIntoFlight } from './takeovers.ts';
+import { recoverWithAppendsInFlight } from './takeovers.ts';
 
 export const fencingChecks: readonly Check[] = [
   {
@@ -35,7 +35,7 @@ export const fencingChecks: readonly Check[] = [
       'recover a single end that covers every acknowledged append when one or more recoveries race with appends in flight',
     why: 'Appends past the end are resent to the next segment, so an acknowledged one past the end is duplicated or lost. Two nodes may both believe they took over; Meta picks the winner, which is safe only if both saw the same log.',
     claimed: appends,
-    run: recoverIntoFlight,
+    run: recoverWithAppendsInFlight,
   },
   {
     id: 'SHARD-042',

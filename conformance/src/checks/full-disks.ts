@@ -16,13 +16,13 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { open } from './segments.ts';
 
-const BYTES = 256 * 1024;
+const BATCH_BYTES = 256 * 1024;
 /** Enough to use up any space that an engine preallocates. */
 const MAX_APPENDS = 1200;
 /** If this many appends cause no I/O through `ctx.fs`, assume that none will. */
-const UNSEEN_APPENDS = 32;
+const MAX_APPENDS_WITHOUT_IO = 32;
 /** How long the engine may take to notice free space, since it may only poll for it. */
-const NOTICES_WITHIN_MS = 10_000;
+const FREE_SPACE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 20;
 /** An append still pending after this long is assumed to be waiting for space. A wrong guess does no harm. */
 const BLOCKED_AFTER_MS = 500;
@@ -61,10 +61,10 @@ async function fillTheDisk(engine: StorageEngine, plan: FaultPlan): Promise<void
   await log.append();
   plan.budget(0);
   const steps = plan.steps();
-  const isSeen = (appends: number): boolean => appends < UNSEEN_APPENDS || plan.steps() > steps;
+  const mayUseDisk = (appends: number): boolean => appends < MAX_APPENDS_WITHOUT_IO || plan.steps() > steps;
   let outcome: 'done' | 'waits' | StorageError = 'done';
-  for (let i = 0; outcome === 'done' && i < MAX_APPENDS && isSeen(i); i++)
-    outcome = await Promise.race([log.append(), waits()]);
+  for (let i = 0; outcome === 'done' && i < MAX_APPENDS && mayUseDisk(i); i++)
+    outcome = await Promise.race([log.append(), blockedTimeout()]);
   if (outcome === 'done' || isStorageError(outcome, 'SEGMENT_MUST_ROLL'))
     throw new NotClaimed('its appends use no disk space through ctx.fs');
   // an append accepted before the engine noticed the full disk may wait for space
@@ -75,20 +75,20 @@ async function fillTheDisk(engine: StorageEngine, plan: FaultPlan): Promise<void
 
   plan.budget(undefined);
   await log.settled();
-  const until = systemClock.monotonic() + NOTICES_WITHIN_MS;
-  const again = async (what: () => Promise<unknown>): Promise<void> => {
+  const until = systemClock.monotonic() + FREE_SPACE_TIMEOUT_MS;
+  const retryWhileFull = async (what: () => Promise<unknown>): Promise<void> => {
     for (let result = await what(); result instanceof StorageError; result = await what()) {
       assertFull(result);
       assert.ok(systemClock.monotonic() < until, 'the engine still reports DISK_FULL long after space was freed');
       await pause(POLL_INTERVAL_MS);
     }
   };
-  await again(() => log.append());
-  await again(() => log.seal());
+  await retryWhileFull(() => log.append());
+  await retryWhileFull(() => log.seal());
   const reader = await engine.openReader('before');
   assertHolds(await readAll(logOf(reader)), 0, log.bodies);
   await reader.close();
-  await again(async () => {
+  await retryWhileFull(async () => {
     const created = await settled(withTimeout('create', open(engine, { id: 'after' })));
     return 'value' in created ? await new TrackedLog(created.value).append() : created.error;
   });
@@ -123,8 +123,8 @@ class TrackedLog {
   }
 
   async #append(): Promise<'done' | StorageError> {
-    const bytes = batchOfBytes(BYTES, this.bodies.length);
-    await this.#writer.ready(BYTES);
+    const bytes = batchOfBytes(BATCH_BYTES, this.bodies.length);
+    await this.#writer.ready(BATCH_BYTES);
     const appended = await settled(this.#writer.append([bytes], { base: this.bodies.length }));
     if ('error' in appended) return appended.error;
     this.bodies.push(bodyOf(bytes));
@@ -138,7 +138,7 @@ function assertFull(outcome: 'done' | StorageError): void {
   assert.deepEqual([outcome.outcome, outcome.retryable], ['none', true], 'outcome and retryable of DISK_FULL');
 }
 
-async function waits(): Promise<'waits'> {
+async function blockedTimeout(): Promise<'waits'> {
   await pause(BLOCKED_AFTER_MS);
   return 'waits';
 }

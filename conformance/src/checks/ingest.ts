@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { headerDigest, type IngestOptions } from '@robustmq/core';
-import { batch, batchOfBytes, bodyOf, logOf, NOON, readAll, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, batchOfBytes, bodyOf, logOf, readAll, stored } from '../batches.ts';
 import { appends, type Check, durable } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { chunks, fill, open } from './segments.ts';
 
-const GONE = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'] as const;
+const SEGMENT_GONE_CODES = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'] as const;
 
 export const ingestChecks: readonly Check[] = [
   {
@@ -48,25 +48,25 @@ export const ingestChecks: readonly Check[] = [
     promise: 'expose nothing of an ingested segment before it is complete',
     why: 'Write the data first and the pointer second, or a reader mistakes the end of a half-written copy for the end of the segment.',
     async run({ engine }) {
-      let half: () => void = () => {};
+      let signalHalfway: () => void = () => {};
       const reached = new Promise<void>((resolve) => {
-        half = resolve;
+        signalHalfway = resolve;
       });
-      let goOn: () => void = () => {};
+      let openGate: () => void = () => {};
       const gate = new Promise<void>((resolve) => {
-        goOn = resolve;
+        openGate = resolve;
       });
       async function* slow(): AsyncGenerator<Uint8Array> {
         yield batch({ base: 0 });
-        half();
+        signalHalfway();
         await gate;
         yield batch({ base: 1 });
       }
       const ingesting = engine.ingest('in-1', options({ end: 2 }), slow());
       // if ingest fails before it asks for the second half, surface its error
       await Promise.race([reached, ingesting]);
-      await refused(engine.openReader('in-1'), [...GONE, 'SEGMENT_NOT_SEALED']);
-      goOn();
+      await refused(engine.openReader('in-1'), [...SEGMENT_GONE_CODES, 'SEGMENT_NOT_SEALED']);
+      openGate();
       await ingesting;
       const reader = await engine.openReader('in-1');
       assert.equal(reader.offsets().end, 2);
@@ -86,7 +86,7 @@ export const ingestChecks: readonly Check[] = [
         throw new Error('the source went away');
       }
       await assert.rejects(engine.ingest('in-1', options({ end: 2 }), broken()), /the source went away/);
-      await refused(engine.openReader('in-1'), GONE);
+      await refused(engine.openReader('in-1'), SEGMENT_GONE_CODES);
       assert.deepEqual(await engine.list({ prefix: '', limit: 10 }), []);
       await engine.ingest('in-1', options({ end: 1, uid: 'second' }), chunks(batch()));
       const reader = await engine.openReader('in-1');
@@ -122,9 +122,9 @@ export const ingestChecks: readonly Check[] = [
     async run({ engine }) {
       const far = 2 ** 33;
       const made = [
-        batch({ base: 5, timestamps: [NOON] }),
-        batch({ base: 100, records: 10, timestamps: [NOON + 5] }),
-        batch({ base: far, timestamps: [NOON + 9] }),
+        batch({ base: 5, timestamps: [BASE_TIMESTAMP] }),
+        batch({ base: 100, records: 10, timestamps: [BASE_TIMESTAMP + 5] }),
+        batch({ base: far, timestamps: [BASE_TIMESTAMP + 9] }),
       ];
       await engine.ingest('in-1', options({ end: far + 1000 }), chunks(Buffer.concat(made)));
       const reader = await engine.openReader('in-1');
@@ -141,7 +141,7 @@ export const ingestChecks: readonly Check[] = [
       }
       const last = await reader.read(far + 1, { maxBytes: 1 });
       assert.deepEqual([last.bytes.length, last.next], [0, far + 1000]);
-      assert.equal(await reader.offsetForTimestamp(NOON + 6), far);
+      assert.equal(await reader.offsetForTimestamp(BASE_TIMESTAMP + 6), far);
       assert.deepEqual(
         stored((await reader.read(0, { maxBytes: 1_000_000 })).bytes).map(({ base }) => base),
         [5, 100, far],
@@ -204,7 +204,7 @@ export const ingestChecks: readonly Check[] = [
       ];
       for (const [, given] of wrong)
         await refused(engine.ingest('in-1', options({ end: 10 }), chunks(...given)), 'BATCH_INVALID', 'none');
-      await refused(engine.openReader('in-1'), GONE);
+      await refused(engine.openReader('in-1'), SEGMENT_GONE_CODES);
     },
   },
   {

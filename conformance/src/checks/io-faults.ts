@@ -2,10 +2,10 @@ import type { StepFault } from '@robustmq/core/testing';
 import { appendsDurably, type Check, durable, NotClaimed } from '../check.ts';
 import { failEachStep, noteIoBypassingCtxFs } from '../faults-io/every-step.ts';
 import { failEachRead } from '../faults-io/failed-reads.ts';
-import { answerLate, holdDurableSteps } from '../faults-io/slow-steps.ts';
+import { delaySteps, holdDurableSteps } from '../faults-io/slow-steps.ts';
 
 /** Each kind of fault takes hundreds of runs, and each run starts the engine twice. */
-const MANY_RUNS_MS = 600_000;
+const MANY_RUNS_TIMEOUT_MS = 600_000;
 
 /**
  * The ways a step can fail. There is no `lost` fault for syncs: without a power cut, a completed sync and a skipped one
@@ -30,10 +30,10 @@ export const ioFaultChecks: readonly Check[] = [
     promise:
       'keep acknowledged data and report outcomes correctly when any single I/O step fails, hits a full disk, is cut short, or succeeds but returns an error',
     why: 'Error handling runs rarely, and most data loss in stores comes from it rather than from the disk. Partial writes have been mistaken for complete ones, and commits with a lost reply for failures. After an fsync error the kernel drops the dirty pages and reports success the next time (fsyncgate, 2018).',
-    timeoutMs: MANY_RUNS_MS,
+    timeoutMs: MANY_RUNS_TIMEOUT_MS,
     claimed: durable,
     async run(trial) {
-      let unseen: NotClaimed | undefined;
+      let notClaimed: NotClaimed | undefined;
       let ran = false;
       for (const fault of FAULTS)
         try {
@@ -41,10 +41,10 @@ export const ioFaultChecks: readonly Check[] = [
           ran = true;
         } catch (error) {
           if (!(error instanceof NotClaimed)) throw error;
-          unseen ??= error;
+          notClaimed ??= error;
         }
       if (ran) await noteIoBypassingCtxFs(trial);
-      else if (unseen !== undefined) throw unseen;
+      else if (notClaimed !== undefined) throw notClaimed;
     },
   },
   {
@@ -57,7 +57,7 @@ export const ioFaultChecks: readonly Check[] = [
     timeoutMs: 60_000,
     claimed: appendsDurably,
     async run(trial) {
-      for (const every of [1, 2, 3, 5]) await answerLate(trial, every);
+      for (const every of [1, 2, 3, 5]) await delaySteps(trial, every);
     },
   },
   {
@@ -73,7 +73,7 @@ export const ioFaultChecks: readonly Check[] = [
   },
 ];
 
-/** Separate so that they come after the other checks in the list. */
+/** These checks are exported separately so that they come after the other checks in the list. */
 export const laterIoFaultChecks: readonly Check[] = [
   {
     id: 'SHARD-287',

@@ -1,6 +1,6 @@
 import { appends, type Check } from '../check.ts';
 import { idleSegments } from '../isolation/idle.ts';
-import { oneOfMany } from '../isolation/one-of-many.ts';
+import { disruptFiveOfMany } from '../isolation/one-of-many.ts';
 
 export const isolationChecks: readonly Check[] = [
   {
@@ -9,11 +9,11 @@ export const isolationChecks: readonly Check[] = [
     area: 'multiplexing',
     subject: 'engine',
     promise:
-      'keep 195 segments unaffected while five others are fenced, fail, are sealed, are deleted and are read slowly, one each',
+      'keep 195 segments unaffected while, of five others, one is fenced, one fails, one is sealed, one is deleted and one is read slowly',
     why: 'A node runs hundreds of shards on one log and one thread, so a problem in one shard must not affect the others.',
     timeoutMs: 60_000,
     claimed: appends,
-    run: oneOfMany,
+    run: disruptFiveOfMany,
   },
   {
     id: 'SHARD-251',

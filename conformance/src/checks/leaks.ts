@@ -115,7 +115,7 @@ export const leakChecks: readonly Check[] = [
         for (let i = 0; i < OPEN_CLOSE_CYCLES; i++) {
           const clock = new CountedClock();
           const { instance } = await workshop.open({ dir, meta, clock });
-          await useAll(trial, instance.engine, `r${i}-`);
+          await exerciseAllOperations(trial, instance.engine, `r${i}-`);
           await instance.close();
           assert.equal(clock.timers, 0, 'timers still pending after close');
         }
@@ -124,7 +124,8 @@ export const leakChecks: readonly Check[] = [
           () =>
             [...activeResources()].filter(
               ([kind, now]) =>
-                KEEPS_ALIVE.test(kind) && now >= (before.get(kind) ?? 0) + OPEN_CLOSE_CYCLES - UNRELATED_RESOURCES,
+                KEEP_ALIVE_RESOURCES.test(kind) &&
+                now >= (before.get(kind) ?? 0) + OPEN_CLOSE_CYCLES - UNRELATED_RESOURCES,
             ),
           ({ length }) => length === 0,
         );
@@ -145,12 +146,12 @@ export const leakChecks: readonly Check[] = [
         const meta = new MemoryMeta();
         const round = async (i: number): Promise<void> => {
           const { instance } = await workshop.open({ dir, meta });
-          await useAll(trial, instance.engine, `r${i}-`);
+          await exerciseAllOperations(trial, instance.engine, `r${i}-`);
           await instance.close();
         };
-        for (let i = 0; i < WARM_ROUNDS; i++) await round(i);
+        for (let i = 0; i < WARMUP_ROUNDS; i++) await round(i);
         const before = heldBytes();
-        for (let i = WARM_ROUNDS; i < WARM_ROUNDS + ROUNDS; i++) await round(i);
+        for (let i = WARMUP_ROUNDS; i < WARMUP_ROUNDS + ROUNDS; i++) await round(i);
         const limit = before + ROUNDS * BYTES_PER_ROUND;
         const after = await eventually(heldBytes, (now) => now <= limit);
         assert.ok(after <= limit, `memory in use grew from ${before} to ${after} bytes over ${ROUNDS} more restarts`);
@@ -184,8 +185,8 @@ export const leakChecks: readonly Check[] = [
 ];
 
 /**
- * Enough that one leaked descriptor per restart exceeds the normal fluctuation, even if a thread was counted before and
- * not after.
+ * Enough restarts that one leaked descriptor per restart exceeds the normal fluctuation, even if the first count
+ * includes a thread's descriptors and the second does not.
  */
 const RESTARTS = 14;
 /**
@@ -194,13 +195,16 @@ const RESTARTS = 14;
 const DESCRIPTORS_PER_THREAD = 8;
 const OPEN_CLOSE_CYCLES = 6;
 const UNRELATED_RESOURCES = 2;
-const WARM_ROUNDS = 2;
+const WARMUP_ROUNDS = 2;
 const ROUNDS = 4;
 /** Allows for compiled code and what garbage collection leaves behind. Far smaller than any engine's buffers. */
 const BYTES_PER_ROUND = 1024 * 1024;
 
-/** Sockets, pipes, threads, watchers and timers. Other resources end by themselves. */
-const KEEPS_ALIVE = /Wrap$|^MessagePort$|^Worker$|^Timeout$|^Immediate$/;
+/**
+ * The resource kinds that keep a process alive: sockets, pipes, threads, watchers and timers. Other resources end by
+ * themselves.
+ */
+const KEEP_ALIVE_RESOURCES = /Wrap$|^MessagePort$|^Worker$|^Timeout$|^Immediate$/;
 
 async function withTempDir(
   { harness }: EngineTrial,
@@ -216,7 +220,7 @@ async function withTempDir(
 }
 
 /** Exercises every operation that could leak a resource. */
-async function useAll({ definition }: EngineTrial, engine: StorageEngine, prefix = ''): Promise<void> {
+async function exerciseAllOperations({ definition }: EngineTrial, engine: StorageEngine, prefix = ''): Promise<void> {
   const taken = { base: 0, end: 1, epoch: 1, state: new Uint8Array(0), uid: 'u' };
   await engine.ingest(`${prefix}in`, taken, chunks(batch()));
   const reader = await engine.openReader(`${prefix}in`);
@@ -253,10 +257,10 @@ async function failAbortAndClose(dir: string, workshop: EngineFactory): Promise<
     for (const call of more) if (call !== undefined) calls.push(call.catch(() => {}));
   };
   for (const [i, writer] of writers.entries()) {
-    const giveUp = new AbortController();
+    const abortController = new AbortController();
     for (let base = 3; base < 8; base++)
-      track(writer.append([batch({ base })], base === 5 ? { base, signal: giveUp.signal } : { base }));
-    giveUp.abort();
+      track(writer.append([batch({ base })], base === 5 ? { base, signal: abortController.signal } : { base }));
+    abortController.abort();
     track(writer.ready(1024), writer.flush());
     if (i === 1) track(writer.seal(), engine.recover('s-1', { epoch: 2 }));
   }

@@ -11,8 +11,8 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { assertReads, fill, open } from './segments.ts';
 import { assertCovers } from './takeovers.ts';
 
-const BEFORE = 10;
-const IN_FLIGHT = 30;
+const INITIAL_APPENDS = 10;
+const IN_FLIGHT_APPENDS = 30;
 
 export const nodeChecks: readonly Check[] = [
   {
@@ -54,25 +54,25 @@ export function withNodes(
 
 async function takeOver(from: StorageEngine, to: StorageEngine): Promise<void> {
   const sealed = await open(from, { id: 'sealed' });
-  const whole = await fill(sealed, BEFORE);
+  const sealedBodies = await fill(sealed, INITIAL_APPENDS);
   await sealed.seal();
-  await assertReads(to, 'sealed', whole);
+  await assertReads(to, 'sealed', sealedBodies);
 
   const writer = await open(from, { id: 'moved' });
-  const bodies = await fill(writer, BEFORE);
+  const bodies = await fill(writer, INITIAL_APPENDS);
   const append = (): ReturnType<typeof settled> => {
     const base = bodies.length;
     const bytes = batch({ base, tag: `flight-${base}` });
     bodies.push(bodyOf(bytes));
     return settled(writer.append([bytes], { base }));
   };
-  const calls = Array.from({ length: IN_FLIGHT / 2 }, append);
+  const calls = Array.from({ length: IN_FLIGHT_APPENDS / 2 }, append);
   await calls[0];
   // these are in flight even if the first group has settled
-  for (let i = 0; i < IN_FLIGHT / 2; i++) calls.push(append());
+  for (let i = 0; i < IN_FLIGHT_APPENDS / 2; i++) calls.push(append());
   const { end } = await withTimeout('recover', to.recover('moved', { epoch: 2 }));
-  assertCovers(await withTimeout('an append', Promise.all(calls)), end - BEFORE, 'another node found');
-  const base = BEFORE + IN_FLIGHT;
+  assertCovers(await withTimeout('an append', Promise.all(calls)), end - INITIAL_APPENDS, 'another node found');
+  const base = INITIAL_APPENDS + IN_FLIGHT_APPENDS;
   await refused(withTimeout('append', writer.append([batch({ base })], { base })), [
     'FENCED',
     'WRITER_FAILED',

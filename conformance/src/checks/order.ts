@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { at, batch, bodyOf, logOf, NOON, readAll, stored } from '../batches.ts';
+import { at, BASE_TIMESTAMP, batch, bodyOf, logOf, readAll, stored } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { open } from './segments.ts';
@@ -107,10 +107,10 @@ export const orderChecks: readonly Check[] = [
       const base = 2 ** 52 + 1;
       const writer = await open(engine, { base });
       for (let i = 0; i < 10; i++)
-        await writer.append([batch({ base: base + i, timestamps: [NOON + i] })], { base: base + i });
+        await writer.append([batch({ base: base + i, timestamps: [BASE_TIMESTAMP + i] })], { base: base + i });
       const [first] = stored((await writer.read(base + 7, { maxBytes: 1 })).bytes);
       assert.equal(first?.base, base + 7);
-      assert.equal(await writer.offsetForTimestamp(NOON + 8), base + 8);
+      assert.equal(await writer.offsetForTimestamp(BASE_TIMESTAMP + 8), base + 8);
       assert.deepEqual(await writer.seal(), { end: base + 10 });
       const reader = await engine.openReader('s-1');
       assert.equal(reader.offsets().end, base + 10);

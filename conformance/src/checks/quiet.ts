@@ -1,10 +1,10 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { type Check, NotClaimed, survivesCrashes } from '../check.ts';
-import { damageTheLast } from '../faults/last-proven.ts';
+import { corruptLastAppend } from '../faults/corrupt-last-append.ts';
 import { record } from '../faults/recording.ts';
 import { withScratch } from '../faults/scratch.ts';
 import { lastTail } from '../faults/torn-tails.ts';
-import { openAndQuiet } from '../faults/workloads.ts';
+import { idleOpenSegments } from '../faults/workloads.ts';
 
 const TIME_BUDGET_MS = 1500;
 
@@ -21,13 +21,13 @@ export const quietChecks: readonly Check[] = [
     run: ({ harness, seed, effort }) =>
       withScratch(async (dir) => {
         const { workshop } = harness;
-        const recording = workshop === undefined ? undefined : await record(workshop, dir, openAndQuiet);
+        const recording = workshop === undefined ? undefined : await record(workshop, dir, idleOpenSegments);
         if (workshop === undefined || recording === undefined)
           throw new NotClaimed('its I/O does not all go through ctx.fs');
         const tail = lastTail(recording);
         if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
         const random = new SeededRandom(seed);
-        await damageTheLast({ workshop, recording, tail, dir, random, forMs: TIME_BUDGET_MS * effort });
+        await corruptLastAppend({ workshop, recording, tail, dir, random, forMs: TIME_BUDGET_MS * effort });
       }),
   },
 ];

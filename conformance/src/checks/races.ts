@@ -20,11 +20,15 @@ export const raceChecks: readonly Check[] = [
     async run({ engine }) {
       for (let round = 0; round < ROUNDS; round++) {
         const id = `s-${round}`;
-        const asked = await Promise.all([1, 2, 3].map((epoch) => settled(open(engine, { id, base: 7, epoch }))));
-        const writers = asked.flatMap((one) => ('value' in one ? [one.value] : []));
-        for (const one of asked) if ('error' in one) assert.equal(one.error.code, 'SEGMENT_EXISTS', one.error.message);
+        const results = await Promise.all([1, 2, 3].map((epoch) => settled(open(engine, { id, base: 7, epoch }))));
+        const writers = results.flatMap((one) => ('value' in one ? [one.value] : []));
+        for (const one of results)
+          if ('error' in one) assert.equal(one.error.code, 'SEGMENT_EXISTS', one.error.message);
         const [writer] = writers;
-        assert.ok(writer !== undefined && writers.length === 1, `${writers.length} of 3 were given a writer`);
+        assert.ok(
+          writer !== undefined && writers.length === 1,
+          `${writers.length} of 3 concurrent create calls returned a writer; expected exactly one`,
+        );
         const bodies = await fill(writer, 5);
         assert.deepEqual(await writer.seal(), { end: 12 });
         const reader = await engine.openReader(id);
@@ -46,14 +50,15 @@ export const raceChecks: readonly Check[] = [
         const copies = ['one', 'two', 'three'].map((uid) =>
           Array.from({ length: 8 }, (_, base) => batch({ base, tag: `${uid}-${base}`, valueBytes: 2000 })),
         );
-        const asked = await withTimeout(
+        const results = await withTimeout(
           'ingest',
           Promise.all(
             copies.map((made, i) => settled(engine.ingest(id, attempt(`uid-${i}`, made.length), chunks(...made)))),
           ),
         );
-        for (const one of asked) if ('error' in one) assert.equal(one.error.code, 'SEGMENT_EXISTS', one.error.message);
-        const won = asked.flatMap((one, i) => ('value' in one ? [i] : []));
+        for (const one of results)
+          if ('error' in one) assert.equal(one.error.code, 'SEGMENT_EXISTS', one.error.message);
+        const won = results.flatMap((one, i) => ('value' in one ? [i] : []));
         assert.equal(won.length, 1, `${won.length} of 3 copies were accepted`);
         const reader = await engine.openReader(id);
         assertHolds(await readAll(logOf(reader)), 0, (copies[won[0] ?? 0] ?? []).map(bodyOf));

@@ -131,7 +131,7 @@ export const readChecks: readonly Check[] = [
     area: 'reads',
     subject: 'engine',
     promise: 'never change bytes that a read has returned',
-    why: "They stay in a socket's send queue for as long as the slowest client takes.",
+    why: "Returned bytes stay in a socket's send queue for as long as the slowest client takes.",
     async run(trial) {
       const reader = await storeSegment(trial, singleRecordBatches(20, { valueBytes: 500 }));
       const { bytes } = await reader.read(3, { maxBytes: 5000 });

@@ -5,7 +5,7 @@ import { appends, type Check, NotClaimed } from '../check.ts';
 import { assertHolds, settled } from '../expect.ts';
 import { open } from './segments.ts';
 
-const BYTES = 256 * 1024;
+const BATCH_BYTES = 256 * 1024;
 /** An engine that has not asked to roll after this many appends may never do so. */
 const MAX_APPENDS = 160;
 const CONCURRENT_APPENDS = 16;
@@ -40,7 +40,8 @@ export const rollingChecks: readonly Check[] = [
         if (filled.asked) asked++;
         base = end;
       }
-      if (asked === 0) throw new NotClaimed(`it did not request a roll in ${MAX_APPENDS} appends of ${BYTES} bytes`);
+      if (asked === 0)
+        throw new NotClaimed(`it did not request a roll in ${MAX_APPENDS} appends of ${BATCH_BYTES} bytes`);
     },
   },
 ];
@@ -53,10 +54,10 @@ async function fillUntilRoll(
   const bodies: Buffer[] = [];
   while (base + bodies.length < MAX_APPENDS) {
     const from = base + bodies.length;
-    const made = Array.from({ length: CONCURRENT_APPENDS }, (_, i) => batchOfBytes(BYTES, from + i));
+    const made = Array.from({ length: CONCURRENT_APPENDS }, (_, i) => batchOfBytes(BATCH_BYTES, from + i));
     const appended: ReturnType<typeof settled<{ readonly next: number }>>[] = [];
     for (const [i, bytes] of made.entries()) {
-      await writer.ready(BYTES);
+      await writer.ready(BATCH_BYTES);
       appended.push(settled(writer.append([bytes], { base: from + i })));
     }
     const results = await Promise.all(appended);

@@ -42,7 +42,7 @@ export const scaleChecks: readonly Check[] = [
     subject: 'engine',
     promise: 'distinguish segments however similar their ids are, and list each by its full id',
     why: 'Ids are long and end in a number. Truncating them to fit a column, key or file name merges two segments. Deleting by prefix removes too much. A sweeper that works from truncated ids never deletes anything.',
-    run: similarIds,
+    run: checkSimilarIds,
   },
   {
     id: 'SHARD-301',
@@ -51,19 +51,19 @@ export const scaleChecks: readonly Check[] = [
     subject: 'engine',
     promise: 'share no state with another instance in the same process',
     why: "A node may run several instances of one engine, each with its own disk or bucket. Module-level variables are shared by all of them, so one can serve another's data.",
-    run: (trial) => withScratch((dir) => sideBySide(trial, dir)),
+    run: (trial) => withScratch((dir) => checkInstanceIsolation(trial, dir)),
   },
 ];
 
-const LENGTHS = [1, 2, 64, 127, 128];
-const SHARED_PREFIX = ['b', 'b-', 'b.', 'b_', 'b.b', 'b-b', 'b_b'];
+const ID_LENGTHS = [1, 2, 64, 127, 128];
+const SHARED_PREFIX_IDS = ['b', 'b-', 'b.', 'b_', 'b.b', 'b-b', 'b_b'];
 /** Several spellings of one number, a path-like id, and property names that every object inherits. */
-const ALIKE = ['7', '07', '7.0', '7e0', '0x7', 'b..b', 'constructor', '__proto__'];
-const UNLIKE = 'unlike-all-others';
+const CONFUSABLE_IDS = ['7', '07', '7.0', '7e0', '0x7', 'b..b', 'constructor', '__proto__'];
+const DISTINCT_ID = 'unlike-all-others';
 
-async function similarIds(trial: EngineTrial): Promise<void> {
-  const pairs = LENGTHS.flatMap((length) => ['x', 'y'].map((last) => 'a'.repeat(length - 1) + last));
-  const ids = [...pairs, ...SHARED_PREFIX, ...ALIKE, UNLIKE];
+async function checkSimilarIds(trial: EngineTrial): Promise<void> {
+  const pairs = ID_LENGTHS.flatMap((length) => ['x', 'y'].map((last) => 'a'.repeat(length - 1) + last));
+  const ids = [...pairs, ...SHARED_PREFIX_IDS, ...CONFUSABLE_IDS, DISTINCT_ID];
   const bodies = new Map<string, Buffer>();
   for (const id of ids) {
     const bytes = batch({ tag: id, valueBytes: 150 });
@@ -81,7 +81,7 @@ async function similarIds(trial: EngineTrial): Promise<void> {
   // the contract's order, regardless of database collation or locale
   assert.deepEqual(await trial.engine.list({ prefix: '', limit: 2 * ids.length }), [...ids].sort(), 'listed ids');
   for (const [i, id] of ids.entries())
-    if (i % 2 === 0 && id !== UNLIKE) {
+    if (i % 2 === 0 && id !== DISTINCT_ID) {
       await trial.engine.delete(id);
       bodies.delete(id);
     }
@@ -89,10 +89,10 @@ async function similarIds(trial: EngineTrial): Promise<void> {
   if (!durable(trial.definition.capabilities, trial.harness)) return;
   await trial.harness.reopen({ crash: trial.harness.canCrash });
   // other checks report segments that are lost in any restart
-  if ('value' in (await settled(trial.engine.openReader(UNLIKE)))) await verifyAll();
+  if ('value' in (await settled(trial.engine.openReader(DISTINCT_ID)))) await verifyAll();
 }
 
-async function sideBySide(trial: EngineTrial, dir: string): Promise<void> {
+async function checkInstanceIsolation(trial: EngineTrial, dir: string): Promise<void> {
   const { workshop } = trial.harness;
   if (workshop === undefined) throw new NotClaimed('the harness has no workshop');
   const opened: OpenEngineInstance[] = [];

@@ -10,7 +10,7 @@ import { runMaintenance } from './upkeep.ts';
  * In total more than the minimum part size of an S3 upload, so that some data may reach the store before the last batch
  * arrives.
  */
-const COPY = { batches: 7, valueBytes: 1_000_000 } as const;
+const COPY_SIZE = { batches: 7, valueBytes: 1_000_000 } as const;
 
 const isShared: Claim = (capabilities, harness) =>
   capabilities.placement === 'cluster' && durable(capabilities, harness);
@@ -30,7 +30,7 @@ export const sharedStoreChecks: readonly Check[] = [
         const { engine } = await start(1);
         const writer = trial.definition.capabilities.append ? await open(engine) : undefined;
         const bodies = writer === undefined ? [] : await fill(writer, 3);
-        const made = singleRecordBatches(COPY.batches, COPY);
+        const made = singleRecordBatches(COPY_SIZE.batches, COPY_SIZE);
         async function* interrupted(): AsyncGenerator<Uint8Array> {
           yield* made.slice(0, -1);
           const neighbour = await start(2);

@@ -126,13 +126,17 @@ export const shelfChecks: readonly Check[] = [
   },
 ];
 
-interface Shelved extends ShelvedSegment {
+interface ShelvedSample extends ShelvedSegment {
   readonly state: Uint8Array;
   readonly bodies: Buffer[];
 }
 
 /** Ingests two segments and, if the engine supports appends, writes and seals a third. */
-async function shelve({ definition }: EngineTrial, engine: StorageEngine, shelf: ArchiveShelf): Promise<Shelved[]> {
+async function shelve(
+  { definition }: EngineTrial,
+  engine: StorageEngine,
+  shelf: ArchiveShelf,
+): Promise<ShelvedSample[]> {
   const made = singleRecordBatches(BATCHES, { base: BASE, valueBytes: 700 });
   const state = new Uint8Array([3, 1, 4]);
   const end = BASE + BATCHES;
@@ -159,12 +163,15 @@ async function shelve({ definition }: EngineTrial, engine: StorageEngine, shelf:
   );
 }
 
-/** The place as a manifest stores it. */
+/** Returns the archive location as a manifest stores it. */
 async function asJson(place: Promise<ArchivePlace>): Promise<ArchivePlace> {
   return JSON.parse(JSON.stringify(await place)) as ArchivePlace; // a JSON round trip of an ArchivePlace
 }
 
-async function assertShelved(archive: ArchiveReader, { id, base, end, place, state, bodies }: Shelved): Promise<void> {
+async function assertShelved(
+  archive: ArchiveReader,
+  { id, base, end, place, state, bodies }: ShelvedSample,
+): Promise<void> {
   const reader = await withTimeout('openReader', archive.openReader(place));
   assert.deepEqual(reader.offsets(), { base, committed: end, end, sealed: true }, `offsets of ${id} in the archive`);
   assert.deepEqual(new Uint8Array(await reader.state()), state, `the state of ${id} in the archive`);
@@ -198,22 +205,22 @@ async function withShelf(
   await withScratch((dir) =>
     use({
       workshop,
-      alive: async (does, meta = first) => {
+      alive: async (action, meta = first) => {
         const { instance, unlock } = await withTimeout('open', workshop.open({ dir, meta, config }));
         try {
           const { engine } = instance;
-          assert.ok(engine.shelf !== undefined, 'an instance of it has no shelf');
-          return await does(engine, engine.shelf);
+          assert.ok(engine.shelf !== undefined, 'the engine defines `openArchive`, but this instance has no `shelf`');
+          return await action(engine, engine.shelf);
         } finally {
           await withTimeout('close', instance.close());
           await unlock();
         }
       },
-      read: async (does) => {
+      read: async (action) => {
         const ctx = { config, clock: systemClock, random: systemRandom, logger: silentLogger };
         const archive = await openArchive(definition, 'archive', { ...ctx, signal: new AbortController().signal });
         try {
-          return await does(archive);
+          return await action(archive);
         } finally {
           await archive.close();
         }

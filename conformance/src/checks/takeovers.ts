@@ -9,50 +9,59 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
 import { open } from './segments.ts';
 
-const FIRST = 20;
-const SECOND = 10;
+const FIRST_GROUP_APPENDS = 20;
+const SECOND_GROUP_APPENDS = 10;
 /**
  * Delays between the first appends and the recovery; numbers count microtasks. They catch a group while it is being
  * collected, while it is being written, and after it is done.
  */
-const MOMENTS = [0, 1, 2, 4, 'next turn', 'acknowledged'] as const;
-/** Epochs of the recoveries that run concurrently. */
-const ALONE: readonly number[] = [2];
-const CONCURRENT: readonly (readonly number[])[] = [
+const RECOVERY_DELAYS = [0, 1, 2, 4, 'next turn', 'acknowledged'] as const;
+/** The epochs of a single recovery and, below, of sets of recoveries that run concurrently. */
+const SINGLE_RECOVERY_EPOCHS: readonly number[] = [2];
+const CONCURRENT_RECOVERY_EPOCHS: readonly (readonly number[])[] = [
   [2, 2],
   [2, 3],
   [2, 3, 4, 4],
 ];
 const HOLD_TIMEOUT_MS = 1000;
 /** A recovery that does not wait for the blocked write returns within this time. */
-const RETURNS_WITHIN_MS = 20;
+const RECOVERY_WAIT_MS = 20;
 
 /**
  * Races recoveries with appends that were just sent, at several timings, and then with appends that are blocked on the
  * disk or the service.
  */
-export async function recoverIntoFlight(trial: EngineTrial): Promise<void> {
-  for (const [i, moment] of MOMENTS.entries())
-    for (const epochs of [ALONE, CONCURRENT[i % CONCURRENT.length] ?? ALONE])
+export async function recoverWithAppendsInFlight(trial: EngineTrial): Promise<void> {
+  for (const [i, moment] of RECOVERY_DELAYS.entries())
+    for (const epochs of [
+      SINGLE_RECOVERY_EPOCHS,
+      CONCURRENT_RECOVERY_EPOCHS[i % CONCURRENT_RECOVERY_EPOCHS.length] ?? SINGLE_RECOVERY_EPOCHS,
+    ])
       await takeOver(trial.engine, `m${i}-${epochs.length}`, epochs, async (append) => {
-        const first = append(FIRST);
+        const first = append(FIRST_GROUP_APPENDS);
         if (moment === 'acknowledged') await first;
         else if (moment === 'next turn') await new Promise((resolve) => setImmediate(resolve));
         else for (let turn = 0; turn < moment; turn++) await null;
         // these are in flight even if the first group has settled
-        void append(SECOND);
+        void append(SECOND_GROUP_APPENDS);
       });
   const { harness } = trial;
   if (harness.link === undefined && harness.workshop === undefined) return;
-  for (const [run, epochs] of [ALONE, ...CONCURRENT].entries()) {
-    const place = environmentFor(trial, run);
+  for (const [run, epochs] of [SINGLE_RECOVERY_EPOCHS, ...CONCURRENT_RECOVERY_EPOCHS].entries()) {
+    const environment = environmentFor(trial, run);
     try {
-      const engine = await withTimeout('open', place.open());
-      await takeOver(engine, `${place.prefix}held`, epochs, (append) => holdBack(place, append), place);
+      const engine = await withTimeout('open', environment.open());
+      await takeOver(
+        engine,
+        `${environment.prefix}held`,
+        epochs,
+        (append) => holdBack(environment, append),
+        environment,
+      );
       await withTimeout('close', engine.close());
     } finally {
-      place.heal();
-      await place.dispose();
+      environment.heal();
+      await environment.dispose();
     }
   }
 }
@@ -60,15 +69,15 @@ export async function recoverIntoFlight(trial: EngineTrial): Promise<void> {
 /** Sends `count` appends at once. @returns a promise that settles with the first of them */
 type Append = (count: number) => Promise<unknown>;
 
-async function holdBack(place: FaultEnvironment, append: Append): Promise<void> {
+async function holdBack(environment: FaultEnvironment, append: Append): Promise<void> {
   await append(1);
-  const hits = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
+  const hits = environment.arm(1, { how: 'held', of: ['durable'], every: 1 });
   let isSettled = false;
-  void append(FIRST).then(() => {
+  void append(FIRST_GROUP_APPENDS).then(() => {
     isSettled = true;
   });
   for (let waited = 0; hits() === 0 && !isSettled && waited < HOLD_TIMEOUT_MS; waited += 5) await pause(5);
-  void append(SECOND);
+  void append(SECOND_GROUP_APPENDS);
 }
 
 async function takeOver(
@@ -76,7 +85,7 @@ async function takeOver(
   id: string,
   epochs: readonly number[],
   write: (append: Append) => Promise<void>,
-  place?: FaultEnvironment,
+  environment?: FaultEnvironment,
 ): Promise<void> {
   const writer = await withTimeout('create', open(engine, { id }));
   const bodies: Buffer[] = [];
@@ -92,13 +101,13 @@ async function takeOver(
     return Promise.race(sent);
   });
   const recoveries = epochs.map((epoch) => settled(engine.recover(id, { epoch })));
-  if (place !== undefined) {
-    await pause(RETURNS_WITHIN_MS);
-    place.heal();
+  if (environment !== undefined) {
+    await pause(RECOVERY_WAIT_MS);
+    environment.heal();
   }
-  const ends = (await withTimeout('recover', Promise.all(recoveries))).flatMap((came) => {
-    if ('value' in came) return [came.value.end];
-    assert.equal(came.error.code, 'FENCED', came.error.message);
+  const ends = (await withTimeout('recover', Promise.all(recoveries))).flatMap((result) => {
+    if ('value' in result) return [result.value.end];
+    assert.equal(result.error.code, 'FENCED', result.error.message);
     return [];
   });
   const [end] = ends;

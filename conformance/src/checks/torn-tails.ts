@@ -2,16 +2,22 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { appends, type Check, durable, type EngineTrial, NotClaimed } from '../check.ts';
 import { flipEverywhere } from '../faults/bit-flips.ts';
 import type { Stage } from '../faults/recording.ts';
-import { cutsAndGarbles, lastTail, someSectors, type TornTail, tear } from '../faults/torn-tails.ts';
-import { type Recorded, withRecording } from '../faults/with-recording.ts';
-import { alikeAndSealed, appendsToTheLast, openAndQuiet } from '../faults/workloads.ts';
+import {
+  lastTail,
+  sectorSubsets,
+  type TornTail,
+  testDamages,
+  truncationsAndCorruptions,
+} from '../faults/torn-tails.ts';
+import { type RecordedEngine, withRecording } from '../faults/with-recording.ts';
+import { appendUntilKilled, identicalSealedSegments, idleOpenSegments } from '../faults/workloads.ts';
 
 const TIMEOUT_MS = 120_000;
 /** Time budgets. Each check tries disk images in random order until it has seen them all or its budget is used up. */
-const CUTS_MS = 2500;
-const SECTORS_MS = 2000;
-const FLIPS_MS = 3000;
-const ALIKE = 8;
+const TRUNCATION_BUDGET_MS = 2500;
+const SECTOR_BUDGET_MS = 2000;
+const BIT_FLIP_BUDGET_MS = 3000;
+const SIMILAR_SEGMENTS = 8;
 /** A small group is damaged at every byte, a large one at every sector. */
 const SMALL_BYTES = 20;
 const LARGE_BYTES = 1500;
@@ -31,9 +37,9 @@ export const tornTailChecks: readonly Check[] = [
     run: (trial) =>
       withTail(trial, 'tornTails', SMALL_BYTES, async ({ workshop, recording, dir, tail }) => {
         const random = new SeededRandom(trial.seed);
-        const forMs = CUTS_MS * trial.effort;
-        const damages = cutsAndGarbles(tail, random);
-        trial.note({ tornTails: await tear(damages, { workshop, recording, tail, dir, random, forMs }) });
+        const forMs = TRUNCATION_BUDGET_MS * trial.effort;
+        const damages = truncationsAndCorruptions(tail, random);
+        trial.note({ tornTails: await testDamages(damages, { workshop, recording, tail, dir, random, forMs }) });
       }),
   },
   {
@@ -49,9 +55,9 @@ export const tornTailChecks: readonly Check[] = [
     run: (trial) =>
       withTail(trial, 'tornSectors', LARGE_BYTES, async ({ workshop, recording, dir, tail }) => {
         const random = new SeededRandom(trial.seed);
-        const forMs = SECTORS_MS * trial.effort;
-        const damages = someSectors(tail, random, SECTOR_SUBSETS * trial.effort);
-        trial.note({ tornSectors: await tear(damages, { workshop, recording, tail, dir, random, forMs }) });
+        const forMs = SECTOR_BUDGET_MS * trial.effort;
+        const damages = sectorSubsets(tail, random, SECTOR_SUBSETS * trial.effort);
+        trial.note({ tornSectors: await testDamages(damages, { workshop, recording, tail, dir, random, forMs }) });
       }),
   },
   {
@@ -63,7 +69,8 @@ export const tornTailChecks: readonly Check[] = [
     why: 'Disks return wrong bits without an error. Data has a checksum, but lengths, indexes and footers have been trusted, and one flipped bit in them has silently shortened a log.',
     timeoutMs: TIMEOUT_MS,
     claimed: (capabilities, { canCrash }) => canCrash && durable(capabilities, { canCrash }),
-    run: (trial) => flip(trial, alikeAndSealed(ALIKE, trial.definition.capabilities.append), false),
+    run: (trial) =>
+      checkBitFlips(trial, identicalSealedSegments(SIMILAR_SEGMENTS, trial.definition.capabilities.append), false),
   },
   {
     id: 'SHARD-223',
@@ -75,7 +82,7 @@ export const tornTailChecks: readonly Check[] = [
     why: 'A torn write and corruption look alike. A log that stops at the first bad checksum drops every acknowledged record after one bad bit.',
     timeoutMs: TIMEOUT_MS,
     claimed: crashesAndAppends,
-    run: (trial) => flip(trial, openAndQuiet, true),
+    run: (trial) => checkBitFlips(trial, idleOpenSegments, true),
   },
 ];
 
@@ -90,9 +97,9 @@ function withTail(
   trial: EngineTrial,
   fact: 'tornTails' | 'tornSectors',
   valueBytes: number,
-  use: (torn: Recorded & { readonly tail: TornTail }) => Promise<void>,
+  use: (torn: RecordedEngine & { readonly tail: TornTail }) => Promise<void>,
 ): Promise<void> {
-  return withRecording(trial, appendsToTheLast(valueBytes), { [fact]: 'n/a' }, async (recorded) => {
+  return withRecording(trial, appendUntilKilled(valueBytes), { [fact]: 'n/a' }, async (recorded) => {
     const tail = lastTail(recorded.recording);
     // the engine acknowledges without writing; the power-cut checks report that
     if (tail === undefined) throw new NotClaimed('its appends do not wait for any write to reach the disk');
@@ -100,14 +107,18 @@ function withTail(
   });
 }
 
-function flip(trial: EngineTrial, workload: (stage: Stage) => Promise<void>, lastIsUnproven: boolean): Promise<void> {
+function checkBitFlips(
+  trial: EngineTrial,
+  workload: (stage: Stage) => Promise<void>,
+  lastIsUnproven: boolean,
+): Promise<void> {
   return withRecording(
     trial,
     workload,
     lastIsUnproven ? { bitFlipsOpen: 'n/a' } : { bitFlips: 'n/a' },
     async ({ workshop, recording, dir }) => {
       const random = new SeededRandom(trial.seed);
-      const forMs = FLIPS_MS * trial.effort;
+      const forMs = BIT_FLIP_BUDGET_MS * trial.effort;
       const { tried, of } = await flipEverywhere({ workshop, recording, dir, random, forMs, lastIsUnproven });
       trial.note(lastIsUnproven ? { bitFlipsOpen: { tried, of } } : { bitFlips: { tried, of } });
     },

@@ -7,7 +7,7 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { assertReads, chunks, fill, open } from './segments.ts';
 
 /** More requests than any engine needs for this little data. */
-const REQUESTS = 10_000;
+const REQUEST_BUDGET = 10_000;
 
 export const upkeepChecks: readonly Check[] = [
   {
@@ -37,18 +37,18 @@ export const upkeepChecks: readonly Check[] = [
       }
 
       const made = copy('coming');
-      let half: () => void = () => {};
+      let signalHalfway: () => void = () => {};
       const reached = new Promise<void>((resolve) => {
-        half = resolve;
+        signalHalfway = resolve;
       });
-      let goOn: () => void = () => {};
+      let openGate: () => void = () => {};
       const gate = new Promise<void>((resolve) => {
-        goOn = resolve;
+        openGate = resolve;
       });
       async function* slow(): AsyncGenerator<Uint8Array> {
         for (const [i, bytes] of made.entries()) {
           if (i === 2) {
-            half();
+            signalHalfway();
             await gate;
           }
           yield bytes;
@@ -59,7 +59,7 @@ export const upkeepChecks: readonly Check[] = [
       const written: Buffer[] = [];
       const writing = writer === undefined ? undefined : fill(writer, 20).then((bodies) => written.push(...bodies));
       for (let i = 0; i < 3; i++) await runMaintenance(trial.engine);
-      goOn();
+      openGate();
       await withTimeout('an ingest', coming);
       held.set('coming', made.map(bodyOf));
       await writing;
@@ -72,7 +72,7 @@ export const upkeepChecks: readonly Check[] = [
       if (!durable(trial.definition.capabilities, trial.harness)) return;
       await trial.harness.reopen({ crash: trial.harness.canCrash });
       // other checks report data lost in the restart itself
-      const there = await trial.engine.list({ prefix: '', limit: 100 });
+      const listedIds = await trial.engine.list({ prefix: '', limit: 100 });
       const readable = new Map<string, readonly Buffer[]>();
       for (const [id, bodies] of held) {
         const reader = await settled(trial.engine.openReader(id));
@@ -80,17 +80,17 @@ export const upkeepChecks: readonly Check[] = [
         readable.set(id, bodies);
         await reader.value.close();
       }
-      // before the engine has been told which segment belongs to which topic
+      // run maintenance before the engine has been told which segment belongs to which topic
       await runMaintenance(trial.engine);
-      assert.deepEqual(await trial.engine.list({ prefix: '', limit: 100 }), there, 'ids after maintenance');
-      if (there.includes('open')) await trial.engine.recover('open', { epoch: 2 });
+      assert.deepEqual(await trial.engine.list({ prefix: '', limit: 100 }), listedIds, 'ids after maintenance');
+      if (listedIds.includes('open')) await trial.engine.recover('open', { epoch: 2 });
       await runMaintenance(trial.engine);
       await assertAll(trial.engine, readable);
     },
   },
 ];
 
-/** Separate so that they come after the other checks in the list. */
+/** These checks are exported separately so that they come after the other checks in the list. */
 export const laterUpkeepChecks: readonly Check[] = [
   {
     id: 'SHARD-295',
@@ -109,12 +109,12 @@ export const laterUpkeepChecks: readonly Check[] = [
       await engine.delete('dropped');
       held.delete('dropped');
       for (const when of ['before', 'meanwhile']) {
-        const leaving = new AbortController();
-        if (when === 'before') leaving.abort();
-        const { signal } = leaving;
+        const shutdown = new AbortController();
+        if (when === 'before') shutdown.abort();
+        const { signal } = shutdown;
         // a failure is fine too: a node that shuts down ignores the result
-        const ended = engine.maintain?.({ requestBudget: REQUESTS, signal }).catch(() => {});
-        leaving.abort();
+        const ended = engine.maintain?.({ requestBudget: REQUEST_BUDGET, signal }).catch(() => {});
+        shutdown.abort();
         await withTimeout(`maintenance whose signal aborted ${when}`, ended ?? Promise.resolve());
       }
       await runMaintenance(engine);
@@ -130,7 +130,7 @@ export async function runMaintenance(
   const signal = new AbortController().signal;
   await withTimeout(
     'housekeeping',
-    engine.maintain?.({ requestBudget: REQUESTS, signal, ...given }) ?? Promise.resolve(),
+    engine.maintain?.({ requestBudget: REQUEST_BUDGET, signal, ...given }) ?? Promise.resolve(),
   );
 }
 

@@ -6,16 +6,16 @@ import { settled } from '../expect.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
 import { open } from './segments.ts';
 
-const BYTES = 256 * 1024;
+const BATCH_BYTES = 256 * 1024;
 /** Exceeds the in-flight window of most engines, but is quick to write even on a slow disk. */
 const MAX_APPENDS = 160;
-const ENDS_WITHIN_MS = 15_000;
+const SETTLE_TIMEOUT_MS = 15_000;
 /** Longer than any check's timeout, so a reader is either released by an event or the check fails. */
 const FOREVER_MS = 600_000;
 
-type Ending = (engine: StorageEngine, writer: SegmentWriter, id: string) => Promise<unknown>;
+type EndWriter = (engine: StorageEngine, writer: SegmentWriter, id: string) => Promise<unknown>;
 
-const ENDINGS: Readonly<Record<string, Ending>> = {
+const WAYS_TO_END_WRITER: Readonly<Record<string, EndWriter>> = {
   'it is fenced': (engine, _, id) => engine.recover(id, { epoch: 2 }),
   'its segment is deleted': (engine, _, id) => engine.delete(id),
   'it is sealed': (_, writer) => writer.seal(),
@@ -35,21 +35,21 @@ export const waitingChecks: readonly Check[] = [
     claimed: appends,
     async run({ engine }) {
       let waited = 0;
-      for (const [i, [how, end]] of Object.entries(ENDINGS).entries()) {
+      for (const [i, [how, end]] of Object.entries(WAYS_TO_END_WRITER).entries()) {
         const id = `s-${i}`;
         const writer = await open(engine, { id });
         const calls: Promise<unknown>[] = [];
         for (let base = 0; base < MAX_APPENDS; base++) {
-          const ready = writer.ready(BYTES);
+          const ready = writer.ready(BATCH_BYTES);
           if (ready !== undefined) {
-            calls.push(settled(ready), settled(writer.ready(2 * BYTES) ?? Promise.resolve()));
+            calls.push(settled(ready), settled(writer.ready(2 * BATCH_BYTES) ?? Promise.resolve()));
             waited++;
             break;
           }
-          calls.push(settled(writer.append([batchOfBytes(BYTES, base)], { base })));
+          calls.push(settled(writer.append([batchOfBytes(BATCH_BYTES, base)], { base })));
         }
         calls.push(settled(end(engine, writer, id)));
-        await withTimeout(`a call made on a writer before ${how}`, Promise.all(calls), ENDS_WITHIN_MS);
+        await withTimeout(`a call made on a writer before ${how}`, Promise.all(calls), SETTLE_TIMEOUT_MS);
       }
       if (waited === 0) throw new NotClaimed('its writers never applied backpressure');
     },
@@ -70,9 +70,9 @@ export const waitingChecks: readonly Check[] = [
             ...(signal === undefined ? {} : { signal }),
           }),
         );
-      const givesUp = new AbortController();
-      const [gone, early, stays] = [wait(givesUp.signal), wait(AbortSignal.abort()), wait()];
-      givesUp.abort();
+      const abortController = new AbortController();
+      const [gone, early, stays] = [wait(abortController.signal), wait(AbortSignal.abort()), wait()];
+      abortController.abort();
       for (const one of await withTimeout('a read that was aborted', Promise.all([gone, early])))
         if ('error' in one) assert.equal(one.error.code, 'ABORTED', one.error.message);
         else assert.equal(one.value.bytes, 0, 'an aborted read returned data from an empty shard');

@@ -84,7 +84,7 @@ export function ratesRows(rates: Rates): (readonly [string, string])[] {
     ({ inFlight, perSecond, rawPerSecond }) =>
       [
         `append, ${inFlight} in flight`,
-        `${whole(perSecond)}/s of ${rates.recordBytes} bytes; the disk alone, write and fdatasync of ${inFlight}: ${whole(rawPerSecond)}/s; ratio ${(perSecond / rawPerSecond).toFixed(2)}`,
+        `${formatInteger(perSecond)}/s of ${rates.recordBytes} bytes; the disk alone, write and fdatasync of ${inFlight}: ${formatInteger(rawPerSecond)}/s; ratio ${(perSecond / rawPerSecond).toFixed(2)}`,
       ] as const,
   );
   if (rates.append.length === 0) return [['rates', 'n/a: it only ingests whole segments']];
@@ -95,7 +95,7 @@ export function ratesRows(rates: Rates): (readonly [string, string])[] {
     ...rows,
     [
       'read in order',
-      `${whole(mibPerSecond)} MiB/s; the file alone ${whole(rawMibPerSecond)} MiB/s; ratio ${(mibPerSecond / rawMibPerSecond).toFixed(2)}`,
+      `${formatInteger(mibPerSecond)} MiB/s; the file alone ${formatInteger(rawMibPerSecond)} MiB/s; ratio ${(mibPerSecond / rawMibPerSecond).toFixed(2)}`,
     ],
   ];
 }
@@ -104,6 +104,6 @@ function countAndIds(ids: readonly string[]): string {
   return ids.length === 0 ? '0' : `${ids.length} (${ids.join(', ')})`;
 }
 
-function whole(value: number): string {
+function formatInteger(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }

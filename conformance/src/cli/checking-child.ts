@@ -9,10 +9,10 @@ import { messageOf } from './verdict.ts';
 
 const EXIT_GRACE_MS = 2500;
 
-let begun: Begin & { readonly definition: EngineDefinition };
-let turn = Promise.resolve();
+let runContext: Begin & { readonly definition: EngineDefinition };
+let queue = Promise.resolve();
 process.on('message', (message: ToChild) => {
-  turn = turn.then(() => ('url' in message ? begin(message) : check(message)));
+  queue = queue.then(() => ('url' in message ? begin(message) : check(message)));
 });
 process.once('disconnect', () => {
   systemClock.timer(EXIT_GRACE_MS, () => {
@@ -24,17 +24,17 @@ process.once('disconnect', () => {
 async function begin({ url, config, seed }: Begin): Promise<void> {
   // the parent has already validated the module's export
   const { default: definition } = (await import(url)) as { readonly default: EngineDefinition };
-  begun = { definition, config, url, seed };
+  runContext = { definition, config, url, seed };
 }
 
 async function check({ kind, id }: Task): Promise<void> {
-  const { definition, config, url, seed } = begun;
+  const { definition, config, url, seed } = runContext;
   const stage = stageOf(kind, { definition, config, url });
   const { passed, failed, facts } = await runScorecard(definition, stage, { seed, only: [id] });
   const [failure] = failed;
   const result = failure === undefined ? (passed.length > 0 ? 'passed' : 'not claimed') : 'failed';
-  const again = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;
-  const outcome: FromChild = { result, facts, seen: serializeErrors(failure?.error), seed: again };
+  const reproducingSeed = failure?.error instanceof FailedWithSeed ? failure.error.seed : seed;
+  const outcome: FromChild = { result, facts, seen: serializeErrors(failure?.error), seed: reproducingSeed };
   process.send?.(outcome);
 }
 

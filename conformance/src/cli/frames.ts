@@ -7,16 +7,16 @@ import { fileURLToPath } from 'node:url';
  * not; otherwise those in its dependencies; otherwise the suite's, which at least show the call. `engine` is the URL of
  * the engine's module.
  */
-export function linesOf(error: Error, engine: string | undefined): string[] {
-  const frames = [...new Set(chainOf(error).flatMap((each) => calledByUs(framesOf(each))))].filter(
+export function relevantFrames(error: Error, engine: string | undefined): string[] {
+  const frames = [...new Set(chainOf(error).flatMap((each) => dropCallerFrames(framesOf(each))))].filter(
     (frame) => !RUNTIME_FRAMES.test(frame),
   );
   const own = engine === undefined ? undefined : packageOf(engine);
   const kinds = [
-    (frame: string) => own !== undefined && isIn(own, frame) && !isOurs(frame),
+    (frame: string) => own !== undefined && isInFolder(own, frame) && !isOurs(frame),
     (frame: string) => !frame.includes('/node_modules/') && !isOurs(frame),
-    (frame: string) => !isOurs(frame) && !TOOLS.test(frame),
-    (frame: string) => isIn(SUITE, frame) && !ASSERTS.test(frame),
+    (frame: string) => !isOurs(frame) && !TOOL_FRAMES.test(frame),
+    (frame: string) => isInFolder(SUITE_FOLDER, frame) && !ASSERTION_FRAMES.test(frame),
   ];
   return (
     kinds
@@ -28,29 +28,33 @@ export function linesOf(error: Error, engine: string | undefined): string[] {
 
 const RUNTIME_FRAMES = /node:|\(native\)|<anonymous>|^async Promise\./;
 /** Test tooling. */
-const TOOLS = /\/node_modules\/(@?vitest|fast-check|mocha|jest[^/]*)\//;
-const RUNS_CHECKS = /\/(run-check|scorecard|suite|cli\/\w+)\.[jt]s:/;
-const ASSERTS = /\/expect\.[jt]s:/;
+const TOOL_FRAMES = /\/node_modules\/(@?vitest|fast-check|mocha|jest[^/]*)\//;
+const RUNNER_FRAMES = /\/(run-check|scorecard|suite|cli\/\w+)\.[jt]s:/;
+const ASSERTION_FRAMES = /\/expect\.[jt]s:/;
 
 /**
  * The actual folders of this package and of the core it uses, so that another project's `core/src` is not mistaken for
  * ours.
  */
-const SUITE = packageOf(import.meta.url);
-const CORE = packageOf(import.meta.resolve('@robustmq/core'));
+const SUITE_FOLDER = packageOf(import.meta.url);
+const CORE_FOLDER = packageOf(import.meta.resolve('@robustmq/core'));
 
 /** Drops the frames of whatever started the suite, such as a test, since they did not cause the error. */
-function calledByUs(frames: readonly string[]): readonly string[] {
-  const start = frames.findIndex((frame) => isIn(SUITE, frame) && RUNS_CHECKS.test(frame));
+function dropCallerFrames(frames: readonly string[]): readonly string[] {
+  const start = frames.findIndex((frame) => isInFolder(SUITE_FOLDER, frame) && RUNNER_FRAMES.test(frame));
   return start < 0 ? frames : frames.slice(0, start);
 }
 
 function isOurs(frame: string): boolean {
-  return isIn(SUITE, frame) || isIn(CORE, frame) || /\/node_modules\/@robustmq\/(core|conformance)\//.test(frame);
+  return (
+    isInFolder(SUITE_FOLDER, frame) ||
+    isInFolder(CORE_FOLDER, frame) ||
+    /\/node_modules\/@robustmq\/(core|conformance)\//.test(frame)
+  );
 }
 
 /** Packages installed inside a package's folder do not count as part of it. */
-function isIn(folder: string, frame: string): boolean {
+function isInFolder(folder: string, frame: string): boolean {
   const at = frame.indexOf(`${folder}${sep}`);
   return at >= 0 && !frame.slice(at + folder.length).includes('/node_modules/');
 }

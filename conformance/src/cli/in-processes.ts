@@ -4,7 +4,7 @@ import { systemClock } from '@robustmq/core';
 import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks } from '../promises.ts';
 import type { Stage } from '../run-check.ts';
-import { type Scorecard, withFacts } from '../scorecard.ts';
+import { mergeFacts, type Scorecard } from '../scorecard.ts';
 import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
@@ -16,7 +16,7 @@ export interface SharedRun extends Begin {
 
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './checking-child.ts' : './checking-child.js', import.meta.url);
 /** How long an idle child may take to exit. It is killed after that, so an engine's leaks cannot keep it alive. */
-const ENDS_WITHIN_MS = 3000;
+const EXIT_TIMEOUT_MS = 3000;
 
 /**
  * Runs the checks in several processes, each taking the next check when it finishes one. A process runs one check at a
@@ -26,7 +26,7 @@ const ENDS_WITHIN_MS = 3000;
 export async function runInProcesses(run: SharedRun): Promise<Scorecard[]> {
   const tasks = longestFirst(tasksOf(run.only));
   const todo = tasks.values();
-  const done: Done[] = [];
+  const done: FinishedTask[] = [];
   const count = Math.min(run.processes, tasks.length);
   const children = Array.from({ length: count }, () => new Child(run));
   try {
@@ -47,34 +47,34 @@ export async function runInProcesses(run: SharedRun): Promise<Scorecard[]> {
   return STAGES.map((stage) => cardOf(stage, done));
 }
 
-interface Done extends Task {
+interface FinishedTask extends Task {
   readonly outcome: Outcome;
   readonly seconds: number;
 }
 
 /** Lists results in the order of the checks, regardless of which finished first. */
-function cardOf(stage: Stage['kind'], all: readonly Done[]): Scorecard {
+function cardOf(stage: Stage['kind'], all: readonly FinishedTask[]): Scorecard {
   const place = new Map(checks.map(({ id }, i) => [id, i]));
   const done = all.filter(({ kind }) => kind === stage).sort((a, b) => (place.get(a.id) ?? 0) - (place.get(b.id) ?? 0));
-  const of = (result: Outcome['result']): Done[] => done.filter(({ outcome }) => outcome.result === result);
+  const of = (result: Outcome['result']): FinishedTask[] => done.filter(({ outcome }) => outcome.result === result);
   return {
     stage,
     passed: of('passed').map(({ id }) => id),
     failed: of('failed').map(({ id, outcome }) => ({ id, error: failureOf(outcome) })),
     notClaimed: of('not claimed').map(({ id }) => id),
-    facts: done.reduce((facts: Facts, { outcome }) => withFacts(facts, outcome.facts), {}),
+    facts: done.reduce((facts: Facts, { outcome }) => mergeFacts(facts, outcome.facts), {}),
     seconds: done.reduce((sum, { seconds }) => sum + seconds, 0),
   };
 }
 
 /** Starts long checks first, so that the run does not end up waiting for a single one. */
 function longestFirst(tasks: readonly Task[]): Task[] {
-  const most = new Map(checks.map(({ id, timeoutMs = 0 }) => [id, timeoutMs]));
-  return tasks.toSorted((a, b) => (most.get(b.id) ?? 0) - (most.get(a.id) ?? 0));
+  const timeouts = new Map(checks.map(({ id, timeoutMs = 0 }) => [id, timeoutMs]));
+  return tasks.toSorted((a, b) => (timeouts.get(b.id) ?? 0) - (timeouts.get(a.id) ?? 0));
 }
 
 /** The engine ended a child process. The message is printed without a stack trace. */
-export class EndedByEngine extends Error {}
+export class EngineExitedProcessError extends Error {}
 
 /** Kills all running children. Once this settles, none of them writes any more. */
 export async function stopProcesses(): Promise<void> {
@@ -86,7 +86,7 @@ const runningChildren = new Set<Child>();
 class Child {
   readonly #process: ChildProcess;
   readonly #ended: Promise<never>;
-  #at = 'it was loaded';
+  #activity = 'it was loaded';
 
   constructor({ url, config, seed }: SharedRun) {
     // standard output is reserved for the scorecard
@@ -95,8 +95,8 @@ class Child {
       this.#process.once('error', reject);
       this.#process.once('exit', (code, signal) =>
         reject(
-          new EndedByEngine(
-            `a process exited before the scorecard was ready (${signal ?? `exit code ${code}`}), while ${this.#at}: the engine called ` +
+          new EngineExitedProcessError(
+            `a process exited before the scorecard was ready (${signal ?? `exit code ${code}`}), while ${this.#activity}: the engine called ` +
               'process.exit, or caused an uncaught exception (in a timer, for example) or an unhandled rejection. Nothing is proven.',
           ),
         ),
@@ -108,7 +108,7 @@ class Child {
   }
 
   async check(task: Task): Promise<Outcome> {
-    this.#at = `${task.id} ran`;
+    this.#activity = `${task.id} ran`;
     this.#send(task);
     const answer = once(this.#process, 'message') as Promise<[FromChild]>;
     const [outcome] = await Promise.race([answer, this.#ended]);
@@ -123,7 +123,7 @@ class Child {
     const gone = this.#ended.catch(() => {});
     this.#process.disconnect();
     const late = new AbortController();
-    const timer = systemClock.timer(ENDS_WITHIN_MS, () => late.abort());
+    const timer = systemClock.timer(EXIT_TIMEOUT_MS, () => late.abort());
     await Promise.race([gone, once(late.signal, 'abort')]);
     timer.cancel();
   }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { describeError, RobustError } from '@robustmq/core';
 import { parseArguments, USAGE, UsageError } from './arguments.ts';
 import { formatCard } from './card.ts';
-import { EndedByEngine, stopProcesses } from './in-processes.ts';
+import { EngineExitedProcessError, stopProcesses } from './in-processes.ts';
 import { reportLeakedResources } from './leaked-resources.ts';
 import { formatMarkdown } from './markdown.ts';
 import { Progress } from './progress.ts';
@@ -14,9 +14,9 @@ import { loadSubject } from './subject.ts';
 import type { Terminal } from './terminal.ts';
 import { judge, nothingRan, type Verdict } from './verdict.ts';
 
-const FAILED = 1;
-const WRONG = 2;
-const INTERRUPTED = 130;
+const EXIT_CHECK_FAILED = 1;
+const EXIT_ERROR = 2;
+const EXIT_INTERRUPTED = 130;
 
 /** Runs the command with the given arguments, then ends the process. */
 export async function main(words: readonly string[]): Promise<void> {
@@ -27,34 +27,34 @@ export async function main(words: readonly string[]): Promise<void> {
   const clean = (): void => rmSync(scratch, { recursive: true, force: true, maxRetries: 3 });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
     process.once(signal, () => {
-      process.off('exit', cutShort);
+      process.off('exit', onEarlyExit);
       process.stderr.write('\nstopped\n');
       void stopProcesses().finally(() => {
         clean();
-        process.exit(INTERRUPTED);
+        process.exit(EXIT_INTERRUPTED);
       });
     });
   // an engine that ends the process must not look like one that passed
-  const cutShort = (): void => {
+  const onEarlyExit = (): void => {
     clean();
-    process.stderr.write(CUT_SHORT);
-    process.exitCode = WRONG;
+    process.stderr.write(EARLY_EXIT_MESSAGE);
+    process.exitCode = EXIT_ERROR;
   };
-  process.once('exit', cutShort);
+  process.once('exit', onEarlyExit);
   // standard output is reserved for the scorecard; an engine's output would break programs that parse it
   const card = process.stdout.write.bind(process.stdout);
   process.stdout.write = process.stderr.write.bind(process.stderr);
   const stdout = { write: (text: string) => card(text) };
   // an engine may be waiting only on its own timers, which do not keep the process alive
-  const awake = setInterval(() => {}, 60_000);
+  const keepAlive = setInterval(() => {}, 60_000);
   process.exitCode = await command(words, { cwd: process.cwd(), stdout, stderr: process.stderr });
-  clearInterval(awake);
-  process.off('exit', cutShort);
+  clearInterval(keepAlive);
+  process.off('exit', onEarlyExit);
   clean();
-  endSoon();
+  exitIfLeaked();
 }
 
-const CUT_SHORT =
+const EARLY_EXIT_MESSAGE =
   'robust-conformance: the process exited before the scorecard was ready: the engine called process.exit, or caused an ' +
   'uncaught exception (in a timer, for example) or an unhandled rejection. Nothing is proven.\n';
 
@@ -62,9 +62,9 @@ function scratchFolder(): string | undefined {
   try {
     return mkdtempSync(join(tmpdir(), 'robust-conformance-'));
   } catch (error) {
-    const said = error instanceof Error ? error.message : String(error);
-    process.stderr.write(`robust-conformance: cannot write to ${tmpdir()}: ${said}. Choose a folder with TMPDIR\n`);
-    process.exitCode = WRONG;
+    const reason = error instanceof Error ? error.message : String(error);
+    process.stderr.write(`robust-conformance: cannot write to ${tmpdir()}: ${reason}. Choose a folder with TMPDIR\n`);
+    process.exitCode = EXIT_ERROR;
     return undefined;
   }
 }
@@ -74,9 +74,9 @@ export async function command(words: readonly string[], terminal: Terminal): Pro
   try {
     return await run(words, terminal);
   } catch (error) {
-    const told = error instanceof UsageError ? `${error.message}\n\n${USAGE}` : `${textOf(error)}\n`;
-    terminal.stderr.write(`robust-conformance: ${told}`);
-    return WRONG;
+    const text = error instanceof UsageError ? `${error.message}\n\n${USAGE}` : `${textOf(error)}\n`;
+    terminal.stderr.write(`robust-conformance: ${text}`);
+    return EXIT_ERROR;
   }
 }
 
@@ -102,9 +102,9 @@ async function run(words: readonly string[], { cwd, stdout, stderr }: Terminal):
   const write = { text: formatCard, json: formatJson, markdown: formatMarkdown }[given.output];
   stdout.write(write(proof, verdict));
   if (given.output !== 'text' && verdict.failures.length > 0) stderr.write(formatCard(proof, verdict));
-  if (nothingRan(verdict)) return WRONG;
+  if (nothingRan(verdict)) return EXIT_ERROR;
   // a failed SHOULD alone does not fail a build
-  return verdict.failures.some(({ level }) => level === 'MUST') ? FAILED : 0;
+  return verdict.failures.some(({ level }) => level === 'MUST') ? EXIT_CHECK_FAILED : 0;
 }
 
 /** Formats the scorecard as JSON. */
@@ -125,7 +125,7 @@ function formatJson(proof: Proof, verdict: Verdict): string {
  * The process exits by itself unless the engine has leaked something. In that case this reports the leak and exits, so
  * that CI does not hang.
  */
-function endSoon(): void {
+function exitIfLeaked(): void {
   setTimeout(() => {
     reportLeakedResources();
     process.exit();
@@ -134,6 +134,6 @@ function endSoon(): void {
 
 function textOf(error: unknown): string {
   if (error instanceof RobustError) return describeError(error);
-  if (error instanceof EndedByEngine) return error.message;
+  if (error instanceof EngineExitedProcessError) return error.message;
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

@@ -8,7 +8,7 @@ import { runInProcesses, type SharedRun } from './in-processes.ts';
 import { measureRates, type Rates } from './rates.ts';
 import { engineOf, STAGES, stageOf, tasksOf } from './stages.ts';
 import type { Subject } from './subject.ts';
-import { type Tested, testedOf } from './tested.ts';
+import { describeTestedPackage, type Tested } from './tested.ts';
 
 export interface ProveOptions {
   readonly only?: readonly string[] | undefined;
@@ -37,6 +37,7 @@ export type Step =
 
 export type Result = 'passed' | 'failed' | 'not claimed';
 
+/** The results of one run of the conformance suite. */
 export interface Proof {
   readonly subject: Subject;
   readonly tested: Tested;
@@ -76,7 +77,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   const rates = options.rates === true ? await measureRates(definition, engineOf(subject)) : undefined;
   return {
     subject,
-    tested: testedOf(subject),
+    tested: describeTestedPackage(subject),
     seed,
     contract: ENGINE_API_VERSION,
     suite: suiteVersion(),

@@ -93,11 +93,11 @@ async function engineAppends(writer: SegmentWriter, inFlight: number): Promise<n
   let base = 0;
   let count = 0;
   let rolled = false;
-  const goesOn = (): boolean =>
+  const shouldContinue = (): boolean =>
     !rolled && systemClock.monotonic() - from < ROUND_MS && base * template.length < ROUND_BYTES;
   const client = async (): Promise<void> => {
     const bytes = Uint8Array.from(template);
-    while (goesOn()) {
+    while (shouldContinue()) {
       for (let wait = writer.ready(bytes.length); wait !== undefined; wait = writer.ready(bytes.length)) await wait;
       if (rolled) return;
       patchOffsetAndEpoch(bytes, base, 1);

@@ -5,14 +5,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ServiceControl } from '../check.ts';
 
-const DAYS = '{days}';
+const DAYS_PLACEHOLDER = '{days}';
 const SHOWN_CHARS = 2000;
 
-/** Builds a service control from the user's command. It can set the clock only if the command contains {@link DAYS}. */
+/**
+ * Builds a service control from the user's command. It can set the clock only if the command contains
+ * {@link DAYS_PLACEHOLDER}.
+ */
 export function serviceControlFor(command: string | undefined): ServiceControl {
   if (command === undefined) return {};
-  const run = (days: number): Promise<void> => runInShell(command.replaceAll(DAYS, String(days)));
-  return { restartService: () => run(0), ...(command.includes(DAYS) ? { restartServiceAhead: run } : {}) };
+  const run = (days: number): Promise<void> => runInShell(command.replaceAll(DAYS_PLACEHOLDER, String(days)));
+  return { restartService: () => run(0), ...(command.includes(DAYS_PLACEHOLDER) ? { restartServiceAhead: run } : {}) };
 }
 
 /**

@@ -22,13 +22,13 @@ export function tasksOf(only: readonly string[]): Task[] {
   );
 }
 
-type Staged = Pick<Subject, 'definition' | 'config' | 'url' | 'service' | 'restartService'>;
+type StageSubject = Pick<Subject, 'definition' | 'config' | 'url' | 'service' | 'restartService'>;
 
-export function stageOf(kind: Stage['kind'], subject: Staged): Stage {
+export function stageOf(kind: Stage['kind'], subject: StageSubject): Stage {
   return kind === 'engine' ? { kind, open: engineOf(subject) } : { kind, open: shardOf(subject) };
 }
 
-export function engineOf(subject: Staged): () => Promise<EngineHarness> {
+export function engineOf(subject: StageSubject): () => Promise<EngineHarness> {
   const { definition, config, url, service } = subject;
   const more = { ...(url === undefined ? {} : { module: url }), ...serviceControlFor(subject.restartService) };
   return service === undefined
@@ -36,7 +36,7 @@ export function engineOf(subject: Staged): () => Promise<EngineHarness> {
     : () => openServiceWorld(definition, { service: service.address, settings: service.settings, ...more });
 }
 
-function shardOf({ definition, config, url, service }: Staged): () => Promise<ShardHarness> {
+function shardOf({ definition, config, url, service }: StageSubject): () => Promise<ShardHarness> {
   const module = url === undefined ? {} : { module: url };
   return service === undefined
     ? () => openShardWorld(definition, { config, ...module })

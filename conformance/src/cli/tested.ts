@@ -19,8 +19,8 @@ export interface Tested {
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
-export function testedOf({ definition, url, source, config }: Subject): Tested {
-  // an object in, an object out
+export function describeTestedPackage({ definition, url, source, config }: Subject): Tested {
+  // the cast is safe: `withoutSecrets` returns an object when it is given one
   const settings = withoutSecrets(settingsOf(definition, config), definition.configSchema) as Tested['settings'];
   if (url === undefined || !url.startsWith('file:')) return { name: source, sha256: undefined, settings };
   const file = realpathSync(fileURLToPath(url));
@@ -67,12 +67,15 @@ function hashOf(folder: string, files: readonly string[]): string | undefined {
 }
 
 const MASK = '********';
-/** Authors forget to set `secret: true`, and scorecards end up in READMEs. */
+/**
+ * Settings with these names are masked too, because authors forget to set `secret: true`, and scorecards end up in
+ * READMEs.
+ */
 const SECRET_NAME = /pass(word|phrase)?$|secret|token|credential|(access|api|private|account)_?key/i;
 
 function withoutSecrets(value: unknown, schema: JsonSchema | undefined, name = ''): unknown {
   if (schema?.secret === true || (SECRET_NAME.test(name) && typeof value === 'string')) return MASK;
-  // user and password of a URL
+  // mask the user and password in a URL
   if (typeof value === 'string') return value.replace(/(?<=:\/\/)[^/@\s]+(?=@)/g, MASK);
   if (Array.isArray(value)) return value.map((each) => withoutSecrets(each, undefined, name));
   if (typeof value !== 'object' || value === null) return value;

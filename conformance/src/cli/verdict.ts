@@ -1,8 +1,8 @@
 import { describeError, isStorageError, RobustError } from '@robustmq/core';
 import { type Facts, FailedWithSeed } from '../check.ts';
 import { checks, promises } from '../promises.ts';
-import { commandFor, runAgain } from '../run-again.ts';
-import { linesOf } from './frames.ts';
+import { commandFor, rerunCommand } from '../run-again.ts';
+import { relevantFrames } from './frames.ts';
 import type { Proof } from './prove.ts';
 
 /** A failed check, with the details needed to find the faulty line. */
@@ -73,7 +73,7 @@ function failureOf(proof: Proof, stage: string, id: string, error: Error): Failu
     promise: promise?.promise ?? '',
     why: promise?.why ?? '',
     seen: messagesOf(cause),
-    at: linesOf(cause, proof.subject.url),
+    at: relevantFrames(cause, proof.subject.url),
     run: runLine(proof, id, error),
   };
 }
@@ -85,7 +85,7 @@ function runLine({ subject, seed }: Proof, id: string, error: Error): string {
     service: subject.service?.address,
     restartService: subject.restartService,
   });
-  return runAgain(command, {
+  return rerunCommand(command, {
     id,
     // a check that generates its own seeds reports the one that failed
     seed: error instanceof FailedWithSeed ? error.seed : seed,
@@ -142,7 +142,7 @@ export function inWords(name: string): string {
 /** Formats a count as `tried of total`, followed by any other numbers with their names. */
 export function countInWords(count: Facts[keyof Facts] | unknown): string {
   if (typeof count !== 'object' || count === null) return String(count);
-  const { tried, of, ...more } = count as Readonly<Record<string, unknown>>; // numbers by name, see Facts
+  const { tried, of, ...more } = count as Readonly<Record<string, unknown>>; // the members are named numbers; see Facts
   const first = of === undefined ? [] : [`${tried} of ${of}`];
   return [...first, ...Object.entries(more).map(([name, value]) => `${value} ${inWords(name)}`)].join(', ');
 }
@@ -161,7 +161,8 @@ const SAMPLED_FACTS: Readonly<Record<string, string>> = {
 function exhaustiveRunHint(name: string, count: unknown): string {
   const id = SAMPLED_FACTS[name];
   if (id === undefined || typeof count !== 'object' || count === null) return '';
-  const { tried, of } = count as { readonly tried: number; readonly of: number }; // see Facts
+  // sampled facts have this shape; see Facts
+  const { tried, of } = count as { readonly tried: number; readonly of: number };
   return tried < of ? ` (all of them: ROBUST_CONFORMANCE_EFFORT=1000 and --only ${id})` : '';
 }
 

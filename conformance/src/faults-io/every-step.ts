@@ -31,20 +31,21 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
   if (harness.link !== undefined && fault.how === 'short' && fault.code !== 'ENOSPC')
     throw new NotClaimed('the error code makes no difference to a request that is cut off');
   let run = 0;
-  const place = (): FaultEnvironment => environmentFor(trial, run++);
-  const { all, steps } = await countSteps(trial, place(), fault);
+  const environment = (): FaultEnvironment => environmentFor(trial, run++);
+  const { all, steps } = await countSteps(trial, environment(), fault);
   if (all === 0) {
     if (harness.link !== undefined) throw noRequests();
     trial.note({ faultSteps: 'n/a' });
     throw new NotClaimed('its I/O goes neither through ctx.fs nor through a link');
   }
-  const schedule = harness.link === undefined ? new InOrder(steps) : new TimeBoxedSteps(steps, trial, LINK_BUDGET_MS);
+  const schedule =
+    harness.link === undefined ? new SequentialSteps(steps) : new TimeBoxedSteps(steps, trial, LINK_BUDGET_MS);
   let tried = 0;
   const tryStep = async (step: number): Promise<void> => {
     const once = async (): Promise<boolean> => {
       try {
         const crash = step % 2 === 1 && harness.canCrash;
-        return await runWith(place(), definition.capabilities.append, { nth: step, fault, crash });
+        return await runWith(environment(), definition.capabilities.append, { nth: step, fault, crash });
       } catch (error) {
         throw new Error(`step ${step} of about ${steps} ${describe(fault)}: ${describeCause(error)}`, { cause: error });
       }
@@ -65,7 +66,7 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
 }
 
 /** Chooses the steps to fail. */
-interface Steps {
+interface StepSchedule {
   /** Returns `undefined` when the counted steps or the time are used up. */
   next(): number | undefined;
   /** Allows steps beyond the counted ones. */
@@ -74,11 +75,11 @@ interface Steps {
   notReached(nth: number): void;
 }
 
-export function* eachOf(steps: Steps): Generator<number> {
+export function* eachOf(steps: StepSchedule): Generator<number> {
   for (let nth = steps.next(); nth !== undefined; nth = steps.next()) yield nth;
 }
 
-class InOrder implements Steps {
+class SequentialSteps implements StepSchedule {
   #next = 1;
   #counted: number;
   #end = MAX_STEPS + 1;
@@ -101,7 +102,7 @@ class InOrder implements Steps {
 }
 
 /** Runs over a link are slow, so this picks steps at random until time runs out or all have been tried. */
-export class TimeBoxedSteps implements Steps {
+export class TimeBoxedSteps implements StepSchedule {
   #left: number[];
   #isFirst = true;
   readonly #until: number;
@@ -140,17 +141,17 @@ export function environmentFor({ harness }: EngineTrial, run: number): FaultEnvi
 /** Counts the steps of one run: all of them, and those that the fault applies to. */
 export async function countSteps(
   { definition }: EngineTrial,
-  place: FaultEnvironment,
+  environment: FaultEnvironment,
   { of }: StepFault,
 ): Promise<{ readonly all: number; readonly steps: number }> {
   try {
-    const engine = await place.open();
-    const workload = new Workload(place.prefix, definition.capabilities.append);
+    const engine = await environment.open();
+    const workload = new Workload(environment.prefix, definition.capabilities.append);
     await workload.run(engine);
     await engine.close();
-    return { all: place.steps(), steps: place.steps(of) };
+    return { all: environment.steps(), steps: environment.steps(of) };
   } finally {
-    await place.dispose();
+    await environment.dispose();
   }
 }
 
@@ -158,12 +159,12 @@ export async function countSteps(
 export async function noteIoBypassingCtxFs({ definition, harness, note }: EngineTrial): Promise<void> {
   const { link, workshop } = harness;
   if (link !== undefined || workshop === undefined) return;
-  const isPartOnly = await withScratch((dir) =>
+  const bypasses = await withScratch((dir) =>
     bypassesCtxFs(workshop, dir, async ({ start }) => {
       await new Workload('', definition.capabilities.append).run(await start());
     }),
   );
-  if (isPartOnly)
+  if (bypasses)
     note({
       faultsPastCtxFs: 'not tried: some of its I/O does not go through ctx.fs, and fault steps cover only the rest',
     });
@@ -171,26 +172,26 @@ export async function noteIoBypassingCtxFs({ definition, harness, note }: Engine
 
 /** @returns whether the fault was triggered */
 async function runWith(
-  place: FaultEnvironment,
+  environment: FaultEnvironment,
   appends: boolean,
   { nth, fault, crash }: { readonly nth: number; readonly fault: StepFault; readonly crash: boolean },
 ): Promise<boolean> {
   try {
-    const hits = place.arm(nth, fault);
-    const workload = new Workload(place.prefix, appends);
-    const opened = await outcomeOf('open', place.open());
+    const hits = environment.arm(nth, fault);
+    const workload = new Workload(environment.prefix, appends);
+    const opened = await outcomeOf('open', environment.open());
     const engine: StorageEngine | undefined = opened.came === 'done' ? opened.value : undefined;
     if (engine !== undefined) await workload.run(engine);
     // a fault during `close` can only be triggered if the engine is closed
     const abandon = crash && hits() > 0;
     if (engine !== undefined && !abandon) await outcomeOf('close', engine.close());
-    place.heal();
-    const again = await withTimeout('open', place.reopen(abandon));
+    environment.heal();
+    const again = await withTimeout('open', environment.reopen(abandon));
     await workload.verify(again);
     await withTimeout('close', again.close());
     return hits() > 0;
   } finally {
-    await place.dispose();
+    await environment.dispose();
   }
 }
 
@@ -198,8 +199,8 @@ function describe({ how, code = 'EIO' }: StepFault): string {
   return {
     error: `failed with ${code}`,
     short: `was cut short with ${code}`,
-    forgotten: `failed with ${code} and lost what it was to sync`,
-    lost: `was done and answered with ${code}`,
+    forgotten: `failed with ${code} and lost the data it should have synced`,
+    lost: `succeeded but returned ${code}`,
     held: 'was held',
     late: 'was answered late',
   }[how];

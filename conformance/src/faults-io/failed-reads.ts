@@ -22,21 +22,23 @@ const TIME_BUDGET_MS = 2500;
  */
 export async function failEachRead(trial: EngineTrial): Promise<void> {
   const { link, workshop } = trial.harness;
-  if (link !== undefined) await failAll(trial, linkStart(trial, link), ONE_AT_A_TIME);
+  if (link !== undefined) await failAll(trial, prepareOverLink(trial, link), LINK_CONCURRENCY);
   else if (workshop !== undefined)
-    await withScratch(async (dir) => failAll(trial, await directoryStart(trial, workshop, dir), RUNS_AT_ONCE));
+    await withScratch(async (dir) =>
+      failAll(trial, await prepareInDirectory(trial, workshop, dir), DIRECTORY_CONCURRENCY),
+    );
   else throw new NotClaimed('the harness has neither a workshop nor a link');
 }
 
-const RUNS_AT_ONCE = 4;
-/** All runs share the service. */
-const ONE_AT_A_TIME = 1;
+const DIRECTORY_CONCURRENCY = 4;
+/** Runs over a link share the service, so only one runs at a time. */
+const LINK_CONCURRENCY = 1;
 
 /**
  * An environment in which the whole workload was acknowledged, with the record of it. The instance that wrote it is
  * gone.
  */
-interface Acknowledged {
+interface PreparedRun {
   readonly place: FaultEnvironment;
   readonly workload: Workload;
   readonly incarnation: string;
@@ -46,9 +48,13 @@ interface Acknowledged {
 
 const FAILS_WITHOUT_FAULTS = 'it fails the workload even without faults; other checks report why';
 
-type Start = () => Promise<Acknowledged>;
+type PrepareRun = () => Promise<PreparedRun>;
 
-async function failAll({ random, effort, harness, note }: EngineTrial, start: Start, atOnce: number): Promise<void> {
+async function failAll(
+  { random, effort, harness, note }: EngineTrial,
+  start: PrepareRun,
+  concurrency: number,
+): Promise<void> {
   const reads = await countReads(start);
   if (reads === 0) {
     note({ failedReads: 'n/a' });
@@ -74,7 +80,7 @@ async function failAll({ random, effort, harness, note }: EngineTrial, start: St
       // the reads may differ between runs
       if ((await once()) || (await once())) tried++;
     },
-    atOnce,
+    concurrency,
   );
   note({ failedReads: { tried, of: reads } });
   if (tried === 0) throw new NotClaimed('none of its reads could be made to fail');
@@ -84,7 +90,7 @@ async function failAll({ random, effort, harness, note }: EngineTrial, start: St
  * @returns the number of reads, or 0 if data is missing even without faults: then it is stored elsewhere, or other
  * checks report the loss
  */
-async function countReads(start: Start): Promise<number> {
+async function countReads(start: PrepareRun): Promise<number> {
   const { place, workload, open } = await start();
   try {
     const before = place.steps(READS);
@@ -101,7 +107,7 @@ async function countReads(start: Start): Promise<number> {
 
 /** @returns whether the fault was triggered */
 async function failOne(
-  { place, workload, incarnation, open }: Acknowledged,
+  { place, workload, incarnation, open }: PreparedRun,
   nth: number,
   crash: boolean,
 ): Promise<boolean> {
@@ -125,7 +131,7 @@ async function failOne(
 }
 
 /** All runs share the service, so each writes its own segments first. */
-function linkStart({ definition, harness }: EngineTrial, link: FlakyLink): Start {
+function prepareOverLink({ definition, harness }: EngineTrial, link: FlakyLink): PrepareRun {
   let run = 0;
   return async () => {
     const place = new LinkEnvironment(harness, link, run++);
@@ -139,11 +145,11 @@ function linkStart({ definition, harness }: EngineTrial, link: FlakyLink): Start
 }
 
 /** Writes the directory once and copies it for each run. */
-async function directoryStart(
+async function prepareInDirectory(
   { definition, harness }: EngineTrial,
   workshop: EngineFactory,
   dir: string,
-): Promise<Start> {
+): Promise<PrepareRun> {
   const plan = new FaultPlan();
   const meta = new RecordedMeta(new RecordedLog());
   const root = join(dir, 'instance');

@@ -38,7 +38,7 @@ export interface FaultEnvironment {
 }
 
 /** The disk image and Meta that an instance left behind. */
-export interface Medium {
+export interface StoredState {
   readonly image: DiskImage;
   readonly meta: Meta;
 }
@@ -55,7 +55,7 @@ export class DirectoryEnvironment implements FaultEnvironment {
   #first: Opened | undefined;
   readonly #all: OpenEngineInstance[] = [];
 
-  constructor(workshop: EngineFactory, medium?: Medium) {
+  constructor(workshop: EngineFactory, medium?: StoredState) {
     this.#workshop = workshop;
     this.#meta = medium?.meta ?? new MemoryMeta();
     this.#dir = makeDirectory(workshop.definition.name, medium?.image);

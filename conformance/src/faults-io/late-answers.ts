@@ -11,7 +11,7 @@ import { Workload } from './workload.ts';
  * How long a request is held. An engine whose request timeout is longer is not tested. Shorter than the timeout for a
  * call.
  */
-const HELD_MS = 6000;
+const MAX_HOLD_MS = 6000;
 /** Time budget for holding requests one at a time, in random order. Multiplied by the effort. */
 const TIME_BUDGET_MS = 15_000;
 const POLL_MS = 10;
@@ -49,21 +49,21 @@ export async function deliverLate(trial: EngineTrial): Promise<void> {
   if (seen.late === 0)
     throw new NotClaimed(
       seen['while it waited'] > 0
-        ? `it waits longer than ${HELD_MS / 1000} s for an answer; set a shorter timeout in the suite's settings to run this check`
+        ? `it waits longer than ${MAX_HOLD_MS / 1000} s for an answer; set a shorter timeout in the suite's settings to run this check`
         : 'the requests chosen to be held back were never made, or never arrived',
     );
   trial.note({ lateRequests: { tried: seen.late, of: Math.max(seen.late, all) } });
 }
 
 class LateRun {
-  readonly #place: LinkEnvironment;
+  readonly #environment: LinkEnvironment;
   readonly #link: FlakyLink;
   readonly #workload: Workload;
   /** The state of the held request, for failure messages. */
   came = 'held back';
 
   constructor(place: LinkEnvironment, link: FlakyLink, appends: boolean) {
-    this.#place = place;
+    this.#environment = place;
     this.#link = link;
     this.#workload = new Workload(place.prefix, appends);
   }
@@ -73,7 +73,7 @@ class LateRun {
     const hits = this.#link.fail(nth, { how: way === 'an answer' ? 'delay' : 'delay-request' });
     const held = new HoldTimeout(this.#link, hits);
     try {
-      const opened = await outcomeOf('open', this.#place.open());
+      const opened = await outcomeOf('open', this.#environment.open());
       const engine = opened.came === 'done' ? opened.value : undefined;
       if (engine !== undefined) await this.#workload.run(engine);
       if (way === 'a request of a killed instance' && hits() > 0) await this.#continueOnNewInstance(held);
@@ -83,7 +83,7 @@ class LateRun {
       return way === 'an answer' || this.#link.arrived > before ? 'late' : 'never';
     } finally {
       held.end();
-      await this.#place.dispose();
+      await this.#environment.dispose();
     }
   }
 
@@ -106,7 +106,7 @@ class LateRun {
 
   async #continueOnNewInstance(held: HoldTimeout): Promise<void> {
     held.end();
-    const again = await withTimeout('open', this.#place.reopen(true));
+    const again = await withTimeout('open', this.#environment.reopen(true));
     await this.#workload.verify(again);
     await this.#release(held);
     await this.#workload.verify(again);
@@ -116,7 +116,7 @@ class LateRun {
   }
 
   async #reopen(): Promise<void> {
-    const again = await withTimeout('open', this.#place.reopen(false));
+    const again = await withTimeout('open', this.#environment.reopen(false));
     await this.#workload.verify(again);
     await withTimeout('close', again.close());
   }
@@ -130,9 +130,9 @@ class LateRun {
   }
 }
 
-/** Releases the held request once it has been held for `HELD_MS`. */
+/** Releases the held request once it has been held for `MAX_HOLD_MS`. */
 class HoldTimeout {
-  #isOver = false;
+  #hasEnded = false;
   #wasWaitedFor = false;
 
   constructor(link: FlakyLink, hits: () => number) {
@@ -141,15 +141,15 @@ class HoldTimeout {
 
   /** @returns whether the engine was still waiting when the request was released */
   end(): boolean {
-    this.#isOver = true;
+    this.#hasEnded = true;
     return this.#wasWaitedFor;
   }
 
   async #watch(link: FlakyLink, hits: () => number): Promise<void> {
     let since: number | undefined;
-    while (!this.#isOver) {
+    while (!this.#hasEnded) {
       if (hits() > 0) since ??= systemClock.monotonic();
-      if (since !== undefined && systemClock.monotonic() >= since + HELD_MS) {
+      if (since !== undefined && systemClock.monotonic() >= since + MAX_HOLD_MS) {
         this.#wasWaitedFor = true;
         link.heal();
         return;

@@ -36,7 +36,7 @@ export interface SegmentLedger {
 /**
  * The error codes that a failed I/O step or a failing store may cause. Any other code blames the caller or the data.
  */
-export const FAILURES: readonly StorageCode[] = [
+export const IO_FAILURE_CODES: readonly StorageCode[] = [
   'IO_ERROR',
   'WRITER_FAILED',
   'DISK_FULL',
@@ -47,8 +47,8 @@ export const FAILURES: readonly StorageCode[] = [
 ];
 
 /** Whether the error is one that a failed I/O step may cause. */
-export function isFailure(error: unknown): boolean {
-  return isStorageError(error) && FAILURES.includes(error.code);
+export function isIoFailure(error: unknown): boolean {
+  return isStorageError(error) && IO_FAILURE_CODES.includes(error.code);
 }
 
 /** Describes an error for use in another error's message. */
@@ -86,7 +86,7 @@ export async function withTimeout<T>(
 export async function outcomeOf<T>(
   what: string,
   call: Promise<T>,
-  also: readonly StorageCode[] = [],
+  extraCodes: readonly StorageCode[] = [],
 ): Promise<{ readonly came: 'done'; readonly value: T } | { readonly came: 'none' | 'unknown' }> {
   try {
     return { came: 'done', value: await withTimeout(what, call) };
@@ -96,7 +96,7 @@ export async function outcomeOf<T>(
       assert.fail(`${what} failed with an error that is not a StorageError: ${String(error)}`);
     }
     assert.ok(
-      isFailure(error) || also.includes(error.code),
+      isIoFailure(error) || extraCodes.includes(error.code),
       `${what} failed with ${error.code}, which is not a valid code for a failed I/O step: ${error.message}`,
     );
     return { came: error.outcome };
@@ -123,7 +123,7 @@ export async function assertKept(ledger: SegmentLedger, reader: SegmentReader): 
     );
     assert.ok(attempt !== undefined, `the data at offset ${at} of ${id} is not a complete append made at that offset`);
     assert.notEqual(attempt.came, 'none', `${id} holds the append at ${at}, which failed with outcome none`);
-    const acknowledgedHere = attempts.find(({ base: from, came }) => from === at && came === 'done');
+    const acknowledgedHere = attempts.find(({ base: from, came: outcome }) => from === at && outcome === 'done');
     assert.ok(
       acknowledgedHere === undefined || acknowledgedHere === attempt,
       `${id} holds a different append at ${at} than the one that was acknowledged`,

@@ -16,13 +16,15 @@ const SETTLES_WITHIN_MS = 60;
 const HOLD_TIMEOUT_MS = 2000;
 
 /** Delays every `every`-th step. Nothing fails, so all calls must succeed in order and with the correct visibility. */
-export async function answerLate(trial: EngineTrial, every: number): Promise<void> {
-  const place = environmentFor(trial, every);
+export async function delaySteps(trial: EngineTrial, every: number): Promise<void> {
+  const environment = environmentFor(trial, every);
   try {
-    const engine = await withTimeout('open', place.open());
-    const late = place.arm(1, { how: 'late', every, forMs: LATE_BY_MS });
+    const engine = await withTimeout('open', environment.open());
+    const late = environment.arm(1, { how: 'late', every, forMs: LATE_BY_MS });
     const writers = await Promise.all(
-      ['a', 'b', 'c'].map((name) => withTimeout('create', open(engine, { id: `${place.prefix}${name}`, base: 5 }))),
+      ['a', 'b', 'c'].map((name) =>
+        withTimeout('create', open(engine, { id: `${environment.prefix}${name}`, base: 5 })),
+      ),
     );
     const bodies = await Promise.all(writers.map((writer, i) => writeSlowly(writer, `${i}`)));
     const sealed = await Promise.all(writers.map((writer) => withTimeout('seal', writer.seal())));
@@ -30,19 +32,19 @@ export async function answerLate(trial: EngineTrial, every: number): Promise<voi
       sealed.map(({ end }) => end),
       bodies.map(({ length }) => 5 + length),
     );
-    await withTimeout('ingest', ingest(engine, `${place.prefix}in`));
+    await withTimeout('ingest', ingest(engine, `${environment.prefix}in`));
     if (late() === 0) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
     await withTimeout('close', engine.close());
-    place.heal();
-    const again = await withTimeout('open', place.reopen(false));
+    environment.heal();
+    const again = await withTimeout('open', environment.reopen(false));
     for (const [i, name] of ['a', 'b', 'c'].entries()) {
-      const reader = await again.openReader(`${place.prefix}${name}`);
+      const reader = await again.openReader(`${environment.prefix}${name}`);
       assertHolds(await readAll(logOf(reader)), 5, bodies[i] ?? []);
       await reader.close();
     }
     await withTimeout('close', again.close());
   } finally {
-    await place.dispose();
+    await environment.dispose();
   }
 }
 
@@ -85,46 +87,46 @@ async function writeSlowly(writer: SegmentWriter, tag: string): Promise<Buffer[]
  * and all must settle afterwards. Calls that do no such I/O are not checked.
  */
 export async function holdDurableSteps(trial: EngineTrial): Promise<void> {
-  const place = environmentFor(trial, 0);
+  const environment = environmentFor(trial, 0);
   try {
-    const engine = await withTimeout('open', place.open());
-    const id = (name: string): string => `${place.prefix}${name}`;
+    const engine = await withTimeout('open', environment.open());
+    const id = (name: string): string => `${environment.prefix}${name}`;
     const [one, two] = [await open(engine, { id: id('one') }), await open(engine, { id: id('two') })];
     const first = batch({ base: 0 });
     await withTimeout('append', one.append([first], { base: 0 }));
     await withTimeout('append', two.append([first], { base: 0 }));
     const held = [
-      await heldBack(
-        place,
+      await assertWaitsForSync(
+        environment,
         'an append',
         async () => {
           await one.append([batch({ base: 1 })], { base: 1 });
         },
         () => assert.equal(one.offsets().committed, 1, 'an append is committed before it is durable'),
       ),
-      await manyHeldBack(place, one),
-      await heldBack(place, 'create', () => open(engine, { id: id('three') })),
-      await heldBack(place, 'ingest', () => ingest(engine, id('in'))),
-      await heldBack(place, 'seal', () => one.seal()),
-      await heldBack(place, 'recover', () => engine.recover(id('two'), { epoch: 2 })),
+      await assertGroupWaitsForSync(environment, one),
+      await assertWaitsForSync(environment, 'create', () => open(engine, { id: id('three') })),
+      await assertWaitsForSync(environment, 'ingest', () => ingest(engine, id('in'))),
+      await assertWaitsForSync(environment, 'seal', () => one.seal()),
+      await assertWaitsForSync(environment, 'recover', () => engine.recover(id('two'), { epoch: 2 })),
     ];
     await withTimeout('close', engine.close());
     if (!held.includes(true)) throw new NotClaimed('none of its I/O goes through ctx.fs or a link');
   } finally {
-    place.heal();
-    await place.dispose();
+    environment.heal();
+    await environment.dispose();
   }
 }
 
 /** @returns false if the call made no step that can be held */
-async function heldBack(
-  place: FaultEnvironment,
+async function assertWaitsForSync(
+  environment: FaultEnvironment,
   what: string,
   call: () => Promise<unknown>,
   verify: () => void = () => {},
 ): Promise<boolean> {
-  const before = place.steps();
-  const hits = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
+  const before = environment.steps();
+  const hits = environment.arm(1, { how: 'held', of: ['durable'], every: 1 });
   let settled = false;
   const calling = call().finally(() => {
     settled = true;
@@ -132,9 +134,9 @@ async function heldBack(
   calling.catch(() => {});
   for (let waited = 0; hits() === 0 && !settled && waited < HOLD_TIMEOUT_MS; waited += 5) await pause(5);
   if (!settled) await pause(SETTLES_WITHIN_MS);
-  const early = settled && place.steps() > before;
+  const early = settled && environment.steps() > before;
   if (!settled) verify();
-  place.heal();
+  environment.heal();
   await withTimeout(what, calling);
   assert.ok(!early, `${what} settled though no sync or synchronous write had completed`);
   return hits() > 0;
@@ -145,9 +147,9 @@ async function heldBack(
  * because an engine may sync small groups but miss large ones.
  * @returns false if the first append made no step that can be held
  */
-async function manyHeldBack(place: FaultEnvironment, writer: SegmentWriter): Promise<boolean> {
+async function assertGroupWaitsForSync(environment: FaultEnvironment, writer: SegmentWriter): Promise<boolean> {
   const { end } = writer.offsets();
-  const first = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
+  const first = environment.arm(1, { how: 'held', of: ['durable'], every: 1 });
   let settled = 0;
   const append = async (base: number): Promise<void> => {
     await writer.append([batch({ base })], { base });
@@ -161,17 +163,17 @@ async function manyHeldBack(place: FaultEnvironment, writer: SegmentWriter): Pro
   await waitFor(first, 0);
   // arming again resets the count
   const wasHeld = first() > 0;
-  place.heal();
-  const second = place.arm(1, { how: 'held', of: ['durable'], every: 1 });
+  environment.heal();
+  const second = environment.arm(1, { how: 'held', of: ['durable'], every: 1 });
   // append after arming, so that no engine thread can sync them while nothing is held
-  const beside = Promise.all(Array.from({ length: CONCURRENT_APPENDS }, (_, i) => append(end + 1 + i)));
-  beside.catch(() => {});
+  const concurrent = Promise.all(Array.from({ length: CONCURRENT_APPENDS }, (_, i) => append(end + 1 + i)));
+  concurrent.catch(() => {});
   // the first append may settle now, but none after it
   await waitFor(second, 1);
   await pause(SETTLES_WITHIN_MS);
   const early = wasHeld ? settled - 1 : 0;
-  place.heal();
-  await withTimeout('appends', Promise.all([ahead, beside]));
+  environment.heal();
+  await withTimeout('appends', Promise.all([ahead, concurrent]));
   assert.ok(
     early <= 0,
     `${early} of ${CONCURRENT_APPENDS} concurrent appends settled before a sync covering them had completed`,

@@ -7,7 +7,7 @@ import {
   assertKept,
   attemptOf,
   type CallOutcome,
-  isFailure,
+  isIoFailure,
   isSegmentMissing,
   outcomeOf,
   type SegmentLedger,
@@ -117,9 +117,9 @@ export class Workload {
   async #writeAndSeal(engine: StorageEngine): Promise<void> {
     const writer = await create(engine, this.#busy);
     if (writer === undefined) return;
-    await burst(writer, this.#busy, [1, 2, 1]);
+    await appendBurst(writer, this.#busy, [1, 2, 1]);
     await outcomeOf('flush', writer.flush());
-    await burst(writer, this.#busy, [1, 3]);
+    await appendBurst(writer, this.#busy, [1, 3]);
     const sealed = await outcomeOf('seal', writer.seal());
     if (sealed.came === 'done') this.#busy.end = sealed.value.end;
     else await recoverAfterFailure(engine, this.#busy);
@@ -128,15 +128,15 @@ export class Workload {
   async #writeAndLeaveOpen(engine: StorageEngine): Promise<void> {
     const writer = await create(engine, this.#open);
     if (writer === undefined) return;
-    await burst(writer, this.#open, [2, 1]);
-    await burst(writer, this.#open, [1]);
-    await burst(writer, this.#open, [1]);
+    await appendBurst(writer, this.#open, [2, 1]);
+    await appendBurst(writer, this.#open, [1]);
+    await appendBurst(writer, this.#open, [1]);
   }
 
   async #writeAndDelete(engine: StorageEngine): Promise<void> {
     const writer = await create(engine, this.#dropped);
     if (writer === undefined) return;
-    await burst(writer, this.#dropped, [1]);
+    await appendBurst(writer, this.#dropped, [1]);
     this.#dropped.deleted = (await outcomeOf('delete', engine.delete(this.#dropped.id))).came;
   }
 
@@ -145,7 +145,7 @@ export class Workload {
     this.#late.asked = true;
     const writer = await create(engine, this.#late);
     if (writer === undefined) return;
-    await burst(writer, this.#late, [1, 2]);
+    await appendBurst(writer, this.#late, [1, 2]);
     if (this.#late.attempts.some(({ came }) => came !== 'done')) return;
     const read = await outcomeOf('read', readAll(logOf(writer)));
     if (read.came !== 'done') return;
@@ -223,7 +223,7 @@ export class Workload {
     const again = newLedger(`${this.#prefix}again${this.#verified || ''}`, 1000);
     const writer = await create(engine, again);
     assert.ok(writer !== undefined, 'a segment could not be created after the fault was removed');
-    await burst(writer, again, [1, 2]);
+    await appendBurst(writer, again, [1, 2]);
     again.end = (await withTimeout('seal', writer.seal())).end;
     const reader = await withTimeout('open a reader', engine.openReader(again.id));
     assert.ok(
@@ -257,7 +257,7 @@ async function create(engine: StorageEngine, log: SegmentLedger): Promise<Segmen
  * Dispatches one append per entry of `counts`, with that many batches, without waiting in between. A failed writer must
  * accept no more.
  */
-async function burst(writer: SegmentWriter, log: SegmentLedger, counts: readonly number[]): Promise<void> {
+async function appendBurst(writer: SegmentWriter, log: SegmentLedger, counts: readonly number[]): Promise<void> {
   let base = endOf(log);
   const settled: Promise<void>[] = [];
   for (const count of counts) {
@@ -306,7 +306,7 @@ async function ignoreIoErrors(what: string, call: Promise<void>): Promise<void> 
   try {
     await withTimeout(what, call);
   } catch (error) {
-    if (!isFailure(error)) throw error;
+    if (!isIoFailure(error)) throw error;
   }
 }
 

@@ -137,8 +137,11 @@ interface ConnectionOptions {
 
 /** Buffer limit for a held request. Anything beyond it waits in the client's socket. */
 const MAX_HELD_BYTES = 16 * 1024 * 1024;
-/** A client that is gone may have sent only half a request, which is never answered. */
-const ANSWERED_WITHIN_MS = 5000;
+/**
+ * How long to wait for the service's response after the client is gone. The client may have sent only half a request,
+ * which is never answered.
+ */
+const RESPONSE_TIMEOUT_MS = 5000;
 
 /** One connection through the proxy. */
 class ProxiedConnection {
@@ -208,7 +211,7 @@ class ProxiedConnection {
   }
 
   #waitForAnswer(): void {
-    this.#timer ??= this.#options.clock.timer(ANSWERED_WITHIN_MS, () => this.destroy());
+    this.#timer ??= this.#options.clock.timer(RESPONSE_TIMEOUT_MS, () => this.destroy());
   }
 
   #onClientData(bytes: Buffer): void {

@@ -3,7 +3,7 @@ import type { RecordedLog } from '@robustmq/core/testing';
 import { type Stored, stored } from '../batches.ts';
 
 /** One call on an engine. `end` holds its result once it has returned. */
-export type Act =
+export type EngineCall =
   | {
       readonly does: 'create';
       readonly id: SegmentId;
@@ -25,15 +25,15 @@ export type Act =
     }
   | { readonly does: 'delete'; readonly id: SegmentId };
 
-/** What {@link Actor} puts into the recording. */
-export interface ActMark {
+/** The marker that {@link CallRecorder} puts into the recording at the start and end of a call. */
+export interface CallMark {
   readonly act: number;
   readonly done: boolean;
 }
 
 /** Calls an engine and marks the start and end of each call in the recording of its file operations. */
-export class Actor {
-  readonly acts: Act[] = [];
+export class CallRecorder {
+  readonly acts: EngineCall[] = [];
   readonly #log: RecordedLog;
   #current: StorageEngine | undefined;
 
@@ -54,14 +54,16 @@ export class Actor {
   async create(id: SegmentId, options: { base: number; epoch: number; state?: Uint8Array }): Promise<SegmentWriter> {
     const { state = Buffer.from(`state of ${id}`) } = options;
     const { base, epoch } = options;
-    return await this.#act({ does: 'create', id, base, epoch, state }, () =>
+    return await this.#record({ does: 'create', id, base, epoch, state }, () =>
       this.#engine.create(id, { base, epoch, state, config: {} }),
     );
   }
 
   async append(id: SegmentId, writer: SegmentWriter, batches: readonly Uint8Array[]): Promise<void> {
     const { end: base } = writer.offsets();
-    await this.#act({ does: 'append', id, batches: batches.flatMap(stored) }, () => writer.append(batches, { base }));
+    await this.#record({ does: 'append', id, batches: batches.flatMap(stored) }, () =>
+      writer.append(batches, { base }),
+    );
   }
 
   /** Takes a checkpoint at the committed offset, if the writer supports checkpoints. */
@@ -69,20 +71,20 @@ export class Actor {
     const { committed: at } = writer.offsets();
     const checkpoint = { at, state: Buffer.alloc(stateBytes, `checkpoint ${at} of ${id}`) };
     if (writer.checkpoint !== undefined)
-      await this.#act({ does: 'checkpoint', id, checkpoint }, async () => writer.checkpoint?.(checkpoint));
+      await this.#record({ does: 'checkpoint', id, checkpoint }, async () => writer.checkpoint?.(checkpoint));
   }
 
   async seal(id: SegmentId, writer: SegmentWriter): Promise<number> {
-    const act: Act = { does: 'seal', id };
-    return await this.#act(act, async () => {
+    const act: EngineCall = { does: 'seal', id };
+    return await this.#record(act, async () => {
       act.end = (await writer.seal()).end;
       return act.end;
     });
   }
 
   async recover(id: SegmentId, epoch: number): Promise<number> {
-    const act: Act = { does: 'recover', id, epoch };
-    return await this.#act(act, async () => {
+    const act: EngineCall = { does: 'recover', id, epoch };
+    return await this.#record(act, async () => {
       act.end = (await this.#engine.recover(id, { epoch })).end;
       return act.end;
     });
@@ -91,16 +93,16 @@ export class Actor {
   async ingest(id: SegmentId, options: Omit<IngestOptions, 'state'>, chunks: readonly Uint8Array[]): Promise<void> {
     const { base, end } = options;
     const state = Buffer.from(`state of ${id}`);
-    await this.#act({ does: 'ingest', id, base, end, state, batches: chunks.flatMap(stored) }, () =>
+    await this.#record({ does: 'ingest', id, base, end, state, batches: chunks.flatMap(stored) }, () =>
       this.#engine.ingest(id, { ...options, state }, each(chunks)),
     );
   }
 
   async delete(id: SegmentId): Promise<void> {
-    await this.#act({ does: 'delete', id }, () => this.#engine.delete(id));
+    await this.#record({ does: 'delete', id }, () => this.#engine.delete(id));
   }
 
-  async #act<T>(act: Act, work: () => Promise<T>): Promise<T> {
+  async #record<T>(act: EngineCall, work: () => Promise<T>): Promise<T> {
     const number = this.acts.push(act) - 1;
     this.#log.mark({ act: number, done: false });
     const result = await work();

@@ -3,12 +3,12 @@ import { type Random, systemClock } from '@robustmq/core';
 import { type DiskImage, RecordedDisk, SparseBytes } from '@robustmq/core/testing';
 import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
-import { meaningful } from './meaningful.ts';
-import { Progress } from './progress.ts';
+import { causeOf, type Inspection, inspectDisk } from './inspection.ts';
+import { ReplayProgress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { causeOf, inspectDisk, type Seen } from './seen.ts';
-import { everything } from './survivors.ts';
-import { type Known, verifyDamage } from './verify.ts';
+import { significantPositions } from './significant-positions.ts';
+import { keepEverything } from './survivors.ts';
+import { type CallProgress, verifyDamage } from './verify.ts';
 
 export interface FlipOptions {
   readonly workshop: EngineFactory;
@@ -36,7 +36,7 @@ interface Flip {
  */
 export async function flipEverywhere(options: FlipOptions): Promise<{ readonly tried: number; readonly of: number }> {
   const { workshop, recording, dir, random, forMs } = options;
-  const { image, known, commits } = atTheEnd(recording, options.lastIsUnproven);
+  const { image, known, commits } = finalState(recording, options.lastIsUnproven);
   const ids = [...new Set(recording.acts.map(({ id }) => id))];
   const phase = random.next();
   const queues = new Map(
@@ -47,21 +47,24 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
   const alone = new Set<string>();
   let inspections = 0;
   let tried = 0;
-  const inspectWith = async (flips: readonly Flip[]): Promise<Seen> => {
+  const inspectWith = async (flips: readonly Flip[]): Promise<Inspection> => {
     const meta = await recording.meta.after(commits);
     const place = join(dir, `flip-${inspections++}`);
     return await inspectDisk({ workshop, image: flipped(image, flips), meta, dir: place, ids, twice: false });
   };
   const tryAll = async (flips: readonly Flip[]): Promise<void> => {
     const seen = await inspectWith(flips);
-    const wrong = verifyDamage(recording.acts, known, seen);
-    if (flips.length > 1 && (wrong !== undefined || seen.refused !== undefined)) {
+    const problem = verifyDamage(recording.acts, known, seen);
+    if (flips.length > 1 && (problem !== undefined || seen.refused !== undefined)) {
       for (const flip of flips) await tryAll([flip]);
       return;
     }
     const [first] = flips;
-    if (wrong !== undefined && first !== undefined)
-      throw new Error(`bit ${first.bit} of byte ${first.at} of ${first.path} flipped: ${wrong}`, causeOf(seen, wrong));
+    if (problem !== undefined && first !== undefined)
+      throw new Error(
+        `bit ${first.bit} of byte ${first.at} of ${first.path} flipped: ${problem}`,
+        causeOf(seen, problem),
+      );
     if (seen.refused !== undefined && first !== undefined) alone.add(first.path);
     tried += flips.length;
   };
@@ -96,12 +99,12 @@ function* round(queues: ReadonlyMap<string, Flip[]>, alone: ReadonlySet<string>)
   for (const flips of together) yield [...flips.values()];
 }
 
-function atTheEnd(
+function finalState(
   { root, events, acts }: Recording,
   lastIsUnproven: boolean,
-): { readonly image: DiskImage; readonly known: Known; readonly commits: number } {
+): { readonly image: DiskImage; readonly known: CallProgress; readonly commits: number } {
   const model = new RecordedDisk(root);
-  const progress = new Progress(acts);
+  const progress = new ReplayProgress(acts);
   for (const event of events) {
     model.apply(event);
     progress.apply(event);
@@ -113,19 +116,19 @@ function atTheEnd(
       const last = acts.findLast((act) => act.id === id && act.does === 'append');
       if (last !== undefined) proven.delete(last);
     }
-  return { image: model.left(everything.survives), known: { begun, done: proven }, commits: progress.commits };
+  return { image: model.left(keepEverything.survives), known: { begun, done: proven }, commits: progress.commits };
 }
 
 /** Spreads positions so that neighbours in the list are far apart in the file. */
-const GOLDEN = 0.618_033_988_75;
+const GOLDEN_RATIO = 0.618_033_988_75;
 
 /**
  * Flips for all significant bytes, in an order that covers the whole file early. Similar files and different seeds
  * start at different positions.
  */
 function flipsOf(path: string, bytes: SparseBytes, phase: number, random: Random): Flip[] {
-  const key = (i: number): number => (i * GOLDEN + phase) % 1;
-  return meaningful(bytes.read(0, bytes.size))
+  const key = (i: number): number => (i * GOLDEN_RATIO + phase) % 1;
+  return significantPositions(bytes.read(0, bytes.size))
     .map((at, i) => ({ flip: { path, at, bit: Math.floor(random.next() * 8) }, key: key(i) }))
     .sort((a, b) => a.key - b.key)
     .map(({ flip }) => flip);

@@ -13,15 +13,15 @@ import {
 import type { EngineFactory } from '../check.ts';
 import { describeCause } from '../faults-io/ledger.ts';
 import { pause } from '../resources.ts';
-import { type Act, Actor } from './acts.ts';
+import { CallRecorder, type EngineCall } from './acts.ts';
 import { inParallel } from './in-parallel.ts';
-import { Progress } from './progress.ts';
+import { causeOf, inspectDisk } from './inspection.ts';
+import { ReplayProgress } from './progress.ts';
 import type { RecordedMeta } from './recorded-meta.ts';
 import type { Recording } from './recording.ts';
-import { causeOf, inspectDisk } from './seen.ts';
 import { shuffled } from './shuffled.ts';
-import { dataOnly, everything, namesOnly, nothing } from './survivors.ts';
-import { type Known, verify } from './verify.ts';
+import { keepDirectoryEntries, keepEverything, keepFileData, keepOnlySynced } from './survivors.ts';
+import { type CallProgress, verify } from './verify.ts';
 import { consecutiveBatches } from './workloads.ts';
 import { digestImage, writeImage } from './write-image.ts';
 
@@ -39,7 +39,7 @@ export interface CutsAfterKillsOptions {
 interface Kill {
   /** Number of recorded events before the kill. */
   readonly after: number;
-  readonly known: Known;
+  readonly known: CallProgress;
   readonly commits: number;
   /** Number of unsynced directory entries. Kills with more are tried first. */
   readonly names: number;
@@ -49,9 +49,9 @@ interface Kill {
 const IDLE_MS = 10_000;
 const TICK_MS = 5;
 /** The segment that the next process writes. */
-const NEXT = 'next';
+const SUCCESSOR_SEGMENT_ID = 'next';
 const LATER_EPOCH = 7;
-const CUTS = [nothing, namesOnly, dataOnly];
+const POWER_CUTS = [keepOnlySynced, keepDirectoryEntries, keepFileData];
 
 /**
  * Kills the process at points of a recording where something was unsynced but still held by the kernel. The next
@@ -65,41 +65,41 @@ export async function cutAfterKills(
   recording: Recording,
   { seed, forMs, appends, dir }: CutsAfterKillsOptions,
 ): Promise<{ readonly tried: number; readonly of: number }> {
-  // directory entries first: there are fewer of them, and syncing them is more often forgotten
+  // try kills with unsynced directory entries first: there are fewer of them, and syncing them is more often forgotten
   const kills = shuffled(killsOf(recording), new SeededRandom(seed)).toSorted((a, b) => b.names - a.names);
-  const ids = [...new Set(recording.acts.map(({ id }) => id)), NEXT];
+  const ids = [...new Set(recording.acts.map(({ id }) => id)), SUCCESSOR_SEGMENT_ID];
   const until = systemClock.monotonic() + forMs;
   let tried = 0;
   await inParallel(kills, async (kill, number) => {
     if (number > 0 && systemClock.monotonic() >= until) return;
-    const looked = new Set<string>();
+    const inspectedDigests = new Set<string>();
     const works = appends && number % 2 === 1;
-    const life = await runSuccessor(workshop, recording, kill, { dir: join(dir, `kill-${number}`), works }).catch(
+    const successor = await runSuccessor(workshop, recording, kill, { dir: join(dir, `kill-${number}`), works }).catch(
       (error) => {
         throw new Error(`killed after ${kill.after} events, then started and closed: ${describeCause(error)}`, {
           cause: error,
         });
       },
     );
-    for (const cut of CUTS) {
-      const image = life.disk.left(cut.survives);
+    for (const cut of POWER_CUTS) {
+      const image = successor.disk.left(cut.survives);
       const digest = digestImage(image);
-      if (looked.has(digest)) continue;
-      looked.add(digest);
-      const meta = await life.meta.after(life.meta.commits);
+      if (inspectedDigests.has(digest)) continue;
+      inspectedDigests.add(digest);
+      const meta = await successor.meta.after(successor.meta.commits);
       const seen = await inspectDisk({
         workshop,
         image,
         meta,
-        dir: join(dir, `kill-${number}-${looked.size}`),
+        dir: join(dir, `kill-${number}-${inspectedDigests.size}`),
         ids,
         twice: false,
       });
-      const wrong = verify(life.acts, life.known, seen);
-      if (wrong !== undefined)
+      const problem = verify(successor.acts, successor.known, seen);
+      if (problem !== undefined)
         throw new Error(
-          `killed after ${kill.after} events, started${works ? ', recovered, written to' : ''} and closed, then a power cut leaving ${cut.name}: ${wrong}`,
-          causeOf(seen, wrong),
+          `killed after ${kill.after} events, started${works ? ', recovered, written to' : ''} and closed, then a power cut leaving ${cut.name}: ${problem}`,
+          causeOf(seen, problem),
         );
     }
     tried++;
@@ -110,7 +110,7 @@ export async function cutAfterKills(
 function killsOf(recording: Recording): Kill[] {
   const kills: Kill[] = [];
   const model = new RecordedDisk(recording.root);
-  const progress = new Progress(recording.acts);
+  const progress = new ReplayProgress(recording.acts);
   for (const [i, event] of recording.events.entries()) {
     model.apply(event);
     progress.apply(event);
@@ -129,8 +129,8 @@ interface SuccessorRun {
   readonly disk: RecordedDisk;
   readonly meta: RecordedMeta;
   /** Includes the calls of the killed process. */
-  readonly acts: readonly Act[];
-  readonly known: Known;
+  readonly acts: readonly EngineCall[];
+  readonly known: CallProgress;
 }
 
 /** Runs the next process once on what the killed one left. */
@@ -143,12 +143,12 @@ async function runSuccessor(
   const disk = new RecordedDisk(recording.root);
   for (const event of recording.events.slice(0, kill.after)) disk.apply(event);
   const root = join(dir, 'instance');
-  await writeImage(disk.left(everything.survives), root);
+  await writeImage(disk.left(keepEverything.survives), root);
   // start numbering above the first recording, which has fewer calls than events
   const log = new RecordedLog(undefined, recording.events.length);
   const meta = await recording.meta.continueFrom(kill.commits, log);
   const fs = recordedFileSystem(nodeFileSystem, log);
-  const actor = new Actor(log);
+  const actor = new CallRecorder(log);
   try {
     await withFastClock(async (clock) => {
       const { instance, unlock } = await workshop.open({ dir: root, meta, fs, clock });
@@ -163,9 +163,9 @@ async function runSuccessor(
     // there are hundreds of these directories
     await rm(dir, { recursive: true, force: true });
   }
-  const progress = new Progress(actor.acts);
+  const progress = new ReplayProgress(actor.acts);
   for (const event of log.events()) {
-    disk.apply(moved(event, root, recording.root));
+    disk.apply(withMovedPaths(event, root, recording.root));
     progress.apply(event);
   }
   const { begun, done } = progress.known();
@@ -177,12 +177,16 @@ async function runSuccessor(
 }
 
 /** Recovers segments that may be open and writes to a new one, as core does. */
-async function recoverAndWrite(actor: Actor, acts: readonly Act[], { begun, done }: Known): Promise<void> {
+async function recoverAndWrite(
+  actor: CallRecorder,
+  acts: readonly EngineCall[],
+  { begun, done }: CallProgress,
+): Promise<void> {
   const deleted = new Set([...begun].filter(({ does }) => does === 'delete').map(({ id }) => id));
   for (const act of acts)
     if (act.does === 'create' && done.has(act) && !deleted.has(act.id)) await actor.recover(act.id, LATER_EPOCH);
-  const writer = await actor.create(NEXT, { base: 0, epoch: LATER_EPOCH });
-  await actor.append(NEXT, writer, consecutiveBatches(NEXT, 0, 2, 100));
+  const writer = await actor.create(SUCCESSOR_SEGMENT_ID, { base: 0, epoch: LATER_EPOCH });
+  await actor.append(SUCCESSOR_SEGMENT_ID, writer, consecutiveBatches(SUCCESSOR_SEGMENT_ID, 0, 2, 100));
 }
 
 /**
@@ -208,7 +212,7 @@ async function withFastClock(run: (clock: VirtualClock) => Promise<void>): Promi
 }
 
 /** Rewrites the event's paths to another directory. */
-function moved(event: RecordedEvent, from: string, to: string): RecordedEvent {
+function withMovedPaths(event: RecordedEvent, from: string, to: string): RecordedEvent {
   if (event.kind !== 'begin') return event;
   const place = (path: string): string => (path.startsWith(from) ? `${to}${path.slice(from.length)}` : path);
   const { call } = event;

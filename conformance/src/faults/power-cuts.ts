@@ -3,20 +3,20 @@ import { systemClock } from '@robustmq/core';
 import { type DiskImage, type RecordedCall, RecordedDisk, type RecordedEvent } from '@robustmq/core/testing';
 import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
-import { Progress } from './progress.ts';
+import { causeOf, inspectDisk } from './inspection.ts';
+import { ReplayProgress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { causeOf, inspectDisk } from './seen.ts';
 import {
-  type Cut,
-  dataOnly,
   everyOtherSector,
-  everything,
-  namesOnly,
-  newestOnly,
-  nothing,
-  seeded,
+  keepDirectoryEntries,
+  keepEverything,
+  keepFileData,
+  keepNewestWrite,
+  keepOnlySynced,
+  keepRandomParts,
+  type PowerCut,
 } from './survivors.ts';
-import { type Known, verify } from './verify.ts';
+import { type CallProgress, verify } from './verify.ts';
 import { digestImage } from './write-image.ts';
 
 export interface PowerCutsOptions {
@@ -64,9 +64,9 @@ export async function cutEverywhere(
     const dir = join(options.dir, `cut-${number}`);
     const seen = await inspectDisk({ workshop, image: disk.image, meta, dir, ids, twice: number % REOPEN_EVERY === 0 });
     for (const { known, cut, where } of disk.points.toSorted((a, b) => Number(b.plain) - Number(a.plain))) {
-      const wrong = verify(recording.acts, known, seen);
-      if (wrong !== undefined)
-        throw new Error(`power cut ${where}, leaving ${cut.name}: ${wrong}`, causeOf(seen, wrong));
+      const problem = verify(recording.acts, known, seen);
+      if (problem !== undefined)
+        throw new Error(`power cut ${where}, leaving ${cut.name}: ${problem}`, causeOf(seen, problem));
     }
     tried++;
   });
@@ -80,7 +80,12 @@ interface Disk {
   readonly image: DiskImage;
   /** Number of Meta commits. */
   readonly commits: number;
-  readonly points: { readonly known: Known; readonly cut: Cut; readonly where: string; readonly plain: boolean }[];
+  readonly points: {
+    readonly known: CallProgress;
+    readonly cut: PowerCut;
+    readonly where: string;
+    readonly plain: boolean;
+  }[];
   required: boolean;
 }
 
@@ -90,21 +95,22 @@ function allDisks(
 ): { readonly points: number; readonly disks: Disk[] } {
   const disks = new Map<string, Disk>();
   const model = new RecordedDisk(recording.root);
-  const progress = new Progress(recording.acts);
+  const progress = new ReplayProgress(recording.acts);
   let points = 0;
   const cutHere = (where: string): void => {
     points++;
     const newest = model.unsynced().at(-1)?.op;
-    const cuts: [Cut, boolean][] = [
-      [everything, true],
-      [nothing, true],
-      [namesOnly, true],
-      [dataOnly, true],
-      ...(newest === undefined ? [] : [[newestOnly(newest), true] as [Cut, boolean]]),
+    const cuts: [PowerCut, boolean][] = [
+      [keepEverything, true],
+      [keepOnlySynced, true],
+      [keepDirectoryEntries, true],
+      [keepFileData, true],
+      ...(newest === undefined ? [] : [[keepNewestWrite(newest), true] as [PowerCut, boolean]]),
       [everyOtherSector(0), false],
       [everyOtherSector(1), false],
     ];
-    for (let i = 0; i < options.choices; i++) cuts.push([seeded((options.seed * 1000 + points) * 100 + i), false]);
+    for (let i = 0; i < options.choices; i++)
+      cuts.push([keepRandomParts((options.seed * 1000 + points) * 100 + i), false]);
     for (const [cut, required] of cuts) {
       const image = model.left(cut.survives);
       const key = `${progress.commits} ${digestImage(image)}`;

@@ -1,26 +1,26 @@
 import type { RecordedEvent } from '@robustmq/core/testing';
-import type { Act, ActMark } from './acts.ts';
+import type { CallMark, EngineCall } from './acts.ts';
 import type { MetaMark } from './recorded-meta.ts';
-import type { Known } from './verify.ts';
+import type { CallProgress } from './verify.ts';
 
 /** Tracks which calls have started and which were acknowledged while a recording is replayed. */
-export class Progress {
-  readonly #acts: readonly Act[];
-  readonly #begun = new Set<Act>();
-  readonly #done = new Set<Act>();
+export class ReplayProgress {
+  readonly #acts: readonly EngineCall[];
+  readonly #begun = new Set<EngineCall>();
+  readonly #done = new Set<EngineCall>();
   /** Number of Meta commits. */
   commits = 0;
   /** The number of the last I/O step that started. */
   steps = 0;
 
-  constructor(acts: readonly Act[]) {
+  constructor(acts: readonly EngineCall[]) {
     this.#acts = acts;
   }
 
   apply(event: RecordedEvent): void {
     if (event.kind === 'begin') this.steps = event.op;
     if (event.kind !== 'mark') return;
-    const mark = event.mark as ActMark | MetaMark; // nothing else adds marks to this recording
+    const mark = event.mark as CallMark | MetaMark; // nothing else adds marks to this recording
     if ('meta' in mark) {
       this.commits = mark.meta;
       return;
@@ -30,13 +30,13 @@ export class Progress {
   }
 
   /** Number of calls of this kind that have started but not returned. */
-  unanswered(does: Act['does']): number {
+  unanswered(does: EngineCall['does']): number {
     let count = 0;
     for (const act of this.#begun) if (act.does === does && !this.#done.has(act)) count++;
     return count;
   }
 
-  known(): Known {
+  known(): CallProgress {
     return { begun: new Set(this.#begun), done: new Set(this.#done) };
   }
 }

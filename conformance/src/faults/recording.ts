@@ -11,21 +11,21 @@ import {
   recordedFileSystem,
 } from '@robustmq/core/testing';
 import type { EngineFactory } from '../check.ts';
-import { type Act, Actor } from './acts.ts';
+import { CallRecorder, type EngineCall } from './acts.ts';
 import { RecordedMeta } from './recorded-meta.ts';
-import { everything } from './survivors.ts';
+import { keepEverything } from './survivors.ts';
 
 /** One run of an engine: all its file operations and all calls made on it, in a single order. */
 export interface Recording {
   readonly root: string;
   readonly events: readonly RecordedEvent[];
-  readonly acts: readonly Act[];
+  readonly acts: readonly EngineCall[];
   readonly meta: RecordedMeta;
 }
 
 /** Runs successive instances of the engine on one disk. */
 export interface Stage {
-  readonly actor: Actor;
+  readonly actor: CallRecorder;
   /** Opens the next instance. The previous one must have been closed, or abandoned as if by kill -9. */
   start(): Promise<StorageEngine>;
   close(): Promise<void>;
@@ -39,7 +39,7 @@ export async function record(
   workload: (stage: Stage) => Promise<void>,
 ): Promise<Recording | undefined> {
   const recording = await recordAll(workshop, dir, workload);
-  const disk = endOf(recording);
+  const disk = finalImage(recording);
   return disk.files.size > 0 && (await matchesDirectory(recording, disk)) ? recording : undefined;
 }
 
@@ -50,7 +50,7 @@ export async function bypassesCtxFs(
   workload: (stage: Stage) => Promise<void>,
 ): Promise<boolean> {
   const recording = await recordAll(workshop, dir, workload);
-  return !(await matchesDirectory(recording, endOf(recording)));
+  return !(await matchesDirectory(recording, finalImage(recording)));
 }
 
 async function recordAll(
@@ -63,14 +63,14 @@ async function recordAll(
   const root = join(dir, 'instance');
   const recorded = recordedFileSystem(nodeFileSystem, log);
   const abandoned: { close(): Promise<void> }[] = [];
-  let alive: { close(): Promise<void>; abandon(): Promise<void> } | undefined;
-  const actor = new Actor(log);
+  let running: { close(): Promise<void>; abandon(): Promise<void> } | undefined;
+  const actor = new CallRecorder(log);
   const stage: Stage = {
     actor,
     start: async () => {
       const plan = new FaultPlan();
       const { instance, unlock } = await workshop.open({ dir: root, meta, fs: faultyFileSystem(recorded, plan) });
-      alive = {
+      running = {
         close: async () => {
           await instance.close();
           await unlock();
@@ -85,13 +85,13 @@ async function recordAll(
       return instance.engine;
     },
     close: async () => {
-      const closing = alive;
-      alive = undefined;
+      const closing = running;
+      running = undefined;
       await closing?.close();
     },
     abandon: async () => {
-      await alive?.abandon();
-      alive = undefined;
+      await running?.abandon();
+      running = undefined;
     },
   };
   try {
@@ -104,10 +104,10 @@ async function recordAll(
   return { root, events: log.events(), acts: actor.acts, meta };
 }
 
-function endOf({ root, events }: Recording): DiskImage {
+function finalImage({ root, events }: Recording): DiskImage {
   const disk = new RecordedDisk(root);
   for (const event of events) disk.apply(event);
-  return disk.left(everything.survives);
+  return disk.left(keepEverything.survives);
 }
 
 /** Whether the directory matches the recording, apart from the lock. */

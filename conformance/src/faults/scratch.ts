@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * Provides a temporary directory. Hundreds of disk images are inspected and discarded, so it is in memory if there is
- * enough.
+ * Provides a temporary directory. Hundreds of disk images are inspected and discarded, so the directory is on a RAM
+ * disk if that has enough free space.
  */
 export async function withScratch<T>(use: (dir: string) => Promise<T>): Promise<T> {
-  const dir = await mkdtemp(join(await parent(), 'robust-disks-'));
+  const dir = await mkdtemp(join(await scratchParent(), 'robust-disks-'));
   try {
     return await use(dir);
   } finally {
@@ -15,13 +15,13 @@ export async function withScratch<T>(use: (dir: string) => Promise<T>): Promise<
   }
 }
 
-const IN_MEMORY = '/dev/shm';
-const ENOUGH_BYTES = 2 ** 31;
+const SHARED_MEMORY_DIR = '/dev/shm';
+const MIN_FREE_BYTES = 2 ** 31;
 
-async function parent(): Promise<string> {
+async function scratchParent(): Promise<string> {
   try {
-    const { bavail, bsize } = await statfs(IN_MEMORY);
-    if (bavail * bsize >= ENOUGH_BYTES) return IN_MEMORY;
+    const { bavail, bsize } = await statfs(SHARED_MEMORY_DIR);
+    if (bavail * bsize >= MIN_FREE_BYTES) return SHARED_MEMORY_DIR;
   } catch {
     // not available on this system
   }

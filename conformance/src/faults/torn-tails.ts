@@ -10,13 +10,13 @@ import {
 } from '@robustmq/core/testing';
 import type { EngineFactory } from '../check.ts';
 import { inParallel } from './in-parallel.ts';
-import { meaningful } from './meaningful.ts';
-import { Progress } from './progress.ts';
+import { causeOf, inspectDisk } from './inspection.ts';
+import { ReplayProgress } from './progress.ts';
 import type { Recording } from './recording.ts';
-import { causeOf, inspectDisk } from './seen.ts';
 import { shuffled } from './shuffled.ts';
-import { everything } from './survivors.ts';
-import { type Known, verify } from './verify.ts';
+import { significantPositions } from './significant-positions.ts';
+import { keepEverything } from './survivors.ts';
+import { type CallProgress, verify } from './verify.ts';
 import { digestImage } from './write-image.ts';
 
 /** The disk at the last moment when writes of the final append were in flight and not yet synced. */
@@ -25,14 +25,14 @@ export interface TornTail {
   readonly rest: DiskImage;
   /** In the order in which they started. */
   readonly writes: readonly UnsyncedWrite[];
-  readonly known: Known;
+  readonly known: CallProgress;
   readonly commits: number;
 }
 
 /** @returns undefined if no write is ever unsynced while an append is pending */
 export function lastTail({ root, events, acts }: Recording): TornTail | undefined {
   const model = new RecordedDisk(root);
-  const progress = new Progress(acts);
+  const progress = new ReplayProgress(acts);
   let tail: TornTail | undefined;
   let appending = 0;
   let begunAt = 0;
@@ -41,7 +41,7 @@ export function lastTail({ root, events, acts }: Recording): TornTail | undefine
       const writes = model.unsynced().filter(({ op }) => op >= begunAt);
       if (writes.length > 0) {
         const ops = new Set(writes.map(({ op }) => op));
-        const rest = model.left({ ...everything.survives, sector: (op) => !ops.has(op) });
+        const rest = model.left({ ...keepEverything.survives, sector: (op) => !ops.has(op) });
         tail = { rest, writes, known: progress.known(), commits: progress.commits };
       }
     }
@@ -61,9 +61,9 @@ export interface Damage {
 }
 
 /** Truncates the tail at each byte, and corrupts each byte. A long run of zeros is padding and counts as one byte. */
-export function cutsAndGarbles({ writes }: TornTail, random: Random): Damage[] {
+export function truncationsAndCorruptions({ writes }: TornTail, random: Random): Damage[] {
   const tail = Buffer.concat(writes.map(({ bytes }) => bytes ?? NOTHING));
-  const places = meaningful(tail);
+  const places = significantPositions(tail);
   const cuts = places.map((at) => ({
     name: `the last group truncated after ${at} of ${tail.length} bytes`,
     damage: (image: DiskImage) => {
@@ -76,7 +76,7 @@ export function cutsAndGarbles({ writes }: TornTail, random: Random): Damage[] {
       }
     },
   }));
-  const garbles = places.map((at) => {
+  const corruptions = places.map((at) => {
     const mask = 1 + Math.floor(random.next() * 255);
     return {
       name: `byte ${at} of ${tail.length} of the last group changed by 0x${mask.toString(16)}`,
@@ -91,18 +91,18 @@ export function cutsAndGarbles({ writes }: TornTail, random: Random): Damage[] {
       },
     };
   });
-  return [...cuts, ...garbles];
+  return [...cuts, ...corruptions];
 }
 
 const NOTHING = new Uint8Array(0);
 
-const ALL_SUBSETS_UP_TO = 7;
+const MAX_SECTORS_FOR_ALL_SUBSETS = 7;
 
 /**
  * Sectors reach the disk in any order, so any subset of the tail may be there. The other sectors hold their old
  * contents or noise.
  */
-export function someSectors({ writes }: TornTail, random: Random, count: number): Damage[] {
+export function sectorSubsets({ writes }: TornTail, random: Random, count: number): Damage[] {
   const sectors = writes.flatMap((write) => {
     const first = Math.floor(write.position / SECTOR_BYTES);
     const end = write.position + write.length;
@@ -111,7 +111,7 @@ export function someSectors({ writes }: TornTail, random: Random, count: number)
       : Array.from({ length: Math.ceil(end / SECTOR_BYTES) - first }, (_, i) => ({ write, sector: first + i }));
   });
   const subsets: boolean[][] = [];
-  if (sectors.length <= ALL_SUBSETS_UP_TO)
+  if (sectors.length <= MAX_SECTORS_FOR_ALL_SUBSETS)
     for (let bits = 0; bits < 2 ** sectors.length; bits++) subsets.push(sectors.map((_, i) => ((bits >> i) & 1) === 1));
   else for (let i = 0; i < count; i++) subsets.push(sectors.map(() => random.next() < 0.5));
   return subsets.flatMap((there) =>
@@ -122,14 +122,14 @@ export function someSectors({ writes }: TornTail, random: Random, count: number)
           const from = Math.max(write.position, sector * SECTOR_BYTES);
           const to = Math.min(write.position + write.length, (sector + 1) * SECTOR_BYTES);
           if (there[i]) put(image, write, from - write.position, to - from);
-          else if (noise) fileOf(image, write.path).write(from, to - from, noiseOf(to - from, i));
+          else if (noise) fileOf(image, write.path).write(from, to - from, seededRandomBytes(to - from, i));
         }
       },
     })),
   );
 }
 
-export interface TearOptions {
+export interface TestDamagesOptions {
   readonly workshop: EngineFactory;
   readonly recording: Recording;
   readonly tail: TornTail;
@@ -139,9 +139,9 @@ export interface TearOptions {
 }
 
 /** Tests as many of the damages as time allows, in random order. @throws if the engine mishandles one of them */
-export async function tear(
+export async function testDamages(
   damages: readonly Damage[],
-  options: TearOptions,
+  options: TestDamagesOptions,
 ): Promise<{ readonly tried: number; readonly of: number }> {
   const { workshop, recording, tail, dir, random, forMs } = options;
   const ids = [...new Set(recording.acts.map(({ id }) => id))];
@@ -158,8 +158,8 @@ export async function tear(
     seenBefore.add(digest);
     const meta = await recording.meta.after(tail.commits);
     const seen = await inspectDisk({ workshop, image, meta, dir: join(dir, `torn-${number}`), ids, twice: false });
-    const wrong = verify(recording.acts, tail.known, seen);
-    if (wrong !== undefined) throw new Error(`${name}: ${wrong}`, causeOf(seen, wrong));
+    const problem = verify(recording.acts, tail.known, seen);
+    if (problem !== undefined) throw new Error(`${name}: ${problem}`, causeOf(seen, problem));
   });
   return { tried, of: damages.length };
 }
@@ -181,7 +181,7 @@ function fileOf(image: DiskImage, path: string): SparseBytes {
   return file;
 }
 
-function noiseOf(length: number, seed: number): Buffer {
+function seededRandomBytes(length: number, seed: number): Buffer {
   const random = new SeededRandom(seed + 1);
   return Buffer.from(Array.from({ length }, () => Math.floor(random.next() * 256)));
 }

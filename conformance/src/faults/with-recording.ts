@@ -2,7 +2,7 @@ import { type EngineFactory, type EngineTrial, type Facts, NotClaimed } from '..
 import { type Recording, record, type Stage } from './recording.ts';
 import { withScratch } from './scratch.ts';
 
-export interface Recorded {
+export interface RecordedEngine {
   readonly workshop: EngineFactory;
   readonly recording: Recording;
   /** Scratch directory for disk images; removed afterwards. */
@@ -18,7 +18,7 @@ export function withRecording<T>(
   { harness, note }: EngineTrial,
   workload: (stage: Stage) => Promise<void>,
   none: Facts,
-  use: (recorded: Recorded) => Promise<T>,
+  use: (recorded: RecordedEngine) => Promise<T>,
 ): Promise<T> {
   return withScratch(async (dir) => {
     // with a link, the data is stored in the service

@@ -1,5 +1,5 @@
 import { encodeBatch, type SegmentWriter, systemClock } from '@robustmq/core';
-import { at, batch, NOON } from '../batches.ts';
+import { at, BASE_TIMESTAMP, batch } from '../batches.ts';
 import type { Stage } from './recording.ts';
 
 /**
@@ -29,7 +29,7 @@ export function mixedWorkload(appends: boolean): (stage: Stage) => Promise<void>
       await actor.checkpoint('a', a, 6000);
       await actor.append('a', a, [batch({ tag: 'large', base: a.offsets().end, valueBytes: 80_000 })]);
     }
-    await actor.ingest('c', { base: 50, end: 60, epoch: 1, uid: 'c-1' }, ingested('c', 50));
+    await actor.ingest('c', { base: 50, end: 60, epoch: 1, uid: 'c-1' }, ingestBatches('c', 50));
     if (appends) {
       const d = await actor.create('d', { base: 7, epoch: 1 });
       await actor.append('d', d, consecutiveBatches('d', 7, 2, 100));
@@ -53,7 +53,7 @@ export function mixedWorkload(appends: boolean): (stage: Stage) => Promise<void>
       await actor.recover('b', 2);
     }
     await actor.delete('c');
-    await actor.ingest('f', { base: 0, end: 10, epoch: 1, uid: 'f-1' }, ingested('f', 0));
+    await actor.ingest('f', { base: 0, end: 10, epoch: 1, uid: 'f-1' }, ingestBatches('f', 0));
     await stage.close();
 
     await stage.start();
@@ -69,7 +69,7 @@ export function mixedWorkload(appends: boolean): (stage: Stage) => Promise<void>
 }
 
 /** Some sequential appends, then two concurrent ones with values of `valueBytes`. Then the process dies. */
-export function appendsToTheLast(valueBytes: number): (stage: Stage) => Promise<void> {
+export function appendUntilKilled(valueBytes: number): (stage: Stage) => Promise<void> {
   return async ({ actor, start, abandon }) => {
     await start();
     const a = await actor.create('a', { base: 0, epoch: 1 });
@@ -86,12 +86,13 @@ export function appendsToTheLast(valueBytes: number): (stage: Stage) => Promise<
 }
 
 /** Writes identical sealed segments and closes the engine. */
-export function alikeAndSealed(count: number, appends: boolean): (stage: Stage) => Promise<void> {
+export function identicalSealedSegments(count: number, appends: boolean): (stage: Stage) => Promise<void> {
   return async ({ actor, start, close }) => {
     await start();
     for (let i = 0; i < count; i++) {
       const id = `s${i}`;
-      if (!appends || i === 0) await actor.ingest(id, { base: 50, end: 60, epoch: 1, uid: id }, ingested(id, 50, 300));
+      if (!appends || i === 0)
+        await actor.ingest(id, { base: 50, end: 60, epoch: 1, uid: id }, ingestBatches(id, 50, 300));
       else {
         const writer = await actor.create(id, { base: 50, epoch: 1 });
         for (let n = 0; n < 3; n++)
@@ -109,20 +110,20 @@ const ZERO_BATCHES = 6;
 
 function zeroBatches(): Uint8Array[] {
   return Array.from({ length: ZERO_BATCHES }, (_, i) =>
-    at(i, encodeBatch([{ key: null, value: Buffer.alloc(70_000), headers: [], timestamp: NOON + i }])),
+    at(i, encodeBatch([{ key: null, value: Buffer.alloc(70_000), headers: [], timestamp: BASE_TIMESTAMP + i }])),
   );
 }
 
 /** Ingests and deletes with no segment open, so the engine's log can only hold the deletion. Then the process dies. */
 export async function ingestAndDelete({ actor, start, abandon }: Stage): Promise<void> {
   await start();
-  for (const id of ['x', 'y']) await actor.ingest(id, { base: 50, end: 60, epoch: 1, uid: id }, ingested(id, 50));
+  for (const id of ['x', 'y']) await actor.ingest(id, { base: 50, end: 60, epoch: 1, uid: id }, ingestBatches(id, 50));
   await actor.delete('x');
   await abandon();
 }
 
 /** Open segments whose appends were acknowledged one by one. The process dies after a short idle period. */
-export async function openAndQuiet({ actor, start, abandon }: Stage): Promise<void> {
+export async function idleOpenSegments({ actor, start, abandon }: Stage): Promise<void> {
   await start();
   const ids = ['a', 'b', 'c'];
   const writers = new Map<string, SegmentWriter>();
@@ -131,11 +132,11 @@ export async function openAndQuiet({ actor, start, abandon }: Stage): Promise<vo
     for (const [id, writer] of writers)
       await actor.append(id, writer, consecutiveBatches(`${id}-${n}`, writer.offsets().end, 1, 60));
   // an engine marks the end of its durable data within 50 ms
-  await new Promise<void>((resolve) => systemClock.timer(QUIET_MS, resolve));
+  await new Promise<void>((resolve) => systemClock.timer(IDLE_MS, resolve));
   await abandon();
 }
 
-const QUIET_MS = 300;
+const IDLE_MS = 300;
 
 /** Consecutive batches of one or two records. */
 export function consecutiveBatches(tag: string, base: number, count: number, valueBytes: number): Uint8Array[] {
@@ -147,7 +148,7 @@ export function consecutiveBatches(tag: string, base: number, count: number, val
       base: next,
       records,
       valueBytes: valueBytes + 40,
-      timestamps: [NOON + next],
+      timestamps: [BASE_TIMESTAMP + next],
     });
     next += records;
     return made;
@@ -155,7 +156,7 @@ export function consecutiveBatches(tag: string, base: number, count: number, val
 }
 
 /** Ten offsets in three chunks. */
-export function ingested(tag: string, base: number, valueBytes = 9000): Uint8Array[] {
+export function ingestBatches(tag: string, base: number, valueBytes = 9000): Uint8Array[] {
   return [
     batch({ tag: `${tag}0`, base, records: 4, valueBytes: 100 }),
     batch({ tag: `${tag}1`, base: base + 4, records: 2, valueBytes }),

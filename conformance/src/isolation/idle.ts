@@ -12,13 +12,13 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { activeResources, CountedClock, eventually, heldBytes, openFiles } from '../resources.ts';
 
 const MAX_SEGMENTS = 10_000;
-const AT_ONCE = 250;
+const CREATE_CONCURRENCY = 250;
 /** Time budget. A slow engine is tested with fewer segments, and the scorecard says how many. */
 const TIME_BUDGET_MS = 8000;
 const MIN_SEGMENTS = 500;
-const CLOSES_WITHIN_MS = 60_000;
+const CLOSE_TIMEOUT_MS = 60_000;
 /** Memory allowed per segment: a writer with its wrapper, a one-entry index and a small buffer. */
-const BYTES_EACH = 24 * 1024;
+const BYTES_PER_SEGMENT = 24 * 1024;
 const BYTES_ALLOWANCE = 64 * 1024 * 1024;
 const TIMERS_ALLOWANCE = 16;
 const FILES_ALLOWANCE = 4096;
@@ -39,13 +39,13 @@ export async function idleSegments(trial: EngineTrial): Promise<void> {
     try {
       gathered = await createIdleSegments(trial, first.instance.engine, clock);
     } finally {
-      await withTimeout('close', first.instance.close(), CLOSES_WITHIN_MS);
+      await withTimeout('close', first.instance.close(), CLOSE_TIMEOUT_MS);
     }
     assert.equal(clock.timers, 0, 'timers still pending after close');
     if (!durable(trial.definition.capabilities, trial.harness)) return;
     const again = await workshop.open({ dir, meta });
     await verifyIdleSegments(trial, again.instance.engine, gathered);
-    await withTimeout('close', again.instance.close(), CLOSES_WITHIN_MS);
+    await withTimeout('close', again.instance.close(), CLOSE_TIMEOUT_MS);
   } finally {
     await rm(dir, { recursive: true, force: true });
   }
@@ -67,9 +67,9 @@ async function createIdleSegments(
   const until = systemClock.monotonic() + TIME_BUDGET_MS * trial.effort;
   while (writers.length < MAX_SEGMENTS && (writers.length < MIN_SEGMENTS || systemClock.monotonic() < until)) {
     const from = writers.length;
-    const some = Array.from({ length: AT_ONCE }, async (_, i) => {
+    const some = Array.from({ length: CREATE_CONCURRENCY }, async (_, i) => {
       const writer = await open(engine, { id: idOf(from + i), base: from + i });
-      await writer.append([small(from + i)], { base: from + i });
+      await writer.append([smallBatch(from + i)], { base: from + i });
       return writer;
     });
     writers.push(...(await Promise.all(some)));
@@ -85,18 +85,18 @@ async function createIdleSegments(
     (now) => now <= before.timers + TIMERS_ALLOWANCE,
   );
   assert.ok(timers <= before.timers + TIMERS_ALLOWANCE, `${timers} timers wait for ${count} idle segments`);
-  const beside = await eventually(
+  const grownResources = await eventually(
     () => [...activeResources()].filter(([kind, now]) => now > (before.active.get(kind) ?? 0) + TIMERS_ALLOWANCE),
     ({ length }) => length === 0,
   );
-  for (const [kind, now] of beside)
+  for (const [kind, now] of grownResources)
     assert.fail(
       `${now} of ${kind} keep the process alive with ${count} idle segments, up from ${before.active.get(kind) ?? 0}`,
     );
   const files = openFiles() ?? 0;
   assert.ok(files <= (before.files ?? 0) + FILES_ALLOWANCE, `${files} files are open for ${count} idle segments`);
   const bytes = heldBytes() - before.bytes;
-  const limit = BYTES_ALLOWANCE + count * BYTES_EACH;
+  const limit = BYTES_ALLOWANCE + count * BYTES_PER_SEGMENT;
   assert.ok(
     bytes <= limit,
     `${count} idle segments hold ${bytes} bytes, ${Math.round(bytes / count)} each; the limit is ${limit}`,
@@ -110,7 +110,7 @@ async function createIdleSegments(
     if (writer === undefined || held.has(idOf(n))) continue;
     const more = batch({ base: n + 1, tag: 'more' });
     assert.deepEqual(await writer.append([more], { base: n + 1 }), { next: n + 2 });
-    const bodies = [bodyOf(small(n)), bodyOf(more)];
+    const bodies = [bodyOf(smallBatch(n)), bodyOf(more)];
     assertHolds(await readAll(logOf(writer)), n, bodies);
     held.set(idOf(n), bodies);
   }
@@ -139,7 +139,7 @@ async function verifyIdleSegments(
   }
 }
 
-function small(n: number): Uint8Array {
+function smallBatch(n: number): Uint8Array {
   return batch({ base: n, tag: `idle-${n}` });
 }
 

@@ -10,9 +10,9 @@ import { open } from '../checks/segments.ts';
 import { assertHolds, settled } from '../expect.ts';
 import { eventually, pause } from '../resources.ts';
 
-const COUNT = 200;
+const SEGMENT_COUNT = 200;
 const ROUNDS = 8;
-const BURST = 3;
+const APPENDS_PER_BURST = 3;
 const [FENCED, FAILED, SEALED, DELETED, READ] = [0, 1, 2, 3, 4];
 const DISRUPTED = 5;
 
@@ -20,7 +20,7 @@ const DISRUPTED = 5;
  * Appends to 200 segments concurrently and disrupts five of them halfway through. The failing one gets I/O errors on
  * its own file. A shared file cannot fail for one segment alone, so in that case only an ingest fails.
  */
-export async function oneOfMany(trial: EngineTrial): Promise<void> {
+export async function disruptFiveOfMany(trial: EngineTrial): Promise<void> {
   const { workshop } = trial.harness;
   if (workshop === undefined) {
     await run(trial.engine, () => async () => {});
@@ -43,7 +43,9 @@ export async function oneOfMany(trial: EngineTrial): Promise<void> {
           const hits = hasOwn ? await eventually(count, (seen) => seen > 0) : count();
           plan.release();
           assert.ok(hits > 0 || !hasOwn, `${idOf(FAILED)} has its own file, but no fault could be injected into it`);
-          trial.note({ crowdFault: hits > 0 ? 'a file of one segment, and a copy' : COPY_ONLY });
+          trial.note({
+            crowdFault: hits > 0 ? 'I/O errors on the file of one segment, and a failed ingest' : COPY_ONLY,
+          });
         };
       });
     } finally {
@@ -55,11 +57,13 @@ export async function oneOfMany(trial: EngineTrial): Promise<void> {
   }
 }
 
-const COPY_ONLY = 'a copy alone: no file is named by one segment';
+const COPY_ONLY = 'a failed ingest only: no file belongs to a single segment';
 
 /** `failOne` makes one segment fail and returns a function that ends the fault. */
 async function run(engine: StorageEngine, failOne: () => () => Promise<void>): Promise<void> {
-  const writers = await Promise.all(Array.from({ length: COUNT }, (_, i) => open(engine, { id: idOf(i), base: i })));
+  const writers = await Promise.all(
+    Array.from({ length: SEGMENT_COUNT }, (_, i) => open(engine, { id: idOf(i), base: i })),
+  );
   const logs = writers.map((writer, i) => new TrackedLog(writer, i));
   let heal = async (): Promise<void> => {};
   let halfway: () => void = () => {};
@@ -84,7 +88,7 @@ async function run(engine: StorageEngine, failOne: () => () => Promise<void>): P
   }
   await disruption;
   // the other segments must be unaffected by the five
-  for (const log of logs.slice(DISRUPTED - 1)) await log.assertExact(ROUNDS * BURST);
+  for (const log of logs.slice(DISRUPTED - 1)) await log.assertExact(ROUNDS * APPENDS_PER_BURST);
   for (const log of logs.slice(-10)) await log.assertStillWritable(engine);
   // each of the five must keep what it acknowledged
   await logs[FENCED]?.assertHeld(engine);
@@ -114,7 +118,7 @@ class TrackedLog {
   async burst(mayFail: boolean): Promise<void> {
     if (this.#failed) return;
     const base = this.#number + this.#bodies.length;
-    const made = Array.from({ length: BURST }, (_, i) =>
+    const made = Array.from({ length: APPENDS_PER_BURST }, (_, i) =>
       batch({
         base: base + i,
         tag: `${idOf(this.#number)}-${base + i}`,

@@ -1,6 +1,6 @@
 import { encodeBatch } from '@robustmq/core';
 import fc from 'fast-check';
-import { bodyOf, NOON } from '../batches.ts';
+import { BASE_TIMESTAMP, bodyOf } from '../batches.ts';
 import type { Part } from './call.ts';
 
 /**
@@ -13,7 +13,7 @@ export interface BatchPlan {
   readonly ms: number;
 }
 
-export type Aborting = 'no' | 'before' | 'after';
+export type AbortTiming = 'no' | 'before' | 'after';
 
 /**
  * Commands are data and are valid in any state. Any subsequence is therefore valid too, and shrinking can find a
@@ -25,7 +25,7 @@ export type Command =
       readonly slot: number;
       readonly batches: readonly BatchPlan[];
       readonly wait: boolean;
-      readonly abort: Aborting;
+      readonly abort: AbortTiming;
     }
   | { readonly do: 'settle' | 'offsets' | 'stale'; readonly slot: number }
   | { readonly do: 'read'; readonly slot: number; readonly at: number; readonly maxBytes: number }
@@ -40,7 +40,7 @@ export type Command =
   | { readonly do: 'roll' | 'takeOver' };
 
 export const SLOTS = 3;
-const WHOLE = 1_000_000;
+const LARGE_SIZE_BASE = 1_000_000;
 const MAX_COMMANDS = 40;
 
 const slot = fc.nat(SLOTS - 1);
@@ -51,28 +51,28 @@ const maxBytes = fc.oneof(fc.integer({ min: 1, max: 400 }), fc.integer({ min: 40
 const size = fc.oneof(
   { weight: 60, arbitrary: fc.nat(200) },
   { weight: 10, arbitrary: fc.nat(20_000) },
-  { weight: 1, arbitrary: fc.integer({ min: WHOLE, max: 2 * WHOLE }) },
+  { weight: 1, arbitrary: fc.integer({ min: LARGE_SIZE_BASE, max: 2 * LARGE_SIZE_BASE }) },
 );
 const batches = fc.array(fc.record({ records: fc.integer({ min: 1, max: 4 }), size, ms: fc.nat(60) }), {
   minLength: 1,
   maxLength: 4,
 });
 const abort = fc.oneof(
-  { weight: 8, arbitrary: fc.constant<Aborting>('no') },
-  { weight: 1, arbitrary: fc.constantFrom<Aborting>('before', 'after') },
+  { weight: 8, arbitrary: fc.constant<AbortTiming>('no') },
+  { weight: 1, arbitrary: fc.constantFrom<AbortTiming>('before', 'after') },
 );
 
 /** Shared by engine and shard commands. */
 const append = fc.record({ do: fc.constant('append' as const), slot, batches, wait, abort });
 const read = fc.record({ do: fc.constant('read' as const), slot, at, maxBytes });
-const look = fc.record({ do: fc.constantFrom('settle' as const, 'offsets' as const), slot });
+const settleOrOffsets = fc.record({ do: fc.constantFrom('settle' as const, 'offsets' as const), slot });
 const time = fc.record({ do: fc.constant('time' as const), slot, ms: fc.integer({ min: -1, max: 61 }) });
 
 export function engineCommands(canCrash: boolean): fc.Arbitrary<readonly Command[]> {
   return sequence(
     { weight: 16, arbitrary: append },
     { weight: 6, arbitrary: read },
-    { weight: 5, arbitrary: look },
+    { weight: 5, arbitrary: settleOrOffsets },
     { weight: 3, arbitrary: time },
     { weight: 3, arbitrary: fc.record({ do: fc.constant('seal' as const), slot, wait }) },
     {
@@ -94,7 +94,7 @@ export function shardCommands(canCrash: boolean): fc.Arbitrary<readonly Command[
   return sequence(
     { weight: 16, arbitrary: append },
     { weight: 6, arbitrary: read },
-    { weight: 4, arbitrary: look },
+    { weight: 4, arbitrary: settleOrOffsets },
     { weight: 3, arbitrary: time },
     { weight: 3, arbitrary: fc.record({ do: fc.constant('poll' as const), batches }) },
     { weight: 1, arbitrary: fc.record({ do: fc.constant('trim' as const), at }) },
@@ -124,25 +124,25 @@ export function buildBatches(
   let remaining = maxBatchBytes;
   for (const [i, { records, size, ms }] of plan.entries()) {
     // at most one large batch per append; two would only be slower
-    const most = Math.max(0, remaining - 200);
-    const whole = size >= WHOLE;
+    const maxValueBytes = Math.max(0, remaining - 200);
+    const isLarge = size >= LARGE_SIZE_BASE;
     const bytes = Math.min(
-      most,
-      whole ? Math.floor(((size - WHOLE) / WHOLE) * maxBatchBytes) : Math.floor(size / records),
+      maxValueBytes,
+      isLarge ? Math.floor(((size - LARGE_SIZE_BASE) / LARGE_SIZE_BASE) * maxBatchBytes) : Math.floor(size / records),
     );
-    const count = whole ? 1 : records;
-    if (whole) remaining = Math.min(remaining, 20_000);
+    const count = isLarge ? 1 : records;
+    if (isLarge) remaining = Math.min(remaining, 20_000);
     const made = encodeBatch(
       Array.from({ length: count }, (_, n) => ({
         key: Buffer.from(`${tag}-${i}-${n}`),
         value: Buffer.alloc(bytes, i + n),
         headers: [],
-        timestamp: NOON + ms,
+        timestamp: BASE_TIMESTAMP + ms,
       })),
       { baseOffset: next },
     );
     given.push(made);
-    parts.push({ body: bodyOf(made), records: count, time: NOON + ms });
+    parts.push({ body: bodyOf(made), records: count, time: BASE_TIMESTAMP + ms });
     next += count;
   }
   return { batches: given, parts, next, bytes: given.reduce((sum, { length }) => sum + length, 0) };

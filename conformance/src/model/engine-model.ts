@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { isStorageError, type SegmentWriter, type StorageCode } from '@robustmq/core';
-import { NOON } from '../batches.ts';
+import { BASE_TIMESTAMP } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { refused } from '../expect.ts';
 import { buildBatches, type Command, SLOTS } from './commands.ts';
 import { ModelSegment } from './model-segment.ts';
 
-const GONE: readonly StorageCode[] = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'];
+const SEGMENT_GONE_CODES: readonly StorageCode[] = ['SEGMENT_UNKNOWN', 'SEGMENT_LOST'];
 /** After this many bytes, batches are kept small, since an in-memory engine cannot hold much more. */
 const MAX_BYTES = 48 * 1024 * 1024;
 
@@ -16,7 +16,7 @@ export class EngineModel {
   readonly #prefix: string;
   readonly #slots: ModelSegment[][] = Array.from({ length: SLOTS }, () => []);
   readonly #asyncErrors: unknown[] = [];
-  #made = 0;
+  #appendCount = 0;
   #bytes = 0;
 
   constructor(trial: EngineTrial, prefix: string) {
@@ -32,7 +32,7 @@ export class EngineModel {
   /** Recovers and reads all remaining segments, then deletes them to leave the engine as it was. */
   async finish(): Promise<void> {
     for (const segment of this.#all()) {
-      if (segment.standing === 'lost' || segment.standing === 'deleted') continue;
+      if (segment.status === 'lost' || segment.status === 'deleted') continue;
       await segment.recover(this.#trial.engine, segment.epoch + 1);
       await segment.settle();
       await segment.stale?.close();
@@ -54,20 +54,20 @@ export class EngineModel {
       case 'list':
         return await this.#list(command.limit);
       case 'reader':
-        return await this.#reader(this.#older(command.slot, command.back));
+        return await this.#reader(this.#segmentInSlot(command.slot, command.back));
       case 'delete':
-        return await this.#delete(this.#older(command.slot, command.back));
+        return await this.#delete(this.#segmentInSlot(command.slot, command.back));
       case 'recover':
-        return await this.#recover(this.#older(command.slot, 0), command.epochs);
+        return await this.#recover(this.#segmentInSlot(command.slot, 0), command.epochs);
       case 'seal': {
-        const segment = this.#older(command.slot, 0);
-        if (segment?.standing !== 'open') return;
+        const segment = this.#segmentInSlot(command.slot, 0);
+        if (segment?.status !== 'open') return;
         const sealed = segment.seal();
         if (command.wait) await sealed;
         return;
       }
       case 'stale': {
-        const stale = this.#older(command.slot, 0)?.stale;
+        const stale = this.#segmentInSlot(command.slot, 0)?.stale;
         if (stale === undefined) return;
         const { end } = stale.offsets();
         const made = buildBatches([{ records: 1, size: 9, ms: 0 }], 'stale', end, 1000);
@@ -81,10 +81,10 @@ export class EngineModel {
         return;
       }
       default: {
-        const segment = 'slot' in command ? this.#older(command.slot, 0) : undefined;
+        const segment = 'slot' in command ? this.#segmentInSlot(command.slot, 0) : undefined;
         if (segment === undefined) return;
         if (command.do === 'settle') return await segment.settle();
-        const { standing, writer } = segment;
+        const { status: standing, writer } = segment;
         if (standing === 'open' && writer !== undefined) return await this.#query(command, segment, writer);
         if (standing !== 'sealed') return;
         const reader = await engine.openReader(segment.id);
@@ -96,8 +96,13 @@ export class EngineModel {
 
   async #append(command: Command & { readonly do: 'append' }): Promise<void> {
     const { segment, writer } = await this.#open(command.slot);
-    const most = this.#bytes > MAX_BYTES ? 20_000 : this.#trial.definition.capabilities.maxBatchBytes;
-    const made = buildBatches(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
+    const maxBatchBytes = this.#bytes > MAX_BYTES ? 20_000 : this.#trial.definition.capabilities.maxBatchBytes;
+    const made = buildBatches(
+      command.batches,
+      `${this.#prefix}${this.#appendCount++}`,
+      segment.oracle.next,
+      maxBatchBytes,
+    );
     this.#bytes += made.bytes;
     try {
       for (let wait = writer.ready(made.bytes); wait !== undefined; wait = writer.ready(made.bytes)) await wait;
@@ -108,17 +113,22 @@ export class EngineModel {
     }
     await segment.resolveUnknownOutcomes(writer);
     // an append may have been rejected during the wait
-    const now = buildBatches(command.batches, `${this.#prefix}${this.#made++}`, segment.oracle.next, most);
+    const now = buildBatches(
+      command.batches,
+      `${this.#prefix}${this.#appendCount++}`,
+      segment.oracle.next,
+      maxBatchBytes,
+    );
     segment.append(writer, now, command.abort);
     if (command.wait) await segment.settle();
   }
 
   /** Returns the slot's writable segment, and creates a new one if the last accepts no more appends. */
   async #open(slot: number): Promise<{ readonly segment: ModelSegment; readonly writer: SegmentWriter }> {
-    const old = this.#older(slot, 0);
-    if (old?.standing === 'open' && old.writer !== undefined && !old.mustRoll)
+    const old = this.#segmentInSlot(slot, 0);
+    if (old?.status === 'open' && old.writer !== undefined && !old.mustRoll)
       return { segment: old, writer: old.writer };
-    if (old?.standing === 'open') await old.seal();
+    if (old?.status === 'open') await old.seal();
     const id = `${this.#prefix}${slot}-${this.#slots[slot]?.length ?? 0}`;
     const segment = new ModelSegment(id, old?.oracle.next ?? slot * 1000, (error) => this.#asyncErrors.push(error));
     await segment.create(this.#trial.engine);
@@ -137,13 +147,13 @@ export class EngineModel {
     oracle.checkCommitted(committed);
     assert.equal(base, segment.base, 'base');
     assert.ok(end <= oracle.next, `the end is ${end}, appended up to ${oracle.next}`);
-    assert.ok(!sealed || segment.standing === 'sealed', 'the segment is reported as sealed but was never sealed');
+    assert.ok(!sealed || segment.status === 'sealed', 'the segment is reported as sealed but was never sealed');
     if (command.do === 'read') {
       const { at, maxBytes } = command;
       // a little past both ends
       const from = base - 1 + Math.round((at / 1000) * (committed - base + 2));
       if (from < base || from > committed) {
-        if (from >= 0 && reader.offsets().committed === committed && segment.standing === 'sealed')
+        if (from >= 0 && reader.offsets().committed === committed && segment.status === 'sealed')
           await refused(reader.read(from, { maxBytes }), from < base ? 'OFFSET_TRIMMED' : 'OFFSET_BEYOND_END', 'none');
         return;
       }
@@ -151,9 +161,9 @@ export class EngineModel {
       oracle.checkRead(from, maxBytes, read, [committed, reader.offsets().committed]);
     }
     if (command.do === 'time') {
-      const found = await reader.offsetForTimestamp(NOON + command.ms);
+      const found = await reader.offsetForTimestamp(BASE_TIMESTAMP + command.ms);
       const wanted = [committed, reader.offsets().committed].map((below) =>
-        oracle.offsetForTime(NOON + command.ms, below),
+        oracle.offsetForTime(BASE_TIMESTAMP + command.ms, below),
       );
       assert.ok(wanted.includes(found), `for time ${command.ms}, expected offset ${wanted.join(' or ')}, got ${found}`);
     }
@@ -162,8 +172,8 @@ export class EngineModel {
   async #reader(segment: ModelSegment | undefined): Promise<void> {
     if (segment === undefined) return;
     const { engine } = this.#trial;
-    const { id, standing } = segment;
-    if (standing === 'deleted' || standing === 'lost') await refused(engine.openReader(id), GONE, 'none');
+    const { id, status: standing } = segment;
+    if (standing === 'deleted' || standing === 'lost') await refused(engine.openReader(id), SEGMENT_GONE_CODES, 'none');
     else if (standing === 'open') await refused(engine.openReader(id), 'SEGMENT_NOT_SEALED', 'none');
     else if (standing === 'sealed') await this.#readThrough(segment, 3000);
   }
@@ -177,9 +187,10 @@ export class EngineModel {
   async #recover(segment: ModelSegment | undefined, epochs: number): Promise<void> {
     if (segment === undefined) return;
     const { engine } = this.#trial;
-    const { id, standing } = segment;
+    const { id, status: standing } = segment;
     const epoch = segment.epoch + epochs;
-    if (standing === 'deleted' || standing === 'lost') await refused(engine.recover(id, { epoch }), GONE, 'none');
+    if (standing === 'deleted' || standing === 'lost')
+      await refused(engine.recover(id, { epoch }), SEGMENT_GONE_CODES, 'none');
     else if (epochs < 0) await refused(engine.recover(id, { epoch }), 'FENCED', 'none');
     else await segment.recover(engine, epoch);
   }
@@ -189,7 +200,7 @@ export class EngineModel {
     segment.disturbed = true;
     const writer = segment.writer ?? segment.stale;
     await this.#trial.engine.delete(segment.id);
-    segment.standing = 'deleted';
+    segment.status = 'deleted';
     segment.writer = undefined;
     segment.stale = undefined;
     await writer?.close().catch(() => {});
@@ -208,8 +219,8 @@ export class EngineModel {
       after = page.at(-1);
       if (after === undefined) break;
     }
-    const lost = new Set(this.#all().flatMap(({ id, standing }) => (standing === 'lost' ? [id] : [])));
-    const held = this.#all().filter(({ standing }) => standing !== 'lost' && standing !== 'deleted');
+    const lost = new Set(this.#all().flatMap(({ id, status: standing }) => (standing === 'lost' ? [id] : [])));
+    const held = this.#all().filter(({ status: standing }) => standing !== 'lost' && standing !== 'deleted');
     assert.deepEqual(
       seen.filter((id) => !lost.has(id)),
       held.map(({ id }) => id).sort(),
@@ -233,7 +244,7 @@ export class EngineModel {
     }
   }
 
-  #older(slot: number, back: number): ModelSegment | undefined {
+  #segmentInSlot(slot: number, back: number): ModelSegment | undefined {
     return this.#slots[slot]?.[back];
   }
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { isStorageError, type SegmentReader, type SegmentWriter, type StorageEngine } from '@robustmq/core';
 import type { Call } from './call.ts';
-import type { Aborting, BuiltBatches } from './commands.ts';
+import type { AbortTiming, BuiltBatches } from './commands.ts';
 import { Oracle } from './oracle.ts';
 
 /** Errors with which a writer may reject an append and still continue. */
@@ -14,7 +14,7 @@ export class ModelSegment {
   readonly state: Uint8Array;
   readonly oracle: Oracle;
   /** `orphan`: open, but its writer is gone. `sealing`: the seal has not completed yet. */
-  standing: 'open' | 'sealing' | 'orphan' | 'sealed' | 'lost' | 'deleted' = 'open';
+  status: 'open' | 'sealing' | 'orphan' | 'sealed' | 'lost' | 'deleted' = 'open';
   writer: SegmentWriter | undefined;
   /** The writer that was fenced. */
   stale: SegmentWriter | undefined;
@@ -23,7 +23,7 @@ export class ModelSegment {
   /** The segment was disrupted on purpose, so appends may fail. */
   disturbed = false;
   readonly #onViolation: (error: unknown) => void;
-  #flights: Promise<void>[] = [];
+  #inFlight: Promise<void>[] = [];
   /** Incremented on a crash, so that results from the dead process are ignored. */
   #generation = 0;
 
@@ -49,7 +49,7 @@ export class ModelSegment {
   }
 
   /** Starts an append and checks its result when it arrives. */
-  append(writer: SegmentWriter, made: BuiltBatches, abort: Aborting): void {
+  append(writer: SegmentWriter, made: BuiltBatches, abort: AbortTiming): void {
     const base = this.oracle.next;
     const stopped = new AbortController();
     if (abort === 'before') stopped.abort();
@@ -61,22 +61,22 @@ export class ModelSegment {
 
   seal(): Promise<void> {
     const { writer } = this;
-    this.standing = 'sealing';
+    this.status = 'sealing';
     if (writer === undefined) return Promise.resolve();
     return this.#watch(writer.seal(), (result) => {
       if ('error' in result) return assert.ok(this.disturbed, `seal failed: ${String(result.error)}`);
       // a recovery may have finished first and set the end
-      if (this.standing === 'sealing') {
+      if (this.status === 'sealing') {
         if (!this.oracle.hasUnknownOutcomes) assert.equal(result.value.end, this.oracle.next, 'the end of a seal');
         this.oracle.cut(result.value.end);
-        this.standing = 'sealed';
-      } else if (this.standing === 'sealed') assert.equal(result.value.end, this.oracle.next, 'the end of a late seal');
+        this.status = 'sealed';
+      } else if (this.status === 'sealed') assert.equal(result.value.end, this.oracle.next, 'the end of a late seal');
     });
   }
 
   async settle(): Promise<void> {
-    const flights = this.#flights;
-    this.#flights = [];
+    const flights = this.#inFlight;
+    this.#inFlight = [];
     await Promise.all(flights);
   }
 
@@ -84,22 +84,22 @@ export class ModelSegment {
   orphan({ crashed, lost }: { readonly crashed: boolean; readonly lost: boolean }): void {
     if (crashed) {
       this.#generation++;
-      this.#flights = [];
+      this.#inFlight = [];
     }
     this.writer = undefined;
     this.stale = undefined;
-    if (this.standing === 'deleted') return;
-    if (lost) this.standing = 'lost';
-    else if (this.standing !== 'sealed') this.standing = 'orphan';
+    if (this.status === 'deleted') return;
+    if (lost) this.status = 'lost';
+    else if (this.status !== 'sealed') this.status = 'orphan';
   }
 
   async recover(engine: StorageEngine, epoch: number): Promise<void> {
     this.disturbed = true;
     const { end } = await engine.recover(this.id, { epoch });
-    if (this.standing === 'sealed') assert.equal(end, this.oracle.next, 'the end after a repeated recovery');
+    if (this.status === 'sealed') assert.equal(end, this.oracle.next, 'the end after a repeated recovery');
     this.epoch = epoch;
     this.oracle.cut(end);
-    this.standing = 'sealed';
+    this.status = 'sealed';
     this.stale = this.writer ?? this.stale;
     this.writer = undefined;
   }
@@ -107,7 +107,7 @@ export class ModelSegment {
   /** Checks the offsets, state and all data of a reader or writer. */
   async checkAll(reader: SegmentReader, maxBytes: number): Promise<void> {
     const { base, committed, end, sealed } = reader.offsets();
-    if (this.standing === 'sealed')
+    if (this.status === 'sealed')
       assert.deepEqual(
         [base, committed, end, sealed],
         [this.base, this.oracle.next, this.oracle.next, true],
@@ -123,7 +123,7 @@ export class ModelSegment {
 
   #settled(
     call: Call,
-    abort: Aborting,
+    abort: AbortTiming,
     base: number,
     result: { readonly value: { readonly next: number } } | { readonly error: unknown },
   ): void {
@@ -135,13 +135,13 @@ export class ModelSegment {
     const { error } = result;
     assert.ok(isStorageError(error), `an append failed with ${String(error)}`);
     const refused = isStorageError(error, ...REFUSALS) && error.outcome === 'none';
-    const asked = error.code === 'ABORTED' && abort !== 'no';
+    const wasAborted = error.code === 'ABORTED' && abort !== 'no';
     // an aborted append may have been rejected unnoticed, in which case later appends have the wrong offset
-    const behindDoubt = error.code === 'OFFSET_MISMATCH' && this.oracle.hasUnknownOutcomes;
+    const followsUnknownOutcome = error.code === 'OFFSET_MISMATCH' && this.oracle.hasUnknownOutcomes;
     const mayRefuse =
-      error.code === 'SEGMENT_MUST_ROLL' || error.code === 'DISK_FULL' || call.fate === 'none' || behindDoubt;
+      error.code === 'SEGMENT_MUST_ROLL' || error.code === 'DISK_FULL' || call.fate === 'none' || followsUnknownOutcome;
     if (error.code === 'SEGMENT_MUST_ROLL') this.mustRoll = true;
-    if (!asked && !this.disturbed)
+    if (!wasAborted && !this.disturbed)
       assert.ok(refused && mayRefuse, `append ${call.index} failed: ${error.code} (${error.outcome}) ${error.message}`);
     this.oracle.failed(call, error.outcome, refused);
   }
@@ -150,9 +150,9 @@ export class ModelSegment {
     answer: Promise<T>,
     check: (result: { readonly value: T } | { readonly error: unknown }) => void,
   ): Promise<void> {
-    const life = this.#generation;
+    const generation = this.#generation;
     const verify = (result: { readonly value: T } | { readonly error: unknown }): void => {
-      if (life !== this.#generation) return;
+      if (generation !== this.#generation) return;
       try {
         check(result);
       } catch (violation) {
@@ -163,7 +163,7 @@ export class ModelSegment {
       (value) => verify({ value }),
       (error: unknown) => verify({ error }),
     );
-    this.#flights.push(flight);
+    this.#inFlight.push(flight);
     return flight;
   }
 }

@@ -10,26 +10,26 @@ import type { Call, Part } from './call.ts';
 export class Oracle {
   /** The first offset that can be read. */
   start: number;
-  /** Everything below was acknowledged, or seen after a recovery. */
-  certain: number;
+  /** Everything below this offset was acknowledged, or seen after a recovery. */
+  confirmedEnd: number;
   readonly #calls: Call[] = [];
   readonly #parts = new Map<string, { readonly call: Call; readonly part: Part; readonly delta: number }>();
   #committed: number;
 
   constructor(start: number) {
     this.start = start;
-    this.certain = start;
+    this.confirmedEnd = start;
     this.#committed = start;
   }
 
   /** The end of all appends that may have been applied and whose offset is known. */
   get next(): number {
     const last = this.#calls.findLast(({ fate, base }) => fate !== 'none' && base !== undefined);
-    return last === undefined ? this.certain : Math.max(this.certain, endOf(last));
+    return last === undefined ? this.confirmedEnd : Math.max(this.confirmedEnd, endOf(last));
   }
 
   /** True if the offset of some append is not known. */
-  get unplaced(): boolean {
+  get hasUnplacedAppends(): boolean {
     return this.#calls.some(({ fate, base }) => fate !== 'none' && base === undefined);
   }
 
@@ -62,7 +62,7 @@ export class Oracle {
     assert.equal(before, undefined, `append ${call.index} was acknowledged before append ${before?.index}`);
     this.#place(call, base);
     call.fate = 'acknowledged';
-    this.certain = Math.max(this.certain, next);
+    this.confirmedEnd = Math.max(this.confirmedEnd, next);
   }
 
   /**
@@ -88,11 +88,11 @@ export class Oracle {
 
   /** Records a recovery to `end`. Appends below it are stored, and the others never will be. */
   cut(end: number): void {
-    assert.ok(end >= this.certain, `recovered to ${end}, acknowledged up to ${this.certain}`);
+    assert.ok(end >= this.confirmedEnd, `recovered to ${end}, acknowledged up to ${this.confirmedEnd}`);
     this.checkBoundary(end, 'the end after recovery');
     for (const call of this.#calls)
       if (call.fate !== 'none') call.fate = call.base !== undefined && endOf(call) <= end ? 'acknowledged' : 'none';
-    this.certain = end;
+    this.confirmedEnd = end;
     this.#committed = end;
   }
 
@@ -101,20 +101,20 @@ export class Oracle {
     assert.ok(start >= this.next, `offsets up to ${this.next} were assigned, but the log continues at ${start}`);
     for (const call of this.#calls) call.fate = 'none';
     this.start = start;
-    this.certain = start;
+    this.confirmedEnd = start;
     this.#committed = start;
   }
 
   /** `certain` is the acknowledged offset at the time of the call. */
-  checkCommitted(committed: number, certain: number = this.certain): void {
+  checkCommitted(committed: number, confirmedEnd: number = this.confirmedEnd): void {
     assert.ok(committed >= this.#committed, `committed went from ${this.#committed} to ${committed}`);
-    assert.ok(committed >= certain, `committed is ${committed}, acknowledged up to ${certain}`);
+    assert.ok(committed >= confirmedEnd, `committed is ${committed}, acknowledged up to ${confirmedEnd}`);
     this.#committed = committed;
-    if (!this.unplaced) this.checkBoundary(committed, 'committed');
+    if (!this.hasUnplacedAppends) this.checkBoundary(committed, 'committed');
   }
 
   checkBoundary(offset: number, what: string): void {
-    if (offset === this.start || offset === this.certain) return;
+    if (offset === this.start || offset === this.confirmedEnd) return;
     const inside = this.#placed().some((call) => endOf(call) === offset);
     assert.ok(inside, `${what} ${offset} is not where an append ends (${this.boundaries().join(', ')})`);
   }
@@ -131,7 +131,7 @@ export class Oracle {
     for (const [i, batch] of found.entries()) {
       if (i > 0) assert.equal(batch.base, next, `a read from ${from} skips or repeats`);
       else assert.ok(batch.base <= from && from < batch.next, `a read from ${from} begins at ${batch.base}`);
-      this.#saw(batch);
+      this.#checkBatch(batch);
       next = batch.next;
     }
     assert.equal(read.next, next, `next offset of a read from ${from}`);
@@ -155,7 +155,7 @@ export class Oracle {
     return undefined;
   }
 
-  #saw(batch: Stored): void {
+  #checkBatch(batch: Stored): void {
     const known = this.#parts.get(keyOf(batch.body));
     assert.ok(known !== undefined, `the batch at ${batch.base} was never appended, or has changed`);
     const { call, part, delta } = known;

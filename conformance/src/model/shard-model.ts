@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { isStorageError } from '@robustmq/core';
-import { NOON } from '../batches.ts';
+import { BASE_TIMESTAMP } from '../batches.ts';
 import type { ShardTrial } from '../check.ts';
 import { refused } from '../expect.ts';
 import { pause } from '../resources.ts';
@@ -10,7 +10,7 @@ import { type BuiltBatches, buildBatches, type Command } from './commands.ts';
 import { Oracle } from './oracle.ts';
 
 const MAX_BYTES = 24 * 1024 * 1024;
-const LONG_MS = 15_000;
+const LONG_POLL_MS = 15_000;
 
 /**
  * Runs commands on one shard and checks every result against the oracle. The shard assigns offsets, so the model learns
@@ -22,11 +22,11 @@ export class ShardModel {
   readonly #log: ShardLog;
   readonly #asyncErrors: unknown[] = [];
   #oracle: Oracle | undefined;
-  #flights: Promise<void>[] = [];
+  #inFlight: Promise<void>[] = [];
   #generation = 0;
   /** Number of takeovers so far. */
   #owner = 0;
-  #made = 0;
+  #appendCount = 0;
   #bytes = 0;
 
   constructor(trial: ShardTrial, tag: string) {
@@ -74,15 +74,15 @@ export class ShardModel {
       case 'time': {
         await this.#settle();
         await this.#readThrough(oracle, 50_000);
-        const found = await this.#log.offsetForTimestamp(NOON + command.ms);
-        const wanted = oracle.offsetForTime(NOON + command.ms, await this.#committed(oracle));
+        const found = await this.#log.offsetForTimestamp(BASE_TIMESTAMP + command.ms);
+        const wanted = oracle.offsetForTime(BASE_TIMESTAMP + command.ms, await this.#committed(oracle));
         // data from before this run could match first if it had not been trimmed
         return assert.equal(found, wanted, `the offset for time ${command.ms}`);
       }
       case 'poll': {
         await this.#settle();
         const from = await this.#committed(oracle);
-        const polled = shard.read(from, { maxBytes: 1000, maxWaitMs: LONG_MS });
+        const polled = shard.read(from, { maxBytes: 1000, maxWaitMs: LONG_POLL_MS });
         const made = this.#make(command.batches);
         await this.#waitUntilReady(made);
         const call = oracle.called(made.parts);
@@ -107,7 +107,7 @@ export class ShardModel {
         const crash = command.crash && harness.canCrash;
         if (crash) {
           this.#generation++;
-          this.#flights = [];
+          this.#inFlight = [];
         }
         await harness.reopen({ crash });
         await this.#settle();
@@ -175,7 +175,7 @@ export class ShardModel {
       oracle,
     );
     // the former owner's last calls may never settle
-    this.#flights = [];
+    this.#inFlight = [];
     this.#owner++;
     const former = await harness.takeOver();
     const { committed } = await this.#log.offsets();
@@ -197,10 +197,10 @@ export class ShardModel {
     if (command.abort === 'before') stopped.abort();
     const call = oracle.called(made.parts);
     const options = command.abort === 'no' ? {} : { signal: stopped.signal };
-    const life = this.#generation;
+    const generation = this.#generation;
     const owner = this.#owner;
     const verify = (check: () => void): void => {
-      if (life !== this.#generation) return;
+      if (generation !== this.#generation) return;
       try {
         check();
       } catch (violation) {
@@ -216,7 +216,7 @@ export class ShardModel {
           else if (isStorageError(error)) oracle.failed(call, error.outcome, false);
         }),
     );
-    this.#flights.push(flight);
+    this.#inFlight.push(flight);
     if (command.abort === 'after') stopped.abort();
     if (command.wait) await this.#settle();
   }
@@ -228,14 +228,14 @@ export class ShardModel {
 
   #failed(oracle: Oracle, call: Call, abort: string, error: unknown): void {
     assert.ok(isStorageError(error), `an append failed with ${String(error)}`);
-    const asked = (abort !== 'no' && error.code === 'ABORTED') || error.code === 'DISK_FULL';
-    assert.ok(asked, `append ${call.index} failed: ${error.code} (${error.outcome}) ${error.message}`);
+    const isExpected = (abort !== 'no' && error.code === 'ABORTED') || error.code === 'DISK_FULL';
+    assert.ok(isExpected, `append ${call.index} failed: ${error.code} (${error.outcome}) ${error.message}`);
     oracle.failed(call, error.outcome, false);
   }
 
   async #committed(oracle: Oracle): Promise<number> {
     // an append may be acknowledged while this call is in flight
-    const { certain } = oracle;
+    const { confirmedEnd: certain } = oracle;
     const { start, committed } = await this.#log.offsets();
     assert.ok(start <= oracle.start, `the log begins at ${start}, trimmed to ${oracle.start}`);
     oracle.checkCommitted(committed, certain);
@@ -259,7 +259,7 @@ export class ShardModel {
     const { maxMessageBytes } = this.#trial.shard.topic.settings;
     const made = buildBatches(
       batches,
-      `${this.#tag}${this.#made++}`,
+      `${this.#tag}${this.#appendCount++}`,
       0,
       this.#bytes > MAX_BYTES ? 20_000 : maxMessageBytes,
     );
@@ -268,8 +268,8 @@ export class ShardModel {
   }
 
   async #settle(): Promise<void> {
-    const flights = this.#flights;
-    this.#flights = [];
+    const flights = this.#inFlight;
+    this.#inFlight = [];
     await Promise.all(flights);
   }
 }

@@ -33,13 +33,13 @@ export interface ChildStart {
   readonly recover: readonly string[];
 }
 
-const PIPE = 3;
-const LOGS = 5;
-const IN_FLIGHT = 8;
+const REPORT_FD = 3;
+const CONCURRENT_LOGS = 5;
+const MAX_IN_FLIGHT = 8;
 /** The child exits after this long, in case its parent hangs. */
 const MAX_LIFETIME_MS = 120_000;
 
-// what an engine's module exports
+// an engine's module has its definition as the default export
 const loading = import(process.argv[2] ?? '') as Promise<{ readonly default: EngineDefinition }>;
 const meta = new RemoteMeta((message) => process.send?.(message));
 process.once('disconnect', () => process.exit(0));
@@ -71,7 +71,7 @@ async function runUnderLoad(start: ChildStart): Promise<void> {
   const recovered = Promise.all(start.recover.map((id) => load.recover(id)));
   // half of the time, new segments are written while the old ones are being recovered
   if (random.next() < 0.5) await recovered;
-  await Promise.all([recovered, ...Array.from({ length: LOGS }, (_, log) => load.write(log))]);
+  await Promise.all([recovered, ...Array.from({ length: CONCURRENT_LOGS }, (_, log) => load.write(log))]);
 }
 
 class Load {
@@ -140,9 +140,9 @@ class Load {
       );
       flights.push(flight);
       base = next;
-      if (flights.length >= IN_FLIGHT) {
-        await Promise.all(flights.slice(0, IN_FLIGHT / 2));
-        flights = flights.slice(IN_FLIGHT / 2);
+      if (flights.length >= MAX_IN_FLIGHT) {
+        await Promise.all(flights.slice(0, MAX_IN_FLIGHT / 2));
+        flights = flights.slice(MAX_IN_FLIGHT / 2);
       }
     }
     return flights;
@@ -176,7 +176,7 @@ function report(event: ChildEvent): void {
   const line = Buffer.from(`${JSON.stringify(event)}\n`);
   for (let at = 0; at < line.length; ) {
     try {
-      at += writeSync(PIPE, line, at);
+      at += writeSync(REPORT_FD, line, at);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
     }

@@ -32,26 +32,26 @@ export interface Fingerprint {
 }
 
 /** What a child process reports before and after each call. */
-export type ChildEvent = Opening | Doing | Calling | Answer | Ending;
+export type ChildEvent = OpenEvent | SegmentEvent | AppendCallEvent | AppendResultEvent | SegmentEndEvent;
 
-interface Opening {
+interface OpenEvent {
   readonly tell: 'opening' | 'open';
 }
-interface Doing {
+interface SegmentEvent {
   readonly tell: 'create' | 'created' | 'recover' | 'gone';
   readonly id: string;
 }
-interface Calling {
+interface AppendCallEvent {
   readonly tell: 'call';
   readonly id: string;
   readonly base: number;
   readonly prints: readonly Fingerprint[];
 }
-type Answer = { readonly id: string; readonly base: number } & (
+type AppendResultEvent = { readonly id: string; readonly base: number } & (
   | { readonly tell: 'acknowledged'; readonly next: number }
   | { readonly tell: 'failed'; readonly outcome: 'none' | 'unknown'; readonly code: string }
 );
-interface Ending {
+interface SegmentEndEvent {
   readonly tell: 'ended';
   readonly id: string;
   readonly end: number;
@@ -87,14 +87,14 @@ export class History {
     return [...this.#segments.keys()];
   }
 
-  tell(told: ChildEvent): void {
-    if (!('id' in told)) return;
-    const segment = this.#segment(told.id);
-    if (told.tell === 'created') segment.created = true;
-    else if (told.tell === 'gone') this.#gone(told.id, segment);
-    else if (told.tell === 'ended') this.#ended(told.id, segment, told.end);
-    else if (told.tell === 'call') this.#called(told, segment);
-    else if (told.tell === 'acknowledged' || told.tell === 'failed') this.#answered(told, segment);
+  tell(event: ChildEvent): void {
+    if (!('id' in event)) return;
+    const segment = this.#segment(event.id);
+    if (event.tell === 'created') segment.created = true;
+    else if (event.tell === 'gone') this.#gone(event.id, segment);
+    else if (event.tell === 'ended') this.#ended(event.id, segment, event.end);
+    else if (event.tell === 'call') this.#called(event, segment);
+    else if (event.tell === 'acknowledged' || event.tell === 'failed') this.#answered(event, segment);
   }
 
   /** Checks the batches that a reader found in a segment, and the end that it reported. */
@@ -144,27 +144,27 @@ export class History {
       this.#violate('torn', `${id} at ${base} to ${next}: ${found} of the ${prints.length} batches of one append`);
   }
 
-  #called({ base, prints }: Calling, segment: Segment): void {
+  #called({ base, prints }: AppendCallEvent, segment: Segment): void {
     const records = prints.reduce((sum, print) => sum + print.records, 0);
     segment.calls.push({ order: segment.calls.length, base, next: base + records, prints, fate: 'unknown' });
     this.counts.calls++;
   }
 
-  #answered(told: Answer, segment: Segment): void {
-    const call = segment.calls.findLast(({ base, fate }) => base === told.base && fate === 'unknown');
-    if (call === undefined) throw new Error(`a result for ${told.id} at ${told.base} has no matching call`);
-    if (told.tell === 'failed') {
-      if (told.outcome === 'none') call.fate = 'none';
+  #answered(event: AppendResultEvent, segment: Segment): void {
+    const call = segment.calls.findLast(({ base, fate }) => base === event.base && fate === 'unknown');
+    if (call === undefined) throw new Error(`a result for ${event.id} at ${event.base} has no matching call`);
+    if (event.tell === 'failed') {
+      if (event.outcome === 'none') call.fate = 'none';
       return;
     }
     call.fate = 'acknowledged';
     this.counts.acknowledged++;
-    if (told.next !== call.next)
-      this.#violate('renumbered', `${told.id} at ${told.base}: acknowledged up to ${told.next}, not ${call.next}`);
+    if (event.next !== call.next)
+      this.#violate('renumbered', `${event.id} at ${event.base}: acknowledged up to ${event.next}, not ${call.next}`);
     if (segment.end !== undefined && call.next > segment.end)
       this.#violate(
         'lost',
-        `${told.id} at ${told.base}: acknowledged past the end ${segment.end} after that end was final`,
+        `${event.id} at ${event.base}: acknowledged past the end ${segment.end} after that end was final`,
       );
   }
 

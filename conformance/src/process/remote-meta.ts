@@ -53,7 +53,7 @@ export class RemoteMeta implements Meta {
   }
 }
 
-/** The parent's side. */
+/** Executes a child's request on the parent's Meta. */
 export async function serveMeta(meta: Meta, { request, call, argument }: MetaRequest): Promise<MetaReply> {
   try {
     // the child's `RemoteMeta` sends the matching argument for each call

@@ -16,8 +16,8 @@ export interface RoundOptions extends Pick<ChildStart, 'dir' | 'config'> {
 }
 
 /** How long a process may run after opening, and how long it may take to open. */
-const LOAD_MS = 1500;
-const OPEN_MS = 30_000;
+const MAX_LOAD_MS = 1500;
+const OPEN_TIMEOUT_MS = 30_000;
 const READ_BYTES = 256 * 1024;
 const CHILD = new URL(import.meta.url.endsWith('.ts') ? './child.ts' : './child.js', import.meta.url);
 
@@ -84,8 +84,8 @@ async function killOne(options: RoundOptions, history: History, round: number, c
     killed = true;
     child.kill();
   };
-  const moment = new KillTrigger(random, kill);
-  const late = systemClock.timer(OPEN_MS, kill);
+  const trigger = new KillTrigger(random, kill);
+  const late = systemClock.timer(OPEN_TIMEOUT_MS, kill);
   const seed = Math.floor(random.next() * 2 ** 32);
   child.start({ dir, config, round, seed, recover: history.open }, meta);
   for await (const line of child.lines()) {
@@ -97,14 +97,14 @@ async function killOne(options: RoundOptions, history: History, round: number, c
       late.cancel();
     }
     history.tell(event);
-    moment.saw(event);
+    trigger.onEvent(event);
   }
   await child.gone;
   late.cancel();
-  moment.over();
+  trigger.cancel();
   const how = `in round ${round}: ${child.stderrTail}`;
   if (!killed) throw new Error(`the process ended by itself ${how}`);
-  if (!opened && !moment.wasOpening) throw new Error(`the engine did not open within ${OPEN_MS} ms ${how}`);
+  if (!opened && !trigger.wasOpening) throw new Error(`the engine did not open within ${OPEN_TIMEOUT_MS} ms ${how}`);
 }
 
 /** A process that loads the engine and waits for the start message. */
@@ -171,14 +171,14 @@ class KillTrigger {
     return this.#at === 'opening';
   }
 
-  saw({ tell }: ChildEvent): void {
-    if (tell === 'open') this.#timer ??= systemClock.timer(LOAD_MS, this.#kill);
+  onEvent({ tell }: ChildEvent): void {
+    if (tell === 'open') this.#timer ??= systemClock.timer(MAX_LOAD_MS, this.#kill);
     if (tell !== this.#at || --this.#left !== 0) return;
-    this.over();
+    this.cancel();
     this.#timer = systemClock.timer(this.#delayMs, this.#kill);
   }
 
-  over(): void {
+  cancel(): void {
     this.#timer?.cancel();
   }
 }

@@ -3,7 +3,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch, isStorageError, nodeFileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { at, NOON, stored } from '../batches.ts';
+import { at, BASE_TIMESTAMP, stored } from '../batches.ts';
 import { durable, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertAllPresent, summarizeSegments, writeOneOfEach } from '../checks/one-of-each.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -12,11 +12,11 @@ import { sparseFileSystem } from './sparse-files.ts';
 
 const MiB = 1024 * 1024;
 /** More than 32 bits can address. */
-const LARGE = 4112 * MiB;
+const LARGE_SEGMENT_BYTES = 4112 * MiB;
 /** More than 28 bits can address. Used for an engine that does not store zeros sparsely. */
 const NON_SPARSE_BYTES = 300 * MiB;
 const MIN_BYTES = 16 * MiB;
-const BATCH = 4 * MiB;
+const BATCH_BYTES = 4 * MiB;
 /** Time budgets for non-sparse and for sparse storage, generous enough for a busy machine. */
 const NON_SPARSE_BUDGET_MS = 45_000;
 const TIME_BUDGET_MS = 180_000;
@@ -25,7 +25,7 @@ const TIMEOUT_MS = 300_000;
 const BASE = 2 ** 33;
 const SAMPLES = 10;
 /** This many consecutive batches share a timestamp. */
-const SAME_TIME = 64;
+const BATCHES_PER_TIMESTAMP = 64;
 
 /**
  * Ingests a segment of zeros, gigabytes of them if they are stored as file holes and so cost little space or time. Then
@@ -55,15 +55,15 @@ export async function largeSegment(trial: EngineTrial): Promise<void> {
   });
 }
 
-interface Large {
+interface SegmentSize {
   readonly batches: number;
   readonly bytes: number;
 }
 
 /** Ingests the full size, or as much as the engine has space for. */
-async function ingestLarge(trial: EngineTrial, engine: StorageEngine, dir: string): Promise<Large> {
-  for (let maxBytes = LARGE * Math.min(1, trial.effort); ; ) {
-    const source = new Zeros(trial, maxBytes, dir);
+async function ingestLarge(trial: EngineTrial, engine: StorageEngine, dir: string): Promise<SegmentSize> {
+  for (let maxBytes = LARGE_SEGMENT_BYTES * Math.min(1, trial.effort); ; ) {
+    const source = new ZeroBatchSource(trial, maxBytes, dir);
     const options = { base: BASE, end: 2 * BASE, epoch: 1, state: new Uint8Array(0), uid: `${maxBytes}` };
     try {
       await engine.ingest('large', options, source.chunks());
@@ -76,7 +76,7 @@ async function ingestLarge(trial: EngineTrial, engine: StorageEngine, dir: strin
   }
 }
 
-class Zeros implements Large {
+class ZeroBatchSource implements SegmentSize {
   batches = 0;
   bytes = 0;
   readonly #maxBytes: number;
@@ -87,7 +87,7 @@ class Zeros implements Large {
   constructor({ definition, effort }: EngineTrial, maxBytes: number, dir: string) {
     this.#maxBytes = maxBytes;
     this.#dir = dir;
-    this.#batchBytes = Math.min(BATCH, definition.capabilities.maxBatchBytes);
+    this.#batchBytes = Math.min(BATCH_BYTES, definition.capabilities.maxBatchBytes);
     this.#effort = effort;
   }
 
@@ -101,7 +101,7 @@ class Zeros implements Large {
         isSparse = await isMostlyHoles(this.#dir, this.bytes);
         if (!isSparse) return;
       } else if (isLate) return;
-      if (this.batches % SAME_TIME === 0) template = this.#encode(timeOf(this.batches));
+      if (this.batches % BATCHES_PER_TIMESTAMP === 0) template = this.#encode(timeOf(this.batches));
       const bytes = at(BASE + this.batches, new Uint8Array(template));
       this.batches++;
       this.bytes += bytes.length;
@@ -116,7 +116,7 @@ class Zeros implements Large {
 }
 
 function timeOf(batch: number): number {
-  return NOON + Math.floor(batch / SAME_TIME);
+  return BASE_TIMESTAMP + Math.floor(batch / BATCHES_PER_TIMESTAMP);
 }
 
 /** Whether the files under `dir` hold about this many bytes but use little disk space. */
@@ -124,7 +124,7 @@ async function isMostlyHoles(dir: string, bytes: number): Promise<boolean> {
   let [length, allocated] = [0, 0];
   for (const entry of await readdir(dir, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue;
-    // it may just have been removed
+    // the file may just have been removed
     const { size, blocks } = await stat(join(entry.parentPath, entry.name)).catch(() => ({ size: 0, blocks: 0 }));
     length += size;
     allocated += blocks * 512;
@@ -132,14 +132,18 @@ async function isMostlyHoles(dir: string, bytes: number): Promise<boolean> {
   return length > bytes / 2 && allocated < length / 2;
 }
 
-async function assertLarge({ random }: EngineTrial, engine: StorageEngine, { batches, bytes }: Large): Promise<void> {
+async function assertLarge(
+  { random }: EngineTrial,
+  engine: StorageEngine,
+  { batches, bytes }: SegmentSize,
+): Promise<void> {
   const reader = await withTimeout('opening a reader', engine.openReader('large'), TIMEOUT_MS);
   const some = Array.from({ length: SAMPLES }, () => Math.floor(random.next() * batches));
   for (const n of [0, ...some, batches - 1]) {
     const where = `batch ${n} of ${batches}, ${bytes} bytes in all`;
     const read = await reader.read(BASE + n, { maxBytes: 1 });
     assert.equal(stored(read.bytes)[0]?.base, BASE + n, where);
-    const first = n - (n % SAME_TIME);
+    const first = n - (n % BATCHES_PER_TIMESTAMP);
     assert.equal(await reader.offsetForTimestamp(timeOf(n)), BASE + first, `timestamp lookup, ${where}`);
   }
   assert.deepEqual(reader.offsets(), { base: BASE, committed: 2 * BASE, end: 2 * BASE, sealed: true });

@@ -1,21 +1,21 @@
 import assert from 'node:assert/strict';
 import { forEachBatch, isStorageError, type SegmentReader, systemClock } from '@robustmq/core';
-import { batch, NOON, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, stored } from '../batches.ts';
 import { durable, type EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
 
 /** More than fit in 16 bits or in the arguments of one call. */
-const COUNT = 200_000;
+const BATCH_COUNT = 200_000;
 /** Batches in the first append, if that many fit. */
-const AT_ONCE = 150_000;
+const FIRST_APPEND_BATCHES = 150_000;
 /**
- * The same over a link. The proxy runs in this process and is not served while a large append is validated, so the
- * connection would time out.
+ * Batches in the first append over a link. It is smaller because the proxy runs in this process and is blocked while a
+ * large append is validated, so the connection would time out.
  */
-const AT_ONCE_BY_LINK = 5000;
-const PART = 1000;
-const CHUNK = 5000;
+const FIRST_APPEND_BATCHES_OVER_LINK = 5000;
+const BATCHES_PER_APPEND = 1000;
+const BATCHES_PER_CHUNK = 5000;
 /** A slow engine is tested with fewer batches, but at least this many. */
 const MIN_BATCHES = 70_000;
 const TIME_BUDGET_MS = 20_000;
@@ -25,7 +25,7 @@ const SAMPLES = 100;
 /** Writes many small batches to an ingested segment and to an appended one, and verifies both after a restart. */
 export async function manyBatches(trial: EngineTrial): Promise<void> {
   const { capabilities } = trial.definition;
-  const made = Array.from({ length: Math.ceil(COUNT * Math.min(1, trial.effort)) }, (_, n) =>
+  const made = Array.from({ length: Math.ceil(BATCH_COUNT * Math.min(1, trial.effort)) }, (_, n) =>
     batch({ base: n, tag: `${n}`, valueBytes: 1, timestamps: [timeOf(n)] }),
   );
   const ends = new Map([['copied', await ingest(trial, made)]]);
@@ -34,7 +34,7 @@ export async function manyBatches(trial: EngineTrial): Promise<void> {
   const verifyAll = async (when: string): Promise<void> => {
     for (const [id, end] of ends) {
       const reader = await withTimeout(`opening a reader ${when}`, trial.engine.openReader(id), TIMEOUT_MS);
-      await assertThere(trial, reader, made.slice(0, end), `${id}, ${when}`);
+      await assertAllBatches(trial, reader, made.slice(0, end), `${id}, ${when}`);
       await reader.close();
     }
   };
@@ -48,7 +48,7 @@ export async function manyBatches(trial: EngineTrial): Promise<void> {
 }
 
 function timeOf(n: number): number {
-  return NOON + n;
+  return BASE_TIMESTAMP + n;
 }
 
 async function ingest({ engine, effort }: EngineTrial, made: readonly Uint8Array[]): Promise<number> {
@@ -56,7 +56,7 @@ async function ingest({ engine, effort }: EngineTrial, made: readonly Uint8Array
   let given = 0;
   async function* parts(): AsyncGenerator<Uint8Array> {
     while (given < made.length && (given < MIN_BATCHES || systemClock.monotonic() < until)) {
-      const part = made.slice(given, given + CHUNK);
+      const part = made.slice(given, given + BATCHES_PER_CHUNK);
       given += part.length;
       yield Buffer.concat(part);
     }
@@ -74,10 +74,10 @@ async function append(
   const until = systemClock.monotonic() + TIME_BUDGET_MS * effort;
   const writer = await open(engine, { id: 'appended' });
   const maxBytes = definition.capabilities.maxBatchBytes;
-  const first = harness.link === undefined ? AT_ONCE : AT_ONCE_BY_LINK;
+  const first = harness.link === undefined ? FIRST_APPEND_BATCHES : FIRST_APPEND_BATCHES_OVER_LINK;
   let base = 0;
   while (base < made.length && (base < MIN_BATCHES || systemClock.monotonic() < until)) {
-    const part = fitting(made.slice(base, base + (base === 0 ? first : PART)), maxBytes);
+    const part = fitting(made.slice(base, base + (base === 0 ? first : BATCHES_PER_APPEND)), maxBytes);
     const bytes = part.reduce((sum, { length }) => sum + length, 0);
     await withTimeout('credit', writer.ready(bytes) ?? Promise.resolve());
     try {
@@ -102,7 +102,7 @@ function fitting(batches: readonly Uint8Array[], maxBytes: number): readonly Uin
 }
 
 /** Reads all batches in order, then looks up a sample by offset and by timestamp. */
-async function assertThere(
+async function assertAllBatches(
   { random }: EngineTrial,
   reader: SegmentReader,
   made: readonly Uint8Array[],

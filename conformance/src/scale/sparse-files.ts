@@ -4,52 +4,52 @@ import { partsToWrite } from './holes.ts';
 /**
  * A file system that turns zeros written at the end of a file into a hole, so gigabytes of them cost no space or time.
  */
-export function sparseFileSystem(under: FileSystem): FileSystem {
+export function sparseFileSystem(inner: FileSystem): FileSystem {
   return {
-    open: async (path, flags) => new SparseFile(await under.open(path, flags)),
-    rename: (from, to) => under.rename(from, to),
-    unlink: (path) => under.unlink(path),
-    readdir: (path) => under.readdir(path),
-    mkdir: (path) => under.mkdir(path),
-    syncDirectory: (path) => under.syncDirectory(path),
-    freeBytes: (path) => under.freeBytes(path),
+    open: async (path, flags) => new SparseFile(await inner.open(path, flags)),
+    rename: (from, to) => inner.rename(from, to),
+    unlink: (path) => inner.unlink(path),
+    readdir: (path) => inner.readdir(path),
+    mkdir: (path) => inner.mkdir(path),
+    syncDirectory: (path) => inner.syncDirectory(path),
+    freeBytes: (path) => inner.freeBytes(path),
     worker: {
       module: new URL(import.meta.url.endsWith('.ts') ? './sparse-sync.ts' : './sparse-sync.js', import.meta.url).href,
-      options: under.worker,
+      options: inner.worker,
     },
   };
 }
 
 class SparseFile implements FileHandle {
-  readonly #under: FileHandle;
+  readonly #inner: FileHandle;
 
-  constructor(under: FileHandle) {
-    this.#under = under;
+  constructor(inner: FileHandle) {
+    this.#inner = inner;
   }
 
   async write(bytes: Uint8Array, position: number): Promise<void> {
-    const size = await this.#under.size();
+    const size = await this.#inner.size();
     for (const { from, to } of partsToWrite(bytes, position, size))
-      await this.#under.write(bytes.subarray(from, to), position + from);
+      await this.#inner.write(bytes.subarray(from, to), position + from);
   }
 
   read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number> {
-    return this.#under.read(into, intoOffset, length, position);
+    return this.#inner.read(into, intoOffset, length, position);
   }
 
   datasync(): Promise<void> {
-    return this.#under.datasync();
+    return this.#inner.datasync();
   }
 
   truncate(length: number): Promise<void> {
-    return this.#under.truncate(length);
+    return this.#inner.truncate(length);
   }
 
   size(): Promise<number> {
-    return this.#under.size();
+    return this.#inner.size();
   }
 
   close(): Promise<void> {
-    return this.#under.close();
+    return this.#inner.close();
   }
 }

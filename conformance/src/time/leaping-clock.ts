@@ -8,9 +8,9 @@ const machine = { Date, setTimeout, setInterval, clearTimeout, clearInterval, no
  * instead of `ctx.clock`.
  */
 export class LeapingClock implements Clock {
-  readonly #waiting = new Map<unknown, Waiting>();
-  #ahead = 0;
-  #back = 0;
+  readonly #waiting = new Map<unknown, PendingTimer>();
+  #aheadMs = 0;
+  #setBackMs = 0;
 
   constructor() {
     globalThis.Date = new Proxy(machine.Date, {
@@ -48,11 +48,11 @@ export class LeapingClock implements Clock {
   }
 
   monotonic(): number {
-    return machine.now() + this.#ahead;
+    return machine.now() + this.#aheadMs;
   }
 
   wall(): number {
-    return machine.Date.now() + this.#ahead - this.#back;
+    return machine.Date.now() + this.#aheadMs - this.#setBackMs;
   }
 
   timer(delayMs: number, run: () => void): Timer {
@@ -64,7 +64,7 @@ export class LeapingClock implements Clock {
    * day's worth of times.
    */
   leap(ms: number): void {
-    this.#ahead += ms;
+    this.#aheadMs += ms;
     const due = [...this.#waiting].filter(([, { due }]) => due <= this.monotonic());
     // one timer may cancel another
     for (const [timer, { fire }] of due.sort(([, a], [, b]) => a.due - b.due)) if (this.#waiting.has(timer)) fire();
@@ -72,11 +72,11 @@ export class LeapingClock implements Clock {
 
   /** Sets the wall clock back, as an administrator might. No timer fires. */
   setBack(ms: number): void {
-    this.#back += ms;
+    this.#setBackMs += ms;
   }
 }
 
-interface Waiting {
+interface PendingTimer {
   readonly due: number;
   fire(): void;
 }

@@ -2,7 +2,7 @@ import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-export interface Place extends AsyncDisposable {
+export interface TempFolder extends AsyncDisposable {
   readonly dir: string;
   write(name: string, text: string): Promise<void>;
 }
@@ -13,7 +13,7 @@ const MODULES = new URL('../../../node_modules', import.meta.url).pathname;
  * Creates a folder outside the repository with the packages installed. With `installed`, more packages can be added to
  * it.
  */
-export async function emptyFolder(installed?: 'installed'): Promise<Place> {
+export async function emptyFolder(installed?: 'installed'): Promise<TempFolder> {
   const dir = await mkdtemp(join(tmpdir(), 'robust-cli-'));
   const modules = join(dir, 'node_modules');
   if (installed === undefined) await symlink(MODULES, modules);
@@ -29,7 +29,7 @@ export async function emptyFolder(installed?: 'installed'): Promise<Place> {
 }
 
 /** Returns the source of a module that exports the memory engine with `changes` applied. */
-export function changed(changes: string, open = ''): string {
+export function modifiedEngineSource(changes: string, open = ''): string {
   return `
 import memory from '@robustmq/engine-memory';
 export default {

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 
-export interface Ended {
+export interface ProcessResult {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
@@ -10,17 +10,17 @@ export interface Ended {
 
 export const BIN: string = new URL('../../bin/robust-conformance.js', import.meta.url).pathname;
 
-/** Runs this Node binary with the arguments `words` until it exits. */
-export async function node(
-  words: readonly string[],
+/** Runs the current Node binary with `args` until it exits. */
+export async function runNode(
+  args: readonly string[],
   options: {
     readonly cwd?: string;
     readonly env?: Readonly<Record<string, string>>;
     onStart?(kill: () => void): void;
   } = {},
-): Promise<Ended> {
+): Promise<ProcessResult> {
   const { NODE_TEST_CONTEXT: _, VITEST: __, ...env } = process.env;
-  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', ...words], {
+  const child = spawn(process.execPath, ['--disable-warning=ExperimentalWarning', ...args], {
     cwd: options.cwd,
     // run few model commands, because only the command line is under test
     env: { ...env, ROBUST_CONFORMANCE_EFFORT: '0.05', ...options.env },

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { loadSubject } from '../../src/cli/subject.ts';
-import { testedOf } from '../../src/cli/tested.ts';
-import { changed, emptyFolder } from './engines.ts';
+import { describeTestedPackage } from '../../src/cli/tested.ts';
+import { emptyFolder, modifiedEngineSource } from './engines.ts';
 
 const SCHEMA = `configSchema: { type: 'object', additionalProperties: false, properties: {
   url: { type: 'string', default: 'redis://me:hidden@db:6379/1' },
@@ -20,8 +20,8 @@ it('reports the package, a digest of its content alone, and its settings without
       'package.json',
       '{ "name": "robust-engine-changed", "version": "1.2.3", "type": "module", "exports": "./index.js" }',
     );
-    await write('index.js', changed(SCHEMA));
-    const { name, sha256, settings } = testedOf(await loadSubject('.', { cwd: dir }));
+    await write('index.js', modifiedEngineSource(SCHEMA));
+    const { name, sha256, settings } = describeTestedPackage(await loadSubject('.', { cwd: dir }));
     expect(name).toBe('robust-engine-changed 1.2.3');
     expect(JSON.stringify(settings)).not.toContain('hidden');
     expect(settings).toMatchObject({ url: 'redis://********@db:6379/1', store: { parts: 7 } });
@@ -29,6 +29,6 @@ it('reports the package, a digest of its content alone, and its settings without
   }
   expect(digests[0]).toMatch(/^[0-9a-f]{64}$/);
   expect(digests[1]).toBe(digests[0]);
-  await two.write('index.js', `${changed(SCHEMA)}\n`);
-  expect(testedOf(await loadSubject('.', { cwd: two.dir })).sha256).not.toBe(digests[0]);
+  await two.write('index.js', `${modifiedEngineSource(SCHEMA)}\n`);
+  expect(describeTestedPackage(await loadSubject('.', { cwd: two.dir })).sha256).not.toBe(digests[0]);
 });

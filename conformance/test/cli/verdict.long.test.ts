@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { MEMORY } from '../../mutants/mutant.ts';
+import { MEMORY_ENGINE } from '../../mutants/mutant.ts';
 import type { Facts } from '../../src/check.ts';
 import { formatCard, formatFailure } from '../../src/cli/card.ts';
 import { formatMarkdown } from '../../src/cli/markdown.ts';
@@ -14,7 +14,7 @@ function cardWith(facts: Facts, passed: readonly string[] = []): string {
 
 function proofOf(facts: Facts, passed: readonly string[]): Proof {
   const subject = {
-    definition: MEMORY,
+    definition: MEMORY_ENGINE,
     module: './engine',
     source: 'engine.ts',
     url: undefined,

@@ -6,14 +6,17 @@ import { expect, test } from 'vitest';
 import { ShardModel } from '../../src/model/shard-model.ts';
 import { unfencedEngine } from './unfenced-engine.ts';
 
-const sound = memory as EngineDefinition; // opened with a config that matches its schema
+const correctEngine = memory as EngineDefinition; // opened with a config that matches its schema
 const config = { limitBytes: 256 * 1024 * 1024 };
-/** The search stops at its first failure. With the usual time limit, a busy machine may stop it before that. */
-const UNTIL_FOUND = 30;
+/**
+ * A high effort. The search stops at its first failure, and with the usual time limit a busy machine might stop it
+ * before it finds one.
+ */
+const SEARCH_EFFORT = 30;
 
 test.each([
   [
-    'cuts an append that it had acknowledged when it recovers',
+    'truncates an acknowledged append during recovery',
     (engine: StorageEngine) => {
       const recover = engine.recover.bind(engine);
       engine.recover = async (id, options) => {
@@ -24,7 +27,7 @@ test.each([
     /recovered to \d+, acknowledged up to \d+/,
   ],
   [
-    'finds the newest batch of a time, not the first',
+    'returns the newest batch for a timestamp instead of the first',
     (engine: StorageEngine) =>
       eachWriter(engine, (writer) => {
         const find = writer.offsetForTimestamp.bind(writer);
@@ -46,7 +49,7 @@ test.each([
     /ids in the list|expected SEGMENT_UNKNOWN or SEGMENT_LOST|remaining ids/,
   ],
   [
-    'takes an append that had been given up for one that failed',
+    'reports an applied append as failed',
     (engine: StorageEngine) =>
       eachWriter(engine, (writer) => {
         const append = writer.append.bind(writer);
@@ -59,35 +62,38 @@ test.each([
       }),
     /append \d+ failed: IO_ERROR/,
   ],
-] as const)('the model detects an engine that %s, and its seed reproduces the failure', async (_, breaks, message) => {
-  const definition: EngineDefinition = {
-    ...sound,
-    open: async (ctx) => {
-      const engine = await sound.open(ctx);
-      breaks(engine);
-      return engine;
-    },
-  };
-  const first = await failureOf(definition, 5);
-  expect(first).toMatch(message);
-  expect(first).toMatch(/\n {2}1\. \w+ \{/);
-  const seed = Number(/Again: --seed (\d+)/.exec(first)?.[1]);
-  const again = await failureOf(definition, seed);
-  expect(sequenceOf(again)).toEqual(sequenceOf(first));
-  expect(sequenceOf(first).length).toBeLessThan(10);
-});
+] as const)(
+  'the model detects an engine that %s, and its seed reproduces the failure',
+  async (_, injectBug, message) => {
+    const definition: EngineDefinition = {
+      ...correctEngine,
+      open: async (ctx) => {
+        const engine = await correctEngine.open(ctx);
+        injectBug(engine);
+        return engine;
+      },
+    };
+    const first = await failureOf(definition, 5);
+    expect(first).toMatch(message);
+    expect(first).toMatch(/\n {2}1\. \w+ \{/);
+    const seed = Number(/Again: --seed (\d+)/.exec(first)?.[1]);
+    const again = await failureOf(definition, seed);
+    expect(sequenceOf(again)).toEqual(sequenceOf(first));
+    expect(sequenceOf(first).length).toBeLessThan(10);
+  },
+);
 
 test('the shard model detects an engine that lets a former owner keep writing', async () => {
   const definition = unfencedEngine();
   const stage = { kind: 'shard', open: () => openShardWorld(definition, { config: {} }) } as const;
-  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: UNTIL_FOUND })).rejects.toThrow(
+  await expect(runCheck(checkOf('shard'), definition, stage, { seed: 3, effort: SEARCH_EFFORT })).rejects.toThrow(
     'SHARD-231 MUST',
   );
 });
 
 test('the shard model rolls by size, and the next owner continues on a correct engine', async () => {
-  const harness = await openShardWorld(sound, { config });
-  const trial = { definition: sound, harness, random: new SeededRandom(1), seed: 1, effort: 1, note: () => {} };
+  const harness = await openShardWorld(correctEngine, { config });
+  const trial = { definition: correctEngine, harness, random: new SeededRandom(1), seed: 1, effort: 1, note: () => {} };
   // `defineProperty` adds `shard`
   const shardTrial = Object.defineProperty(trial, 'shard', { get: () => harness.shard }) as typeof trial & ShardHarness;
   const model = new ShardModel(shardTrial, 't');
@@ -112,9 +118,9 @@ test('model commands are counted for engines and shards', async () => {
     const facts: { modelCommands?: number }[] = [];
     const stage =
       kind === 'engine'
-        ? { kind, open: () => openWorld(sound, { config }) }
-        : { kind, open: () => openShardWorld(sound, { config }) };
-    await runCheck(checkOf(kind), sound, stage, { effort: 0.1, onFacts: (fact) => facts.push(fact) });
+        ? { kind, open: () => openWorld(correctEngine, { config }) }
+        : { kind, open: () => openShardWorld(correctEngine, { config }) };
+    await runCheck(checkOf(kind), correctEngine, stage, { effort: 0.1, onFacts: (fact) => facts.push(fact) });
     expect(facts[0]?.modelCommands).toBeGreaterThan(0);
   }
 });
@@ -122,7 +128,7 @@ test('model commands are counted for engines and shards', async () => {
 async function failureOf(definition: EngineDefinition, seed: number): Promise<string> {
   const stage = { kind: 'engine', open: () => openWorld(definition, { config }) } as const;
   try {
-    await runCheck(checkOf('engine'), definition, stage, { seed, effort: UNTIL_FOUND });
+    await runCheck(checkOf('engine'), definition, stage, { seed, effort: SEARCH_EFFORT });
   } catch (error) {
     return String(error);
   }
@@ -135,15 +141,15 @@ function sequenceOf(message: string): string[] {
 
 function checkOf(subject: 'engine' | 'shard'): (typeof checks)[number] {
   const check = checks.find((each) => each.area === 'model' && each.subject === subject);
-  if (check === undefined) throw new Error(`no model of a ${subject}`);
+  if (check === undefined) throw new Error(`there is no model check for ${subject}`);
   return check;
 }
 
-function eachWriter(engine: StorageEngine, breaks: (writer: SegmentWriter) => void): void {
+function eachWriter(engine: StorageEngine, injectBug: (writer: SegmentWriter) => void): void {
   const create = engine.create.bind(engine);
   engine.create = async (id, options) => {
     const writer = await create(id, options);
-    breaks(writer);
+    injectBug(writer);
     return writer;
   };
 }

@@ -23,10 +23,10 @@ test('acknowledged appends must be readable, and in-flight ones may be', () => {
 });
 
 test.each([
-  ['a batch that nobody appended', /never appended/, (oracle: Oracle) => look(oracle, 0, 'a', 'x')],
-  ['a batch twice', /offset of append 0/, (oracle: Oracle) => look(oracle, 0, 'a', 'a')],
-  ['a batch at another offset', /offset of append 0/, (oracle: Oracle) => look(oracle, 0, 'b')],
-  ['no batch though there is one', /gives nothing/, (oracle: Oracle) => look(oracle, 0)],
+  ['a batch that nobody appended', /never appended/, (oracle: Oracle) => checkReadOf(oracle, 0, 'a', 'x')],
+  ['a batch twice', /offset of append 0/, (oracle: Oracle) => checkReadOf(oracle, 0, 'a', 'a')],
+  ['a batch at another offset', /offset of append 0/, (oracle: Oracle) => checkReadOf(oracle, 0, 'b')],
+  ['an empty read although a batch exists', /gives nothing/, (oracle: Oracle) => checkReadOf(oracle, 0)],
   [
     'more than is committed',
     /committed is 2/,
@@ -47,7 +47,7 @@ test.each([
     /known not to be applied/,
     (oracle: Oracle) => {
       oracle.cut(2);
-      look(oracle, 2, 'c');
+      checkReadOf(oracle, 2, 'c');
     },
   ],
 ] as const)('%s is rejected', (_, message, wrong) => {
@@ -56,11 +56,11 @@ test.each([
 
 test('an append that failed with outcome none must be absent, and so must later ones', () => {
   const { oracle, open } = begin();
-  const behind = oracle.called([part('d')], 3);
+  const laterAppend = oracle.called([part('d')], 3);
   oracle.failed(open, 'none', true);
   expect(oracle.next).toBe(2);
-  expect(() => oracle.acknowledged(behind, 3, 4)).toThrow(/known not to be applied/);
-  expect(() => look(oracle, 2, 'c')).toThrow(/known not to be applied/);
+  expect(() => oracle.acknowledged(laterAppend, 3, 4)).toThrow(/known not to be applied/);
+  expect(() => checkReadOf(oracle, 2, 'c')).toThrow(/known not to be applied/);
 });
 
 test('an append with an unknown outcome may be present, and recovery decides', () => {
@@ -83,7 +83,7 @@ test('appends are acknowledged in the order of their calls', () => {
   expect(() => oracle.acknowledged(oracle.called([part('d')], 3), 3, 4)).toThrow(/acknowledged before append 1/);
 });
 
-function look(oracle: Oracle, from: number, ...names: readonly string[]): void {
+function checkReadOf(oracle: Oracle, from: number, ...names: readonly string[]): void {
   oracle.checkRead(from, 1000, read(from, ...names), [3, 3]);
 }
 

@@ -6,30 +6,30 @@ import { OneFileWriter } from '../../mutants/one-file/one-file-writer.ts';
 
 /** An engine whose recovery returns an end offset but lets the former writer keep appending after it. */
 export function unfencedEngine(): EngineDefinition {
-  return oneFile(Unfenced);
+  return oneFile(UnfencedEngine);
 }
 
-class Unfenced extends OneFileEngine {
+class UnfencedEngine extends OneFileEngine {
   protected override fence(): void {}
 
   protected override writerOf(segment: Segment): OneFileWriter {
-    return new Unhindered(segment, this, this.log);
+    return new UnfencedWriter(segment, this, this.log);
   }
 
   protected override apply(...[frame, parts]: Parameters<OneFileEngine['apply']>): void {
     const segment = this.segments.get(String(frame.step.id));
     if (segment === undefined || frame.step.does !== 'append') super.apply(frame, parts);
-    else unsealed(segment, () => super.apply(frame, parts));
+    else whileUnsealed(segment, () => super.apply(frame, parts));
   }
 }
 
-class Unhindered extends OneFileWriter {
-  override append(...asked: Parameters<SegmentWriter['append']>): ReturnType<SegmentWriter['append']> {
-    return unsealed(this.segment, () => super.append(...asked));
+class UnfencedWriter extends OneFileWriter {
+  override append(...args: Parameters<SegmentWriter['append']>): ReturnType<SegmentWriter['append']> {
+    return whileUnsealed(this.segment, () => super.append(...args));
   }
 }
 
-function unsealed<T>(segment: Segment, work: () => T): T {
+function whileUnsealed<T>(segment: Segment, work: () => T): T {
   const { sealed } = segment;
   segment.sealed = false;
   try {

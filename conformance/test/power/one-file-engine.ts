@@ -24,14 +24,14 @@ import { crc32cSmall } from '@robustmq/core/crc32c';
 export type Fault =
   | 'acknowledges before it syncs'
   | 'never syncs its directory'
-  | 'gives an ingested file its name before it is synced'
+  | 'renames an ingested file before syncing it'
   | 'syncs a seal only when it is closed'
   | 'fences without a sync'
-  | 'removes a file and never syncs that'
-  | 'takes a torn tail for damage'
-  | 'cuts the log at the first damage'
-  | 'believes lengths without a checksum'
-  | 'writes beside the file system it was given';
+  | 'does not sync a deletion'
+  | 'treats a torn tail as corruption'
+  | 'truncates the log at the first corruption'
+  | 'trusts lengths without a checksum'
+  | 'writes files outside ctx.fs';
 
 /** An engine with one append-only file per segment. It is simple, slow, and correct unless `fault` is given. */
 export function oneFileEngine(fault?: Fault): EngineDefinition {
@@ -47,7 +47,7 @@ export function oneFileEngine(fault?: Fault): EngineDefinition {
 
 /** A frame is a CRC, a length, a kind and the body. The CRC covers everything after it. */
 const KIND = { head: 1, append: 2, fence: 3, seal: 4, mark: 5 } as const;
-const FRAME_BYTES = 12;
+const FRAME_HEADER_BYTES = 12;
 
 interface Head {
   readonly base: number;
@@ -56,17 +56,17 @@ interface Head {
   readonly ingested?: { readonly end: number; readonly uid: string; readonly crc: number };
 }
 
-function frame(kind: keyof typeof KIND, body: Uint8Array | object = NOTHING): Buffer {
+function frame(kind: keyof typeof KIND, body: Uint8Array | object = EMPTY_BODY): Buffer {
   const payload = body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body));
-  const bytes = Buffer.alloc(FRAME_BYTES + payload.length);
+  const bytes = Buffer.alloc(FRAME_HEADER_BYTES + payload.length);
   bytes.writeUInt32LE(payload.length, 4);
   bytes.writeUInt32LE(KIND[kind], 8);
-  bytes.set(payload, FRAME_BYTES);
+  bytes.set(payload, FRAME_HEADER_BYTES);
   bytes.writeUInt32LE(crc32cSmall(bytes, 4, bytes.length), 0);
   return bytes;
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BODY = new Uint8Array(0);
 
 class OneFileEngine implements StorageEngine {
   readonly incarnation: string;
@@ -86,7 +86,7 @@ class OneFileEngine implements StorageEngine {
       await writeWhole(fs, path, Buffer.from(incarnation), true);
       await fs.syncDirectory(dir);
     }
-    if (fault === 'writes beside the file system it was given') await writeFile(join(dir, 'notes'), 'x');
+    if (fault === 'writes files outside ctx.fs') await writeFile(join(dir, 'notes'), 'x');
     return new OneFileEngine(ctx, fault, lock, incarnation);
   }
 
@@ -143,8 +143,8 @@ class OneFileEngine implements StorageEngine {
 
   async ingest(id: SegmentId, options: IngestOptions, chunks: AsyncIterable<Uint8Array>): Promise<IngestResult> {
     const { fs, dir } = this.#ctx;
-    const there = await this.#load(id);
-    if (there !== undefined && there.ingested?.uid !== options.uid) throw error('SEGMENT_EXISTS', id);
+    const existing = await this.#load(id);
+    if (existing !== undefined && existing.ingested?.uid !== options.uid) throw error('SEGMENT_EXISTS', id);
     const pieces: Buffer[] = [];
     for await (const chunk of chunks) pieces.push(Buffer.from(chunk));
     let crc = 0;
@@ -164,7 +164,7 @@ class OneFileEngine implements StorageEngine {
       ...pieces.map((piece) => frame('append', piece)),
       sealFrames(end),
     ]);
-    const early = this.#fault === 'gives an ingested file its name before it is synced';
+    const early = this.#fault === 'renames an ingested file before syncing it';
     await writeWhole(fs, this.#path(id), bytes, !early);
     if (this.#fault !== 'never syncs its directory') await fs.syncDirectory(dir);
     return { bytes: pieces.reduce((sum, { length }) => sum + length, 0), crc };
@@ -180,7 +180,7 @@ class OneFileEngine implements StorageEngine {
   async delete(id: SegmentId): Promise<void> {
     await this.#writers.get(id)?.fence();
     await this.#ctx.fs.unlink(this.#path(id)).catch(ignoreMissing);
-    if (this.#fault !== 'removes a file and never syncs that') await this.#ctx.fs.syncDirectory(this.#ctx.dir);
+    if (this.#fault !== 'does not sync a deletion') await this.#ctx.fs.syncDirectory(this.#ctx.dir);
   }
 
   async list({
@@ -215,13 +215,13 @@ class OneFileEngine implements StorageEngine {
     return join(this.#ctx.dir, `${id}.seg`);
   }
 
-  async #load(id: SegmentId): Promise<Found | undefined> {
+  async #load(id: SegmentId): Promise<ParsedSegment | undefined> {
     const bytes = await readWhole(this.#ctx.fs, this.#path(id));
     return bytes === undefined ? undefined : parse(id, bytes, this.#fault);
   }
 }
 
-interface Content {
+interface SegmentContent {
   readonly base: number;
   readonly state: Buffer;
   end: number;
@@ -233,7 +233,7 @@ interface Content {
   }[];
 }
 
-interface Found extends Content {
+interface ParsedSegment extends SegmentContent {
   readonly fenced: number;
   readonly sealed: boolean;
   /** Total size of the complete frames. */
@@ -241,22 +241,22 @@ interface Found extends Content {
   readonly ingested: Head['ingested'];
 }
 
-function parse(id: SegmentId, bytes: Buffer, fault: Fault | undefined): Found | undefined {
+function parse(id: SegmentId, bytes: Buffer, fault: Fault | undefined): ParsedSegment | undefined {
   let at = 0;
   let head: Head | undefined;
   let fenced = 0;
   let sealed = false;
-  const content = { base: 0, state: Buffer.alloc(0), end: 0, batches: [] as Content['batches'] };
-  const isWhole = (from: number): boolean => {
-    if (from + FRAME_BYTES > bytes.length) return false;
-    const end = from + FRAME_BYTES + bytes.readUInt32LE(from + 4);
+  const content = { base: 0, state: Buffer.alloc(0), end: 0, batches: [] as SegmentContent['batches'] };
+  const isValidFrame = (from: number): boolean => {
+    if (from + FRAME_HEADER_BYTES > bytes.length) return false;
+    const end = from + FRAME_HEADER_BYTES + bytes.readUInt32LE(from + 4);
     const kind = bytes.readUInt32LE(from + 8);
     if (end > bytes.length || kind < 1 || kind > KIND.mark) return false;
-    if (fault === 'believes lengths without a checksum' && kind === KIND.append) return true;
+    if (fault === 'trusts lengths without a checksum' && kind === KIND.append) return true;
     return bytes.readUInt32LE(from) === crc32cSmall(bytes, from + 4, end);
   };
-  for (; isWhole(at); at += FRAME_BYTES + bytes.readUInt32LE(at + 4)) {
-    const body = bytes.subarray(at + FRAME_BYTES, at + FRAME_BYTES + bytes.readUInt32LE(at + 4));
+  for (; isValidFrame(at); at += FRAME_HEADER_BYTES + bytes.readUInt32LE(at + 4)) {
+    const body = bytes.subarray(at + FRAME_HEADER_BYTES, at + FRAME_HEADER_BYTES + bytes.readUInt32LE(at + 4));
     const kind = bytes.readUInt32LE(at + 8);
     if (kind === KIND.head) {
       // the frame's checksum is valid, or this engine does not check it
@@ -279,10 +279,10 @@ function parse(id: SegmentId, bytes: Buffer, fault: Fault | undefined): Found | 
     }
   }
   const rest = bytes.length - at;
-  if (rest > 0 && fault === 'takes a torn tail for damage') throw error('CORRUPT', id);
-  if (rest > 0 && fault !== 'cuts the log at the first damage')
-    for (let later = at + 1; later + FRAME_BYTES <= bytes.length; later++)
-      if (isWhole(later)) throw error('CORRUPT', id);
+  if (rest > 0 && fault === 'treats a torn tail as corruption') throw error('CORRUPT', id);
+  if (rest > 0 && fault !== 'truncates the log at the first corruption')
+    for (let later = at + 1; later + FRAME_HEADER_BYTES <= bytes.length; later++)
+      if (isValidFrame(later)) throw error('CORRUPT', id);
   if (head === undefined) return undefined;
   return { ...content, fenced, sealed, bytes: at, ingested: head.ingested };
 }
@@ -293,10 +293,10 @@ function sealFrames(end: number): Buffer {
 }
 
 class Reader implements SegmentReader {
-  readonly content: Content;
+  readonly content: SegmentContent;
   #sealed: boolean;
 
-  constructor(content: Content, sealed: boolean) {
+  constructor(content: SegmentContent, sealed: boolean) {
     this.content = content;
     this.#sealed = sealed;
   }
@@ -306,7 +306,7 @@ class Reader implements SegmentReader {
     return { base, committed: end, end, sealed: this.#sealed };
   }
 
-  seals(): void {
+  markSealed(): void {
     this.#sealed = true;
   }
 
@@ -344,7 +344,7 @@ class Writer extends Reader implements SegmentWriter {
   #last: Promise<unknown> = Promise.resolve();
   #fenced = false;
 
-  constructor(id: SegmentId, content: Content, file: FileHandle, position: number, fault: Fault | undefined) {
+  constructor(id: SegmentId, content: SegmentContent, file: FileHandle, position: number, fault: Fault | undefined) {
     super(content, false);
     this.#id = id;
     this.#file = file;
@@ -360,14 +360,14 @@ class Writer extends Reader implements SegmentWriter {
   append(batches: readonly Uint8Array[], { base }: { readonly base: number }): Promise<{ readonly next: number }> {
     if (base !== this.#dispatched) return Promise.reject(error('OFFSET_MISMATCH', this.#id));
     const bytes = Buffer.concat(batches);
-    const added: Content['batches'] = [];
+    const added: SegmentContent['batches'] = [];
     forEachBatch(bytes, (header, from) => {
       this.#dispatched = nextOffset(header);
       const whole = Buffer.from(bytes.subarray(from, from + header.bytes));
       added.push({ base: header.baseOffset, next: this.#dispatched, bytes: whole, timestamp: header.maxTimestamp });
     });
     const next = this.#dispatched;
-    return this.#inTurn(async () => {
+    return this.#serialize(async () => {
       await this.#put(frame('append', bytes), this.#fault !== 'acknowledges before it syncs');
       this.content.batches.push(...added);
       this.content.end = next;
@@ -384,11 +384,11 @@ class Writer extends Reader implements SegmentWriter {
   }
 
   async seal(): Promise<{ readonly end: number }> {
-    return await this.#inTurn(async () => {
+    return await this.#serialize(async () => {
       const { end } = this.content;
       if (!super.offsets().sealed)
         await this.#put(sealFrames(end), this.#fault !== 'syncs a seal only when it is closed');
-      this.seals();
+      this.markSealed();
       return { end };
     });
   }
@@ -401,7 +401,7 @@ class Writer extends Reader implements SegmentWriter {
     await this.#file.close();
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #serialize<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#last.then(async () => {
       if (this.#fenced) throw error('FENCED', this.#id);
       return await work();

@@ -11,17 +11,17 @@ export class Credit {
   }
 
   take(bytes: number): void {
-    if (!this.#has(bytes)) throw new StorageError('BACKPRESSURE', 'The window is full');
+    if (!this.#fits(bytes)) throw new StorageError('BACKPRESSURE', 'The window is full');
     this.#used += bytes;
   }
 
   give(bytes: number): void {
     this.#used -= bytes;
-    while (this.#waiting[0] !== undefined && this.#has(this.#waiting[0].bytes)) this.#waiting.shift()?.resolve();
+    while (this.#waiting[0] !== undefined && this.#fits(this.#waiting[0].bytes)) this.#waiting.shift()?.resolve();
   }
 
   ready(bytes: number): Promise<void> | undefined {
-    if (this.#has(bytes)) return undefined;
+    if (this.#fits(bytes)) return undefined;
     return new Promise((resolve, reject) => this.#waiting.push({ bytes, resolve, reject }));
   }
 
@@ -29,7 +29,7 @@ export class Credit {
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }
 
-  #has(bytes: number): boolean {
+  #fits(bytes: number): boolean {
     return this.#used + bytes <= this.#window;
   }
 }

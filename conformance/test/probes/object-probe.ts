@@ -22,25 +22,25 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { mediumName } from './medium-name.ts';
-import { Line } from './object-line.ts';
 import { type Head, ObjectReader, ObjectWriter, type Pointer } from './object-segment.ts';
 import { ObjectStore } from './object-store.ts';
+import { StoreConnection } from './store-connection.ts';
 import { spanOf } from './stored-batches.ts';
 
 const MAX_BATCH_BYTES = 1024 * 1024;
 const OBJECT_BYTES = 4 * MAX_BATCH_BYTES;
-const UPLOADS = 4;
+const MAX_CONCURRENT_UPLOADS = 4;
 
 /** The state that survives a process, by medium name. */
 export const objectMedia: Map<string, Medium> = new Map();
 
 interface Medium {
   readonly store: ObjectStore;
-  /** One per node, keyed by directory. */
-  readonly lines: Map<string, Line>;
+  /** Each node's connection, keyed by its directory. */
+  readonly connections: Map<string, StoreConnection>;
   /** The number of each node's most recent start. */
-  readonly newest: Map<number, number>;
-  lives: number;
+  readonly latestStarts: Map<number, number>;
+  starts: number;
 }
 
 export const objectProbe: EngineDefinition = defineEngine({
@@ -53,22 +53,22 @@ export const objectProbe: EngineDefinition = defineEngine({
     const incarnation = await mediumName(ctx);
     const medium = objectMedia.get(incarnation) ?? {
       store: new ObjectStore(objectMedia.size, ctx.dir),
-      lines: new Map(),
-      newest: new Map(),
-      lives: 0,
+      connections: new Map(),
+      latestStarts: new Map(),
+      starts: 0,
     };
     objectMedia.set(incarnation, medium);
     // the node's previous process has crashed or closed
-    medium.lines.get(ctx.dir)?.cut();
-    const line = new Line(medium.store, ctx.meta);
-    medium.lines.set(ctx.dir, line);
-    medium.newest.set(ctx.node, ++medium.lives);
-    return new ObjectEngine(ctx, line, incarnation, medium);
+    medium.connections.get(ctx.dir)?.cut();
+    const connection = new StoreConnection(medium.store, ctx.meta);
+    medium.connections.set(ctx.dir, connection);
+    medium.latestStarts.set(ctx.node, ++medium.starts);
+    return new ObjectEngine(ctx, connection, incarnation, medium);
   },
 });
 
 /** An append that is waiting for its object to be uploaded and its pointer committed. */
-interface Waiting {
+interface PendingAppend {
   readonly writer: ObjectWriter;
   readonly run: Uint8Array;
   settle(error?: StorageError): void;
@@ -77,11 +77,11 @@ interface Waiting {
 class ObjectEngine implements StorageEngine {
   readonly incarnation: string;
   readonly #ctx: EngineContext;
-  readonly #line: Line;
+  readonly #connection: StoreConnection;
   readonly #medium: Medium;
-  readonly #life: number;
+  readonly #startNumber: number;
   readonly #writers = new Map<string, ObjectWriter>();
-  #waiting: Waiting[] = [];
+  #waiting: PendingAppend[] = [];
   #uploads = 0;
   #objects = 0;
   #scheduled = false;
@@ -89,21 +89,21 @@ class ObjectEngine implements StorageEngine {
   #committing: Promise<void> = Promise.resolve();
   #closed = false;
 
-  constructor(ctx: EngineContext, line: Line, incarnation: string, medium: Medium) {
+  constructor(ctx: EngineContext, connection: StoreConnection, incarnation: string, medium: Medium) {
     this.#ctx = ctx;
-    this.#line = line;
+    this.#connection = connection;
     this.incarnation = incarnation;
     this.#medium = medium;
-    this.#life = medium.lives;
+    this.#startNumber = medium.starts;
   }
 
   async create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
     const head: Head = { uid: this.#uuid(), base, epoch, end: undefined, state: await this.#putState(state) };
-    const result = await this.#line.commit(this.#headPut(id, head, 0));
-    if (!result.ok) throw new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
+    const result = await this.#connection.commit(this.#headPut(id, head, 0));
+    if (!result.ok) throw new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
     const append = (writer: ObjectWriter, run: Uint8Array) => this.#append(writer, run);
     const seal = (writer: ObjectWriter) => this.#seal(writer);
-    const writer = new ObjectWriter(id, head, result.revision, this.#line, { append, seal });
+    const writer = new ObjectWriter(id, head, result.revision, this.#connection, { append, seal });
     this.#writers.set(id, writer);
     return writer;
   }
@@ -112,14 +112,14 @@ class ObjectEngine implements StorageEngine {
     for (;;) {
       const { head, revision } = await this.#head(id);
       if (epoch < head.epoch)
-        throw new StorageError('FENCED', `Epoch ${head.epoch} has the segment`, { where: id, outcome: 'none' });
+        throw new StorageError('FENCED', `The segment is owned by epoch ${head.epoch}`, { where: id, outcome: 'none' });
       // after this commit, the former writer can commit no more pointers
-      const fence = await this.#line.commit(this.#headPut(id, { ...head, epoch }, revision));
+      const fence = await this.#connection.commit(this.#headPut(id, { ...head, epoch }, revision));
       if (!fence.ok) continue;
       this.#writers.get(id)?.fail(new StorageError('FENCED', `Epoch ${epoch} took the segment over`, { where: id }));
       if (head.end !== undefined) return { end: head.end };
       const end = (await this.#pointers(head)).at(-1)?.next ?? head.base;
-      const sealed = await this.#line.commit(this.#headPut(id, { ...head, epoch, end }, fence.revision));
+      const sealed = await this.#connection.commit(this.#headPut(id, { ...head, epoch, end }, fence.revision));
       if (sealed.ok) return { end };
     }
   }
@@ -136,8 +136,8 @@ class ObjectEngine implements StorageEngine {
       part = [];
       if (run.length === 0) return;
       const key = this.#key(`ingest-${uid}-${parts}`);
-      await this.#line.put(key, run);
-      await this.#line.commit({
+      await this.#connection.put(key, run);
+      await this.#connection.commit({
         id: this.#uuid(),
         puts: [pointerPut(uid, parts++, { key, at: 0, bytes: run.length, ...spanOf(run) })],
       });
@@ -159,7 +159,7 @@ class ObjectEngine implements StorageEngine {
       state: await this.#putState(options.state),
       ingest: { attempt, bytes, crc },
     };
-    const result = await this.#line.commit(this.#headPut(id, head, 0));
+    const result = await this.#connection.commit(this.#headPut(id, head, 0));
     // if another attempt won, this attempt's objects are swept later
     return result.ok ? { bytes, crc } : ((await this.#ingested(id, attempt)) ?? { bytes, crc });
   }
@@ -168,25 +168,29 @@ class ObjectEngine implements StorageEngine {
     const { head } = await this.#head(id);
     if (head.end === undefined)
       throw new StorageError('SEGMENT_NOT_SEALED', 'An open segment is read through its writer', { where: id });
-    return new ObjectReader(head, await this.#pointers(head), this.#line);
+    return new ObjectReader(head, await this.#pointers(head), this.#connection);
   }
 
   async delete(id: string): Promise<void> {
-    for (let found = await this.#line.row(`s/${id}`); found !== undefined; found = await this.#line.row(`s/${id}`)) {
+    for (
+      let found = await this.#connection.row(`s/${id}`);
+      found !== undefined;
+      found = await this.#connection.row(`s/${id}`)
+    ) {
       const guards = [{ key: `s/${id}`, revision: found.revision }];
-      const result = await this.#line.commit({ id: this.#uuid(), guards, deletes: [`s/${id}`] });
+      const result = await this.#connection.commit({ id: this.#uuid(), guards, deletes: [`s/${id}`] });
       if (!result.ok) continue;
       this.#writers.get(id)?.fail(new StorageError('FENCED', 'The segment has been deleted', { where: id }));
       this.#writers.delete(id);
       const { uid } = headOf(found.value);
-      const rows = await this.#line.rows(`p/${uid}/`);
-      await this.#line.commitEach(rows.map(({ key }) => ({ id: this.#uuid(), deletes: [key] })));
+      const rows = await this.#connection.rows(`p/${uid}/`);
+      await this.#connection.commitEach(rows.map(({ key }) => ({ id: this.#uuid(), deletes: [key] })));
     }
   }
 
   async list(options: { readonly prefix: string; readonly after?: string; readonly limit: number }): Promise<string[]> {
     const { prefix, after, limit } = options;
-    const rows = await this.#line.rows(`s/${prefix}`, after === undefined ? undefined : `s/${after}`);
+    const rows = await this.#connection.rows(`s/${prefix}`, after === undefined ? undefined : `s/${after}`);
     return rows.slice(0, limit).map(({ key }) => key.slice(2));
   }
 
@@ -200,16 +204,16 @@ class ObjectEngine implements StorageEngine {
   }): Promise<void> {
     if (requestBudget < 2) return;
     // another node's older process may still be running and about to publish
-    const running = new Set(this.#medium.newest.values());
-    const heads = (await this.#line.rows('s/')).map(({ value }) => headOf(value));
+    const running = new Set(this.#medium.latestStarts.values());
+    const heads = (await this.#connection.rows('s/')).map(({ value }) => headOf(value));
     const pointers = (await Promise.all(heads.map((head) => this.#pointers(head)))).flat();
     const used = new Set([...pointers, ...heads.map(({ state }) => state)].map(({ key }) => key));
     let left = requestBudget - 1;
-    for (const key of await this.#line.list('')) {
-      const life = Number.parseInt(key, 10);
-      if (used.has(key) || life >= this.#life || running.has(life)) continue;
+    for (const key of await this.#connection.list('')) {
+      const startNumber = Number.parseInt(key, 10);
+      if (used.has(key) || startNumber >= this.#startNumber || running.has(startNumber)) continue;
       if (left-- <= 0 || signal.aborted) return;
-      await this.#line.delete(key);
+      await this.#connection.delete(key);
     }
   }
 
@@ -230,7 +234,7 @@ class ObjectEngine implements StorageEngine {
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#uploads >= UPLOADS || this.#waiting.length === 0) return;
+    if (this.#scheduled || this.#uploads >= MAX_CONCURRENT_UPLOADS || this.#waiting.length === 0) return;
     this.#scheduled = true;
     // group all appends made in this tick
     this.#ctx.clock.timer(0, () => {
@@ -242,42 +246,42 @@ class ObjectEngine implements StorageEngine {
 
   /** Uploads one object of waiting appends, grouped by segment. */
   #upload(): void {
-    const shares = new Map<ObjectWriter, Waiting[]>();
+    const appendsByWriter = new Map<ObjectWriter, PendingAppend[]>();
     for (let bytes = 0, next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       bytes += next.run.length;
-      if (bytes > OBJECT_BYTES && shares.size > 0) break;
-      shares.set(next.writer, [...(shares.get(next.writer) ?? []), next]);
+      if (bytes > OBJECT_BYTES && appendsByWriter.size > 0) break;
+      appendsByWriter.set(next.writer, [...(appendsByWriter.get(next.writer) ?? []), next]);
       this.#waiting.shift();
     }
-    if (shares.size === 0) return;
+    if (appendsByWriter.size === 0) return;
     const key = this.#key(`log-${this.#objects++}`);
-    const runs = [...shares.values()].flat().map(({ run }) => run);
+    const runs = [...appendsByWriter.values()].flat().map(({ run }) => run);
     this.#uploads++;
-    const stored = this.#line.put(key, Buffer.concat(runs)).finally(() => {
+    const stored = this.#connection.put(key, Buffer.concat(runs)).finally(() => {
       this.#uploads--;
       this.#schedule();
     });
     stored.catch(() => {});
-    this.#committing = this.#committing.then(() => this.#point(key, shares, stored));
+    this.#committing = this.#committing.then(() => this.#commitPointers(key, appendsByWriter, stored));
   }
 
   /** Commits an object's pointers once its data is stored and the pointers of all earlier objects are committed. */
-  async #point(
+  async #commitPointers(
     key: string,
-    shares: ReadonlyMap<ObjectWriter, readonly Waiting[]>,
+    appendsByWriter: ReadonlyMap<ObjectWriter, readonly PendingAppend[]>,
     stored: Promise<void>,
   ): Promise<void> {
-    const pointers: { writer: ObjectWriter; waiting: readonly Waiting[]; pointer: Pointer }[] = [];
+    const pointers: { writer: ObjectWriter; waiting: readonly PendingAppend[]; pointer: Pointer }[] = [];
     try {
       await stored;
       let at = 0;
-      for (const [writer, waiting] of shares) {
+      for (const [writer, waiting] of appendsByWriter) {
         const run = Buffer.concat(waiting.map((one) => one.run));
         if (writer.failure === undefined)
           pointers.push({ writer, waiting, pointer: { key, at, bytes: run.length, ...spanOf(run) } });
         at += run.length;
       }
-      const results = await this.#line.commitEach(
+      const results = await this.#connection.commitEach(
         pointers.map(({ writer, pointer }) => ({
           id: this.#uuid(),
           guards: [{ key: `s/${writer.id}`, revision: writer.revision }],
@@ -292,42 +296,46 @@ class ObjectEngine implements StorageEngine {
       }
     } catch (error) {
       const failure =
-        error instanceof StorageError ? error : new StorageError('IO_ERROR', 'No pointer', { cause: error });
-      for (const writer of shares.keys()) writer.fail(failure);
+        error instanceof StorageError
+          ? error
+          : new StorageError('IO_ERROR', 'The pointer could not be committed', { cause: error });
+      for (const writer of appendsByWriter.keys()) writer.fail(failure);
     }
-    for (const [writer, waiting] of shares)
+    for (const [writer, waiting] of appendsByWriter)
       if (writer.failure !== undefined) for (const { settle } of waiting) settle(writer.failure);
   }
 
   async #seal(writer: ObjectWriter): Promise<void> {
     const head = { ...writer.head, end: writer.end };
-    const result = await this.#line.commit(this.#headPut(writer.id, head, writer.revision));
+    const result = await this.#connection.commit(this.#headPut(writer.id, head, writer.revision));
     if (!result.ok) throw new StorageError('FENCED', 'The head of the segment has changed', { where: writer.id });
     this.#writers.delete(writer.id);
   }
 
   async #ingested(id: string, attempt: string): Promise<IngestResult | undefined> {
-    const found = await this.#line.row(`s/${id}`);
+    const found = await this.#connection.row(`s/${id}`);
     if (found === undefined) return undefined;
     const { ingest } = headOf(found.value);
-    if (ingest?.attempt !== attempt) throw new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
+    if (ingest?.attempt !== attempt)
+      throw new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
     return { bytes: ingest.bytes, crc: ingest.crc };
   }
 
   async #head(id: string): Promise<{ readonly head: Head; readonly revision: number }> {
-    const found = await this.#line.row(`s/${id}`);
-    if (found === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'Meta knows of no such segment', { where: id });
+    const found = await this.#connection.row(`s/${id}`);
+    if (found === undefined)
+      throw new StorageError('SEGMENT_UNKNOWN', 'The segment does not exist in Meta', { where: id });
     return { head: headOf(found.value), revision: found.revision };
   }
 
   async #pointers({ uid }: Head): Promise<Pointer[]> {
     // written by `pointerPut`
-    return (await this.#line.rows(`p/${uid}/`)).map(({ value }) => JSON.parse(text(value)) as Pointer);
+    return (await this.#connection.rows(`p/${uid}/`)).map(({ value }) => JSON.parse(text(value)) as Pointer);
   }
 
   async #putState(state: Uint8Array): Promise<Head['state']> {
     const key = this.#key(`state-${this.#uuid()}`);
-    if (state.length > 0) await this.#line.put(key, state);
+    if (state.length > 0) await this.#connection.put(key, state);
     return { key, bytes: state.length };
   }
 
@@ -338,7 +346,7 @@ class ObjectEngine implements StorageEngine {
 
   /** Returns a key that no other process, past or present, uses. */
   #key(name: string): string {
-    return `${this.#life}/${name}`;
+    return `${this.#startNumber}/${name}`;
   }
 
   #uuid(): string {

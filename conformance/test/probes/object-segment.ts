@@ -7,7 +7,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { Credit } from './credit.ts';
-import type { Line } from './object-line.ts';
+import type { StoreConnection } from './store-connection.ts';
 import { offsetForTime, readFrom, spanOf } from './stored-batches.ts';
 
 /** A segment's row in Meta. Writing it fences everyone who holds the previous revision. */
@@ -34,14 +34,14 @@ export interface Pointer {
 export class ObjectReader implements SegmentReader {
   readonly head: Head;
   protected readonly pointers: Pointer[];
-  readonly #line: Line;
+  readonly #connection: StoreConnection;
   /** Caches the last read, which is safe because objects are immutable. */
   #last: { readonly pointer: Pointer; readonly run: Uint8Array } | undefined;
 
-  constructor(head: Head, pointers: Pointer[], line: Line) {
+  constructor(head: Head, pointers: Pointer[], connection: StoreConnection) {
     this.head = head;
     this.pointers = pointers;
-    this.#line = line;
+    this.#connection = connection;
   }
 
   offsets(): SegmentOffsets {
@@ -51,7 +51,7 @@ export class ObjectReader implements SegmentReader {
 
   async state(): Promise<SegmentState> {
     const { key, bytes } = this.head.state;
-    return bytes === 0 ? new Uint8Array(0) : await this.#line.get(key, 0, bytes);
+    return bytes === 0 ? new Uint8Array(0) : await this.#connection.get(key, 0, bytes);
   }
 
   async read(from: number, { maxBytes }: { readonly maxBytes: number }): Promise<SegmentRead> {
@@ -70,7 +70,7 @@ export class ObjectReader implements SegmentReader {
 
   async #run(pointer: Pointer): Promise<Uint8Array> {
     if (this.#last?.pointer !== pointer)
-      this.#last = { pointer, run: await this.#line.get(pointer.key, pointer.at, pointer.bytes) };
+      this.#last = { pointer, run: await this.#connection.get(pointer.key, pointer.at, pointer.bytes) };
     return this.#last.run;
   }
 }
@@ -89,11 +89,11 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
   failure: StorageError | undefined;
   readonly #engine: Engine;
   readonly #credit = new Credit(4 * 1024 * 1024);
-  readonly #flights = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   #sealed = false;
 
-  constructor(id: string, head: Head, revision: number, line: Line, engine: Engine) {
-    super(head, [], line);
+  constructor(id: string, head: Head, revision: number, connection: StoreConnection, engine: Engine) {
+    super(head, [], connection);
     this.id = id;
     this.revision = revision;
     this.end = head.base;
@@ -112,17 +112,18 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
     { base }: { readonly base: number },
   ): Promise<{ readonly next: number }> {
     if (this.failure !== undefined) throw this.failure;
-    if (base !== this.end) throw new StorageError('OFFSET_MISMATCH', `${this.end} is next`, { where: this.id });
+    if (base !== this.end)
+      throw new StorageError('OFFSET_MISMATCH', `The next offset is ${this.end}`, { where: this.id });
     const run = Buffer.concat(batches);
     this.#credit.take(run.length);
     const { next } = spanOf(run);
     this.end = next;
-    const flight = this.#engine.append(this, run);
-    this.#flights.add(flight);
+    const appending = this.#engine.append(this, run);
+    this.#inFlight.add(appending);
     try {
-      await flight;
+      await appending;
     } finally {
-      this.#flights.delete(flight);
+      this.#inFlight.delete(appending);
       this.#credit.give(run.length);
     }
     return { next };
@@ -133,7 +134,7 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
   }
 
   async flush(): Promise<void> {
-    await Promise.allSettled([...this.#flights]);
+    await Promise.allSettled([...this.#inFlight]);
   }
 
   async seal(): Promise<{ readonly end: number }> {

@@ -1,31 +1,31 @@
+import { BlobFile } from './blob-file.ts';
+import { FlakyNetwork } from './flaky-network.ts';
 import { type Caller, Replica } from './replica.ts';
-import { Shelf } from './shelf.ts';
-import { Weather } from './weather.ts';
 
 /** `calm`: all replicas are up. `slow`: one lags far behind. `lossy`: one replica at a time goes down for a while. */
-export type Climate = 'calm' | 'slow' | 'lossy';
+export type FaultMode = 'calm' | 'slow' | 'lossy';
 
-const TRIES = 4;
+const MAX_ATTEMPTS = 4;
 
 /** Three replicas, at most one of which is down at a time. */
 export class QuorumMedium {
   readonly replicas: readonly Replica[];
   readonly incarnation: string;
   /** The bytes of all runs. One file stands in for three disks. */
-  readonly shelf: Shelf;
-  climate: Climate = 'calm';
+  readonly shelf: BlobFile;
+  climate: FaultMode = 'calm';
   /** Number of replica outages so far. */
   outages = 0;
   readonly #callers = new Map<string, Caller>();
-  readonly #weather: Weather;
+  readonly #network: FlakyNetwork;
   #calls = 0;
-  #next = 150;
+  #nextChangeAt = 150;
 
   constructor(seed: number, incarnation: string, dir: string) {
-    this.shelf = new Shelf(dir);
+    this.shelf = new BlobFile(dir);
     this.incarnation = incarnation;
-    this.#weather = new Weather(seed, 0);
-    this.replicas = [1, 2, 3].map((i) => new Replica(new Weather(seed + i, 0.005)));
+    this.#network = new FlakyNetwork(seed, 0);
+    this.replicas = [1, 2, 3].map((i) => new Replica(new FlakyNetwork(seed + i, 0.005)));
   }
 
   /** Registers a node's new process. Its previous process has crashed or closed. */
@@ -51,27 +51,27 @@ export class QuorumMedium {
   }
 
   async one<T>(caller: Caller, replica: Replica, call: (replica: Replica) => T): Promise<T> {
-    this.#blow();
+    this.#advanceOutages();
     if (this.climate === 'slow' && replica === this.replicas[0])
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
     for (let tries = 1; ; tries++) {
       try {
-        return await replica.ask(caller, call);
+        return await replica.request(caller, call);
       } catch (error) {
-        if (replica.down || !caller.alive || tries === TRIES) throw error;
+        if (replica.down || !caller.alive || tries === MAX_ATTEMPTS) throw error;
       }
     }
   }
 
-  #blow(): void {
-    if (this.climate !== 'lossy' || ++this.#calls < this.#next) return;
-    const away = this.replicas.find(({ down }) => down);
-    if (away !== undefined) away.down = false;
+  #advanceOutages(): void {
+    if (this.climate !== 'lossy' || ++this.#calls < this.#nextChangeAt) return;
+    const downReplica = this.replicas.find(({ down }) => down);
+    if (downReplica !== undefined) downReplica.down = false;
     else {
-      const chosen = this.replicas[Math.floor(this.#weather.next() * 3)];
+      const chosen = this.replicas[Math.floor(this.#network.next() * 3)];
       if (chosen !== undefined) chosen.down = true;
       this.outages++;
     }
-    this.#next += Math.floor((away === undefined ? 30 : 200) * (0.5 + this.#weather.next()));
+    this.#nextChangeAt += Math.floor((downReplica === undefined ? 30 : 200) * (0.5 + this.#network.next()));
   }
 }

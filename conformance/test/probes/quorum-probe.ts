@@ -21,7 +21,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { mediumName } from './medium-name.ts';
-import { type Climate, QuorumMedium } from './quorum-medium.ts';
+import { type FaultMode, QuorumMedium } from './quorum-medium.ts';
 import { decide, QuorumReader, QuorumWriter } from './quorum-segment.ts';
 import { type Caller, type Copy, endOf, type Run } from './replica.ts';
 import { spanOf } from './stored-batches.ts';
@@ -32,7 +32,7 @@ const MAJORITY = 2;
 /** The state that survives a process, by medium name. */
 export const quorumMedia: Map<string, QuorumMedium> = new Map();
 
-export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: Climate }>({
+export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: FaultMode }>({
   name: 'quorum-probe',
   apiVersion: ENGINE_API_VERSION,
   version: '0.0.0',
@@ -53,14 +53,14 @@ export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: Cl
 
 class QuorumEngine implements StorageEngine {
   readonly incarnation: string;
-  readonly #ctx: EngineContext<{ readonly climate: Climate }>;
+  readonly #ctx: EngineContext<{ readonly climate: FaultMode }>;
   readonly #medium: QuorumMedium;
   readonly #caller: Caller;
   readonly #writers = new Map<string, QuorumWriter>();
   /** Serializes operations per segment: two nodes never share an epoch, but two calls on one node may. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #queues = new Map<string, Promise<unknown>>();
 
-  constructor(ctx: EngineContext<{ readonly climate: Climate }>, medium: QuorumMedium, caller: Caller) {
+  constructor(ctx: EngineContext<{ readonly climate: FaultMode }>, medium: QuorumMedium, caller: Caller) {
     this.#ctx = ctx;
     this.#medium = medium;
     this.#caller = caller;
@@ -68,7 +68,7 @@ class QuorumEngine implements StorageEngine {
   }
 
   create(id: string, { base, epoch, state }: CreateOptions): Promise<SegmentWriter> {
-    return this.#inTurn(id, async () => {
+    return this.#serialize(id, async () => {
       const copy: Copy = { uid: this.#ctx.random.uuid(), base, state: state.slice(), promised: 2 * epoch, runs: [] };
       const ensemble = await this.#publish(id, copy);
       const writer = new QuorumWriter(id, copy, 2 * epoch, ensemble, this.#medium, this.#caller);
@@ -78,12 +78,12 @@ class QuorumEngine implements StorageEngine {
   }
 
   recover(id: string, { epoch }: { readonly epoch: number }): Promise<{ readonly end: number }> {
-    return this.#inTurn(id, async () => {
+    return this.#serialize(id, async () => {
       const ballot = 2 * epoch + 1;
       const answers = await this.#medium.all(this.#caller, (one) => ({ ...one.promise(id, ballot), wiped: one.wiped }));
       if (answers.some(({ value }) => value.fenced))
-        throw new StorageError('FENCED', 'A higher epoch has the segment', { where: id, outcome: 'none' });
-      const copies = await this.#living(
+        throw new StorageError('FENCED', 'The segment is owned by a higher epoch', { where: id, outcome: 'none' });
+      const copies = await this.#liveCopies(
         id,
         answers.map(({ value }) => value),
       );
@@ -91,18 +91,21 @@ class QuorumEngine implements StorageEngine {
       const end = chooseEnd(copies);
       const source = copies.find((copy) => endOf(copy) >= end);
       if (source === undefined)
-        throw new StorageError('IO_ERROR', 'No replica has it all now', { where: id, retryable: true });
+        throw new StorageError('IO_ERROR', 'No available replica has the complete segment', {
+          where: id,
+          retryable: true,
+        });
       const taken = await this.#medium.all(this.#caller, (one) => one.accept(id, source, ballot, end));
       if (taken.some(({ value }) => value === 'fenced'))
-        throw new StorageError('FENCED', 'A higher epoch came between', { where: id, outcome: 'none' });
-      if (taken.filter(({ value }) => value === 'ok').length < MAJORITY) throw tooFew(id);
+        throw new StorageError('FENCED', 'A higher epoch took over during recovery', { where: id, outcome: 'none' });
+      if (taken.filter(({ value }) => value === 'ok').length < MAJORITY) throw noQuorumError(id);
       await decide(this.#medium, this.#caller, id, source.uid, end);
       return { end };
     });
   }
 
   ingest(id: string, options: IngestOptions, batches: AsyncIterable<Uint8Array>): Promise<IngestResult> {
-    return this.#inTurn(id, async () => {
+    return this.#serialize(id, async () => {
       const { base, end, epoch, uid: attempt, state } = options;
       const runs: Run[] = [];
       let [bytes, crc] = [0, 0];
@@ -125,24 +128,25 @@ class QuorumEngine implements StorageEngine {
   }
 
   async openReader(id: string): Promise<SegmentReader> {
-    const answers = await this.#medium.all(this.#caller, (one) => ({ copy: one.look(id), wiped: one.wiped }));
-    const copies = await this.#living(
+    const answers = await this.#medium.all(this.#caller, (one) => ({ copy: one.getCopy(id), wiped: one.wiped }));
+    const copies = await this.#liveCopies(
       id,
       answers.map(({ value }) => value),
     );
     const decided = copies.find((copy) => copy.decided !== undefined);
-    if (decided === undefined) throw new StorageError('SEGMENT_NOT_SEALED', 'Its end is not settled', { where: id });
+    if (decided === undefined)
+      throw new StorageError('SEGMENT_NOT_SEALED', 'The end of the segment is not decided yet', { where: id });
     return new QuorumReader(id, decided, this.#medium, this.#caller);
   }
 
   delete(id: string): Promise<void> {
-    return this.#inTurn(id, async () => {
-      const answers = await this.#medium.all(this.#caller, (one) => one.look(id)?.uid);
-      if (answers.length < MAJORITY) throw tooFew(id);
+    return this.#serialize(id, async () => {
+      const answers = await this.#medium.all(this.#caller, (one) => one.getCopy(id)?.uid);
+      if (answers.length < MAJORITY) throw noQuorumError(id);
       for (const uid of new Set(answers.map(({ value }) => value))) {
         if (uid === undefined) continue;
-        const buried = await this.#medium.all(this.#caller, (one) => one.bury(id, uid));
-        if (buried.length < MAJORITY) throw tooFew(id);
+        const tombstoned = await this.#medium.all(this.#caller, (one) => one.addTombstone(id, uid));
+        if (tombstoned.length < MAJORITY) throw noQuorumError(id);
       }
       this.#writers.get(id)?.fail(new StorageError('FENCED', 'The segment has been deleted', { where: id }));
       this.#writers.delete(id);
@@ -152,16 +156,16 @@ class QuorumEngine implements StorageEngine {
   async list(options: { readonly prefix: string; readonly after?: string; readonly limit: number }): Promise<string[]> {
     const { prefix, after, limit } = options;
     const answers = await this.#medium.all(this.#caller, (one) =>
-      one.ids().map((id) => [id, one.look(id)?.uid ?? ''] as const),
+      one.ids().map((id) => [id, one.getCopy(id)?.uid ?? ''] as const),
     );
-    if (answers.length < MAJORITY) throw tooFew(prefix);
+    if (answers.length < MAJORITY) throw noQuorumError(prefix);
     const held = new Map(
       answers.flatMap(({ value }) => value.map(([id, uid]) => [`${id}/${uid}`, { id, uid }] as const)),
     );
-    const buried = await this.#medium.all(this.#caller, (one) =>
-      [...held.values()].filter(({ uid }) => one.isBuried(uid)),
+    const tombstoned = await this.#medium.all(this.#caller, (one) =>
+      [...held.values()].filter(({ uid }) => one.hasTombstone(uid)),
     );
-    const dead = new Set(buried.flatMap(({ value }) => value.map(({ id, uid }) => `${id}/${uid}`)));
+    const dead = new Set(tombstoned.flatMap(({ value }) => value.map(({ id, uid }) => `${id}/${uid}`)));
     const ids = [...held].filter(([key]) => !dead.has(key)).map(([, { id }]) => id);
     return [...new Set(ids)]
       .filter((id) => id.startsWith(prefix) && (after === undefined || id > after))
@@ -172,7 +176,7 @@ class QuorumEngine implements StorageEngine {
   async close(): Promise<void> {
     const closed = new StorageError('CLOSED', 'The engine is closed', { outcome: 'unknown' });
     for (const writer of this.#writers.values()) writer.fail(closed);
-    await Promise.allSettled(this.#turns.values());
+    await Promise.allSettled(this.#queues.values());
   }
 
   /** Stores the initial copy on every replica that answers. @returns those replicas */
@@ -181,50 +185,52 @@ class QuorumEngine implements StorageEngine {
     for (const { replica, value } of answers) {
       if (value.exists === undefined) continue;
       const { uid, ingest } = value.exists;
-      if (await this.#isBuried(uid)) {
+      if (await this.#hasTombstone(uid)) {
         // this replica was down when the segment was deleted
-        await this.#medium.one(this.#caller, replica, (one) => one.bury(id, uid));
+        await this.#medium.one(this.#caller, replica, (one) => one.addTombstone(id, uid));
         return await this.#publish(id, copy, attempt);
       }
       // remove the copies that were just created
-      await this.#medium.all(this.#caller, (one) => one.bury(id, copy.uid));
+      await this.#medium.all(this.#caller, (one) => one.addTombstone(id, copy.uid));
       if (attempt !== undefined && ingest?.attempt === attempt) return [];
-      throw new StorageError('SEGMENT_EXISTS', 'There is such a segment', { where: id });
+      throw new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
     }
-    if (answers.length < MAJORITY) throw tooFew(id);
+    if (answers.length < MAJORITY) throw noQuorumError(id);
     return answers.map(({ replica }) => replica);
   }
 
   /** Returns the segment's copies, provided that enough replicas know whether it exists. */
-  async #living(
+  async #liveCopies(
     id: string,
     answers: readonly { readonly copy: Copy | undefined; readonly wiped: boolean }[],
   ): Promise<readonly Copy[]> {
     const copies: Copy[] = [];
-    for (const { copy } of answers) if (copy !== undefined && !(await this.#isBuried(copy.uid))) copies.push(copy);
-    const sure = answers.filter(({ copy, wiped }) => copy !== undefined || !wiped).length;
-    if (copies.length === 0 && sure >= MAJORITY)
-      throw new StorageError('SEGMENT_UNKNOWN', 'Two replicas know of no such segment', { where: id });
+    for (const { copy } of answers) if (copy !== undefined && !(await this.#hasTombstone(copy.uid))) copies.push(copy);
+    const certainReplicas = answers.filter(({ copy, wiped }) => copy !== undefined || !wiped).length;
+    if (copies.length === 0 && certainReplicas >= MAJORITY)
+      throw new StorageError('SEGMENT_UNKNOWN', 'Two replicas confirm that the segment does not exist', { where: id });
     if (copies.length === 0 && answers.length === this.#medium.replicas.length)
-      throw new StorageError('SEGMENT_LOST', 'Who may have held it has lost its disk', { where: id });
-    if (sure < MAJORITY && !copies.some(({ decided }) => decided !== undefined)) throw tooFew(id);
+      throw new StorageError('SEGMENT_LOST', 'The replicas that may have held the segment have lost their disks', {
+        where: id,
+      });
+    if (certainReplicas < MAJORITY && !copies.some(({ decided }) => decided !== undefined)) throw noQuorumError(id);
     return copies;
   }
 
-  async #isBuried(uid: string): Promise<boolean> {
-    const answers = await this.#medium.all(this.#caller, (one) => one.isBuried(uid));
+  async #hasTombstone(uid: string): Promise<boolean> {
+    const answers = await this.#medium.all(this.#caller, (one) => one.hasTombstone(uid));
     return answers.some(({ value }) => value);
   }
 
-  #inTurn<T>(id: string, run: () => Promise<T>): Promise<T> {
-    const turn = (this.#turns.get(id) ?? Promise.resolve()).then(run, run);
+  #serialize<T>(id: string, run: () => Promise<T>): Promise<T> {
+    const turn = (this.#queues.get(id) ?? Promise.resolve()).then(run, run);
     const settled = turn.then(
       () => {},
       () => {},
     );
-    this.#turns.set(id, settled);
+    this.#queues.set(id, settled);
     void settled.then(() => {
-      if (this.#turns.get(id) === settled) this.#turns.delete(id);
+      if (this.#queues.get(id) === settled) this.#queues.delete(id);
     });
     return turn;
   }
@@ -241,6 +247,6 @@ function chooseEnd(copies: readonly Copy[]): number {
   return accepted?.end ?? Math.max(...copies.map(endOf));
 }
 
-function tooFew(where: string): StorageError {
+function noQuorumError(where: string): StorageError {
   return new StorageError('IO_ERROR', 'Fewer than two replicas answered', { where, retryable: true });
 }

@@ -11,7 +11,7 @@ import type { QuorumMedium } from './quorum-medium.ts';
 import { type Caller, type Copy, endOf, type Replica, type Run } from './replica.ts';
 import { offsetForTime, readFrom, spanOf } from './stored-batches.ts';
 
-const TRIES = 500;
+const MAX_RETRIES = 500;
 
 /** Tries the replicas in turn until one has the requested data. */
 export class QuorumReader implements SegmentReader {
@@ -59,7 +59,7 @@ export class QuorumReader implements SegmentReader {
     let gone = 0;
     for (const replica of this.medium.replicas) {
       try {
-        const copy = await this.medium.one(this.caller, replica, (one) => one.look(this.id));
+        const copy = await this.medium.one(this.caller, replica, (one) => one.getCopy(this.id));
         if (copy?.uid !== uid) gone++;
         else if (endOf(copy) >= committed) return copy.runs.find(wanted);
       } catch {
@@ -67,18 +67,22 @@ export class QuorumReader implements SegmentReader {
       }
     }
     const code = gone > 1 ? 'SEGMENT_UNKNOWN' : 'IO_ERROR';
-    throw new StorageError(code, 'No replica has it now', { where: this.id, outcome: 'none', retryable: true });
+    throw new StorageError(code, 'No available replica has the requested data', {
+      where: this.id,
+      outcome: 'none',
+      retryable: true,
+    });
   }
 }
 
-interface Flight {
+interface InFlightAppend {
   readonly next: number;
   readonly bytes: number;
   settle(error?: StorageError): void;
 }
 
 /** The send state for one replica: one request at a time, carrying all runs queued since the last. */
-class Lane {
+class ReplicaSender {
   readonly replica: Replica;
   pending: Run[] = [];
   busy = false;
@@ -99,9 +103,9 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
   #end: number;
   #committed: number;
   #sealed = false;
-  readonly #lanes: readonly Lane[];
+  readonly #senders: readonly ReplicaSender[];
   readonly #credit = new Credit(4 * 1024 * 1024);
-  #flights: Flight[] = [];
+  #inFlight: InFlightAppend[] = [];
   #idle: (() => void)[] = [];
 
   constructor(
@@ -116,7 +120,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
     this.ballot = ballot;
     this.#end = copy.base;
     this.#committed = copy.base;
-    this.#lanes = ensemble.map((replica) => new Lane(replica, copy.base));
+    this.#senders = ensemble.map((replica) => new ReplicaSender(replica, copy.base));
   }
 
   override offsets(): SegmentOffsets {
@@ -126,7 +130,8 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
 
   append(batches: readonly Uint8Array[], { base }: { readonly base: number }): Promise<{ readonly next: number }> {
     if (this.failure !== undefined) throw this.failure;
-    if (base !== this.#end) throw new StorageError('OFFSET_MISMATCH', `${this.#end} is next`, { where: this.id });
+    if (base !== this.#end)
+      throw new StorageError('OFFSET_MISMATCH', `The next offset is ${this.#end}`, { where: this.id });
     // an empty segment must accept the append, or core would roll for ever
     if (this.#mustRoll && this.#end > this.copy.base)
       throw new StorageError('SEGMENT_MUST_ROLL', 'A replica is missing', { where: this.id });
@@ -136,10 +141,10 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
     this.#end = run.next;
     return new Promise((resolve, reject) => {
       const settle = (error?: StorageError) => (error === undefined ? resolve({ next: run.next }) : reject(error));
-      this.#flights.push({ next: run.next, bytes: bytes.length, settle });
-      for (const lane of this.#lanes) {
-        lane.pending.push(run);
-        void this.#send(lane);
+      this.#inFlight.push({ next: run.next, bytes: bytes.length, settle });
+      for (const sender of this.#senders) {
+        sender.pending.push(run);
+        void this.#send(sender);
       }
     });
   }
@@ -149,24 +154,26 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
   }
 
   async flush(): Promise<void> {
-    if (this.#flights.length > 0) await new Promise<void>((resolve) => this.#idle.push(resolve));
+    if (this.#inFlight.length > 0) await new Promise<void>((resolve) => this.#idle.push(resolve));
   }
 
   async seal(): Promise<{ readonly end: number }> {
     await this.flush();
     if (this.failure !== undefined) throw this.failure;
     const end = this.#end;
-    for (const lane of this.#lanes) await this.#send(lane);
+    for (const sender of this.#senders) await this.#send(sender);
     const { id, ballot, copy } = this;
     const answers = await this.medium.all(this.caller, (one) => {
       // the replica may have been down, so send it the runs that it lacks
-      const behind = this.#lanes.find(({ replica }) => replica === one)?.pending ?? [];
-      return one.accept(id, { ...copy, runs: behind }, ballot, end);
+      const missingRuns = this.#senders.find(({ replica }) => replica === one)?.pending ?? [];
+      return one.accept(id, { ...copy, runs: missingRuns }, ballot, end);
     });
     if (answers.filter(({ value }) => value === 'ok').length < 2) {
       const fenced = answers.some(({ value }) => value === 'fenced');
       this.fail(
-        new StorageError(fenced ? 'FENCED' : 'IO_ERROR', 'Two replicas did not take the end', { where: this.id }),
+        new StorageError(fenced ? 'FENCED' : 'IO_ERROR', 'Fewer than two replicas accepted the end offset', {
+          where: this.id,
+        }),
       );
       throw this.failure;
     }
@@ -179,44 +186,50 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
     if (this.#sealed || this.failure !== undefined) return;
     this.failure = error;
     this.#credit.refuse(error);
-    for (const { settle } of this.#flights.splice(0)) settle(error);
+    for (const { settle } of this.#inFlight.splice(0)) settle(error);
     this.#wake();
   }
 
-  async #send(lane: Lane): Promise<void> {
-    if (lane.busy) return;
-    lane.busy = true;
-    for (let tries = 0; lane.pending.length > 0 && this.failure === undefined; ) {
-      const runs = [...lane.pending];
+  async #send(sender: ReplicaSender): Promise<void> {
+    if (sender.busy) return;
+    sender.busy = true;
+    for (let tries = 0; sender.pending.length > 0 && this.failure === undefined; ) {
+      const runs = [...sender.pending];
       const answer = await this.medium
-        .one(this.caller, lane.replica, (one) => one.write(this.id, this.copy.uid, this.ballot, runs))
+        .one(this.caller, sender.replica, (one) => one.write(this.id, this.copy.uid, this.ballot, runs))
         .catch(() => undefined);
       if (answer === 'ok') {
-        lane.pending = lane.pending.slice(runs.length);
-        lane.acknowledged = runs.at(-1)?.next ?? lane.acknowledged;
+        sender.pending = sender.pending.slice(runs.length);
+        sender.acknowledged = runs.at(-1)?.next ?? sender.acknowledged;
         this.#advance();
         continue;
       }
       this.#mustRoll = true;
-      if (answer === 'fenced') this.fail(new StorageError('FENCED', 'A replica takes no more', { where: this.id }));
+      if (answer === 'fenced')
+        this.fail(new StorageError('FENCED', 'A replica has fenced this writer', { where: this.id }));
       // two replicas are enough, so skip this one until it is needed
-      if (answer === 'gap' || this.#flights.length === 0) break;
-      if (++tries > TRIES) this.fail(new StorageError('IO_ERROR', 'Two replicas did not take it', { where: this.id }));
+      if (answer === 'gap' || this.#inFlight.length === 0) break;
+      if (++tries > MAX_RETRIES)
+        this.fail(new StorageError('IO_ERROR', 'Fewer than two replicas stored the append', { where: this.id }));
       for (let turn = 0; turn < 10; turn++) await new Promise((resolve) => setImmediate(resolve));
     }
-    lane.busy = false;
+    sender.busy = false;
   }
 
   #advance(): void {
-    const [, second] = this.#lanes.map(({ acknowledged }) => acknowledged).sort((a, b) => b - a);
+    const [, second] = this.#senders.map(({ acknowledged }) => acknowledged).sort((a, b) => b - a);
     if (second === undefined || this.failure !== undefined) return;
     this.#committed = Math.max(this.#committed, second);
-    for (let first = this.#flights[0]; first !== undefined && first.next <= this.#committed; first = this.#flights[0]) {
-      this.#flights.shift();
+    for (
+      let first = this.#inFlight[0];
+      first !== undefined && first.next <= this.#committed;
+      first = this.#inFlight[0]
+    ) {
+      this.#inFlight.shift();
       this.#credit.give(first.bytes);
       first.settle();
     }
-    if (this.#flights.length === 0) this.#wake();
+    if (this.#inFlight.length === 0) this.#wake();
   }
 
   #wake(): void {
@@ -232,7 +245,10 @@ export async function decide(
   uid: string,
   end: number,
 ): Promise<void> {
-  const told = await medium.all(caller, (one) => one.decide(id, uid, end));
-  if (told.length < 2)
-    throw new StorageError('IO_ERROR', 'Two replicas did not learn the end', { where: id, retryable: true });
+  const responses = await medium.all(caller, (one) => one.decide(id, uid, end));
+  if (responses.length < 2)
+    throw new StorageError('IO_ERROR', 'Fewer than two replicas recorded the decided end offset', {
+      where: id,
+      retryable: true,
+    });
 }

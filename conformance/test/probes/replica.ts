@@ -1,12 +1,12 @@
-import type { Place } from './shelf.ts';
-import type { Weather } from './weather.ts';
+import type { BlobLocation } from './blob-file.ts';
+import type { FlakyNetwork } from './flaky-network.ts';
 
 /** Whole batches as they were appended together. */
 export interface Run {
   readonly base: number;
   readonly next: number;
   readonly maxTimestamp: number;
-  readonly place: Place;
+  readonly place: BlobLocation;
 }
 
 /**
@@ -27,37 +27,40 @@ export interface Copy {
   decided?: number;
 }
 
-export type Answer = 'ok' | 'fenced' | 'gap';
+export type WriteResult = 'ok' | 'fenced' | 'gap';
 
 /** A process that calls replicas. A dead one gets no answers. */
 export interface Caller {
   alive: boolean;
 }
 
-/** One of three replicas. Its data survives its callers. It may be down for a while, be slow, or return empty. */
+/**
+ * One of three replicas. Its data survives its callers. It may be down for a while, be slow, or come back with an empty
+ * disk.
+ */
 export class Replica {
-  readonly weather: Weather;
+  readonly network: FlakyNetwork;
   down = false;
   /** Set when its disk was replaced, so a missing segment may have existed. */
   wiped = false;
   #copies = new Map<string, Copy>();
-  #buried = new Set<string>();
+  #tombstones = new Set<string>();
 
-  constructor(weather: Weather) {
-    this.weather = weather;
+  constructor(network: FlakyNetwork) {
+    this.network = network;
   }
 
   /** Every call goes through here. */
-  async ask<T>(caller: Caller, call: (replica: this) => T): Promise<T> {
-    return await this.weather.pass(() => {
-      if (this.down || !caller.alive) throw new Error('there is no answer');
+  async request<T>(caller: Caller, call: (replica: this) => T): Promise<T> {
+    return await this.network.transmit(() => {
+      if (this.down || !caller.alive) throw new Error('the replica did not respond');
       return call(this);
     });
   }
 
   wipe(): void {
     this.#copies = new Map();
-    this.#buried = new Set();
+    this.#tombstones = new Set();
     this.wiped = true;
   }
 
@@ -69,7 +72,7 @@ export class Replica {
   }
 
   /** Appends runs in order. Duplicates are silently accepted, because replies can be lost. */
-  write(id: string, uid: string, ballot: number, runs: readonly Run[]): Answer {
+  write(id: string, uid: string, ballot: number, runs: readonly Run[]): WriteResult {
     const copy = this.#copies.get(id);
     if (copy?.uid !== uid || ballot < copy.promised) return 'fenced';
     for (const run of runs) {
@@ -85,13 +88,13 @@ export class Replica {
     const copy = this.#copies.get(id);
     if (copy !== undefined && ballot < copy.promised) return { copy, fenced: true };
     if (copy !== undefined) copy.promised = ballot;
-    return { copy: this.look(id), fenced: false };
+    return { copy: this.getCopy(id), fenced: false };
   }
 
   /** Accepts the missing runs and the proposed end from a recovery that has read other replicas. */
-  accept(id: string, from: Copy, ballot: number, end: number): Answer {
+  accept(id: string, from: Copy, ballot: number, end: number): WriteResult {
     const copy = this.#copies.get(id) ?? { ...from, runs: [], promised: ballot };
-    if (this.#buried.has(from.uid) || copy.uid !== from.uid || ballot < copy.promised) return 'fenced';
+    if (this.#tombstones.has(from.uid) || copy.uid !== from.uid || ballot < copy.promised) return 'fenced';
     copy.promised = ballot;
     for (const run of from.runs) if (run.base === endOf(copy) && run.next <= end) copy.runs.push(run);
     if (endOf(copy) < end) return 'gap';
@@ -107,18 +110,18 @@ export class Replica {
     copy.runs = copy.runs.filter(({ next }) => next <= end);
   }
 
-  look(id: string): Copy | undefined {
+  getCopy(id: string): Copy | undefined {
     const copy = this.#copies.get(id);
     return copy === undefined ? undefined : { ...copy, runs: [...copy.runs] };
   }
 
-  bury(id: string, uid: string): void {
-    this.#buried.add(uid);
+  addTombstone(id: string, uid: string): void {
+    this.#tombstones.add(uid);
     if (this.#copies.get(id)?.uid === uid) this.#copies.delete(id);
   }
 
-  isBuried(uid: string): boolean {
-    return this.#buried.has(uid);
+  hasTombstone(uid: string): boolean {
+    return this.#tombstones.has(uid);
   }
 
   ids(): string[] {

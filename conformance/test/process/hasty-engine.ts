@@ -1,27 +1,29 @@
 import type { EngineDefinition, SegmentWriter } from '@robustmq/core';
 import localFile from '@robustmq/engine-local-file';
 
-const sound = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
+const correctEngine = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
 
 /** Acknowledges first, and writes a moment later. */
 const engine: EngineDefinition = {
-  ...sound,
+  ...correctEngine,
   open: async (ctx) => {
-    const inner = await sound.open(ctx);
+    const inner = await correctEngine.open(ctx);
     const create = inner.create.bind(inner);
-    inner.create = async (id, options) => hasty(await create(id, options));
+    inner.create = async (id, options) => withEarlyAcks(await create(id, options));
     return inner;
   },
 };
 
-function hasty(writer: SegmentWriter): SegmentWriter {
+function withEarlyAcks(writer: SegmentWriter): SegmentWriter {
   const append = writer.append.bind(writer);
   const seal = writer.seal.bind(writer);
   let written: Promise<unknown> = Promise.resolve();
   writer.append = async (batches, { base }) => {
-    const kept = batches.map((batch) => Buffer.from(batch));
-    written = written.then(() => new Promise((resolve) => setTimeout(resolve, 20))).then(() => append(kept, { base }));
-    return { next: base + kept.reduce((sum, batch) => sum + batch.readInt32BE(57), 0) };
+    const copies = batches.map((batch) => Buffer.from(batch));
+    written = written
+      .then(() => new Promise((resolve) => setTimeout(resolve, 20)))
+      .then(() => append(copies, { base }));
+    return { next: base + copies.reduce((sum, batch) => sum + batch.readInt32BE(57), 0) };
   };
   writer.seal = async () => {
     await written;

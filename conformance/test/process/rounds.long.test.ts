@@ -5,8 +5,8 @@ import { expect, test } from 'vitest';
 import hasty from './hasty-engine.ts';
 
 const check = checks.find(({ id }) => id === 'SHARD-240');
-if (check === undefined) throw new Error('the check has gone');
-const sound = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
+if (check === undefined) throw new Error('the check SHARD-240 does not exist');
+const correctEngine = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
 const module = import.meta.resolve('./hasty-engine.ts');
 
 test('an engine that acknowledges before writing is caught losing data on a kill', async () => {
@@ -16,13 +16,16 @@ test('an engine that acknowledges before writing is caught losing data on a kill
 
 test('without a module to import, the check is reported as not run instead of passing', async () => {
   const facts: unknown[] = [];
-  const stage = { kind: 'engine', open: () => openWorld(sound, { config: {} }) } as const;
-  expect(await runCheck(check, sound, stage, { onFacts: (fact) => facts.push(fact) })).toBe(false);
+  const stage = { kind: 'engine', open: () => openWorld(correctEngine, { config: {} }) } as const;
+  expect(await runCheck(check, correctEngine, stage, { onFacts: (fact) => facts.push(fact) })).toBe(false);
   expect(facts).toEqual([{ kills: 'n/a' }]);
 }, 60_000);
 
 test('a process that exits by itself is a failure, reported with its last output', async () => {
-  const nowhere = new URL('./no-such-engine.ts', import.meta.url).href;
-  const stage = { kind: 'engine', open: () => openWorld(sound, { config: {}, module: nowhere }) } as const;
-  await expect(runCheck(check, sound, stage)).rejects.toThrow(/ended by itself.*no-such-engine/s);
+  const missingModule = new URL('./no-such-engine.ts', import.meta.url).href;
+  const stage = {
+    kind: 'engine',
+    open: () => openWorld(correctEngine, { config: {}, module: missingModule }),
+  } as const;
+  await expect(runCheck(check, correctEngine, stage)).rejects.toThrow(/ended by itself.*no-such-engine/s);
 }, 60_000);

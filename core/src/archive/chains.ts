@@ -6,7 +6,10 @@ import { rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, type HeadRow, headCodec, type SegmentRow, segmentCodec } from '../shard/chain.ts';
 import type { ArchivedSegment } from './manifest.ts';
 
-/** Swaps are rare enough for this many attempts. Any remaining overlap is reported by `archive verify`. */
+/**
+ * How often a chain is listed if its rows overlap. Segments are replaced rarely, so a few attempts are enough. Any
+ * remaining overlap is reported by `archive verify`.
+ */
 const MAX_ATTEMPTS = 5;
 
 /** `<topic id>/<shard>` of a key such as `chain/<topic id>/<shard>/<seq>`. */
@@ -61,7 +64,10 @@ async function placeOf(shelf: ArchiveShelf, id: string): Promise<ArchivePlace | 
   }
 }
 
-/** Retries if rows overlap: a swap between two pages of the listing can show both a segment and its replacement. */
+/**
+ * Retries if rows overlap: if a segment is replaced between two pages of the listing, both it and its replacement can
+ * appear.
+ */
 async function sealedRows(meta: Meta, name: string, instance: string): Promise<SegmentRow[]> {
   const [topicId = '', shard = ''] = name.split('/');
   for (let attempt = 1; ; attempt++) {
@@ -71,8 +77,8 @@ async function sealedRows(meta: Meta, name: string, instance: string): Promise<S
       if (row.instance === instance && row.state === 'SEALED') rows.push(row);
     }
     rows.sort((a, b) => a.base - b.base);
-    const isWithoutGap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
-    if (isWithoutGap || attempt === MAX_ATTEMPTS) return rows;
+    const hasNoOverlap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
+    if (hasNoOverlap || attempt === MAX_ATTEMPTS) return rows;
   }
 }
 

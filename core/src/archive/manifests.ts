@@ -10,7 +10,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import type { TopicTable } from '../topics/table.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { shardNameOf } from './chains.ts';
-import { ManifestKeeper, type ManifestStatus } from './manifest-keeper.ts';
+import { type ManifestStatus, ManifestUpdater } from './manifest-updater.ts';
 
 type MetaPut = Extract<MetaEvent, { readonly type: 'put' }>;
 
@@ -30,7 +30,7 @@ export interface ManifestsOptions {
 
 export class Manifests {
   readonly #options: ManifestsOptions;
-  readonly #keepers = new Map<string, ManifestKeeper>();
+  readonly #keepers = new Map<string, ManifestUpdater>();
   #watching: Promise<unknown> = Promise.resolve();
   #stopListening: () => void = () => {};
 
@@ -41,7 +41,7 @@ export class Manifests {
       const { shelf } = engine;
       if (shelf === undefined) continue;
       const labels = { instance: name };
-      const keeper = new ManifestKeeper({
+      const keeper = new ManifestUpdater({
         instance: name,
         shelf,
         cluster,

@@ -10,7 +10,7 @@ import { GuardedReader } from '../guard/guarded-reader.ts';
 import { noopMetrics } from '../system.ts';
 import { type ArchiveManifest, decodeDocument, joinTopics } from './manifest.ts';
 
-const PAGE = 1000;
+const LIST_PAGE_SIZE = 1000;
 
 /** @throws NOT_SUPPORTED when the engine has no shelf; what the engine throws */
 export async function openArchive(
@@ -75,9 +75,9 @@ export async function manifestNumbers(reader: ArchiveReader): Promise<number[]> 
   const numbers: number[] = [];
   for (let more = true; more; ) {
     const after = numbers.at(-1);
-    const found = await reader.manifests({ ...(after === undefined ? {} : { after }), limit: PAGE });
+    const found = await reader.manifests({ ...(after === undefined ? {} : { after }), limit: LIST_PAGE_SIZE });
     numbers.push(...found);
-    more = found.length === PAGE;
+    more = found.length === LIST_PAGE_SIZE;
   }
   return numbers;
 }

@@ -72,7 +72,7 @@ const MAX_ROWS = 100;
 const ADOPT_BATCH_SIZE = 1000;
 const OPEN_CONCURRENCY = 16;
 
-/** @throws RESTORE_UNFINISHED */
+/** Throws if a restore from an archive was started but not finished. @throws RESTORE_UNFINISHED */
 export async function refuseHalfRestored(meta: Meta): Promise<void> {
   const found = await meta.get(RESTORE_MARKER_KEY);
   if (found !== undefined) throw restoreUnfinishedError(restoreMarkerCodec.decode(found.value, found.key));
@@ -81,14 +81,14 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
   const { meta, random, reader, manifest, instance } = options;
-  const isAgain = await begin(options);
+  const isResuming = await begin(options);
   // take over the store before listing it, so that its former cluster can no longer delete anything
   await reader.adopt(metaOfInstance(meta, instance), []);
   const { strays, missing } = compareObjects(reader, manifest);
   for await (const object of strays) options.stray?.(object);
   const gone = await findLostSegments(options, missing);
-  const isThere = ({ id }: ArchivedSegment): boolean => !gone.has(id);
-  const incarnation = await adoptAll(options, isThere);
+  const existsInStore = ({ id }: ArchivedSegment): boolean => !gone.has(id);
+  const incarnation = await adoptAll(options, existsInStore);
   const elapsedMs = options.clock.wall() - manifest.writtenAt;
   await putManifestRow(options);
   const topics: RestoredTopic[] = [];
@@ -97,12 +97,12 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
     const chains = Array.from({ length: topic.shardCount }, (_, shard) =>
       restoredChain(
         topic.shards.find((candidate) => candidate.shard === shard),
-        { topicId: topic.id, shard, instance, incarnation, elapsedMs, isThere },
+        { topicId: topic.id, shard, instance, incarnation, elapsedMs, existsInStore },
       ),
     );
     const engine = settingsFor(topic, options).engine;
     topics.push({ name: topic.name, engine, shards: chains.map(reportOf) });
-    if (isAgain && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
+    if (isResuming && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
     await putTopic(options, topic);
   }
@@ -158,10 +158,10 @@ async function findLostSegments(
 
 async function adoptAll(
   { meta, manifest, reader, instance, progress }: RestoreOptions,
-  isThere: (segment: ArchivedSegment) => boolean,
+  existsInStore: (segment: ArchivedSegment) => boolean,
 ): Promise<string> {
   const scoped = metaOfInstance(meta, instance);
-  const segments = segmentsIn(manifest).filter(isThere);
+  const segments = segmentsIn(manifest).filter(existsInStore);
   let { incarnation } = await reader.adopt(scoped, segments.slice(0, ADOPT_BATCH_SIZE));
   for (let at = ADOPT_BATCH_SIZE; at < segments.length; at += ADOPT_BATCH_SIZE) {
     progress?.('segments', at, segments.length);

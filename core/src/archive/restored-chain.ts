@@ -18,12 +18,12 @@ export interface RestoredChainOptions {
   readonly incarnation: string;
   /** Time since the manifest was written, in ms. More records may have been appended during it. */
   readonly elapsedMs: number;
-  isThere(segment: ArchivedSegment): boolean;
+  existsInStore(segment: ArchivedSegment): boolean;
 }
 
 /** An upper bound on a shard's append rate. */
-const OFFSETS_PER_MS = 1000;
-const STEP: number = 1 << 20;
+const MAX_OFFSETS_PER_MS = 1000;
+const OFFSET_STEP: number = 1 << 20;
 /** Headroom for epochs and segments that may have been created after the manifest. */
 const EPOCH_GAP = 10_000;
 const SEQ_GAP: number = 1 << 20;
@@ -34,8 +34,8 @@ const SEQ_GAP: number = 1 << 20;
  */
 export function restoredChain(found: ArchivedShard | undefined, options: RestoredChainOptions): RestoredChain {
   const { shard, epoch, reserved, nextSeq, logStart, segments } = found ?? { ...NEW_HEAD, ...options, segments: [] };
-  const grown = reserved + Math.max(STEP, OFFSETS_PER_MS * Math.max(0, options.elapsedMs));
-  const next = Math.min(Math.ceil(grown / STEP) * STEP, MAX_OFFSET);
+  const grown = reserved + Math.max(OFFSET_STEP, MAX_OFFSETS_PER_MS * Math.max(0, options.elapsedMs));
+  const next = Math.min(Math.ceil(grown / OFFSET_STEP) * OFFSET_STEP, MAX_OFFSET);
   let seq = nextSeq;
   const offsetGap = (base: number, end: number, from: number): SegmentRow => {
     const id = segmentId(options.topicId, shard, seq);
@@ -45,7 +45,7 @@ export function restoredChain(found: ArchivedShard | undefined, options: Restore
   };
   const rows: SegmentRow[] = [];
   for (const segment of segments) {
-    if (!options.isThere(segment)) continue;
+    if (!options.existsInStore(segment)) continue;
     const before = rows.at(-1);
     if (before !== undefined && before.end < segment.base) rows.push(offsetGap(before.end, segment.base, before.epoch));
     rows.push(sealed(segment, options));

@@ -6,7 +6,7 @@ import type { ShardLog } from '../shard/log.ts';
 import { type Moving, mayMove } from '../shard/moves.ts';
 import { targetInstanceOf } from '../shard/tiering.ts';
 import type { Metrics } from '../world.ts';
-import type { ManifestStatus } from './manifest-keeper.ts';
+import type { ManifestStatus } from './manifest-updater.ts';
 
 export interface ArchiveStatus {
   readonly shards: readonly ShardArchiveStatus[];
@@ -18,11 +18,11 @@ export interface ArchiveStatus {
 export interface ShardArchiveStatus {
   readonly topic: string;
   readonly shard: number;
-  /** `none`: archived segments are moved back. */
+  /** The instance to archive to. With `none`, archived segments are moved back to the topic's engine. */
   readonly to: string;
   /** Segments that are not yet on their target instance. */
   readonly waiting: Amount;
-  /** How long the oldest of them has been due for the archive, ms. */
+  /** How long the oldest waiting segment has been due for archiving, in milliseconds. */
   readonly lagMs: number;
   readonly moving?: Moving;
   readonly failed?: ErrorJson & { readonly to: string; readonly retryInMs: number };
@@ -62,7 +62,7 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
   const due = waiting.filter((row) => row.archived !== true).map((row) => row.appendMaxTs + archive.after);
-  const { moving, failure: trouble } = moves;
+  const { moving, failure: failure } = moves;
   return {
     topic: topic.name,
     shard: log.index,
@@ -73,13 +73,13 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
         ? 0
         : Math.max(0, wall - due.reduce((oldest, at) => Math.min(oldest, at))),
     ...(moving === undefined ? {} : { moving }),
-    ...(trouble === undefined
+    ...(failure === undefined
       ? {}
       : {
           failed: {
-            to: trouble.to,
-            ...errorToJson(trouble.error),
-            retryInMs: Math.max(0, Math.round(trouble.until - environment.clock.monotonic())),
+            to: failure.to,
+            ...errorToJson(failure.error),
+            retryInMs: Math.max(0, Math.round(failure.until - environment.clock.monotonic())),
           },
         }),
     archived: amountOf(archived),
@@ -103,7 +103,7 @@ export function watchArchives(metrics: Metrics, now: () => number, collect: () =
     });
   const sum = (read: (shard: ShardArchiveStatus) => number) => (found: readonly ShardArchiveStatus[]) =>
     found.reduce((total, shard) => total + read(shard), 0);
-  const most = (read: (shard: ShardArchiveStatus) => number) => (found: readonly ShardArchiveStatus[]) =>
+  const maxOf = (read: (shard: ShardArchiveStatus) => number) => (found: readonly ShardArchiveStatus[]) =>
     found.reduce((highest, shard) => Math.max(highest, read(shard)), 0);
   gauge(
     'robust_archive_waiting_segments',
@@ -133,7 +133,7 @@ export function watchArchives(metrics: Metrics, now: () => number, collect: () =
   gauge(
     'robust_archive_lag_seconds',
     'How long the oldest waiting segment has been due for archiving',
-    most(({ lagMs }) => lagMs / 1000),
+    maxOf(({ lagMs }) => lagMs / 1000),
   );
 }
 

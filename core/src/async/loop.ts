@@ -21,7 +21,7 @@ export class Loop {
   readonly #parts = new Set<string>();
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
-  #isWholeDue = false;
+  #isFullRoundDue = false;
   #stopped = false;
   #lastProgress: number;
 
@@ -51,7 +51,7 @@ export class Loop {
 
   /** Starts a round now, or immediately after the current one. */
   run(): void {
-    this.#isWholeDue = true;
+    this.#isFullRoundDue = true;
     this.#begin();
   }
 
@@ -75,15 +75,15 @@ export class Loop {
 
   #begin(): void {
     if (this.#stopped || this.#running !== undefined) return;
-    const parts = this.#isWholeDue ? undefined : [...this.#parts];
+    const parts = this.#isFullRoundDue ? undefined : [...this.#parts];
     if (parts?.length === 0) return;
     if (parts === undefined) this.#timer?.cancel();
-    this.#isWholeDue = false;
+    this.#isFullRoundDue = false;
     this.#parts.clear();
-    this.#running = this.#guarded(parts);
+    this.#running = this.#runRound(parts);
   }
 
-  async #guarded(parts: readonly string[] | undefined): Promise<void> {
+  async #runRound(parts: readonly string[] | undefined): Promise<void> {
     try {
       await this.#round(parts);
     } catch (error) {
@@ -92,7 +92,8 @@ export class Loop {
     this.progress();
     this.#running = undefined;
     if (this.#stopped) return;
-    if (parts === undefined && !this.#isWholeDue) this.#timer = this.#clock.timer(this.#intervalMs, () => this.run());
+    if (parts === undefined && !this.#isFullRoundDue)
+      this.#timer = this.#clock.timer(this.#intervalMs, () => this.run());
     this.#begin();
   }
 }

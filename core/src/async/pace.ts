@@ -20,7 +20,7 @@ export class Pace {
   #since: number;
   #steps = 0;
   /** Set while the job is yielding. */
-  #turn: Promise<void> | undefined;
+  #resumed: Promise<void> | undefined;
 
   /**
    * A slice lasts `pieceMs`. It grows up to `mostMs` when other work keeps the event loop busy, since short slices
@@ -36,19 +36,19 @@ export class Pace {
 
   /** Returns a promise to await if the current slice is used up. */
   turn(): Promise<void> | undefined {
-    if (this.#turn !== undefined) return this.#turn;
+    if (this.#resumed !== undefined) return this.#resumed;
     const now = this.#clock.monotonic();
     if (now - this.#since < this.#sliceMs) return undefined;
-    this.#turn = new Promise((resolve) => {
+    this.#resumed = new Promise((resolve) => {
       waiting.push(() => {
-        this.#turn = undefined;
+        this.#resumed = undefined;
         this.#since = this.#clock.monotonic();
         this.#sliceMs = Math.min(Math.max((this.#since - now) * MIN_SHARE, this.#minSliceMs), this.#maxSliceMs);
         resolve();
       });
-      if (waiting.length === 1) setImmediate(next);
+      if (waiting.length === 1) setImmediate(resumeNextJob);
     });
-    return this.#turn;
+    return this.#resumed;
   }
 
   /**
@@ -57,7 +57,7 @@ export class Pace {
    */
   step(steps = 1): Promise<void> | undefined {
     // while one part of the job yields, so do the others
-    if (this.#turn !== undefined) return this.#turn;
+    if (this.#resumed !== undefined) return this.#resumed;
     this.#steps += steps;
     if (this.#steps < STEPS) return undefined;
     this.#steps = 0;
@@ -102,7 +102,7 @@ export class Pace {
   }
 }
 
-function next(): void {
+function resumeNextJob(): void {
   waiting.shift()?.();
-  if (waiting.length > 0) setImmediate(next);
+  if (waiting.length > 0) setImmediate(resumeNextJob);
 }

@@ -12,7 +12,7 @@ import {
   viewOf,
 } from './header.ts';
 
-/** The bound of offsets, so that `base + recordCount` stays a safe integer. */
+/** The highest allowed offset, chosen so that `base + recordCount` stays a safe integer. */
 export const MAX_OFFSET: number = Number.MAX_SAFE_INTEGER - 2 ** 31;
 
 /**

@@ -27,7 +27,7 @@ export class RecordCursor {
   /** Where the current record starts (at its length field) and ends in `bytes`. */
   start = 0;
   end = 0;
-  /** The positions of its attributes and its offset delta. */
+  /** The positions in `bytes` of the current record's attributes and offset delta. */
   attributesAt = 0;
   offsetDeltaAt = 0;
   readonly #appendTime: boolean;
@@ -53,7 +53,7 @@ export class RecordCursor {
     const header = checkShape(batch, at);
     const stored = batch.subarray(at + BATCH_HEADER_BYTES, at + header.bytes);
     this.header = header;
-    this.bytes = unpack(packedWith(header, stored), stored, maxDecompressedBytes);
+    this.bytes = unpack(effectiveCodec(header, stored), stored, maxDecompressedBytes);
     this.#appendTime = isLogAppendTime(header);
     this.#reader = new VarintReader(this.bytes, 0, this.bytes.length, (what) => this.#invalid(what));
   }
@@ -62,7 +62,7 @@ export class RecordCursor {
   static async open(batch: Uint8Array, at: number, maxDecompressedBytes: number): Promise<RecordCursor> {
     const header = checkShape(batch, at);
     const stored = batch.subarray(at + BATCH_HEADER_BYTES, at + header.bytes);
-    const plain = await decompressAsync(packedWith(header, stored), stored, maxDecompressedBytes);
+    const plain = await decompressAsync(effectiveCodec(header, stored), stored, maxDecompressedBytes);
     return new RecordCursor(batch, at, maxDecompressedBytes, () => plain);
   }
 
@@ -78,15 +78,15 @@ export class RecordCursor {
     reader.at = this.start;
     const length = reader.int32();
     // attributes, two deltas, two lengths and a count are 6 bytes at least
-    if (length < 6 || length > this.bytes.length - reader.at) throw this.#invalid(`a length of ${length}`);
+    if (length < 6 || length > this.bytes.length - reader.at) throw this.#invalid(`invalid record length ${length}`);
     this.end = reader.at + length;
-    this.attributesAt = reader.at++; // none are in use
+    this.attributesAt = reader.at++; // the format defines no record attributes
     const timestampDelta = reader.int64();
     this.offsetDeltaAt = reader.at;
     this.timestamp = this.#appendTime ? this.header.maxTimestamp : this.header.baseTimestamp + timestampDelta;
     const offsetDelta = reader.int32();
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.header.lastOffsetDelta)
-      throw this.#invalid(`an offset delta of ${offsetDelta} after ${this.#lastDelta}`);
+      throw this.#invalid(`invalid offset delta ${offsetDelta} after ${this.#lastDelta}`);
     this.#lastDelta = offsetDelta;
     this.offset = this.header.baseOffset + offsetDelta;
     this.#keyLength = this.#length();
@@ -171,7 +171,7 @@ export class RecordCursor {
   /** Reads a length and checks that it fits inside the record; -1 means null. */
   #length(): number {
     const length = this.#reader.int32();
-    if (length < -1 || length > this.end - this.#reader.at) throw this.#invalid(`a field of ${length} bytes`);
+    if (length < -1 || length > this.end - this.#reader.at) throw this.#invalid(`invalid field length ${length}`);
     return length;
   }
 
@@ -194,7 +194,7 @@ export class RecordCursor {
 }
 
 /** An emptied batch (compaction) has no records to decompress, whatever codec it had. */
-function packedWith(header: BatchHeader, stored: Uint8Array): Codec {
+function effectiveCodec(header: BatchHeader, stored: Uint8Array): Codec {
   if (header.recordCount === 0 && stored.length === 0) return 'none';
   return codecOf(header) ?? 'none';
 }

@@ -35,7 +35,7 @@ const RECORDS_PER_STEP = 8192;
 export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number): ValidRecords {
   const cursor = new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly);
   const times = initialState(cursor);
-  while (readPiece(times));
+  while (validateNextRecords(times));
   return times;
 }
 
@@ -49,7 +49,7 @@ export async function validateRecordsAsync(batch: Uint8Array, pace: Pace): Promi
   const cursor = new RecordCursor(batch, 0, MAX_DECOMPRESSED_BYTES, () => plain);
   const times = initialState(cursor);
   do await pace.turn();
-  while (readPiece(times));
+  while (validateNextRecords(times));
   return times;
 }
 
@@ -63,7 +63,7 @@ function initialState(cursor: RecordCursor): ValidationState {
 }
 
 /** @returns whether there may be more */
-function readPiece(times: ValidationState): boolean {
+function validateNextRecords(times: ValidationState): boolean {
   const { cursor } = times;
   for (let left = RECORDS_PER_STEP; left > 0; left--) {
     if (!cursor.next()) return false;

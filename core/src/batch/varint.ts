@@ -8,13 +8,13 @@ export class VarintReader {
   at: number;
   readonly bytes: Uint8Array;
   readonly end: number;
-  readonly #bad: (what: string) => Error;
+  readonly #createError: (what: string) => Error;
 
   constructor(bytes: Uint8Array, at: number, end: number, bad: (what: string) => Error) {
     this.bytes = bytes;
     this.at = at;
     this.end = end;
-    this.#bad = bad;
+    this.#createError = bad;
   }
 
   /** In [-2^31, 2^31). */
@@ -26,7 +26,7 @@ export class VarintReader {
       value |= (byte & 0x7f) << shift;
       if (byte < 0x80) return (value >>> 1) ^ -(value & 1);
     }
-    throw this.#bad('a number of more than 32 bits');
+    throw this.#createError('a varint exceeds 32 bits');
   }
 
   /** Exact within the safe integer range, rounded outside it. */
@@ -46,11 +46,11 @@ export class VarintReader {
       value |= BigInt(byte & 0x7f) << shift;
       if (byte < 0x80) return Number((value >> 1n) ^ -(value & 1n));
     }
-    throw this.#bad('a number of more than 64 bits');
+    throw this.#createError('a varint exceeds 64 bits');
   }
 
   #byte(): number {
-    if (this.at >= this.end) throw this.#bad('cut off in a number');
+    if (this.at >= this.end) throw this.#createError('truncated inside a varint');
     return this.bytes[this.at++] as number; // bounds checked above
   }
 }

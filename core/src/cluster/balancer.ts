@@ -16,8 +16,8 @@ const COOLDOWN_MS = 600_000;
 /** Cooldown on a draining node: whatever prevented the last move may have cleared. */
 const DRAIN_COOLDOWN_MS = 10_000;
 /** A node that has just returned gets no shards from overloaded nodes for this long, since it may fail again. */
-const SETTLED_MS = 60_000;
-/** That wait doubles with each further failure of the node, this many times at most. */
+const SETTLING_PERIOD_MS = 60_000;
+/** `SETTLING_PERIOD_MS` doubles with each further failure of the node, at most this many times. */
 const MAX_DOUBLINGS = 5;
 /** A node is overloaded when it exceeds the mean by both this fraction and this number of shards. */
 const OVERLOAD_THRESHOLD = { part: 0.1, count: 5 };
@@ -32,7 +32,7 @@ export interface Move {
 interface Limits {
   readonly capacity: number;
   isSettled(node: number): boolean;
-  isResting(name: string, isDraining: boolean): boolean;
+  isInCooldown(name: string, isDraining: boolean): boolean;
 }
 
 export class Balancer {
@@ -54,9 +54,9 @@ export class Balancer {
     for (const { node, session } of nodes)
       if (this.#seen.get(node)?.session !== session) this.#seen.set(node, { session, since: now });
     const moves = [...cluster.moves()];
-    const ask = (name: string): void =>
+    const recordRequest = (name: string): void =>
       void this.#requested.set(name, { at: now, from: cluster.ownerByName(name)?.node });
-    for (const [name] of moves) if (!this.#requested.has(name)) ask(name);
+    for (const [name] of moves) if (!this.#requested.has(name)) recordRequest(name);
     const overdue = new Set<string>();
     for (const [name, { at }] of this.#requested) {
       if (now - at < COOLDOWN_MS) break;
@@ -64,26 +64,26 @@ export class Balancer {
       this.#requested.delete(name);
     }
     const isObsolete = ([name, { to }]: (typeof moves)[number]): boolean =>
-      overdue.has(name) || !cluster.takesShards(to) || !isOwned(cluster, name, to);
+      overdue.has(name) || !cluster.acceptsShards(to) || !isOwnedByOtherLiveNode(cluster, name, to);
     const obsolete = moves.filter(isObsolete);
     await cluster.cancelMoves(obsolete.map(([name]) => name));
-    const room = MAX_CONCURRENT_MOVES - (moves.length - obsolete.length);
-    if (room <= 0) return;
+    const freeSlots = MAX_CONCURRENT_MOVES - (moves.length - obsolete.length);
+    if (freeSlots <= 0) return;
     const isSettled = (node: number): boolean => this.#isSettled(node);
-    const isResting = (name: string, isDraining: boolean): boolean => {
-      const asked = this.#requested.get(name);
-      if (asked === undefined) return false;
-      // one that has just arrived on a draining node leaves again at once
+    const isInCooldown = (name: string, isDraining: boolean): boolean => {
+      const request = this.#requested.get(name);
+      if (request === undefined) return false;
+      // a shard that has just arrived on a draining node may be moved again immediately
       return isDraining
-        ? asked.from === cluster.ownerByName(name)?.node && now - asked.at < DRAIN_COOLDOWN_MS
-        : now - asked.at < COOLDOWN_MS;
+        ? request.from === cluster.ownerByName(name)?.node && now - request.at < DRAIN_COOLDOWN_MS
+        : now - request.at < COOLDOWN_MS;
     };
-    const planned = this.#plan({ capacity: room, isSettled, isResting });
-    const free = await this.#withoutData(planned);
-    if (free.length > 0 && !(await cluster.ask(free, [guard]))) return;
+    const planned = this.#plan({ capacity: freeSlots, isSettled, isInCooldown });
+    const movable = await this.#withoutLocalData(planned);
+    if (movable.length > 0 && !(await cluster.ask(movable, [guard]))) return;
     for (const { name } of planned) {
       this.#requested.delete(name);
-      ask(name);
+      recordRequest(name);
     }
   }
 
@@ -100,57 +100,57 @@ export class Balancer {
     const seen = this.#seen.get(node);
     const isCurrent = cluster.upBrokers().some((one) => one.node === node && one.session === seen?.session);
     const doublings = Math.min(Math.max(cluster.failuresOf(node) - 1, 0), MAX_DOUBLINGS);
-    return seen !== undefined && isCurrent && clock.monotonic() - seen.since >= SETTLED_MS * 2 ** doublings;
+    return seen !== undefined && isCurrent && clock.monotonic() - seen.since >= SETTLING_PERIOD_MS * 2 ** doublings;
   }
 
   /** Plans the moves that would balance the nodes now, ignoring cooldowns. */
-  async evenOut(): Promise<Move[]> {
-    const bound = new Set<string>();
+  async planRebalance(): Promise<Move[]> {
+    const pinned = new Set<string>();
     for (;;) {
       const planned = this.#plan({
         capacity: Number.POSITIVE_INFINITY,
         isSettled: () => true,
-        isResting: (name) => bound.has(name),
+        isInCooldown: (name) => pinned.has(name),
       });
-      const free = new Set(await this.#withoutData(planned));
-      if (free.size === planned.length) return planned;
-      for (const move of planned) if (!free.has(move)) bound.add(move.name);
+      const movable = new Set(await this.#withoutLocalData(planned));
+      if (movable.size === planned.length) return planned;
+      for (const move of planned) if (!movable.has(move)) pinned.add(move.name);
     }
   }
 
   /** Filters out shards that have records on their owner's disk, since the owner would refuse to move them. */
-  async #withoutData(moves: readonly Move[]): Promise<Move[]> {
-    const free: Move[] = [];
+  async #withoutLocalData(moves: readonly Move[]): Promise<Move[]> {
+    const movable: Move[] = [];
     for (const move of moves) {
-      const isBound = async (): Promise<boolean> =>
+      const hasSegments = async (): Promise<boolean> =>
         (await this.#options.meta.list({ prefix: `chain/${move.name}/`, limit: 1 })).entries.length > 0;
-      if (!move.isLocal || !(await isBound())) free.push(move);
+      if (!move.isLocal || !(await hasSegments())) movable.push(move);
     }
-    return free;
+    return movable;
   }
 
-  #plan({ capacity: room, isSettled, isResting }: Limits): Move[] {
+  #plan({ capacity: freeSlots, isSettled, isInCooldown }: Limits): Move[] {
     const { cluster } = this.#options;
     const nodes = cluster.upBrokers();
-    const fit = nodes.filter(({ isDraining }) => !isDraining).map(({ node }) => node);
-    const settled = fit.filter(isSettled);
-    if (fit.length === 0 || nodes.length === 1) return [];
+    const eligible = nodes.filter(({ isDraining }) => !isDraining).map(({ node }) => node);
+    const settled = eligible.filter(isSettled);
+    if (eligible.length === 0 || nodes.length === 1) return [];
     const placement = new Placement(cluster);
-    const mean = fit.reduce((sum, node) => sum + placement.of(node), 0) / fit.length;
-    const isFull = (node: number): boolean =>
+    const mean = eligible.reduce((sum, node) => sum + placement.of(node), 0) / eligible.length;
+    const isOverloaded = (node: number): boolean =>
       placement.of(node) > mean * (1 + OVERLOAD_THRESHOLD.part) &&
       placement.of(node) >= mean + OVERLOAD_THRESHOLD.count;
     const moves: Move[] = [];
     for (const { node: from, isDraining } of nodes) {
-      if (!isDraining && !isFull(from)) continue;
-      const targets = settled.length > 0 || !isDraining ? settled : fit;
-      for (const { topic, name } of this.#movable(from, (shard) => isResting(shard, isDraining))) {
-        const to = placement.best(
+      if (!isDraining && !isOverloaded(from)) continue;
+      const targets = settled.length > 0 || !isDraining ? settled : eligible;
+      for (const { topic, name } of this.#movable(from, (shard) => isInCooldown(shard, isDraining))) {
+        const to = placement.chooseNode(
           isDraining ? targets : targets.filter((node) => placement.of(node) < mean),
           topic,
           from,
         );
-        if (moves.length >= room || to === undefined) break;
+        if (moves.length >= freeSlots || to === undefined) break;
         if (!isDraining && placement.of(from) <= Math.ceil(mean)) break;
         placement.put(topic, to, from);
         const isLocal = this.#options.engines.get(topic.settings.engine)?.capabilities.placement !== 'cluster';
@@ -161,26 +161,26 @@ export class Balancer {
   }
 
   /** Yields the node's movable shards, each time from the topic that has the most of them left. */
-  *#movable(node: number, isResting: (name: string) => boolean): Generator<{ topic: Topic; name: string }> {
+  *#movable(node: number, isInCooldown: (name: string) => boolean): Generator<{ topic: Topic; name: string }> {
     const { cluster, topics } = this.#options;
     const left: { topic: Topic; names: string[] }[] = [];
     for (const topic of topics()) {
       const names = Array.from({ length: topic.shards }, (_, index) => shardName(topic.id, index)).filter(
-        (name) => cluster.assignedNodeOf(name) === node && !isResting(name),
+        (name) => cluster.assignedNodeOf(name) === node && !isInCooldown(name),
       );
       if (names.length > 0) left.push({ topic, names });
     }
     while (left.length > 0) {
-      const most = left.reduce((a, b) => (b.names.length > a.names.length ? b : a));
-      const name = most.names.pop();
+      const largest = left.reduce((a, b) => (b.names.length > a.names.length ? b : a));
+      const name = largest.names.pop();
       if (name === undefined) return;
-      yield { topic: most.topic, name };
+      yield { topic: largest.topic, name };
     }
   }
 }
 
 /** Whether the shard is owned by a node that is up and is not the target. */
-function isOwned(cluster: Cluster, name: string, to: number): boolean {
+function isOwnedByOtherLiveNode(cluster: Cluster, name: string, to: number): boolean {
   const owner = cluster.ownerByName(name)?.node;
   return owner !== undefined && owner !== to && cluster.stateOf(owner) === 'up';
 }

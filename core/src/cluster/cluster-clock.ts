@@ -39,7 +39,9 @@ export class ClusterClock implements Clock {
   /** How far the others are ahead of this node, by node. */
   ahead(): Map<string, number> {
     const [own, now] = [this.#clock.wall(), this.#clock.monotonic()];
-    return new Map([...this.#others].map(([node, { at, receivedAt: heardAt }]) => [node, at + now - heardAt - own]));
+    return new Map(
+      [...this.#others].map(([node, { at, receivedAt: receivedAt }]) => [node, at + now - receivedAt - own]),
+    );
   }
 
   /**
@@ -47,13 +49,13 @@ export class ClusterClock implements Clock {
    * it.
    */
   aheadOfMajority(own: string): Map<string, number> {
-    const offMs = this.offMs();
-    if (offMs === undefined) return this.ahead();
-    return new Map([...this.ahead().set(own, 0)].map(([node, ms]) => [node, ms + offMs]));
+    const skewMs = this.skewMs();
+    if (skewMs === undefined) return this.ahead();
+    return new Map([...this.ahead().set(own, 0)].map(([node, ms]) => [node, ms + skewMs]));
   }
 
   /** How far this node is ahead of most others, or `undefined` if the skew is tolerable. */
-  offMs(): number | undefined {
+  skewMs(): number | undefined {
     const known = [...this.ahead()].filter(([node]) => this.#others.get(node)?.isFirst === false).map(([, ms]) => ms);
     const far = known.filter((ms) => Math.abs(ms) > MAX_SKEW_MS).sort((a, b) => a - b);
     const middle = far[Math.floor(far.length / 2)];
@@ -70,7 +72,10 @@ export class ClusterClock implements Clock {
     return Math.max(own, all[Math.floor(all.length / 2)] ?? own);
   }
 
-  /** A clock that is years behind after startup would make new records look old. */
+  /**
+   * The time for timestamping records. It is never earlier than `wall()`, because a clock that is years behind after
+   * startup would make new records look old.
+   */
   dated(): number {
     return Math.max(this.wall(), this.#clock.dated?.() ?? 0);
   }
@@ -87,7 +92,7 @@ export class ClusterClock implements Clock {
 
   #votes(own: number): number[] {
     const now = this.#clock.monotonic();
-    return [own, ...[...this.#others.values()].map(({ at, receivedAt: heardAt }) => at + now - heardAt)].sort(
+    return [own, ...[...this.#others.values()].map(({ at, receivedAt: receivedAt }) => at + now - receivedAt)].sort(
       (a, b) => a - b,
     );
   }

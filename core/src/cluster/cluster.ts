@@ -193,8 +193,8 @@ export class Cluster {
 
   /** Asks the owner to hand the shard over. */
   async move(topicId: string, shard: number, to: number): Promise<void> {
-    const isThere = this.ownerOf(topicId, shard)?.node === to;
-    await this.#moves.change(shardName(topicId, shard), () => (isThere ? undefined : { to }));
+    const isAlreadyOwner = this.ownerOf(topicId, shard)?.node === to;
+    await this.#moves.change(shardName(topicId, shard), () => (isAlreadyOwner ? undefined : { to }));
   }
 
   /** Requests several moves in one commit. @returns false if an owner has changed or a guard fails */
@@ -254,7 +254,7 @@ export class Cluster {
   }
 
   /** Whether the node is a broker that is up and not draining. */
-  takesShards(node: number): boolean {
+  acceptsShards(node: number): boolean {
     return this.isUpAs(node, 'broker') && !this.isDraining(node);
   }
 

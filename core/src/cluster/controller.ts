@@ -39,14 +39,14 @@ export interface ControllerOptions {
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
   /** The node's last heartbeat. */
-  beatOf(node: number): HeartbeatRow | undefined;
+  lastHeartbeatOf(node: number): HeartbeatRow | undefined;
 }
 
 interface LastHeartbeat {
   readonly beat: string;
   /** Monotonic ms. */
   readonly at: number;
-  readonly ownBeats: number;
+  readonly ownHeartbeats: number;
 }
 
 /**
@@ -89,7 +89,7 @@ export class Controller {
   /** The number of removed nodes at the last check. */
   #removed = 0;
   #guard: MetaGuard | undefined;
-  /** Computed at most once between two full rounds, and updated as owners are assigned. */
+  /** Each node's shard counts. Computed at most once between two full rounds, and updated as owners are assigned. */
   #placement: Placement | undefined;
   readonly #failovers: Counter;
 
@@ -105,9 +105,9 @@ export class Controller {
    * Detects silent nodes and takes over from a silent controller. As the controller, also assigns owners and balances
    * shards.
    */
-  async round(session: string, ownBeats: number): Promise<void> {
+  async round(session: string, ownHeartbeats: number): Promise<void> {
     this.#placement = undefined;
-    const silent = this.#findSilentNodes(ownBeats);
+    const silent = this.#findSilentNodes(ownHeartbeats);
     this.#guard = await this.#acquireRole(session, silent);
     this.#options.cluster.isController = this.#guard !== undefined;
     if (this.#guard === undefined) return;
@@ -131,21 +131,21 @@ export class Controller {
     if (guard !== undefined) await meta.commit({ id: random.uuid(), guards: [guard], deletes: [CONTROLLER_KEY] });
   }
 
-  #findSilentNodes(ownBeats: number): number[] {
-    const { cluster, clock, beatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
+  #findSilentNodes(ownHeartbeats: number): number[] {
+    const { cluster, clock, lastHeartbeatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
     const now = clock.monotonic();
     const silent: number[] = [];
     for (const [id, { state, session }] of cluster.nodes()) {
       const node = Number(id);
-      const { at, count, timeoutMs = failureTimeoutMs } = beatOf(node) ?? {};
+      const { at, count, timeoutMs = failureTimeoutMs } = lastHeartbeatOf(node) ?? {};
       // a node that was declared down starts a new session, which also counts as a sign of life
       const beat = `${session} ${at} ${count}`;
-      const heard = this.#lastHeartbeats.get(node);
-      if (heard === undefined || heard.beat !== beat || state !== 'up') {
-        this.#lastHeartbeats.set(node, { beat, at: now, ownBeats });
+      const last = this.#lastHeartbeats.get(node);
+      if (last === undefined || last.beat !== beat || state !== 'up') {
+        this.#lastHeartbeats.set(node, { beat, at: now, ownHeartbeats });
       } else if (
-        now - heard.at >= timeoutMs &&
-        ownBeats - heard.ownBeats >= MIN_OWN_HEARTBEATS &&
+        now - last.at >= timeoutMs &&
+        ownHeartbeats - last.ownHeartbeats >= MIN_OWN_HEARTBEATS &&
         node !== cluster.node
       ) {
         silent.push(node);
@@ -205,7 +205,7 @@ export class Controller {
     if (up.length === 0) return;
     const living = new Set(up.map(({ node }) => node));
     const serving = new Set(preferred([...living], (node) => cluster.canServe(node)));
-    const staying = preferred([...serving], (node) => cluster.takesShards(node));
+    const staying = preferred([...serving], (node) => cluster.acceptsShards(node));
     const fit = preferred(staying, (node) => !balancer.isOnProbation(node));
     const removed = [...cluster.nodes()].filter(([, { state }]) => state === 'removed').length;
     // shards no longer wait for a removed node
@@ -225,13 +225,15 @@ export class Controller {
     const targets = { living, serving, fit, placement: this.#placement };
     const assignments: Assignment[] = [];
     const load = async ({ topic, indexes }: (typeof unassigned)[number]) => {
-      const asked = await this.#loadUnassigned(topic.id, indexes);
-      return { topic, asked, chains: await this.#chainsOf(topic.id) };
+      const shards = await this.#loadUnassigned(topic.id, indexes);
+      return { topic, asked: shards, chains: await this.#chainsOf(topic.id) };
     };
-    unassigned.sort((a, b) => this.#rank(a) - this.#rank(b));
+    unassigned.sort((a, b) => this.#priorityOf(a) - this.#priorityOf(b));
     for (let at = 0; at < unassigned.length; at += TOPIC_CONCURRENCY) {
-      for (const { topic, asked, chains } of await Promise.all(unassigned.slice(at, at + TOPIC_CONCURRENCY).map(load)))
-        for (const shard of asked) {
+      for (const { topic, asked: shards, chains } of await Promise.all(
+        unassigned.slice(at, at + TOPIC_CONCURRENCY).map(load),
+      ))
+        for (const shard of shards) {
           const node = this.#choose(topic, shard, chains.get(shard.index) ?? [], targets);
           if (node !== undefined) assignments.push({ shard, node });
           if (assignments.length === OWNERS_PER_COMMIT) await this.#commit(assignments.splice(0), guard);
@@ -244,7 +246,7 @@ export class Controller {
    * Assignment priority: first internal topics, which brokers depend on, then new topics, which a client is waiting
    * for.
    */
-  #rank({ topic, indexes: [first = 0] }: { readonly topic: Topic; readonly indexes: readonly number[] }): number {
+  #priorityOf({ topic, indexes: [first = 0] }: { readonly topic: Topic; readonly indexes: readonly number[] }): number {
     if (topic.internal) return 0;
     return this.#options.cluster.ownerOf(topic.id, first) === undefined ? 1 : 2;
   }
@@ -310,16 +312,16 @@ export class Controller {
       row,
       disk: cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement),
     }));
-    const isBound = ({ row, disk }: (typeof disks)[number]): boolean =>
+    const mustWaitForDisk = ({ row, disk }: (typeof disks)[number]): boolean =>
       disk !== undefined && (isLocal || isUnsealed(row)) && !living.has(disk) && cluster.stateOf(disk) !== 'removed';
     const home = disks.findLast(
       ({ row, disk }) => disk !== undefined && (isLocal || isUnsealed(row) ? living : serving).has(disk),
     )?.disk;
-    if (disks.some(isBound) || (home !== undefined && home === former)) {
+    if (disks.some(mustWaitForDisk) || (home !== undefined && home === former)) {
       this.#waiting.set(name, this.#waitKey(topic, epoch, former));
       return undefined;
     }
-    const node = home ?? placement.best(fit, topic);
+    const node = home ?? placement.chooseNode(fit, topic);
     if (node !== undefined) placement.put(topic, node);
     return node;
   }

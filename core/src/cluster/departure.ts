@@ -20,19 +20,20 @@ export interface DepartureOptions extends CensusOptions {
 }
 
 export interface DrainProgress {
-  /** It is drained in order to be removed, not restarted. */
+  /** The node is being drained for removal, not for a restart. */
   readonly isDecommission: boolean;
-  /** Shards that it still has to hand over. */
+  /** Shards that the node still has to hand over. */
   readonly shardsLeft: number;
   /**
-   * Segments that other nodes still have to copy before it can be stopped, or removed if it is being decommissioned.
+   * Segments that other nodes still have to copy before the node can be stopped, or removed if it is being
+   * decommissioned.
    */
   readonly segmentsLeft: number;
-  /** The quorums that stopping it would break. Waiting does not help: other nodes must start. */
+  /** The quorums that stopping the node would break. Waiting does not help: other nodes must start. */
   readonly risks: readonly string[];
-  /** Everything stays available without it, except topics on its own disk. */
+  /** Everything stays available without the node, except topics on its own disk. */
   readonly canStop: boolean;
-  /** Nothing is lost without it, and every segment has its replicas on the other nodes. */
+  /** Nothing is lost without the node, and every segment has its replicas on the other nodes. */
   readonly canRemove: boolean;
 }
 
@@ -51,17 +52,17 @@ export async function drainProgress(
 ): Promise<DrainProgress> {
   const nodes = await registeredNodes(options.meta);
   const risks = await risksAmong(options, node, nodes);
-  const staying = stayingOf(nodes, node);
-  const places = nodes.filter((one) => staying.includes(one.id) && hasRole(one, 'journal')).length;
+  const staying = remainingNodes(nodes, node);
+  const journalNodeCount = nodes.filter((one) => staying.includes(one.id) && hasRole(one, 'journal')).length;
   const beforeStop = new Set<string>();
   const beforeRemoval = new Set<string>();
   for await (const segment of replicatedSegments(options)) {
     const { id, nodes: holders, minimum, writeQuorum = 0, wanted } = segment;
     if (!holders.includes(node)) continue;
-    const others = verifiedOn(segment, staying);
-    // one that is lost already does not depend on this node's uptime
+    const others = countVerifiedReplicas(segment, staying);
+    // a segment that is already lost does not depend on this node's uptime
     if (holders.length >= minimum && others < Math.max(minimum, writeQuorum)) beforeStop.add(id);
-    if (others < Math.max(minimum, writeQuorum, Math.min(wanted, places))) beforeRemoval.add(id);
+    if (others < Math.max(minimum, writeQuorum, Math.min(wanted, journalNodeCount))) beforeRemoval.add(id);
   }
   const toStop = countSegments(await byTopic(options, beforeStop));
   const ownDisk = await onOwnDisk(options, node);
@@ -86,8 +87,8 @@ export async function lossesOfRemoval(options: DepartureOptions, node: number): 
   const up = (await registeredNodes(options.meta)).flatMap(({ id, isUp }) => (isUp && id !== node ? id : []));
   const lost = new Set<string>();
   for await (const segment of replicatedSegments(options))
-    if (segment.nodes.includes(node) && verifiedOn(segment, up) < segment.minimum) lost.add(segment.id);
-  // records in its memory were lost when it stopped
+    if (segment.nodes.includes(node) && countVerifiedReplicas(segment, up) < segment.minimum) lost.add(segment.id);
+  // segments that were only in the node's memory were already lost when it stopped
   for (const { id, isDurable } of await onOwnDisk(options, node)) if (isDurable) lost.add(id);
   return await byTopic(options, lost);
 }
@@ -96,7 +97,7 @@ interface OwnSegment {
   readonly id: string;
   readonly topic: string;
   readonly isDurable: boolean;
-  /** Its topic was altered to an engine that all nodes reach, and the segment will follow. */
+  /** The segment's topic was altered to use an engine that all nodes reach, and the segment will be moved there. */
   readonly isMoving: boolean;
 }
 
@@ -128,7 +129,7 @@ async function risksAmong(
   nodes: readonly RegisteredNode[],
 ): Promise<string[]> {
   const { engines, topics, voters } = options;
-  const staying = stayingOf(nodes, node);
+  const staying = remainingNodes(nodes, node);
   const quorums = quorumsOf({ nodes, engines, topics: topics(), voters: await voters() });
   return [...quorums.cluster, ...quorums.topics]
     .filter((quorum) => quorum.members.includes(node) && failuresTolerated(quorum, staying) < 0)
@@ -139,7 +140,7 @@ async function risksAmong(
     });
 }
 
-function stayingOf(nodes: readonly RegisteredNode[], leaving: number): number[] {
+function remainingNodes(nodes: readonly RegisteredNode[], leaving: number): number[] {
   return healthyOf(nodes.filter(({ id, isDraining }) => id !== leaving && !isDraining));
 }
 
@@ -148,6 +149,6 @@ function conditionOf(node: RegisteredNode | undefined): string {
   return node.isDraining ? 'draining' : `impaired (${node.impairment})`;
 }
 
-function verifiedOn({ nodes, unverified = [] }: SegmentReplicas, among: readonly number[]): number {
+function countVerifiedReplicas({ nodes, unverified = [] }: SegmentReplicas, among: readonly number[]): number {
   return nodes.filter((node) => among.includes(node) && !unverified.includes(node)).length;
 }

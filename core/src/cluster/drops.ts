@@ -31,7 +31,7 @@ const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, 
 });
 
 const CONTROLLER = 'controller';
-const PAGE = 100;
+const PAGE_SIZE = 100;
 /**
  * Minimum delay, however short the grace period for readers is: a paused node may create its segment this much later.
  */
@@ -91,7 +91,7 @@ export async function sweepDrops(environment: ShardEnvironment): Promise<void> {
 async function sweep(environment: ShardEnvironment, prefix: string): Promise<void> {
   const { meta, random, signal } = environment;
   if (signal.aborted) return;
-  for await (const page of pagesOf(meta, { prefix, limit: PAGE })) {
+  for await (const page of pagesOf(meta, { prefix, limit: PAGE_SIZE })) {
     const done: string[] = [];
     const drops = page.entries.map(({ key, value }) => ({ key, drop: dropCodec.decode(value, key) }));
     const topics = drops.flatMap(({ drop }) => ('prefix' in drop ? drop.prefix : []));
@@ -130,10 +130,10 @@ async function dropTopic(
   for (const { name, engine, capabilities } of engines.values()) {
     if (capabilities.placement === 'cluster' || isEmpty(name, prefix)) continue;
     try {
-      for (let ids = await engine.list({ prefix, limit: PAGE }); ids.length > 0; ) {
+      for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
         for (const id of ids) await engine.delete(id);
         counters.deletedSegments.value += ids.length;
-        ids = await engine.list({ prefix, limit: PAGE, after: ids.at(-1) ?? '' });
+        ids = await engine.list({ prefix, limit: PAGE_SIZE, after: ids.at(-1) ?? '' });
       }
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))

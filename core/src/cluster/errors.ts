@@ -15,7 +15,7 @@ export function nodeDown(where: string, node: number): StorageError {
   });
 }
 
-/** Another node may take the shard over in a moment. */
+/** The shard's owner is down. Another node may take the shard over shortly. */
 export function ownerDown(where: string, node: number): StorageError {
   return new StorageError('NODE_DOWN', `its owner, node ${node}, is down`, {
     where,
@@ -32,7 +32,7 @@ export function ownerUnknown(where: string): StorageError {
 }
 
 /** The data was on the disk of a node that has been removed. */
-export function goneWithNode(where: string, node: number): StorageError {
+export function lostWithNodeError(where: string, node: number): StorageError {
   return new StorageError('SEGMENT_LOST', `only node ${node} had it, which was removed from the cluster`, {
     where,
     hint: 'Serve the rest: robust-server topic recover TOPIC --accept-loss',

@@ -26,7 +26,7 @@ const WINDOW_BYTES = 4 * 1024 * 1024;
 const MAX_PIPELINED_BYTES = 128 * 1024;
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 500;
-const SEQUENCES = 2 ** 31;
+const SEQUENCE_MODULUS = 2 ** 31;
 const MAX_EPOCH = 2 ** 15 - 1;
 
 /** The current route to the owner. */
@@ -57,18 +57,18 @@ interface Producer {
   next: number;
 }
 
-interface Entry {
+interface PendingAppend {
   batches: readonly Uint8Array[];
   readonly bytes: number;
   readonly records: number;
   /** Who assigns the sequence number. Without one, a retry cannot be distinguished from a new append. */
-  readonly by: 'us' | 'caller' | 'nobody';
+  readonly sequencedBy: 'us' | 'caller' | 'nobody';
   /** Monotonic ms. */
   readonly since: number;
   readonly order: number;
   producer: Producer | undefined;
   wasSent: boolean;
-  /** It was the only append in flight, so the owner has received everything before it. */
+  /** This was the only append in flight, so the owner has received everything before it. */
   isAlone: boolean;
   /** An earlier attempt may have been stored. */
   isOutcomeUnknown: boolean;
@@ -76,23 +76,23 @@ interface Entry {
   readonly reject: (error: StorageError) => void;
 }
 
-interface Failed {
-  readonly entry: Entry;
+interface FailedAppend {
+  readonly entry: PendingAppend;
   readonly error: StorageError;
   readonly moved: AbortSignal;
 }
 
 export class ForwardedAppends {
   readonly #options: ForwardedAppendsOptions;
-  #waiting: Entry[] = [];
-  /** In order, as are the failed entries. */
-  #inFlight: Entry[] = [];
-  #failed: Failed[] = [];
+  #waiting: PendingAppend[] = [];
+  /** Kept in append order, as are the failed entries. */
+  #inFlight: PendingAppend[] = [];
+  #failed: FailedAppend[] = [];
   #isBusy = false;
   #producer: Producer | undefined;
   /**
-   * 1 until the owner has accepted an append. It might not know yet that it is the owner, and so reject the first of
-   * two appends but accept the second.
+   * The maximum number of appends in flight. It is 1 until the owner has accepted an append, because that node might
+   * not know yet that it is the owner, and so reject the first of two appends but accept the second.
    */
   #window = 1;
   readonly #backoff = new Backoff(FIRST_PAUSE_MS, MAX_PAUSE_MS);
@@ -128,11 +128,11 @@ export class ForwardedAppends {
     const isNumbered = headers.some(({ producerId }) => producerId >= 0);
     let abort = (): void => {};
     const result = new Promise<AppendResult>((resolve, reject) => {
-      const entry: Entry = {
+      const entry: PendingAppend = {
         batches,
         bytes: headers.reduce((sum, { bytes }) => sum + bytes, 0),
         records: headers.reduce((sum, { lastOffsetDelta }) => sum + lastOffsetDelta + 1, 0),
-        by: isNumbered ? 'caller' : batches.length === 1 ? 'us' : 'nobody',
+        sequencedBy: isNumbered ? 'caller' : batches.length === 1 ? 'us' : 'nobody',
         since: clock.monotonic(),
         order: this.#order++,
         producer: undefined,
@@ -147,7 +147,7 @@ export class ForwardedAppends {
       this.#waiting.push(entry);
     });
     signal?.addEventListener('abort', abort);
-    this.#launch();
+    this.#sendWaiting();
     try {
       return await result;
     } finally {
@@ -155,11 +155,11 @@ export class ForwardedAppends {
     }
   }
 
-  #launch(): void {
+  #sendWaiting(): void {
     while (!this.#isBusy && this.#failed.length === 0 && this.#inFlight.length < this.#window) {
       const next = this.#waiting[0];
       if (next === undefined) return;
-      if (next.by === 'us' && next.producer === undefined) {
+      if (next.sequencedBy === 'us' && next.producer === undefined) {
         if (this.#producer === undefined) {
           void this.#allocateProducer();
           return;
@@ -168,16 +168,19 @@ export class ForwardedAppends {
         if (this.#inFlight.some(({ producer }) => producer !== undefined && producer !== this.#producer)) return;
       }
       const last = this.#inFlight.at(-1);
-      if (last !== undefined && (next.by === 'nobody' || last.by === 'nobody' || last.bytes > MAX_PIPELINED_BYTES))
+      if (
+        last !== undefined &&
+        (next.sequencedBy === 'nobody' || last.sequencedBy === 'nobody' || last.bytes > MAX_PIPELINED_BYTES)
+      )
         return;
-      if (next.by === 'us' && next.producer === undefined) this.#assignSequence(next);
+      if (next.sequencedBy === 'us' && next.producer === undefined) this.#assignSequence(next);
       this.#waiting.shift();
       this.#inFlight.push(next);
       this.#send(next);
     }
   }
 
-  #send(entry: Entry): void {
+  #send(entry: PendingAppend): void {
     const { append, moved } = this.#options.route();
     const { forwarded, forwardedAgain } = this.#options.counters;
     (entry.wasSent ? forwardedAgain : forwarded).value++;
@@ -192,7 +195,7 @@ export class ForwardedAppends {
         this.#removeFromFlight(entry);
         this.#release(entry);
         // our own retry is not a duplicate from the caller's point of view
-        entry.resolve(entry.by === 'us' ? { ...result, duplicate: false } : result);
+        entry.resolve(entry.sequencedBy === 'us' ? { ...result, duplicate: false } : result);
         this.#proceed();
       },
       (cause: unknown) => {
@@ -206,7 +209,7 @@ export class ForwardedAppends {
   }
 
   #proceed(): void {
-    if (this.#failed.length === 0) this.#launch();
+    if (this.#failed.length === 0) this.#sendWaiting();
     else if (this.#inFlight.length === 0 && !this.#isBusy) void this.#handleFailures();
   }
 
@@ -217,36 +220,36 @@ export class ForwardedAppends {
     this.#window = 1;
     const failed = this.#failed.sort((a, b) => a.entry.order - b.entry.order);
     this.#failed = [];
-    const again: Entry[] = [];
+    const toResend: PendingAppend[] = [];
     let hasGap = false;
     for (const { entry, error } of failed) {
-      const isLate = clock.monotonic() - entry.since > timeoutMs;
+      const isTimedOut = clock.monotonic() - entry.since > timeoutMs;
       // the owner missed an earlier batch
-      const isBehind = error.code === 'SEQUENCE_GAP' && !entry.isAlone;
-      const mayRetry = entry.by === 'nobody' ? error.retryable && !entry.isOutcomeUnknown : isTransient(error);
-      const isMisnumbered = entry.by === 'us' && isStorageError(error, 'SEQUENCE_GAP', 'PRODUCER_FENCED');
-      if (isMisnumbered && !isBehind) hasGap = true;
+      const followsMissedBatch = error.code === 'SEQUENCE_GAP' && !entry.isAlone;
+      const mayRetry = entry.sequencedBy === 'nobody' ? error.retryable && !entry.isOutcomeUnknown : isTransient(error);
+      const isMisnumbered = entry.sequencedBy === 'us' && isStorageError(error, 'SEQUENCE_GAP', 'PRODUCER_FENCED');
+      if (isMisnumbered && !followsMissedBatch) hasGap = true;
       // a sequence number after the gap is invalid, and with a new one the batch could be stored twice
-      const isLost = hasGap && entry.by === 'us' && entry.isOutcomeUnknown;
-      if ((mayRetry || isBehind || isMisnumbered) && !isLate && !isLost && !signal.aborted) {
-        if (hasGap && entry.by === 'us') entry.producer = undefined;
-        again.push(entry);
+      const isLost = hasGap && entry.sequencedBy === 'us' && entry.isOutcomeUnknown;
+      if ((mayRetry || followsMissedBatch || isMisnumbered) && !isTimedOut && !isLost && !signal.aborted) {
+        if (hasGap && entry.sequencedBy === 'us') entry.producer = undefined;
+        toResend.push(entry);
         continue;
       }
       this.#release(entry);
       entry.reject(entry.isOutcomeUnknown ? withUnknownOutcome(error) : error);
-      if (entry.by === 'us') hasGap = true;
+      if (entry.sequencedBy === 'us') hasGap = true;
     }
     if (hasGap) this.#beginEpoch();
-    this.#waiting = again.concat(this.#waiting);
-    if (again.length > 0) {
+    this.#waiting = toResend.concat(this.#waiting);
+    if (toResend.length > 0) {
       // the backoff is skipped or cut short when the owner changes
       const { moved } = failed.find((one) => one.moved.aborted) ?? failed[0] ?? { moved: signal };
       await sleep({ clock, signal: moved }, this.#backoff.next());
     }
     this.#isBusy = false;
     if (signal.aborted) this.#close();
-    else this.#launch();
+    else this.#sendWaiting();
   }
 
   async #allocateProducer(): Promise<void> {
@@ -265,7 +268,7 @@ export class ForwardedAppends {
     this.#producer = epoch < MAX_EPOCH ? { id, epoch: epoch + 1, next: 0 } : undefined;
   }
 
-  #assignSequence(entry: Entry): void {
+  #assignSequence(entry: PendingAppend): void {
     const { id, epoch, next } = this.#producer ?? { id: 0, epoch: 0, next: 0 };
     if (entry.batches[0] === undefined || this.#producer === undefined) return;
     // copy the batch: the caller may reuse the bytes, which must not carry our sequence number
@@ -274,11 +277,11 @@ export class ForwardedAppends {
     writeCrc(batch);
     entry.batches = [batch];
     entry.producer = this.#producer;
-    this.#producer.next = (next + entry.records) % SEQUENCES;
+    this.#producer.next = (next + entry.records) % SEQUENCE_MODULUS;
   }
 
   /** An append that was already sent continues. Only its caller's promise is rejected. */
-  #abort(entry: Entry): void {
+  #abort(entry: PendingAppend): void {
     const { where } = this.#options;
     const index = entry.wasSent ? -1 : this.#waiting.indexOf(entry);
     if (index >= 0) {
@@ -289,7 +292,7 @@ export class ForwardedAppends {
     entry.reject(new StorageError('ABORTED', 'the append was aborted', { where, outcome }));
   }
 
-  #removeFromFlight(entry: Entry): void {
+  #removeFromFlight(entry: PendingAppend): void {
     this.#inFlight = this.#inFlight.filter((other) => other !== entry);
   }
 
@@ -306,7 +309,7 @@ export class ForwardedAppends {
     }
   }
 
-  #release(entry: Entry): void {
+  #release(entry: PendingAppend): void {
     this.#heldBytes -= entry.bytes;
     if (this.#heldBytes < WINDOW_BYTES) this.#capacityFreed.notifyAll();
   }

@@ -61,34 +61,38 @@ export class Member {
   /** Guards on the node row of the current session. */
   #guard: MetaGuard = { key: '', revision: 0 };
   #listeners: NodeRow['listeners'];
-  #count = 0;
+  #heartbeatCount = 0;
   /** The node row as this process last wrote it. */
   #row: NodeRow | undefined;
   #failedAt = 0;
   #isReplaced = false;
 
-  private constructor(options: MemberOptions, beats: FollowedRows<HeartbeatRow>, health: NodeHealth) {
+  private constructor(options: MemberOptions, heartbeats: FollowedRows<HeartbeatRow>, health: NodeHealth) {
     this.health = health;
     this.#options = options;
-    this.#heartbeats = beats;
+    this.#heartbeats = heartbeats;
     this.balancer = new Balancer(options);
     this.#controller = new Controller({
       ...options,
       balancer: this.balancer,
-      beatOf: (node) => beats.get(String(node)),
+      lastHeartbeatOf: (node) => heartbeats.get(String(node)),
     });
     const { clock, logger } = options;
-    const often = { intervalMs: HEARTBEAT_INTERVAL_MS, clock, logger };
-    this.#healthLoop = new Loop({ ...often, name: 'health', round: async () => this.#check() });
-    this.#heartbeatLoop = new Loop({ ...often, name: 'beats', round: () => this.#sendHeartbeat() });
-    this.#controllerLoop = new Loop({ ...often, name: 'controller', round: (topicIds) => this.#control(topicIds) });
+    const loopOptions = { intervalMs: HEARTBEAT_INTERVAL_MS, clock, logger };
+    this.#healthLoop = new Loop({ ...loopOptions, name: 'health', round: async () => this.#checkHealth() });
+    this.#heartbeatLoop = new Loop({ ...loopOptions, name: 'beats', round: () => this.#sendHeartbeat() });
+    this.#controllerLoop = new Loop({
+      ...loopOptions,
+      name: 'controller',
+      round: (topicIds) => this.#runController(topicIds),
+    });
   }
 
   /** @throws INVALID_ARGUMENT: the node was removed */
   static async join(options: MemberOptions): Promise<Member> {
     const { meta, clock, random, logger } = options;
     const health = new NodeHealth(options);
-    const beats = await FollowedRows.open({
+    const heartbeats = await FollowedRows.open({
       meta,
       clock,
       random,
@@ -100,7 +104,7 @@ export class Member {
         if (Number(node) !== options.cluster.node) options.onWallTime(node, known?.row.at);
       },
     });
-    const member = new Member(options, beats, health);
+    const member = new Member(options, heartbeats, health);
     await member.#register();
     member.#healthLoop.run();
     member.#heartbeatLoop.run();
@@ -136,15 +140,15 @@ export class Member {
     await meta.commit({ id: random.uuid(), guards: [{ key, revision: found.revision }], puts: [{ key, value }] });
   }
 
-  #check(): void {
+  #checkHealth(): void {
     this.health.tick();
     this.#options.cluster.isStale = this.health.isStale;
   }
 
-  async #control(topicIds: readonly string[] | undefined): Promise<void> {
+  async #runController(topicIds: readonly string[] | undefined): Promise<void> {
     if (this.#isReplaced) return;
     await (topicIds === undefined
-      ? this.#controller.round(this.#session, this.#count)
+      ? this.#controller.round(this.#session, this.#heartbeatCount)
       : this.#controller.place(topicIds));
   }
 
@@ -159,12 +163,12 @@ export class Member {
 
   #nextHeartbeat(): { readonly key: string; readonly value: Uint8Array } {
     const { cluster, clock } = this.#options;
-    const row = { count: this.#count + 1, at: Math.floor(clock.wall()), ...this.health.report() };
+    const row = { count: this.#heartbeatCount + 1, at: Math.floor(clock.wall()), ...this.health.report() };
     return { key: `${HEARTBEATS}${cluster.node}`, value: heartbeatCodec.encode(row) };
   }
 
   #onHeartbeatStored(): void {
-    this.#count++;
+    this.#heartbeatCount++;
     this.health.beat();
   }
 
@@ -175,7 +179,8 @@ export class Member {
   }
 
   /**
-   * The controller counts a node that it declares down. This adds a crash that it did not notice, and a new impairment.
+   * Returns the node's new failure count. The controller increments the count when it declares a node down; this adds a
+   * crash that the controller did not notice, or a new impairment.
    */
   #failuresAfter(row: NodeRow | undefined): number {
     const hasCrashed = this.#session === '' && row?.state === 'up';
@@ -244,11 +249,11 @@ export class Member {
 export async function isSendingHeartbeats(meta: Meta, node: number, clock: Clock): Promise<boolean> {
   const found = await meta.get(`${NODES}${node}`);
   if (found === undefined || nodeCodec.decode(found.value, found.key).state !== 'up') return false;
-  const lastBeat = async (): Promise<number | undefined> => (await meta.get(`${HEARTBEATS}${node}`))?.revision;
-  for (let beats = 0; beats < 2; beats++) {
-    const before = await lastBeat();
+  const lastHeartbeat = async (): Promise<number | undefined> => (await meta.get(`${HEARTBEATS}${node}`))?.revision;
+  for (let heartbeats = 0; heartbeats < 2; heartbeats++) {
+    const before = await lastHeartbeat();
     await sleep({ clock }, 3 * HEARTBEAT_INTERVAL_MS);
-    if ((await lastBeat()) === before) return false;
+    if ((await lastHeartbeat()) === before) return false;
   }
   return true;
 }

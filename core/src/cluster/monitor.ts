@@ -7,9 +7,12 @@ import { describeQuorum, failuresTolerated, healthyOf, type Quorum, quorumsOf } 
 import { countSegments, type ReplicaCensus, takeCensus } from './replica-census.ts';
 
 const INTERVAL_MS = 2000;
-/** Replicas are counted whenever a node changes its state. Otherwise this often while some are missing, */
+/**
+ * The interval between replica counts while some replicas are missing. Replicas are also counted whenever a node
+ * changes its state.
+ */
 const DEGRADED_CENSUS_MS = 10_000;
-/** and this often while none are. */
+/** The interval between replica counts while no replica is missing. */
 const CENSUS_MS = 60_000;
 
 export interface MonitorOptions extends DepartureOptions {
@@ -34,7 +37,7 @@ export class ClusterMonitor {
     this.#votersLoop = loop('voters', async () => {
       this.#voters = await options.voters().catch(() => this.#voters);
     });
-    this.#censusLoop = loop('replica census', () => this.#count());
+    this.#censusLoop = loop('replica census', () => this.#countReplicas());
     this.#addMetrics();
     this.refresh();
   }
@@ -51,15 +54,15 @@ export class ClusterMonitor {
     const warnings: StorageProblem[] = [];
     const nodes = this.#options.cluster.registered();
     const healthy = healthyOf(nodes);
-    const tight =
+    const quorumAtRisk =
       nodes.length > 1 ? this.#quorums().find((quorum) => failuresTolerated(quorum, healthy) <= 0) : undefined;
-    if (tight !== undefined) {
-      const missing = tight.members.filter((node) => !healthy.includes(node));
+    if (quorumAtRisk !== undefined) {
+      const missing = quorumAtRisk.members.filter((node) => !healthy.includes(node));
       const advice = missing.length > 0 ? `Start or repair node ${missing.join(', ')}` : 'Let more nodes join';
       warnings.push({
         code: 'NO_REDUNDANCY',
         where: 'cluster',
-        detail: `it cannot tolerate another failure: ${describeQuorum(tight)}. ${advice}`,
+        detail: `it cannot tolerate another failure: ${describeQuorum(quorumAtRisk)}. ${advice}`,
       });
     }
     if (offline.length > 0)
@@ -86,7 +89,7 @@ export class ClusterMonitor {
     return quorumsOf({ nodes: cluster.registered(), voters: this.#voters, engines, topics: topics() }).cluster;
   }
 
-  async #count(): Promise<void> {
+  async #countReplicas(): Promise<void> {
     const { cluster, clock } = this.#options;
     const now = clock.monotonic();
     if (now < this.#censusDueAt) return;

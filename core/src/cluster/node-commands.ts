@@ -1,4 +1,6 @@
-/** Drain and remove. Neither loses data or stops the cluster unless the operator accepts that. */
+/**
+ * The commands that drain and remove a node. Neither loses data or stops the cluster unless the operator accepts that.
+ */
 import { RobustError, StorageError } from '../errors.ts';
 import { type DepartureOptions, lossesOfRemoval, onOwnDisk, quorumRisks } from './departure.ts';
 import { namesOf } from './only-copies.ts';

@@ -26,7 +26,7 @@ export interface NodeInCluster extends NodeTraits {
   readonly drain?: DrainProgress;
   /** A decommission has been started. It remains in effect while the node is down. */
   readonly isDecommissioning?: boolean;
-  /** It sends heartbeats, but cannot serve. */
+  /** Set if the node sends heartbeats but cannot serve. */
   readonly impaired?: Impairment;
   /** The number of recent failures. From the second one on, the node waits longer before it gets shards again. */
   readonly failures?: number;
@@ -90,18 +90,18 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
   const { cluster, balancer, policy } = options;
   return {
     status: async ({ withoutMeta = false } = {}) => {
-      const known = <T>(ask: () => Promise<T>): Promise<T | undefined> | undefined =>
-        withoutMeta ? undefined : ask().catch(ignoreMetaUnavailable);
+      const ifMetaAvailable = <T>(query: () => Promise<T>): Promise<T | undefined> | undefined =>
+        withoutMeta ? undefined : query().catch(ignoreMetaUnavailable);
       const [controller, copies] = await Promise.all([
-        known(() => controllerOf(options.meta)),
-        known(() => onlyCopies(options)),
+        ifMetaAvailable(() => controllerOf(options.meta)),
+        ifMetaAvailable(() => onlyCopies(options)),
       ]);
       const nodes = nodesOf(options, copies ?? []);
       // an engine may keep waiting for Meta where core gives up, so query it only if Meta has just answered
-      const replicas = copies && (await known(() => takeCensus(options, cluster.registered())));
+      const replicas = copies && (await ifMetaAvailable(() => takeCensus(options, cluster.registered())));
       return {
         controller,
-        nodes: (copies && (await known(() => withProgress(options, nodes)))) ?? nodes,
+        nodes: (copies && (await ifMetaAvailable(() => withProgress(options, nodes)))) ?? nodes,
         moving: [...cluster.moves()].length,
         waiting: waitingShards(options),
         onlyCopies: copies,
@@ -114,7 +114,7 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
     balance: async () => {
-      const moves = await balancer.evenOut();
+      const moves = await balancer.planRebalance();
       let requested = 0;
       for (let from = 0; from < moves.length; from += MOVES_PER_COMMIT) {
         const some = moves.slice(from, from + MOVES_PER_COMMIT);
@@ -168,7 +168,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
       ...(failures !== undefined && { failures }),
       listeners,
       shards: shards.get(Number(id)) ?? 0,
-      ...(cluster.isDraining(Number(id)) && { leaving: leaving(options, Number(id), copies) }),
+      ...(cluster.isDraining(Number(id)) && { leaving: countShardsToMove(options, Number(id), copies) }),
       ...(clocks.has(id) && state === 'up' && { aheadMs: Math.round(clocks.get(id) ?? 0) }),
     }),
   );
@@ -176,7 +176,11 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
 }
 
 /** Counts the shards that must leave the node: all except those with records that only this node has. */
-function leaving({ cluster, topics }: OperatorOptions, node: number, copies: readonly ShardsOnNode[]): number {
+function countShardsToMove(
+  { cluster, topics }: OperatorOptions,
+  node: number,
+  copies: readonly ShardsOnNode[],
+): number {
   let count = 0;
   for (const { id, name, shards } of topics()) {
     const held = copies.find((copy) => copy.node === node && copy.topic === name)?.shards ?? [];

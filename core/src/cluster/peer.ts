@@ -6,7 +6,7 @@ import type { SegmentReader } from '../engine.ts';
  * forwards to a third node.
  */
 export interface Peer extends Pick<StorageAdapter, 'wait'> {
-  /** @param way what the calling node knows about the owner */
+  /** @param way the route to the shard's owner, as far as the calling node knows it */
   ownShard(topic: Topic, index: number, way?: OwnerRoute): Shard;
   /** Reads a sealed segment that is stored on the node's own disk. */
   openSegment(instance: string, id: string): Promise<SegmentReader>;

@@ -26,12 +26,12 @@ export class Placement {
    * the node with the fewest shards in total, then the node with the fewest of the topic.
    * @param from the shard's current owner
    */
-  best(nodes: readonly number[], topic: Topic, from?: number): number | undefined {
+  chooseNode(nodes: readonly number[], topic: Topic, from?: number): number | undefined {
     const own = this.#ofTopic(topic);
     const zoneOf = (node: number): string | undefined => this.#cluster.traitsOf(node).zone;
     const zones = new Map<string | undefined, number>();
     for (const [node, count] of own)
-      if (this.#cluster.takesShards(node)) add(zones, zoneOf(node), node === from ? count - 1 : count);
+      if (this.#cluster.acceptsShards(node)) add(zones, zoneOf(node), node === from ? count - 1 : count);
     const inZone = (node: number): number => zones.get(zoneOf(node)) ?? 0;
     const fewest = Math.min(...nodes.map((node) => this.of(node)));
     return nodes

@@ -5,9 +5,9 @@ import type { EngineInstance } from '../storage-options.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 export interface Quorum {
-  /** What needs it, as the subject of a sentence. */
+  /** What needs the quorum, worded as the subject of a sentence. */
   readonly what: string;
-  /** What its members are called. */
+  /** The plural noun for the members in messages, such as `voters`. */
   readonly kind: string;
   readonly members: readonly number[];
   readonly needed: number;
@@ -48,7 +48,10 @@ export function quorumsOf({ nodes, voters, engines, topics }: QuorumOptions): Re
   };
 }
 
-/** How many more of its members may fail while only the nodes in `running` count. Negative: it has too few already. */
+/**
+ * How many more of the quorum's members may fail, counting only the nodes in `running`. Negative if it already has too
+ * few.
+ */
 export function failuresTolerated({ members, needed }: Quorum, running: readonly number[]): number {
   return members.filter((node) => running.includes(node)).length - needed;
 }

@@ -13,7 +13,7 @@ export interface NodeTraits {
 
 /**
  * Why a node that sends heartbeats cannot serve. `disk`: the disk of its replicas is full, broken, hung or very slow.
- * `network`: it and other nodes do not reach each other.
+ * `network`: its connections to or from other nodes are broken.
  */
 export type Impairment = 'disk' | 'network';
 

@@ -10,7 +10,7 @@ import type {
 } from '../adapter.ts';
 import { sleep } from '../async/sleep.ts';
 import { isStorageError, StorageError } from '../errors.ts';
-import type { GivenUp } from '../shard/give-up.ts';
+import type { AbandonedRanges } from '../shard/give-up.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { LogShard } from '../shard/shard.ts';
 import { ownerDown } from './errors.ts';
@@ -140,7 +140,7 @@ export class RoutedShard extends LogShard {
     );
   }
 
-  override acceptLosses(): Promise<GivenUp> {
+  override acceptLosses(): Promise<AbandonedRanges> {
     return this.#atOwner(
       (remote) => remote.acceptLosses?.() ?? super.acceptLosses(),
       () => super.acceptLosses(),
@@ -202,8 +202,8 @@ export class RoutedShard extends LogShard {
         return await (remote === undefined ? callLocal() : callRemote(remote));
       } catch (error) {
         this.#learnOwner(error);
-        const isReached = remote !== undefined || this.#isLocal;
-        if (isReached && isStorageError(error, 'NOT_OWNER') && !this.log.environment.signal.aborted)
+        const wasOwnerReached = remote !== undefined || this.#isLocal;
+        if (wasOwnerReached && isStorageError(error, 'NOT_OWNER') && !this.log.environment.signal.aborted)
           await sleep({ clock, signal }, OWNER_CHANGE_TIMEOUT_MS);
         if (!signal.aborted || owners >= MAX_OWNERS)
           throw remote === undefined ? this.#explainError(error) : translateRemoteError(error);

@@ -36,12 +36,13 @@ export interface NodeRow extends NodeTraits {
   readonly draining?: boolean;
   /** The node is being drained for removal. Unlike `draining`, this persists across restarts. */
   readonly decommissioning?: boolean;
-  /** It cannot serve, so other nodes take its shards over. */
+  /** Set if the node cannot serve, so that other nodes take its shards over. */
   readonly impaired?: Impairment;
   /** Set together with `impaired`, for earlier releases. They set it for a full or broken disk. */
   readonly unwritable?: boolean;
   /**
-   * How often it has crashed, was declared down or became impaired, since it last ran for an hour without any of these.
+   * How often the node has crashed, was declared down or became impaired, since it last ran for an hour without any of
+   * these.
    */
   readonly failures?: number;
   /** The program's version. */
@@ -63,11 +64,11 @@ export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
 
 /** The health that a node reports in each heartbeat. Earlier releases report none. */
 export interface HealthReport {
-  /** How long the others should wait for its next heartbeat. */
+  /** How long the other nodes should wait for this node's next heartbeat. */
   readonly timeoutMs?: number;
-  /** How long a small durable write to the disk of its replicas takes. */
+  /** How long a small durable write takes on the disk that holds this node's replicas. */
   readonly diskMs?: number;
-  /** The nodes whose data port it cannot reach. */
+  /** The nodes whose data port this node cannot reach. */
   readonly unreachable?: readonly number[];
 }
 

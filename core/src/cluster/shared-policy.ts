@@ -9,27 +9,27 @@ import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 
-type Stored = Pick<TopicPolicy, 'rules' | 'defaults' | 'autoCreate'>;
+type StoredPolicy = Pick<TopicPolicy, 'rules' | 'defaults' | 'autoCreate'>;
 
-const policyCodec: RowCodec<Stored> = rowCodec('P', 1, (json) => {
+const policyCodec: RowCodec<StoredPolicy> = rowCodec('P', 1, (json) => {
   const { rules, defaults, autoCreate } = json;
   if (!Array.isArray(rules) || typeof defaults !== 'object' || typeof autoCreate !== 'boolean')
     throw new Error('a field is missing');
-  return json as unknown as Stored; // validated before it was written
+  return json as unknown as StoredPolicy; // validated before it was written
 });
 
 const PREFIX = 'config/';
 const KEY = 'topics';
 
 export class SharedPolicy {
-  readonly #rows: FollowedRows<Stored>;
+  readonly #rows: FollowedRows<StoredPolicy>;
   readonly #logger: Logger;
   /** The policy in this node's configuration. */
-  #own: Stored;
+  #own: StoredPolicy;
 
-  private constructor(rows: FollowedRows<Stored>, logger: Logger, own: TopicPolicy) {
+  private constructor(rows: FollowedRows<StoredPolicy>, logger: Logger, own: TopicPolicy) {
     this.#rows = rows;
-    this.#own = stored(own);
+    this.#own = toStoredPolicy(own);
     this.#logger = logger;
   }
 
@@ -48,14 +48,14 @@ export class SharedPolicy {
       },
     });
     const shared = new SharedPolicy(rows, options.logger, own);
-    if (rows.get(KEY) === undefined) await rows.change(KEY, (row) => row ?? stored(own));
-    shared.compare(own);
+    if (rows.get(KEY) === undefined) await rows.change(KEY, (row) => row ?? toStoredPolicy(own));
+    shared.warnIfDifferent(own);
     return shared;
   }
 
   /** Logs a warning if this node's configured rules differ from the cluster's. */
-  compare(own: TopicPolicy): void {
-    this.#own = stored(own);
+  warnIfDifferent(own: TopicPolicy): void {
+    this.#own = toStoredPolicy(own);
     if (this.isDifferent)
       this.#logger.warn(
         {},
@@ -79,7 +79,7 @@ export class SharedPolicy {
 
   /** Replaces the policy for all nodes. */
   async set(policy: TopicPolicy): Promise<void> {
-    await this.#rows.change(KEY, () => stored(policy));
+    await this.#rows.change(KEY, () => toStoredPolicy(policy));
   }
 
   close(): Promise<void> {
@@ -87,6 +87,6 @@ export class SharedPolicy {
   }
 }
 
-function stored({ rules, defaults, autoCreate }: TopicPolicy): Stored {
+function toStoredPolicy({ rules, defaults, autoCreate }: TopicPolicy): StoredPolicy {
   return { rules, defaults, autoCreate };
 }

@@ -29,7 +29,7 @@ export function clusterWarnings(parts: {
       where: 'cluster',
       detail: `no node with the role ${role} is up: start one, or let one join`,
     });
-  const offMs = clock.offMs();
+  const offMs = clock.skewMs();
   if (offMs !== undefined)
     warnings.push({
       code: 'CLOCKS_DIFFER',
@@ -47,7 +47,7 @@ export function clusterWarnings(parts: {
 }
 
 /** Why this node cannot serve. A disk that is full or broken is reported by its engine. */
-export function ownProblems(node: number, health: NodeHealth): StorageProblem[] {
+export function localNodeProblems(node: number, health: NodeHealth): StorageProblem[] {
   const where = `node ${node}`;
   if (health.isStale)
     return [

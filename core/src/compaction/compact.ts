@@ -2,14 +2,15 @@
  * Compaction keeps the newest record of each key and drops the older ones; offsets do not change. This code is pure:
  * batches in, batches out. Core's maintenance reads the segments, ingests the result and swaps the chain entries.
  *
- * One pass over a shard's sealed segments:
- *   1. `mapKeys` reads from `from`, where the last pass ended (0 the first time), until the key map is full. `keys.to`
- *      is
- *      where this pass ends and the next one begins.
- *   2. `compact` rewrites the segments from the log start up to the one that contains `keys.to`, one segment or a group
- *      of neighbours at a
- *      time, oldest first. Each result is swapped in before the next one is begun. Records at or above `keys.to` are
- *      kept unchanged.
+ * One pass over a shard's sealed segments has two steps.
+ *
+ * First, `mapKeys` reads from `from`, where the last pass ended (0 the first time), until the key map is full.
+ * `keys.to` is where this pass ends and the next one begins.
+ *
+ * Second, `compact` rewrites the segments from the log start up to the one that contains `keys.to`, one segment or a
+ * group of neighbours at a time, oldest first. Each result is swapped in before the next one is begun. Records at or
+ * above `keys.to` are kept unchanged.
+ *
  * After a crash between two swaps the pass restarts from its beginning; repeating a part is harmless.
  *
  * Besides the newest record of each key, compaction keeps:
@@ -49,7 +50,7 @@ import { endingOf } from '../transactions/control-batch.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeptRecords, rebuild } from './kept-records.ts';
 import type { KeyMap } from './key-map.ts';
-import { isMarkerOrUncommitted, readable } from './readable.ts';
+import { isMarkerOrUncommitted, openIfDecodable } from './readable.ts';
 
 /** The minimum time that an abort marker outlives its records. Longer than any read takes. */
 const MIN_ABORT_RETENTION_MS = 10 * 60_000;
@@ -101,7 +102,7 @@ async function compactChunk(chunk: Uint8Array, options: CompactOptions, stats: C
     await options.pace?.turn();
     const header = checkShape(chunk, at);
     const rewritten = await compactBatch(chunk, at, header, options, stats);
-    if (rewritten !== NOTHING && !isControl(header)) options.transactions?.batchStays(header);
+    if (rewritten !== DROPPED_BATCH && !isControl(header)) options.transactions?.batchStays(header);
     if (rewritten !== undefined) {
       pieces.push(chunk.subarray(run, at), rewritten);
       run = at + header.bytes;
@@ -126,18 +127,18 @@ async function compactBatch(
   const { keys, nowMs, deleteRetentionMs, pace, maxDecompressedBytes = MAX_DECOMPRESSED_BYTES } = options;
   if (isMarkerOrUncommitted(header, options.transactions)) {
     const rewritten = await compactMarkerOrAborted(chunk.subarray(at, at + header.bytes), header, options);
-    stats[rewritten === NOTHING ? 'recordsDropped' : 'recordsKept'] += header.recordCount;
+    stats[rewritten === DROPPED_BATCH ? 'recordsDropped' : 'recordsKept'] += header.recordCount;
     return rewritten;
   }
-  const cursor = await readable(chunk, at, maxDecompressedBytes, pace);
+  const cursor = await openIfDecodable(chunk, at, maxDecompressedBytes, pace);
   if (cursor === undefined) {
     stats.undecodable++;
     stats.recordsKept += header.recordCount;
     return undefined;
   }
   // a horizon in a batch that was never compacted is not trusted, since a client may set that bit
-  const marked = hasDeleteHorizon(header) && nextOffset(header) <= keys.from;
-  const expired = marked && header.baseTimestamp <= nowMs;
+  const hasTrustedHorizon = hasDeleteHorizon(header) && nextOffset(header) <= keys.from;
+  const expired = hasTrustedHorizon && header.baseTimestamp <= nowMs;
   const expiry = nextOffset(header) <= keys.to ? options.expiry : undefined;
   const kept = new KeptRecords(cursor.bytes.length);
   while (cursor.next()) {
@@ -154,12 +155,12 @@ async function compactBatch(
   }
   stats.recordsKept += kept.count;
   stats.recordsDropped += header.recordCount - kept.count;
-  if (kept.count === 0) return NOTHING;
+  if (kept.count === 0) return DROPPED_BATCH;
   const horizon = nowMs + deleteRetentionMs;
-  const isNew = kept.expired || (kept.tombstones && !marked);
-  const mark = isNew && nextOffset(header) <= keys.to && kept.canBeRelativeTo(horizon);
-  if (kept.count === header.recordCount && !mark && !kept.expired) return undefined;
-  return rebuild(chunk.subarray(at, at + BATCH_HEADER_BYTES), header, kept, mark ? horizon : undefined, pace);
+  const needsHorizon = kept.hasExpired || (kept.hasTombstones && !hasTrustedHorizon);
+  const setsHorizon = needsHorizon && nextOffset(header) <= keys.to && kept.canBeRelativeTo(horizon);
+  if (kept.count === header.recordCount && !setsHorizon && !kept.hasExpired) return undefined;
+  return rebuild(chunk.subarray(at, at + BATCH_HEADER_BYTES), header, kept, setsHorizon ? horizon : undefined, pace);
 }
 
 /** Like `compactBatch`, for a marker or a batch of an aborted transaction. */
@@ -169,14 +170,14 @@ async function compactMarkerOrAborted(
   { transactions, nowMs, deleteRetentionMs }: CompactOptions,
 ): Promise<Uint8Array | undefined> {
   if (transactions === undefined) return undefined;
-  if (!isControl(header)) return NOTHING;
+  if (!isControl(header)) return DROPPED_BATCH;
   const ending = endingOf(batch, 0);
   if (ending === undefined || transactions.isNeeded(header)) return undefined;
-  if (ending === 'commit') return NOTHING;
+  if (ending === 'commit') return DROPPED_BATCH;
   if (hasDeleteHorizon(header)) {
     if (header.baseTimestamp > nowMs) return undefined;
     transactions.dropAbort(header);
-    return NOTHING;
+    return DROPPED_BATCH;
   }
   const kept = new KeptRecords(batch.length);
   for (const cursor = new RecordCursor(batch); cursor.next(); ) kept.add(cursor);
@@ -185,4 +186,4 @@ async function compactMarkerOrAborted(
   return rebuild(batch.subarray(0, BATCH_HEADER_BYTES), header, kept, horizon);
 }
 
-const NOTHING = new Uint8Array(0);
+const DROPPED_BATCH = new Uint8Array(0);

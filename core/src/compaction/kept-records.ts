@@ -19,9 +19,9 @@ const MAX_GROWTH_BYTES = 10;
 
 /** The records of one batch that compaction keeps, in encoded form. */
 export class KeptRecords {
-  tombstones: boolean = false;
+  hasTombstones: boolean = false;
   /** True if some tombstones are new replacements for expired records. */
-  expired: boolean = false;
+  hasExpired: boolean = false;
   maxTimestamp: number = Number.NEGATIVE_INFINITY;
   #minTimestamp = Number.POSITIVE_INFINITY;
   count = 0;
@@ -35,7 +35,7 @@ export class KeptRecords {
 
   add(cursor: RecordCursor): void {
     this.#push(cursor.bytes.subarray(cursor.start, cursor.end), cursor.timestamp);
-    if (cursor.hasKey && cursor.isTombstone) this.tombstones = true;
+    if (cursor.hasKey && cursor.isTombstone) this.hasTombstones = true;
   }
 
   /**
@@ -45,18 +45,18 @@ export class KeptRecords {
   addExpired(cursor: RecordCursor, key: Uint8Array, expiredAt: number): void {
     const { timestamp, offset, header, bytes, attributesAt, offsetDeltaAt } = cursor;
     const headers = [{ key: EXPIRY_HEADERS.at, value: Buffer.from(String(Math.floor(expiredAt))) }];
-    const alone = new RecordCursor(encodeBatch([{ timestamp: 0, key, value: null, headers }]));
-    alone.next();
+    const tombstone = new RecordCursor(encodeBatch([{ timestamp: 0, key, value: null, headers }]));
+    tombstone.next();
     const delta = Buffer.allocUnsafe(sizeOfInt32(offset - header.baseOffset));
     writeInt32(delta, 0, offset - header.baseOffset);
-    // its offset delta is 0, which takes one byte
-    const rest = Buffer.concat([delta, alone.bytes.subarray(alone.offsetDeltaAt + 1)]);
+    // the encoded tombstone's offset delta is 0, which takes one byte
+    const rest = Buffer.concat([delta, tombstone.bytes.subarray(tombstone.offsetDeltaAt + 1)]);
     const head = bytes.subarray(attributesAt, offsetDeltaAt);
     const length = Buffer.allocUnsafe(sizeOfInt32(head.length + rest.length));
     writeInt32(length, 0, head.length + rest.length);
     this.#push(Buffer.concat([length, head, rest]), timestamp);
-    this.tombstones = true;
-    this.expired = true;
+    this.hasTombstones = true;
+    this.hasExpired = true;
   }
 
   #push(record: Uint8Array, timestamp: number): void {

@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
 
 /** The size of a fingerprint in 32-bit words: 16 bytes. */
-const WORDS = 4;
-const FIRST_SLOTS = 1024;
+const FINGERPRINT_WORDS = 4;
+const INITIAL_SLOTS = 1024;
 
 /**
  * The newest offset of each key in a range of the log, for one compaction pass. A key is stored as 16 bytes of its
@@ -18,11 +18,11 @@ export class KeyMap {
   /** The map covers every record in [from, to). */
   to: number;
   #size = 0;
-  #mask = FIRST_SLOTS - 1;
-  #fingerprints = new Uint32Array(FIRST_SLOTS * WORDS);
+  #mask = INITIAL_SLOTS - 1;
+  #fingerprints = new Uint32Array(INITIAL_SLOTS * FINGERPRINT_WORDS);
   /** -1: the slot is free. */
-  #offsets = new Float64Array(FIRST_SLOTS).fill(-1);
-  readonly #probe = new Uint32Array(WORDS);
+  #offsets = new Float64Array(INITIAL_SLOTS).fill(-1);
+  readonly #probe = new Uint32Array(FINGERPRINT_WORDS);
 
   constructor(from: number, maxKeys: number) {
     this.from = from;
@@ -38,9 +38,9 @@ export class KeyMap {
   put(key: Uint8Array, offset: number): boolean {
     this.#fingerprint(key);
     const slot = this.#find();
-    if (this.#at(slot) < 0) {
+    if (this.#offsetAt(slot) < 0) {
       if (this.#size >= this.maxKeys) return false;
-      this.#fingerprints.set(this.#probe, slot * WORDS);
+      this.#fingerprints.set(this.#probe, slot * FINGERPRINT_WORDS);
       this.#size++;
     }
     this.#offsets[slot] = offset;
@@ -51,14 +51,14 @@ export class KeyMap {
   /** The newest offset this key has in the map. */
   latest(key: Uint8Array): number | undefined {
     this.#fingerprint(key);
-    const offset = this.#at(this.#find());
+    const offset = this.#offsetAt(this.#find());
     return offset < 0 ? undefined : offset;
   }
 
   #fingerprint(key: Uint8Array): void {
     // a string result (one byte per character) is three times faster than a buffer
     const digest = hash('sha256', key, 'binary');
-    for (let word = 0; word < WORDS; word++) {
+    for (let word = 0; word < FINGERPRINT_WORDS; word++) {
       const at = word * 4;
       this.#probe[word] =
         digest.charCodeAt(at) |
@@ -73,14 +73,14 @@ export class KeyMap {
     const [a, b, c, d] = this.#probe;
     const fingerprints = this.#fingerprints;
     for (let slot = (a ?? 0) & this.#mask; ; slot = (slot + 1) & this.#mask) {
-      const at = slot * WORDS;
-      if (this.#at(slot) < 0) return slot;
+      const at = slot * FINGERPRINT_WORDS;
+      if (this.#offsetAt(slot) < 0) return slot;
       if (fingerprints[at] !== a || fingerprints[at + 1] !== b) continue;
       if (fingerprints[at + 2] === c && fingerprints[at + 3] === d) return slot;
     }
   }
 
-  #at(slot: number): number {
+  #offsetAt(slot: number): number {
     return this.#offsets[slot] as number; // `slot` is masked
   }
 
@@ -92,10 +92,10 @@ export class KeyMap {
     this.#mask = this.#offsets.length - 1;
     offsets.forEach((offset, slot) => {
       if (offset < 0) return;
-      this.#probe.set(fingerprints.subarray(slot * WORDS, (slot + 1) * WORDS));
+      this.#probe.set(fingerprints.subarray(slot * FINGERPRINT_WORDS, (slot + 1) * FINGERPRINT_WORDS));
       const free = this.#find();
       this.#offsets[free] = offset;
-      this.#fingerprints.set(this.#probe, free * WORDS);
+      this.#fingerprints.set(this.#probe, free * FINGERPRINT_WORDS);
     });
   }
 }

@@ -4,7 +4,7 @@ import { MAX_DECOMPRESSED_BYTES } from '../batch/codec/codec.ts';
 import { nextOffset } from '../batch/header.ts';
 import type { DecidedTransactions } from './decided-transactions.ts';
 import { KeyMap } from './key-map.ts';
-import { isMarkerOrUncommitted, readable } from './readable.ts';
+import { isMarkerOrUncommitted, openIfDecodable } from './readable.ts';
 
 export interface MapKeysOptions {
   readonly from: number;
@@ -31,9 +31,9 @@ async function mapChunk(keys: KeyMap, chunk: Uint8Array, options: MapKeysOptions
     await pace?.turn();
     const header = checkShape(chunk, at);
     if (nextOffset(header) > keys.from && !isMarkerOrUncommitted(header, transactions)) {
-      const full = await mapBatch(keys, chunk, at, maxBytes, pace);
-      if (full !== undefined) {
-        keys.to = full;
+      const firstUnmappedOffset = await mapBatch(keys, chunk, at, maxBytes, pace);
+      if (firstUnmappedOffset !== undefined) {
+        keys.to = firstUnmappedOffset;
         return false;
       }
     }
@@ -51,7 +51,7 @@ async function mapBatch(
   maxBytes: number,
   pace: Pace | undefined,
 ): Promise<number | undefined> {
-  const cursor = await readable(chunk, at, maxBytes, pace);
+  const cursor = await openIfDecodable(chunk, at, maxBytes, pace);
   if (cursor === undefined) return undefined;
   while (cursor.next()) {
     const turn = pace?.step(cursor.steps);

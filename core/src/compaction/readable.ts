@@ -13,7 +13,7 @@ export function isMarkerOrUncommitted(header: BatchHeader, transactions: Decided
 }
 
 /** Returns a cursor before the batch's first record, or undefined if the batch cannot be fully decoded. */
-export async function readable(
+export async function openIfDecodable(
   chunk: Uint8Array,
   at: number,
   maxBytes: number,

@@ -18,7 +18,7 @@ export function hostPortProblem(address: string): ValueProblem | undefined {
   const colon = address.lastIndexOf(':');
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
   const message =
-    (address.includes(',') ? IS_LIST : undefined) ??
+    (address.includes(',') ? LIST_PROBLEM : undefined) ??
     (address.includes('://') ? hostProblem(address) : undefined) ??
     (colon < 0 || /[:\]]$/.test(address) ? 'has no port' : undefined) ??
     hostProblem(host) ??
@@ -33,13 +33,13 @@ export function httpUrlProblem(text: string): ValueProblem | undefined {
   return message === undefined ? undefined : { message, hint: 'Write one URL, such as https://example.com:8443' };
 }
 
-const IS_LIST = 'is a list, where one address is expected';
+const LIST_PROBLEM = 'is a list, where one address is expected';
 
 function urlProblem(text: string): string | undefined {
   if (!/^\s*https?:\/\//i.test(text)) return 'does not begin with http:// or https://';
   if (/^\s*https?:\/\/https?:?\/\//i.test(text)) return 'has its scheme twice';
   const [, host = '', port] = /\/\/(?:[^/?#]*@)?([^/?#]*?)(?::([^:\]/?#]+))?(?:[/?#]|$)/.exec(text.trim()) ?? [];
-  if (host.includes(',')) return IS_LIST;
+  if (host.includes(',')) return LIST_PROBLEM;
   const url = URL.parse(text);
   return (
     (port === undefined ? undefined : portProblem(port)) ??
@@ -51,7 +51,7 @@ function hostProblem(host: string): string | undefined {
   if (isIP(host) !== 0) return undefined;
   if (host === '') return 'has no host';
   if (host.includes('://')) return 'has a scheme, which is not part of a host';
-  if (host.includes(',')) return IS_LIST;
+  if (host.includes(',')) return LIST_PROBLEM;
   if (/\s/.test(host)) return 'contains white space';
   if (/\/[0-9]+$/.test(host)) return 'is a network, not a single address';
   if (/^(\[.*\]|[^:]*):[0-9]+$/.test(host)) return 'has a port, where only a host is expected';

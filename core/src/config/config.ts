@@ -13,7 +13,7 @@ import type { TlsValues } from './tls-schema.ts';
 
 /** A complete, validated configuration, with defaults filled in and plug-ins loaded. */
 export interface Config {
-  /** Absolute. */
+  /** The absolute path of the data directory. */
   readonly data: string;
   readonly node: {
     readonly id: number;

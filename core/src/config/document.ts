@@ -72,7 +72,7 @@ export function dataOf(document: Document, written: string, reader: Reader): Jso
   const target = (alias: Alias, path: Path): Node => {
     const found = alias.resolve(document);
     if (found !== undefined) return found;
-    return reader.fail('CONFIG_SYNTAX', startOf(alias), path, ...ALIAS);
+    return reader.fail('CONFIG_SYNTAX', startOf(alias), path, ...UNKNOWN_ALIAS_ERROR);
   };
 
   const check = (node: Scalar, path: Path): void => {
@@ -85,7 +85,7 @@ export function dataOf(document: Document, written: string, reader: Reader): Jso
 }
 
 /** A message and a hint. They don't repeat the value, which may be a password. */
-export const ALIAS = [
+export const UNKNOWN_ALIAS_ERROR = [
   '* refers to an anchor in YAML, and no anchor has this name',
   'Put the string in quotes',
 ] as const;

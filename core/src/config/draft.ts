@@ -72,10 +72,10 @@ export class Draft {
 
   /** Sets `value` recursively wherever nothing is set yet. */
   setDefault(path: Path, value: Json): void {
-    const there = this.get(path);
-    if (there === undefined || (there === null && isObject(value))) {
+    const existing = this.get(path);
+    if (existing === undefined || (existing === null && isObject(value))) {
       this.set(path, structuredClone(value), { kind: 'default' });
-    } else if (isObject(there) && isObject(value)) {
+    } else if (isObject(existing) && isObject(value)) {
       for (const [key, inner] of Object.entries(value)) this.setDefault([...path, key], inner);
     }
   }

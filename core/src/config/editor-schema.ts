@@ -20,7 +20,7 @@ export function composeSchema(plugins: PluginSchemas): JsonSchema {
   const brokers = recordOf(properties.brokers);
   const engineItem = recordOf(engines.additionalProperties);
   const brokerItem = recordOf(brokers.additionalProperties);
-  return editorForm({
+  return toEditorSchema({
     $schema: 'http://json-schema.org/draft-07/schema#',
     title: 'RobustMQ configuration',
     ...CORE_SCHEMA,
@@ -37,14 +37,17 @@ export function composeSchema(plugins: PluginSchemas): JsonSchema {
           allOf: [...plugins.engines].map(([use, schema]) => ({
             if: { properties: { use: { const: use } }, required: ['use'] },
             // biome-ignore lint/suspicious/noThenProperty: a keyword of JSON Schema
-            then: withOwn(schema, recordOf(engineItem.properties)),
+            then: withCommonSettings(schema, recordOf(engineItem.properties)),
           })),
         },
       },
       brokers: {
         ...brokers,
         properties: Object.fromEntries(
-          [...plugins.brokers].map(([name, schema]) => [name, withOwn(schema, recordOf(brokerItem.properties))]),
+          [...plugins.brokers].map(([name, schema]) => [
+            name,
+            withCommonSettings(schema, recordOf(brokerItem.properties)),
+          ]),
         ),
       },
     },
@@ -53,10 +56,10 @@ export function composeSchema(plugins: PluginSchemas): JsonSchema {
 
 /** A predefined instance needs no `use`. */
 function instanceOf(item: JsonSchema, schema: JsonSchema | undefined): JsonSchema {
-  return withOwn(schema ?? { type: 'object' }, recordOf(item.properties));
+  return withCommonSettings(schema ?? { type: 'object' }, recordOf(item.properties));
 }
 
-function withOwn(schema: JsonSchema, own: JsonSchema): JsonSchema {
+function withCommonSettings(schema: JsonSchema, own: JsonSchema): JsonSchema {
   return { ...schema, properties: { ...own, ...recordOf(inferUnits(schema).properties) } };
 }
 
@@ -64,7 +67,7 @@ function withOwn(schema: JsonSchema, own: JsonSchema): JsonSchema {
  * Editors don't know our custom keywords, so `unit` becomes a pattern of the strings it allows, and the others are
  * removed.
  */
-function editorForm(schema: JsonSchema): JsonSchema {
+function toEditorSchema(schema: JsonSchema): JsonSchema {
   const walk = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(walk);
     if (typeof value !== 'object' || value === null) return value;

@@ -9,7 +9,7 @@ const COMMAND_LINE_VARIABLES: readonly string[] = ['ROBUST_ADMIN_URL', 'ROBUST_U
 /** Variables used by the launcher and by this project's tests, benchmarks and tools. */
 const TOOL_VARIABLE = /^ROBUST_(SERVER_COMMAND|CACHE|INSTALL|PICTURES|MINIO_IMAGE|(BENCH|CONFORMANCE|TEST)_.+)$/;
 
-export function namesSetting(name: string): boolean {
+export function isSettingVariable(name: string): boolean {
   return name.startsWith(ENV_PREFIX) && !COMMAND_LINE_VARIABLES.includes(name) && !TOOL_VARIABLE.test(name);
 }
 

@@ -30,7 +30,8 @@ export function outputFileProblem(path: string, data: string): ValueProblem | un
 }
 
 /**
- * The node creates it with its parents. Permissions are not checked: `check` often runs as another user than the node.
+ * Checks a directory that the node will create, along with its parents. Permissions are not checked, because `check`
+ * often runs as a different user than the node.
  */
 export function directoryProblem(path: string): ValueProblem | undefined {
   let existing = resolve(path);
@@ -61,7 +62,7 @@ function failureOf(attempt: () => void): string | undefined {
   }
 }
 
-/** A `~` or a Windows path explains more than "no such file". */
+/** If the path has a `~` or is a Windows path, reports that instead, since it is more helpful than "no such file". */
 function fileProblem(path: string, message: string): ValueProblem {
   const hint = 'A relative path is resolved against the directory that the server is started in';
   return pathFlaw(path) ?? (isAbsolute(path) ? { message } : { message, hint });

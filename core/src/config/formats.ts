@@ -75,7 +75,7 @@ export function schemaFailureCause(format: unknown, value: string): ValueProblem
 /** Credentials in a URL, or a key that was pasted in place of its path. */
 const MAY_HOLD_SECRET = /[@?]|-----BEGIN/;
 
-/** A file is checked by reading the keys in it. */
+/** Checks only URLs. A file is checked later, when its keys are read. */
 function jwksSourceProblem(source: string): ValueProblem | undefined {
   if (!source.includes('://')) return undefined;
   const url = URL.parse(source);
@@ -89,7 +89,7 @@ function regionProblem(region: string): ValueProblem | undefined {
   return { message: 'is not a region code', hint: 'Write a code such as eu-west-1' };
 }
 
-/** The pattern of each such setting has checked the characters. */
+/** Checks only for reserved names. The setting's `pattern` has already checked the characters. */
 function topicNameProblem(name: string): ValueProblem | undefined {
   if (name !== '.' && name !== '..' && !isInternal(name)) return undefined;
   return { message: 'is a reserved name', hint: 'Use a different topic name' };

@@ -11,7 +11,7 @@ const inferred: WeakMap<JsonSchema, JsonSchema> = new WeakMap();
 export function inferUnits(schema: JsonSchema): JsonSchema {
   const known = inferred.get(schema);
   if (known !== undefined) return known;
-  // an object in, an object out
+  // `walk` returns an object when given an object
   const result = walk(schema, '') as JsonSchema;
   inferred.set(schema, result);
   return result;

@@ -3,9 +3,9 @@ import { NO_ARCHIVE } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import { type LoadedPlugin, loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
-import { clashes } from './clashes.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
+import { findConflicts } from './conflicts.ts';
 import { Draft, dotted, isObject, type Json, type Path } from './draft.ts';
 import { suggestVariable, variablesOf } from './env-names.ts';
 import { inferUnits } from './infer-units.ts';
@@ -44,7 +44,7 @@ const PREDEFINED: Readonly<Record<string, Json>> = {
  */
 export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
   const file = options.file === undefined ? undefined : resolve(options.cwd, options.file);
-  const shown = file === undefined ? '' : shorter(relative(options.cwd, file), file);
+  const shown = file === undefined ? '' : relativeIfInside(relative(options.cwd, file), file);
   const draft = file === undefined ? new Draft() : await readConfigFile(file, shown);
   applyEnv(draft, options.env);
   for (const set of options.sets ?? []) applySet(draft, set);
@@ -63,7 +63,7 @@ export async function loadConfig(options: LoadConfigOptions): Promise<Config> {
 
 async function configOf(draft: Draft, file: string | undefined, options: LoadConfigOptions): Promise<Config> {
   const ignored: ConfigIssue[] = [];
-  failOn(check(draft, [], CORE_SCHEMA, ignored));
+  failOn(checkSection(draft, [], CORE_SCHEMA, ignored));
   // just validated against the schema
   const values = draft.root as unknown as CoreValues;
 
@@ -74,7 +74,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
   const { meta, cluster } = values;
   failOn([
     ...unknownEngines(draft, values),
-    ...clashes(draft, values, engines, brokers),
+    ...findConflicts(draft, values, engines, brokers),
     ...metaIssues(draft, meta),
     ...clusterIssues(draft, cluster),
     ...snapshotIssues(draft, values, engines),
@@ -121,18 +121,18 @@ async function withSuggestions(
   if (!issues.some(({ origin }) => origin.kind === 'env')) return issues;
   const known = variablesOf(CORE_SCHEMA);
   for (const { name, definition } of engines)
-    known.push(...variablesOf(schemaOf(definition.configSchema, ENGINE_OWN), ['engines', name]));
-  // brokers that are not enabled, too: setting one of their variables enables them
+    known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_ENGINE_SETTINGS), ['engines', name]));
+  // include brokers that are not enabled, since setting one of their variables enables them
   for (const name of table.keys()) {
     const { definition } = await loadBroker(name, { from: '.', table });
-    known.push(...variablesOf(schemaOf(definition.configSchema, BROKER_OWN), ['brokers', name]));
+    known.push(...variablesOf(schemaOf(definition.configSchema, COMMON_BROKER_SETTINGS), ['brokers', name]));
   }
   return issues.map((issue) => {
     const { origin, code, message } = issue;
     const isAboutName = code === 'CONFIG_UNKNOWN_KEY' || message.startsWith('the name ');
     if (origin.kind !== 'env') return issue;
-    const meant = isAboutName ? suggestVariable(origin.name, known) : suggestInstance(draft, issue);
-    return meant === undefined ? issue : { ...issue, hint: `Did you mean ${meant}?` };
+    const suggestion = isAboutName ? suggestVariable(origin.name, known) : suggestInstance(draft, issue);
+    return suggestion === undefined ? issue : { ...issue, hint: `Did you mean ${suggestion}?` };
   });
 }
 
@@ -141,13 +141,13 @@ function suggestInstance(draft: Draft, { code, path }: ConfigIssue): string | un
   const [, name] = /^engines\.(.+)\.use$/.exec(path) ?? [];
   if (code !== 'CONFIG_MISSING' || name === undefined) return undefined;
   const others = Object.keys(draft.get(['engines']) ?? {}).filter((other) => other !== name);
-  const meant = suggest(name, others);
-  return meant === undefined ? undefined : `the instance ${meant}`;
+  const suggestion = suggest(name, others);
+  return suggestion === undefined ? undefined : `the instance ${suggestion}`;
 }
 
 /** The core schema leaves `engineSettings` open, so `replicas: ${N}` gets its type from the schema of the engine. */
 function typeEngineSettings(draft: Draft, values: CoreValues, engines: readonly ConfiguredEngine[]): void {
-  for (const place of topicPlaces(values)) {
+  for (const place of topicSettingsPaths(values)) {
     const engine = draft.get([...place, 'engine']) ?? values.defaults.engine;
     const schema = engines.find(({ name }) => name === engine)?.definition.segmentConfigSchema;
     const path: Path = [...place, 'engineSettings'];
@@ -158,7 +158,7 @@ function typeEngineSettings(draft: Draft, values: CoreValues, engines: readonly 
   }
 }
 
-function topicPlaces(values: CoreValues): Path[] {
+function topicSettingsPaths(values: CoreValues): Path[] {
   return [['defaults'], ...values.topics.map((_, i): Path => ['topics', i])];
 }
 
@@ -177,12 +177,14 @@ async function loadEngines(
   const issues: ConfigIssue[] = [];
   for (const name of Object.keys(values.engines)) {
     const use = String(draft.get(['engines', name, 'use']));
-    const plugin = await at(draft, ['engines', name, 'use'], () => loadEngine(use, plugins));
+    const plugin = await withConfigLocation(draft, ['engines', name, 'use'], () => loadEngine(use, plugins));
     const { definition, source } = plugin;
     rejectDuplicateNames(loaded, { name, source, definition });
-    const wrong = checkPlugin(draft, ['engines', name], definition, ENGINE_OWN, ignored);
-    const config = settingsOf(draft, ['engines', name], ENGINE_OWN);
-    issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['engines', name], definition, config)));
+    const schemaIssues = checkPlugin(draft, ['engines', name], definition, COMMON_ENGINE_SETTINGS, ignored);
+    const config = settingsOf(draft, ['engines', name], COMMON_ENGINE_SETTINGS);
+    issues.push(
+      ...(schemaIssues.length > 0 ? schemaIssues : checkByPlugin(draft, ['engines', name], definition, config)),
+    );
     loaded.push({ name, use, definition, source, config });
   }
   failOn(issues);
@@ -217,12 +219,14 @@ async function loadBrokers(
   const issues: ConfigIssue[] = [];
   for (const [name, { use = name, enabled }] of Object.entries(values.brokers)) {
     if (!enabled) continue;
-    const plugin = await at(draft, ['brokers', name], () => loadBroker(use, plugins));
+    const plugin = await withConfigLocation(draft, ['brokers', name], () => loadBroker(use, plugins));
     const { definition, source } = plugin;
     rejectDuplicateNames(loaded, { name, source, definition });
-    const wrong = checkPlugin(draft, ['brokers', name], definition, BROKER_OWN, ignored);
-    const config = settingsOf(draft, ['brokers', name], BROKER_OWN);
-    issues.push(...(wrong.length > 0 ? wrong : checkByPlugin(draft, ['brokers', name], definition, config)));
+    const schemaIssues = checkPlugin(draft, ['brokers', name], definition, COMMON_BROKER_SETTINGS, ignored);
+    const config = settingsOf(draft, ['brokers', name], COMMON_BROKER_SETTINGS);
+    issues.push(
+      ...(schemaIssues.length > 0 ? schemaIssues : checkByPlugin(draft, ['brokers', name], definition, config)),
+    );
     loaded.push({ name, use, definition, source, config });
   }
   failOn(issues);
@@ -230,8 +234,11 @@ async function loadBrokers(
 }
 
 /** Settings that core adds to those of the plug-in. */
-const ENGINE_OWN: Readonly<Record<string, JsonSchema>> = { use: { type: 'string' } };
-const BROKER_OWN: Readonly<Record<string, JsonSchema>> = { use: { type: 'string' }, enabled: { type: 'boolean' } };
+const COMMON_ENGINE_SETTINGS: Readonly<Record<string, JsonSchema>> = { use: { type: 'string' } };
+const COMMON_BROKER_SETTINGS: Readonly<Record<string, JsonSchema>> = {
+  use: { type: 'string' },
+  enabled: { type: 'boolean' },
+};
 
 function checkPlugin(
   draft: Draft,
@@ -241,15 +248,15 @@ function checkPlugin(
   ignored: ConfigIssue[],
 ): ConfigIssue[] {
   applyPluginEnv(draft, path, definition.configSchema);
-  return check(draft, path, schemaOf(definition.configSchema, own), ignored);
+  return checkSection(draft, path, schemaOf(definition.configSchema, own), ignored);
 }
 
 /**
  * Cached by the plug-in's own schema, so that each is compiled once regardless of the number of instances and reloads.
  */
 const schemas: ReadonlyMap<object, WeakMap<JsonSchema, JsonSchema>> = new Map([
-  [ENGINE_OWN, new WeakMap()],
-  [BROKER_OWN, new WeakMap()],
+  [COMMON_ENGINE_SETTINGS, new WeakMap()],
+  [COMMON_BROKER_SETTINGS, new WeakMap()],
 ]);
 
 function schemaOf(configSchema: JsonSchema, own: Readonly<Record<string, JsonSchema>>): JsonSchema {
@@ -289,7 +296,7 @@ function rejectDuplicateNames(loaded: readonly Named[], added: Named): void {
 }
 
 /** Validates a section. Unknown settings that came from environment variables are removed with a warning. */
-function check(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssue[]): ConfigIssue[] {
+function checkSection(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssue[]): ConfigIssue[] {
   for (let round = 0; ; round++) {
     const issues = validatePart(draft, path, schema);
     const unknown = issues.filter((issue) => issue.code === 'CONFIG_UNKNOWN_KEY' && issue.origin.kind === 'env');
@@ -303,7 +310,7 @@ function check(draft: Draft, path: Path, schema: JsonSchema, ignored: ConfigIssu
 }
 
 /** If a plug-in fails to load, adds its location in the configuration to the error. */
-async function at<T>(draft: Draft, path: Path, run: () => Promise<T>): Promise<T> {
+async function withConfigLocation<T>(draft: Draft, path: Path, run: () => Promise<T>): Promise<T> {
   try {
     return await run();
   } catch (error) {
@@ -320,7 +327,7 @@ async function at<T>(draft: Draft, path: Path, run: () => Promise<T>): Promise<T
 
 function unknownEngines(draft: Draft, values: CoreValues): ConfigIssue[] {
   const names = Object.keys(values.engines);
-  const uses = topicPlaces(values).flatMap((place): Path[] => [
+  const uses = topicSettingsPaths(values).flatMap((place): Path[] => [
     [...place, 'engine'],
     [...place, 'archive', 'to'],
   ]);
@@ -346,6 +353,6 @@ function failOn(issues: readonly ConfigIssue[]): void {
   if (first !== undefined) throw new ConfigError([first, ...rest.slice(0, 19)]);
 }
 
-function shorter(a: string, b: string): string {
+function relativeIfInside(a: string, b: string): string {
   return a.startsWith('..') ? b : a;
 }

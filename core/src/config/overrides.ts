@@ -3,7 +3,7 @@ import { isAlias, isMap, isScalar } from 'yaml';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { dataOf, parseYaml } from './document.ts';
 import { type Draft, isObject, type Json, type Path } from './draft.ts';
-import { ENV_PREFIX, namesSetting, SECRET_FILE } from './env-names.ts';
+import { ENV_PREFIX, isSettingVariable, SECRET_FILE } from './env-names.ts';
 import { ConfigError, type Origin } from './issue.ts';
 import { CONFIG_LIMITS } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
@@ -26,7 +26,7 @@ export function applyEnv(draft: Draft, env: Readonly<Record<string, string | und
   pluginVariables.set(draft, deferred);
   for (const name of Object.keys(env).toSorted()) {
     const value = env[name];
-    if (!namesSetting(name) || value === undefined) continue;
+    if (!isSettingVariable(name) || value === undefined) continue;
     const origin: Origin = { kind: 'env', name };
     const [, setting = name, isFile] = SECRET_FILE.exec(name) ?? [];
     const path: (string | number)[] = [];
@@ -151,10 +151,10 @@ function parseValue(given: string, origin: Origin, path: string): Json {
 /** Matches an existing key, ignoring case and dashes. Otherwise converts the words to camel case. */
 function envStep(at: Json | undefined, part: string): string | number {
   if (Array.isArray(at) && /^[0-9]+$/.test(part)) return Number(part);
-  const folded = fold(part);
+  const folded = normalizeKey(part);
   if (isObject(at)) {
-    const there = Object.keys(at).find((key) => fold(key) === folded);
-    if (there !== undefined) return there;
+    const existingKey = Object.keys(at).find((key) => normalizeKey(key) === folded);
+    if (existingKey !== undefined) return existingKey;
   }
   return part
     .toLowerCase()
@@ -163,7 +163,7 @@ function envStep(at: Json | undefined, part: string): string | number {
     .join('');
 }
 
-function fold(name: string): string {
+function normalizeKey(name: string): string {
   return name.toLowerCase().replaceAll(/[-_]/g, '');
 }
 

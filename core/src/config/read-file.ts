@@ -62,8 +62,8 @@ interface Parsed {
 const [OPEN, CLOSE] = ['\uFDD0', '\uFDD1'];
 
 /**
- * `{ port: ${PORT} }` is not YAML because of the inner braces, but people write it. Valid YAML is never read
- * differently.
+ * Parses the file, allowing `{ port: ${PORT} }`. That is not valid YAML because of the inner braces, but people write
+ * it. Valid YAML is never read differently.
  */
 function parseWithReferences(text: string): Parsed {
   const asWritten = parseNested(text);

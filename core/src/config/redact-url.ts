@@ -5,7 +5,7 @@ export const SECRET_MASK = '********';
 export function redactUrl(text: string): string {
   const [, scheme, rest = ''] = /^(\s*[a-z][a-z\d+.-]*:\/\/)(.*)$/is.exec(text) ?? [];
   if (scheme === undefined) return text;
-  // either a password with ? or a query with @
+  // mask everything: this is either a password that contains ? or a query that contains @
   if (/\?.*@/s.test(rest)) return scheme + SECRET_MASK;
   // up to the last @, since a password may be unescaped; a user without a password is usually a token
   return scheme + rest.replace(/^([^:/?#@]*:)?.*@/s, `$1${SECRET_MASK}@`).replace(/\?.+/s, `?${SECRET_MASK}`);

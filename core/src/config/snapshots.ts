@@ -16,8 +16,13 @@ export function snapshotIssues(
   if (engine === undefined) return [];
   const at = { code: 'CONFIG_VALUE', origin: draft.origin(['snapshots', 'engine']), path: 'snapshots.engine' } as const;
   if (dir !== undefined) return [{ ...at, message: 'snapshots.dir is also set', hint: 'Set one of the two' }];
-  const able = engines.filter(({ definition }) => definition.openBlobs !== undefined).map(({ name }) => name);
-  if (able.includes(engine)) return [];
-  const hint = able.length > 0 ? `Use one of: ${able.join(', ')}` : 'Add an instance of s3, or set snapshots.dir';
+  const snapshotEngines = engines
+    .filter(({ definition }) => definition.openBlobs !== undefined)
+    .map(({ name }) => name);
+  if (snapshotEngines.includes(engine)) return [];
+  const hint =
+    snapshotEngines.length > 0
+      ? `Use one of: ${snapshotEngines.join(', ')}`
+      : 'Add an instance of s3, or set snapshots.dir';
   return [{ ...at, message: `"${engine}" is not an engine instance that can store snapshots`, hint }];
 }

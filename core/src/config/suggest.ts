@@ -1,10 +1,10 @@
 /** The known name that was most likely meant, if any is close enough. */
 export function suggest(given: string, known: Iterable<string>): string | undefined {
-  const wanted = fold(given);
+  const wanted = normalize(given);
   let best: string | undefined;
   let bestDistance = Math.max(1, Math.floor(wanted.length / 3)) + 1;
   for (const name of known) {
-    const distance = fold(name) === wanted ? 0 : editDistance(wanted, fold(name), bestDistance);
+    const distance = normalize(name) === wanted ? 0 : editDistance(wanted, normalize(name), bestDistance);
     if (distance < bestDistance) {
       best = name;
       bestDistance = distance;
@@ -21,7 +21,7 @@ export function didYouMean(given: string, known: Iterable<string>): string | und
   return names.length === 0 || names.length > 16 ? undefined : `Available: ${names.toSorted().join(', ')}`;
 }
 
-function fold(name: string): string {
+function normalize(name: string): string {
   return name.slice(0, 64).normalize('NFKC').toLowerCase().replace(/[-_ ]/g, '');
 }
 

@@ -1,5 +1,5 @@
 import type { YAMLError } from 'yaml';
-import { ALIAS } from './document.ts';
+import { UNKNOWN_ALIAS_ERROR } from './document.ts';
 import type { ConfigCode } from './issue.ts';
 
 /** A syntax error and its character offset in the file. */
@@ -17,8 +17,8 @@ export interface SyntaxFlaw {
 export function syntaxFlaws(errors: readonly YAMLError[], text: string): SyntaxFlaw[] {
   const [first] = errors;
   if (first === undefined) return [];
-  const slip = first.code === 'DUPLICATE_KEY' ? undefined : mistakeNear(first.pos[0], text);
-  return slip === undefined ? errors.map(flawOf) : [slip];
+  const mistake = first.code === 'DUPLICATE_KEY' ? undefined : mistakeNear(first.pos[0], text);
+  return mistake === undefined ? errors.map(flawOf) : [mistake];
 }
 
 interface CommonMistake {
@@ -26,7 +26,7 @@ interface CommonMistake {
   readonly pattern: RegExp;
   /** The parser may report its error far from the mistake. */
   readonly anywhere?: true;
-  /** Not a mistake in JSON. */
+  /** The pattern applies only to block-style YAML, and is not a mistake in a JSON file. */
   readonly block?: true;
   readonly code?: ConfigCode;
   readonly message: string;
@@ -65,10 +65,10 @@ const COMMON_MISTAKES: readonly CommonMistake[] = [
 /** Finds a common mistake in the line of this character or the line above. */
 export function mistakeNear(at: number, text: string): SyntaxFlaw | undefined {
   const near = text.lastIndexOf('\n', text.lastIndexOf('\n', at - 1) - 1) + 1;
-  const slips = /^\s*\{/.test(text) ? COMMON_MISTAKES.filter(({ block }) => block !== true) : COMMON_MISTAKES;
+  const candidates = /^\s*\{/.test(text) ? COMMON_MISTAKES.filter(({ block }) => block !== true) : COMMON_MISTAKES;
   let offset = 0;
   for (const line of text.split('\n')) {
-    for (const { pattern, anywhere = false, code: own = 'CONFIG_SYNTAX', message, hint } of slips) {
+    for (const { pattern, anywhere = false, code: own = 'CONFIG_SYNTAX', message, hint } of candidates) {
       const [found] = anywhere || (offset >= near && offset <= at) ? (pattern.exec(line) ?? []) : [];
       if (found !== undefined) return { code: own, offset: offset + found.length - 1, message, hint };
     }
@@ -90,7 +90,7 @@ function flawOf(error: YAMLError): SyntaxFlaw {
         hint: 'Keep one of the two',
       };
     case 'BAD_ALIAS':
-      return { code, offset, message: ALIAS[0], hint: ALIAS[1] };
+      return { code, offset, message: UNKNOWN_ALIAS_ERROR[0], hint: UNKNOWN_ALIAS_ERROR[1] };
     case 'BAD_SCALAR_START':
       return { code, offset, message, hint: 'Put the string in quotes' };
     case 'BAD_DQ_ESCAPE':

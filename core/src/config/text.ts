@@ -2,7 +2,7 @@ import type { ConfigCode } from './issue.ts';
 import { parseUnit } from './units.ts';
 
 /** A problem in a piece of text, and its character offset. */
-export interface Flaw {
+export interface TextProblem {
   readonly code: ConfigCode;
   readonly at: number;
   readonly message: string;
@@ -26,12 +26,12 @@ export function plainText(text: string): string {
  * Finds invisible or lookalike characters in a key or value as written in the file. They would otherwise become part of
  * a topic or folder name.
  */
-export function flawIn(written: string): Flaw | undefined {
-  const unread = /[\uFFFD\0]/.exec(written);
-  if (unread !== null)
+export function flawIn(written: string): TextProblem | undefined {
+  const undecodable = /[\uFFFD\0]/.exec(written);
+  if (undecodable !== null)
     return {
       code: 'CONFIG_ENCODING',
-      at: unread.index,
+      at: undecodable.index,
       message: 'found a character that is not UTF-8',
       hint: 'Save the file as UTF-8, or type the character again',
     };
@@ -43,13 +43,13 @@ export function flawIn(written: string): Flaw | undefined {
       message: `${quote[0]} is not a quote in YAML, so it becomes part of the text`,
       hint: 'Type plain quotes (") or none',
     };
-  const odd = INVISIBLE.exec(written);
+  const invisible = INVISIBLE.exec(written);
   // `64 MB` pasted from a web page is unambiguous
-  if (odd === null || isMeasure(written)) return undefined;
-  const code = (odd[0].codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
+  if (invisible === null || isSizeOrDuration(written)) return undefined;
+  const code = (invisible[0].codePointAt(0) ?? 0).toString(16).toUpperCase().padStart(4, '0');
   return {
     code: 'CONFIG_VALUE',
-    at: odd.index,
+    at: invisible.index,
     message: `found ${NAMES[code] ?? 'a character that is invisible or looks like a space'} (U+${code})`,
     hint: `Type a space or remove it; if it is intended, write "\\u${code}" in double quotes`,
   };
@@ -73,7 +73,7 @@ function encodingOf([first, second]: Uint8Array): string {
   return 'utf-8';
 }
 
-function isMeasure(written: string): boolean {
+function isSizeOrDuration(written: string): boolean {
   const text = written.replace(/^(["'])(.*)\1$/s, '$2');
   return parseUnit('bytes', text) !== undefined || parseUnit('ms', text) !== undefined;
 }

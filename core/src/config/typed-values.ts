@@ -18,18 +18,18 @@ interface Walk {
   readonly set: (path: Step[], value: Json) => void;
 }
 
-interface Place {
+interface Position {
   readonly path: Step[];
   readonly depth: number;
   /** False inside a branch of a union, where another branch may accept the string unchanged. */
   readonly certain: boolean;
 }
 
-function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
+function walk(job: Walk, schema: unknown, data: Json, place: Position): void {
   if (typeof schema !== 'object' || schema === null || place.depth > 64) return;
   // a schema object; each keyword's type is checked below
   const keywords = schema as JsonSchema;
-  const again = (inner: unknown, value: Json, step?: Step, certain = place.certain): void =>
+  const descend = (inner: unknown, value: Json, step?: Step, certain = place.certain): void =>
     walk(job, inner, value, {
       path: step === undefined ? place.path : [...place.path, step],
       depth: place.depth + 1,
@@ -37,24 +37,25 @@ function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
     });
 
   if (typeof keywords.$ref === 'string' && keywords.$ref.startsWith('#/'))
-    again(resolveRef(job.root, keywords.$ref), data);
-  if (Array.isArray(keywords.allOf)) for (const branch of keywords.allOf) again(branch, data);
+    descend(resolveRef(job.root, keywords.$ref), data);
+  if (Array.isArray(keywords.allOf)) for (const branch of keywords.allOf) descend(branch, data);
   for (const keyword of ['anyOf', 'oneOf'])
-    if (Array.isArray(keywords[keyword])) for (const branch of keywords[keyword]) again(branch, data, undefined, false);
-  for (const keyword of ['if', 'then', 'else']) again(keywords[keyword], data, undefined, false);
+    if (Array.isArray(keywords[keyword]))
+      for (const branch of keywords[keyword]) descend(branch, data, undefined, false);
+  for (const keyword of ['if', 'then', 'else']) descend(keywords[keyword], data, undefined, false);
 
   const typed = typedValue(keywords, data, place.certain);
   if (typed !== undefined) {
     job.set(place.path, typed);
   } else if (Array.isArray(data)) {
-    // validation rejects it anyway
+    // skip a list that is too long, since validation rejects it anyway
     if (typeof keywords.maxItems === 'number' && data.length > keywords.maxItems) return;
-    for (const [i, item] of data.entries()) again(keywords.items, item, i);
+    for (const [i, item] of data.entries()) descend(keywords.items, item, i);
   } else if (isObject(data)) {
     const properties = isRecord(keywords.properties) ? keywords.properties : {};
     for (const [key, value] of Object.entries(data)) {
       const own = Object.hasOwn(properties, key) ? properties[key] : keywords.additionalProperties;
-      again(own, value, key);
+      descend(own, value, key);
     }
   }
 }
@@ -63,7 +64,7 @@ function walk(job: Walk, schema: unknown, data: Json, place: Place): void {
 function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | undefined {
   const { type, unit, enum: choices } = schema;
   if (schema.allowNever === true && (typeof data === 'string' ? parseUnit('ms', data) : data) === -1)
-    return neverOf(schema);
+    return valueForNever(schema);
   if (schema.allowNever === true && isRecord(schema.properties) && 'ms' in schema.properties) return ageLimitOf(data);
   if (typeof data === 'string' && typeof unit === 'string') return parseUnit(unit === 'bytes' ? 'bytes' : 'ms', data);
   if (!certain) return undefined;
@@ -82,7 +83,7 @@ function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | un
  * What `never` means where a schema has `allowNever`. A duration becomes the largest one, as in Kafka, so that no code
  * that compares or stores it needs a special case. A section becomes -1 for each of its limits.
  */
-function neverOf({ properties }: JsonSchema): Json {
+function valueForNever({ properties }: JsonSchema): Json {
   if (!isRecord(properties)) return Number.MAX_SAFE_INTEGER;
   return Object.fromEntries(Object.keys(properties).map((name) => [name, -1]));
 }
@@ -97,12 +98,14 @@ function ageLimitOf(data: Json): Json | undefined {
 function choiceOf(choices: readonly unknown[], data: Json): string | undefined {
   const given = Array.isArray(data) ? data.join(',') : data;
   if (typeof given !== 'string' || choices.includes(given)) return undefined;
-  const same = choices.filter((choice) => typeof choice === 'string' && folded(choice) === folded(given));
+  const same = choices.filter(
+    (choice) => typeof choice === 'string' && normalizeChoice(choice) === normalizeChoice(given),
+  );
   // if two values differ only in case, neither matches
   return same.length === 1 ? String(same[0]) : undefined;
 }
 
-function folded(choice: string): string {
+function normalizeChoice(choice: string): string {
   return choice
     .normalize('NFKC')
     .toLowerCase()

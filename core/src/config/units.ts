@@ -5,13 +5,13 @@
 
 export type Unit = 'ms' | 'bytes';
 
-type Measure = readonly [name: string, factor: number, words: string];
+type UnitDefinition = readonly [name: string, factor: number, words: string];
 
 /**
  * The words are lower case regular expressions that match in any case. The exception is `m` for minutes, since `M`
  * could mean months.
  */
-const DURATIONS: readonly Measure[] = [
+const DURATIONS: readonly UnitDefinition[] = [
   ['w', 604_800_000, 'w|weeks?'],
   ['d', 86_400_000, 'd|days?'],
   ['h', 3_600_000, 'h|hrs?|hours?'],
@@ -21,7 +21,7 @@ const DURATIONS: readonly Measure[] = [
 ];
 
 /** A size may leave out its B: 1G is 1GB, 1Gi is 1GiB. */
-const SIZES: readonly Measure[] = [
+const SIZES: readonly UnitDefinition[] = [
   ['TiB', 2 ** 40, 'tib?'],
   ['GiB', 2 ** 30, 'gib?'],
   ['MiB', 2 ** 20, 'mib?'],
@@ -33,15 +33,15 @@ const SIZES: readonly Measure[] = [
   ['B', 1, 'b|bytes?'],
 ];
 
-const WHOLE = '[0-9]+(?:_[0-9]+)*';
-const AMOUNT = `${WHOLE}(?:\\.[0-9]+)?`;
+const INTEGER = '[0-9]+(?:_[0-9]+)*';
+const AMOUNT = `${INTEGER}(?:\\.[0-9]+)?`;
 const DURATION = `(${AMOUNT}) *(${DURATIONS.map(anyCase).join('|')})(?![A-Za-z])`;
 const SIZE = `(${AMOUNT}) *(${SIZES.map(anyCase).join('|')})`;
 
 /** The strings accepted for each unit, as regular expressions that editors understand. */
 export const UNIT_PATTERNS: Readonly<Record<Unit, string>> = {
-  ms: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${DURATION}( *${DURATION})*) *$`,
-  bytes: `^ *(${WHOLE}|${anyCase('never|unlimited')}|${SIZE}) *$`,
+  ms: `^ *(${INTEGER}|${anyCase('never|unlimited')}|${DURATION}( *${DURATION})*) *$`,
+  bytes: `^ *(${INTEGER}|${anyCase('never|unlimited')}|${SIZE}) *$`,
 };
 
 export const UNIT_EXAMPLES: Readonly<Record<Unit, string>> = {
@@ -64,7 +64,7 @@ export function parseUnit(unit: Unit, given: string): number | undefined {
     const factor = measures.find((measure) => new RegExp(`^(${anyCase(measure)})$`).test(word))?.[1] ?? Number.NaN;
     total += Number(amount.replaceAll('_', '')) * factor;
   }
-  return safe(Math.round(total));
+  return safeIntegerOrUndefined(Math.round(total));
 }
 
 /** `4`, `-1`, `0.5`, `1_000`. */
@@ -95,7 +95,7 @@ export function formatUnit(unit: Unit, value: number): string {
 }
 
 /** Makes a pattern case-insensitive, since patterns for editors cannot have flags. */
-function anyCase(of: string | Measure): string {
+function anyCase(of: string | UnitDefinition): string {
   const words = typeof of === 'string' ? of : of[2];
   return words
     .split('|')
@@ -103,7 +103,7 @@ function anyCase(of: string | Measure): string {
     .join('|');
 }
 
-function safe(value: number): number | undefined {
+function safeIntegerOrUndefined(value: number): number | undefined {
   return Number.isSafeInteger(value) ? value : undefined;
 }
 

@@ -26,7 +26,7 @@ export function findUnusableSettings(
 }
 
 function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'engines' | 'policy'>): ConfigIssue[] {
-  const holders: EngineInfos = new Map(
+  const engineInfos: EngineInfos = new Map(
     engines.map(({ name, definition }) => [name, { name, definition, capabilities: definition.capabilities }]),
   );
   const issue = (path: Path, message: string, hint?: string): ConfigIssue => ({
@@ -36,9 +36,9 @@ function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'eng
     message,
     ...(hint === undefined ? {} : { hint }),
   });
-  const held = (path: Path, overrides: Parameters<typeof checkPolicyPart>[0]): ConfigIssue[] => {
+  const policyIssues = (path: Path, overrides: Parameters<typeof checkPolicyPart>[0]): ConfigIssue[] => {
     try {
-      checkPolicyPart(overrides, policy, holders);
+      checkPolicyPart(overrides, policy, engineInfos);
       return [];
     } catch (error) {
       if (!(error instanceof RobustError)) throw error;
@@ -46,20 +46,20 @@ function topicRuleIssues({ draft, engines, policy }: Pick<Config, 'draft' | 'eng
       return [issue(path, message, hint)];
     }
   };
-  const defaults = held(['defaults'], {});
+  const defaults = policyIssues(['defaults'], {});
   return [
     ...defaults,
     ...policy.rules.flatMap(({ match, overrides }, at): ConfigIssue[] => {
       const path: Path = ['topics', at];
-      const never = neverMatches(match, policy.rules.slice(0, at));
-      if (never !== undefined) return [issue([...path, 'match'], never.message, never.hint)];
+      const unmatchable = whyNeverMatches(match, policy.rules.slice(0, at));
+      if (unmatchable !== undefined) return [issue([...path, 'match'], unmatchable.message, unmatchable.hint)];
       // an error in the defaults is reported only once
-      return defaults.length > 0 ? [] : held(path, overrides);
+      return defaults.length > 0 ? [] : policyIssues(path, overrides);
     }),
   ];
 }
 
-function neverMatches(
+function whyNeverMatches(
   match: string,
   before: readonly { readonly match: string }[],
 ): { readonly message: string; readonly hint: string } | undefined {

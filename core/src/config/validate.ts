@@ -63,8 +63,8 @@ export function compile(schema: JsonSchema): ValidateFunction {
   if (known !== undefined) return known;
   let validate: ValidateFunction;
   try {
-    shared ??= createAjv();
-    validate = shared.compile(schema);
+    sharedAjv ??= createAjv();
+    validate = sharedAjv.compile(schema);
   } catch (error) {
     const reason = errorMessage(error);
     throw new RobustError('PLUGIN_INVALID', `configSchema is not a valid JSON Schema (draft-07): ${reason}`, {
@@ -75,7 +75,7 @@ export function compile(schema: JsonSchema): ValidateFunction {
   return validate;
 }
 
-let shared: Ajv | undefined;
+let sharedAjv: Ajv | undefined;
 
 /**
  * Tuned for fast startup. Schemas are not validated against the meta-schema, since compiling them also finds their
@@ -116,13 +116,13 @@ function createAjv(): Ajv {
  */
 function mostRelevant(errors: readonly ErrorObject[]): ErrorObject[] {
   const choices = errors.filter((error) => error.keyword === 'anyOf' || error.keyword === 'oneOf');
-  const telling = errors.filter(
+  const relevant = errors.filter(
     (error) =>
       error.keyword !== 'if' &&
       error.propertyName === undefined &&
       !choices.some((choice) => choice !== error && error.schemaPath.startsWith(`${choice.schemaPath}/`)),
   );
-  return telling.length === 0 ? [...errors] : telling;
+  return relevant.length === 0 ? [...errors] : relevant;
 }
 
 function toIssue(draft: Draft, base: Path, error: ErrorObject): ConfigIssue {
@@ -134,7 +134,7 @@ function toIssue(draft: Draft, base: Path, error: ErrorObject): ConfigIssue {
   return { code, origin, path: dotted(at), message, ...(hint === undefined ? {} : { hint }) };
 }
 
-interface Described {
+interface DescribedError {
   readonly code: ConfigCode;
   readonly path: Path;
   readonly message: string;
@@ -142,7 +142,7 @@ interface Described {
 }
 
 /** `printable` is the form of the value that is safe to quote. */
-function describe(error: ErrorObject, printable: unknown = error.data): Described {
+function describe(error: ErrorObject, printable: unknown = error.data): DescribedError {
   const path = parsePointer(error.instancePath);
   const schema: Record<string, unknown> = isRecord(error.parentSchema) ? error.parentSchema : {};
   const unit = schema.unit === 'ms' || schema.unit === 'bytes' ? schema.unit : undefined;
@@ -186,7 +186,7 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
         code: 'CONFIG_VALUE',
         path,
         message: `${given} is not one of ${allowed.join(', ')}`,
-        hint: typeof error.data === 'string' ? meant(error.data, allowed) : undefined,
+        hint: typeof error.data === 'string' ? closeMatchHint(error.data, allowed) : undefined,
       };
     }
     case 'localPath': {
@@ -196,10 +196,10 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
     }
     case 'minimum':
     case 'exclusiveMinimum':
-      return bound(path, error.data, 'must be at least', params.limit, unit);
+      return describeOutOfRange(path, error.data, 'must be at least', params.limit, unit);
     case 'maximum':
     case 'exclusiveMaximum':
-      return bound(path, error.data, 'must be at most', params.limit, unit);
+      return describeOutOfRange(path, error.data, 'must be at most', params.limit, unit);
     case 'propertyNames':
       return {
         code: 'CONFIG_VALUE',
@@ -223,12 +223,18 @@ function describe(error: ErrorObject, printable: unknown = error.data): Describe
   }
 }
 
-function meant(given: string, allowed: readonly string[]): string | undefined {
+function closeMatchHint(given: string, allowed: readonly string[]): string | undefined {
   const hint = didYouMean(given, allowed);
   return hint?.startsWith('Did') ? hint : undefined;
 }
 
-function bound(path: Path, data: unknown, words: string, limit: unknown, unit: Unit | undefined): Described {
+function describeOutOfRange(
+  path: Path,
+  data: unknown,
+  words: string,
+  limit: unknown,
+  unit: Unit | undefined,
+): DescribedError {
   const text = (value: unknown): string =>
     unit !== undefined && typeof value === 'number' ? formatUnit(unit, value) : String(value);
   return { code: 'CONFIG_VALUE', path, message: `is ${text(data)}, ${words} ${text(limit)}`, hint: undefined };
@@ -255,7 +261,7 @@ function typeName(type: unknown): string {
   const names: Readonly<Record<string, string>> = {
     integer: 'a whole number',
     number: 'a number',
-    string: 'a text',
+    string: 'a string',
     boolean: 'true or false',
     object: 'a map of settings',
     array: 'a list',

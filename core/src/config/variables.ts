@@ -143,13 +143,13 @@ function lookUp(env: Environment, name: string): string | undefined {
   return Object.hasOwn(env, name) ? env[name] : undefined;
 }
 
-/** It does not name the variable: that text is now the value, which may be a password. */
+/** The message does not name the variable, because `$NAME` is the literal value here, and may be a password. */
 const NEEDS_BRACES: Problem = {
   message: 'the value has the form $NAME and is taken literally, although a variable of that name is set',
   hint: `Write \${NAME}, with braces, to use the variable`,
 };
 
-/** It does not quote the text, which may be part of a password. */
+/** The message does not quote the text, which may be part of a password. */
 const MALFORMED: Problem = {
   message: `the value contains \${...} in a form that is not expanded`,
   hint: `Write \${NAME} or \${NAME:-default}, or $\${...} to keep the text`,

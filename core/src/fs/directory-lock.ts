@@ -8,7 +8,7 @@ import { isDiskFull } from './disk-full.ts';
  * The locks that this process holds, by real path. LevelDB must not be asked to lock these again: it would open and
  * close the file, and closing any descriptor of a file releases the process's fcntl lock on it.
  */
-const held = new Map<string, ClassicLevel>();
+const heldLocks = new Map<string, ClassicLevel>();
 
 /**
  * Locks the existing directory `dir` until `release` is called or the process ends, even by kill -9. Node has no flock,
@@ -17,16 +17,17 @@ const held = new Map<string, ClassicLevel>();
  */
 export async function lockDirectory(dir: string): Promise<{ release(): Promise<void> }> {
   const path = join(await realpath(dir).catch(() => resolve(dir)), 'LOCK.level');
-  // LevelDB would create it with the umask's mode, and reports any failure below
+  // create the directory here, since LevelDB would use the umask's mode; if this fails, opening the database reports
+  // the error
   await mkdir(path, { mode: 0o700 }).catch(() => {});
-  if (held.has(path)) throw locked(dir);
+  if (heldLocks.has(path)) throw directoryLockedError(dir);
   const level = new ClassicLevel(path, { writeBufferSize: 64 * 1024, cacheSize: 64 * 1024 });
-  held.set(path, level);
+  heldLocks.set(path, level);
   const release = async (): Promise<void> => {
     try {
       await level.close();
     } finally {
-      if (held.get(path) === level) held.delete(path);
+      if (heldLocks.get(path) === level) heldLocks.delete(path);
     }
   };
   try {
@@ -39,12 +40,12 @@ export async function lockDirectory(dir: string): Promise<{ release(): Promise<v
         hint: 'Free space on its disk, then start again',
         cause: error,
       });
-    throw isLocked(error) ? locked(dir, error) : error;
+    throw isLocked(error) ? directoryLockedError(dir, error) : error;
   }
   return { release };
 }
 
-function locked(dir: string, cause?: unknown): StorageError {
+function directoryLockedError(dir: string, cause?: unknown): StorageError {
   return new StorageError('DIRECTORY_LOCKED', 'another process, or another instance in this one, has this directory', {
     where: dir,
     hint: 'Stop the other one, or give each its own data directory',

@@ -30,7 +30,7 @@ export function checkOffset(offset: unknown, what: string): asserts offset is nu
 }
 
 export function checkEpoch(epoch: unknown): asserts epoch is number {
-  // a batch has 31 bits for it
+  // a batch header has 31 bits for the epoch
   if (!Number.isInteger(epoch) || (epoch as number) < 0 || (epoch as number) > 0x7fffffff)
     throw invalid(`${String(epoch)} is not an epoch`, 'Epochs are whole numbers from 0 to 2147483647');
 }
@@ -41,9 +41,9 @@ export function checkState(state: unknown): asserts state is Uint8Array {
     throw invalid(`The state has ${state.length} bytes, the limit is ${MAX_STATE_BYTES}`);
 }
 
-export function checkCount(value: unknown, what: string, most: number): asserts value is number {
-  if (!Number.isSafeInteger(value) || (value as number) < 1 || (value as number) > most)
-    throw invalid(`${what} is ${String(value)}, not a whole number from 1 to ${most}`);
+export function checkCount(value: unknown, what: string, max: number): asserts value is number {
+  if (!Number.isSafeInteger(value) || (value as number) < 1 || (value as number) > max)
+    throw invalid(`${what} is ${String(value)}, not a whole number from 1 to ${max}`);
 }
 
 /**

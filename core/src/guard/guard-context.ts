@@ -10,7 +10,9 @@ export interface GuardOptions {
   readonly onCorrected?: (what: string, where: string) => void;
 }
 
-const SECONDS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10];
+const LATENCY_BUCKETS_SECONDS = [
+  0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10,
+];
 
 /** State shared by all guard objects of one engine instance: its name, its metrics and its error conversion. */
 export class GuardContext {
@@ -41,7 +43,7 @@ export class GuardContext {
     this.appendSeconds = metrics.histogram(
       'robust_engine_append_seconds',
       'Time from the call of an append to its acknowledgement by the engine',
-      SECONDS,
+      LATENCY_BUCKETS_SECONDS,
       labels,
     );
     this.appendBytes = metrics.counter('robust_engine_append_bytes_total', 'Bytes of acknowledged appends', labels);

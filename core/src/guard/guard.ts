@@ -160,11 +160,11 @@ class GuardedEngine implements StorageEngine {
     if (typeof options.uid !== 'string' || options.uid.length < 1 || options.uid.length > 128)
       throw invalid('A uid must have 1 to 128 characters');
     const verified = new VerifiedIngest(options, this.#context.maxBatchBytes);
-    const take = (): Promise<IngestResult> =>
+    const runIngest = (): Promise<IngestResult> =>
       this.#call('ingest', id, () => this.#inner.ingest(id, options, verified.pass(batches)));
     let result: IngestResult;
     try {
-      result = await (this.#taken?.ingest(id, options.uid, take) ?? take());
+      result = await (this.#taken?.ingest(id, options.uid, runIngest) ?? runIngest());
     } catch (error) {
       throw verified.sourceError ?? error;
     }

@@ -65,9 +65,9 @@ export class GuardedReader implements SegmentReader {
       );
     if (options.signal?.aborted === true) throw aborted(this.#id);
     const read = await this.#callAsync('read', () => this.#inner.read(from, options));
-    const good = this.#verify(from, committed, read);
-    this.#context.readBytes.value += good.bytes.length;
-    return good;
+    const verified = this.#verify(from, committed, read);
+    this.#context.readBytes.value += verified.bytes.length;
+    return verified;
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {

@@ -49,11 +49,11 @@ export class GuardedWriter implements SegmentWriter {
   /** True after a fatal failure, while later appends wait for the engine to release their buffers. */
   #failing = false;
   /** Appends up to this one were dispatched after a rejected one, so the engine must reject them too. */
-  #failedUntil: Inflight | undefined;
-  #control: Promise<unknown> = Promise.resolve();
+  #mustRejectThrough: Inflight | undefined;
+  #controlQueue: Promise<unknown> = Promise.resolve();
   #seal: Promise<{ readonly end: number }> | undefined;
   #closing: Promise<void> | undefined;
-  #left = false;
+  #isUnregistered = false;
   #noCredit: { readonly bytes: number } | undefined;
   /** True once an out-of-order acknowledgement has been reported. */
   #reportedOutOfOrder = false;
@@ -82,7 +82,7 @@ export class GuardedWriter implements SegmentWriter {
     let next = base;
     let bytes = 0;
     try {
-      if (!this.#isUsable()) throw this.#refusal();
+      if (!this.#isUsable()) throw this.#unusableError();
       if (signal?.aborted === true) throw this.#error('ABORTED', 'The append was aborted before it began');
       checkOffset(base, 'base');
       if (!Array.isArray(batches) || batches.length === 0) throw invalid('An append needs at least one batch');
@@ -105,7 +105,7 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   ready(bytes: number): Promise<void> | undefined {
-    if (!this.#isUsable()) return Promise.reject(this.#refusal());
+    if (!this.#isUsable()) return Promise.reject(this.#unusableError());
     if (!Number.isSafeInteger(bytes) || bytes < 0 || bytes > this.#context.maxAppendBytes)
       return Promise.reject(
         invalid(`ready(${String(bytes)}): an append has 0 to ${this.#context.maxAppendBytes} bytes`),
@@ -130,7 +130,7 @@ export class GuardedWriter implements SegmentWriter {
 
   flush(): Promise<void> {
     return this.#serialize(async () => {
-      if (this.#state === 'closed' || this.#context.closed) throw this.#refusal();
+      if (this.#state === 'closed' || this.#context.closed) throw this.#unusableError();
       if (this.#failure !== undefined) return await this.#settled();
       await this.#wait('flush', () => this.#inner.flush());
       await this.#settled();
@@ -143,7 +143,7 @@ export class GuardedWriter implements SegmentWriter {
 
   readonly #checkpoint = (checkpoint: SegmentCheckpoint): Promise<void> =>
     this.#serialize(async () => {
-      if (!this.#isUsable()) throw this.#refusal();
+      if (!this.#isUsable()) throw this.#unusableError();
       const { at, state } = checkpoint;
       checkOffset(at, 'at');
       checkState(state);
@@ -156,7 +156,7 @@ export class GuardedWriter implements SegmentWriter {
 
   seal(): Promise<{ readonly end: number }> {
     if (this.#seal === undefined) {
-      if (!this.#isUsable('sealing')) return Promise.reject(this.#refusal());
+      if (!this.#isUsable('sealing')) return Promise.reject(this.#unusableError());
       this.#state = 'sealing';
       this.#seal = this.#serialize(() => this.#sealOnce());
     }
@@ -192,7 +192,7 @@ export class GuardedWriter implements SegmentWriter {
       const cause = this.#error('CLOSED', 'Closed before the append settled', 'unknown');
       for (let entry = this.#inFlight[0]; entry !== undefined; entry = this.#inFlight[0]) this.#reject(entry, cause);
     }
-    this.#leave();
+    this.#unregister();
   }
 
   #dispatch(
@@ -217,11 +217,11 @@ export class GuardedWriter implements SegmentWriter {
     if (options.signal !== undefined) entry.stopWaitingOn(options.signal, this.#where());
     inner.then(
       (appended) => {
-        entry.landed = { appended };
+        entry.engineResult = { appended };
         this.#settleInOrder(entry);
       },
       (failure: unknown) => {
-        entry.landed = { failure };
+        entry.engineResult = { failure };
         this.#settleInOrder(entry);
       },
     );
@@ -235,21 +235,28 @@ export class GuardedWriter implements SegmentWriter {
   #settleInOrder(arrived: Inflight): void {
     if (this.#failing) return;
     if (this.#inFlight[0] !== arrived) {
-      if (arrived.landed !== undefined && 'appended' in arrived.landed) this.#reportOutOfOrder();
+      if (arrived.engineResult !== undefined && 'appended' in arrived.engineResult) this.#reportOutOfOrder();
       return;
     }
-    for (let entry = this.#inFlight[0]; entry?.landed !== undefined && !this.#failing; entry = this.#inFlight[0]) {
+    for (
+      let entry = this.#inFlight[0];
+      entry?.engineResult !== undefined && !this.#failing;
+      entry = this.#inFlight[0]
+    ) {
       try {
-        if ('failure' in entry.landed) throw entry.landed.failure;
-        const { appended } = entry.landed;
+        if ('failure' in entry.engineResult) throw entry.engineResult.failure;
+        const { appended } = entry.engineResult;
         this.#check(entry, appended);
         this.#dequeue(entry);
         this.#context.appendSeconds.observe((this.#context.clock.monotonic() - entry.startedMs) / 1000);
         this.#context.appendBytes.value += entry.bytes;
         entry.succeed(appended);
-        entry.leave();
+        entry.finish();
       } catch (error) {
-        this.#fail(entry, this.#dispatched(this.#context.failure(error, 'append', this.#where(), 'WRITER_FAILED')));
+        this.#fail(
+          entry,
+          this.#withDispatchedOutcome(this.#context.failure(error, 'append', this.#where(), 'WRITER_FAILED')),
+        );
       }
     }
   }
@@ -267,7 +274,7 @@ export class GuardedWriter implements SegmentWriter {
         this.#where(),
         'WRITER_FAILED',
       );
-    if (this.#failedUntil !== undefined)
+    if (this.#mustRejectThrough !== undefined)
       throw this.#context.violation(
         `append at ${entry.base} was accepted after a rejected one`,
         this.#where(),
@@ -279,19 +286,19 @@ export class GuardedWriter implements SegmentWriter {
    * CLOSED has an unknown outcome for an append that was already dispatched: it may be durable, or become so at the
    * next start.
    */
-  #dispatched(error: StorageError): StorageError {
+  #withDispatchedOutcome(error: StorageError): StorageError {
     if (error.code !== 'CLOSED' || error.outcome === 'unknown') return error;
     return this.#error('CLOSED', 'Closed before the append settled', 'unknown', error);
   }
 
   #fail(entry: Inflight, error: StorageError): void {
-    const failed = this.#failedUntil !== undefined;
+    const failed = this.#mustRejectThrough !== undefined;
     this.#reject(entry, error);
     if (error.outcome === 'none' && REFUSALS.has(error.code)) {
       if (failed) return;
       // nothing was written, so the appends dispatched after it now have the wrong offsets
       this.#end = entry.base;
-      this.#failedUntil = this.#inFlight.at(-1);
+      this.#mustRejectThrough = this.#inFlight.at(-1);
       return;
     }
     this.#failure = error;
@@ -300,9 +307,9 @@ export class GuardedWriter implements SegmentWriter {
 
   async #failLaterAppends(error: StorageError): Promise<void> {
     this.#failing = true;
-    const behind = [...this.#inFlight];
+    const laterAppends = [...this.#inFlight];
     // the engine may use their buffers until each has settled
-    await this.#withinGrace(Promise.allSettled(behind.map((late) => late.inner)));
+    await this.#withinGrace(Promise.allSettled(laterAppends.map((late) => late.inner)));
     const lost = new StorageError('WRITER_FAILED', 'An earlier append failed', {
       where: this.#where(),
       cause: error,
@@ -315,22 +322,22 @@ export class GuardedWriter implements SegmentWriter {
   #reject(entry: Inflight, error: StorageError): void {
     this.#dequeue(entry);
     entry.fail(error);
-    entry.leave();
+    entry.finish();
   }
 
   /** `entry` is the first in flight. */
   #dequeue(entry: Inflight): void {
     this.#inFlight.shift();
     this.#context.inFlightBytes -= entry.bytes;
-    if (entry === this.#failedUntil) this.#failedUntil = undefined;
+    if (entry === this.#mustRejectThrough) this.#mustRejectThrough = undefined;
   }
 
   async #sealOnce(): Promise<{ readonly end: number }> {
     try {
-      if (!this.#isUsable('sealing')) throw this.#refusal();
+      if (!this.#isUsable('sealing')) throw this.#unusableError();
       const { end } = await this.#inner.seal();
       await this.#settled();
-      if (this.#failure !== undefined) throw this.#refusal();
+      if (this.#failure !== undefined) throw this.#unusableError();
       if (end !== this.#end)
         throw this.#context.violation(`sealed at ${end}, appended up to ${this.#end}`, this.#where());
       return { end };
@@ -345,7 +352,7 @@ export class GuardedWriter implements SegmentWriter {
 
   async #closeOnce(): Promise<void> {
     this.#state = 'closed';
-    await this.#withinGrace(this.#control);
+    await this.#withinGrace(this.#controlQueue);
     try {
       await this.#reader.close();
     } finally {
@@ -353,9 +360,9 @@ export class GuardedWriter implements SegmentWriter {
     }
   }
 
-  #leave(): void {
-    if (this.#left) return;
-    this.#left = true;
+  #unregister(): void {
+    if (this.#isUnregistered) return;
+    this.#isUnregistered = true;
     this.#context.openWriters--;
     this.#onClose(this);
   }
@@ -395,7 +402,7 @@ export class GuardedWriter implements SegmentWriter {
   async #refuseForCredit(bytes: number): Promise<never> {
     await null;
     await null;
-    if (!this.#isUsable()) throw this.#refusal();
+    if (!this.#isUsable()) throw this.#unusableError();
     throw this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`);
   }
 
@@ -408,7 +415,7 @@ export class GuardedWriter implements SegmentWriter {
   /** Resolves when all appends so far have settled. Later appends are not waited for. */
   #settled(): Promise<void> {
     const last = this.#inFlight.at(-1);
-    return last === undefined ? Promise.resolve() : new Promise((resolve) => last.onLeave(resolve));
+    return last === undefined ? Promise.resolve() : new Promise((resolve) => last.onFinished(resolve));
   }
 
   async #withinGrace(promise: Promise<unknown>): Promise<void> {
@@ -416,8 +423,8 @@ export class GuardedWriter implements SegmentWriter {
   }
 
   #serialize<T>(run: () => Promise<T>): Promise<T> {
-    const turn = this.#control.then(run);
-    this.#control = turn.catch(ignore);
+    const turn = this.#controlQueue.then(run);
+    this.#controlQueue = turn.catch(ignore);
     return turn;
   }
 
@@ -429,7 +436,7 @@ export class GuardedWriter implements SegmentWriter {
     }
   }
 
-  #refusal(): StorageError {
+  #unusableError(): StorageError {
     if (this.#state === 'closed' || this.#context.closed) return this.#error('CLOSED', 'The writer is closed');
     const cause = this.#failure;
     if (cause === undefined) return this.#error('SEGMENT_SEALED', 'The segment is sealed');

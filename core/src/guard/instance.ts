@@ -17,7 +17,7 @@ export interface OpenInstanceOptions extends Omit<EngineContext, 'health' | 'loc
   readonly usage?: EngineContext['usage'];
   /** The whole Meta. The engine gets only a scoped view. */
   readonly meta: EngineContext['meta'];
-  /** The real one by default. */
+  /** The real directory lock by default. */
   readonly lock?: EngineContext['lock'];
   /** As {@link GuardOptions.onCorrected}; a warning in the log by default. */
   readonly onCorrected?: GuardOptions['onCorrected'];

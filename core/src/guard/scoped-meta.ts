@@ -11,11 +11,11 @@ export function scopedMeta(meta: Meta, prefix: string): Meta {
   const outer = (key: string): string => key.slice(prefix.length);
   const entry = (found: MetaEntry): MetaEntry => ({ ...found, key: outer(found.key) });
   const event = (found: MetaEvent): MetaEvent => ({ ...found, key: outer(found.key) });
-  const mutation = (asked: MetaMutation): MetaMutation => ({
-    id: asked.id,
-    ...(asked.guards && { guards: asked.guards.map((guard) => ({ ...guard, key: inner(guard.key) })) }),
-    ...(asked.puts && { puts: asked.puts.map((put) => ({ ...put, key: inner(put.key) })) }),
-    ...(asked.deletes && { deletes: asked.deletes.map(inner) }),
+  const mutation = (request: MetaMutation): MetaMutation => ({
+    id: request.id,
+    ...(request.guards && { guards: request.guards.map((guard) => ({ ...guard, key: inner(guard.key) })) }),
+    ...(request.puts && { puts: request.puts.map((put) => ({ ...put, key: inner(put.key) })) }),
+    ...(request.deletes && { deletes: request.deletes.map(inner) }),
   });
   const result = (given: MetaCommitResult): MetaCommitResult =>
     given.ok ? given : { ...given, key: outer(given.key) };
@@ -33,8 +33,8 @@ export function scopedMeta(meta: Meta, prefix: string): Meta {
       });
       return { ...page, entries: page.entries.map(entry) };
     },
-    commit: async (asked) => result(await meta.commit(mutation(asked))),
-    commitEach: async (asked) => (await meta.commitEach(asked.map(mutation))).map(result),
+    commit: async (request) => result(await meta.commit(mutation(request))),
+    commitEach: async (request) => (await meta.commitEach(request.map(mutation))).map(result),
     async *watch(options) {
       for await (const events of meta.watch({ ...options, prefix: inner(options.prefix) })) yield events.map(event);
     },

@@ -15,22 +15,22 @@ export class TakenIds {
 
   create<T>(id: SegmentId, make: () => Promise<T>): Promise<T> {
     return this.#serialize(id, async () => {
-      if ((await this.#find(id)) !== undefined) throw exists(id);
+      if ((await this.#find(id)) !== undefined) throw segmentExistsError(id);
       return await make();
     });
   }
 
-  ingest(id: SegmentId, uid: string, take: () => Promise<IngestResult>): Promise<IngestResult> {
+  ingest(id: SegmentId, uid: string, runIngest: () => Promise<IngestResult>): Promise<IngestResult> {
     return this.#serialize(id, async () => {
       const before = await this.#find(id);
-      if (before !== undefined) return sameCopy(id, before, uid);
+      if (before !== undefined) return resultOfRepeatedIngest(id, before, uid);
       try {
-        return await take();
+        return await runIngest();
       } catch (error) {
         // another writer took the id, or an earlier attempt succeeded although it seemed to fail
         const meanwhile = isStorageError(error, 'SEGMENT_EXISTS') ? await this.#find(id) : undefined;
         if (meanwhile === undefined) throw error;
-        return sameCopy(id, meanwhile, uid);
+        return resultOfRepeatedIngest(id, meanwhile, uid);
       }
     });
   }
@@ -38,19 +38,19 @@ export class TakenIds {
   #serialize<T>(id: SegmentId, run: () => Promise<T>): Promise<T> {
     const turn = (this.#last.get(id) ?? Promise.resolve()).then(run, run);
     this.#last.set(id, turn);
-    const over = (): void => {
+    const forget = (): void => {
       if (this.#last.get(id) === turn) this.#last.delete(id);
     };
-    turn.then(over, over);
+    turn.then(forget, forget);
     return turn;
   }
 }
 
-function sameCopy(id: SegmentId, { uid, bytes, crc }: ExistingSegment, wanted: string): IngestResult {
-  if (uid !== wanted) throw exists(id);
+function resultOfRepeatedIngest(id: SegmentId, { uid, bytes, crc }: ExistingSegment, wanted: string): IngestResult {
+  if (uid !== wanted) throw segmentExistsError(id);
   return { bytes, crc };
 }
 
-function exists(id: SegmentId): StorageError {
+function segmentExistsError(id: SegmentId): StorageError {
   return new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: `segment ${id}`, outcome: 'none' });
 }

@@ -26,7 +26,7 @@ export class VerifiedIngest {
       for await (const chunk of source) {
         if (!(chunk instanceof Uint8Array)) throw invalid('A chunk of batches must be a Uint8Array');
         if (chunk.length === 0) continue;
-        this.#take(chunk);
+        this.#verifyChunk(chunk);
         yield chunk;
       }
     } catch (error) {
@@ -41,7 +41,7 @@ export class VerifiedIngest {
     return this.#complete ? { bytes: this.#bytes, crc: this.#crc } : undefined;
   }
 
-  #take(chunk: Uint8Array): void {
+  #verifyChunk(chunk: Uint8Array): void {
     forEachBatch(
       chunk,
       (header, at) => {

@@ -4,7 +4,7 @@ import { int32At, int64At, uint32At } from '../batch/fields.ts';
 import { BATCH_HEADER_BYTES, CRC_FROM } from '../batch/header.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 
-export interface ReadClaim {
+export interface ReadExpectation {
   readonly segment: string;
   readonly base: number;
   readonly from: number;
@@ -26,25 +26,30 @@ export interface ReadVerdict {
  * starts at the damaged batch and reports the error.
  * @throws CORRUPT, with the segment and the position
  */
-export function verifyRead(bytes: Uint8Array, claim: ReadClaim): ReadVerdict {
+export function verifyRead(bytes: Uint8Array, expected: ReadExpectation): ReadVerdict {
   let next: number | undefined;
   let at = 0;
   while (at < bytes.length) {
-    const size = batchSize(bytes, at, claim, next);
+    const size = batchSize(bytes, at, expected, next);
     if (size === undefined) break;
     const base = int64At(bytes, at);
     const end = base + int32At(bytes, at + 23) + 1;
-    if (!Number.isSafeInteger(base) || base < claim.base || end > claim.committed)
+    if (!Number.isSafeInteger(base) || base < expected.base || end > expected.committed)
       throw corrupt(
-        `a batch of offsets ${base} to ${end} outside of ${claim.base} to ${claim.committed}`,
-        claim,
+        `a batch of offsets ${base} to ${end} outside of ${expected.base} to ${expected.committed}`,
+        expected,
         at,
         next,
       );
-    if (next === undefined ? end <= claim.from : base < next)
-      throw corrupt(`a batch of offsets ${base} to ${end} where ${next ?? claim.from} was expected`, claim, at, next);
-    if (claim.dense && (next === undefined ? base > claim.from : base !== next))
-      throw corrupt(`a batch of offset ${base} where ${next ?? claim.from} was appended`, claim, at, next);
+    if (next === undefined ? end <= expected.from : base < next)
+      throw corrupt(
+        `a batch of offsets ${base} to ${end} where ${next ?? expected.from} was expected`,
+        expected,
+        at,
+        next,
+      );
+    if (expected.dense && (next === undefined ? base > expected.from : base !== next))
+      throw corrupt(`a batch of offset ${base} where ${next ?? expected.from} was appended`, expected, at, next);
     next = end;
     at += size;
   }
@@ -52,25 +57,36 @@ export function verifyRead(bytes: Uint8Array, claim: ReadClaim): ReadVerdict {
 }
 
 /** Returns undefined for a wrong CRC that follows valid batches. */
-function batchSize(bytes: Uint8Array, at: number, claim: ReadClaim, next: number | undefined): number | undefined {
+function batchSize(
+  bytes: Uint8Array,
+  at: number,
+  expected: ReadExpectation,
+  next: number | undefined,
+): number | undefined {
   let size: number;
   try {
     size = bytes.length - at < BATCH_HEADER_BYTES ? 0 : checkShape(bytes, at).bytes;
   } catch (error) {
-    throw corrupt(isStorageError(error) ? error.message : 'no batch', claim, at, next, error);
+    throw corrupt(isStorageError(error) ? error.message : 'no batch', expected, at, next, error);
   }
-  if (size === 0) throw corrupt(`${bytes.length - at} bytes that are not a whole batch`, claim, at, next);
+  if (size === 0) throw corrupt(`${bytes.length - at} bytes that are not a whole batch`, expected, at, next);
   const stored = uint32At(bytes, at + 17);
   const actual = crc32c(bytes.subarray(at + CRC_FROM, at + size)) >>> 0;
   if (actual !== stored && next !== undefined) return undefined;
   if (actual !== stored)
-    throw corrupt(`CRC is 0x${actual.toString(16)}, the batch says 0x${stored.toString(16)}`, claim, at, next);
+    throw corrupt(`CRC is 0x${actual.toString(16)}, the batch says 0x${stored.toString(16)}`, expected, at, next);
   return size;
 }
 
-function corrupt(what: string, claim: ReadClaim, at: number, next: number | undefined, cause?: unknown): StorageError {
+function corrupt(
+  what: string,
+  expected: ReadExpectation,
+  at: number,
+  next: number | undefined,
+  cause?: unknown,
+): StorageError {
   return new StorageError('CORRUPT', `Stored data is damaged: ${what}`, {
-    where: `segment ${claim.segment}, offset ${next ?? claim.from}, byte ${at} of a read from ${claim.from}`,
+    where: `segment ${expected.segment}, offset ${next ?? expected.from}, byte ${at} of a read from ${expected.from}`,
     hint: 'Restore the segment from a copy, or give the damaged range up with `topic recover --accept-loss`',
     cause,
   });

@@ -4,7 +4,10 @@ import type { Clock } from '../world.ts';
 import { FollowedRows, type FollowedRowsOptions } from './followed-rows.ts';
 
 export interface HeadRowOptions {
-  /** Without the prefix. It must sort first, so that a listing includes everything older than the head it saw. */
+  /**
+   * The head row's key, without the prefix. It must sort first, so that a listing includes everything older than the
+   * head it saw.
+   */
   readonly key: string;
   readonly clock: Clock;
   /** How long to wait for the watch to deliver a revision. */
@@ -61,8 +64,8 @@ export class HeadRow {
   /** Waits until the commit at `revision` is in memory. Returns false after the timeout or {@link close}. */
   async reach(revision: number): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
-    const isOver = (): boolean => this.#revision >= revision || this.#isClosed;
-    if (!isOver()) await settlesWithin(clock, timeoutMs, this.#changed.until(isOver));
+    const isDone = (): boolean => this.#revision >= revision || this.#isClosed;
+    if (!isDone()) await settlesWithin(clock, timeoutMs, this.#changed.until(isDone));
     return this.#revision >= revision;
   }
 

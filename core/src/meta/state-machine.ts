@@ -77,17 +77,17 @@ export function applyMeta(entry: MetaLogEntry, state: MetaState, revisionOf: (ke
   for (const sent of entry.mutations) {
     const { id, guards = [] } = sent.mutation;
     const name = `${sent.session}/${sent.number}`;
-    let result = decided.get(name) ?? decidedBefore(sent, state.sessions.get(sent.session));
+    let result = decided.get(name) ?? resultWithoutApplying(sent, state.sessions.get(sent.session));
     if (result === undefined) {
-      const broken = guards.find((guard) => revisionNow(guard.key) !== guard.revision);
-      if (broken === undefined) {
+      const failedGuard = guards.find((guard) => revisionNow(guard.key) !== guard.revision);
+      if (failedGuard === undefined) {
         const revision = state.revision + commits.length + 1;
         const events = eventsOf(sent.mutation, revision, revisionNow);
         for (const { type, key } of events) changed.set(key, type === 'put' ? revision : 0);
         commits.push({ revision, id, events });
         result = { ok: true, revision };
       } else {
-        result = { ok: false, key: broken.key, revision: revisionNow(broken.key) };
+        result = { ok: false, key: failedGuard.key, revision: revisionNow(failedGuard.key) };
       }
     }
     decided.set(name, result);
@@ -141,7 +141,10 @@ export class MetaClientSession {
     this.name = name;
   }
 
-  /** At most {@link META_OPEN_MUTATIONS} may be outstanding, or the oldest would count as seen. */
+  /**
+   * Assigns the mutation its number. At most {@link META_OPEN_MUTATIONS} mutations may be outstanding, or the oldest
+   * would count as seen.
+   */
   send(mutation: MetaMutation): SentMutation {
     let number = this.#numbers.get(mutation.id);
     if (number === undefined) {
@@ -154,7 +157,7 @@ export class MetaClientSession {
   }
 }
 
-function decidedBefore(
+function resultWithoutApplying(
   { session: name, number, seen }: SentMutation,
   session: MetaSession | undefined,
 ): MetaCommitResult | StorageError | undefined {

@@ -9,7 +9,7 @@ interface Commit {
 
 /** Keeps the newest commits of a Meta implementation in memory and delivers them to each watcher at its own pace. */
 export class WatchHub {
-  readonly #kept: number;
+  readonly #minRetained: number;
   readonly #commits: Commit[] = [];
   /** Commits after this revision are in `#commits`. */
   #from: number;
@@ -21,14 +21,14 @@ export class WatchHub {
    */
   constructor(revision: number, kept = 2000) {
     this.#from = revision;
-    this.#kept = kept;
+    this.#minRetained = kept;
   }
 
   publish(revision: number, events: readonly MetaEvent[]): void {
     this.#commits.push({ revision, events });
-    if (this.#commits.length > this.#kept * 2) {
-      const gone = this.#commits.splice(0, this.#commits.length - this.#kept);
-      this.#from = gone.at(-1)?.revision ?? this.#from;
+    if (this.#commits.length > this.#minRetained * 2) {
+      const dropped = this.#commits.splice(0, this.#commits.length - this.#minRetained);
+      this.#from = dropped.at(-1)?.revision ?? this.#from;
     }
     this.#wakeAll();
   }

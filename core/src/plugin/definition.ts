@@ -21,9 +21,9 @@ const DURABILITIES = ['none', 'fsync', 'pipeline', 'quorum', 'object-store'];
  * @throws RobustError
  */
 export function checkDefinition(kind: PluginKind, value: Record<string, unknown>, check: DefinitionCheck): void {
-  const who = `${kind} ${check.use} (${check.source.text})`;
-  const invalid: Invalid = (field, problem) =>
-    new RobustError('PLUGIN_INVALID', `${who}: ${field} ${problem}`, {
+  const plugin = `${kind} ${check.use} (${check.source.text})`;
+  const invalid: InvalidFieldError = (field, problem) =>
+    new RobustError('PLUGIN_INVALID', `${plugin}: ${field} ${problem}`, {
       hint: `See ${kind === 'engine' ? 'EngineDefinition in @robustmq/core/engine' : 'BrokerDefinition in @robustmq/core/broker'}`,
     });
 
@@ -32,7 +32,7 @@ export function checkDefinition(kind: PluginKind, value: Record<string, unknown>
   if (!isSupportedVersion(apiVersion, check.wanted))
     throw new RobustError(
       'PLUGIN_API_VERSION',
-      `${who} was written for ${kind} API ${apiVersion}, this server supports ${check.wanted}`,
+      `${plugin} was written for ${kind} API ${apiVersion}, this server supports ${check.wanted}`,
       { hint: apiVersion > check.wanted ? 'Upgrade the server, or install an older plug-in' : 'Upgrade the plug-in' },
     );
   if (typeof name !== 'string' || !/^[a-z0-9][a-z0-9-]{0,62}$/.test(name))
@@ -40,18 +40,22 @@ export function checkDefinition(kind: PluginKind, value: Record<string, unknown>
   const expected = check.source.expectedName;
   if (expected !== undefined && name !== expected) throw invalid('name', `is "${name}", expected "${expected}"`);
   if (check.source.kind !== 'first-party' && check.table.has(name))
-    throw new RobustError('PLUGIN_NAME_CLASH', `${who} is named "${name}", which is reserved for a built-in plug-in`, {
-      hint: 'The plug-in must use another name',
-    });
+    throw new RobustError(
+      'PLUGIN_NAME_CLASH',
+      `${plugin} is named "${name}", which is reserved for a built-in plug-in`,
+      {
+        hint: 'The plug-in must use another name',
+      },
+    );
   if (typeof value.version !== 'string' || value.version === '') throw invalid('version', 'is not a non-empty string');
   if (typeof value.open !== 'function') throw invalid('open', 'is not a function');
   checkSchema(value.configSchema, invalid);
   if (kind === 'engine') checkCapabilities(value.capabilities, invalid);
 }
 
-type Invalid = (field: string, problem: string) => RobustError;
+type InvalidFieldError = (field: string, problem: string) => RobustError;
 
-function checkSchema(schema: unknown, invalid: Invalid): void {
+function checkSchema(schema: unknown, invalid: InvalidFieldError): void {
   if (typeof schema !== 'object' || schema === null) throw invalid('configSchema', 'is not a JSON Schema');
   const { type, additionalProperties } = schema as JsonSchema;
   if (type !== 'object') throw invalid('configSchema.type', 'is not "object"');
@@ -59,7 +63,7 @@ function checkSchema(schema: unknown, invalid: Invalid): void {
   if (additionalProperties !== false) throw invalid('configSchema.additionalProperties', 'is not false');
 }
 
-function checkCapabilities(capabilities: unknown, invalid: Invalid): void {
+function checkCapabilities(capabilities: unknown, invalid: InvalidFieldError): void {
   if (typeof capabilities !== 'object' || capabilities === null) throw invalid('capabilities', 'is missing');
   const { durability, placement, append, maxBatchBytes } = capabilities as Record<string, unknown>;
   if (!DURABILITIES.includes(String(durability)))

@@ -88,17 +88,17 @@ async function load(
 /** A top-level await in a plug-in may never settle. Node would then exit silently with code 13, or hang forever. */
 async function withImportTimeout(importing: Promise<unknown>): Promise<unknown> {
   let end = (): void => {};
-  const never = new Promise<never>((_, reject) => {
+  const timedOut = new Promise<never>((_, reject) => {
     // reject on the next iteration, which keeps the process alive to handle the error
     end = () => void setImmediate(() => reject(new Error('its import never ends (a top-level await?)')));
   });
-  const bound = systemClock.timer(IMPORT_TIMEOUT_MS, end);
-  // nothing is left that could settle it
+  const timer = systemClock.timer(IMPORT_TIMEOUT_MS, end);
+  // `beforeExit` means that the event loop is empty, so nothing can settle the import any more
   process.once('beforeExit', end);
   try {
-    return await Promise.race([importing, never]);
+    return await Promise.race([importing, timedOut]);
   } finally {
-    bound.cancel();
+    timer.cancel();
     process.off('beforeExit', end);
   }
 }

@@ -39,13 +39,13 @@ export function resolvePlugin(
         };
     }
   }
-  const own = [...options.table.keys()].join(', ');
-  const near = suggest(use, options.table.keys());
+  const builtInNames = [...options.table.keys()].join(', ');
+  const suggestion = suggest(use, options.table.keys());
   throw new RobustError(
     'PLUGIN_NOT_FOUND',
-    `there is no ${kind} ${JSON.stringify(use)}: tried ${[...(own === '' ? [] : [`the server's own (${own})`]), ...tried].join(', then ') || 'nothing: it is no name and no path'}`,
+    `there is no ${kind} ${JSON.stringify(use)}: tried ${[...(builtInNames === '' ? [] : [`the server's own (${builtInNames})`]), ...tried].join(', then ') || 'nothing: it is no name and no path'}`,
     {
-      hint: `${near === undefined ? 'Install' : `Did you mean ${near}? Or install`} it (npm install robust-${kind}-NAME) where the config file is, or give its ./path`,
+      hint: `${suggestion === undefined ? 'Install' : `Did you mean ${suggestion}? Or install`} it (npm install robust-${kind}-NAME) where the config file is, or give its ./path`,
     },
   );
 }
@@ -59,14 +59,14 @@ function findPackage(name: string, from: string): string | undefined {
       // not found here; try the next location
     }
     const folder = manifest === undefined ? undefined : dirname(manifest);
-    const file = folder === undefined ? undefined : (exported(folder) ?? required(name, base));
+    const file = folder === undefined ? undefined : (resolveEsmEntry(folder) ?? resolveWithRequire(name, base));
     if (file !== undefined) return file;
   }
   return undefined;
 }
 
-/** What `import` of the package's root gives, for packages that say it in `exports` for ESM only. */
-function exported(folder: string): string | undefined {
+/** The file that `import` of the package's root resolves to, for packages whose `exports` declare only an ESM entry. */
+function resolveEsmEntry(folder: string): string | undefined {
   const manifest = readManifest(folder);
   let target = manifest.exports;
   if (isRecord(target) && '.' in target) target = target['.'];
@@ -78,7 +78,7 @@ function exported(folder: string): string | undefined {
   }
   const path = typeof target === 'string' ? target : manifest.main;
   return typeof path === 'string'
-    ? existing(['', '.js', '/index.js'].map((end) => join(folder, path) + end))
+    ? firstExistingFile(['', '.js', '/index.js'].map((end) => join(folder, path) + end))
     : undefined;
 }
 
@@ -92,7 +92,7 @@ function readManifest(folder: string): Record<string, unknown> {
   }
 }
 
-function required(name: string, base: string): string | undefined {
+function resolveWithRequire(name: string, base: string): string | undefined {
   try {
     return createRequire(base).resolve(name);
   } catch {
@@ -106,11 +106,12 @@ function entryFile(path: string): string | undefined {
   if (stats === undefined) return undefined;
   if (stats.isFile()) return path;
   return (
-    exported(path) ?? existing(['index.js', 'index.mjs', 'index.ts', 'src/index.ts'].map((name) => join(path, name)))
+    resolveEsmEntry(path) ??
+    firstExistingFile(['index.js', 'index.mjs', 'index.ts', 'src/index.ts'].map((name) => join(path, name)))
   );
 }
 
-function existing(files: readonly string[]): string | undefined {
+function firstExistingFile(files: readonly string[]): string | undefined {
   return files.find((file) => statSync(file, { throwIfNoEntry: false })?.isFile());
 }
 

@@ -39,7 +39,7 @@ export type SequenceVerdict =
   | { readonly kind: 'new' }
   | { readonly kind: 'duplicate'; readonly base: number; readonly next: number };
 
-const NEW: SequenceVerdict = { kind: 'new' };
+const NEW_BATCH: SequenceVerdict = { kind: 'new' };
 
 export class Producers {
   readonly #producers = new Map<number, Producer>();
@@ -51,14 +51,14 @@ export class Producers {
   /** @throws SEQUENCE_GAP, PRODUCER_FENCED */
   check(header: BatchHeader): SequenceVerdict {
     const known = this.#producers.get(header.producerId);
-    if (known === undefined) return NEW; // forgotten or never seen: nothing to compare with (KIP-360)
-    if (header.producerEpoch > known.epoch) return startsAtZero(header);
-    if (header.producerEpoch < known.epoch) throw fenced(header, known.epoch);
+    if (known === undefined) return NEW_BATCH; // forgotten or never seen: nothing to compare with (KIP-360)
+    if (header.producerEpoch > known.epoch) return checkStartsAtZero(header);
+    if (header.producerEpoch < known.epoch) throw producerFencedError(header, known.epoch);
     return checkSequence(header, known.batches);
   }
 
-  /** @param isBusy whether a producer has an open transaction, which protects it from eviction */
-  apply(header: BatchHeader, now: number, isBusy: (producerId: number) => boolean = () => false): void {
+  /** @param hasOpenTransaction whether a producer has an open transaction, which protects it from eviction */
+  apply(header: BatchHeader, now: number, hasOpenTransaction: (producerId: number) => boolean = () => false): void {
     if (header.producerId < 0) return;
     const { producerId, producerEpoch } = header;
     let producer = this.#producers.get(producerId);
@@ -69,20 +69,20 @@ export class Producers {
     this.#producers.set(producerId, producer);
     producer.lastSeen = now;
     // a transaction marker has no sequence; a higher epoch in it fences later batches of the older epoch
-    if (!isControl(header)) producer.batches.push(remember(header));
+    if (!isControl(header)) producer.batches.push(toRememberedBatch(header));
     if (producer.batches.length > REMEMBERED_BATCHES) producer.batches.shift();
     if (this.#producers.size > MAX_PRODUCERS)
       for (const idlest of this.#producers.keys())
-        if (!isBusy(idlest)) {
+        if (!hasOpenTransaction(idlest)) {
           this.#producers.delete(idlest);
           break;
         }
   }
 
-  expire(now: number, isBusy: (producerId: number) => boolean = () => false): void {
+  expire(now: number, hasOpenTransaction: (producerId: number) => boolean = () => false): void {
     for (const [id, producer] of this.#producers) {
       if (producer.lastSeen > now - PRODUCER_IDLE_MS) break;
-      if (!isBusy(id)) this.#producers.delete(id);
+      if (!hasOpenTransaction(id)) this.#producers.delete(id);
     }
   }
 
@@ -91,11 +91,11 @@ export class Producers {
     return this.#producers.get(producerId)?.epoch;
   }
 
-  endedOf(producerId: number): number {
+  lastEndedTransactionOf(producerId: number): number {
     return this.#producers.get(producerId)?.ended ?? 0;
   }
 
-  noteEnded(producerId: number, transaction: number): void {
+  recordEndedTransaction(producerId: number, transaction: number): void {
     const producer = this.#producers.get(producerId);
     if (producer !== undefined) producer.ended = Math.max(producer.ended, transaction);
   }
@@ -116,7 +116,7 @@ export class Producers {
   }
 
   /** Per producer that has ended a numbered transaction: id i64, number i64. */
-  encodeEnded(): Uint8Array {
+  encodeEndedTransactions(): Uint8Array {
     const all = [...this.#producers].filter(([, { ended }]) => ended > 0);
     const bytes = Buffer.alloc(all.length * 16);
     let at = 0;
@@ -125,9 +125,9 @@ export class Producers {
   }
 
   /** @throws as {@link decode} */
-  decodeEnded(bytes: Buffer): void {
+  decodeEndedTransactions(bytes: Buffer): void {
     for (let at = 0; at < bytes.length; at += 16)
-      this.noteEnded(Number(bytes.readBigInt64BE(at)), Number(bytes.readBigInt64BE(at + 8)));
+      this.recordEndedTransaction(Number(bytes.readBigInt64BE(at)), Number(bytes.readBigInt64BE(at + 8)));
   }
 
   /**
@@ -188,12 +188,12 @@ export class Producers {
  */
 export function checkSequence(header: BatchHeader, before: readonly RememberedBatch[]): SequenceVerdict {
   const newest = before.at(-1);
-  if (newest === undefined) return NEW;
+  if (newest === undefined) return NEW_BATCH;
   const last = lastSequence(header);
   const same = before.find((b) => b.firstSequence === header.baseSequence && b.lastSequence === last);
   if (same !== undefined) return { kind: 'duplicate', base: same.base, next: same.next };
   const expected = (newest.lastSequence + 1) % 2 ** 31;
-  if (header.baseSequence === expected) return NEW;
+  if (header.baseSequence === expected) return NEW_BATCH;
   // older sequences fail too: a client reads "duplicate" as "stored", so that is reported only for a remembered batch
   throw new StorageError(
     'SEQUENCE_GAP',
@@ -201,22 +201,22 @@ export function checkSequence(header: BatchHeader, before: readonly RememberedBa
   );
 }
 
-export function startsAtZero(header: BatchHeader): SequenceVerdict {
-  if (header.baseSequence === 0) return NEW;
+export function checkStartsAtZero(header: BatchHeader): SequenceVerdict {
+  if (header.baseSequence === 0) return NEW_BATCH;
   throw new StorageError(
     'SEQUENCE_GAP',
     `producer ${header.producerId} begins epoch ${header.producerEpoch} at sequence ${header.baseSequence}, not 0`,
   );
 }
 
-export function fenced(header: BatchHeader, epoch: number): StorageError {
+export function producerFencedError(header: BatchHeader, epoch: number): StorageError {
   return new StorageError(
     'PRODUCER_FENCED',
     `producer ${header.producerId} sent epoch ${header.producerEpoch}, but the current epoch is ${epoch}`,
   );
 }
 
-export function remember(header: BatchHeader): RememberedBatch {
+export function toRememberedBatch(header: BatchHeader): RememberedBatch {
   return {
     firstSequence: header.baseSequence,
     lastSequence: lastSequence(header),

@@ -13,9 +13,9 @@ import { OpenTransactions } from '../transactions/open.ts';
 import { Producers } from './producers.ts';
 
 const VERSION = 1;
-const PRODUCERS = 1;
-const TRANSACTIONS = 2;
-const ENDED_TRANSACTIONS = 3;
+const PRODUCERS_TAG = 1;
+const TRANSACTIONS_TAG = 2;
+const ENDED_TRANSACTIONS_TAG = 3;
 
 export class ShardState {
   readonly producers: Producers;
@@ -34,7 +34,7 @@ export class ShardState {
     const aborted = this.transactions.apply(header, bytes, at, now);
     this.producers.apply(header, now, (id) => this.transactions.firstOf(id) !== undefined);
     if (isControl(header) && isTransactional(header))
-      this.producers.noteEnded(header.producerId, transactionOf(bytes, at));
+      this.producers.recordEndedTransaction(header.producerId, transactionOf(bytes, at));
     return aborted;
   }
 
@@ -53,12 +53,12 @@ export class ShardState {
       section.writeUInt32BE(bytes.length, 1);
       parts.push(section, Buffer.from(bytes));
     };
-    if (this.producers.size > 0) add(PRODUCERS, this.producers.encode());
-    if (this.transactions.size > 0) add(TRANSACTIONS, this.transactions.encode());
-    const ended = this.producers.encodeEnded();
-    if (ended.length > 0) add(ENDED_TRANSACTIONS, ended);
+    if (this.producers.size > 0) add(PRODUCERS_TAG, this.producers.encode());
+    if (this.transactions.size > 0) add(TRANSACTIONS_TAG, this.transactions.encode());
+    const ended = this.producers.encodeEndedTransactions();
+    if (ended.length > 0) add(ENDED_TRANSACTIONS_TAG, ended);
     const encoded = Buffer.concat(parts);
-    if (encoded.length > MAX_STATE_BYTES) throw new Error(`state snapshot of ${encoded.length} bytes`);
+    if (encoded.length > MAX_STATE_BYTES) throw new Error(`the state snapshot is too large: ${encoded.length} bytes`);
     return encoded;
   }
 
@@ -82,9 +82,9 @@ export class ShardState {
       for (let at = 3; at < bytes.length; ) {
         const length = bytes.readUInt32BE(at + 1);
         const section = bytes.subarray(at + 5, at + 5 + length);
-        if (bytes[at] === PRODUCERS) producers = Producers.decode(section);
-        if (bytes[at] === TRANSACTIONS) transactions = OpenTransactions.decode(section);
-        if (bytes[at] === ENDED_TRANSACTIONS) producers.decodeEnded(section);
+        if (bytes[at] === PRODUCERS_TAG) producers = Producers.decode(section);
+        if (bytes[at] === TRANSACTIONS_TAG) transactions = OpenTransactions.decode(section);
+        if (bytes[at] === ENDED_TRANSACTIONS_TAG) producers.decodeEndedTransactions(section);
         at += 5 + length;
       }
       return new ShardState(producers, transactions);

@@ -1,7 +1,7 @@
 import type { AppendGuard, Topic } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
 
-const GUARDED = 'robust.guarded';
+const GUARDED_ANNOTATION = 'robust.guarded';
 
 /** The guards that brokers have registered on this node, by topic id. */
 export class AppendGuards {
@@ -14,14 +14,17 @@ export class AppendGuards {
     };
   }
 
-  /** Undefined for a topic that needs none. Other brokers start before the one that guards it, and must wait. */
+  /**
+   * Returns the topic's guard, or undefined if it needs none. Other brokers start before the broker that registers the
+   * guard, so until then they get a guard that rejects appends with a retryable error.
+   */
   of(topic: Topic): AppendGuard | undefined {
-    if (topic.annotations?.[GUARDED] === undefined) return undefined;
-    return this.#guards.get(topic.id) ?? MISSING;
+    if (topic.annotations?.[GUARDED_ANNOTATION] === undefined) return undefined;
+    return this.#guards.get(topic.id) ?? MISSING_GUARD;
   }
 }
 
-const MISSING: AppendGuard = {
+const MISSING_GUARD: AppendGuard = {
   admit(shard, [first]) {
     if (first !== undefined) shard.expectAgain?.(first);
     return Promise.reject(shard.unavailable ?? notStarted());

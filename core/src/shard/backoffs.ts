@@ -27,7 +27,7 @@ export class Backoffs {
     return this.#entries.get(key)?.until ?? 0;
   }
 
-  /** @param error why it failed */
+  /** @param error the reason why the operation failed */
   add(key: string, now: number, error: unknown): void {
     const { firstMs, maxMs } = isStorageError(error) && error.retryable ? SHORT_BACKOFF : BACKOFF;
     const { delayMs: before = 0, wasWoken = false } = this.#entries.get(key) ?? {};

@@ -1,7 +1,7 @@
 /**
- * Records in Meta what it must know before data is written, and what it may learn afterwards. No append waits for this:
- * rows for the next segments are prepared in advance, offsets are reserved for a period of time, and sealed rows are
- * included in the next commit. Appends therefore continue during a short Meta outage.
+ * Writes a shard's chain to Meta: some rows must be stored before data is written, and others may be stored afterwards.
+ * No append waits for this: rows for the next segments are prepared in advance, offsets are reserved for a period of
+ * time, and sealed rows are included in the next commit. Appends therefore continue during a short Meta outage.
  */
 import { deleteLater } from '../cluster/drops.ts';
 import { isStorageError } from '../errors.ts';
@@ -40,7 +40,7 @@ export class ChainRecorder {
   #nextCheckAt = 0;
   /** How many offsets to reserve. */
   #step = RESERVE_STEP;
-  /** In the order in which they will be used. */
+  /** Rows of upcoming segments, in the order in which they will be used. */
   #prepared: SegmentRow[] = [];
   #preparing: Promise<void> | undefined;
   /** Sealed rows, and rows of segments that were never used. Both are included in the next commit to Meta. */
@@ -82,24 +82,24 @@ export class ChainRecorder {
   /** Commits a change together with all unrecorded rows, then deletes the segments that were never used. */
   async record(change: ChainChange = {}): Promise<void> {
     const unrecorded = this.#unrecorded;
-    const markUnused = this.#unused;
+    const unused = this.#unused;
     this.#unrecorded = [];
     this.#unused = [];
     const puts = [...unrecorded, ...(change.puts ?? [])];
-    const deletes = [...markUnused.map((row) => row.seq), ...(change.deletes ?? [])];
+    const deletes = [...unused.map((row) => row.seq), ...(change.deletes ?? [])];
     if (puts.length + deletes.length === 0 && change.head === undefined) return;
     try {
       const otherPuts = [
         ...(change.otherPuts ?? []),
-        ...deleteLater(this.#environment, markUnused.slice(0, MAX_DEFERRED_DELETES)),
+        ...deleteLater(this.#environment, unused.slice(0, MAX_DEFERRED_DELETES)),
       ];
       await this.#store.commit({ ...change, puts, deletes, otherPuts });
     } catch (error) {
       this.#unrecorded.unshift(...unrecorded);
-      this.#unused.unshift(...markUnused);
+      this.#unused.unshift(...unused);
       throw error;
     }
-    for (const row of markUnused) await this.deleteUnused(row);
+    for (const row of unused) await this.deleteUnused(row);
   }
 
   /**

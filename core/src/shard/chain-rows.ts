@@ -43,9 +43,9 @@ export class ChainRows {
   /** Applies a change that Meta has committed. */
   changed({ head, puts = [], deletes = [] }: ChainChange): void {
     const replaced = new Set([...puts.map((row) => row.seq), ...deletes]);
-    const stay = (rows: readonly SegmentRow[]): SegmentRow[] => rows.filter((row) => !replaced.has(row.seq));
-    this.#setLive([...stay(this.#live), ...puts]);
-    this.#deleting = [...stay(this.#deleting), ...puts.filter((row) => row.state === 'DELETING')];
+    const withoutReplaced = (rows: readonly SegmentRow[]): SegmentRow[] => rows.filter((row) => !replaced.has(row.seq));
+    this.#setLive([...withoutReplaced(this.#live), ...puts]);
+    this.#deleting = [...withoutReplaced(this.#deleting), ...puts.filter((row) => row.state === 'DELETING')];
     this.#logStart = head?.logStart ?? this.#logStart;
   }
 

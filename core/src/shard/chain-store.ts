@@ -166,8 +166,8 @@ export class ChainStore {
 
   async #send(change: ChainChange): Promise<void> {
     const key = headKey(this.#topicId, this.#shard);
-    const given = change.owner === undefined ? {} : { epoch: this.#head.epoch + 1, owner: change.owner };
-    const head: HeadRow = { ...this.#head, ...change.head, ...given };
+    const handover = change.owner === undefined ? {} : { epoch: this.#head.epoch + 1, owner: change.owner };
+    const head: HeadRow = { ...this.#head, ...change.head, ...handover };
     // taking or handing over the shard also writes the owner row
     const owner = change.owner ?? (change.head?.epoch === undefined ? undefined : this.#cluster?.node);
     const writesOwnerRow = this.#cluster !== undefined && owner !== undefined;

@@ -6,9 +6,9 @@ import type { SegmentStats } from './chain.ts';
 import { encodeSegmentCheckpoint } from './segment-checkpoint.ts';
 
 /** A checkpoint is due after this many bytes. */
-const EVERY_BYTES = 4 * 1024 * 1024;
+const CHECKPOINT_INTERVAL_BYTES = 4 * 1024 * 1024;
 /** A checkpoint is also due this long after the previous one. */
-const EVERY_MS = 10_000;
+const CHECKPOINT_INTERVAL_MS = 10_000;
 /** Fewer bytes than this are quick to replay and need no checkpoint. */
 const MIN_BYTES = 64 * 1024;
 /**
@@ -39,12 +39,12 @@ export class Checkpoints {
   }
 
   /** Must be called after every commit. */
-  reached(at: number, state: ShardState, stats: SegmentStats): void {
+  storeIfDue(at: number, state: ShardState, stats: SegmentStats): void {
     const bytes = stats.bytes - this.#bytes;
     if (bytes < MIN_BYTES || this.#isStoring || this.#writer.checkpoint === undefined) return;
     const now = this.#clock.monotonic();
     const minBytes = Math.max(MIN_BYTES, MIN_STATE_MULTIPLE * this.#stateBytes);
-    if (bytes < EVERY_BYTES && (bytes < minBytes || now - this.#madeAt < EVERY_MS)) return;
+    if (bytes < CHECKPOINT_INTERVAL_BYTES && (bytes < minBytes || now - this.#madeAt < CHECKPOINT_INTERVAL_MS)) return;
     this.#bytes = stats.bytes;
     this.#madeAt = now;
     const checkpoint = encodeSegmentCheckpoint(this.#id, { at, state, stats }, deletionTime(this.#clock));

@@ -33,7 +33,7 @@ const MAX_DELAY_MS = 5000;
 interface WaitingRead {
   readonly since: number;
   readonly bytes: number;
-  readonly go: () => void;
+  readonly resume: () => void;
 }
 
 /**
@@ -49,7 +49,7 @@ export class ColdReads {
   #credit = 0;
   /** Waiting reads, in order of arrival. */
   readonly #waiting: WaitingRead[] = [];
-  #isWatched = false;
+  #isPolling = false;
   #sampledAt: number;
   #utilisation = 0;
   #hotAt = Number.NEGATIVE_INFINITY;
@@ -81,7 +81,7 @@ export class ColdReads {
   ): Promise<T> {
     this.#sample();
     const expected = Math.min(maxBytes, MIN_RATE);
-    if (!this.#isFree) await this.#waitForCredit(expected, signal);
+    if (!this.#mayReadNow) await this.#waitForCredit(expected, signal);
     this.#credit -= expected;
     let bytes = 0;
     try {
@@ -101,7 +101,7 @@ export class ColdReads {
     this.#release();
   }
 
-  get #isFree(): boolean {
+  get #mayReadNow(): boolean {
     return this.#isUnthrottled || (this.#waiting.length === 0 && this.#credit > 0);
   }
 
@@ -117,29 +117,29 @@ export class ColdReads {
           this.#waiting.splice(this.#waiting.indexOf(held), 1);
           reject(new StorageError('ABORTED', 'the read was aborted'));
         };
-        const go = (): void => {
+        const resume = (): void => {
           signal?.removeEventListener('abort', giveUp);
           resolve();
         };
-        const held: WaitingRead = { since, bytes, go };
+        const held: WaitingRead = { since, bytes, resume };
         this.#waiting.push(held);
         if (signal?.aborted === true) giveUp();
         else signal?.addEventListener('abort', giveUp, { once: true });
-        this.#watch();
+        this.#schedulePoll();
       });
     } finally {
       this.#options.held.value += (this.#options.clock.monotonic() - since) / 1000;
     }
   }
 
-  #watch(): void {
-    if (this.#isWatched) return;
-    this.#isWatched = true;
+  #schedulePoll(): void {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
     this.#options.clock.timer(SAMPLE_INTERVAL_MS, () => {
-      this.#isWatched = false;
+      this.#isPolling = false;
       this.#sample();
       this.#release();
-      if (this.#waiting.length > 0) this.#watch();
+      if (this.#waiting.length > 0) this.#schedulePoll();
     });
   }
 
@@ -151,7 +151,7 @@ export class ColdReads {
       if (!this.#isUnthrottled && left <= 0 && now - first.since < MAX_DELAY_MS) return;
       this.#waiting.shift();
       left -= first.bytes;
-      first.go();
+      first.resume();
     }
   }
 
@@ -184,7 +184,7 @@ export class ColdReads {
       // if there were no cold reads, they are not the cause of the load
       return now === 0 ? this.#rate : Math.max(MIN_RATE, now * DECREASE_FACTOR);
     }
-    const more = this.#utilisation < LOW_UTILISATION ? this.#rate * INCREASE_FACTOR : this.#rate;
-    return more > MAX_RATE ? Number.POSITIVE_INFINITY : more;
+    const nextRate = this.#utilisation < LOW_UTILISATION ? this.#rate * INCREASE_FACTOR : this.#rate;
+    return nextRate > MAX_RATE ? Number.POSITIVE_INFINITY : nextRate;
   }
 }

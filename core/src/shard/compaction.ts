@@ -11,7 +11,7 @@ import { deletionTime } from '../deletion-clock.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { abortedIn } from '../transactions/aborted.ts';
 import type { SegmentRow } from './chain.ts';
-import { appendedFrom, runs } from './grouping.ts';
+import { adjacentRuns, appendedFrom } from './grouping.ts';
 import type { ShardLog } from './log.ts';
 import { heldFrom } from './retention.ts';
 import { type RewriteOptions, readRows, rewrite } from './rewrite.ts';
@@ -22,7 +22,7 @@ const MAX_KEYS = 1_000_000;
 
 export function isCompactionDue(log: ShardLog): boolean {
   if (!log.topic.settings.cleanup.startsWith('compact')) return false;
-  const rows = compactable(log).filter(isSealed);
+  const rows = compactableSegments(log).filter(isSealed);
   const total = rows.reduce((sum, row) => sum + row.bytes, 0);
   const dirty = rows.reduce((sum, row) => sum + (row.compacted ? 0 : row.bytes), 0);
   if (dirty > 0 && dirty >= total * log.topic.settings.minDirtyRatio) return true;
@@ -64,7 +64,7 @@ function isMostlyObsolete(log: ShardLog, rows: readonly SegmentRow[]): boolean {
  */
 export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, 'to' | 'unreadable'>): Promise<void> {
   const { environment } = log;
-  const rows = compactable(log);
+  const rows = compactableSegments(log);
   const sealed = rows.filter(isSealed);
   const from = sealed.find((row) => !row.compacted)?.base ?? sealed.at(-1)?.end;
   if (from === undefined) return;
@@ -94,7 +94,7 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
     const own = environment.engines.get(row.instance);
     return own !== undefined && isWeaker(options.to, own) ? own : options.to;
   };
-  for (const group of runs(rows, covered, settings).flatMap((run) => splitWhere(run, destinationOf))) {
+  for (const group of adjacentRuns(rows, covered, settings).flatMap((run) => splitWhere(run, destinationOf))) {
     if (environment.signal.aborted) return;
     const first = group[0];
     const isSwapped = await rewrite(log, group, {
@@ -123,23 +123,24 @@ function splitWhere<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRo
 }
 
 /**
- * From the log's start up to the newest segment, which is left out: what follows that one is folded from its batches.
- * With what is LOST, which holds nothing and parts the groups: a tombstone may only go when all that lies before it has
- * been written again, on either side. None while a segment waits to be recovered; and nothing from the first record on
- * that is too young, held, or of an open transaction.
+ * The segments that may be compacted: from the log start up to, but excluding, the newest segment, whose batches are
+ * needed to rebuild the producer state. LOST rows are included. They hold no data and separate the groups, and a
+ * tombstone may be removed only after everything before it has been rewritten, on both sides of a gap. The result is
+ * empty while a segment awaits recovery. It ends before the first segment with a record that is too recent, held, or
+ * part of an open transaction.
  */
-function compactable(log: ShardLog): readonly SegmentRow[] {
+function compactableSegments(log: ShardLog): readonly SegmentRow[] {
   const lagMs = log.topic.settings.minCompactionLagMs;
   const oldEnough = deletionTime(log.environment.clock) - lagMs;
   const held = heldFrom(log);
-  const young = log.rows.findIndex(
+  const firstIneligible = log.rows.findIndex(
     (row) => (lagMs > 0 && row.appendMaxTs > oldEnough) || row.end > held || !log.isDecided(row),
   );
   // recovery drops an open segment that is empty
-  const isFollowed = log.open !== undefined && log.open.row.base !== log.committed;
+  const hasNewerData = log.open !== undefined && log.open.row.base !== log.committed;
   const canWait = log.open === undefined && log.topic.settings.maxCompactionLagMs === undefined;
-  const isNewestNeeded = canWait || (!isFollowed && log.rows.at(-1)?.endState === undefined);
-  const end = young >= 0 ? young : isNewestNeeded ? -1 : undefined;
+  const isNewestNeeded = canWait || (!hasNewerData && log.rows.at(-1)?.endState === undefined);
+  const end = firstIneligible >= 0 ? firstIneligible : isNewestNeeded ? -1 : undefined;
   const rows = log.rows.slice(0, end);
   return rows.every((row) => isSealed(row) || row.state === 'LOST') ? rows : [];
 }

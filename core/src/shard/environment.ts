@@ -1,5 +1,5 @@
 import type { Cluster } from '../cluster/cluster.ts';
-import { goneWithNode, nodeDown } from '../cluster/errors.ts';
+import { lostWithNodeError, nodeDown } from '../cluster/errors.ts';
 import type { SegmentReader } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import type { SnapshotPause } from '../snapshot/pause.ts';
@@ -97,7 +97,7 @@ export async function openSealed(environment: ShardEnvironment, row: SegmentRow)
   const node = remoteDiskOf(environment, row);
   if (node !== undefined) {
     const state = environment.cluster?.stateOf(node);
-    if (state === 'removed') throw goneWithNode(row.id, node);
+    if (state === 'removed') throw lostWithNodeError(row.id, node);
     const peer = state === 'up' ? environment.peers?.(node) : undefined;
     if (peer === undefined) throw nodeDown(row.id, node);
     return peer.openSegment(row.instance, row.id);

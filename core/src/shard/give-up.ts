@@ -6,10 +6,10 @@ import type { ShardLog } from './log.ts';
 import { leaveOffsetGap } from './offset-gap.ts';
 import { readRows } from './rewrite.ts';
 
-export type GivenUp = readonly Pick<SegmentRow, 'base' | 'end'>[];
+export type AbandonedRanges = readonly Pick<SegmentRow, 'base' | 'end'>[];
 
 /** Opens a shard despite missing data. @returns the new gaps */
-export async function giveUpLosses(log: ShardLog): Promise<GivenUp> {
+export async function giveUpLosses(log: ShardLog): Promise<AbandonedRanges> {
   const { logStart } = log;
   const before = new Set(log.rows.filter((row) => row.state === 'LOST').map((row) => row.id));
   await log.acceptLosses();

@@ -31,7 +31,7 @@ export function mergeGroup(
     row.instance === instance &&
     row.bytes < limits.segment.bytes * SMALL_FRACTION &&
     fit(row);
-  for (const run of runs(rows, isSmall, limits)) {
+  for (const run of adjacentRuns(rows, isSmall, limits)) {
     const group = withoutLargeFront(run);
     if (group.length >= MIN_MERGE) return group;
   }
@@ -43,10 +43,10 @@ export function mergeGroup(
  * to its size.
  */
 function withoutLargeFront(run: readonly SegmentRow[]): SegmentRow[] {
-  let behind = run.reduce((sum, row) => sum + row.bytes, 0);
+  let bytesAfter = run.reduce((sum, row) => sum + row.bytes, 0);
   const from = run.findIndex(({ bytes }) => {
-    behind -= bytes;
-    return bytes <= behind;
+    bytesAfter -= bytes;
+    return bytes <= bytesAfter;
   });
   return from < 0 ? [] : run.slice(from);
 }
@@ -55,7 +55,7 @@ function withoutLargeFront(run: readonly SegmentRow[]): SegmentRow[] {
  * Groups sealed rows into runs of adjacent segments, each within the size and time span of one segment. An oversized
  * segment forms its own run.
  */
-export function runs(
+export function adjacentRuns(
   rows: readonly SegmentRow[],
   wanted: (row: SegmentRow) => boolean,
   { segment, retention, cleanup }: Limits,

@@ -54,21 +54,21 @@ export class Moves {
     const log = this.#log;
     const { environment, topic } = log;
     if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined || log.rewriting) return false;
-    if (environment.pause.keepsSegmentsOf(log)) return false;
+    if (environment.pause.isRewritingPaused(log)) return false;
     const now = environment.clock.monotonic();
     const wall = environment.clock.wall();
-    const may = (row: SegmentRow, target: string) =>
+    const isAllowed = (row: SegmentRow, target: string) =>
       log.isDecided(row) &&
       !this.#backoffs.has(row.id, now) &&
       !this.#backoffs.has(instanceKey(target), now) &&
       mayMove(environment.engines, topic.settings, row, target);
-    const move = nextMove(log.rows, topic.settings, wall, may);
+    const move = nextMove(log.rows, topic.settings, wall, isAllowed);
     const to = move === undefined ? undefined : environment.engines.get(move.to);
     if (move === undefined || to === undefined) return false;
     const ofBytes = move.rows.reduce((sum, row) => sum + row.bytes, 0);
     const base = move.rows[0]?.base ?? 0;
     const end = move.rows.at(-1)?.end ?? 0;
-    let failed = instanceKey(move.to);
+    let backoffKey = instanceKey(move.to);
     log.rewriting = true;
     this.moving = { to: move.to, base, end, bytes: 0, ofBytes };
     try {
@@ -83,7 +83,7 @@ export class Moves {
           progress();
         },
         unreadable: (row) => {
-          failed = row.id;
+          backoffKey = row.id;
         },
       });
       this.failure = undefined;
@@ -94,8 +94,8 @@ export class Moves {
       return true;
     } catch (error) {
       // start the backoff now, not when the move began: the move itself may have taken long
-      this.#backoffs.add(failed, environment.clock.monotonic(), error);
-      this.failure = { to: move.to, error: asStorageError(error, log.where), until: this.#backoffs.until(failed) };
+      this.#backoffs.add(backoffKey, environment.clock.monotonic(), error);
+      this.failure = { to: move.to, error: asStorageError(error, log.where), until: this.#backoffs.until(backoffKey) };
       environment.counters.failedMoves.value++;
       throw error;
     } finally {
@@ -129,8 +129,8 @@ function withoutExpired(log: LogView, rows: readonly SegmentRow[]): Pick<Rewrite
   if ((settings.messageTtlMs ?? -1) < 0 || settings.cleanup !== 'delete' || last === undefined) return {};
   if (last.end > heldFrom(log)) return {};
   // recovery drops an empty open segment and rebuilds the producer state from the previous segment's batches
-  const isFollowed = last.end < log.committed;
-  if (!isFollowed && last.endState === undefined) return {};
+  const hasNewerData = last.end < log.committed;
+  if (!hasNewerData && last.endState === undefined) return {};
   const { clock } = log.environment;
   const range = { from: rows[0]?.base ?? 0, to: last.end };
   const aborted = new AbortedIndex(abortedIn(log.rows, log.open?.stats.aborted ?? [], range));

@@ -31,7 +31,7 @@ export class OpenSegment {
   readonly openedAt: number;
   /** Resolves when Meta has recorded this segment as open and the previous one as sealed. */
   recorded: Promise<void> = Promise.resolve();
-  /** It must be sealed before the next append, whatever its size. */
+  /** True if the segment must be sealed before the next append, whatever its size. */
   mustRoll = false;
   readonly checkpoints: Checkpoints;
   readonly #clock: Clock;
@@ -65,7 +65,7 @@ export class OpenSegment {
   }
 
   /** How many successors should be prepared in Meta by now, or 0 if no new check is due. */
-  successors(bytes: number): number {
+  successorsToPrepare(bytes: number): number {
     if (this.#prepareAt === 0)
       this.#prepareAt = this.needsMeta ? PREPARE_AT_SHARE * bytes : Math.min(PREPARE_AT_BYTES, bytes / 2);
     if (this.dispatchedBytes < this.#prepareAt) return 0;

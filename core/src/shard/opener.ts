@@ -115,7 +115,7 @@ export class Opener {
       this.#state.enter('idle');
       // acquiring the shard updates the owner row, from which the other nodes report its epoch
       if (needsRecovery(this.#log.environment, rows) || this.#log.store.isOwnerRowBehind) await this.#acquire(rows);
-      else this.#settleRows(rows, head.logStart);
+      else this.#installRows(rows, head.logStart);
     } catch (error) {
       if (!this.#state.is('stopped')) this.#state.enter('new');
       this.#loaded = undefined;
@@ -130,7 +130,7 @@ export class Opener {
   }
 
   /** Installs the rows as the whole chain. None of them is unsealed. */
-  #settleRows(rows: readonly SegmentRow[], logStart: number): void {
+  #installRows(rows: readonly SegmentRow[], logStart: number): void {
     this.#chain.reset(rows, logStart);
     this.#dispatcher.startFrom(Math.max(this.#log.logStart, this.#log.rows.at(-1)?.end ?? 0));
   }
@@ -148,9 +148,10 @@ export class Opener {
           ? instanceOf(this.#log.environment, this.#log.topic.settings.engine)
           : undefined,
       });
-      this.#settleRows(taken.rows, taken.logStart);
+      this.#installRows(taken.rows, taken.logStart);
       this.#dispatcher.state = taken.state;
-      // keep the reason for the stop: it is what gets the shard a new log when it returns to this node
+      // keep the error that stopped the log: `Shards` uses it to decide whether to start a new log when the shard
+      // returns to this node
       if (this.#state.is('stopped')) throw this.#log.unavailable;
       this.#log.unavailable = undefined;
       this.#backoff.reset();

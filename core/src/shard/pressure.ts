@@ -2,7 +2,7 @@ import { isStorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
 import type { ShardEnvironment } from './environment.ts';
 import type { ShardLog } from './log.ts';
-import { dropKept, dropOldest } from './retention.ts';
+import { dropLocalCopy, dropOldest } from './retention.ts';
 
 /** Maximum drops per round, so that a health report that never changes cannot cause an endless loop. */
 const MAX_DROPS = 1000;
@@ -16,8 +16,8 @@ export async function relievePressure(environment: ShardEnvironment, all: Iterab
   for (const instance of environment.engines.values()) {
     if (instance.health.status === 'full') await dropCopies(logs, instance.name);
     for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
-      const log = withOldest(logs, instance.name);
-      const largest = log === undefined ? withLargestOpen(logs, instance.name) : undefined;
+      const log = logWithOldestSegment(logs, instance.name);
+      const largest = log === undefined ? logWithLargestOpenSegment(logs, instance.name) : undefined;
       if (log === undefined && largest === undefined) break;
       try {
         if (log !== undefined) await dropOldest(log, instance.name);
@@ -34,18 +34,19 @@ export async function relievePressure(environment: ShardEnvironment, all: Iterab
 async function dropCopies(logs: readonly ShardLog[], instance: string): Promise<void> {
   for (const log of logs)
     try {
-      if (log.deleting.length > 0) await dropKept(log, instance);
+      if (log.deleting.length > 0) await dropLocalCopy(log, instance);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED', 'NOT_OWNER')) throw error;
     }
 }
 
-function withOldest(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
+function logWithOldestSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
   let found: ShardLog | undefined;
   let oldest = Number.POSITIVE_INFINITY;
   for (const log of logs) {
-    const isThere = (row: SegmentRow) => row.instance === instance && (row.state === 'SEALED' || row.kept === true);
-    const row = log.deleting.find(isThere) ?? log.rows.find(isThere);
+    const isOnInstance = (row: SegmentRow) =>
+      row.instance === instance && (row.state === 'SEALED' || row.kept === true);
+    const row = log.deleting.find(isOnInstance) ?? log.rows.find(isOnInstance);
     if (row === undefined || row.appendMaxTs >= oldest) continue;
     found = log;
     oldest = row.appendMaxTs;
@@ -53,7 +54,7 @@ function withOldest(logs: readonly ShardLog[], instance: string): ShardLog | und
   return found;
 }
 
-function withLargestOpen(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
+function logWithLargestOpenSegment(logs: readonly ShardLog[], instance: string): ShardLog | undefined {
   let found: ShardLog | undefined;
   for (const log of logs)
     if (log.open?.row.instance === instance && log.open.stats.bytes > (found?.open?.stats.bytes ?? 0)) found = log;

@@ -30,7 +30,7 @@ export interface Recovered {
   readonly dropped: readonly SegmentRow[];
   readonly lostOffsets: number;
   /** The shard state at the end of each segment that had to be replayed, by segment id. */
-  readonly folds: EndStates;
+  readonly endStates: EndStates;
 }
 
 export type EndStates = ReadonlyMap<string, ShardState>;
@@ -43,7 +43,7 @@ interface RecoveryOptions {
 }
 
 interface SettleContext extends RecoveryOptions {
-  readonly folds: Map<string, ShardState>;
+  readonly endStates: Map<string, ShardState>;
   /** The ids of segments that may have lost their tail. */
   readonly short: Set<string>;
 }
@@ -60,13 +60,14 @@ export async function recoverChain(
 ): Promise<Recovered> {
   const settled: { readonly was: SegmentRow; readonly now: SegmentRow }[] = [];
   const dropped: SegmentRow[] = [];
-  const folds = new Map<string, ShardState>();
-  const short = new Set<string>();
+  const endStates = new Map<string, ShardState>();
+  const truncated = new Set<string>();
   for (const row of [...rows].sort((a, b) => a.seq - b.seq)) {
-    const now = await settle(environment, row, { ...options, folds, short });
+    const now = await settle(environment, row, { ...options, endStates, short: truncated });
     if (now === undefined) dropped.push(row);
     else settled.push({ was: row, now });
-    if (now?.state === 'SEALED' && short.has(row.id)) settled.push({ was: row, now: gapAfter(now, options.takeSeq()) });
+    if (now?.state === 'SEALED' && truncated.has(row.id))
+      settled.push({ was: row, now: gapAfter(now, options.takeSeq()) });
   }
   const kept: SegmentRow[] = [];
   const changed: SegmentRow[] = [];
@@ -86,7 +87,7 @@ export async function recoverChain(
     else if (row !== was) changed.push(row);
   }
   kept.sort((a, b) => a.base - b.base);
-  return { rows: kept, changed, dropped, lostOffsets, folds };
+  return { rows: kept, changed, dropped, lostOffsets, endStates };
 }
 
 /** A row for the lost tail of a segment, whose offsets must not be reused. */
@@ -103,16 +104,16 @@ function gapAfter(row: SegmentRow, { seq, id }: Pick<SegmentRow, 'seq' | 'id'>):
 function withBounds(
   row: SegmentRow,
   covered: number,
-  behind: readonly { readonly now: SegmentRow }[],
+  laterRows: readonly { readonly now: SegmentRow }[],
   head: HeadRow,
 ): SegmentRow {
   const base = row.base >= 0 ? row.base : covered;
-  const next = behind.reduce((end, { now }) => (now.base >= base ? Math.min(end, now.base) : end), head.reserved);
+  const next = laterRows.reduce((end, { now }) => (now.base >= base ? Math.min(end, now.base) : end), head.reserved);
   return { ...row, base, end: Math.max(base, next) };
 }
 
 /** The lost segments at the very start of the log. The log start moves past them. */
-export function lostAtFront(rows: readonly SegmentRow[], logStart: number): SegmentRow[] {
+export function leadingLostSegments(rows: readonly SegmentRow[], logStart: number): SegmentRow[] {
   const lost: SegmentRow[] = [];
   let start = logStart;
   // a segment is kept only for its producer state, and the lost row after it must stay to show that this state is
@@ -184,19 +185,19 @@ async function seal(
   environment: ShardEnvironment,
   instance: EngineInstance,
   row: SegmentRow,
-  { epoch, acceptLoss, folds, short }: SettleContext,
+  { epoch, acceptLoss, endStates, short: truncated }: SettleContext,
 ): Promise<SegmentRow | undefined> {
   const request = { epoch, ...(acceptLoss && { acceptLoss }) };
   const { end, checkpoint, mayBeShort = false } = await instance.engine.recover(row.id, request);
-  if (mayBeShort) short.add(row.id);
+  if (mayBeShort) truncated.add(row.id);
   const reader = await instance.engine.openReader(row.id);
   try {
     const { base } = reader.offsets();
     if (base === end) return mayBeShort ? { ...row, state: 'LOST', end: -1 } : undefined;
     const now = timeToStore(environment.clock);
-    const folded = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
-    const { state, stats } = await replaySegment(reader, row.id, { from: base, end }, now, folded);
-    folds.set(row.id, state);
+    const checkpointState = checkpoint && decodeSegmentCheckpoint(row.id, checkpoint);
+    const { state, stats } = await replaySegment(reader, row.id, { from: base, end }, now, checkpointState);
+    endStates.set(row.id, state);
     return sealedRow({ ...row, base }, end, stats, state, deletionTime(environment.clock));
   } finally {
     await reader.close();
@@ -224,19 +225,20 @@ export function sealedRow(
   };
 }
 
-/**
- * Replays a segment to compute its end state and its statistics. Starts from the checkpoint `folded`, if there is one.
- */
+/** Replays a segment to compute its end state and its statistics. Starts from `checkpointState`, if there is one. */
 export async function replaySegment(
   reader: SegmentReader,
   where: string,
   range: { readonly from: number; readonly end: number },
   now: number,
-  folded?: CheckpointState,
+  checkpointState?: CheckpointState,
 ): Promise<{ state: ShardState; stats: SegmentStats }> {
-  const state = folded?.state ?? ShardState.decode(await reader.state(), where);
-  const stats = folded?.stats ?? new SegmentStats();
-  for await (const { header, bytes, at } of batchesOf(reader, { from: folded?.at ?? range.from, end: range.end })) {
+  const state = checkpointState?.state ?? ShardState.decode(await reader.state(), where);
+  const stats = checkpointState?.stats ?? new SegmentStats();
+  for await (const { header, bytes, at } of batchesOf(reader, {
+    from: checkpointState?.at ?? range.from,
+    end: range.end,
+  })) {
     // use this node's time: record timestamps come from clients and may be years old
     stats.addAborted(state.apply(header, bytes, at, now));
     stats.add(header, bytes, at, now);
@@ -263,11 +265,11 @@ export async function* batchesOf(
 export async function stateAtEnd(
   environment: ShardEnvironment,
   rows: readonly SegmentRow[],
-  folds?: EndStates,
+  endStates?: EndStates,
 ): Promise<ShardState> {
   const newest = rows.filter((row) => row.state === 'SEALED').at(-1);
   if (newest === undefined || newest !== rows.at(-1)) return new ShardState();
-  const known = folds?.get(newest.id);
+  const known = endStates?.get(newest.id);
   if (known !== undefined) return known;
   if (newest.endState !== undefined) return ShardState.decode(Buffer.from(newest.endState, 'base64'), newest.id);
   const reader = await openSealed(environment, newest);

@@ -58,10 +58,10 @@ function rowsBeyond(log: LogView, retention: TopicSettings['retention'], wall: n
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const expired: SegmentRow[] = [];
   for (const row of log.rows) {
-    const old = retention.ms >= 0 && row.appendMaxTs + retention.ms < wall;
+    const isExpired = retention.ms >= 0 && row.appendMaxTs + retention.ms < wall;
     // the remaining data must still be at least `retention.bytes`
-    const over = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
-    if ((!old && !over && row.end > log.logStart) || !log.isDecided(row)) break;
+    const isOverSize = retention.bytes >= 0 && bytes - row.bytes >= retention.bytes;
+    if ((!isExpired && !isOverSize && row.end > log.logStart) || !log.isDecided(row)) break;
     expired.push(row);
     bytes -= row.bytes;
   }
@@ -110,7 +110,7 @@ function neededForProducerState(log: LogView): SegmentRow | undefined {
  * @returns whether there was one
  */
 export async function dropOldest(log: LogView, instance: string): Promise<boolean> {
-  if (await dropKept(log, instance)) return true;
+  if (await dropLocalCopy(log, instance)) return true;
   const index = log.rows.findIndex((row) => row.instance === instance && row.state === 'SEALED');
   const row = log.rows[index];
   if (row === undefined) return false;
@@ -128,7 +128,7 @@ export async function dropOldest(log: LogView, instance: string): Promise<boolea
 }
 
 /** Drops the local copy of an archived segment early, which loses no data. @returns whether there was one */
-export async function dropKept(log: LogView, instance: string): Promise<boolean> {
+export async function dropLocalCopy(log: LogView, instance: string): Promise<boolean> {
   const copy = log.deleting.find((row) => row.kept === true && row.instance === instance);
   if (copy === undefined) return false;
   await sweepDeleting(log, copy);
@@ -142,23 +142,23 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
   // a local copy is not needed once the archived segment has expired
   const isDue = (row: SegmentRow) =>
     row === unwanted || (row.deleteAfter ?? 0) <= wall || (row.kept === true && row.end <= log.logStart);
-  const left = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
+  const delegated = new Map<SegmentRow, NonNullable<ReturnType<typeof delegateDeletion>>>();
   for (const row of log.deleting) {
     const put = delegateDeletion(environment, row);
-    if (put !== undefined) left.set(row, put);
+    if (put !== undefined) delegated.set(row, put);
   }
   const due = log.deleting
-    .filter((row) => isDue(row) && (left.has(row) || environment.mayDelete(row)))
+    .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];
   for (const row of due) {
     environment.readers.drop(row.id);
-    if (left.has(row)) {
+    if (delegated.has(row)) {
       done.push(row);
       continue;
     }
     const instance = environment.engines.get(row.instance);
-    if (instance === undefined) continue; // it is not configured now; the row stays until it is
+    if (instance === undefined) continue; // the instance is not configured now, so the row stays until it is
     try {
       if (instance.engine.incarnation === row.incarnation) await instance.engine.delete(row.id);
       done.push(row);
@@ -170,7 +170,7 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
   await log.own();
   await log.change(() => ({
     deletes: done.map((row) => row.seq),
-    otherPuts: done.flatMap((row) => left.get(row) ?? []),
+    otherPuts: done.flatMap((row) => delegated.get(row) ?? []),
   }));
   environment.counters.deletedSegments.value += done.length;
 }

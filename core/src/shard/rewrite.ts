@@ -77,7 +77,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
     const state = await readSegment(log, first, (reader) => reader.state(), options.unreadable);
     const chunks = readRows(log, rows, { unreadable: options.unreadable });
     const transformed = options.transform === undefined ? chunks : options.transform(chunks);
-    const written = measured(transformed, stats, options.progress);
+    const written = withStats(transformed, stats, options.progress);
     const bytes = rows.reduce((sum, row) => sum + row.bytes, 0);
     const range = { base: first.base, end: last.end, epoch: last.epoch, state, uid: intent.uid, bytes };
     const result = await options.to.engine.ingest(
@@ -116,7 +116,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   });
   const swap = (): ReturnType<LogView['change']> =>
     log.change(() => {
-      if (environment.pause.keepsSegmentsOf(log)) return undefined;
+      if (environment.pause.isRewritingPaused(log)) return undefined;
       const at = log.rows.indexOf(first);
       // retention or a trim got there first, so the copy is obsolete
       if (rows.some((candidate, index) => log.rows[at + index] !== candidate)) return undefined;
@@ -182,8 +182,8 @@ export async function sweepCopies(log: LogView): Promise<void> {
 }
 
 async function dropCopy(log: LogView, intent: CopyIntent, key: string): Promise<void> {
-  const left = delegateDeletion(log.environment, intent);
-  if (left !== undefined) return log.store.commit({ otherDeletes: [key], otherPuts: [left] });
+  const delegated = delegateDeletion(log.environment, intent);
+  if (delegated !== undefined) return log.store.commit({ otherDeletes: [key], otherPuts: [delegated] });
   const instance = log.environment.engines.get(intent.instance);
   if (instance === undefined) return;
   await instance.engine.delete(intent.id);
@@ -222,7 +222,7 @@ async function readSegment<T>(
   }
 }
 
-async function* measured(
+async function* withStats(
   chunks: AsyncIterable<Uint8Array>,
   stats: SegmentStats,
   progress: ((bytes: number) => void) | undefined,

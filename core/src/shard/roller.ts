@@ -107,7 +107,7 @@ export class Roller {
     if (failure.outcome === 'none') {
       this.#dispatcher.queue.failWaiting(failure);
     } else {
-      this.#dispatcher.timeOutOld(failure);
+      this.#dispatcher.timeOutOverdue(failure);
       await sleep(this.#log.environment, RETRY_MS);
     }
     if (this.#state.is('rolling')) this.#state.enter('ready');

@@ -25,13 +25,13 @@ export class Shards {
   /** On a single node, the epochs at start, by topic id and shard index. In a cluster the owner rows have them. */
   #storedEpochs = new Map<string, number[]>();
   /** Shared by all shards of this node that were never written. */
-  readonly #unused: ShardOwner;
+  readonly #ownerOfUnwritten: ShardOwner;
 
   constructor(environment: ShardEnvironment, table: TopicTable, allocateProducerId: () => Promise<number>) {
     this.#environment = environment;
     this.#allocateProducerId = allocateProducerId;
     this.#table = table;
-    this.#unused = { node: environment.nodeId, epoch: 0, unavailable: undefined };
+    this.#ownerOfUnwritten = { node: environment.nodeId, epoch: 0, unavailable: undefined };
   }
 
   /** Reads what {@link ownerOf} needs to report epochs without opening shards. @throws META_UNAVAILABLE */
@@ -93,8 +93,12 @@ export class Shards {
     if (cluster === undefined || cluster.owns(topic.id, index)) {
       const log = this.log(topic.id, index);
       const stored = owner?.epoch ?? this.#storedEpochs.get(topic.id)?.[index] ?? 0;
-      if (log === undefined && stored === 0) return this.#unused;
-      return { node: this.#unused.node, epoch: Math.max(stored, log?.epoch ?? 0), unavailable: log?.refusal() };
+      if (log === undefined && stored === 0) return this.#ownerOfUnwritten;
+      return {
+        node: this.#ownerOfUnwritten.node,
+        epoch: Math.max(stored, log?.epoch ?? 0),
+        unavailable: log?.refusal(),
+      };
     }
     const where = `${topic.name}/${index}`;
     if (owner === undefined) return { node: -1, epoch: -1, unavailable: notOwner(where, undefined) };
@@ -171,8 +175,8 @@ export class Shards {
   #serveAgain(shard: LogShard): void {
     const { cluster } = this.#environment;
     const { log } = shard;
-    const isOver = log.phase === 'stopped' && log.unavailable?.code === 'NOT_OWNER';
-    if (!isOver || cluster?.owns(log.topic.id, log.index) !== true) return;
+    const hasLostOwnership = log.phase === 'stopped' && log.unavailable?.code === 'NOT_OWNER';
+    if (!hasLostOwnership || cluster?.owns(log.topic.id, log.index) !== true) return;
     shard.log = new ShardLog(this.#environment, log.topic, log.index);
     this.#followers.gained(shard);
   }

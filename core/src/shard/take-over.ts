@@ -8,7 +8,7 @@ import { isUnsealed, liveSegments, type SegmentRow } from './chain.ts';
 import type { ChainRecorder } from './chain-recorder.ts';
 import type { ChainStore } from './chain-store.ts';
 import { remoteDiskOf, type ShardEnvironment } from './environment.ts';
-import { lostAtFront, recoverChain, stateAtEnd } from './recovery.ts';
+import { leadingLostSegments, recoverChain, stateAtEnd } from './recovery.ts';
 
 export interface TakenOver {
   /** The sealed, lost and deleting rows. None is unsealed. */
@@ -64,7 +64,7 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
     ...options,
     takeSeq: () => recorder.takeSeq(),
   });
-  const lost = lostAtFront(recovered.rows, options.logStart);
+  const lost = leadingLostSegments(recovered.rows, options.logStart);
   const logStart = lost.at(-1)?.end ?? options.logStart;
   const kept = recovered.rows.filter((row) => !lost.includes(row));
   const live = liveSegments(kept);
@@ -80,7 +80,7 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
     environment.engines.get(row.instance)?.engine.replication !== undefined;
   const givenUp = recovered.changed.filter((row) => row.state === 'LOST' && isReplicated(row));
   for (const row of [...recovered.dropped, ...givenUp]) await recorder.deleteUnused(row);
-  return { rows: kept, logStart, state: await stateAtEnd(environment, live, recovered.folds) };
+  return { rows: kept, logStart, state: await stateAtEnd(environment, live, recovered.endStates) };
 }
 
 /** Whether the segment was on a non-durable instance that has restarted, or on the disk of a removed node. */

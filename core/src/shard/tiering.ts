@@ -4,7 +4,7 @@
  */
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import type { SegmentRow } from './chain.ts';
-import { runs } from './grouping.ts';
+import { adjacentRuns } from './grouping.ts';
 
 export interface Move {
   /** Adjacent segments that move together. */
@@ -34,22 +34,22 @@ export function isDue(row: SegmentRow, { archive, cleanup }: TopicSettings, wall
 
 /**
  * The first misplaced segment in the chain, with as many adjacent ones for the same destination as fit into one
- * segment. Segments that `may` rejects are skipped.
+ * segment. Segments that `isAllowed` rejects are skipped.
  */
 export function nextMove(
   rows: readonly SegmentRow[],
   settings: TopicSettings,
   wall: number,
-  may: (row: SegmentRow, to: string) => boolean,
+  isAllowed: (row: SegmentRow, to: string) => boolean,
 ): Move | undefined {
   const destinationOf = (row: SegmentRow): string | undefined => {
     if (row.state !== 'SEALED') return undefined;
     const target = targetInstanceOf(row, settings, wall);
-    return target === row.instance || !may(row, target) ? undefined : target;
+    return target === row.instance || !isAllowed(row, target) ? undefined : target;
   };
   const to = rows.map(destinationOf).find((target) => target !== undefined);
   if (to === undefined) return undefined;
-  const group = runs(rows, (row) => destinationOf(row) === to, settings)[0];
+  const group = adjacentRuns(rows, (row) => destinationOf(row) === to, settings)[0];
   return group === undefined ? undefined : { rows: group, to, archives: to === settings.archive.to };
 }
 

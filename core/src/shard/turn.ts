@@ -5,13 +5,13 @@ let due: { endOfTurn(): void }[] = [];
  * a commit have issued their next append. The disk does not wait for their later work, such as socket writes. All
  * shards share one microtask.
  */
-export function atEndOfTurn(one: { endOfTurn(): void }): void {
-  due.push(one);
+export function atEndOfTurn(target: { endOfTurn(): void }): void {
+  due.push(target);
   if (due.length === 1) queueMicrotask(runAll);
 }
 
 function runAll(): void {
-  const now = due;
+  const targets = due;
   due = [];
-  for (const one of now) one.endOfTurn();
+  for (const target of targets) target.endOfTurn();
 }

@@ -16,9 +16,9 @@ export async function upkeep(log: ShardLog): Promise<void> {
   const next = homeNode(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);
   const { pause } = log.environment;
-  if (!pause.keepsRetention) await applyRetention(log);
+  if (!pause.isRetentionPaused) await applyRetention(log);
   if (log.deleting.length > 0) await sweepDeleting(log);
-  if (log.rewriting || pause.keepsSegmentsOf(log)) return;
+  if (log.rewriting || pause.isRewritingPaused(log)) return;
   // a copy started during the sweep would be mistaken for an unfinished one
   log.rewriting = true;
   try {
@@ -42,7 +42,7 @@ function homeNode({ environment, rows }: ShardLog): number | undefined {
  * the log.
  */
 const backoffsOf = new WeakMap<ShardLog, Backoffs>();
-const ALL = 'all';
+const WHOLE_SHARD_KEY = 'all';
 
 /** Runs at most one rewrite per shard and round, so that other shards are not starved. */
 async function rewriteSome(log: ShardLog): Promise<void> {
@@ -51,31 +51,31 @@ async function rewriteSome(log: ShardLog): Promise<void> {
   const backoffs = backoffsOf.get(log) ?? new Backoffs();
   backoffsOf.set(log, backoffs);
   const now = log.environment.clock.monotonic();
-  if (backoffs.has(ALL, now)) return;
-  const isFit = (row: SegmentRow) => !backoffs.has(row.id, now);
-  let failed = ALL;
+  if (backoffs.has(WHOLE_SHARD_KEY, now)) return;
+  const isNotBackedOff = (row: SegmentRow) => !backoffs.has(row.id, now);
+  let backoffKey = WHOLE_SHARD_KEY;
   const unreadable = (row: SegmentRow) => {
-    failed = row.id;
+    backoffKey = row.id;
   };
   try {
-    await rewriteNext(log, isFit, { to: target, unreadable });
+    await rewriteNext(log, isNotBackedOff, { to: target, unreadable });
     backoffs.keepOnly(new Set(log.rows.map((row) => row.id)));
   } catch (error) {
-    backoffs.add(failed, log.environment.clock.monotonic(), error);
+    backoffs.add(backoffKey, log.environment.clock.monotonic(), error);
     throw error;
   }
 }
 
 async function rewriteNext(
   log: ShardLog,
-  isFit: (row: SegmentRow) => boolean,
+  isNotBackedOff: (row: SegmentRow) => boolean,
   options: Pick<RewriteOptions, 'to' | 'unreadable'>,
 ): Promise<void> {
   const { settings } = log.topic;
-  if (isCompactionDue(log) && log.rows.every(isFit)) {
+  if (isCompactionDue(log) && log.rows.every(isNotBackedOff)) {
     await compactPass(log, options);
   } else {
-    const mayMerge = (row: SegmentRow) => isFit(row) && log.isDecided(row);
+    const mayMerge = (row: SegmentRow) => isNotBackedOff(row) && log.isDecided(row);
     const small = mergeGroup(log.rows, settings.engine, settings, mayMerge);
     if (small.length > 0) await rewrite(log, small, options);
   }

@@ -81,7 +81,7 @@ export class WriterRecovery {
           this.#dispatcher.failAll(failure);
           return;
         }
-        this.#dispatcher.timeOutOld(failure);
+        this.#dispatcher.timeOutOverdue(failure);
         await sleep(this.#log.environment, backoff.next());
       }
     }
@@ -97,11 +97,11 @@ export class WriterRecovery {
           where: open.row.id,
         },
       );
-    const again = this.#dispatcher.recovered(end, open);
+    const requeued = this.#dispatcher.recovered(end, open);
     this.#log.open = undefined;
-    open.writer.close().catch(() => {}); // it has failed already
+    open.writer.close().catch(() => {}); // the writer has already failed
     this.#log.environment.counters.recoveries.value++;
-    this.#log.environment.counters.redispatched.value += again;
+    this.#log.environment.counters.redispatched.value += requeued;
     this.#consecutiveFailures = open.stats.batches > 0 ? 0 : this.#consecutiveFailures + 1;
     if (open.stats.batches > 0) this.#roller.addSealed(open, end);
     else this.#log.recorder.markUnused(open.row);
@@ -111,7 +111,7 @@ export class WriterRecovery {
     // time out requeued appends here: they are dispatched again in this turn, so the periodic check would never see
     // them waiting
     if (this.#consecutiveFailures > 0 && this.#writerFailure !== undefined)
-      this.#dispatcher.timeOutOld(this.#writerFailure);
+      this.#dispatcher.timeOutOverdue(this.#writerFailure);
     if (this.#state.is('recovering')) this.#state.enter('ready');
     this.#log.waiters.wake();
   }

@@ -11,11 +11,11 @@ export interface ListedSnapshot {
   readonly manifest: SnapshotManifest | RobustError;
 }
 
-const CLUSTER = /^[0-9a-f-]{36}$/;
+const CLUSTER_ID_PATTERN = /^[0-9a-f-]{36}$/;
 
 /** The folder of one cluster, or those of all clusters. */
 export async function foldersIn(store: BlobStore, cluster?: string): Promise<SnapshotFolder[]> {
-  const names = (await store.list('')).filter((name) => CLUSTER.test(name) && name === (cluster ?? name));
+  const names = (await store.list('')).filter((name) => CLUSTER_ID_PATTERN.test(name) && name === (cluster ?? name));
   return names.map((name) => new SnapshotFolder(store, name));
 }
 
@@ -37,9 +37,10 @@ export async function snapshotsIn(folders: readonly SnapshotFolder[]): Promise<L
 
 /** The folder that has the snapshot. @throws SNAPSHOT_UNKNOWN, INVALID_ARGUMENT */
 export async function folderOf(store: BlobStore, name: string, cluster?: string): Promise<SnapshotFolder> {
-  const having: SnapshotFolder[] = [];
-  for (const folder of await foldersIn(store, cluster)) if ((await folder.names()).includes(name)) having.push(folder);
-  const found = onlyFolder(having);
+  const matching: SnapshotFolder[] = [];
+  for (const folder of await foldersIn(store, cluster))
+    if ((await folder.names()).includes(name)) matching.push(folder);
+  const found = onlyFolder(matching);
   if (found === undefined) throw unknownSnapshot(store, name);
   return found;
 }

@@ -29,7 +29,8 @@ export function shardKey(topicId: string, shard: number): string {
 
 /** Returns the ends of the open shards. @throws SNAPSHOT_DISTURBED, and the errors of `ask` */
 export async function cutLogs(ask: AskNodes, holder: string, pause: () => Promise<void>): Promise<Cut> {
-  const ends = async (internalOnly: boolean): Promise<Cut> => newest(await ask({ type: 'ends', holder, internalOnly }));
+  const ends = async (internalOnly: boolean): Promise<Cut> =>
+    newestEnds(await ask({ type: 'ends', holder, internalOnly }));
   try {
     await ask({ type: 'hold', holder });
     let before = await ends(true);
@@ -40,14 +41,14 @@ export async function cutLogs(ask: AskNodes, holder: string, pause: () => Promis
       await pause();
       before = await ends(true);
     }
-    throw disturbed('the state of the brokers kept changing');
+    throw snapshotDisturbedError('the state of the brokers kept changing');
   } finally {
     // a node that misses this request releases the hold after a timeout
     await ask({ type: 'release', holder }).catch(() => {});
   }
 }
 
-export function disturbed(what: string): RobustError {
+export function snapshotDisturbedError(what: string): RobustError {
   return new RobustError('SNAPSHOT_DISTURBED', what, {
     hint: 'Take the snapshot again; the data already stored is reused',
     retryable: true,
@@ -55,7 +56,7 @@ export function disturbed(what: string): RobustError {
 }
 
 /** Picks the newest end of each shard, since a former owner may not know yet that it was replaced. */
-function newest(answers: readonly PauseResponse[]): Cut {
+function newestEnds(answers: readonly PauseResponse[]): Cut {
   const cut = new Map<string, ShardEnd>();
   for (const one of answers.flatMap(({ ends = [] }) => ends)) {
     const key = shardKey(one.topicId, one.shard);

@@ -11,18 +11,18 @@ import type { BlobStore } from '../engine.ts';
 import { RobustError } from '../errors.ts';
 import {
   type BlobRef,
-  damaged,
   decodeManifest,
   encodeManifest,
   MAX_MANIFEST_BYTES,
   parse,
   type SavedSegment,
   type SavedTopic,
-  SEGMENT,
+  SEGMENT_SHAPE,
   type Shape,
   SNAPSHOT_NAME,
   type SnapshotManifest,
-  TOPIC,
+  snapshotDamagedError,
+  TOPIC_SHAPE,
 } from './format.ts';
 
 const PAGE_BYTES = 1024 * 1024;
@@ -60,8 +60,8 @@ export class SnapshotFolder {
   async blob({ sha256, bytes }: BlobRef): Promise<Uint8Array> {
     const path = this.path('data', sha256);
     const found = await this.store.get(path, bytes + 1);
-    if (found === undefined) throw damaged(path, 'is missing');
-    if ((await sha256Of(found)) !== sha256) throw damaged(path, 'does not match its checksum');
+    if (found === undefined) throw snapshotDamagedError(path, 'is missing');
+    if ((await sha256Of(found)) !== sha256) throw snapshotDamagedError(path, 'does not match its checksum');
     return found;
   }
 
@@ -74,13 +74,13 @@ export class SnapshotFolder {
   }
 
   topics({ topics }: SnapshotManifest): AsyncGenerator<SavedTopic> {
-    return this.list(topics, TOPIC);
+    return this.list(topics, TOPIC_SHAPE);
   }
 
   /** A topic's segments, grouped by shard. @throws SNAPSHOT_DAMAGED */
   async segments({ segments }: SavedTopic): Promise<Map<number, SavedSegment[]>> {
     const byShard = new Map<number, SavedSegment[]>();
-    for await (const segment of this.list(segments, SEGMENT)) {
+    for await (const segment of this.list(segments, SEGMENT_SHAPE)) {
       const own = byShard.get(segment.shard) ?? [];
       own.push(segment);
       byShard.set(segment.shard, own);
@@ -136,6 +136,6 @@ export function unknownSnapshot({ where }: BlobStore, name: string): RobustError
 
 /** Hashes without blocking the event loop. */
 async function sha256Of(bytes: Uint8Array): Promise<string> {
-  // never shared memory
+  // the bytes are never backed by a SharedArrayBuffer, so the cast is safe
   return Buffer.from(await subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>)).toString('hex');
 }

@@ -85,15 +85,15 @@ export function encodeManifest(manifest: SnapshotManifest): Uint8Array {
 export function decodeManifest(bytes: Uint8Array, where: string): SnapshotManifest {
   const text = Buffer.from(bytes).toString();
   const line = text.slice(0, text.indexOf('\n') + 1);
-  if (text !== line + checksumLine(line)) throw damaged(where, 'does not match its checksum');
+  if (text !== line + checksumLine(line)) throw snapshotDamagedError(where, 'does not match its checksum');
   const { magic, version } = parse<Json>(line, {}, where);
-  if (magic !== MAGIC || !isCount(version)) throw damaged(where, 'is not a snapshot manifest');
+  if (magic !== MAGIC || !isCount(version)) throw snapshotDamagedError(where, 'is not a snapshot manifest');
   if (version > VERSION)
     throw new StorageError('FORMAT_TOO_NEW', `snapshot of version ${version}, this build reads up to ${VERSION}`, {
       where,
       hint: 'Use the newer build that took it',
     });
-  const { magic: _, version: __, ...manifest } = parse<SnapshotManifest & Json>(line, MANIFEST, where);
+  const { magic: _, version: __, ...manifest } = parse<SnapshotManifest & Json>(line, MANIFEST_SHAPE, where);
   return manifest;
 }
 
@@ -114,22 +114,22 @@ const matches =
   (pattern: RegExp): Check =>
   (value) =>
     isText(value) && pattern.test(value);
-const fits =
+const hasShape =
   (shape: Shape<Json>): Check =>
   (value) =>
     isObject(value) && Object.entries(shape).every(([field, check]) => check(value[field]));
 const listOf =
   (shape: Shape<Json>): Check =>
   (value) =>
-    Array.isArray(value) && value.every(fits(shape));
+    Array.isArray(value) && value.every(hasShape(shape));
 
 // hashes and ids are used as file names
-const BLOB: Shape<BlobRef> = {
+const BLOB_SHAPE: Shape<BlobRef> = {
   sha256: matches(/^[0-9a-f]{64}$/),
   bytes: (value) => isCount(value) && value > 0 && value <= MAX_BLOB_BYTES,
 };
 
-const MANIFEST: Shape<SnapshotManifest> = {
+const MANIFEST_SHAPE: Shape<SnapshotManifest> = {
   name: matches(SNAPSHOT_NAME),
   cluster: isText,
   server: isText,
@@ -137,22 +137,22 @@ const MANIFEST: Shape<SnapshotManifest> = {
   topicCount: isCount,
   bytes: isCount,
   newBytes: isCount,
-  rows: listOf(BLOB),
-  topics: listOf(BLOB),
+  rows: listOf(BLOB_SHAPE),
+  topics: listOf(BLOB_SHAPE),
 };
 
-export const ROW: Shape<SavedRow> = { key: isText, value: isText };
+export const ROW_SHAPE: Shape<SavedRow> = { key: isText, value: isText };
 
-export const TOPIC: Shape<SavedTopic> = {
+export const TOPIC_SHAPE: Shape<SavedTopic> = {
   name: matches(/^[\w.-]{1,249}$/),
   id: matches(/^[0-9a-f-]{36}$/),
   overrides: isObject,
-  settings: fits({ engine: isText, archive: fits({ to: isText }) }),
+  settings: hasShape({ engine: isText, archive: hasShape({ to: isText }) }),
   shards: listOf({ logStart: isCount, end: isCount, epoch: isCount }),
-  segments: listOf(BLOB),
+  segments: listOf(BLOB_SHAPE),
 };
 
-export const SEGMENT: Shape<SavedSegment> = {
+export const SEGMENT_SHAPE: Shape<SavedSegment> = {
   shard: isCount,
   id: isText,
   instance: isText,
@@ -160,7 +160,7 @@ export const SEGMENT: Shape<SavedSegment> = {
   end: isCount,
   epoch: isCount,
   appendedAt: isCount,
-  chunks: listOf({ ...BLOB, end: isCount }),
+  chunks: listOf({ ...BLOB_SHAPE, end: isCount }),
 };
 
 /** One line of JSON. @throws SNAPSHOT_DAMAGED */
@@ -169,13 +169,13 @@ export function parse<T>(line: string, shape: Shape<T>, where: string): T {
   try {
     value = JSON.parse(line);
   } catch {
-    throw damaged(where, 'has a line that is not valid JSON');
+    throw snapshotDamagedError(where, 'has a line that is not valid JSON');
   }
-  if (!fits(shape)(value)) throw damaged(where, 'has a field that is missing or wrong');
+  if (!hasShape(shape)(value)) throw snapshotDamagedError(where, 'has a field that is missing or wrong');
   return value as T; // every field was checked
 }
 
-export function damaged(where: string, what: string): RobustError {
+export function snapshotDamagedError(where: string, what: string): RobustError {
   return new RobustError('SNAPSHOT_DAMAGED', `${where} ${what}`, {
     hint: 'Use another snapshot, or restore the file from a backup. While the cluster runs, `snapshot create --full` stores everything again',
   });

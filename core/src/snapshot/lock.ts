@@ -21,47 +21,48 @@ export async function withLock<T>(
 ): Promise<T> {
   const { store } = folder;
   const remove = (name: string): Promise<void> => store.delete(folder.path('locks', name)).catch(() => {});
-  let own: string | undefined;
-  let sureUntil = 0;
-  const take = async (): Promise<void> => {
+  let ownLock: string | undefined;
+  let validUntil = 0;
+  const acquire = async (): Promise<void> => {
     const now = Math.floor(clock.wall());
-    const before = own;
+    const before = ownLock;
     const name = `${kind}-${now + LOCK_MS}-${random.uuid()}`;
     await store.put(folder.path('locks', name), new Uint8Array(0));
-    own = name;
+    ownLock = name;
     if (before !== undefined) await remove(before);
     for (const other of await store.list(folder.path('locks'))) {
       const [otherKind, until] = other.split('-');
       if (Number(until) < now) await remove(other);
-      else if (otherKind !== kind && Number(until) >= now) throw busy(otherKind, Number(until) - now);
+      else if (otherKind !== kind && Number(until) >= now) throw snapshotBusyError(otherKind, Number(until) - now);
     }
-    // the other half is a margin for clock skew
-    sureUntil = now + LOCK_MS / 2;
+    // rely on the lock for only half of its lifetime; the other half is a margin for clock skew
+    validUntil = now + LOCK_MS / 2;
   };
-  const over = new AbortController();
+  const finished = new AbortController();
   const renew = async (): Promise<void> => {
-    const wait = (): Promise<void> => sleep({ clock, signal: over.signal }, RENEW_MS);
+    const wait = (): Promise<void> => sleep({ clock, signal: finished.signal }, RENEW_MS);
     // an expired lock is not renewed, because the other side may have run in the meantime
-    for (await wait(); !over.signal.aborted && clock.wall() < sureUntil; await wait()) await take().catch(() => {});
+    for (await wait(); !finished.signal.aborted && clock.wall() < validUntil; await wait())
+      await acquire().catch(() => {});
   };
   let renewing: Promise<void> | undefined;
   try {
-    await take();
+    await acquire();
     renewing = renew();
     return await run(() => {
-      if (clock.wall() >= sureUntil)
+      if (clock.wall() >= validUntil)
         throw new RobustError('SNAPSHOT_BUSY', `the lock in ${store.where} could not be renewed in time`, {
           hint: 'Run the command again',
         });
     });
   } finally {
-    over.abort();
+    finished.abort();
     await renewing;
-    if (own !== undefined) await remove(own);
+    if (ownLock !== undefined) await remove(ownLock);
   }
 }
 
-function busy(kind: string | undefined, leftMs: number): RobustError {
+function snapshotBusyError(kind: string | undefined, leftMs: number): RobustError {
   const what = kind === 'create' ? 'a snapshot is being taken' : 'snapshots are being deleted';
   return new RobustError('SNAPSHOT_BUSY', what, {
     hint: `Try again when it has finished. If it was killed, its lock expires in ${Math.ceil(leftMs / 1000)} s`,

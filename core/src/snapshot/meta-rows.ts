@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Meta, MetaEntry } from '../meta/port.ts';
-import { disturbed } from './cut.ts';
+import { snapshotDisturbedError } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { BlobRef, SavedRow } from './format.ts';
 
@@ -16,7 +16,7 @@ const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   ...['cluster', 'member', 'node', 'beat', 'controller', 'owner', 'move', 'drop', 'config'],
   ...['topic', 'live', 'deleting', 'shard', 'chain', 'copy', 'engines', 'instances', 'manifests', 'restore'],
 ]);
-/** It only grows, so any later value will do. */
+/** The value of this row only grows, so a change during the snapshot is harmless. */
 const PRODUCER_IDS_KEY = 'producer-ids';
 const MAX_TRIES = 10;
 
@@ -41,7 +41,7 @@ export async function saveRows(meta: Meta, blobs: BlobWriter): Promise<BlobRef[]
     for await (const entry of savedEntries(meta)) again.add(entry);
     if (saved.digest() === again.digest()) return pages;
   }
-  throw disturbed('users, rules or other metadata kept changing');
+  throw snapshotDisturbedError('users, rules or other metadata kept changing');
 }
 
 async function* savedEntries(meta: Meta): AsyncGenerator<MetaEntry> {
@@ -51,8 +51,8 @@ async function* savedEntries(meta: Meta): AsyncGenerator<MetaEntry> {
     const last = entries.at(-1)?.key;
     if (!more || last === undefined) return;
     // skip all keys with this prefix, since there may be a million
-    const behind = `${firstPart(last)}/\uffff`;
-    after = isSavedRow(last) || !last.includes('/') || behind < last ? last : behind;
+    const afterPrefix = `${firstPart(last)}/\uffff`;
+    after = isSavedRow(last) || !last.includes('/') || afterPrefix < last ? last : afterPrefix;
   }
 }
 

@@ -54,13 +54,16 @@ export class SnapshotPause {
     this.#clock = clock;
   }
 
-  get keepsRetention(): boolean {
+  get isRetentionPaused(): boolean {
     return this.#lease !== undefined && this.#clock.monotonic() < this.#lease.until;
   }
 
-  /** Compaction could drop a record of the snapshot in favour of a newer one that is not in it. */
-  keepsSegmentsOf({ topic }: PausedShard): boolean {
-    return this.keepsRetention && this.#lease?.compaction === true && topic.settings.cleanup !== 'delete';
+  /**
+   * Whether the shard's segments must not be rewritten now. Compaction could drop a record of the snapshot in favour of
+   * a newer one that is not in it.
+   */
+  isRewritingPaused({ topic }: PausedShard): boolean {
+    return this.isRetentionPaused && this.#lease?.compaction === true && topic.settings.cleanup !== 'delete';
   }
 
   /** Runs an append to an internal topic immediately, or in call order once the hold is released. */
@@ -73,7 +76,7 @@ export class SnapshotPause {
   /** `owned`: the open shards of this node. */
   answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseResponse {
     const { holder } = request;
-    if (this.keepsRetention && this.#lease?.holder !== holder) return { isBusy: true };
+    if (this.isRetentionPaused && this.#lease?.holder !== holder) return { isBusy: true };
     switch (request.type) {
       case 'pause':
         this.#lease = { holder, until: this.#clock.monotonic() + PAUSE_LEASE_MS, compaction: request.compaction };

@@ -1,7 +1,7 @@
 import { sleep } from '../async/sleep.ts';
 import { isStorageError, RobustError } from '../errors.ts';
 import type { Clock, Random } from '../world.ts';
-import { type AskNodes, disturbed } from './cut.ts';
+import { type AskNodes, snapshotDisturbedError } from './cut.ts';
 import { PAUSE_LEASE_MS } from './pause.ts';
 
 /**
@@ -15,7 +15,7 @@ export class PausedNodes {
   readonly holder: string;
   readonly #ask: AskNodes;
   readonly #clock: Clock;
-  readonly #over = new AbortController();
+  readonly #finished = new AbortController();
   #compaction = true;
   #renewing: Promise<void> | undefined;
 
@@ -28,7 +28,7 @@ export class PausedNodes {
   /** @throws SNAPSHOT_BUSY, SNAPSHOT_DISTURBED */
   readonly ask: AskNodes = async (request) => {
     const answers = await this.#ask(request).catch((error: unknown) => {
-      throw isStorageError(error, 'NODE_DOWN', 'TIMEOUT') ? disturbed(error.message) : error;
+      throw isStorageError(error, 'NODE_DOWN', 'TIMEOUT') ? snapshotDisturbedError(error.message) : error;
     });
     if (!answers.some(({ isBusy }) => isBusy)) return answers;
     throw new RobustError('SNAPSHOT_BUSY', 'another snapshot is being taken', {
@@ -45,13 +45,13 @@ export class PausedNodes {
 
   /** Never rejects: a node that misses the request resumes when its lease expires. */
   async resume(): Promise<void> {
-    this.#over.abort();
+    this.#finished.abort();
     await this.#renewing;
     await this.#ask({ type: 'resume', holder: this.holder }).catch(() => {});
   }
 
   async #renew(): Promise<void> {
-    const { signal } = this.#over;
+    const { signal } = this.#finished;
     const wait = (): Promise<void> => sleep({ clock: this.#clock, signal }, RENEW_MS);
     for (await wait(); !signal.aborted; await wait())
       await this.#ask({ type: 'pause', holder: this.holder, compaction: this.#compaction }).catch(() => {});

@@ -16,7 +16,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
 import type { Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { damaged, type SavedSegment, type SavedShard } from './format.ts';
+import { type SavedSegment, type SavedShard, snapshotDamagedError } from './format.ts';
 
 /**
  * Headroom for epochs that the old cluster may have used since. A client that has seen one of them must consider the
@@ -107,12 +107,12 @@ class Chain {
     const epochs: EpochStart[] = [];
     const state = this.#state.encode(now);
     let next = base;
-    const fold = (chunk: Uint8Array): void =>
+    const applyChunk = (chunk: Uint8Array): void =>
       forEachBatch(
         chunk,
         (header, at) => {
           if (header.baseOffset < next || nextOffset(header) > end)
-            throw damaged(segment.id, 'has offsets out of order');
+            throw snapshotDamagedError(segment.id, 'has offsets out of order');
           if (header.leaderEpoch > (epochs.at(-1)?.epoch ?? -1))
             epochs.push({ epoch: header.leaderEpoch, base: epochs.length === 0 ? base : header.baseOffset });
           next = nextOffset(header);
@@ -127,7 +127,7 @@ class Chain {
     const batches = async function* (): AsyncGenerator<Uint8Array> {
       try {
         for await (const chunk of chunks) {
-          fold(chunk);
+          applyChunk(chunk);
           yield chunk;
         }
       } catch (error) {

@@ -15,7 +15,7 @@ import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
-import { ROW, type SavedTopic, type SnapshotManifest } from './format.ts';
+import { ROW_SHAPE, type SavedTopic, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
 import { isSavedRow } from './meta-rows.ts';
 import { type Amend, restoreShard } from './restore-shard.ts';
@@ -28,7 +28,7 @@ const SEQS_PER_ATTEMPT = 10 ** 6;
 const TOPIC_CONCURRENCY = 4;
 /** Per topic. Each shard holds one chunk in memory. */
 const SHARD_CONCURRENCY = 4;
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
 export interface RestoreSnapshotOptions {
   readonly folder: SnapshotFolder;
@@ -72,7 +72,7 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
     topics[at] = await restoreTopic(topic, { ...parts, signal });
   });
   const rows = async function* (): AsyncGenerator<Put> {
-    for await (const { key, value } of folder.list(manifest.rows, ROW))
+    for await (const { key, value } of folder.list(manifest.rows, ROW_SHAPE))
       if (isSavedRow(key)) yield { key, value: Buffer.from(value, 'base64') };
   };
   await putAll(options, rows());
@@ -101,20 +101,20 @@ async function begin(options: RestoreSnapshotOptions): Promise<RestoreAttempt> {
   if (before !== undefined && (before.cluster !== own.cluster || before.manifest !== own.manifest))
     throw restoreUnfinishedError(before);
   const { tries = 0, instances = [] } = before ?? {};
-  const note = async (now: readonly string[], revision: number): Promise<number> => {
+  const writeMarker = async (now: readonly string[], revision: number): Promise<number> => {
     const value = restoreMarkerCodec.encode({ ...own, tries: tries + 1, instances: now });
     const guards = [{ key: RESTORE_MARKER_KEY, revision }];
     const result = await meta.commit({ id: random.uuid(), guards, puts: [{ key: RESTORE_MARKER_KEY, value }] });
     if (!result.ok) throw restoreUnfinishedError(own);
     return result.revision;
   };
-  const revision = await note(instances, found?.revision ?? 0);
+  const revision = await writeMarker(instances, found?.revision ?? 0);
   const engines = await options.openEngines(instances);
   // the old cluster's segments would have the same ids as the restored ones
   for (const { name, engine } of engines.values())
     if (!instances.includes(name) && (await engine.list({ prefix: '', limit: 1 })).length > 0)
       throw notEmpty(`engine ${name} has segments`, 'Give it storage of its own, and begin with a new data directory');
-  await note([...engines.keys()], revision);
+  await writeMarker([...engines.keys()], revision);
   return { engines, tries };
 }
 
@@ -136,7 +136,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
     for (const { chunks } of [...segments.values()].flat()) for (const { bytes } of chunks) parts.restored(bytes);
     return done;
   }
-  if (tries > 0) await clear(id, parts);
+  if (tries > 0) await deletePartialTopic(id, parts);
   const engineFor = (instance: string): EngineInstance => {
     const found = engines.get(durableEngine(instance === archive.to ? instance : engine, engines));
     if (found === undefined) throw new Error(`no engine for ${name}`);
@@ -145,7 +145,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const now = Math.floor(clock.wall());
   const elapsedMs = Math.max(0, now - manifest.takenAt);
   await forEachConcurrently([...shards.entries()], SHARD_CONCURRENCY, parts, async ([index, bounds], signal) => {
-    if (bounds.end === 0 && bounds.epoch === 0) return; // it was never used
+    if (bounds.end === 0 && bounds.epoch === 0) return; // the shard was never used
     const { head, rows } = await restoreShard(bounds, segments.get(index) ?? [], {
       folder,
       topic,
@@ -172,14 +172,14 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
 }
 
 /** Deletes what an earlier attempt left of a topic. */
-async function clear(topicId: string, { meta, engines, random }: RestoreContext): Promise<void> {
+async function deletePartialTopic(topicId: string, { meta, engines, random }: RestoreContext): Promise<void> {
   for await (const { key } of rowsOf(meta, `chain/${topicId}/`))
     await meta.commit({ id: random.uuid(), deletes: [key] });
   const prefix = segmentIdPrefix(topicId);
   for (const { engine } of engines.values())
-    for (let ids = await engine.list({ prefix, limit: PAGE }); ids.length > 0; ) {
+    for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
       for (const id of ids) await engine.delete(id);
-      ids = await engine.list({ prefix, after: ids.at(-1) ?? '', limit: PAGE });
+      ids = await engine.list({ prefix, after: ids.at(-1) ?? '', limit: PAGE_SIZE });
     }
 }
 

@@ -16,8 +16,8 @@ type Engines = ReadonlyMap<string, EngineInstance>;
  */
 export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engines: Engines): TopicOverrides {
   const { name, settings } = topic;
-  const ruled = resolveSettings(name, topic.overrides, policy).settings;
-  const { shards: _, ...changed } = differences(settings, ruled);
+  const resolved = resolveSettings(name, topic.overrides, policy).settings;
+  const { shards: _, ...changed } = differences(settings, resolved);
   let overrides = mergeOverrides(topic.overrides, changed);
   if (!engines.has(settings.engine)) {
     const engine = isInternal(name) ? internalEngine(engines, policy.defaults.engine) : null;
@@ -26,8 +26,8 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
   const { engine, archive, maxMessageBytes } = resolveSettings(name, overrides, policy).settings;
   if (archive.to !== NO_ARCHIVE && (archive.to === engine || !engines.has(archive.to)))
     overrides = mergeOverrides(overrides, { archive: { to: NO_ARCHIVE } });
-  const most = engines.get(engine)?.capabilities.maxBatchBytes ?? maxMessageBytes;
-  return maxMessageBytes > most ? mergeOverrides(overrides, { maxMessageBytes: most }) : overrides;
+  const maxBatchBytes = engines.get(engine)?.capabilities.maxBatchBytes ?? maxMessageBytes;
+  return maxMessageBytes > maxBatchBytes ? mergeOverrides(overrides, { maxMessageBytes: maxBatchBytes }) : overrides;
 }
 
 /**

@@ -8,7 +8,7 @@ import { checkBatch, forEachBatch } from '../batch/check.ts';
 import { nextOffset } from '../batch/header.ts';
 import { isStorageError } from '../errors.ts';
 import { countWhile } from '../search.ts';
-import { disturbed } from './cut.ts';
+import { snapshotDisturbedError } from './cut.ts';
 import type { BlobWriter } from './folder.ts';
 import type { Chunk, SavedSegment, SavedShard } from './format.ts';
 
@@ -34,10 +34,10 @@ export interface ShardInSnapshot {
 
 /** @throws SNAPSHOT_DISTURBED, and what reading and storing throw */
 export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShardOptions): Promise<ShardInSnapshot> {
-  const { withRetries: patiently, earlier, beforeCut = [] } = options;
+  const { withRetries: withRetries, earlier, beforeCut = [] } = options;
   let { logStart } = cut;
   if (logStart === cut.end) return { bounds: cut, segments: [] };
-  const planned = liveOf(await patiently(() => shard.segments()));
+  const planned = liveOf(await withRetries(() => shard.segments()));
   const byId = new Map(earlier.map((segment) => [segment.id, segment]));
   const cuts = earlier.flatMap(({ chunks }) => chunks.map(({ end }) => end));
   const segments: SavedSegment[] = [];
@@ -50,12 +50,12 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
         const range = { from: Math.max(base, logStart), end, cuts };
         const before = byId.get(id);
         const isSame = before?.end === end && before.appendedAt === appendedAt;
-        chunks.push(...(await (isSame ? saveRange : saveGrown)(shard, range, before?.chunks ?? [], options)));
+        chunks.push(...(await (isSame ? saveRange : saveChangedSegment)(shard, range, before?.chunks ?? [], options)));
         break;
       } catch (error) {
         // a client deleted records, or a memory engine was full
         if (!isStorageError(error, 'OFFSET_TRIMMED')) throw error;
-        const now = (await patiently(() => shard.offsets())).logStart;
+        const now = (await withRetries(() => shard.offsets())).logStart;
         if (now <= logStart) throw error;
         logStart = Math.min(now, cut.end);
       }
@@ -79,7 +79,7 @@ interface Range {
  * Re-reads the last known chunk to verify it. A node started from a copy of its files reuses the ids of later segments
  * for different records, which invalidates all known chunks.
  */
-async function saveGrown(
+async function saveChangedSegment(
   shard: Shard,
   range: Range,
   known: readonly Chunk[],
@@ -87,8 +87,8 @@ async function saveGrown(
 ): Promise<Chunk[]> {
   const last = known.at(-1);
   const chunks = await saveRange(shard, range, known.slice(0, -1), options);
-  const holds = known.length < 2 || chunks.some(({ sha256 }) => sha256 === last?.sha256);
-  return holds ? chunks : saveRange(shard, range, [], options);
+  const isStillValid = known.length < 2 || chunks.some(({ sha256 }) => sha256 === last?.sha256);
+  return isStillValid ? chunks : saveRange(shard, range, [], options);
 }
 
 /** `known` are the chunks of this segment that are already stored. */
@@ -98,7 +98,7 @@ async function saveRange(
   known: readonly Chunk[],
   options: SaveShardOptions,
 ): Promise<Chunk[]> {
-  const { blobs, signal, withRetries: patiently, saved } = options;
+  const { blobs, signal, withRetries: withRetries, saved } = options;
   const wanted = known.filter((chunk) => chunk.end > from && chunk.end <= end);
   const chunks = blobs.hasAll(wanted) ? wanted : [];
   for (const { bytes } of chunks) saved(bytes);
@@ -114,8 +114,9 @@ async function saveRange(
   };
   for (let at = reached; at < end; ) {
     signal.throwIfAborted();
-    const read = await patiently(() => shard.read(at, { maxBytes: READ_BYTES, signal }));
-    if (read.next <= at) throw disturbed(`${shard.topic.name}/${shard.index} returned no data at offset ${at}`);
+    const read = await withRetries(() => shard.read(at, { maxBytes: READ_BYTES, signal }));
+    if (read.next <= at)
+      throw snapshotDisturbedError(`${shard.topic.name}/${shard.index} returned no data at offset ${at}`);
     for (const { batch, next } of read.chunks.flatMap(batchesIn)) {
       if (next <= at || next > end) continue;
       batches.push(batch);
@@ -139,18 +140,22 @@ function batchesIn(bytes: Uint8Array): { readonly batch: Uint8Array; readonly ne
   return found;
 }
 
-/** Fails if compaction has replaced segments. It is paused, but a node that has just started does not know that yet. */
+/**
+ * Fails if compaction has replaced segments. Compaction is paused, but a node that has just started does not know that
+ * yet.
+ */
 async function throwIfCompacted(
   shard: Shard,
   before: readonly SegmentInfo[],
   end: number,
-  { withRetries: patiently }: SaveShardOptions,
+  { withRetries: withRetries }: SaveShardOptions,
 ): Promise<void> {
-  const now = new Set(liveOf(await patiently(() => shard.segments())).map(({ id }) => id));
-  const { logStart } = await patiently(() => shard.offsets());
+  const now = new Set(liveOf(await withRetries(() => shard.segments())).map(({ id }) => id));
+  const { logStart } = await withRetries(() => shard.offsets());
   const isGone = (one: SegmentInfo): boolean =>
     one.bytes > 0 && one.base < end && (one.end ?? end) > logStart && !now.has(one.id);
-  if (before.some(isGone)) throw disturbed(`${shard.topic.name}/${shard.index} was compacted while it was copied`);
+  if (before.some(isGone))
+    throw snapshotDisturbedError(`${shard.topic.name}/${shard.index} was compacted while it was copied`);
 }
 
 function liveOf(segments: readonly SegmentInfo[]): SegmentInfo[] {

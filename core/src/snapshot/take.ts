@@ -16,7 +16,7 @@ import type { Storage } from '../storage-interface.ts';
 import { TOPICS, topicCodec } from '../topics/table.ts';
 import type { Clock, Random } from '../world.ts';
 import { isUnreadable, snapshotsIn } from './catalog.ts';
-import { type AskNodes, type Cut, cutLogs, disturbed, shardKey } from './cut.ts';
+import { type AskNodes, type Cut, cutLogs, shardKey, snapshotDisturbedError } from './cut.ts';
 import { BlobWriter, SnapshotFolder } from './folder.ts';
 import { type SavedSegment, type SavedTopic, SNAPSHOT_NAME, type SnapshotManifest } from './format.ts';
 import { forEachConcurrently } from './jobs.ts';
@@ -80,7 +80,7 @@ export async function takeSnapshot(options: TakeOptions): Promise<SnapshotManife
         // from here on no other snapshot of this cluster can complete
         await nodes.pause({ compaction: true });
         await throwIfNameTaken(folder, name);
-        return new Attempt({ ...options, folder, nodes, blobs, earlier }).run();
+        return new SnapshotAttempt({ ...options, folder, nodes, blobs, earlier }).run();
       });
       const manifest = { name, cluster: options.cluster, server: options.server, ...taken };
       signal.throwIfAborted();
@@ -141,14 +141,14 @@ interface TopicAtCut extends Topic {
 }
 
 /** A topic whose shards are being copied. */
-interface Copy {
+interface TopicCopy {
   readonly topic: TopicAtCut;
   readonly shards: ShardInSnapshot[];
   left: number;
   earlier?: Promise<ReadonlyMap<number, readonly SavedSegment[]>>;
 }
 
-class Attempt {
+class SnapshotAttempt {
   readonly #parts: SnapshotContext;
   /** The shards that were opened, with the segments that compacted ones had at that time. */
   readonly #beforeCut = new Map<string, readonly SegmentInfo[] | undefined>();
@@ -170,7 +170,8 @@ class Attempt {
     const rows = await saveRows(meta, blobs);
     this.#progress.shards = topics.reduce((sum, { shards }) => sum + shards, 0);
     await this.#copy(topics.filter(isCompacted), cut);
-    await nodes.pause({ compaction: false }).catch(() => {}); // repeated every second anyway
+    // a failure is harmless, since the request is repeated every second
+    await nodes.pause({ compaction: false }).catch(() => {});
     await this.#copy(
       topics.filter((topic) => !isCompacted(topic)),
       cut,
@@ -215,7 +216,7 @@ class Attempt {
 
   #copy(topics: readonly TopicAtCut[], cut: Cut): Promise<void> {
     const jobs = topics.flatMap((topic) => {
-      const copy: Copy = { topic, shards: [], left: topic.shards };
+      const copy: TopicCopy = { topic, shards: [], left: topic.shards };
       return indexesOf(topic).map((index) => ({ copy, index }));
     });
     return forEachConcurrently(jobs, COPY_CONCURRENCY, this.#parts, ({ copy, index }, signal) =>
@@ -228,12 +229,13 @@ class Attempt {
     );
   }
 
-  async #copyShard(copy: Copy, index: number, cut: Cut, signal: AbortSignal): Promise<ShardInSnapshot> {
+  async #copyShard(copy: TopicCopy, index: number, cut: Cut, signal: AbortSignal): Promise<ShardInSnapshot> {
     const { storage, blobs } = this.#parts;
     const { topic } = copy;
     const key = shardKey(topic.id, index);
     const found = cut.get(key);
-    if (found === undefined && this.#beforeCut.has(key)) throw disturbed(`${topic.name}/${index} changed its owner`);
+    if (found === undefined && this.#beforeCut.has(key))
+      throw snapshotDisturbedError(`${topic.name}/${index} changed its owner`);
     // a shard that was created during the attempt and was not open at the cut had no records then
     const { logStart = 0, end = 0, epoch = 0 } = found ?? {};
     copy.earlier ??= this.#earlierSegments(topic.id);
@@ -261,7 +263,7 @@ class Attempt {
     }
   }
 
-  async #finish(copy: Copy): Promise<void> {
+  async #finish(copy: TopicCopy): Promise<void> {
     const { name, id, overrides, settings } = copy.topic;
     const shards = copy.shards.splice(0);
     delete copy.earlier;

@@ -33,7 +33,7 @@ export const OPERATIONS = [
 export const READS: readonly FaultOperation[] = ['open', 'read', 'size', 'readdir'];
 
 /** The operations that modify the disk. */
-export const CHANGES: readonly FaultOperation[] = OPERATIONS.filter((name) => !READS.includes(name));
+export const MODIFYING_OPERATIONS: readonly FaultOperation[] = OPERATIONS.filter((name) => !READS.includes(name));
 
 export const ERRORS = ['EIO', 'ENOSPC', 'EMFILE', 'EACCES', 'ENOENT'] as const;
 

@@ -33,7 +33,7 @@ export class FaultPlan {
   readonly bytesWritten: Map<string, number> = new Map();
 
   constructor(shared?: SharedFaults) {
-    this.shared = shared ?? { memory: new SharedArrayBuffer(RULES_AT + RULES * RULE_BYTES) };
+    this.shared = shared ?? { memory: new SharedArrayBuffer(RULES_AT + MAX_RULES * RULE_BYTES) };
     this.#ints = new Int32Array(this.shared.memory);
     this.#longs = new BigInt64Array(this.shared.memory, LONGS_AT, 4);
     this.#text = new Uint8Array(this.shared.memory);
@@ -69,7 +69,7 @@ export class FaultPlan {
 
   /** Drops all rules and unblocks every stalled operation. Counters and the budget are kept. */
   release(): void {
-    for (let rule = 0; rule < RULES; rule++) Atomics.store(this.#ints, at(rule, KIND), 0);
+    for (let rule = 0; rule < MAX_RULES; rule++) Atomics.store(this.#ints, ruleFieldIndex(rule, KIND), 0);
     this.#steps.disarm();
     this.#openGate();
   }
@@ -122,7 +122,8 @@ export class FaultPlan {
   /** For the file systems: runs one operation, applying any planned fault. */
   async step<T>(step: FaultStep, run: StepRun<Promise<T>, Promise<void>>): Promise<T> {
     let gate = this.#gate();
-    for (; this.#judge(step.operation, step.path); gate = this.#gate()) await waitAsync(this.#ints, GATE, gate).value;
+    for (; this.#applyRules(step.operation, step.path); gate = this.#gate())
+      await waitAsync(this.#ints, GATE, gate).value;
     this.#spend(step.path, step.grows ?? 0);
     const fault = this.#steps.next(step);
     if (fault?.how === 'held') await waitAsync(this.#ints, GATE, gate, fault.forMs).value;
@@ -132,20 +133,20 @@ export class FaultPlan {
       const error = fault === undefined ? undefined : plannedError(fault.code, step.operation, step.path);
       if (fault?.how === 'short') await run.half?.();
       if (fault?.how === 'forgotten') await run.forget?.();
-      if (fault !== undefined && ONLY_FAIL.has(fault.how)) throw error;
+      if (fault !== undefined && FAILS_WITHOUT_COMPLETING.has(fault.how)) throw error;
       const done = await run.all();
       if (fault?.how === 'lost') throw error;
       if (fault?.how === 'late') await waitAsync(this.#ints, GATE, gate, fault.forMs).value;
       return done;
     } finally {
-      this.#ended();
+      this.#onOperationEnded();
     }
   }
 
   /** The blocking version of `step`. */
   stepSync<T>(step: FaultStep, run: StepRun<T, void>): T {
     let gate = this.#gate();
-    for (; this.#judge(step.operation, step.path); gate = this.#gate()) Atomics.wait(this.#ints, GATE, gate);
+    for (; this.#applyRules(step.operation, step.path); gate = this.#gate()) Atomics.wait(this.#ints, GATE, gate);
     this.#spend(step.path, step.grows ?? 0);
     const fault = this.#steps.next(step);
     if (fault?.how === 'held') Atomics.wait(this.#ints, GATE, gate, fault.forMs);
@@ -155,13 +156,13 @@ export class FaultPlan {
       const error = fault === undefined ? undefined : plannedError(fault.code, step.operation, step.path);
       if (fault?.how === 'short') run.half?.();
       if (fault?.how === 'forgotten') run.forget?.();
-      if (fault !== undefined && ONLY_FAIL.has(fault.how)) throw error;
+      if (fault !== undefined && FAILS_WITHOUT_COMPLETING.has(fault.how)) throw error;
       const done = run.all();
       if (fault?.how === 'lost') throw error;
       if (fault?.how === 'late') Atomics.wait(this.#ints, GATE, gate, fault.forMs);
       return done;
     } finally {
-      this.#ended();
+      this.#onOperationEnded();
     }
   }
 
@@ -172,7 +173,7 @@ export class FaultPlan {
 
   /** Whether the file systems must track unsynced writes, which is needed only while a `forgotten` fault is armed. */
   get remembers(): boolean {
-    return this.#steps.forgets;
+    return this.#steps.discardsUnsynced;
   }
 
   countRead(path: string, bytes: number): void {
@@ -191,19 +192,23 @@ export class FaultPlan {
   #add(operation: FaultOperation, path: RegExp, kind: number, after: number, times: number): () => number {
     const source = new TextEncoder().encode(path.source);
     if (source.length > PATTERN_BYTES) throw new Error(`the pattern ${path.source} is too long`);
-    for (let rule = 0; rule < RULES; rule++) {
-      if (Atomics.load(this.#ints, at(rule, KIND)) !== 0 || Atomics.load(this.#ints, at(rule, USED)) !== 0) continue;
-      Atomics.store(this.#ints, at(rule, USED), 1);
-      Atomics.store(this.#ints, at(rule, OPERATION), OPERATIONS.indexOf(operation));
-      Atomics.store(this.#ints, at(rule, AFTER), after);
-      Atomics.store(this.#ints, at(rule, TIMES), Math.min(times, 2 ** 31 - 1));
-      Atomics.store(this.#ints, at(rule, HITS), 0);
-      Atomics.store(this.#ints, at(rule, LENGTH), source.length);
+    for (let rule = 0; rule < MAX_RULES; rule++) {
+      if (
+        Atomics.load(this.#ints, ruleFieldIndex(rule, KIND)) !== 0 ||
+        Atomics.load(this.#ints, ruleFieldIndex(rule, USED)) !== 0
+      )
+        continue;
+      Atomics.store(this.#ints, ruleFieldIndex(rule, USED), 1);
+      Atomics.store(this.#ints, ruleFieldIndex(rule, OPERATION), OPERATIONS.indexOf(operation));
+      Atomics.store(this.#ints, ruleFieldIndex(rule, AFTER), after);
+      Atomics.store(this.#ints, ruleFieldIndex(rule, TIMES), Math.min(times, 2 ** 31 - 1));
+      Atomics.store(this.#ints, ruleFieldIndex(rule, HITS), 0);
+      Atomics.store(this.#ints, ruleFieldIndex(rule, LENGTH), source.length);
       this.#text.set(source, RULES_AT + rule * RULE_BYTES + PATTERN_AT);
-      Atomics.store(this.#ints, at(rule, KIND), kind);
-      return () => Atomics.load(this.#ints, at(rule, HITS));
+      Atomics.store(this.#ints, ruleFieldIndex(rule, KIND), kind);
+      return () => Atomics.load(this.#ints, ruleFieldIndex(rule, HITS));
     }
-    throw new Error(`more than ${RULES} fault rules in one plan`);
+    throw new Error(`more than ${MAX_RULES} fault rules in one plan`);
   }
 
   #gate(): number {
@@ -215,26 +220,30 @@ export class FaultPlan {
     Atomics.notify(this.#ints, GATE);
   }
 
-  #ended(): void {
+  #onOperationEnded(): void {
     if (Atomics.sub(this.#ints, RUNNING, 1) === 1) Atomics.notify(this.#ints, RUNNING);
   }
 
-  /** True when the operation must wait at the gate. */
-  #judge(operation: FaultOperation, path: string): boolean {
+  /**
+   * Applies the matching rules to an operation, and throws if one makes it fail. Returns true if it must stall until
+   * the plan is released.
+   */
+  #applyRules(operation: FaultOperation, path: string): boolean {
     this.look(operation, path);
-    for (let rule = 0; rule < RULES; rule++) {
-      const kind = Atomics.load(this.#ints, at(rule, KIND));
-      if (kind === 0 || OPERATIONS[Atomics.load(this.#ints, at(rule, OPERATION))] !== operation) continue;
+    for (let rule = 0; rule < MAX_RULES; rule++) {
+      const kind = Atomics.load(this.#ints, ruleFieldIndex(rule, KIND));
+      if (kind === 0 || OPERATIONS[Atomics.load(this.#ints, ruleFieldIndex(rule, OPERATION))] !== operation) continue;
       const from = RULES_AT + rule * RULE_BYTES + PATTERN_AT;
       const source = new TextDecoder().decode(
-        this.#text.slice(from, from + Atomics.load(this.#ints, at(rule, LENGTH))),
+        this.#text.slice(from, from + Atomics.load(this.#ints, ruleFieldIndex(rule, LENGTH))),
       );
       if (!new RegExp(source).test(path)) continue;
-      if (Atomics.sub(this.#ints, at(rule, AFTER), 1) > 0) continue;
-      Atomics.store(this.#ints, at(rule, AFTER), 0);
-      Atomics.add(this.#ints, at(rule, HITS), 1);
+      if (Atomics.sub(this.#ints, ruleFieldIndex(rule, AFTER), 1) > 0) continue;
+      Atomics.store(this.#ints, ruleFieldIndex(rule, AFTER), 0);
+      Atomics.add(this.#ints, ruleFieldIndex(rule, HITS), 1);
       if (kind === STALL) return true;
-      if (Atomics.sub(this.#ints, at(rule, TIMES), 1) === 1) Atomics.store(this.#ints, at(rule, KIND), 0);
+      if (Atomics.sub(this.#ints, ruleFieldIndex(rule, TIMES), 1) === 1)
+        Atomics.store(this.#ints, ruleFieldIndex(rule, KIND), 0);
       throw plannedError(ERRORS[kind - 1] ?? 'EIO', operation, path);
     }
     return false;
@@ -269,7 +278,11 @@ export interface SharedFaults {
   readonly memory: SharedArrayBuffer;
 }
 
-const ONLY_FAIL: ReadonlySet<StepFault['how']> = new Set<StepFault['how']>(['error', 'short', 'forgotten']);
+const FAILS_WITHOUT_COMPLETING: ReadonlySet<StepFault['how']> = new Set<StepFault['how']>([
+  'error',
+  'short',
+  'forgotten',
+]);
 const STALL = 100;
 
 // The shared memory: three ints (the gate's counter and the two below), four longs from byte 16, the steps, then the
@@ -282,7 +295,7 @@ const BUDGET = 0;
 const WORKER_WRITTEN = 1;
 const WORKER_READ = 2;
 const UNLIMITED = -1n;
-const RULES = 64;
+const MAX_RULES = 64;
 const STEPS_AT = 64;
 const RULES_AT = 256;
 const RULE_BYTES = 256;
@@ -297,7 +310,7 @@ const HITS = 4;
 const LENGTH = 5;
 const USED = 6;
 
-// ES2024, which the runtime has and the configured library does not describe.
+// `Atomics.waitAsync` is ES2024: the runtime has it, but the configured type library does not declare it.
 const { waitAsync } = Atomics as unknown as {
   waitAsync(
     ints: Int32Array,
@@ -307,7 +320,7 @@ const { waitAsync } = Atomics as unknown as {
   ): { readonly value: string | Promise<string> };
 };
 
-function at(rule: number, field: number): number {
+function ruleFieldIndex(rule: number, field: number): number {
   return (RULES_AT + rule * RULE_BYTES) / 4 + field;
 }
 

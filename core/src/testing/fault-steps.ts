@@ -1,9 +1,9 @@
 import {
-  CHANGES,
   ERRORS,
   type FaultCode,
   type FaultOperation,
   type FaultStep,
+  MODIFYING_OPERATIONS,
   OPERATIONS,
 } from './fault-operations.ts';
 
@@ -43,47 +43,47 @@ export class FaultSteps {
   }
 
   count(kind?: StepKind): number {
-    if (kind !== undefined) return Atomics.load(this.#ints, place(kind));
-    return CHANGES.reduce((sum, operation) => sum + Atomics.load(this.#ints, place(operation)), 0);
+    if (kind !== undefined) return Atomics.load(this.#ints, counterIndex(kind));
+    return MODIFYING_OPERATIONS.reduce((sum, operation) => sum + Atomics.load(this.#ints, counterIndex(operation)), 0);
   }
 
-  arm(nth: number, { how, code = 'EIO', of = CHANGES, every = 0, forMs }: StepFault): () => number {
+  arm(nth: number, { how, code = 'EIO', of = MODIFYING_OPERATIONS, every = 0, forMs }: StepFault): () => number {
     if (!(nth >= 1)) throw new Error(`step ${nth} is invalid: the next step is 1`);
-    Atomics.store(this.#ints, HOW, 0);
+    Atomics.store(this.#ints, MODE, 0);
     Atomics.store(this.#ints, CODE, ERRORS.indexOf(code));
     Atomics.store(
       this.#ints,
-      OF,
-      of.reduce((bits, kind) => bits | (1 << place(kind)), 0),
+      KINDS,
+      of.reduce((bits, kind) => bits | (1 << counterIndex(kind)), 0),
     );
     Atomics.store(this.#ints, EVERY, every);
     Atomics.store(this.#ints, FOR_MS, forMs ?? 0);
     Atomics.store(this.#ints, HITS, 0);
-    Atomics.store(this.#ints, LEFT, nth);
-    Atomics.store(this.#ints, HOW, HOWS.indexOf(how) + 1);
+    Atomics.store(this.#ints, STEPS_LEFT, nth);
+    Atomics.store(this.#ints, MODE, FAULT_MODES.indexOf(how) + 1);
     return () => Atomics.load(this.#ints, HITS);
   }
 
   disarm(): void {
-    Atomics.store(this.#ints, HOW, 0);
+    Atomics.store(this.#ints, MODE, 0);
   }
 
   /** True if unsynced writes must be tracked, since a sync may have to discard them. */
-  get forgets(): boolean {
-    return Atomics.load(this.#ints, HOW) === HOWS.indexOf('forgotten') + 1;
+  get discardsUnsynced(): boolean {
+    return Atomics.load(this.#ints, MODE) === FAULT_MODES.indexOf('forgotten') + 1;
   }
 
   /** Counts the step. @returns the fault to inject, if any */
   next({ operation, synced = false }: FaultStep): Omit<Required<StepFault>, 'of' | 'every'> | undefined {
     const durable = synced || operation === 'sync' || operation === 'syncDirectory';
-    Atomics.add(this.#ints, place(operation), 1);
-    if (durable) Atomics.add(this.#ints, place('durable'), 1);
-    const how = HOWS[Atomics.load(this.#ints, HOW) - 1];
+    Atomics.add(this.#ints, counterIndex(operation), 1);
+    if (durable) Atomics.add(this.#ints, counterIndex('durable'), 1);
+    const how = FAULT_MODES[Atomics.load(this.#ints, MODE) - 1];
     if (how === undefined) return undefined;
-    const kinds = (1 << place(operation)) | (durable ? 1 << place('durable') : 0);
-    if ((Atomics.load(this.#ints, OF) & kinds) === 0) return undefined;
+    const kinds = (1 << counterIndex(operation)) | (durable ? 1 << counterIndex('durable') : 0);
+    if ((Atomics.load(this.#ints, KINDS) & kinds) === 0) return undefined;
     // a single atomic operation: with two, another thread's step could slip through between them
-    const beyond = 1 - Atomics.sub(this.#ints, LEFT, 1);
+    const beyond = 1 - Atomics.sub(this.#ints, STEPS_LEFT, 1);
     const every = Atomics.load(this.#ints, EVERY);
     if (beyond < 0 || (every > 0 ? beyond % every : beyond) !== 0) return undefined;
     Atomics.add(this.#ints, HITS, 1);
@@ -93,19 +93,19 @@ export class FaultSteps {
 }
 
 const FOREVER = Number.POSITIVE_INFINITY;
-const HOWS = ['error', 'short', 'lost', 'forgotten', 'held', 'late'] as const;
+const FAULT_MODES = ['error', 'short', 'lost', 'forgotten', 'held', 'late'] as const;
 
 // Indexes into the shared ints.
 const DURABLE = OPERATIONS.length;
-const HOW = 16;
+const MODE = 16;
 const CODE = 17;
-const OF = 18;
+const KINDS = 18;
 const EVERY = 19;
 const FOR_MS = 20;
 const HITS = 21;
-const LEFT = 22;
+const STEPS_LEFT = 22;
 export const STEP_INTS = 23;
 
-function place(kind: StepKind): number {
+function counterIndex(kind: StepKind): number {
   return kind === 'durable' ? DURABLE : OPERATIONS.indexOf(kind);
 }

@@ -36,18 +36,18 @@ export function faultyFileSystem(under: FileSystem, plan: FaultPlan): FileSystem
 }
 
 class FaultyFile implements FileHandle {
-  readonly #under: FileHandle;
+  readonly #inner: FileHandle;
   readonly #path: string;
   readonly #plan: FaultPlan;
 
   constructor(under: FileHandle, path: string, plan: FaultPlan) {
-    this.#under = under;
+    this.#inner = under;
     this.#path = path;
     this.#plan = plan;
   }
 
   async read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number> {
-    const count = await this.#step('read', { all: () => this.#under.read(into, intoOffset, length, position) });
+    const count = await this.#step('read', { all: () => this.#inner.read(into, intoOffset, length, position) });
     this.#plan.countRead(this.#path, count);
     return count;
   }
@@ -67,13 +67,13 @@ class FaultyFile implements FileHandle {
   datasync(): Promise<void> {
     return this.#step('sync', {
       all: async () => {
-        await this.#under.datasync();
+        await this.#inner.datasync();
         this.#plan.unsynced.take(this.#path);
       },
       forget: async () => {
         for (const { position, bytes, size } of this.#plan.unsynced.take(this.#path)) {
-          await this.#under.write(bytes, position);
-          await this.#under.truncate(size);
+          await this.#inner.write(bytes, position);
+          await this.#inner.truncate(size);
         }
       },
     });
@@ -81,15 +81,15 @@ class FaultyFile implements FileHandle {
 
   async truncate(length: number): Promise<void> {
     const grows = await this.#growth(length);
-    await this.#step('truncate', { all: () => this.#under.truncate(length) }, grows);
+    await this.#step('truncate', { all: () => this.#inner.truncate(length) }, grows);
   }
 
   size(): Promise<number> {
-    return this.#step('size', { all: () => this.#under.size() });
+    return this.#step('size', { all: () => this.#inner.size() });
   }
 
   close(): Promise<void> {
-    return this.#under.close();
+    return this.#inner.close();
   }
 
   #step<T>(operation: FaultOperation, run: StepRun<Promise<T>, Promise<void>>, grows = 0): Promise<T> {
@@ -99,14 +99,14 @@ class FaultyFile implements FileHandle {
   async #write(bytes: Uint8Array, position: number): Promise<void> {
     if (this.#plan.remembers) {
       const before = new Uint8Array(bytes.length);
-      const count = await this.#under.read(before, 0, before.length, position);
-      const size = await this.#under.size();
+      const count = await this.#inner.read(before, 0, before.length, position);
+      const size = await this.#inner.size();
       this.#plan.unsynced.wrote(this.#path, { position, bytes: before.subarray(0, count), size });
     }
-    await this.#under.write(bytes, position);
+    await this.#inner.write(bytes, position);
   }
 
   async #growth(end: number): Promise<number> {
-    return this.#plan.budgeted ? Math.max(0, end - (await this.#under.size())) : 0;
+    return this.#plan.budgeted ? Math.max(0, end - (await this.#inner.size())) : 0;
   }
 }

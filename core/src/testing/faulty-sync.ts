@@ -7,7 +7,7 @@ interface Options {
   readonly plan: SharedFaults;
 }
 
-interface Opened {
+interface OpenFile {
   readonly path: string;
   /** Opened with O_DSYNC. */
   readonly synced: boolean;
@@ -20,11 +20,11 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
   );
   const under = await module.createSyncFileSystem(options.under.options);
   const plan = new FaultPlan(options.plan);
-  const files = new Map<number, Opened>();
-  const of = (fd: number): Opened => files.get(fd) ?? { path: '', synced: false };
+  const files = new Map<number, OpenFile>();
+  const fileOf = (fd: number): OpenFile => files.get(fd) ?? { path: '', synced: false };
 
   const write = (fd: number, buffers: readonly Uint8Array[], position: number): void => {
-    const { path, synced } = of(fd);
+    const { path, synced } = fileOf(fd);
     if (plan.remembers && !synced) {
       const before = new Uint8Array(bytesOf(buffers));
       const count = under.read(fd, before, position);
@@ -42,7 +42,7 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
     },
     read: (fd, into, position) => {
       const all = (): number => under.read(fd, into, position);
-      const count = plan.stepSync({ operation: 'read', path: of(fd).path }, { all });
+      const count = plan.stepSync({ operation: 'read', path: fileOf(fd).path }, { all });
       plan.countWorker(count, 0);
       return count;
     },
@@ -50,7 +50,7 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
       const total = bytesOf(buffers);
       const grows = plan.budgeted ? Math.max(0, position + total - fstatSync(fd).size) : 0;
       plan.stepSync(
-        { operation: 'write', ...of(fd), grows },
+        { operation: 'write', ...fileOf(fd), grows },
         {
           all: () => write(fd, buffers, position),
           half: () => write(fd, firstBytes(buffers, total >> 1), position),
@@ -59,7 +59,7 @@ export async function createSyncFileSystem(options: Options): Promise<SyncFileSy
       plan.countWorker(0, total);
     },
     datasync: (fd) => {
-      const { path } = of(fd);
+      const { path } = fileOf(fd);
       plan.stepSync(
         { operation: 'sync', path },
         {

@@ -17,7 +17,7 @@ import { SECTOR_BYTES, SparseBytes } from './recorded-pages.ts';
  */
 export class RecordedDisk {
   readonly #root: string;
-  readonly #top = new Directory();
+  readonly #rootDirectory = new Directory();
   readonly #open = new Map<number, File>();
   readonly #running = new Map<number, { readonly call: RecordedCall; readonly at: number; readonly change?: Change }>();
   #time = 0;
@@ -42,15 +42,15 @@ export class RecordedDisk {
   left(survives: Survivors): DiskImage {
     const image: DiskImage = { directories: [], files: new Map() };
     const chosen = new Set<NameChange>();
-    this.#top.choose(survives, chosen);
-    this.#top.collect('', chosen, survives, image);
+    this.#rootDirectory.choose(survives, chosen);
+    this.#rootDirectory.collect('', chosen, survives, image);
     return image;
   }
 
   /** Writes that a power cut may still undo, oldest first. Only files that have a name are included. */
   unsynced(): UnsyncedWrite[] {
     const found: UnsyncedWrite[] = [];
-    this.#top.forEachFile('', (path, file) => {
+    this.#rootDirectory.forEachFile('', (path, file) => {
       for (const change of file.pending)
         if (change.kind === 'write' && !change.durable) found.push({ ...change, path });
     });
@@ -59,7 +59,7 @@ export class RecordedDisk {
 
   /** The number of directory changes that a power cut may still undo. */
   unsyncedNames(): number {
-    return this.#top.unsyncedNames();
+    return this.#rootDirectory.unsyncedNames();
   }
 
   #begin(op: number, call: RecordedCall, bytes: Uint8Array | undefined): Change | undefined {
@@ -76,13 +76,13 @@ export class RecordedDisk {
       case 'mkdir':
         return this.#makeDirectories(op, call.path);
       case 'unlink': {
-        const place = this.#place(call.path);
+        const place = this.#locate(call.path);
         if (place === undefined || !place.directory.live.has(place.name)) return undefined;
         return nameChange(op, [{ ...place, node: undefined }]);
       }
       case 'rename': {
-        const from = this.#place(call.from);
-        const to = this.#place(call.to);
+        const from = this.#locate(call.from);
+        const to = this.#locate(call.to);
         const node = from?.directory.live.get(from.name);
         if (from === undefined || to === undefined || node === undefined) return undefined;
         return nameChange(op, [
@@ -109,7 +109,7 @@ export class RecordedDisk {
   }
 
   #openFile(op: number, path: string, flags: string): Change | undefined {
-    const place = this.#place(path);
+    const place = this.#locate(path);
     if (place === undefined) return undefined;
     const found = place.directory.live.get(place.name);
     if (found instanceof Directory) return undefined;
@@ -126,7 +126,7 @@ export class RecordedDisk {
 
   /** A single change, however many levels are new. It survives if the outermost level does. */
   #makeDirectories(op: number, path: string): Change | undefined {
-    let directory = this.#top;
+    let directory = this.#rootDirectory;
     const steps: NameStep[] = [];
     for (const name of this.#parts(path) ?? []) {
       const found = directory.live.get(name);
@@ -138,7 +138,7 @@ export class RecordedDisk {
     return steps.length === 0 ? undefined : nameChange(op, steps);
   }
 
-  #place(path: string): { readonly directory: Directory; readonly name: string } | undefined {
+  #locate(path: string): { readonly directory: Directory; readonly name: string } | undefined {
     const parts = this.#parts(path);
     const name = parts?.pop();
     const directory = this.#directory(parts);
@@ -147,7 +147,7 @@ export class RecordedDisk {
 
   #directory(parts: readonly string[] | undefined): Directory | undefined {
     if (parts === undefined) return undefined;
-    let directory = this.#top;
+    let directory = this.#rootDirectory;
     for (const part of parts) {
       const next = directory.live.get(part);
       if (!(next instanceof Directory)) return undefined;
@@ -305,9 +305,9 @@ function writeSectors(into: SparseBytes, write: WriteChange, has: (sector: numbe
   let from = -1;
   for (let sector = Math.floor(position / SECTOR_BYTES); ; sector++) {
     const start = Math.max(position, sector * SECTOR_BYTES);
-    const there = start < end && has(sector);
-    if (there && from === -1) from = start;
-    else if (!there && from !== -1) {
+    const isPresent = start < end && has(sector);
+    if (isPresent && from === -1) from = start;
+    else if (!isPresent && from !== -1) {
       const to = Math.min(end, start);
       into.write(from, to - from, bytes?.subarray(from - position, to - position));
       from = -1;

@@ -7,12 +7,12 @@ import type { RecordedCall, RecordedLog } from './recorded-log.ts';
 export function recordedFileSystem(under: FileSystem, log: RecordedLog): FileSystem {
   const record = async <T>(call: RecordedCall, work: () => Promise<T>): Promise<T> => {
     const op = log.begin(call);
-    return await ended(log, op, work());
+    return await recordEnd(log, op, work());
   };
   return {
     open: async (path, flags) => {
       const op = log.begin({ does: 'open', path, flags });
-      return new RecordedFile(await ended(log, op, under.open(path, flags)), op, log);
+      return new RecordedFile(await recordEnd(log, op, under.open(path, flags)), op, log);
     },
     rename: (from, to) => record({ does: 'rename', from, to }, () => under.rename(from, to)),
     unlink: (path) => record({ does: 'unlink', path }, () => under.unlink(path)),
@@ -29,45 +29,45 @@ export function recordedFileSystem(under: FileSystem, log: RecordedLog): FileSys
 }
 
 class RecordedFile implements FileHandle {
-  readonly #under: FileHandle;
+  readonly #inner: FileHandle;
   readonly #file: number;
   readonly #log: RecordedLog;
 
   constructor(under: FileHandle, file: number, log: RecordedLog) {
-    this.#under = under;
+    this.#inner = under;
     this.#file = file;
     this.#log = log;
   }
 
   read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number> {
-    return this.#under.read(into, intoOffset, length, position);
+    return this.#inner.read(into, intoOffset, length, position);
   }
 
   write(bytes: Uint8Array, position: number): Promise<void> {
     const call = { does: 'write', file: this.#file, position, length: bytes.length, synced: false } as const;
-    return ended(this.#log, this.#log.begin(call, [bytes]), this.#under.write(bytes, position));
+    return recordEnd(this.#log, this.#log.begin(call, [bytes]), this.#inner.write(bytes, position));
   }
 
   datasync(): Promise<void> {
     const op = this.#log.begin({ does: 'datasync', file: this.#file });
-    return ended(this.#log, op, this.#under.datasync());
+    return recordEnd(this.#log, op, this.#inner.datasync());
   }
 
   truncate(length: number): Promise<void> {
     const op = this.#log.begin({ does: 'truncate', file: this.#file, length });
-    return ended(this.#log, op, this.#under.truncate(length));
+    return recordEnd(this.#log, op, this.#inner.truncate(length));
   }
 
   size(): Promise<number> {
-    return this.#under.size();
+    return this.#inner.size();
   }
 
   close(): Promise<void> {
-    return this.#under.close();
+    return this.#inner.close();
   }
 }
 
-async function ended<T>(log: RecordedLog, op: number, work: Promise<T>): Promise<T> {
+async function recordEnd<T>(log: RecordedLog, op: number, work: Promise<T>): Promise<T> {
   try {
     const result = await work;
     log.end(op, false);

@@ -114,7 +114,7 @@ const COUNTERS = 3;
 const CURSOR = 0;
 const NEXT_OP = 1;
 const OVERFLOWED = 2;
-/** State, bytes of text, bytes of data. */
+/** An entry's header: its state, the length of its JSON text, and the length of its data. */
 const HEAD_BYTES = 12;
 const READY = 1;
 

@@ -39,8 +39,8 @@ export class TopicChanges {
     const { maxMessageBytes } = settings;
     const engine = settings.engine ?? '';
     const { engines, logger } = this.#environment;
-    const isOwn = engines.get(topic.settings.engine)?.capabilities.placement === 'node';
-    if (!isOwn || engines.get(engine)?.capabilities.placement !== 'cluster') return topic;
+    const isNodeLocal = engines.get(topic.settings.engine)?.capabilities.placement === 'node';
+    if (!isNodeLocal || engines.get(engine)?.capabilities.placement !== 'cluster') return topic;
     try {
       return await this.alter(
         topic.name,

@@ -1,7 +1,7 @@
 import type { SegmentId, StorageEngine } from '../engine.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
 /** Whether an instance is known to have no segment of a deleted topic. */
 export type IsEmpty = (instance: string, prefix: string) => boolean;
@@ -26,7 +26,7 @@ async function emptyOn(engine: Pick<StorageEngine, 'list'>, prefixes: readonly s
   let ids: readonly SegmentId[] | undefined;
   const reaches = (prefix: string): boolean => ids !== undefined && (ids.at(-1) ?? prefix) >= prefix;
   for (const prefix of prefixes.toSorted()) {
-    if (!reaches(prefix)) ids = await engine.list({ prefix: '', after: prefix.slice(0, -1), limit: PAGE });
+    if (!reaches(prefix)) ids = await engine.list({ prefix: '', after: prefix.slice(0, -1), limit: PAGE_SIZE });
     if (reaches(prefix) && ids?.some((id) => id.startsWith(prefix)) === false) empty.push(prefix);
   }
   return empty;

@@ -15,13 +15,13 @@ export function isInternal(name: string): boolean {
 }
 
 /** These topics hold copies of users' messages, so they accept batches up to the engine's limit. */
-const WITH_MESSAGES: ReadonlySet<InternalTopic> = new Set(['__retained', '__later', '__robust.rocketmq']);
+const TOPICS_WITH_USER_MESSAGES: ReadonlySet<InternalTopic> = new Set(['__retained', '__later', '__robust.rocketmq']);
 
 /**
- * Topics that consumers must write to in order to read. RocketMQ's broker keeps half messages out of its topic while
- * the disk is full.
+ * Topics that consumers must write to in order to read, so they may use reserved disk space. The RocketMQ broker writes
+ * no half (uncommitted) messages to its topic while the disk is full.
  */
-const CONSUMER_STATE: ReadonlySet<string> = new Set<InternalTopic>([
+const CONSUMER_STATE_TOPICS: ReadonlySet<string> = new Set<InternalTopic>([
   '__groups',
   '__transactions',
   '__sessions',
@@ -31,7 +31,7 @@ const CONSUMER_STATE: ReadonlySet<string> = new Set<InternalTopic>([
 
 /** Whether the topic's segments may use an engine's reserved space. */
 export function reserveFor({ name, internal }: Topic): { readonly mayUseReserve?: true } {
-  return internal && CONSUMER_STATE.has(name) ? { mayUseReserve: true } : {};
+  return internal && CONSUMER_STATE_TOPICS.has(name) ? { mayUseReserve: true } : {};
 }
 
 /** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
@@ -41,13 +41,13 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
     engineSettings: {},
     shards: 16,
     retention: { ms: -1, bytes: -1 },
-    // startup reads about two segments per shard, however little is live: 128 MiB in total, about 2 s
+    // startup reads about two segments per shard, however little live data there is: 128 MiB in total, about 2 s
     segment: { bytes: 4 * 1024 * 1024, ms: 24 * 60 * 60 * 1000 },
     cleanup: 'compact',
     deleteRetentionMs: 60_000,
     minCompactionLagMs: 0,
     minDirtyRatio: 0.5,
-    maxMessageBytes: WITH_MESSAGES.has(name) ? maxBatchBytes : Math.min(1024 * 1024, maxBatchBytes),
+    maxMessageBytes: TOPICS_WITH_USER_MESSAGES.has(name) ? maxBatchBytes : Math.min(1024 * 1024, maxBatchBytes),
     archive: { to: NO_ARCHIVE },
   };
 }
@@ -59,7 +59,7 @@ export function internalSettings(name: InternalTopic, engine: string, maxBatchBy
  */
 export function internalEngine(
   engines: ReadonlyMap<string, EngineInstance>,
-  byDefault: string,
+  defaultEngine: string,
   isCluster = false,
 ): string {
   const isShared = ({ capabilities }: EngineInstance): boolean =>
@@ -69,5 +69,5 @@ export function internalEngine(
   const shared = all.find(({ capabilities }) => capabilities.durability === 'quorum') ?? all[0];
   if (shared !== undefined) return shared.name;
   const isLocalFile = (name: string): boolean => engines.get(name)?.definition.name === 'local-file';
-  return isLocalFile(byDefault) ? byDefault : ([...engines.keys()].find(isLocalFile) ?? byDefault);
+  return isLocalFile(defaultEngine) ? defaultEngine : ([...engines.keys()].find(isLocalFile) ?? defaultEngine);
 }

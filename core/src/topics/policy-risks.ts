@@ -10,7 +10,7 @@ import { type TopicRow, topicOf } from './table.ts';
 import { weakerStorage } from './validate.ts';
 
 /** The maximum number of topics listed in a message. */
-const NAMED = 5;
+const MAX_LISTED_TOPICS = 5;
 
 /** @throws RULES_RISK_DATA */
 export function refuseRiskyPolicy(
@@ -25,8 +25,8 @@ export function refuseRiskyPolicy(
     if (risk !== undefined) risks.push(`${row.name} (${risk})`);
   }
   if (risks.length === 0) return;
-  const more = risks.length > NAMED ? ` and ${risks.length - NAMED} more` : '';
-  const named = `${risks.slice(0, NAMED).join(', ')}${more}`;
+  const more = risks.length > MAX_LISTED_TOPICS ? ` and ${risks.length - MAX_LISTED_TOPICS} more` : '';
+  const named = `${risks.slice(0, MAX_LISTED_TOPICS).join(', ')}${more}`;
   throw new RobustError('RULES_RISK_DATA', `the new rules put records of existing topics at risk: ${named}`, {
     hint: 'Correct the rules, or change these topics first with `robust-server topic alter`. In a cluster, `cluster rules --apply --accept-data-loss` applies the rules as they are',
   });

@@ -4,7 +4,7 @@ import { type RowCodec, rowCodec } from '../meta/row.ts';
 import type { Random } from '../world.ts';
 
 /** The number of ids reserved in Meta at a time. */
-const BLOCK = 1000;
+const BLOCK_SIZE = 1000;
 const KEY = 'producer-ids';
 const MAX_TRIES = 20;
 
@@ -29,7 +29,7 @@ export class ProducerIds {
   readonly #random: Random;
   #next = 0;
   #end = 0;
-  #taking: Promise<void> | undefined;
+  #reserving: Promise<void> | undefined;
 
   constructor(meta: Meta, random: Random) {
     this.#meta = meta;
@@ -38,26 +38,26 @@ export class ProducerIds {
 
   async next(): Promise<number> {
     while (this.#next >= this.#end) {
-      this.#taking ??= this.#take().finally(() => {
-        this.#taking = undefined;
+      this.#reserving ??= this.#reserveBlock().finally(() => {
+        this.#reserving = undefined;
       });
-      await this.#taking;
+      await this.#reserving;
     }
     return this.#next++;
   }
 
-  async #take(): Promise<void> {
+  async #reserveBlock(): Promise<void> {
     for (let tries = 0; tries < MAX_TRIES; tries++) {
       const entry = await this.#meta.get(KEY);
       const first = entry === undefined ? 0 : nextCodec.decode(entry.value, KEY).next;
       const result = await this.#meta.commit({
         id: this.#random.uuid(),
         guards: [{ key: KEY, revision: entry?.revision ?? 0 }],
-        puts: [{ key: KEY, value: nextCodec.encode({ next: first + BLOCK }) }],
+        puts: [{ key: KEY, value: nextCodec.encode({ next: first + BLOCK_SIZE }) }],
       });
       if (!result.ok) continue;
       this.#next = first;
-      this.#end = first + BLOCK;
+      this.#end = first + BLOCK_SIZE;
       return;
     }
     throw new StorageError(

@@ -15,10 +15,10 @@ export interface ResolvedSettings {
  * This annotation raises the default of `maxMessageBytes`. Unlike a setting, it still lets the topic move to an engine
  * with a lower limit.
  */
-const LARGE_MESSAGES = 'robust.large-messages';
+const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 const LARGE_MESSAGE_BYTES = 16 * 1024 * 1024;
 
-const PATHS = [
+const SETTING_PATHS = [
   'engine',
   'engineSettings',
   'shards',
@@ -47,22 +47,22 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
   const rule = policy.rules.find((candidate) => globMatches(candidate.match, name));
   const origins: Record<string, string> = {};
   const values: Record<string, unknown> = {};
-  for (const path of PATHS) {
-    const own = at(overrides, path);
-    const ruled = rule === undefined ? undefined : at(rule.overrides, path);
+  for (const path of SETTING_PATHS) {
+    const own = valueAt(overrides, path);
+    const fromRule = rule === undefined ? undefined : valueAt(rule.overrides, path);
     if (own !== undefined && own !== null) {
       values[path] = own;
       origins[path] = 'topic';
-    } else if (rule !== undefined && ruled !== undefined && ruled !== null) {
-      values[path] = ruled;
+    } else if (rule !== undefined && fromRule !== undefined && fromRule !== null) {
+      values[path] = fromRule;
       origins[path] = `rule ${rule.match}`;
     } else {
-      values[path] = at(policy.defaults, path);
+      values[path] = valueAt(policy.defaults, path);
       origins[path] = 'default';
     }
   }
   if (origins.maxMessageBytes === 'default' && values.maxMessageBytes === DEFAULT_MESSAGE_BYTES) {
-    if (overrides.annotations?.[LARGE_MESSAGES] === 'true') values.maxMessageBytes = LARGE_MESSAGE_BYTES;
+    if (overrides.annotations?.[LARGE_MESSAGES_ANNOTATION] === 'true') values.maxMessageBytes = LARGE_MESSAGE_BYTES;
     for (const instance of [values.engine, values['archive.to']])
       values.maxMessageBytes = Math.min(
         values.maxMessageBytes as number, // a number, as checked above
@@ -96,9 +96,9 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
 /** Applies `changes` to a topic's overrides. `null` removes a setting. */
 export function mergeOverrides(before: TopicOverrides, changes: TopicOverrides): TopicOverrides {
   const merged: Record<string, unknown> = {};
-  for (const path of PATHS) {
-    const changed = at(changes, path);
-    const value = changed === undefined ? at(before, path) : changed;
+  for (const path of SETTING_PATHS) {
+    const changed = valueAt(changes, path);
+    const value = changed === undefined ? valueAt(before, path) : changed;
     if (value === undefined || value === null) continue;
     const [section, key] = path.split('.') as [string, string | undefined]; // a path has one or two parts
     if (key === undefined) merged[section] = value;
@@ -134,7 +134,7 @@ export function globMatches(pattern: string, name: string): boolean {
   return p === pattern.length;
 }
 
-function at(value: object, path: string): unknown {
+function valueAt(value: object, path: string): unknown {
   let found: unknown = value;
   for (const key of path.split('.')) {
     if (typeof found !== 'object' || found === null) return undefined;

@@ -8,7 +8,7 @@ import type { ShardEnvironment } from '../shard/environment.ts';
 import type { ShardLog } from '../shard/log.ts';
 
 /** The bytes of one shard, by instance. */
-type Bytes = Map<string, number>;
+type BytesByInstance = Map<string, number>;
 
 export async function storedOnInstances(
   environment: ShardEnvironment,
@@ -25,15 +25,15 @@ export async function storedOnInstances(
   const isInMemory = (topic: Topic): boolean =>
     Array.from({ length: topic.shards }).every((_, at) => loaded(topic, at));
   // for many topics, list all chains at once instead of making one request per topic
-  const below =
+  const prefixes =
     topics.length > MAX_TOPICS_LISTED_SEPARATELY
       ? ['']
       : topics.flatMap((topic) => (isInMemory(topic) ? [] : `${topic.id}/`));
-  const known = await chains(environment, below, pace);
+  const known = await bytesFromChains(environment, prefixes, pace);
   for (const topic of topics) {
     for (let index = 0; index < topic.shards; index++) {
       const log = loaded(topic, index);
-      const bytes = (log ? inMemory(log) : known.get(`${topic.id}/${index}`)) ?? new Map();
+      const bytes = (log ? bytesFromMemory(log) : known.get(`${topic.id}/${index}`)) ?? new Map();
       // an empty shard is listed under the engine that will get its first record
       if (bytes.size === 0) bytes.set(topic.settings.engine, 0);
       for (const [instance, sum] of bytes) byInstance.get(instance)?.push({ topic, shard: index, bytes: sum });
@@ -48,12 +48,16 @@ const MAX_TOPICS_LISTED_SEPARATELY = 100;
 const ROWS_PER_STEP = 100;
 
 /** Keyed by `topic id/shard`. */
-async function chains({ meta }: ShardEnvironment, below: readonly string[], pace: Pace): Promise<Map<string, Bytes>> {
-  const shards = new Map<string, Bytes>();
-  for (const start of below)
-    for await (const page of pagesOf(meta, { prefix: `${CHAINS}${start}` })) {
+async function bytesFromChains(
+  { meta }: ShardEnvironment,
+  prefixes: readonly string[],
+  pace: Pace,
+): Promise<Map<string, BytesByInstance>> {
+  const shards = new Map<string, BytesByInstance>();
+  for (const start of prefixes)
+    for await (const page of pagesOf(meta, { prefix: `${CHAIN_PREFIX}${start}` })) {
       for (const [index, { key, value }] of page.entries.entries()) {
-        const shard = key.slice(CHAINS.length, key.lastIndexOf('/'));
+        const shard = key.slice(CHAIN_PREFIX.length, key.lastIndexOf('/'));
         const bytes = shards.get(shard) ?? new Map<string, number>();
         shards.set(shard, bytes);
         add(bytes, segmentCodec.decode(value, key));
@@ -63,16 +67,16 @@ async function chains({ meta }: ShardEnvironment, below: readonly string[], pace
   return shards;
 }
 
-const CHAINS = 'chain/';
+const CHAIN_PREFIX = 'chain/';
 
-function inMemory(log: ShardLog): Bytes {
-  const bytes: Bytes = new Map();
+function bytesFromMemory(log: ShardLog): BytesByInstance {
+  const bytes: BytesByInstance = new Map();
   for (const row of [...log.rows, ...log.deleting]) add(bytes, row);
   if (log.open !== undefined) add(bytes, { ...log.open.row, bytes: log.open.stats.bytes });
   return bytes;
 }
 
-function add(bytes: Bytes, row: SegmentRow): void {
+function add(bytes: BytesByInstance, row: SegmentRow): void {
   // the copy kept for `archive.keepLocal` uses space for hours or days
   if ((row.state !== 'DELETING' || row.kept === true) && row.state !== 'LOST' && row.state !== 'PREPARED')
     bytes.set(row.instance, (bytes.get(row.instance) ?? 0) + row.bytes);

@@ -14,8 +14,8 @@ import { targetInstanceOf } from '../shard/tiering.ts';
 import { emptyPrefixes, type IsEmpty } from './empty-prefixes.ts';
 import { deletingKey, type TopicRow, type TopicTable } from './table.ts';
 
-/** Deleting a row may also write another in the same commit. */
-const PAGE = 50;
+/** Kept small, because the commit that deletes a page of rows may also write one new row for each. */
+const PAGE_SIZE = 50;
 
 /** A deleted topic, as {@link topicCodec} writes it, plus the time when its last row was deleted. */
 interface DeletedTopic extends TopicRow {
@@ -86,10 +86,10 @@ async function sweepOrphans(environment: ShardEnvironment, topicId: string, isEm
   for (const { name, engine } of environment.engines.values()) {
     if (isEmpty(name, prefix)) continue;
     try {
-      for (let ids = await engine.list({ prefix, limit: PAGE }); ids.length > 0; ) {
+      for (let ids = await engine.list({ prefix, limit: PAGE_SIZE }); ids.length > 0; ) {
         for (const id of ids) await engine.delete(id);
         environment.counters.deletedSegments.value += ids.length;
-        ids = await engine.list({ prefix, limit: PAGE, after: ids.at(-1) ?? '' });
+        ids = await engine.list({ prefix, limit: PAGE_SIZE, after: ids.at(-1) ?? '' });
       }
     } catch (error) {
       environment.logger.warn(
@@ -106,7 +106,7 @@ async function sweepOrphans(environment: ShardEnvironment, topicId: string, isEm
 async function sweepTopic(environment: ShardEnvironment, topicId: string): Promise<boolean> {
   for (const prefix of [`chain/${topicId}/`, `copy/${topicId}/`]) {
     for (;;) {
-      const { entries } = await environment.meta.list({ prefix, limit: PAGE });
+      const { entries } = await environment.meta.list({ prefix, limit: PAGE_SIZE });
       if (entries.length === 0) break;
       const done: string[] = [];
       const left: Puts[number][] = [];
@@ -117,7 +117,7 @@ async function sweepTopic(environment: ShardEnvironment, topicId: string): Promi
   }
   for (const prefix of ['shard/', ...(environment.cluster === undefined ? [] : [OWNERS, MOVES])])
     for (;;) {
-      const { entries } = await environment.meta.list({ prefix: `${prefix}${topicId}/`, limit: PAGE });
+      const { entries } = await environment.meta.list({ prefix: `${prefix}${topicId}/`, limit: PAGE_SIZE });
       if (entries.length === 0) break;
       await remove(
         environment,
@@ -127,7 +127,10 @@ async function sweepTopic(environment: ShardEnvironment, topicId: string): Promi
   return true;
 }
 
-/** @returns whether its row can be removed: the segment is deleted, or handed to another node through `left` */
+/**
+ * @returns whether the segment's row can be removed: the segment is deleted, or a request for another node to delete it
+ * was added to `left`
+ */
 async function deleteSegmentOf(
   environment: ShardEnvironment,
   entry: MetaEntry,
@@ -147,7 +150,7 @@ async function deleteSegmentOf(
     return true;
   }
   const instance = environment.engines.get(name);
-  if (instance === undefined) return false; // not configured now
+  if (instance === undefined) return false; // the instance is not currently configured
   if (incarnation !== undefined && incarnation !== instance.engine.incarnation) return true;
   if (!environment.mayDelete({ instance: name, id })) return false;
   try {
@@ -181,16 +184,16 @@ export async function* unopenedShardsWithWork(
   options: ScanOptions,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
   for (const prefix of options.topicIds?.map((id) => `chain/${id}/`) ?? ['chain/'])
-    yield* unopenedBelow(prefix, environment, table, options);
+    yield* unopenedUnderPrefix(prefix, environment, table, options);
 }
 
-async function* unopenedBelow(
+async function* unopenedUnderPrefix(
   prefix: string,
   environment: ShardEnvironment,
   table: TopicTable,
   options: ScanOptions,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
-  let offered = '';
+  let lastYielded = '';
   let size: ShardSize | undefined;
   if (environment.signal.aborted) return;
   for await (const page of pagesOf(environment.meta, { prefix })) {
@@ -202,10 +205,10 @@ async function* unopenedBelow(
       if (topic === undefined || environment.cluster?.owns(topicId, shard) === false) continue;
       const row = segmentCodec.decode(entry.value, entry.key);
       if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
-      if (name === offered || options.isOpen(topicId, shard)) continue;
+      if (name === lastYielded || options.isOpen(topicId, shard)) continue;
       size = sizeWith(row, name, size);
       if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;
-      offered = name;
+      lastYielded = name;
       yield { topicId, shard };
     }
     if (environment.signal.aborted) return;
@@ -231,7 +234,12 @@ function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicS
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {
   if (isUnsealed(row) || row.state === 'DELETING') return true;
   const wall = environment.clock.wall();
-  const home = targetInstanceOf(row, settings, wall);
-  if (row.state === 'SEALED' && home !== row.instance && mayMove(environment.engines, settings, row, home)) return true;
+  const targetInstance = targetInstanceOf(row, settings, wall);
+  if (
+    row.state === 'SEALED' &&
+    targetInstance !== row.instance &&
+    mayMove(environment.engines, settings, row, targetInstance)
+  )
+    return true;
   return settings.retention.ms >= 0 && row.appendMaxTs + settings.retention.ms < deletionTime(environment.clock);
 }

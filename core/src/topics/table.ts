@@ -85,7 +85,7 @@ export class TopicTable {
       logger,
       prefix: TOPICS,
       codec: topicCodec,
-      took: (name, known) => this.#take(name, known),
+      took: (name, known) => this.#applyRow(name, known),
     });
   }
 
@@ -102,7 +102,7 @@ export class TopicTable {
     return this.#byId.get(id);
   }
 
-  alike(name: string): Topic[] {
+  withSameFlatName(name: string): Topic[] {
     const flat = flatName(name);
     return [flat, ...(this.#dotted.get(flat) ?? [])].flatMap((one) => this.#byName.get(one)?.topic ?? []);
   }
@@ -153,7 +153,7 @@ export class TopicTable {
     }
   }
 
-  #take(name: string, known: FollowedRow<TopicRow> | undefined): void {
+  #applyRow(name: string, known: FollowedRow<TopicRow> | undefined): void {
     if (name.includes('.')) this.#indexDotted(name, known !== undefined);
     const before = this.#byName.get(name);
     const isSame = before !== undefined && before.row.id === known?.row.id;

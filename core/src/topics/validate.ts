@@ -5,16 +5,22 @@ import { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isInternal } from './internal.ts';
 
-const NAME = /^[A-Za-z0-9._-]{1,249}$/;
+const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;
 const MIN_SEGMENT_BYTES = 1024;
 
 /** Durability levels, from weakest to strongest. */
-const RANK: Readonly<Record<Durability, number>> = { none: 0, fsync: 1, pipeline: 1, quorum: 2, 'object-store': 2 };
+const DURABILITY_RANK: Readonly<Record<Durability, number>> = {
+  none: 0,
+  fsync: 1,
+  pipeline: 1,
+  quorum: 2,
+  'object-store': 2,
+};
 
 /** @throws TOPIC_INVALID */
 export function checkTopicName(name: string): void {
-  if (!NAME.test(name) || name === '.' || name === '..')
+  if (!TOPIC_NAME_PATTERN.test(name) || name === '.' || name === '..')
     throw new StorageError('TOPIC_INVALID', `${JSON.stringify(name.slice(0, 300))} is not a valid topic name`, {
       hint: 'Use 1 to 249 letters, digits, ".", "_" and "-", but not "." or ".."',
     });
@@ -68,7 +74,7 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
 function checkDeadLetterTopic(name: string): void {
   checkTopicName(name);
   if (isInternal(name))
-    throw new StorageError('TOPIC_INVALID', `deadLetterTopic is ${name}, in which brokers keep their state`, {
+    throw new StorageError('TOPIC_INVALID', `deadLetterTopic is ${name}, which is an internal topic`, {
       hint: 'Use a different topic name',
     });
 }
@@ -104,22 +110,23 @@ function checkArchive(settings: TopicSettings, engine: EngineInfo, engines: Read
 }
 
 /**
- * A topic's shard count can only grow. That of an internal topic is fixed, since the hash of an id selects the shard.
+ * A topic's shard count can only grow. An internal topic's shard count is fixed, since the hash of an id selects the
+ * shard.
  * @throws TOPIC_INVALID
  */
 export function checkShards(changes: TopicOverrides, { shards, internal }: Topic): void {
   const wanted = changes.shards;
   if (wanted === undefined || wanted === shards) return;
   if (internal)
-    throw new StorageError('TOPIC_INVALID', `brokers keep their state in this topic: it keeps its ${shards} shards`);
+    throw new StorageError('TOPIC_INVALID', `this is an internal topic, so its shard count is fixed at ${shards}`);
   if (wanted === null || wanted < shards)
-    throw new StorageError('TOPIC_INVALID', `the topic has ${shards} shards, and can only get more`, {
-      hint: 'For fewer, create another topic and copy the records',
+    throw new StorageError('TOPIC_INVALID', `the topic has ${shards} shards, and the number can only be increased`, {
+      hint: 'To use fewer shards, create another topic and copy the records',
     });
 }
 
 export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
-  return RANK[to.capabilities.durability] < RANK[than.capabilities.durability];
+  return DURABILITY_RANK[to.capabilities.durability] < DURABILITY_RANK[than.capabilities.durability];
 }
 
 /** Returns the reason if the new settings would put records on a less durable engine than the current settings do. */
@@ -150,7 +157,7 @@ export function weakerStorage(
  */
 export function checkInternalCleanup(before: Topic, { cleanup }: TopicSettings): void {
   if (before.internal && cleanup !== 'compact' && cleanup !== before.settings.cleanup)
-    throw new StorageError('TOPIC_INVALID', `brokers keep their state in ${before.name}: its cleanup must be compact`, {
+    throw new StorageError('TOPIC_INVALID', `${before.name} is an internal topic, so its cleanup must be compact`, {
       hint: 'Retention would delete live groups, sessions or messages',
     });
 }
@@ -159,7 +166,7 @@ function checkEngineSettings(settings: TopicSettings, engine: EngineInfo): void 
   const schema = engine.definition.segmentConfigSchema;
   if (schema === undefined) {
     if (Object.keys(settings.engineSettings).length === 0) return;
-    throw new StorageError('TOPIC_INVALID', `engine ${engine.name} takes no settings per topic`, {
+    throw new StorageError('TOPIC_INVALID', `engine ${engine.name} has no per-topic settings`, {
       hint: `Remove engineSettings.${Object.keys(settings.engineSettings)[0]}`,
     });
   }

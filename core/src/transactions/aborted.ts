@@ -43,7 +43,7 @@ export function abortedIn(
   };
   let before: Segment | undefined;
   for (const row of rows) {
-    if (before !== undefined && (row.state === 'LOST' || row.base > before.end)) take(cutOff(before));
+    if (before !== undefined && (row.state === 'LOST' || row.base > before.end)) take(abortedByDataLoss(before));
     if (row.aborted !== undefined) take(row.aborted);
     before = row;
   }
@@ -53,17 +53,17 @@ export function abortedIn(
 
 /** All aborted transactions of a shard of which only these segments remain. */
 export function abortedInArchive(segments: readonly Segment[]): readonly AbortedTransaction[] {
-  return abortedIn(segments, segments.slice(-1).flatMap(cutOff), { from: 0, to: Number.POSITIVE_INFINITY });
+  return abortedIn(segments, segments.slice(-1).flatMap(abortedByDataLoss), { from: 0, to: Number.POSITIVE_INFINITY });
 }
 
 /**
  * The data after the segment is lost, including markers, so transactions not known to be committed count as aborted.
  */
-function cutOff({ uncommitted = [], end }: Segment): AbortedTransaction[] {
+function abortedByDataLoss({ uncommitted = [], end }: Segment): AbortedTransaction[] {
   return uncommitted.map((one) => ({ ...one, last: end - 1 }));
 }
 
-/** Whether the batch is part of that transaction. */
+/** Whether the batch is part of the given aborted transaction. */
 export function belongsTo(header: BatchHeader, { producerId, first, last }: AbortedTransaction): boolean {
   const { baseOffset } = header;
   return header.producerId === producerId && first <= baseOffset && baseOffset <= last && isTransactional(header);

@@ -18,7 +18,7 @@ export function checkTransaction(
         'TRANSACTION_STATE',
         `producer ${producerId} sent a batch outside of its open transaction`,
       );
-  } else if (transaction !== undefined && transaction <= producers.endedOf(producerId))
+  } else if (transaction !== undefined && transaction <= producers.lastEndedTransactionOf(producerId))
     throw new StorageError('TRANSACTION_STATE', `the transaction of producer ${producerId} has ended`);
   else if (!isOpen && transactions.size >= MAX_OPEN_TRANSACTIONS)
     throw new StorageError('BACKPRESSURE', `${transactions.size} transactions are open in this shard`, {

@@ -19,7 +19,7 @@ export function endingFor(end: TransactionEnd, { producers, transactions }: Shar
         `producer ${producerId} has epoch ${epoch}, not ${producerEpoch} any more`,
       );
     if (first === undefined && producerEpoch === epoch) return undefined;
-  } else if (transaction <= producers.endedOf(producerId)) return undefined;
+  } else if (transaction <= producers.lastEndedTransactionOf(producerId)) return undefined;
   if (typeof outcome === 'string') return outcome;
   return first !== undefined && first === outcome.commitFrom ? 'commit' : 'abort';
 }

@@ -2,10 +2,10 @@ import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts
 import type { AbortedTransaction, BegunTransaction } from './aborted.ts';
 import { endingOf } from './control-batch.ts';
 
-/** Per shard. Beyond this, a batch that would open another transaction is rejected. */
+/** The limit per shard. Beyond it, a batch that would open another transaction is rejected. */
 export const MAX_OPEN_TRANSACTIONS = 5000;
 
-interface Open {
+interface OpenTransaction {
   readonly first: number;
   readonly epoch: number;
   /** Wall time; not stored. */
@@ -18,7 +18,7 @@ export class OpenTransactions {
    * By producer id, ordered by first offset. Created lazily, since there may be many shards and most never have a
    * transaction.
    */
-  #open: Map<number, Open> | undefined;
+  #open: Map<number, OpenTransaction> | undefined;
 
   get size(): number {
     return this.#open?.size ?? 0;
@@ -79,7 +79,7 @@ export class OpenTransactions {
   static decode(encoded: Uint8Array): OpenTransactions {
     const bytes = Buffer.from(encoded.buffer, encoded.byteOffset, encoded.byteLength);
     const transactions = new OpenTransactions();
-    const open = new Map<number, Open>();
+    const open = new Map<number, OpenTransaction>();
     for (let left = bytes.readUInt32BE(0), at = 4; left > 0; left--, at += 18)
       open.set(Number(bytes.readBigInt64BE(at)), {
         first: Number(bytes.readBigInt64BE(at + 8)),

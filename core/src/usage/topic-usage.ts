@@ -63,7 +63,7 @@ class Totals {
     const requests = (kind: string) =>
       metrics.counter(
         'robust_topic_store_requests_total',
-        'Requests made to a store for a topic; one for several topics is shared among them. Without a topic: housekeeping',
+        'Store requests made for a topic. A request that serves several topics is split among them. An empty topic label means housekeeping',
         { ...labels, kind },
       );
     const bytes = (direction: string) =>
@@ -78,7 +78,7 @@ class Totals {
     this.#in = bytes('in');
     this.#cost = metrics.counter(
       'robust_topic_store_cost_total',
-      "What a topic's requests and reads have cost, at the prices that are set for the instance",
+      "Cost of a topic's requests and reads, at the prices configured for the instance",
       labels,
     );
   }

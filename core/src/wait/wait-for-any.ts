@@ -10,7 +10,7 @@ export type Position = Parameters<StorageAdapter['wait']>[0][number];
 export type WaitOptions = Parameters<StorageAdapter['wait']>[1];
 
 interface Options extends WaitOptions {
-  /** Opens those of the shards that can be opened. */
+  /** Opens the given shards, skipping any that cannot be opened. */
   open(logs: readonly ShardLog[]): Promise<void>;
 }
 
@@ -55,7 +55,7 @@ async function waitLocally(
   positions: readonly Position[],
   options: Options,
 ): Promise<void> {
-  // core created this shard
+  // every shard passed here is a LogShard created by core
   const logs = positions.map(({ shard, ...position }) => ({ log: (shard as LogShard).log, ...position }));
   const closed = logs.filter(({ log }) => !log.isOpen);
   if (closed.length > 0) await options.open(closed.map(({ log }) => log));

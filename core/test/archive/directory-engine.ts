@@ -28,7 +28,7 @@ interface Settings {
   readonly path: string;
 }
 
-interface Head {
+interface FileHeader {
   readonly uid: string;
   readonly base: number;
   readonly end: number;
@@ -37,7 +37,7 @@ interface Head {
   readonly crc: number;
 }
 
-const CLUSTER = 'cluster';
+const CLUSTER_KEY = 'cluster';
 
 const engine: EngineDefinition<Settings> = defineEngine<Settings>({
   name: 'directory',
@@ -47,7 +47,7 @@ const engine: EngineDefinition<Settings> = defineEngine<Settings>({
     type: 'object',
     additionalProperties: false,
     required: ['path'],
-    properties: { path: { type: 'string', description: 'Where the segments lie' } },
+    properties: { path: { type: 'string', description: 'The directory in which segments are stored' } },
   },
   capabilities: { durability: 'fsync', placement: 'cluster', append: false, maxBatchBytes: 4 * 1024 * 1024 },
   open: openDirectory,
@@ -55,7 +55,7 @@ const engine: EngineDefinition<Settings> = defineEngine<Settings>({
     const clusters = await readdir(config.path);
     const [found] = cluster === undefined ? clusters : clusters.filter((name) => name === cluster);
     if (found === undefined || (cluster === undefined && clusters.length > 1))
-      throw new StorageError('INVALID_ARGUMENT', `there are clusters ${clusters.join(', ')}`, {
+      throw new StorageError('INVALID_ARGUMENT', `the archive has these clusters: ${clusters.join(', ')}`, {
         hint: 'Name one with --cluster',
       });
     return readerOf(config.path, found);
@@ -71,7 +71,7 @@ async function openDirectory({ config, meta, random }: EngineContext<Settings>):
   const manifests = join(root, 'manifest');
   for (const dir of [segments, manifests]) await mkdir(dir, { recursive: true });
   const refuse = (): Promise<never> =>
-    Promise.reject(new StorageError('NOT_SUPPORTED', 'it takes whole segments only'));
+    Promise.reject(new StorageError('NOT_SUPPORTED', 'this engine only ingests whole segments'));
   return {
     incarnation: cluster,
     create: refuse,
@@ -99,11 +99,11 @@ async function openDirectory({ config, meta, random }: EngineContext<Settings>):
   };
 }
 
-async function clusterOf(meta: Meta, made: string): Promise<string> {
-  const found = await meta.get(CLUSTER);
+async function clusterOf(meta: Meta, newId: string): Promise<string> {
+  const found = await meta.get(CLUSTER_KEY);
   if (found !== undefined) return Buffer.from(found.value).toString();
-  await meta.commit({ id: made, puts: [{ key: CLUSTER, value: Buffer.from(made) }] });
-  return made;
+  await meta.commit({ id: newId, puts: [{ key: CLUSTER_KEY, value: Buffer.from(newId) }] });
+  return newId;
 }
 
 function readerOf(path: string, cluster: string): ArchiveReader {
@@ -129,7 +129,7 @@ function readerOf(path: string, cluster: string): ArchiveReader {
     adopt: async (meta, segments) => {
       for (const { place } of segments) await stat(join(root, fileOf(place)));
       if ((await clusterOf(meta, cluster)) !== cluster)
-        throw new StorageError('INSTANCE_CHANGED', 'Meta knows another directory');
+        throw new StorageError('INSTANCE_CHANGED', 'Meta refers to a different directory');
       return { incarnation: cluster };
     },
     close: async () => {},
@@ -143,7 +143,7 @@ async function ingest(
 ): Promise<IngestResult> {
   const before = await headOf(file);
   if (before !== undefined && before.head.uid !== uid)
-    throw new StorageError('SEGMENT_EXISTS', 'there is such a segment');
+    throw new StorageError('SEGMENT_EXISTS', 'the segment already exists');
   if (before !== undefined) return { bytes: before.head.bytes, crc: before.head.crc };
   const chunks: Uint8Array[] = [];
   let bytes = 0;
@@ -155,7 +155,7 @@ async function ingest(
     chunks.push(Uint8Array.from(chunk));
     bytes += chunk.length;
   }
-  const head: Head = { uid, base, end, stateBytes: state.length, bytes, crc };
+  const head: FileHeader = { uid, base, end, stateBytes: state.length, bytes, crc };
   await put(file, [Buffer.from(`${JSON.stringify(head)}\n`), state, ...chunks]);
   return { bytes, crc };
 }
@@ -167,7 +167,7 @@ async function put(file: string, chunks: readonly Uint8Array[]): Promise<void> {
   await rename(`${file} new`, file);
 }
 
-async function headOf(file: string): Promise<{ head: Head; rest: Buffer } | undefined> {
+async function headOf(file: string): Promise<{ head: FileHeader; rest: Buffer } | undefined> {
   let all: Buffer;
   try {
     all = await readFile(file);
@@ -175,8 +175,8 @@ async function headOf(file: string): Promise<{ head: Head; rest: Buffer } | unde
     return undefined;
   }
   const ends = all.indexOf('\n');
-  // written above
-  return { head: JSON.parse(all.toString('utf8', 0, ends)) as Head, rest: all.subarray(ends + 1) };
+  // `ingest` wrote this header
+  return { head: JSON.parse(all.toString('utf8', 0, ends)) as FileHeader, rest: all.subarray(ends + 1) };
 }
 
 async function readSegment(file: string, where: string): Promise<SegmentReader> {
@@ -184,7 +184,7 @@ async function readSegment(file: string, where: string): Promise<SegmentReader> 
   if (found === undefined) throw new StorageError('SEGMENT_LOST', 'there is no such file', { where });
   const { base, end, stateBytes } = found.head;
   const batches = found.rest.subarray(stateBytes);
-  if (batches.length !== found.head.bytes) throw new StorageError('CORRUPT', 'the file is cut', { where });
+  if (batches.length !== found.head.bytes) throw new StorageError('CORRUPT', 'the file is truncated', { where });
   return {
     offsets: () => ({ base, committed: end, end, sealed: true }),
     state: async () => found.rest.subarray(0, stateBytes),

@@ -39,7 +39,7 @@ function topicsOf(shape: readonly (readonly number[])[]): ArchivedTopic[] {
   }));
 }
 
-const rest = { pages: 0, writtenAt: 5, cluster: 'c', instance: 'cold' };
+const commonFields = { pages: 0, writtenAt: 5, cluster: 'c', instance: 'cold' };
 
 describe('A manifest', () => {
   it('keeps its content when paginated, and no page is much larger than the page size', () => {
@@ -51,7 +51,7 @@ describe('A manifest', () => {
           const topics = topicsOf(shape);
           const pages = paginate(topics, pageBytes);
           const read = pages.map((page, i) => {
-            const bytes = encodeDocument({ ...rest, kind: 'page', number: i + 1, topics: page });
+            const bytes = encodeDocument({ ...commonFields, kind: 'page', number: i + 1, topics: page });
             expect(bytes.length).toBeLessThan(pageBytes + 2000);
             return decodeDocument(bytes, i + 1).topics;
           });
@@ -62,7 +62,7 @@ describe('A manifest', () => {
   });
 
   it('is rejected if any byte is changed', () => {
-    const bytes = encodeDocument({ ...rest, kind: 'manifest', number: 9, topics: topicsOf([[3]]) });
+    const bytes = encodeDocument({ ...commonFields, kind: 'manifest', number: 9, topics: topicsOf([[3]]) });
     expect(decodeDocument(bytes, 9)).toMatchObject({ kind: 'manifest', number: 9, cluster: 'c' });
     for (let at = 0; at < bytes.length - 1; at++) {
       const changed = Uint8Array.from(bytes);
@@ -78,7 +78,7 @@ describe('A manifest', () => {
   });
 
   it('is rejected with FORMAT_TOO_NEW if its version is newer', () => {
-    const [line = ''] = Buffer.from(encodeDocument({ ...rest, kind: 'manifest', number: 1, topics: [] }))
+    const [line = ''] = Buffer.from(encodeDocument({ ...commonFields, kind: 'manifest', number: 1, topics: [] }))
       .toString()
       .split('\n');
     expect(() => decodeDocument(Buffer.from(line.replace('"version":1', '"version":2')), 1)).toThrow(

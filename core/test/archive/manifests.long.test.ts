@@ -9,7 +9,7 @@ import { ShelfWorld } from './shelf-world.ts';
 let world: ShelfWorld;
 afterEach(async () => await world.remove());
 
-const covers = async (from: number, to: number): Promise<void> =>
+const waitForManifestRange = async (from: number, to: number): Promise<void> =>
   vi.waitFor(
     async () => {
       const shard = (await world.manifest()).topics[0]?.shards[0];
@@ -22,7 +22,7 @@ describe('Manifests', () => {
   it('list the archived segments, so every record can be read from the store alone', async () => {
     world = await ShelfWorld.open();
     await world.fill(0, 5);
-    await covers(0, 5);
+    await waitForManifestRange(0, 5);
     const manifest = await world.manifest();
     expect(manifest).toMatchObject({ cluster: 'cluster-1', instance: 'cold' });
     expect(manifest.topics).toMatchObject([{ name: 't', shardCount: 1, settings: { engine: 'hot' } }]);
@@ -40,7 +40,7 @@ describe('Manifests', () => {
   it('are not written again when a node starts and nothing has changed', async () => {
     world = await ShelfWorld.open();
     await world.fill(0, 2);
-    await covers(0, 2);
+    await waitForManifestRange(0, 2);
     await world.node?.storage.drain();
     await world.stop();
     const before = await world.manifest();
@@ -67,7 +67,7 @@ describe('Manifests', () => {
   it('are written when a node drains and something has changed', async () => {
     world = await ShelfWorld.open();
     await world.fill(0, 3);
-    await covers(0, 3);
+    await waitForManifestRange(0, 3);
     const shard = await world.shard();
     await shard.trim(2);
     await world.node?.storage.drain();
@@ -78,7 +78,7 @@ describe('Manifests', () => {
     world = await ShelfWorld.open();
     for (let i = 0; i < 14; i++) {
       await world.fill(i, 1);
-      await covers(0, i + 1);
+      await waitForManifestRange(0, i + 1);
     }
     const { number } = await world.manifest();
     expect(number).toBeGreaterThanOrEqual(14);
@@ -88,15 +88,15 @@ describe('Manifests', () => {
   });
 
   it('drop a deleted topic before its segments are deleted', async () => {
-    const gone: string[][] = [];
+    const deletions: string[][] = [];
     world = await ShelfWorld.open((opened) => {
-      opened.wrapCold = watchDeletes(async (id) => void gone.push([id, ...(await listedIds(opened))]));
+      opened.wrapCold = watchDeletes(async (id) => void deletions.push([id, ...(await listedIds(opened))]));
     });
     await world.fill(0, 3);
-    await covers(0, 3);
+    await waitForManifestRange(0, 3);
     await world.node?.storage.deleteTopic('t');
-    await vi.waitFor(() => expect(gone.length).toBeGreaterThan(0), { timeout: 15_000 });
-    for (const [id, ...listed] of gone) expect(listed).not.toContain(id);
+    await vi.waitFor(() => expect(deletions.length).toBeGreaterThan(0), { timeout: 15_000 });
+    for (const [id, ...listed] of deletions) expect(listed).not.toContain(id);
   });
 });
 
@@ -114,7 +114,8 @@ it.each([1, 2, 3, 4, 5, 6])(
     world = await ShelfWorld.open((opened) => {
       opened.wrapCold = (cold) => {
         const watched = watchDeletes(async (id) => {
-          if ((await listedIds(opened)).includes(id)) problems.push(`${id} was deleted and is listed`);
+          if ((await listedIds(opened)).includes(id))
+            problems.push(`${id} was deleted while the manifest still lists it`);
         })(cold);
         return flaky(watched, random, put, problems);
       };
@@ -134,11 +135,11 @@ it.each([1, 2, 3, 4, 5, 6])(
         await world.start();
         await (await world.shard()).offsets(); // otherwise the shard gets no maintenance for minutes
       } else {
-        if (trimmed < next) await covers(trimmed, next);
+        if (trimmed < next) await waitForManifestRange(trimmed, next);
       }
     }
     await world.fill(next, 1);
-    await covers(trimmed, next + 1);
+    await waitForManifestRange(trimmed, next + 1);
     expect(problems).toEqual([]);
     expect(await world.read()).toEqual(
       Array.from({ length: next + 1 - trimmed }, (_, i) => `${trimmed + i}:v${trimmed + i}`),
@@ -155,11 +156,11 @@ async function listedIds(from: ShelfWorld): Promise<string[]> {
   }
 }
 
-function watchDeletes(told: (id: string) => Promise<void>): (instance: EngineInstance) => EngineInstance {
+function watchDeletes(onDelete: (id: string) => Promise<void>): (instance: EngineInstance) => EngineInstance {
   return (instance) => {
     const before = instance.engine.delete.bind(instance.engine);
     instance.engine.delete = async (id) => {
-      await told(id);
+      await onDelete(id);
       await before(id);
     };
     return instance;
@@ -174,24 +175,25 @@ function flaky(
   problems: string[],
 ): EngineInstance {
   const { shelf } = instance.engine;
-  if (shelf === undefined) throw new Error('it has one');
-  const lost = (): StorageError => new StorageError('STORE_UNAVAILABLE', 'the store does not answer');
-  const unsteady = {
-    place: (id: string) => (random.next() < 0.05 ? Promise.reject(lost()) : shelf.place(id)),
+  if (shelf === undefined) throw new Error('the engine has no shelf');
+  const unavailableError = (): StorageError => new StorageError('STORE_UNAVAILABLE', 'the store does not answer');
+  const flakyShelf = {
+    place: (id: string) => (random.next() < 0.05 ? Promise.reject(unavailableError()) : shelf.place(id)),
     putManifest: async (number: number, bytes: Uint8Array) => {
       const chance = random.next();
-      if (chance < 0.15) throw lost();
+      if (chance < 0.15) throw unavailableError();
       const text = Buffer.from(bytes).toString();
       if (put.has(number) && put.get(number) !== text) problems.push(`number ${number} was used twice`);
       put.set(number, text);
       await shelf.putManifest(number, bytes);
-      if (chance < 0.3) throw lost();
+      if (chance < 0.3) throw unavailableError();
     },
-    deleteManifest: (number: number) => (random.next() < 0.1 ? Promise.reject(lost()) : shelf.deleteManifest(number)),
+    deleteManifest: (number: number) =>
+      random.next() < 0.1 ? Promise.reject(unavailableError()) : shelf.deleteManifest(number),
   };
   const engine = new Proxy(instance.engine, {
     get: (target, name) => {
-      if (name === 'shelf') return unsteady;
+      if (name === 'shelf') return flakyShelf;
       const member: unknown = Reflect.get(target, name);
       return typeof member === 'function' ? member.bind(target) : member;
     },

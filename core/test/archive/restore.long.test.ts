@@ -22,7 +22,7 @@ let world: ShelfWorld;
 afterEach(async () => await world.remove());
 
 /** Creates a world in which offsets 0 to 6 of `t` are archived and listed in the newest manifest. */
-async function archived(): Promise<ShelfWorld> {
+async function openArchivedWorld(): Promise<ShelfWorld> {
   world = await ShelfWorld.open();
   await world.fill(0, 6);
   await vi.waitFor(async () => expect((await world.listed()).at(-1)).toMatch(/-6$/), { timeout: 15_000 });
@@ -31,10 +31,10 @@ async function archived(): Promise<ShelfWorld> {
 
 async function restore(
   meta: Meta,
-  own: Partial<ArchiveReader> = {},
+  readerOverrides: Partial<ArchiveReader> = {},
   stray: (object: OrphanObject) => void = () => {},
 ): Promise<RestoreReport> {
-  const reader = { ...(await world.archive()), ...own };
+  const reader = { ...(await world.archive()), ...readerOverrides };
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
   return restoreArchive({ ...options, meta, reader, stray, manifest: await world.manifest(), instance: 'cold' });
 }
@@ -44,7 +44,7 @@ const values = (from: number, to: number): string[] =>
 
 describe('A restore', () => {
   it('serves all archived records and continues above any offset that may have been assigned', async () => {
-    await archived();
+    await openArchivedWorld();
     const before = await (await world.shard()).offsets();
     await world.loseAllButArchive();
     const report = await restore(world.meta);
@@ -60,7 +60,7 @@ describe('A restore', () => {
   });
 
   it('keeps the archived topic settings regardless of the new rules', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.node?.storage.alterTopic('t', { retention: { ms: 1_000_000_000 } });
     await world.node?.storage.drain();
     await world.loseAllButArchive();
@@ -72,7 +72,7 @@ describe('A restore', () => {
   });
 
   it('never reuses a segment id, and archiving continues', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.loseAllButArchive();
     const { number, topics } = await world.manifest();
     const before = new Set(topics[0]?.shards[0]?.segments.map(({ id }) => id));
@@ -92,13 +92,13 @@ describe('A restore', () => {
   });
 
   it('can be interrupted at any step and repeated; no node starts until it finishes', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.loseAllButArchive();
     let isDone = false;
     for (let steps = 0; ; steps++) {
       const meta = new MemoryMeta();
       world.meta = meta;
-      const died = await restore(dyingAfter(meta, steps)).then(
+      const died = await restore(crashingAfter(meta, steps)).then(
         () => false,
         () => true,
       );
@@ -117,12 +117,12 @@ describe('A restore', () => {
   });
 
   it('is rejected if the topic already exists', async () => {
-    await archived();
+    await openArchivedWorld();
     await expect(restore(world.meta)).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
   });
 
   it('restores what the manifest lists and reports other objects, flagging those that may be newer', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.stop();
     const manifest = await world.manifest();
     const files = await segmentFiles();
@@ -137,9 +137,9 @@ describe('A restore', () => {
     await put('just-before', -14);
     await put('long-before', -16);
     await world.loseAllButArchive();
-    const strays: OrphanObject[] = [];
-    const [shard] = (await restore(world.meta, {}, (object) => void strays.push(object))).topics[0]?.shards ?? [];
-    expect(strays.map(({ name, isLater }) => [name, isLater]).sort()).toEqual([
+    const orphans: OrphanObject[] = [];
+    const [shard] = (await restore(world.meta, {}, (object) => void orphans.push(object))).topics[0]?.shards ?? [];
+    expect(orphans.map(({ name, isLater }) => [name, isLater]).sort()).toEqual([
       ['seg/after', true],
       ['seg/just-before', true],
       ['seg/long-before', false],
@@ -150,42 +150,42 @@ describe('A restore', () => {
 });
 
 describe('A restore from a store whose listing lags', () => {
-  const nothing = { objects: async function* () {} };
+  const emptyListing = { objects: async function* () {} };
 
   it('serves segments that are not listed yet', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.loseAllButArchive();
-    const report = await restore(world.meta, nothing);
+    const report = await restore(world.meta, emptyListing);
     expect(report.topics[0]?.shards[0]?.holes).toMatchObject([{ base: 6 }]);
     await world.start();
     expect(await world.read()).toEqual(values(0, 6));
   });
 
   it('skips an unlisted segment that cannot be opened', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.stop();
     const segments = (await world.manifest()).topics[0]?.shards[0]?.segments ?? [];
     const [first] = segments;
     await rm(join(await segmentFiles(), first?.id ?? ''));
     await world.loseAllButArchive();
-    const [shard] = (await restore(world.meta, nothing)).topics[0]?.shards ?? [];
+    const [shard] = (await restore(world.meta, emptyListing)).topics[0]?.shards ?? [];
     expect(shard?.segments).toBe(segments.length - 1);
     expect(shard?.logStart).toBeGreaterThanOrEqual(first?.end ?? 0);
   });
 
   it('changes nothing if the store is unavailable', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.loseAllButArchive();
-    const trouble = new StorageError('STORE_UNAVAILABLE', 'no answer');
-    const openReader = () => Promise.reject(trouble);
-    await expect(restore(world.meta, { ...nothing, openReader })).rejects.toBe(trouble);
+    const storeError = new StorageError('STORE_UNAVAILABLE', 'no answer');
+    const openReader = () => Promise.reject(storeError);
+    await expect(restore(world.meta, { ...emptyListing, openReader })).rejects.toBe(storeError);
     expect((await restore(world.meta)).topics[0]?.shards[0]?.holes).toMatchObject([{ base: 6 }]);
   });
 });
 
 describe('Verifying an archive', () => {
   it('finds no errors in an intact archive', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.stop();
     const findings = await findAll();
     expect(findings.filter(({ kind }) => kind === 'segment').length).toBeGreaterThan(0);
@@ -194,9 +194,9 @@ describe('Verifying an archive', () => {
 
   it.each([
     ['a flipped bit', (bytes: Buffer) => bytes.with(bytes.length - 3, 0x55 ^ (bytes.at(-3) ?? 0))],
-    ['a cut end', (bytes: Buffer) => bytes.subarray(0, bytes.length - 20)],
+    ['a truncated file', (bytes: Buffer) => bytes.subarray(0, bytes.length - 20)],
   ])('finds %s', async (_, damage) => {
-    await archived();
+    await openArchivedWorld();
     await world.stop();
     const files = await segmentFiles();
     const [name = ''] = ((await world.manifest()).topics[0]?.shards[0]?.segments ?? []).map(({ id }) => id);
@@ -207,14 +207,14 @@ describe('Verifying an archive', () => {
   });
 
   it('aborts if the store is unavailable, without reporting segments as damaged', async () => {
-    await archived();
-    const trouble = new StorageError('STORE_UNAVAILABLE', 'no answer');
-    const reader = { ...(await world.archive()), openReader: () => Promise.reject(trouble) };
-    await expect(verifyArchive(reader, await world.manifest()).next()).rejects.toBe(trouble);
+    await openArchivedWorld();
+    const storeError = new StorageError('STORE_UNAVAILABLE', 'no answer');
+    const reader = { ...(await world.archive()), openReader: () => Promise.reject(storeError) };
+    await expect(verifyArchive(reader, await world.manifest()).next()).rejects.toBe(storeError);
   });
 
   it('reports a missing segment and objects that no manifest lists', async () => {
-    await archived();
+    await openArchivedWorld();
     await world.stop();
     const files = await segmentFiles();
     const [id = ''] = ((await world.manifest()).topics[0]?.shards[0]?.segments ?? []).map((segment) => segment.id);
@@ -250,7 +250,7 @@ async function segmentFiles(): Promise<string> {
 }
 
 /** Accepts `steps` commits. The next one is applied, but the caller gets an error. */
-function dyingAfter(meta: Meta, steps: number): Meta {
+function crashingAfter(meta: Meta, steps: number): Meta {
   let left = steps;
   return {
     get: (key) => meta.get(key),

@@ -23,7 +23,7 @@ import type { LogShard } from '../../src/shard/shard.ts';
 import { batch, type Node, openInstanceOf, openNode, readAll, shardOf } from '../storage/harness.ts';
 import directoryEngine from './directory-engine.ts';
 
-const lasting: EngineDefinition = {
+const durableMemoryEngine: EngineDefinition = {
   ...(memoryEngine as EngineDefinition),
   capabilities: { ...memoryEngine.capabilities, durability: 'fsync' },
 };
@@ -54,7 +54,7 @@ export class ShelfWorld {
   }
 
   async start(): Promise<void> {
-    this.#hot ??= await openInstanceOf(lasting, 'hot', this.meta);
+    this.#hot ??= await openInstanceOf(durableMemoryEngine, 'hot', this.meta);
     const cold = await openInstance(directory, {
       instance: 'cold',
       dir: this.path,
@@ -93,8 +93,8 @@ export class ShelfWorld {
   }
 
   async shard(topic = 't'): Promise<LogShard> {
-    if (this.node === undefined) throw new Error('it is not open');
-    return (await shardOf(this.node.storage, topic)) as LogShard; // created by this adapter
+    if (this.node === undefined) throw new Error('the node is not running');
+    return (await shardOf(this.node.storage, topic)) as LogShard; // this storage adapter creates only `LogShard`s
   }
 
   /** Appends one record per segment. */

@@ -8,7 +8,7 @@ const BATCH = encodeBatch([{ timestamp: 5, key: null, value: Buffer.from('value'
 describe('checkBatch', () => {
   it.each([
     ['a batch length past the end', (batch: Buffer) => batch.writeInt32BE(batch.length - 11, 8)],
-    ['a batch length of less than a header', (batch: Buffer) => batch.writeInt32BE(10, 8)],
+    ['a batch length shorter than the header', (batch: Buffer) => batch.writeInt32BE(10, 8)],
     ['a negative batch length', (batch: Buffer) => batch.writeInt32BE(-1, 8)],
     ['magic 1', (batch: Buffer) => batch.writeInt8(1, 16)],
     ['a codec that does not exist', (batch: Buffer) => batch.writeInt16BE(5, 21)],

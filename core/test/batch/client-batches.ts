@@ -1,7 +1,7 @@
 /**
- * One batch each as real clients sent it, in base64: kcat 1.7.1 (librdkafka) with a header a=b, and the console
- * producer of Apache Kafka 4.1.1 (Java, idempotent). 60 records, key `k<i % 7>`, value `<i> of a few lines that
- * compress well`.
+ * Batches captured from real clients, in base64, one per client and codec: kcat 1.7.1 (librdkafka) with a header a=b,
+ * and the console producer of Apache Kafka 4.1.1 (Java, idempotent). Each has 60 records, with key `k<i % 7>` and value
+ * `<i> of a few lines that compress well`.
  */
 export const CLIENT_BATCHES: Readonly<Record<string, string>> = {
   'kcat gzip':

@@ -28,13 +28,13 @@ test.each([
   ['raw snappy', 'snappy', () => compressSync(plain)],
 ])('large %s input is decompressed up to the limit without blocking the event loop', async (name, codec, make) => {
   const compressed = make();
-  let hasTurned = false;
+  let hasYielded = false;
   setImmediate(() => {
-    hasTurned = true;
+    hasYielded = true;
   });
   expect(plain.equals(await decompressAsync(codec, compressed, plain.length))).toBe(true);
   // a pool thread may finish before the event loop runs its immediates
-  if (codec === 'lz4' || name === 'framed snappy') expect(hasTurned).toBe(true);
+  if (codec === 'lz4' || name === 'framed snappy') expect(hasYielded).toBe(true);
   await expect(decompressAsync(codec, compressed, plain.length - 1)).rejects.toMatchObject({ code: 'BATCH_INVALID' });
 });
 

@@ -44,7 +44,7 @@ describe('encodeBatch and decodeRecords', () => {
   });
 
   it('keeps producer, flags and times in the header', () => {
-    const two = [plain('a', 500), plain('b', 400)];
+    const two = [plainRecord('a', 500), plainRecord('b', 400)];
     const options = { producer: { id: 2 ** 40, epoch: 7, sequence: 99 }, transactional: true };
     expect(checkBatch(encodeBatch(two, options))).toMatchObject({
       attributes: 0x10,
@@ -58,13 +58,13 @@ describe('encodeBatch and decodeRecords', () => {
   });
 
   it('a batch with LogAppendTime gives every record that timestamp', () => {
-    const batch = encodeBatch([plain('a', 500), plain('b', 400)], { logAppendTime: 9000 });
+    const batch = encodeBatch([plainRecord('a', 500), plainRecord('b', 400)], { logAppendTime: 9000 });
     expect(decodeRecords(batch).map((one) => one.timestamp)).toEqual([9000, 9000]);
   });
 
   it('reads a batch at a position in a chunk, with the offsets assigned at admission', () => {
-    const one = encodeBatch([plain('a', 1)]);
-    const two = encodeBatch([plain('b', 2), plain('c', 3)]);
+    const one = encodeBatch([plainRecord('a', 1)]);
+    const two = encodeBatch([plainRecord('b', 2), plainRecord('c', 3)]);
     patchOffsetAndEpoch(two, 2 ** 33 + 5, 3);
     const chunk = Buffer.concat([one, two, one]);
     expect(decodeRecords(chunk, {}, one.length).map((r) => r.offset)).toEqual([2 ** 33 + 5, 2 ** 33 + 6]);
@@ -72,7 +72,7 @@ describe('encodeBatch and decodeRecords', () => {
 
   it('rejects an empty batch and a fractional timestamp', () => {
     expect(() => encodeBatch([])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
-    expect(() => encodeBatch([plain('a', 0.5)])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
+    expect(() => encodeBatch([plainRecord('a', 0.5)])).toThrow(expect.objectContaining({ code: 'INVALID_ARGUMENT' }));
   });
 });
 
@@ -137,15 +137,15 @@ describe('against batches of real clients', () => {
 });
 
 /**
- * Limited to what that library can write: non-empty values, because it does not distinguish empty from null, and small
- * timestamp deltas.
+ * Limited to what @platformatic/kafka can write: non-empty values, because it does not distinguish empty from null, and
+ * small timestamp deltas.
  */
-const filled = fc.uint8Array({ minLength: 1, maxLength: 60 }).map((array) => Buffer.from(array));
+const nonEmptyBytes = fc.uint8Array({ minLength: 1, maxLength: 60 }).map((array) => Buffer.from(array));
 const foreignRecord = fc.record({
   timestamp: fc.integer({ min: 1_700_000_000_000, max: 1_700_000_100_000 }),
-  key: fc.option(filled),
-  value: filled,
-  headers: fc.uniqueArray(fc.record({ key: fc.stringMatching(/^[a-z]{1,8}$/), value: filled }), {
+  key: fc.option(nonEmptyBytes),
+  value: nonEmptyBytes,
+  headers: fc.uniqueArray(fc.record({ key: fc.stringMatching(/^[a-z]{1,8}$/), value: nonEmptyBytes }), {
     maxLength: 3,
     selector: (header) => header.key,
   }),
@@ -153,7 +153,10 @@ const foreignRecord = fc.record({
 
 describe('firstRecordAtOrAfter', () => {
   it('returns the first match in offset order, even if timestamps are out of order', () => {
-    const batch = encodeBatch([plain('a', 100), plain('b', 300), plain('c', 200), plain('d', 300)], { baseOffset: 10 });
+    const batch = encodeBatch(
+      [plainRecord('a', 100), plainRecord('b', 300), plainRecord('c', 200), plainRecord('d', 300)],
+      { baseOffset: 10 },
+    );
     expect(firstRecordAtOrAfter(batch, 0)).toEqual({ offset: 10, timestamp: 100 });
     expect(firstRecordAtOrAfter(batch, 150)).toEqual({ offset: 11, timestamp: 300 });
     expect(firstRecordAtOrAfter(batch, 300)).toEqual({ offset: 11, timestamp: 300 });
@@ -164,7 +167,7 @@ describe('firstRecordAtOrAfter', () => {
 describe('a sparse batch', () => {
   it('keeps its offsets, and is valid with no records under any codec', () => {
     const { bytes: plainRecords, header } = new RecordCursor(
-      encodeBatch([plain('a', 1), plain('b', 2), plain('c', 3)]),
+      encodeBatch([plainRecord('a', 1), plainRecord('b', 2), plainRecord('c', 3)]),
     );
     const cursor = new RecordCursor(packBatch(plainRecords, header));
     cursor.next();
@@ -181,14 +184,14 @@ describe('a sparse batch', () => {
 });
 
 describe('malformed batches', () => {
-  const good = encodeBatch([plain('key', 1), plain('another', 2)]);
+  const good = encodeBatch([plainRecord('key', 1), plainRecord('another', 2)]);
   const { bytes: body, header } = new RecordCursor(good);
 
   it.each([
-    ['more records than there are', { recordCount: 3, lastOffsetDelta: 2 }],
-    ['fewer records than there are', { recordCount: 1 }],
-    ['no records, but bytes', { recordCount: 0 }],
-    ['a last offset below the records', { recordCount: 2, lastOffsetDelta: 0 }],
+    ['a record count that is too high', { recordCount: 3, lastOffsetDelta: 2 }],
+    ['a record count that is too low', { recordCount: 1 }],
+    ['a record count of zero with record bytes', { recordCount: 0 }],
+    ['a last offset below that of the last record', { recordCount: 2, lastOffsetDelta: 0 }],
   ])('%s', (_name, fields) => {
     expectInvalid(packBatch(body, { ...header, ...fields }));
   });
@@ -243,7 +246,7 @@ describe('malformed batches', () => {
   });
 });
 
-function plain(key: string, timestamp: number): RecordToWrite {
+function plainRecord(key: string, timestamp: number): RecordToWrite {
   return { timestamp, key: Buffer.from(key), value: Buffer.from(`value of ${key}`), headers: [] };
 }
 

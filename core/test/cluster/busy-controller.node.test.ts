@@ -21,9 +21,9 @@ test('a controller keeps sending heartbeats while assigning owners is slow', asy
   };
   const creating = storage.createTopic('orders');
   await reached.promise;
-  const beats = new Set();
-  const seen = async () => beats.add((await nodes.meta.get('beat/1')).revision).size;
-  await expect.poll(seen, { timeout: 10_000 }).toBeGreaterThan(2);
+  const heartbeats = new Set();
+  const countHeartbeats = async () => heartbeats.add((await nodes.meta.get('beat/1')).revision).size;
+  await expect.poll(countHeartbeats, { timeout: 10_000 }).toBeGreaterThan(2);
   gate.resolve();
   await creating;
 });

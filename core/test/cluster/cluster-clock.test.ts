@@ -13,19 +13,19 @@ it("a node whose clock is years behind and that has no peers timestamps new reco
 it('only the node with the skewed clock reports skew', () => {
   const HOUR = 3_600_000;
   const times = [0, 1000, 2 * HOUR];
-  const offs = times.map((own, node) => {
+  const skews = times.map((own, node) => {
     const clock = new ClusterClock(Object.assign(new VirtualClock(), { wall: () => own }));
     for (const before of [1, 0])
       for (const [other, at] of times.entries()) if (other !== node) clock.recordTime(`${other}`, at - before);
-    const far = [...clock.aheadOfMajority(`${node}`)].filter(([, ms]) => Math.abs(ms) > 1000);
-    expect(far).toEqual([['2', expect.closeTo(2 * HOUR, -4)]]);
-    return clock.offMs();
+    const skewedNodes = [...clock.aheadOfMajority(`${node}`)].filter(([, ms]) => Math.abs(ms) > 1000);
+    expect(skewedNodes).toEqual([['2', expect.closeTo(2 * HOUR, -4)]]);
+    return clock.skewMs();
   });
-  expect(offs).toEqual([undefined, undefined, 2 * HOUR - 1000]);
+  expect(skews).toEqual([undefined, undefined, 2 * HOUR - 1000]);
 });
 
 it('a stale timestamp from a departed node is not treated as clock skew', () => {
   const clock = new ClusterClock(new VirtualClock());
   clock.recordTime('2', clock.wall() - 3_600_000);
-  expect(clock.offMs()).toBeUndefined();
+  expect(clock.skewMs()).toBeUndefined();
 });

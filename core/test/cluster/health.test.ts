@@ -31,12 +31,12 @@ describe('The cut-off nodes', () => {
 
 describe('A disk', () => {
   it.each([
-    ['is slow at a hundred times the others', { ms: 300, peers: [3, 3] }, true],
-    ['is slow when it hangs, though one other does too', { ms: 1e6, peers: [3, 5000] }, true],
+    ['is slow when it takes a hundred times as long as the others', { ms: 300, peers: [3, 3] }, true],
+    ['is slow when it hangs, even if another disk also hangs', { ms: 1e6, peers: [3, 5000] }, true],
     ['is slow when it hangs and there is nothing to compare with', { ms: 1e6, peers: [] }, true],
     ['is not slow when the others are as slow', { ms: 300, peers: [200, 250] }, false],
     ['is not slow below 100 ms', { ms: 90, peers: [1, 1] }, false],
-    ['is not slow because the event loop is busy', { ms: 300, peers: [1, 1], lateMs: 150 }, false],
+    ['is not slow when the delay is caused by a busy event loop', { ms: 300, peers: [1, 1], lateMs: 150 }, false],
   ])('%s', async (_name, { ms, peers, lateMs = 0 }, expected) => {
     const clock = new VirtualClock();
     const watch = new DiskWatch(clock, () => sleep({ clock }, ms));

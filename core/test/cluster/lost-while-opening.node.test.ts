@@ -8,24 +8,24 @@ test('a shard lost during takeover is served again when it is reassigned to the 
   onTestFinished(() => nodes.close());
   const { meta } = nodes;
   const shard = await shardOf((await nodes.start(1)).storage, 't');
-  const there = await shardOf((await nodes.start(2)).storage, 't');
+  const shardOnNode2 = await shardOf((await nodes.start(2)).storage, 't');
   const key = OWNERS + shardName(shard.topic.id, 0);
   const commit = meta.commit.bind(meta);
-  const name = async (node, epoch) => {
+  const assignOwner = async (node, epoch) => {
     await commit({ id: `name-${epoch}`, puts: [{ key, value: ownerCodec.encode({ node, epoch }) }] });
-    await expect.poll(() => [shard.owner, there.owner], { timeout: 20_000 }).toEqual([node, node]);
+    await expect.poll(() => [shard.owner, shardOnNode2.owner], { timeout: 20_000 }).toEqual([node, node]);
   };
   // Meta commits node 1's new epoch, but the response arrives after the update that names the next owner.
   meta.commit = async (mutation) => {
     const result = await commit(mutation);
     if (!mutation.puts?.some((put) => put.key === key)) return result;
     meta.commit = commit;
-    await name(2, 10);
+    await assignOwner(2, 10);
     return result;
   };
   await expect(shard.own()).rejects.toMatchObject({ code: 'NOT_OWNER' });
-  await there.append([batch(['a'])]);
-  await name(1, 20);
+  await shardOnNode2.append([batch(['a'])]);
+  await assignOwner(1, 20);
   await shard.append([batch(['b'])]);
   expect(await readAll(shard)).toHaveLength(2);
 });

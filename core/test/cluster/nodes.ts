@@ -2,8 +2,8 @@ import { noopMetrics, openInstance, silentLogger, systemClock, systemRandom } fr
 import { initCluster } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
+import { durableMemoryEngine } from '../storage/durable-memory-engine.ts';
 import { openNode } from '../storage/harness.ts';
-import { lastingMemory } from '../storage/lasting-memory.ts';
 
 const world = { clock: systemClock, random: systemRandom, logger: silentLogger, metrics: noopMetrics };
 
@@ -22,9 +22,9 @@ export function openEngine(definition, meta, options = {}) {
 }
 
 /** Simulates a bucket: all nodes share it, and its data outlives them. */
-const bucket = { ...lastingMemory({ durability: 'object-store', placement: 'cluster' }), name: 'bucket' };
+const bucket = { ...durableMemoryEngine({ durability: 'object-store', placement: 'cluster' }), name: 'bucket' };
 /** Simulates a node's local disk. */
-const disk = { ...lastingMemory(), name: 'disk' };
+const disk = { ...durableMemoryEngine(), name: 'disk' };
 
 /** Nodes that share one Meta and one bucket. Each has its own memory and disk engines. */
 export class Nodes {

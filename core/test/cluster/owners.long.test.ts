@@ -49,17 +49,17 @@ describe('Two nodes that share a Meta', () => {
     const one = await nodes.start(1, { meta: watch.meta });
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     const two = await nodes.start(2);
-    await soon(() => two.storage.topic('t')).toBeDefined();
+    await eventually(() => two.storage.topic('t')).toBeDefined();
     await one.storage.ownShard(topic, 0).append([batch(['a'])]);
-    await soon(() => one.storage.nodes().length).toBe(2);
+    await eventually(() => one.storage.nodes().length).toBe(2);
     watch.hold();
     await one.storage.moveShard(topic, 0, 2);
-    await soon(() => two.storage.ownerOf(topic, 0).node).toBe(2);
+    await eventually(() => two.storage.ownerOf(topic, 0).node).toBe(2);
     await two.storage.ownShard(topic, 0).append([batch(['b'])]);
     await two.storage.moveShard(topic, 0, 1);
-    await soon(() => two.storage.ownerOf(topic, 0).node).toBe(1);
+    await eventually(() => two.storage.ownerOf(topic, 0).node).toBe(1);
     watch.fail();
-    await soon(() => readAll(one.storage.ownShard(topic, 0)).catch(String)).toEqual(['0:a', '1:b']);
+    await eventually(() => readAll(one.storage.ownShard(topic, 0)).catch(String)).toEqual(['0:a', '1:b']);
     await one.storage.ownShard(topic, 0).append([batch(['c'])]);
   });
 
@@ -103,31 +103,31 @@ describe('Two nodes that share a Meta', () => {
     await one.storage.alterTopic('t', { shards: 8 });
     const ownerOf = (index) => one.storage.ownerOf(one.storage.topic('t'), index).node;
     const all = Array.from({ length: 8 }, (_, index) => index);
-    await soon(() => all.every((index) => ownerOf(index) > 0)).toBe(true);
-    const own = all.filter((index) => ownerOf(index) === 2);
-    expect(own.length).toBeGreaterThan(0);
+    await eventually(() => all.every((index) => ownerOf(index) > 0)).toBe(true);
+    const ownedByNode2 = all.filter((index) => ownerOf(index) === 2);
+    expect(ownedByNode2.length).toBeGreaterThan(0);
     watch.fail();
-    await soon(() => gained.toSorted()).toEqual(own);
+    await eventually(() => gained.toSorted()).toEqual(ownedByNode2);
   });
 
   it('a segment that Meta may have recorded as open is kept on shutdown, so the next owner finds it', async () => {
-    const one = await nodes.start(1, { meta: withoutAnswer(nodes.meta, '"state":"OPEN"') });
+    const one = await nodes.start(1, { meta: withLostResponse(nodes.meta, '"state":"OPEN"') });
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     const append = one.storage.shard(topic, 0).append([batch(['a'])]);
     append.catch(() => {});
     const rows = async () => (await nodes.meta.list({ prefix: 'chain/' })).entries;
-    await soon(async () => (await rows()).some(({ value }) => Buffer.from(value).includes('"OPEN"'))).toBe(true);
+    await eventually(async () => (await rows()).some(({ value }) => Buffer.from(value).includes('"OPEN"'))).toBe(true);
     await new Promise((resolve) => setTimeout(resolve, 20));
     await one.storage.close();
     await new Promise((resolve) => setTimeout(resolve, 300));
     const two = await nodes.start(2);
-    await soon(() => two.storage.ownerOf(topic, 0).node).toBe(2);
+    await eventually(() => two.storage.ownerOf(topic, 0).node).toBe(2);
     await two.storage.shard(topic, 0).append([batch(['b'])]);
   });
 
   it('a node stops even if Meta does not acknowledge that it is leaving', async () => {
     const one = await nodes.start(1, {
-      meta: withoutAnswer(nodes.meta, '"state":"down"', () => new Promise(() => {})),
+      meta: withLostResponse(nodes.meta, '"state":"down"', () => new Promise(() => {})),
     });
     await one.storage.close();
   }, 30_000);
@@ -139,17 +139,17 @@ describe('Two nodes that share a Meta', () => {
     await one.storage.deleteTopic('t');
     const left = async () =>
       (await nodes.meta.list({ prefix: '' })).entries.filter(({ key }) => key.includes(topic.id));
-    await soon(async () => (await left()).map(({ key }) => key)).toEqual([]);
+    await eventually(async () => (await left()).map(({ key }) => key)).toEqual([]);
   });
 });
 
 /** Polls long enough for a busy machine. */
-function soon(ask) {
-  return expect.poll(ask, { timeout: 10_000 });
+function eventually(probe) {
+  return expect.poll(probe, { timeout: 10_000 });
 }
 
 /** Wraps Meta to lose the response to any commit that contains `what`. */
-function withoutAnswer(meta, what, instead = unanswered) {
+function withLostResponse(meta, what, instead = throwNoResponse) {
   const commit = async (mutation) => {
     const result = await meta.commit(mutation);
     return mutation.puts?.some(({ value }) => Buffer.from(value).includes(what)) ? instead() : result;
@@ -159,6 +159,6 @@ function withoutAnswer(meta, what, instead = unanswered) {
   });
 }
 
-function unanswered() {
+function throwNoResponse() {
   throw new StorageError('META_UNAVAILABLE', 'no answer', { outcome: 'unknown' });
 }

@@ -9,12 +9,14 @@ beforeEach(() => {
 });
 afterEach(() => nodes.close());
 
-const SOON = { timeout: 20_000 };
+const POLL_OPTIONS = { timeout: 20_000 };
 
 async function ownersOf(storage, name, shards) {
   const topic = await storage.createTopic(name, { overrides: { shards } });
   const sum = (all) => all.reduce((count, one) => count + one.shards, 0);
-  await expect.poll(async () => sum((await storage.cluster.status()).nodes), SOON).toBe(sum([...storage.topics()]));
+  await expect
+    .poll(async () => sum((await storage.cluster.status()).nodes), POLL_OPTIONS)
+    .toBe(sum([...storage.topics()]));
   return Array.from({ length: shards }, (_, index) => storage.ownerOf(topic, index).node);
 }
 
@@ -32,7 +34,7 @@ describe('Roles and zones', () => {
 
   it('only brokers own shards, and a cluster without a broker warns', async () => {
     const { storage } = await nodes.start(1, { traits: { roles: ['meta'] } });
-    await expect.poll(() => storage.status().warnings, SOON).toMatchObject([{ code: 'ROLE_MISSING' }]);
+    await expect.poll(() => storage.status().warnings, POLL_OPTIONS).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(2, { traits: { roles: ['broker'] } });
     expect(new Set(await ownersOf(storage, 't', 20))).toEqual(new Set([2]));
     expect(storage.status().warnings).toMatchObject([{ code: 'NO_REDUNDANCY' }]);
@@ -54,7 +56,7 @@ describe('Roles and zones', () => {
     const zones = { 1: 'a', 2: 'a', 3: 'a', 4: 'b' };
     const { storage } = await nodes.start(1, { traits: { zone: 'a' } });
     for (const id of [2, 3, 4]) await nodes.start(id, { traits: { zone: zones[id] } });
-    await expect.poll(() => storage.nodes().length, SOON).toBe(4);
+    await expect.poll(() => storage.nodes().length, POLL_OPTIONS).toBe(4);
     for (const name of ['x', 'y', 'z'])
       expect((await ownersOf(storage, name, 2)).map((node) => zones[node]).sort()).toEqual(['a', 'b']);
     await ownersOf(storage, 'wide', 100);

@@ -15,7 +15,7 @@ test.each([
   ['a spare node replaces one that is down', [node(1), node(2), node(3), node(4, { isUp: false })], 3, 3],
   ['one is down', [node(1), node(2), node(3, { isUp: false })], 3, 2],
   ['one has a bad disk', [node(1), node(2), node(3, { impairment: 'disk' })], 3, 2],
-  ['one is no journal node', [node(1), node(2), node(3, { roles: ['broker'] })], 2, 2],
+  ['one is not a journal node', [node(1), node(2), node(3, { roles: ['broker'] })], 2, 2],
 ])("the journal's copy counts depend on its nodes: %s", (_, nodes, copies, healthyCopies) => {
   expect(topicReplication(topic, journal, nodes)).toEqual({
     brokers: nodes.map(({ id }) => id),

@@ -17,7 +17,7 @@ import {
 } from '../../src/index.ts';
 
 const NOW = 1_700_000_000_000;
-const RETENTION = 1000;
+const DELETE_RETENTION_MS = 1000;
 
 describe('a compaction pass compared with a simple model', () => {
   it('keeps exactly what the model keeps, with the same bytes at the same offsets, pass after pass', async () => {
@@ -58,7 +58,7 @@ const batch: fc.Arbitrary<BatchPlan> = fc.record({
 });
 const pass: fc.Arbitrary<PassPlan> = fc.record({
   maxKeys: fc.integer({ min: 1, max: 6 }),
-  sleepMs: fc.integer({ min: 0, max: 2 * RETENTION }),
+  sleepMs: fc.integer({ min: 0, max: 2 * DELETE_RETENTION_MS }),
   chunking: fc.array(fc.integer({ min: 1, max: 3 })),
 });
 
@@ -76,9 +76,13 @@ async function run(plans: readonly BatchPlan[], passes: readonly PassPlan[]): Pr
   for (const { maxKeys, sleepMs, chunking } of passes) {
     now += sleepMs;
     const keys = await mapKeys(chunked(log, chunking), { from, maxKeys });
-    const to = modelTo(rows, from, maxKeys, keys.to);
+    const to = expectedMapEnd(rows, from, maxKeys, keys.to);
     expect(keys.to).toBe(to);
-    const { batches, stats } = compact(chunked(log, chunking), { keys, nowMs: now, deleteRetentionMs: RETENTION });
+    const { batches, stats } = compact(chunked(log, chunking), {
+      keys,
+      nowMs: now,
+      deleteRetentionMs: DELETE_RETENTION_MS,
+    });
     log = await gather(batches);
     const before = rows.length;
     rows = modelPass(rows, from, to, now);
@@ -108,10 +112,10 @@ function build(plans: readonly BatchPlan[]): { log: Uint8Array; rows: Row[] } {
 }
 
 /**
- * The offset where the key map must end: the first record whose key exceeds `maxKeys`, or else the end of the remaining
- * log.
+ * Returns the offset where the key map must end: that of the first record whose key would exceed `maxKeys` distinct
+ * keys, or else the end of the remaining log.
  */
-function modelTo(rows: readonly Row[], from: number, maxKeys: number, end: number): number {
+function expectedMapEnd(rows: readonly Row[], from: number, maxKeys: number, end: number): number {
   const known = new Set<string>();
   for (const { key, offset } of rows) {
     if (offset < from || key === null || known.has(key)) continue;
@@ -130,7 +134,7 @@ function modelPass(rows: readonly Row[], from: number, to: number, now: number):
   const kept = rows.filter((row) => row.key === null || (newest(row) && !gone(row)));
   for (const row of kept)
     if (!trusted(row) && row.batchEnd <= to && kept.some((one) => one.batchEnd === row.batchEnd && isTombstone(one)))
-      row.horizon = now + RETENTION;
+      row.horizon = now + DELETE_RETENTION_MS;
   return kept;
 }
 
@@ -160,7 +164,7 @@ describe('compaction keeps', () => {
       codec: 'zstd',
     });
     const two = encodeBatch([row('a', 'new', NOW)], { baseOffset: 103 });
-    const [compacted] = await pass1([one, two]);
+    const [compacted] = await firstPass([one, two]);
     const header = checkBatch(compacted ?? one);
     expect(header).toMatchObject({
       baseOffset: 100,
@@ -181,7 +185,7 @@ describe('compaction keeps', () => {
       encodeBatch([row('b', '2', NOW)], { baseOffset: 1 }),
     ]);
     const keys = await mapKeys(chunked(chunk, []), { from: 0, maxKeys: 10 });
-    const { batches } = compact(only(chunk), { keys, nowMs: NOW, deleteRetentionMs: 0 });
+    const { batches } = compact(asChunks(chunk), { keys, nowMs: NOW, deleteRetentionMs: 0 });
     for await (const given of batches) expect(given).toBe(chunk);
   });
 
@@ -189,9 +193,9 @@ describe('compaction keeps', () => {
     const one = encodeBatch([row('a', '1', NOW)]);
     const above = encodeBatch([row('a', '2', NOW), row('b', null, NOW)], { baseOffset: 1 });
     const last = encodeBatch([row('b', null, NOW)], { baseOffset: 3 });
-    const keys = await mapKeys(only(one, above, last), { from: 0, maxKeys: 1 });
+    const keys = await mapKeys(asChunks(one, above, last), { from: 0, maxKeys: 1 });
     expect(keys.to).toBe(2);
-    const { batches } = compact(only(one, above, last), { keys, nowMs: NOW, deleteRetentionMs: 0 });
+    const { batches } = compact(asChunks(one, above, last), { keys, nowMs: NOW, deleteRetentionMs: 0 });
     expect(await gather(batches)).toEqual(Buffer.concat([above, last]));
   });
 
@@ -202,13 +206,13 @@ describe('compaction keeps', () => {
     const poison = packBatch(Buffer.from('no record at all'), header);
     const plain = encodeBatch([row('a', 'the newest', NOW)], { baseOffset: 3 });
     const newer = encodeBatch([row('a', 'aborted', NOW)], { baseOffset: 4, transactional: true });
-    expect(await pass1([control, open, poison, plain, newer])).toEqual([control, open, poison, plain, newer]);
+    expect(await firstPass([control, open, poison, plain, newer])).toEqual([control, open, poison, plain, newer]);
   });
 
   it('a batch unchanged if it would decompress past the limit', async () => {
     const large = encodeBatch([row('a', 'x'.repeat(100_000), NOW)], { codec: 'gzip' });
     const next = encodeBatch([row('a', 'y', NOW)], { baseOffset: 1 });
-    expect(await pass1([large, next], { maxDecompressedBytes: 50_000 })).toEqual([large, next]);
+    expect(await firstPass([large, next], { maxDecompressedBytes: 50_000 })).toEqual([large, next]);
   });
 });
 
@@ -216,21 +220,21 @@ describe('a tombstone', () => {
   const log = [encodeBatch([row('a', 'v', NOW)]), encodeBatch([row('a', null, NOW - 1e9)], { baseOffset: 1 })];
 
   it('is kept for deleteRetentionMs after the first pass that keeps it, regardless of its timestamp', async () => {
-    const first = await pass1(log);
+    const first = await firstPass(log);
     expect(first.flatMap((one) => decodeRecords(one))).toMatchObject([
       { offset: 1, value: null, timestamp: NOW - 1e9 },
     ]);
-    expect(await passAgain(first, NOW + RETENTION - 1)).toEqual(first);
-    expect(await passAgain(first, NOW + RETENTION)).toEqual([]);
+    expect(await laterPass(first, NOW + DELETE_RETENTION_MS - 1)).toEqual(first);
+    expect(await laterPass(first, NOW + DELETE_RETENTION_MS)).toEqual([]);
   });
 
   it("is not dropped by a client's own delete horizon", async () => {
     const [value, tombstone] = log as [Uint8Array, Uint8Array];
     const { header, bytes } = new RecordCursor(tombstone);
     const forged = packBatch(bytes, { ...header, attributes: 0x40, baseTimestamp: 0 });
-    const first = await pass1([value, forged]);
+    const first = await firstPass([value, forged]);
     expect(first.flatMap((one) => decodeRecords(one))).toMatchObject([{ offset: 1, value: null }]);
-    expect(await passAgain(first, NOW + RETENTION - 1)).toEqual(first);
+    expect(await laterPass(first, NOW + DELETE_RETENTION_MS - 1)).toEqual(first);
   });
 });
 
@@ -242,10 +246,10 @@ describe('KeyMap', () => {
         const model = new Map<string, number>();
         keys.every((key, offset) => {
           const name = Buffer.from(key).toString('hex');
-          const room = model.has(name) || model.size < maxKeys;
-          expect(map.put(key, offset)).toBe(room);
-          if (room) model.set(name, offset);
-          return room;
+          const hasCapacity = model.has(name) || model.size < maxKeys;
+          expect(map.put(key, offset)).toBe(hasCapacity);
+          if (hasCapacity) model.set(name, offset);
+          return hasCapacity;
         });
         expect(map.size).toBe(model.size);
         for (const key of keys) expect(map.latest(key)).toBe(model.get(Buffer.from(key).toString('hex')));
@@ -264,17 +268,17 @@ describe('KeyMap', () => {
   });
 });
 
-function pass1(log: readonly Uint8Array[], options: Partial<CompactOptions> = {}): Promise<Uint8Array[]> {
+function firstPass(log: readonly Uint8Array[], options: Partial<CompactOptions> = {}): Promise<Uint8Array[]> {
   return onePass(log, 0, NOW, options);
 }
 
-function passAgain(log: readonly Uint8Array[], nowMs: number): Promise<Uint8Array[]> {
+function laterPass(log: readonly Uint8Array[], nowMs: number): Promise<Uint8Array[]> {
   return onePass(log, 1000, nowMs, {});
 }
 
 async function onePass(log: readonly Uint8Array[], from: number, nowMs: number, more: Partial<CompactOptions>) {
-  const keys = await mapKeys(only(...log), { from, maxKeys: 100, ...more });
-  const { batches } = compact(only(...log), { keys, nowMs, deleteRetentionMs: RETENTION, ...more });
+  const keys = await mapKeys(asChunks(...log), { from, maxKeys: 100, ...more });
+  const { batches } = compact(asChunks(...log), { keys, nowMs, deleteRetentionMs: DELETE_RETENTION_MS, ...more });
   const compacted: Uint8Array[] = [];
   for await (const chunk of batches) compacted.push(chunk);
   return compacted;
@@ -284,7 +288,7 @@ function row(key: string, value: string | null, timestamp: number) {
   return { key: Buffer.from(key), value: buffer(value), timestamp };
 }
 
-async function* only(...chunks: Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* asChunks(...chunks: Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }
 

@@ -1,8 +1,8 @@
 import { validateData } from '@robustmq/core/config';
 import { describe, expect, test } from 'vitest';
-import { type Given, issues, load, refusal } from './fixture.ts';
+import { type ConfigInput, load, loadError, loadIssues } from './fixture.ts';
 
-const wrong: Readonly<Record<string, readonly [Given, string]>> = {
+const invalidConfigs: Readonly<Record<string, readonly [ConfigInput, string]>> = {
   'an unknown key': [
     { yaml: 'brokers:\n  kafka:\n    prot: 1\n' },
     'CONFIG_UNKNOWN_KEY robust.yaml:3:5: brokers.kafka.prot: there is no such setting. Did you mean port?',
@@ -47,25 +47,25 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
     { yaml: 'engines: {memory: {limitBytes: 1KiB}}\nmemory: {requestBytes: 1MiB}' },
     'CONFIG_VALUE robust.yaml:2:24: memory.requestBytes: is 1MiB, must be at least 4MiB',
   ],
-  'a duration that is none': [
+  'an invalid duration': [
     { yaml: 'defaults: {retention: {ms: a while}}' },
     'CONFIG_TYPE robust.yaml:1:28: defaults.retention.ms: "a while" is not a duration such as 500ms, 10s, 1h30m or 7d (a plain number is milliseconds)',
   ],
-  'a choice that is none': [
+  'an invalid enum value': [
     { yaml: 'log: {level: inof}' },
     'CONFIG_VALUE robust.yaml:1:14: log.level: "inof" is not one of debug, info, warn, error. Did you mean info?',
   ],
-  'an engine instance that is not there': [
+  'an unknown engine instance': [
     { yaml: 'engines: {hot: {use: memory}}\ntopics:\n  - {match: a, engine: hto}' },
     'CONFIG_ENGINE_UNKNOWN robust.yaml:3:24: topics[0].engine: "hto" is not the name of an engine instance. Did you mean hot?',
   ],
-  'an archive that is not there': [
+  'an unknown archive instance': [
     {
       yaml: 'engines: {hot: {use: memory}}\ntopics:\n  - {match: b, archive: {to: none}}\n  - {match: a, archive: {to: hto}}',
     },
     'CONFIG_ENGINE_UNKNOWN robust.yaml:4:30: topics[1].archive.to: "hto" is not the name of an engine instance. Did you mean hot?',
   ],
-  'a default archive that is not there': [
+  'an unknown default archive instance': [
     { yaml: 'defaults: {archive: {to: lake}}' },
     'CONFIG_ENGINE_UNKNOWN robust.yaml:1:26: defaults.archive.to: "lake" is not the name of an engine instance',
   ],
@@ -77,15 +77,15 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
     { yaml: '- a\n- b\n' },
     'CONFIG_TYPE robust.yaml:1:1: the file must be a map of settings. Start with a line such as "data: ./data"',
   ],
-  'a key that stands there twice': [
+  'a duplicate key': [
     { yaml: 'admin: {port: 1}\nadmin: {port: 2}\n' },
     'CONFIG_DUPLICATE_KEY robust.yaml:2:1: this key appears twice. Keep one of the two',
   ],
   'a tab': [{ yaml: 'admin:\n\tport: 1\n' }, 'CONFIG_SYNTAX robust.yaml:2:1'],
-  'an open bracket': [{ yaml: 'admin: {port: 1\n' }, 'CONFIG_SYNTAX robust.yaml:'],
+  'an unclosed bracket': [{ yaml: 'admin: {port: 1\n' }, 'CONFIG_SYNTAX robust.yaml:'],
   'two documents': [{ yaml: 'a: 1\n---\nb: 2\n' }, 'CONFIG_SYNTAX robust.yaml:'],
   'an unknown tag': [{ yaml: 'data: !!js/function "x"\n' }, 'CONFIG_SYNTAX robust.yaml:1:7'],
-  'bytes that are no UTF-8': [
+  'invalid UTF-8': [
     { yaml: Uint8Array.of(0x64, 0xff, 0xfe) },
     'CONFIG_ENCODING robust.yaml:1:2: found a character that is not UTF-8',
   ],
@@ -100,11 +100,11 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
     { sets: ['admin.port'] },
     'CONFIG_OVERRIDE --set admin.port: it must look like path=value',
   ],
-  'a --set through a value': [
+  'a --set whose path goes through a scalar': [
     { sets: ['data=x', 'data.y=1'] },
     'CONFIG_OVERRIDE --set data.y=1: data.y: the path cannot be set',
   ],
-  'a --set that is no setting': [
+  'a --set of an unknown setting': [
     { sets: ['admin.prot=1'] },
     'CONFIG_UNKNOWN_KEY --set admin.prot=1: admin.prot: there is no such setting. Did you mean port?',
   ],
@@ -119,8 +119,8 @@ const wrong: Readonly<Record<string, readonly [Given, string]>> = {
 };
 
 describe('an invalid config is rejected with position, path, reason and suggestion:', () => {
-  for (const [what, [given, message]] of Object.entries(wrong))
-    test(what, async () => expect((await refusal(given)).startsWith(message), await refusal(given)).toBe(true));
+  for (const [what, [given, message]] of Object.entries(invalidConfigs))
+    test(what, async () => expect((await loadError(given)).startsWith(message), await loadError(given)).toBe(true));
 });
 
 test.each([
@@ -130,7 +130,7 @@ test.each([
     'CONFIG_VALUE robust.yaml:1:38: brokers.kafka.port: 9092 is also the port of brokers.mqtt.port',
   ],
   [
-    'a broker on the port of the admin',
+    'a broker on the admin port',
     'brokers: {kafka: {port: 9644, host: 0.0.0.0}}',
     'CONFIG_VALUE robust.yaml:1:25: brokers.kafka.port: 9644 is also the port of admin.port',
   ],
@@ -140,7 +140,7 @@ test.each([
     'CONFIG_VALUE robust.yaml:1:68: engines.b.dir: /x/ is also the directory of engines.a.dir',
   ],
 ])('conflicting settings are rejected: %s', async (_, yaml, message) => {
-  expect(await refusal({ yaml })).toContain(message);
+  expect(await loadError({ yaml })).toContain(message);
 });
 
 test('port 0 may be used twice, and so may one port on different addresses', async () => {
@@ -150,7 +150,7 @@ test('port 0 may be used twice, and so may one port on different addresses', asy
 
 test('a very deeply nested file is rejected with CONFIG_TOO_COMPLEX', async () => {
   for (const yaml of ['['.repeat(20_000), '{a: '.repeat(3000) + '}'.repeat(3000), `${'- '.repeat(20_000)}x`])
-    expect(await refusal({ yaml })).toMatch(/^CONFIG_TOO_COMPLEX robust\.yaml:1:1: the file is nested too deeply$/);
+    expect(await loadError({ yaml })).toMatch(/^CONFIG_TOO_COMPLEX robust\.yaml:1:1: the file is nested too deeply$/);
 });
 
 test('an alias bomb hits a limit instead of exhausting memory', async () => {
@@ -158,13 +158,13 @@ test('an alias bomb hits a limit instead of exhausting memory', async () => {
     const inner = i === 0 ? '"lol"' : `*l${i - 1}`;
     return `l${i}: &l${i} [${Array.from({ length: 10 }, () => inner).join(', ')}]`;
   });
-  expect(await refusal({ yaml: levels.join('\n') })).toMatch(
+  expect(await loadError({ yaml: levels.join('\n') })).toMatch(
     /^CONFIG_TOO_COMPLEX robust\.yaml:\d+:\d+: more than 20000/,
   );
 });
 
 test('a recursive alias hits a limit', async () => {
-  expect(await refusal({ yaml: 'a: &a [*a]' })).toMatch(/^CONFIG_(TOO_COMPLEX|SYNTAX) /);
+  expect(await loadError({ yaml: 'a: &a [*a]' })).toMatch(/^CONFIG_(TOO_COMPLEX|SYNTAX) /);
 });
 
 test('ordinary aliases work', async () => {
@@ -173,7 +173,7 @@ test('ordinary aliases work', async () => {
 });
 
 test('all errors are reported together', async () => {
-  const found = await issues({ yaml: 'admin: {port: x}\nlog: {level: y}\nfoo: 1\n' });
+  const found = await loadIssues({ yaml: 'admin: {port: x}\nlog: {level: y}\nfoo: 1\n' });
   expect(found.map((issue) => issue.path).toSorted()).toEqual(['admin.port', 'foo', 'log.level']);
 });
 
@@ -191,6 +191,6 @@ test('a missing or unreadable file is rejected', async () => {
 test('an invalid secret is not echoed in the error', () => {
   const schema = { type: 'object', properties: { key: { type: 'string', secret: true } } };
   expect(validateData({ key: 4711 }, schema)).toEqual([
-    { path: 'key', message: 'the value is not a text. Put it in quotes' },
+    { path: 'key', message: 'the value is not a string. Put it in quotes' },
   ]);
 });

@@ -5,7 +5,7 @@ import { type Config, ConfigError, type ConfigIssue, loadConfig } from '@robustm
 import { BROKER_API_VERSION, defineBroker } from '../../src/broker.ts';
 import { defineEngine, ENGINE_API_VERSION } from '../../src/engine.ts';
 
-const never = (): Promise<never> => Promise.reject(new Error('not opened in these tests'));
+const failToOpen = (): Promise<never> => Promise.reject(new Error('not opened in these tests'));
 
 const capabilities = { durability: 'none', placement: 'node', append: true, maxBatchBytes: 1_048_576 } as const;
 
@@ -21,7 +21,7 @@ export const memoryEngine = defineEngine({
     },
   },
   capabilities,
-  open: never,
+  open: failToOpen,
 });
 
 export const fileEngine = defineEngine({
@@ -52,7 +52,7 @@ function broker(name: string, port: number) {
         idleTimeoutMs: { type: 'integer', minimum: 1 },
       },
     },
-    open: never,
+    open: failToOpen,
   });
 }
 
@@ -66,7 +66,7 @@ export const brokerTable = new Map<string, () => Promise<unknown>>([
   ['kafka', async () => ({ default: broker('kafka', 9092) })],
 ]);
 
-export interface Given {
+export interface ConfigInput {
   readonly yaml?: string | Uint8Array;
   readonly env?: Readonly<Record<string, string>>;
   readonly sets?: readonly string[];
@@ -76,7 +76,7 @@ export interface Given {
 }
 
 /** Loads a config from robust.yaml in a temporary folder. */
-export async function load(given: Given): Promise<Config & { readonly folder: string }> {
+export async function load(given: ConfigInput): Promise<Config & { readonly folder: string }> {
   const folder = await mkdtemp(join(tmpdir(), 'robust-config-'));
   try {
     if (given.yaml !== undefined) await writeFile(join(folder, 'robust.yaml'), given.yaml);
@@ -97,7 +97,7 @@ export async function load(given: Given): Promise<Config & { readonly folder: st
 }
 
 /** Returns the issues that make loading fail. */
-export async function issues(given: Given): Promise<readonly ConfigIssue[]> {
+export async function loadIssues(given: ConfigInput): Promise<readonly ConfigIssue[]> {
   try {
     await load(given);
   } catch (error) {
@@ -108,7 +108,7 @@ export async function issues(given: Given): Promise<readonly ConfigIssue[]> {
 }
 
 /** Returns the code and message of the error that makes loading fail. */
-export async function refusal(given: Given): Promise<string> {
+export async function loadError(given: ConfigInput): Promise<string> {
   try {
     await load(given);
   } catch (error) {

@@ -50,11 +50,11 @@ test('a formatted value parses back to the same number', () => {
 });
 
 test("the schema's patterns accept the same strings as the server", () => {
-  const taken = { ms: ['10m', '7D', '90 minutes', '1h 30m', 'Never'], bytes: ['128MiB', '1G', '64 mb', '1_000'] };
+  const accepted = { ms: ['10m', '7D', '90 minutes', '1h 30m', 'Never'], bytes: ['128MiB', '1G', '64 mb', '1_000'] };
   const refused = { ms: ['10M', 'soon', '1,5h'], bytes: ['MiB', '1e9', '10 parsecs'] };
   for (const unit of ['ms', 'bytes'] as const) {
     const pattern = new RegExp(UNIT_PATTERNS[unit]);
-    expect(taken[unit].filter((text) => !pattern.test(text))).toEqual([]);
+    expect(accepted[unit].filter((text) => !pattern.test(text))).toEqual([]);
     expect(refused[unit].filter((text) => pattern.test(text))).toEqual([]);
   }
 });

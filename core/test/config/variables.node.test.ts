@@ -2,7 +2,7 @@
 import { configLines, configValues, describeIssue } from '@robustmq/core/config';
 import { findUnusableSettings } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
-import { load, refusal } from './fixture.ts';
+import { load, loadError } from './fixture.ts';
 
 async function password(written, env = {}) {
   const config = await load({ yaml: `access:\n  adminPassword: ${written}\n`, env });
@@ -64,10 +64,10 @@ test('an empty variable is treated like an unset one', async () => {
     value: '${P}',
     issues: [expect.stringContaining('variable P is empty')],
   });
-  expect(await refusal({ yaml: 'data: ${P}/x', env: { P: '' } })).toContain('variable P is empty');
+  expect(await loadError({ yaml: 'data: ${P}/x', env: { P: '' } })).toContain('variable P is empty');
 });
 
-test('$NAME is kept, with a warning that quotes nothing if that variable is set', async () => {
+test('$NAME is kept literally; if that variable is set, the warning reveals neither its name nor its value', async () => {
   const yaml = 'access: { adminPassword: $hunter }';
   const config = await load({ yaml, env: { hunter: 'hunter2' } });
   expect(config.access.adminPassword).toBe('$hunter');
@@ -85,9 +85,9 @@ test.each(['${A-x}', '${A:?x}', '${env:A}', '${ A }', '${}'])('%s keeps its text
 });
 
 test.each(['admin: { port: ${X} }', 'data: /srv/${X}', 'log: { level: "${X}" }'])(
-  'where the text cannot be kept, the unset variable is the one error: %s',
+  'if the unexpanded text is invalid, only the unset variable is reported: %s',
   async (yaml) => {
-    expect(await refusal({ yaml })).toMatch(/^CONFIG_VALUE robust.yaml:1:\d+: [a-z.]+: [^\n]* X is not set[^\n]*$/);
+    expect(await loadError({ yaml })).toMatch(/^CONFIG_VALUE robust.yaml:1:\d+: [a-z.]+: [^\n]* X is not set[^\n]*$/);
   },
 );
 
@@ -120,7 +120,7 @@ test.each([
   'data: ~${PASSWORD}',
   'access: { hook: "https://a:${A}@example.com" }',
 ])('secrets from variables are not quoted in errors: %s', async (yaml) => {
-  expect(await refusal({ yaml, env: { A: 'hunter2', PASSWORD: 'hunter2' } })).not.toContain('hunter2');
+  expect(await loadError({ yaml, env: { A: 'hunter2', PASSWORD: 'hunter2' } })).not.toContain('hunter2');
 });
 
 test.each([
@@ -139,13 +139,13 @@ test.each([
 });
 
 test('a mistyped variable that makes the configuration invalid gets a suggestion too', async () => {
-  expect(await refusal({ env: { ROBUST_BROKERS__KAFKA_PORT: '1' } })).toContain(
+  expect(await loadError({ env: { ROBUST_BROKERS__KAFKA_PORT: '1' } })).toContain(
     'Did you mean ROBUST_BROKERS__KAFKA__PORT?',
   );
-  expect(await refusal({ env: { ROBUST_ENGINES__LOCL__DIR: '/x' } })).toContain('Did you mean the instance local?');
+  expect(await loadError({ env: { ROBUST_ENGINES__LOCL__DIR: '/x' } })).toContain('Did you mean the instance local?');
 });
 
-test('variables of the command line, of the tools and of the file are not mistyped settings', async () => {
+test('variables used by the command line, the tools or the config file are not reported as mistyped settings', async () => {
   const names = [
     'USER',
     'PASSWORD',

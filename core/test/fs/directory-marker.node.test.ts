@@ -17,7 +17,9 @@ beforeEach(async () => {
 });
 afterEach(() => rm(root, { recursive: true }));
 
-/** Never calling `close` simulates a crash: the clock does not advance, so nothing more is written. */
+/**
+ * Opens the marker. Never calling `close` simulates a crash: the clock does not advance, so nothing more is written.
+ */
 const open = (path: string, check: RestoreCheck = 'copies', clock = new VirtualClock()) =>
   openDirectoryMarker(path, { check, clock });
 
@@ -58,7 +60,7 @@ it.each([
   await clock.advance(10_000);
   // rsync would skip a file that has not changed
   await expect.poll(() => readFile(path, 'utf8')).not.toBe(backup);
-  await running.trust(); // resolves after the renewal
+  await running.trust(); // resolves after the marker has been renewed
   await restore(path, backup);
   expect(await run(dir)).toBe(true);
 });
@@ -78,13 +80,13 @@ it.each(['', '{"inode":', 'null', '{}'])('treats a directory with the damaged ma
   expect(await run(dir)).toBe(true);
 });
 
-it('with unclean, suspects a directory after a crash but not after a clean stop', async () => {
+it('in unclean mode, treats a directory as a copy after a crash but not after a clean stop', async () => {
   await run(dir, 'unclean');
   expect((await open(dir, 'unclean')).isCopy).toBe(false);
   expect(await run(dir, 'unclean')).toBe(true);
 });
 
-it('with off, drops the suspicion for later starts too', async () => {
+it('in off mode, trusts a copy, on later starts too', async () => {
   await run(dir);
   execFileSync('cp', ['-a', dir, other]);
   expect([await run(other), await run(other, 'off'), await run(other)]).toEqual([true, false, false]);

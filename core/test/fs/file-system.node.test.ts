@@ -13,7 +13,7 @@ async function directory(): Promise<string> {
   return dir;
 }
 
-async function syncHalf(fs: FileSystem): Promise<SyncFileSystem> {
+async function syncApiOf(fs: FileSystem): Promise<SyncFileSystem> {
   const module: { createSyncFileSystem(options: unknown): SyncFileSystem | Promise<SyncFileSystem> } = await import(
     fs.worker.module
   );
@@ -24,7 +24,7 @@ const plan = new FaultPlan();
 
 describe.each([
   ['the real one', nodeFileSystem],
-  ['the faulty one without a fault', faultyFileSystem(nodeFileSystem, plan)],
+  ['the fault-injecting one with no faults planned', faultyFileSystem(nodeFileSystem, plan)],
 ])('a file system, %s', (_name, fs) => {
   test('writes and reads at positions, and lists files', async () => {
     const dir = await directory();
@@ -54,7 +54,7 @@ describe.each([
 
   test('has an equivalent synchronous API for workers', async () => {
     const dir = await directory();
-    const sync = await syncHalf(fs);
+    const sync = await syncApiOf(fs);
     const path = join(dir, 'a');
     const fd = sync.open(path, 'wx+ds');
     expect(() => sync.open(path, 'wx+ds')).toThrow(/EEXIST/);
@@ -83,7 +83,7 @@ test('a planned fault matches its operation, path and count, in both the async a
   await file.write(Buffer.from('1'), 0);
   await other.write(Buffer.from('1'), 0);
   await expect(file.write(Buffer.from('2'), 1)).rejects.toMatchObject({ code: 'EIO' });
-  const sync = await syncHalf(fs);
+  const sync = await syncApiOf(fs);
   const fd = sync.open(join(dir, 'x.log'), 'r+ds');
   expect(() => sync.writev(fd, [Buffer.from('3')], 1)).toThrow(/EIO/);
   sync.writev(fd, [Buffer.from('4')], 1);

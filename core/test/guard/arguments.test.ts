@@ -90,14 +90,14 @@ describe('an appended batch', () => {
   it.each([
     ['shorter than a header', new Uint8Array(60)],
     ['cut', batch(0).subarray(0, 99)],
-    ['longer than it says', Buffer.concat([batch(0), new Uint8Array(1)])],
+    ['longer than its length field', Buffer.concat([batch(0), new Uint8Array(1)])],
     ['of format 1', edit(16, 1, 8)],
     ['of format 3', edit(16, 3, 8)],
     ['of codec 5', edit(22, 5, 8)],
     ['of codec 7', edit(22, 0x17, 8)],
     ['with a negative delta', edit(23, -1)],
     [
-      'with a negative delta that its count agrees with',
+      'with a negative delta and a matching record count',
       (() => {
         const bytes = edit(23, -2);
         new DataView(bytes.buffer).setInt32(57, -1);
@@ -107,11 +107,11 @@ describe('an appended batch', () => {
     ['with more records than offsets', edit(57, 2)],
     ['with fewer records than offsets', edit(23, 1)],
     ['at another offset', batch(1)],
-    ['at the same offset of another 2^32', batch(2 ** 32)],
+    ['at an offset that matches only in the low 32 bits', batch(2 ** 32)],
     // a batch that a read would report as CORRUPT must not be stored
-    ['of a base time that no number holds', edit(27, 2 ** 21)],
-    ['of a largest time that no number holds', edit(35, -(2 ** 21) - 1)],
-    ['of a producer that no number holds', edit(43, 2 ** 21)],
+    ['dated with a base timestamp that is not a safe integer', edit(27, 2 ** 21)],
+    ['dated with a max timestamp that is not a safe integer', edit(35, -(2 ** 21) - 1)],
+    ['from a producer id that is not a safe integer', edit(43, 2 ** 21)],
   ])('must not be %s', (_what, bytes) => {
     expect(code(() => checkAppendedBatch(bytes, 0, MIB))).toBe('BATCH_INVALID');
   });

@@ -4,38 +4,38 @@ import { batch, guarded, openWriter, outcome } from './scripted-engine.ts';
 const state = new Uint8Array([1, 2, 3]);
 
 /** Opens a writer with offsets 0 to 5 committed, on an engine that records the checkpoints it receives. */
-async function writerThatKeeps() {
-  const given = [];
+async function checkpointingWriter() {
+  const received = [];
   const { inner, engine } = guarded();
-  inner.answers = { checkpoint: async (checkpoint) => void given.push(checkpoint) };
+  inner.answers = { checkpoint: async (checkpoint) => void received.push(checkpoint) };
   const writer = await openWriter(engine);
   const append = writer.append([batch(0, 5)], { base: 0 });
   inner.appends[0].succeed();
   await append;
-  return { given, inner, writer };
+  return { given: received, inner, writer };
 }
 
 test("a guarded writer supports checkpoints only if the engine's writer does", async () => {
   const { engine } = guarded();
   expect((await openWriter(engine)).checkpoint).toBeUndefined();
-  const { given, writer } = await writerThatKeeps();
+  const { given: received, writer } = await checkpointingWriter();
   await writer.checkpoint({ at: 5, state });
-  expect(given).toEqual([{ at: 5, state }]);
+  expect(received).toEqual([{ at: 5, state }]);
 });
 
 test.each([
-  ['past what is committed', { at: 6, state }],
-  ['at no offset', { at: 1.5, state }],
+  ['past the committed offset', { at: 6, state }],
+  ['at a fractional offset', { at: 1.5, state }],
   ['without a state', { at: 5 }],
   ['with a state that is too large', { at: 5, state: new Uint8Array(1024 * 1024 + 1) }],
 ])('a checkpoint %s never reaches the engine', async (_what, checkpoint) => {
-  const { given, writer } = await writerThatKeeps();
+  const { given: received, writer } = await checkpointingWriter();
   expect(await outcome(writer.checkpoint(checkpoint))).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(given).toEqual([]);
+  expect(received).toEqual([]);
 });
 
 test('a writer continues after a failed checkpoint', async () => {
-  const { inner, writer } = await writerThatKeeps();
+  const { inner, writer } = await checkpointingWriter();
   inner.answers = { checkpoint: () => Promise.reject(new Error('no')) };
   expect(await outcome(writer.checkpoint({ at: 5, state }))).toMatchObject({ code: 'WRITER_FAILED' });
   const append = writer.append([batch(5)], { base: 5 });
@@ -44,9 +44,9 @@ test('a writer continues after a failed checkpoint', async () => {
 });
 
 test.each([
-  ['one above the end', { at: 8, state }],
-  ['one at no offset', { at: -1, state }],
-  ['one without bytes', { at: 3, state: 'x' }],
+  ['past the end offset', { at: 8, state }],
+  ['at a negative offset', { at: -1, state }],
+  ['with a state that is not a Uint8Array', { at: 3, state: 'x' }],
 ])('recovery ignores an invalid checkpoint: %s', async (_what, checkpoint) => {
   const corrected = [];
   const { inner, engine } = guarded({ onCorrected: (what) => corrected.push(what) });

@@ -32,9 +32,9 @@ describe('create on a guarded engine', () => {
   });
 
   it.each([
-    ['begins above', { base: 8, committed: 8, end: 8, sealed: false }],
-    ['begins below', { base: 6, committed: 7, end: 7, sealed: false }],
-    ['holds something', { base: 7, committed: 7, end: 8, sealed: false }],
+    ['starts above the requested base', { base: 8, committed: 8, end: 8, sealed: false }],
+    ['starts below the requested base', { base: 6, committed: 7, end: 7, sealed: false }],
+    ['is not empty', { base: 7, committed: 7, end: 8, sealed: false }],
     ['is sealed', { base: 7, committed: 7, end: 7, sealed: true }],
   ])('rejects and closes the writer of a new segment that %s', async (_what, position) => {
     const metrics = new TestMetrics();
@@ -141,7 +141,7 @@ describe('ingest on a guarded engine', () => {
     ['an epoch', 's', { ...ingestion, epoch: 0.5 }],
     ['a state', 's', { ...ingestion, state: undefined }],
     ['a uid', 's', { ...ingestion, uid: 7 }],
-    ['a uid with a character', 's', { ...ingestion, uid: '' }],
+    ['a non-empty uid', 's', { ...ingestion, uid: '' }],
     ['a uid of at most 128 characters', 's', { ...ingestion, uid: 'u'.repeat(129) }],
   ])('does not call the engine without %s', async (_what, id, options) => {
     const { inner, engine } = guarded();
@@ -160,16 +160,16 @@ describe('ingest on a guarded engine', () => {
     const passed: Uint8Array[] = [];
     const given = [batch(0), batch(2, 2)];
     const right = { bytes: 200, crc: headers(...given) };
-    let said: unknown = right;
+    let result: unknown = right;
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
-        takeAll(source, passed).then(() => said),
+        drain(source, passed).then(() => result),
     };
     const again = () => engine.ingest('s', ingestion, chunks(...given.slice(0, 1), empty, ...given.slice(1)));
     expect(await again()).toEqual(right);
     expect(passed).toEqual(given);
     for (const wrong of [{ ...right, bytes: 199 }, { ...right, crc: right.crc + 1 }, undefined]) {
-      said = wrong;
+      result = wrong;
       expect(await outcome(again())).toMatchObject({ code: 'IO_ERROR', message: expect.stringContaining('200') });
     }
   });
@@ -180,28 +180,28 @@ describe('ingest on a guarded engine', () => {
     const crc = headers(given.subarray(0, 100), given.subarray(100));
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
-        takeAll(source).then(() => ({ bytes: given.length, crc })),
+        drain(source).then(() => ({ bytes: given.length, crc })),
     };
     expect(await engine.ingest('s', ingestion, chunks(given))).toEqual({ bytes: given.length, crc });
   });
 
   it.each([
     ['below the base', [batch(0)], { ...ingestion, base: 1 }, 'BATCH_INVALID'],
-    ['that goes back', [batch(1), batch(1)], ingestion, 'BATCH_INVALID'],
+    ['that repeats an offset', [batch(1), batch(1)], ingestion, 'BATCH_INVALID'],
     ['that overlaps', [batch(0, 3), batch(2)], ingestion, 'BATCH_INVALID'],
     ['past the end', [batch(4, 2)], ingestion, 'BATCH_INVALID'],
-    ['of no safe offset', [batch(2 ** 53)], { ...ingestion, end: 2 ** 52 }, 'BATCH_INVALID'],
+    ['whose offset is not a safe integer', [batch(2 ** 53)], { ...ingestion, end: 2 ** 52 }, 'BATCH_INVALID'],
     ['that is too large', [batch(0, 1, 1024 * 1024 + 1)], ingestion, 'BATCH_TOO_LARGE'],
-    ['that is cut', [batch(0).subarray(0, 99)], ingestion, 'BATCH_INVALID'],
+    ['that is truncated', [batch(0).subarray(0, 99)], ingestion, 'BATCH_INVALID'],
     ['with a flipped bit', [flip(batch(0), 80)], ingestion, 'BATCH_INVALID'],
-    ['that is text', ['batch'], ingestion, 'INVALID_ARGUMENT'],
+    ['that is a string', ['batch'], ingestion, 'INVALID_ARGUMENT'],
   ])('rejects a batch %s with the matching code before the engine sees it', async (_what, given, options, code) => {
     const { inner, engine } = guarded();
     const passed: Uint8Array[] = [];
     // the caller gets the original error, however the engine reports the failure
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
-        takeAll(source, passed).catch(() => Promise.reject(new Error('hm'))),
+        drain(source, passed).catch(() => Promise.reject(new Error('hm'))),
     };
     expect(await outcome(engine.ingest('s', options, chunks(...(given as Uint8Array[]))))).toMatchObject({ code });
     expect(passed.length).toBe(given.length - 1);
@@ -211,7 +211,7 @@ describe('ingest on a guarded engine', () => {
     const { inner, engine } = guarded();
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
-        takeAll(source).then(ignore, () => ({ bytes: 0, crc: 0 })),
+        drain(source).then(ignore, () => ({ bytes: 0, crc: 0 })),
     };
     const source = (async function* () {
       yield batch(0);
@@ -237,9 +237,9 @@ describe('ingest on a guarded engine', () => {
 
   it.each([undefined, null, { bytes: -1, crc: 0 }, { bytes: 0.5, crc: 0 }, { bytes: 0, crc: -1 }, { bytes: 0 }])(
     'rejects the result %j for a repeated ingest',
-    async (said) => {
+    async (result) => {
       const { inner, engine } = guarded();
-      inner.answers = { ingest: async () => said };
+      inner.answers = { ingest: async () => result };
       expect(await outcome(engine.ingest('s', ingestion, chunks(batch(0))))).toMatchObject({ code: 'IO_ERROR' });
     },
   );
@@ -248,10 +248,13 @@ describe('ingest on a guarded engine', () => {
 describe('a guarded engine that implements existing()', () => {
   const held = { uid: 'u', bytes: 100, crc: 5 };
   const taken = { code: 'SEGMENT_EXISTS', outcome: 'none' };
-  const never = () => Promise.reject(new Error('it was asked'));
+  const mustNotBeCalled = () => Promise.reject(new Error('it was asked'));
 
   it('is called only for unused ids, and never twice for the same copy', async () => {
-    const { inner, engine } = guarded({}, { existing: async () => held, create: never, ingest: never });
+    const { inner, engine } = guarded(
+      {},
+      { existing: async () => held, create: mustNotBeCalled, ingest: mustNotBeCalled },
+    );
     expect(await outcome(engine.create('s', creation))).toMatchObject(taken);
     expect(await engine.ingest('s', ingestion, chunks(batch(0)))).toEqual({ bytes: 100, crc: 5 });
     expect(await outcome(engine.ingest('s', { ...ingestion, uid: 'v' }, chunks(batch(0))))).toMatchObject(taken);
@@ -274,13 +277,13 @@ describe('a guarded engine that implements existing()', () => {
         },
       },
     );
-    const asked = ['u', 'v', 'u'].map((uid) => outcome(engine.ingest('s', { ...ingestion, uid }, chunks(batch(0)))));
-    expect(await Promise.all(asked)).toMatchObject([{ bytes: 100, crc: 5 }, taken, { bytes: 100, crc: 5 }]);
+    const results = ['u', 'v', 'u'].map((uid) => outcome(engine.ingest('s', { ...ingestion, uid }, chunks(batch(0)))));
+    expect(await Promise.all(results)).toMatchObject([{ bytes: 100, crc: 5 }, taken, { bytes: 100, crc: 5 }]);
     expect(steps).toEqual(['u']);
   });
 
   it('continues after a failed ingest', async () => {
-    const { inner, engine } = guarded({}, { existing: async () => undefined, ingest: never });
+    const { inner, engine } = guarded({}, { existing: async () => undefined, ingest: mustNotBeCalled });
     expect(await outcome(engine.ingest('s', ingestion, chunks()))).toMatchObject({ code: 'IO_ERROR' });
     inner.answers = { existing: async () => undefined };
     expect(await engine.ingest('s', ingestion, chunks())).toEqual({ bytes: 0, crc: 0 });
@@ -403,7 +406,7 @@ async function* chunks(...given: readonly Uint8Array[]): AsyncGenerator<Uint8Arr
   yield* given;
 }
 
-async function takeAll(source: AsyncIterable<Uint8Array>, into: Uint8Array[] = []): Promise<void> {
+async function drain(source: AsyncIterable<Uint8Array>, into: Uint8Array[] = []): Promise<void> {
   for await (const chunk of source) into.push(chunk);
 }
 

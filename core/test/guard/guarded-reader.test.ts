@@ -15,13 +15,13 @@ describe('a guarded reader', () => {
 
   it.each([
     ['a flipped bit', [flip(batch(0), 80)], 0],
-    ['a batch cut in two', [batch(0).subarray(0, 70)], 0],
-    ['a tail that is no batch', [batch(0), new Uint8Array(5)], 0],
-    ['a batch below the one asked for', [batch(0)], 1],
-    ['offsets that go back', [batch(1), batch(0)], 1],
-    ['a batch past committed', [batch(3), batch(4), batch(5)], 3],
-    ['a batch that is not of this segment', [batch(7)], 3],
-    ['nothing where something is committed', [], 3],
+    ['a truncated batch', [batch(0).subarray(0, 70)], 0],
+    ['trailing bytes that are not a batch', [batch(0), new Uint8Array(5)], 0],
+    ['a batch below the requested offset', [batch(0)], 1],
+    ['decreasing offsets', [batch(1), batch(0)], 1],
+    ['a batch past the committed offset', [batch(3), batch(4), batch(5)], 3],
+    ['a batch outside the segment', [batch(7)], 3],
+    ['an empty result below the committed offset', [], 3],
   ])('reports CORRUPT with the segment and position for %s', async (_what, stored, from) => {
     const { inner, engine } = guarded();
     inner.position = { base: 0, committed: 5, end: 5, sealed: true };
@@ -78,54 +78,54 @@ describe('a guarded reader', () => {
 });
 
 describe('the result of offsets() on a guarded reader', () => {
-  const sound = { base: 2, committed: 5, end: 7, sealed: false };
-  const told = async (...positions: readonly unknown[]) => {
+  const valid = { base: 2, committed: 5, end: 7, sealed: false };
+  const lastOffsetsResult = async (...positions: readonly unknown[]) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine, 2);
-    let said: unknown;
+    let result: unknown;
     for (const position of positions) {
       inner.answers = { offsets: () => position };
-      said = await outcome((async () => writer.offsets())());
+      result = await outcome((async () => writer.offsets())());
     }
-    return said;
+    return result;
   };
 
   it('is passed on if it is valid', async () => {
-    expect(await told(sound)).toBe(sound);
+    expect(await lastOffsetsResult(valid)).toBe(valid);
     const empty = { base: 2, committed: 2, end: 2, sealed: true };
-    expect(await told(empty, empty)).toBe(empty);
+    expect(await lastOffsetsResult(empty, empty)).toBe(empty);
   });
 
   it.each([
     ['nothing', [undefined]],
     ['null', [null]],
-    ['no base', [{ ...sound, base: undefined }]],
-    ['half a base', [{ ...sound, base: 1.5 }]],
-    ['half a committed', [{ ...sound, committed: 4.5 }]],
-    ['half an end', [{ ...sound, end: 6.5 }]],
+    ['missing its base', [{ ...valid, base: undefined }]],
+    ['fractional in its base', [{ ...valid, base: 1.5 }]],
+    ['fractional in its committed offset', [{ ...valid, committed: 4.5 }]],
+    ['fractional in its end offset', [{ ...valid, end: 6.5 }]],
     ['texts', [{ base: '2', committed: '5', end: '7', sealed: false }]],
-    ['an end that is none', [{ ...sound, end: Number.NaN }]],
-    ['another base than before', [{ ...sound, base: 3 }]],
-    ['committed below base', [{ ...sound, committed: 1 }]],
-    ['an end below committed', [{ ...sound, end: 4 }]],
-    ['sealed with something in flight', [{ ...sound, sealed: true }]],
+    ['NaN in its end offset', [{ ...valid, end: Number.NaN }]],
+    ['reported with a changed base', [{ ...valid, base: 3 }]],
+    ['committed below base', [{ ...valid, committed: 1 }]],
+    ['reported with an end below the committed offset', [{ ...valid, end: 4 }]],
+    ['sealed with appends in flight', [{ ...valid, sealed: true }]],
     [
-      'open again',
+      'open after being sealed',
       [
-        { ...sound, end: 5, sealed: true },
-        { ...sound, end: 5 },
+        { ...valid, end: 5, sealed: true },
+        { ...valid, end: 5 },
       ],
     ],
     [
-      'sealed twice at two ends',
+      'sealed at two different end offsets',
       [
-        { ...sound, end: 5, sealed: true },
-        { ...sound, committed: 7, sealed: true },
+        { ...valid, end: 5, sealed: true },
+        { ...valid, committed: 7, sealed: true },
       ],
     ],
-    ['committed that goes back', [sound, { ...sound, committed: 4 }]],
+    ['reported with a lower committed offset than before', [valid, { ...valid, committed: 4 }]],
   ])('is CORRUPT when it is %s', async (_what, positions) => {
-    expect(await told(...positions)).toMatchObject(corrupt);
+    expect(await lastOffsetsResult(...positions)).toMatchObject(corrupt);
   });
 
   it('is CORRUPT when the base is negative', async () => {
@@ -170,16 +170,16 @@ describe('read on a guarded reader', () => {
   });
 
   it.each([
-    ['no answer', undefined],
-    ['an answer without bytes', { next: 1 }],
-    ['bytes that are a list', { bytes: [1], next: 1 }],
-    ['another place to go on than the bytes say', { bytes: batch(0), next: 2 }],
-    ['no place to go on', { bytes: batch(0) }],
-    ['a place to go on past a hole that is none', { bytes: new Uint8Array(0), next: 4 }],
-    ['a header that is cut', { bytes: batch(0).subarray(0, 60), next: 1 }],
-    ['an offset that no number holds', { bytes: batch(2 ** 53), next: 2 ** 53 + 1 }],
-    ['an offset below all', { bytes: batch(-(2 ** 40)), next: 1 }],
-    ['a batch across the end', { bytes: batch(4, 2), next: 6 }],
+    ['a missing result', undefined],
+    ['a result without bytes', { next: 1 }],
+    ['bytes that are a plain array', { bytes: [1], next: 1 }],
+    ['a next offset that does not match the batches', { bytes: batch(0), next: 2 }],
+    ['a missing next offset', { bytes: batch(0) }],
+    ['an empty result whose next offset is before the end', { bytes: new Uint8Array(0), next: 4 }],
+    ['a truncated header', { bytes: batch(0).subarray(0, 60), next: 1 }],
+    ['an offset that is not a safe integer', { bytes: batch(2 ** 53), next: 2 ** 53 + 1 }],
+    ['a negative offset', { bytes: batch(-(2 ** 40)), next: 1 }],
+    ['a batch that extends past the end offset', { bytes: batch(4, 2), next: 6 }],
     ['a batch of format 1', { bytes: format1(batch(0)), next: 1 }],
   ])('reports CORRUPT for %s', async (_what, answer) => {
     const { inner, reader } = await open();
@@ -212,13 +212,13 @@ describe('read on a guarded reader', () => {
   it('accepts records committed during the read', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    const answer = later<unknown>();
+    const answer = deferred<unknown>();
     inner.answers = { read: () => answer.promise };
     const read = writer.read(0, { maxBytes: 9999 });
     inner.position = { base: 0, committed: 1, end: 1, sealed: false };
     answer.resolve({ bytes: batch(0), next: 1 });
     expect((await read).next).toBe(1);
-    const empty = later<unknown>();
+    const empty = deferred<unknown>();
     inner.answers = { read: () => empty.promise };
     const atEnd = writer.read(1, { maxBytes: 9999 });
     inner.position = { base: 0, committed: 2, end: 2, sealed: false };
@@ -229,7 +229,7 @@ describe('read on a guarded reader', () => {
   it('accepts records committed during the read even if the reader is closed first', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    const answer = later<unknown>();
+    const answer = deferred<unknown>();
     inner.answers = { read: () => answer.promise };
     const read = writer.read(0, { maxBytes: 9999 });
     inner.position = { base: 0, committed: 1, end: 1, sealed: false };
@@ -265,7 +265,7 @@ describe('read on a guarded reader', () => {
 
   it("checks a sealed segment's end even if the reader is closed during the read", async () => {
     const { inner, reader } = await open();
-    const answer = later<unknown>();
+    const answer = deferred<unknown>();
     inner.answers = { read: () => answer.promise };
     const reads = [reader.read(4, { maxBytes: 9999 }), outcome(reader.read(4, { maxBytes: 9999 }))] as const;
     await reader.close();
@@ -329,24 +329,24 @@ describe('the state of a segment', () => {
 });
 
 describe('the offset for a timestamp', () => {
-  const ask = async (answer: unknown, timestamp = 7) => {
+  const lookUpWithResult = async (answer: unknown, timestamp = 7) => {
     const { inner, engine } = guarded();
     inner.position = { base: 2, committed: 5, end: 5, sealed: true };
     const reader = await engine.openReader('s');
-    inner.answers = { offsetForTimestamp: async (at: number) => (at === timestamp ? answer : 'another question') };
+    inner.answers = { offsetForTimestamp: async (at: number) => (at === timestamp ? answer : 'unexpected timestamp') };
     return await outcome(reader.offsetForTimestamp(timestamp));
   };
 
   it.each([2, 4, undefined])('may be %s', async (offset) => {
-    expect(await ask(offset)).toBe(offset);
+    expect(await lookUpWithResult(offset)).toBe(offset);
   });
 
   it.each([1, 5, 2.5, '2', null, Number.NaN])('is CORRUPT when it is %s', async (offset) => {
-    expect(await ask(offset)).toMatchObject(corrupt);
+    expect(await lookUpWithResult(offset)).toMatchObject(corrupt);
   });
 
   it('may be requested for times before 1970', async () => {
-    expect(await ask(2, -5)).toBe(2);
+    expect(await lookUpWithResult(2, -5)).toBe(2);
   });
 });
 
@@ -367,9 +367,9 @@ describe('a guarded engine', () => {
 
   it.each([
     ['out of order', ['a-2', 'a-1']],
-    ['twice the same', ['a-1', 'a-1']],
+    ['not free of duplicates', ['a-1', 'a-1']],
     ['outside the prefix', ['b-1']],
-    ['more than asked for', ['a-1', 'a-2', 'a-3', 'a-4']],
+    ['longer than the limit', ['a-1', 'a-2', 'a-3', 'a-4']],
     ['not a list', 'a-1'],
   ])('rejects a listing that is %s', async (_what, listed) => {
     const { inner, engine } = guarded();
@@ -405,7 +405,7 @@ function format1(bytes: Uint8Array): Uint8Array {
   return bytes;
 }
 
-function later<T>(): { readonly promise: Promise<T>; resolve(value: T): void } {
+function deferred<T>(): { readonly promise: Promise<T>; resolve(value: T): void } {
   let resolve = (_: T): void => {};
   const promise = new Promise<T>((settle) => {
     resolve = settle;

@@ -7,8 +7,8 @@ const unknown = (code: string) => ({ code, outcome: 'unknown' });
 
 describe('a guarded writer', () => {
   it('settles appends in call order even if the engine does not, and reports the reordering once', async () => {
-    const told: string[] = [];
-    const { inner, engine } = guarded({ onCorrected: (what, where) => void told.push(`${where}: ${what}`) });
+    const corrections: string[] = [];
+    const { inner, engine } = guarded({ onCorrected: (what, where) => void corrections.push(`${where}: ${what}`) });
     const writer = await openWriter(engine);
     const settled: number[] = [];
     const appends = [0, 1, 2].map((base) =>
@@ -21,7 +21,7 @@ describe('a guarded writer', () => {
     inner.appends[0]?.succeed();
     await Promise.all(appends);
     expect(settled).toEqual([1, 2, 3]);
-    expect(told).toEqual(['segment s-1 of hot: an append was acknowledged before an earlier one']);
+    expect(corrections).toEqual(['segment s-1 of hot: an append was acknowledged before an earlier one']);
   });
 
   it('fails all in-flight appends after a failed one, and rejects later ones without calling the engine', async () => {
@@ -89,15 +89,20 @@ describe('a guarded writer', () => {
   });
 
   it.each([
-    ['another base', [batch(5)], { base: 5 }, 'OFFSET_MISMATCH'],
-    ['no batch', [], { base: 0 }, 'INVALID_ARGUMENT'],
-    ['a base that is no offset', [batch(0)], { base: 0.5 }, 'INVALID_ARGUMENT'],
+    ['an unexpected base', [batch(5)], { base: 5 }, 'OFFSET_MISMATCH'],
+    ['an empty list of batches', [], { base: 0 }, 'INVALID_ARGUMENT'],
+    ['a fractional base', [batch(0)], { base: 0.5 }, 'INVALID_ARGUMENT'],
     ['a gap between batches', [batch(0), batch(2)], { base: 0 }, 'BATCH_INVALID'],
-    ['a batch that is cut', [batch(0).subarray(0, 90)], { base: 0 }, 'BATCH_INVALID'],
-    ['two batches in one', [Buffer.concat([batch(0), batch(1)])], { base: 0 }, 'BATCH_INVALID'],
+    ['a truncated batch', [batch(0).subarray(0, 90)], { base: 0 }, 'BATCH_INVALID'],
+    ['two batches in one buffer', [Buffer.concat([batch(0), batch(1)])], { base: 0 }, 'BATCH_INVALID'],
     ['a batch that is too large', [batch(0, 1, 1024 * 1024 + 1)], { base: 0 }, 'BATCH_TOO_LARGE'],
-    ['too much at once', [0, 1, 2].map((base) => batch(base, 1, 1024 * 1024)), { base: 0 }, 'BATCH_TOO_LARGE'],
-    ['bytes too few for a header', [new Uint8Array(3)], { base: 0 }, 'BATCH_INVALID'],
+    [
+      'an append whose total size is too large',
+      [0, 1, 2].map((base) => batch(base, 1, 1024 * 1024)),
+      { base: 0 },
+      'BATCH_TOO_LARGE',
+    ],
+    ['a batch shorter than a header', [new Uint8Array(3)], { base: 0 }, 'BATCH_INVALID'],
   ] as const)('rejects %s and accepts the next valid append', async (_what, batches, options, code) => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
@@ -132,14 +137,14 @@ describe('a guarded writer', () => {
   it('rejects an append without credit, and accepts it once ready() has resolved', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    let give = (): void => {};
+    let grantCredit = (): void => {};
     inner.credit = new Promise((resolve) => {
-      give = resolve;
+      grantCredit = resolve;
     });
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('BACKPRESSURE'));
     const ready = writer.ready(100);
     inner.credit = undefined;
-    give();
+    grantCredit();
     await ready;
     const append = writer.append([batch(0)], { base: 0 });
     inner.appends[0]?.succeed();

@@ -18,7 +18,7 @@ import { ScriptedEngine } from './scripted-engine.ts';
 
 describe('opening an engine instance', () => {
   it('records the incarnation and reopens it', async () => {
-    const world = newWorld();
+    const world = newOptions();
     const engine = new ScriptedEngine();
     await (await openInstance(define(engine), world)).close();
     expect(engine.closes).toBe(1);
@@ -29,7 +29,7 @@ describe('opening an engine instance', () => {
   });
 
   it('rejects a different incarnation under a known name, and closes the engine', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await openInstance(define(new ScriptedEngine()), world);
     const wiped = new ScriptedEngine();
     wiped.incarnation = 'another';
@@ -41,7 +41,7 @@ describe('opening an engine instance', () => {
   });
 
   it('rejects a different engine under a known name', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await openInstance(define(new ScriptedEngine()), world);
     await expect(openInstance({ ...define(new ScriptedEngine()), name: 'other' }, world)).rejects.toMatchObject({
       code: 'INSTANCE_CHANGED',
@@ -49,14 +49,14 @@ describe('opening an engine instance', () => {
   });
 
   it('rejects a different engine under a known name even if neither is durable', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await openInstance(define(new ScriptedEngine(), 'none'), world);
     const other = { ...define(new ScriptedEngine(), 'none'), name: 'other' };
     await expect(openInstance(other, world)).rejects.toMatchObject({ code: 'INSTANCE_CHANGED' });
   });
 
   it('accepts a new incarnation if the engine is not durable', async () => {
-    const world = newWorld();
+    const world = newOptions();
     const first = new ScriptedEngine();
     const second = new ScriptedEngine();
     second.incarnation = 'another';
@@ -66,14 +66,14 @@ describe('opening an engine instance', () => {
   });
 
   it('rejects a damaged row', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await world.meta.commit({ id: 'x', puts: [{ key: 'instances/hot', value: new Uint8Array([1, 2]) }] });
     await expect(openInstance(define(new ScriptedEngine()), world)).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
   it.each([ENGINE_API_VERSION + 0.1, 0, 1])('rejects API version %s', async (apiVersion) => {
     const definition = { ...define(new ScriptedEngine()), apiVersion };
-    await expect(openInstance(definition, newWorld())).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+    await expect(openInstance(definition, newOptions())).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
   it("exposes the engine's health reports", async () => {
@@ -85,16 +85,16 @@ describe('opening an engine instance', () => {
         return new ScriptedEngine();
       },
     };
-    const instance = await openInstance(definition, newWorld());
-    const heard: string[] = [];
-    instance.onHealth(({ status }) => void heard.push(status));
+    const instance = await openInstance(definition, newOptions());
+    const received: string[] = [];
+    instance.onHealth(({ status }) => void received.push(status));
     report({ status: 'full', detail: 'the disk' });
-    expect(heard).toEqual(['full']);
+    expect(received).toEqual(['full']);
     expect(instance.health).toEqual({ status: 'full', detail: 'the disk' });
   });
 
   it('gives the engine its own namespace in Meta', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await openInstance(
       {
         ...define(new ScriptedEngine()),
@@ -114,13 +114,13 @@ describe('opening an engine instance', () => {
           const [deleted] = await meta.commitEach([{ id: '3', deletes: ['k'] }]);
           expect(deleted?.ok).toBe(true);
           const abort = new AbortController();
-          let heard = 0;
+          let received = 0;
           for await (const events of meta.watch({ prefix: '', from: 0, signal: abort.signal })) {
-            heard++;
+            received++;
             expect(events[0]).toMatchObject({ type: 'put', key: 'k' });
             break;
           }
-          expect(heard).toBe(1);
+          expect(received).toBe(1);
           return new ScriptedEngine();
         },
       },
@@ -132,14 +132,14 @@ describe('opening an engine instance', () => {
   it.each([1024 * 1024 - 1, 0, Number.NaN, 2 ** 60])('rejects an engine whose maxBatchBytes is %s', async (bytes) => {
     const definition = define(new ScriptedEngine());
     const capabilities = { ...definition.capabilities, maxBatchBytes: bytes };
-    await expect(openInstance({ ...definition, capabilities }, newWorld())).rejects.toMatchObject({
+    await expect(openInstance({ ...definition, capabilities }, newOptions())).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
     });
   });
 
   it('accepts the smallest allowed maxBatchBytes, and exposes the capabilities', async () => {
     const definition = define(new ScriptedEngine());
-    const instance = await openInstance(definition, newWorld());
+    const instance = await openInstance(definition, newOptions());
     expect(instance.capabilities).toBe(definition.capabilities);
     expect(instance.definition).toBe(definition);
   });
@@ -147,36 +147,36 @@ describe('opening an engine instance', () => {
   it.each([
     ['an error', new Error('no disk'), 'no disk'],
     ['a text', 'no disk', 'no disk'],
-  ])('converts %s thrown by open to a typed error', async (_what, thrown, said) => {
-    const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newWorld());
+  ])('converts %s thrown by open to a typed error', async (_what, thrown, expectedHint) => {
+    const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newOptions());
     await expect(open).rejects.toMatchObject({
       code: 'IO_ERROR',
       outcome: 'none',
       cause: thrown,
-      hint: expect.stringContaining(said),
+      hint: expect.stringContaining(expectedHint),
     });
   });
 
   it('passes a typed error from open through', async () => {
     const thrown = new StorageError('DIRECTORY_LOCKED', 'taken');
-    const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newWorld());
+    const open = openInstance({ ...define(new ScriptedEngine()), open: () => Promise.reject(thrown) }, newOptions());
     await expect(open).rejects.toBe(thrown);
   });
 
   it.each(['', undefined, 7])('rejects and closes an engine whose incarnation is %s', async (incarnation) => {
     const nameless = new ScriptedEngine();
     nameless.incarnation = incarnation as string;
-    await expect(openInstance(define(nameless), newWorld())).rejects.toMatchObject({ code: 'IO_ERROR' });
+    await expect(openInstance(define(nameless), newOptions())).rejects.toMatchObject({ code: 'IO_ERROR' });
     expect(nameless.closes).toBe(1);
   });
 
   it('rejects an open that returns no engine', async () => {
-    const open = openInstance({ ...define(new ScriptedEngine()), open: async () => undefined as never }, newWorld());
+    const open = openInstance({ ...define(new ScriptedEngine()), open: async () => undefined as never }, newOptions());
     await expect(open).rejects.toMatchObject({ code: 'IO_ERROR' });
   });
 
   it('reports a changed incarnation even if the engine fails to close', async () => {
-    const world = newWorld();
+    const world = newOptions();
     await openInstance(define(new ScriptedEngine()), world);
     const wiped = new ScriptedEngine();
     wiped.incarnation = 'another';
@@ -185,18 +185,18 @@ describe('opening an engine instance', () => {
   });
 
   it.each(['{}', '{"use":7,"incarnation":"x"}', '{"use":"scripted"}'])('rejects the row %s', async (json) => {
-    const world = newWorld();
+    const world = newOptions();
     const value = Buffer.concat([Buffer.from([0x52, 0x4d, 1, 0x49]), Buffer.from(json)]);
     await world.meta.commit({ id: 'x', puts: [{ key: 'instances/hot', value }] });
     await expect(openInstance(define(new ScriptedEngine()), world)).rejects.toMatchObject({ code: 'CORRUPT' });
   });
 
   it('rechecks if another node wrote the row concurrently', async () => {
-    for (const [other, ends] of [
+    for (const [other, expected] of [
       ['scripted-1', 'ok'],
       ['another', 'INSTANCE_CHANGED'],
     ] as const) {
-      const world = newWorld();
+      const world = newOptions();
       const first = new ScriptedEngine();
       first.incarnation = other;
       const { meta } = world;
@@ -218,13 +218,13 @@ describe('opening an engine instance', () => {
         () => 'ok',
         ({ code }) => code,
       );
-      expect(await open).toBe(ends);
+      expect(await open).toBe(expected);
     }
   });
 
   it('logs health status changes immediately, and detail changes at a limited rate', async () => {
     const logged: unknown[] = [];
-    const world = newWorld();
+    const world = newOptions();
     const note = (fields: object): void => void logged.push(fields);
     const logger = { ...silentLogger, info: note, warn: note };
     let ctx: EngineContext | undefined;
@@ -267,7 +267,7 @@ describe('opening an engine instance', () => {
   it('locks real directories by default', async () => {
     const dir = await mkdtemp(join(tmpdir(), 'robust-instance-'));
     try {
-      const { lock: _, ...world } = newWorld();
+      const { lock: _, ...world } = newOptions();
       let held: { release(): Promise<void> } | undefined;
       const definition: EngineDefinition = {
         ...define(new ScriptedEngine()),
@@ -285,7 +285,7 @@ describe('opening an engine instance', () => {
   });
 
   it('lists only its own namespace in Meta', async () => {
-    const world = newWorld();
+    const world = newOptions();
     const value = new Uint8Array([1]);
     await world.meta.commit({ id: 'x', puts: ['engines/hot2/a', 'engines/ho/b'].map((key) => ({ key, value })) });
     const definition: EngineDefinition = {
@@ -315,7 +315,7 @@ function define(engine: ScriptedEngine, durability: EngineCapabilities['durabili
   };
 }
 
-function newWorld(): OpenInstanceOptions & { readonly clock: VirtualClock } {
+function newOptions(): OpenInstanceOptions & { readonly clock: VirtualClock } {
   return {
     instance: 'hot',
     dir: '',

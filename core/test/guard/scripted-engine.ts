@@ -92,9 +92,9 @@ export class ScriptedEngine implements StorageEngine {
           this.appends.push({
             base,
             batches,
-            succeed: (said = next) => {
-              this.position = { ...this.position, committed: said, end: said };
-              resolve({ next: said });
+            succeed: (reported = next) => {
+              this.position = { ...this.position, committed: reported, end: reported };
+              resolve({ next: reported });
             },
             fail: reject,
           });
@@ -107,11 +107,11 @@ export class ScriptedEngine implements StorageEngine {
         return { end: this.sealedAt };
       },
     };
-    return answering(writer, this);
+    return withOverrides(writer, this);
   }
 }
 
-function answering<T extends object>(target: T, script: Pick<ScriptedEngine, 'answers'>): T {
+function withOverrides<T extends object>(target: T, script: Pick<ScriptedEngine, 'answers'>): T {
   return new Proxy(target, {
     get: (_, name) => {
       const scripted = script.answers[String(name)];
@@ -175,7 +175,7 @@ export function guarded(
   inner.answers = answers;
   const clock = new VirtualClock();
   const engine = guardEngine(
-    answering<StorageEngine>(inner, inner),
+    withOverrides<StorageEngine>(inner, inner),
     {
       name: 'scripted',
       capabilities: { durability: 'none', placement: 'node', append: true, maxBatchBytes: 1024 * 1024 },

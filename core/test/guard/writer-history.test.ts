@@ -13,7 +13,7 @@ describe('a guarded writer over a correct engine that settles appends in any ord
     });
 });
 
-interface Asked {
+interface AppendAttempt {
   readonly base: number;
   readonly next: number;
   /** Whether the engine applied the append. */
@@ -30,14 +30,14 @@ class History {
   readonly #metrics = new TestMetrics();
   readonly #guarded = guarded({ metrics: this.#metrics });
   /** Outcomes that are decided but not yet reported. */
-  readonly #untold: (() => void)[] = [];
-  readonly #asked: Asked[] = [];
+  readonly #unreported: (() => void)[] = [];
+  readonly #attempts: AppendAttempt[] = [];
   readonly #order: number[] = [];
   #engineEnd = 0;
   #engineFailed = false;
   #flushes = 0;
   /** Number of flushes that finished before an earlier append settled. */
-  #early = 0;
+  #earlyFlushes = 0;
 
   constructor(kind: 'healthy' | 'refusing' | 'failing', seed: number) {
     this.#kind = kind;
@@ -52,14 +52,15 @@ class History {
     for (let step = 0; step < STEPS; step++) {
       const chance = this.#random.next();
       if (chance < 0.55) this.#append(writer);
-      else if (chance < 0.85) this.#untold.splice(Math.floor(this.#random.next() * this.#untold.length), 1)[0]?.();
+      else if (chance < 0.85)
+        this.#unreported.splice(Math.floor(this.#random.next() * this.#unreported.length), 1)[0]?.();
       else if (chance < 0.9) this.#flush(writer);
       else await tick();
     }
-    while (this.#untold.length > 0) this.#untold.shift()?.();
+    while (this.#unreported.length > 0) this.#unreported.shift()?.();
     await tick();
     await clock.advance(1000);
-    this.#judge();
+    this.#checkInvariants();
     await writer.close();
     expect(this.#metrics.inFlightBytes, this.#name).toBe(0);
     expect(clock.pending, this.#name).toBe(0);
@@ -70,18 +71,18 @@ class History {
   }
 
   #decide(batches: number, { base }: { readonly base: number }): Promise<{ next: number }> {
-    const asked = this.#asked.at(-1); // the guard dispatches appends synchronously
-    const error = this.#verdict(base);
-    if (error === undefined && asked !== undefined) {
-      asked.applied = true;
+    const attempt = this.#attempts.at(-1); // the guard dispatches appends synchronously
+    const error = this.#chooseError(base);
+    if (error === undefined && attempt !== undefined) {
+      attempt.applied = true;
       this.#engineEnd = base + batches;
     }
     return new Promise((resolve, reject) => {
-      this.#untold.push(() => (error === undefined ? resolve({ next: base + batches }) : reject(error)));
+      this.#unreported.push(() => (error === undefined ? resolve({ next: base + batches }) : reject(error)));
     });
   }
 
-  #verdict(base: number): Error | undefined {
+  #chooseError(base: number): Error | undefined {
     if (this.#engineFailed) return new StorageError('WRITER_FAILED', 'failed before');
     if (base !== this.#engineEnd) return new StorageError('OFFSET_MISMATCH', `${this.#engineEnd} is next`);
     if (this.#kind === 'refusing' && this.#random.next() < 0.3) return new StorageError('DISK_FULL', 'no room');
@@ -93,52 +94,52 @@ class History {
   #append(writer: SegmentWriter): void {
     const batches = 1 + Math.floor(this.#random.next() * 3);
     // the next offset as the caller sees it: the end of its last append that was not refused
-    const base = this.#asked.findLast(({ settled }) => settled !== 'none')?.next ?? 0;
-    const index = this.#asked.length;
-    const asked: Asked = { base, next: base + batches, applied: false, aborted: false, settled: undefined };
-    this.#asked.push(asked);
+    const base = this.#attempts.findLast(({ settled }) => settled !== 'none')?.next ?? 0;
+    const index = this.#attempts.length;
+    const attempt: AppendAttempt = { base, next: base + batches, applied: false, aborted: false, settled: undefined };
+    this.#attempts.push(attempt);
     const abort = new AbortController();
     const given = Array.from({ length: batches }, (_, i) => batch(base + i));
     const append = writer.append(given, this.#random.next() < 0.5 ? { base } : { base, signal: abort.signal });
     append.then(
       ({ next }) => {
-        expect(next, this.#name).toBe(asked.next);
-        asked.settled = 'applied';
+        expect(next, this.#name).toBe(attempt.next);
+        attempt.settled = 'applied';
         this.#order.push(index);
       },
       (error: unknown) => {
-        asked.settled = isStorageError(error) ? error.outcome : undefined;
-        asked.aborted = isStorageError(error, 'ABORTED');
-        if (!asked.aborted) this.#order.push(index);
+        attempt.settled = isStorageError(error) ? error.outcome : undefined;
+        attempt.aborted = isStorageError(error, 'ABORTED');
+        if (!attempt.aborted) this.#order.push(index);
       },
     );
     if (this.#random.next() < 0.1) abort.abort();
   }
 
   #flush(writer: SegmentWriter): void {
-    const soFar = this.#asked.length;
+    const soFar = this.#attempts.length;
     this.#flushes++;
     const flushed = (): void => {
       this.#flushes--;
-      if (this.#asked.slice(0, soFar).some(({ settled }) => settled === undefined)) this.#early++;
+      if (this.#attempts.slice(0, soFar).some(({ settled }) => settled === undefined)) this.#earlyFlushes++;
     };
     writer.flush().then(flushed, flushed);
   }
 
-  #judge(): void {
-    expect({ pending: this.#flushes, early: this.#early }, this.#name).toEqual({ pending: 0, early: 0 });
-    const dispatched = this.#asked;
-    for (const asked of dispatched) {
-      expect(asked.settled, this.#name).toBeDefined();
-      if (asked.settled === 'applied') expect(asked.applied, this.#name).toBe(true);
-      if (asked.settled === 'none') expect(asked.applied, this.#name).toBe(false);
-      if (this.#kind === 'healthy' && !asked.aborted) expect(asked.settled, this.#name).toBe('applied');
+  #checkInvariants(): void {
+    expect({ pending: this.#flushes, early: this.#earlyFlushes }, this.#name).toEqual({ pending: 0, early: 0 });
+    const dispatched = this.#attempts;
+    for (const attempt of dispatched) {
+      expect(attempt.settled, this.#name).toBeDefined();
+      if (attempt.settled === 'applied') expect(attempt.applied, this.#name).toBe(true);
+      if (attempt.settled === 'none') expect(attempt.applied, this.#name).toBe(false);
+      if (this.#kind === 'healthy' && !attempt.aborted) expect(attempt.settled, this.#name).toBe('applied');
     }
     // a refusal before dispatch is reported immediately; all other outcomes in call order
-    const inTurn = this.#order.filter((index) => dispatched[index]?.settled !== 'none');
-    expect(inTurn, this.#name).toEqual([...inTurn].sort((a, b) => a - b));
+    const ordered = this.#order.filter((index) => dispatched[index]?.settled !== 'none');
+    expect(ordered, this.#name).toEqual([...ordered].sort((a, b) => a - b));
     // applied appends have no gaps or duplicates
-    const applied = dispatched.filter((asked) => asked.applied);
+    const applied = dispatched.filter((attempt) => attempt.applied);
     expect(
       applied.map(({ base }) => base),
       this.#name,

@@ -4,11 +4,11 @@ import { batch, guarded, openWriter, outcome, TestMetrics, tick } from './script
 
 const none = (code: string) => ({ code, outcome: 'none' });
 const unknown = (code: string) => ({ code, outcome: 'unknown' });
-const full = () => new StorageError('DISK_FULL', 'no room');
-const misplaced = () => new StorageError('OFFSET_MISMATCH', 'not what is next');
+const diskFull = () => new StorageError('DISK_FULL', 'no room');
+const offsetMismatch = () => new StorageError('OFFSET_MISMATCH', 'not what is next');
 
 /** Returns a live list of the indexes of the promises that have settled. */
-function watch(...promises: readonly Promise<unknown>[]): number[] {
+function trackSettled(...promises: readonly Promise<unknown>[]): number[] {
   const settled: number[] = [];
   promises.forEach((promise, place) => {
     promise.then(
@@ -27,7 +27,7 @@ describe('appends in flight', () => {
     await clock.advance(1000);
     const appends = [10, 11, 12, 13].map((base) => writer.append([batch(base)], { base }));
     expect(metrics.inFlightBytes).toBe(400);
-    const settled = watch(...appends);
+    const settled = trackSettled(...appends);
     await clock.advance(250);
     inner.appends[3]?.succeed();
     inner.appends[1]?.succeed();
@@ -110,9 +110,9 @@ describe('appends in flight', () => {
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('WRITER_FAILED'));
   });
 
-  it.each([undefined, null, {}, { next: '1' }])('fail when the engine acknowledges %j', async (said) => {
+  it.each([undefined, null, {}, { next: '1' }])('fail when the engine acknowledges %j', async (result) => {
     const { inner, engine } = guarded();
-    inner.answers = { append: async () => said };
+    inner.answers = { append: async () => result };
     const writer = await openWriter(engine);
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(unknown('WRITER_FAILED'));
   });
@@ -125,13 +125,13 @@ describe('appends in flight', () => {
     const aborted = writer.append([batch(0)], { base: 0, signal: abort.signal });
     const behind = writer.append([batch(1)], { base: 1, signal: abort.signal });
     const last = writer.append([batch(2)], { base: 2 });
-    const settled = watch(aborted, behind, last);
+    const settled = trackSettled(aborted, behind, last);
     abort.abort();
     inner.appends[2]?.succeed();
     await tick();
     expect(settled).toEqual([0, 1]);
     expect(metrics.inFlightBytes).toBe(300);
-    const flush = watch(writer.flush());
+    const flush = trackSettled(writer.flush());
     inner.appends[1]?.succeed();
     await tick();
     expect(flush).toEqual([]);
@@ -188,7 +188,7 @@ describe('a failure', () => {
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
     const appends = [0, 1, 2].map((base) => writer.append([batch(base)], { base }));
-    const settled = watch(...appends);
+    const settled = trackSettled(...appends);
     inner.appends[0]?.fail(new Error('EIO'));
     await tick();
     expect(settled).toEqual([0]);
@@ -221,7 +221,7 @@ describe('a failure', () => {
     const appends = [0, 1].map((base) => outcome(writer.append([batch(base)], { base })));
     inner.appends[0]?.fail(new Error('EIO'));
     await tick();
-    const flush = watch(writer.flush());
+    const flush = trackSettled(writer.flush());
     await clock.advance(999);
     expect(flush).toEqual([]);
     await clock.advance(1);
@@ -282,19 +282,19 @@ describe('a refusal', () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
-    const doomed = [1, 2].map((base) => outcome(writer.append([batch(base)], { base })));
-    inner.appends[0]?.fail(full());
+    const inFlight = [1, 2].map((base) => outcome(writer.append([batch(base)], { base })));
+    inner.appends[0]?.fail(diskFull());
     expect(await refused).toMatchObject(none('DISK_FULL'));
     const again = writer.append([batch(0)], { base: 0 });
     const behind = writer.append([batch(1)], { base: 1 });
-    const settled = watch(again, behind);
+    const settled = trackSettled(again, behind);
     inner.appends[3]?.succeed();
     inner.appends[4]?.succeed();
-    inner.appends[1]?.fail(misplaced());
+    inner.appends[1]?.fail(offsetMismatch());
     await tick();
     expect(settled).toEqual([]);
-    inner.appends[2]?.fail(misplaced());
-    for (const outcomes of await Promise.all(doomed)) expect(outcomes).toMatchObject(none('OFFSET_MISMATCH'));
+    inner.appends[2]?.fail(offsetMismatch());
+    for (const outcomes of await Promise.all(inFlight)) expect(outcomes).toMatchObject(none('OFFSET_MISMATCH'));
     expect(await again).toEqual({ next: 1 });
     expect(await behind).toEqual({ next: 2 });
     const next = writer.append([batch(2)], { base: 2 });
@@ -306,15 +306,15 @@ describe('a refusal', () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = outcome(writer.append([batch(0)], { base: 0 }));
-    const doomed = outcome(writer.append([batch(1)], { base: 1 }));
-    inner.appends[0]?.fail(full());
+    const inFlight = outcome(writer.append([batch(1)], { base: 1 }));
+    inner.appends[0]?.fail(diskFull());
     await first;
     const second = outcome(writer.append([batch(0, 3)], { base: 0 }));
     const behind = outcome(writer.append([batch(3)], { base: 3 }));
-    inner.appends[1]?.fail(misplaced());
-    inner.appends[2]?.fail(full());
-    inner.appends[3]?.fail(misplaced());
-    expect(await doomed).toMatchObject(none('OFFSET_MISMATCH'));
+    inner.appends[1]?.fail(offsetMismatch());
+    inner.appends[2]?.fail(diskFull());
+    inner.appends[3]?.fail(offsetMismatch());
+    expect(await inFlight).toMatchObject(none('OFFSET_MISMATCH'));
     expect(await second).toMatchObject(none('DISK_FULL'));
     expect(await behind).toMatchObject(none('OFFSET_MISMATCH'));
     const third = writer.append([batch(0)], { base: 0 });
@@ -327,7 +327,7 @@ describe('a refusal', () => {
     const writer = await openWriter(engine);
     const landed = writer.append([batch(0)], { base: 0 });
     const refused = outcome(writer.append([batch(1)], { base: 1 }));
-    inner.appends[1]?.fail(full());
+    inner.appends[1]?.fail(diskFull());
     inner.appends[0]?.succeed();
     expect(await landed).toEqual({ next: 1 });
     expect(await refused).toMatchObject(none('DISK_FULL'));
@@ -340,13 +340,13 @@ describe('a refusal', () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
-    const doomed = outcome(writer.append([batch(1)], { base: 1 }));
-    inner.appends[0]?.fail(full());
+    const inFlight = outcome(writer.append([batch(1)], { base: 1 }));
+    inner.appends[0]?.fail(diskFull());
     expect(await refused).toMatchObject(none('DISK_FULL'));
     const again = outcome(writer.append([batch(0)], { base: 0 }));
     inner.appends[2]?.succeed();
     inner.appends[1]?.fail(new Error('EIO'));
-    expect(await doomed).toMatchObject(unknown('WRITER_FAILED'));
+    expect(await inFlight).toMatchObject(unknown('WRITER_FAILED'));
     expect(await again).toMatchObject(unknown('WRITER_FAILED'));
   });
 });
@@ -356,7 +356,7 @@ describe('a flush', () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const first = writer.append([batch(0)], { base: 0 });
-    const flush = watch(writer.flush());
+    const flush = trackSettled(writer.flush());
     await tick();
     const second = writer.append([batch(1)], { base: 1 });
     inner.appends[0]?.succeed();
@@ -372,7 +372,7 @@ describe('a flush', () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
-    const flushes = watch(writer.flush(), writer.flush(), writer.flush());
+    const flushes = trackSettled(writer.flush(), writer.flush(), writer.flush());
     await tick();
     expect(inner.calls).toEqual(['flush']);
     inner.appends[0]?.succeed();
@@ -425,7 +425,7 @@ describe('a seal', () => {
     const writer = await openWriter(engine);
     const append = writer.append([batch(0)], { base: 0 });
     inner.sealedAt = 1;
-    const sealed = watch(writer.seal(), append);
+    const sealed = trackSettled(writer.seal(), append);
     await tick();
     expect(inner.calls).toEqual(['seal']);
     expect(sealed).toEqual([]);
@@ -452,7 +452,7 @@ describe('a seal', () => {
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
     inner.sealedAt = 0;
     const seal = writer.seal();
-    inner.appends[0]?.fail(full());
+    inner.appends[0]?.fail(diskFull());
     await refused;
     expect(await seal).toEqual({ end: 0 });
   });
@@ -491,7 +491,7 @@ describe('a seal', () => {
   it('that was temporarily refused still blocks appends', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    inner.sealedAt = full();
+    inner.sealedAt = diskFull();
     await outcome(writer.seal());
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(none('SEGMENT_SEALED'));
     expect(await outcome(writer.ready(1))).toMatchObject(none('SEGMENT_SEALED'));
@@ -521,30 +521,30 @@ describe('a seal', () => {
 describe('credit', () => {
   it('is requested in bytes, and an invalid byte count is rejected', async () => {
     const { inner, engine } = guarded();
-    const asked: unknown[] = [];
-    inner.answers = { ready: (...all: unknown[]) => void asked.push(...all) };
+    const creditRequests: unknown[] = [];
+    inner.answers = { ready: (...all: unknown[]) => void creditRequests.push(...all) };
     const writer = await openWriter(engine);
     for (const bytes of [0, 1, 2 * 1024 * 1024]) expect(writer.ready(bytes)).toBeUndefined();
-    expect(asked).toEqual([0, 1, 2 * 1024 * 1024]);
+    expect(creditRequests).toEqual([0, 1, 2 * 1024 * 1024]);
     for (const bytes of [-1, 0.5, 2 * 1024 * 1024 + 1, Number.NaN, '1'])
       expect(await outcome(writer.ready(bytes as number))).toMatchObject(none('INVALID_ARGUMENT'));
-    expect(asked.length).toBe(3);
+    expect(creditRequests.length).toBe(3);
   });
 
   it('is requested only once for all the appends rejected for lack of it', async () => {
     const { inner, engine } = guarded();
-    const asked: number[] = [];
+    const creditRequests: number[] = [];
     const waits: (() => void)[] = [];
     inner.answers = {
       ready: (...[bytes]: number[]) => {
-        asked.push(bytes ?? 0);
+        creditRequests.push(bytes ?? 0);
         return bytes === 61 ? undefined : new Promise<void>((resolve) => void waits.push(resolve));
       },
     };
     const writer = await openWriter(engine);
     for (const size of [100, 100, 101])
       expect(await outcome(writer.append([batch(0, 1, size)], { base: 0 }))).toMatchObject(none('BACKPRESSURE'));
-    expect(asked).toEqual([100]);
+    expect(creditRequests).toEqual([100]);
     // a smaller append may still fit
     const small = writer.append([batch(0, 1, 61)], { base: 0 });
     inner.appends[0]?.succeed();
@@ -552,7 +552,7 @@ describe('credit', () => {
     waits[0]?.();
     await tick();
     expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(none('BACKPRESSURE'));
-    expect(asked).toEqual([100, 61, 100]);
+    expect(creditRequests).toEqual([100, 61, 100]);
   });
 
   it('granted immediately by ready() supersedes an older pending request', async () => {
@@ -585,40 +585,40 @@ describe('credit', () => {
   it('is not requested again by an append while ready() is pending', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    let asked = 0;
+    let creditRequests = 0;
     inner.answers = {
       ready: () => {
-        asked++;
+        creditRequests++;
         return new Promise(() => {});
       },
     };
     await outcome(writer.append([batch(0)], { base: 0 }));
     expect(writer.ready(100)).toBeInstanceOf(Promise);
     await outcome(writer.append([batch(0)], { base: 0 }));
-    expect(asked).toBe(2);
+    expect(creditRequests).toBe(2);
   });
 
   it('granted to an older request does not satisfy a newer one', async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
-    let older = (): void => {};
+    let grantOlderRequest = (): void => {};
     inner.credit = new Promise((resolve) => {
-      older = resolve;
+      grantOlderRequest = resolve;
     });
     await outcome(writer.append([batch(0, 1, 200)], { base: 0 }));
-    let asked = 0;
+    let creditRequests = 0;
     inner.answers = {
       ready: () => {
-        asked++;
+        creditRequests++;
         return new Promise(() => {});
       },
     };
     await outcome(writer.append([batch(0, 1, 100)], { base: 0 }));
-    expect(asked).toBe(1);
-    older();
+    expect(creditRequests).toBe(1);
+    grantOlderRequest();
     await tick();
     await outcome(writer.append([batch(0, 1, 100)], { base: 0 }));
-    expect(asked).toBe(1);
+    expect(creditRequests).toBe(1);
   });
 
   it.each(['append', 'ready'] as const)(
@@ -673,7 +673,7 @@ describe('a writer that is closed', () => {
     const close = writer.close();
     expect(writer.close()).toBe(close);
     expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(none('CLOSED'));
-    const closed = watch(close);
+    const closed = trackSettled(close);
     await tick();
     expect(closed).toEqual([]);
     inner.appends[0]?.succeed();
@@ -691,7 +691,7 @@ describe('a writer that is closed', () => {
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
     const appends = [0, 1].map((base) => writer.append([batch(base)], { base }));
-    const settled = watch(...appends);
+    const settled = trackSettled(...appends);
     const close = writer.close();
     await tick();
     await clock.advance(999);
@@ -767,7 +767,7 @@ describe('a writer that is closed', () => {
     inner.answers = { seal: () => new Promise(() => {}) };
     writer.seal().catch(() => {});
     await tick();
-    const close = watch(writer.close());
+    const close = trackSettled(writer.close());
     await clock.advance(999);
     expect(inner.calls).toEqual([]);
     await clock.advance(1);

@@ -1,7 +1,7 @@
 import { applyMeta, emptyMetaState, META_OPEN_MUTATIONS, MetaClientSession, settleMeta } from '@robustmq/core';
 import { expect, it } from 'vitest';
 
-/** A member that keeps its rows in a map. */
+/** Creates a Meta member that keeps its rows in a map. */
 function member() {
   const state = emptyMetaState();
   const rows = new Map<string, number>();
@@ -25,10 +25,10 @@ it('gives a duplicate of a rejected create the same result, even though the key 
   take({ type: 'session-begun', session: 's' });
   const client = new MetaClientSession('s');
   const refused = client.send(create('2', 'k'));
-  const answer = { ok: false, key: 'k', revision: 1 };
-  expect(send(client.send(create('1', 'k')), refused)).toEqual([{ ok: true, revision: 1 }, answer]);
+  const conflict = { ok: false, key: 'k', revision: 1 };
+  expect(send(client.send(create('1', 'k')), refused)).toEqual([{ ok: true, revision: 1 }, conflict]);
   send(client.send({ id: '3', deletes: ['k'] }));
-  expect(send(refused, client.send(create('2', 'k')))).toEqual([answer, answer]);
+  expect(send(refused, client.send(create('2', 'k')))).toEqual([conflict, conflict]);
   expect(rows.size).toBe(0);
 });
 

@@ -11,6 +11,6 @@ test.each([
   { asked: 1.4, served: 1.3, is: false },
   { asked: 1.3, served: 2, is: false },
   { asked: Number.NaN, served: 1, is: false },
-])('a plug-in for $asked under $served: $is', ({ asked, served, is }) =>
+])('a plug-in written for API $asked is supported by API $served: $is', ({ asked, served, is }) =>
   expect(isSupportedVersion(asked, served)).toBe(is),
 );

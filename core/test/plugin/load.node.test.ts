@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { loadBroker, loadEngine } from '@robustmq/core/config';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { load, refusal } from '../config/fixture.ts';
+import { load, loadError } from '../config/fixture.ts';
 
 let from = '';
 const table = new Map([['own', async (): Promise<unknown> => ({ default: { name: 'own' } })]]);
@@ -78,7 +78,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(from, { recursive: true }));
 
-const failure = async (use: string): Promise<string> => {
+const loadErrorText = async (use: string): Promise<string> => {
   try {
     await loadEngine(use, { from, table });
   } catch (error) {
@@ -95,7 +95,7 @@ describe('a plug-in is found as', () => {
     ['a folder', './folder', 'mine'],
     ['robust-engine-x that exports ESM only', 'esm', 'esm'],
     ['robust-engine-x in CommonJS', 'cjs', 'cjs'],
-    ['a package of a scope', '@me/store', 'mine'],
+    ['a scoped package', '@me/store', 'mine'],
     ['a package without exports or main', 'plain', 'mine'],
   ])('%s', async (_, use, name) => {
     expect((await loadEngine(use, { from, table })).definition.name).toBe(name);
@@ -137,7 +137,7 @@ describe('each failure has its own error:', () => {
     ['./broker.mjs', /^PLUGIN_INVALID .*: capabilities is missing/],
     ['./clash.mjs', /^PLUGIN_NAME_CLASH .* is named "own"/],
     ['liar', /^PLUGIN_INVALID .*: name is "other", expected "liar"/],
-  ])('%s', async (use, message) => expect(await failure(use)).toMatch(message));
+  ])('%s', async (use, message) => expect(await loadErrorText(use)).toMatch(message));
 
   test('the cause is kept', async () => {
     await expect(loadEngine('./throws.mjs', { from, table })).rejects.toMatchObject({
@@ -152,7 +152,7 @@ describe('in a config', () => {
   test("a path is resolved against the file, and the settings are validated by the plug-in's schema, including units", async () => {
     const config = await load({ yaml: 'engines: {x: {use: ./mine.mjs, size: 2KiB}}', files: mine });
     expect(config.engines.find(({ name }) => name === 'x')?.config).toEqual({ size: 2048 });
-    expect(await refusal({ yaml: 'engines: {x: {use: ./mine.mjs, sise: 2KiB}}', files: mine })).toBe(
+    expect(await loadError({ yaml: 'engines: {x: {use: ./mine.mjs, sise: 2KiB}}', files: mine })).toBe(
       'CONFIG_UNKNOWN_KEY robust.yaml:1:32: engines.x.sise: there is no such setting. Did you mean size?',
     );
   });

@@ -4,7 +4,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 
 const CODECS = { request: JSON_CODEC, response: TEXT_CODEC };
-const DOWN = 3;
+const DOWN_NODE = 3;
 
 /** Node 1's view of a cluster in which every node has the same handlers, and one node is down. */
 function cluster() {
@@ -14,7 +14,7 @@ function cluster() {
     async call(node, service, request, options) {
       calls.push({ service, request: Buffer.from(request).toString(), signal: options?.signal });
       const handler = handlers.get(service);
-      if (node === DOWN) throw new StorageError('NODE_DOWN', 'down');
+      if (node === DOWN_NODE) throw new StorageError('NODE_DOWN', 'down');
       if (handler === undefined) throw new StorageError('NOT_SUPPORTED', 'no such service');
       return handler(request, 1);
     },
@@ -28,19 +28,19 @@ function cluster() {
 
 test('a call sends only the bytes of its codec, and reaches the handler until it is unregistered', async () => {
   const { calls, service } = cluster();
-  const unserve = service.serve(({ name }, from) => `${name} from ${from}`);
+  const unregister = service.serve(({ name }, from) => `${name} from ${from}`);
   expect(await service.call(2, { name: 'a' })).toBe('a from 1');
   expect(calls).toEqual([{ service: 'greet', request: '{"name":"a"}' }]);
-  unserve();
+  unregister();
   await expect(service.call(2, { name: 'a' })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
 });
 
 test('callAll separates the responses from the nodes that failed', async () => {
   const { service } = cluster();
   service.serve(({ name }) => name);
-  expect(await service.callAll([2, DOWN], { name: 'a' })).toEqual({
+  expect(await service.callAll([2, DOWN_NODE], { name: 'a' })).toEqual({
     responses: [{ node: 2, response: 'a' }],
-    failed: [DOWN],
+    failed: [DOWN_NODE],
   });
 });
 

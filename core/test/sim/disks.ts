@@ -2,14 +2,14 @@ import { StorageError, sleep } from '@robustmq/core';
 import memoryEngine from '@robustmq/engine-memory';
 
 /** Simulates storage that outlives the processes that use it: a machine's local disk, or a shared bucket. */
-export function lastingEngine(name, placement, { engine, clock, random, process }) {
-  const slow = () => sleep({ clock }, random.next() * (random.next() < 0.01 ? 3000 : 3));
+export function persistentEngine(name, placement, { engine, clock, random, process }) {
+  const randomDelay = () => sleep({ clock }, random.next() * (random.next() < 0.01 ? 3000 : 3));
   const call = async (run) => {
     await process.pass();
-    await slow();
+    await randomDelay();
     await process.pass();
     const result = await run();
-    await slow();
+    await randomDelay();
     await process.pass();
     return result;
   };

@@ -1,7 +1,7 @@
 import { StorageError, sleep } from '@robustmq/core';
 
 /** Fault injection for Meta, shared by all nodes: call latency, occasional lost responses, and outages. */
-export class MetaWeather {
+export class MetaFaults {
   readonly random;
   readonly clock;
   isAway = false;
@@ -23,11 +23,11 @@ export class MetaWeather {
       await process.pass();
       await this.#delay(process);
       await process.pass();
-      if ((this.isAway && !this.calm) || !process.hasMeta()) throw away('none');
+      if ((this.isAway && !this.calm) || !process.hasMeta()) throw metaUnavailable('none');
       const result = await run();
       await this.#delay(process);
       await process.pass();
-      if (isWrite && !this.calm && this.random.next() < 0.02) throw away('unknown');
+      if (isWrite && !this.calm && this.random.next() < 0.02) throw metaUnavailable('unknown');
       return result;
     };
     const self = this;
@@ -40,9 +40,9 @@ export class MetaWeather {
         for await (const events of meta.watch(options)) {
           await self.#delay(process);
           await process.pass();
-          if (!process.hasMeta()) throw away('none');
+          if (!process.hasMeta()) throw metaUnavailable('none');
           // changes made before the watch restarts are picked up by a listing, not as events
-          if (!self.calm && self.random.next() < 0.01) throw away('none');
+          if (!self.calm && self.random.next() < 0.01) throw metaUnavailable('none');
           yield events;
         }
       },
@@ -50,6 +50,6 @@ export class MetaWeather {
   }
 }
 
-function away(outcome) {
+function metaUnavailable(outcome) {
   return new StorageError('META_UNAVAILABLE', 'no leader', { outcome });
 }

@@ -1,12 +1,12 @@
 /** Each mutant breaks one ownership rule, and at least one seed must detect it. */
 export const MUTANTS = [
   {
-    name: 'what is sent to the owner again has another number',
+    name: 'an append resent to the owner loses its sequence number',
     changes: [
       {
         file: 'cluster/forwarded-appends.ts',
-        from: "if (hasGap && entry.by === 'us') entry.producer = undefined;",
-        to: "if (entry.by === 'us') entry.producer = undefined;",
+        from: "if (hasGap && entry.sequencedBy === 'us') entry.producer = undefined;",
+        to: "if (entry.sequencedBy === 'us') entry.producer = undefined;",
       },
     ],
   },
@@ -21,7 +21,7 @@ export const MUTANTS = [
     ],
   },
   {
-    name: 'a node opens what another one owns',
+    name: 'a node opens a shard that another node owns',
     changes: [
       {
         file: 'shard/chain-store.ts',
@@ -36,7 +36,7 @@ export const MUTANTS = [
     ],
   },
   {
-    name: 'records are taken into a segment of which Meta does not know yet',
+    name: 'records are appended to a segment that is not yet in Meta',
     changes: [
       {
         file: 'shard/next-segment.ts',
@@ -46,11 +46,11 @@ export const MUTANTS = [
     ],
   },
   {
-    name: 'a shard whose newest segment may grow on a dead disk gets another owner',
-    changes: [{ file: 'cluster/controller.ts', from: 'if (disks.some(isBound) || ', to: 'if (' }],
+    name: 'a shard is reassigned although its open segment is on the disk of a dead node',
+    changes: [{ file: 'cluster/controller.ts', from: 'if (disks.some(mustWaitForDisk) || ', to: 'if (' }],
   },
   {
-    name: "what lies on another node's disk is looked for on this one",
+    name: "a segment on another node's disk is looked up on the local disk",
     changes: [
       {
         file: 'shard/environment.ts',

@@ -23,38 +23,38 @@ const ROOT = join(import.meta.dirname, '../../..');
 const WORLDS = [
   {
     name: 'nodes',
-    what: 'five nodes over one Meta',
-    run: async (seed, core) => outcome(new Nodes(seed, core)),
+    what: 'five nodes that share one Meta',
+    run: async (seed, core) => runWorld(new Nodes(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: MUTANTS },
   },
   {
     name: 'operators',
     what: 'an operator who joins, drains, stops and removes nodes',
-    run: async (seed, core) => outcome(new OperatorWorld(seed, core)),
+    run: async (seed, core) => runWorld(new OperatorWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: OPERATOR_MUTANTS },
   },
   {
     name: 'half-dead',
     what: 'nodes with a bad disk, a broken link or too much load',
-    run: async (seed, core) => outcome(new HalfDeadWorld(seed, core)),
+    run: async (seed, core) => runWorld(new HalfDeadWorld(seed, core)),
     mutants: { folder: join(ROOT, 'core'), entry: 'index.ts', all: HALF_DEAD_MUTANTS },
   },
   {
     name: 'members',
     what: 'members of Meta on Raft',
-    run: async (seed, source) => outcome(new Members(seed, source?.RaftLog)),
+    run: async (seed, source) => runWorld(new Members(seed, source?.RaftLog)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/log/raft-log.ts', all: LOG_MUTANTS },
   },
   {
     name: 'meta',
     what: 'clients of Meta on its members',
-    run: async (seed, _source, mutant) => outcome(new (await metaWorld(mutant?.copy))(seed)),
+    run: async (seed, _source, mutant) => runWorld(new (await metaWorld(mutant?.copy))(seed)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/log/raft-log.ts', all: META_MUTANTS },
   },
   {
     name: 'journal',
     what: 'segments of the journal on three to six nodes',
-    run: async (seed, source, mutant) => outcome(new Journal(seed, source, mutant?.world)),
+    run: async (seed, source, mutant) => runWorld(new Journal(seed, source, mutant?.world)),
     mutants: { folder: join(ROOT, 'engines/journal'), entry: 'open.ts', all: JOURNAL_MUTANTS },
   },
 ];
@@ -70,7 +70,7 @@ const { values } = parseArgs({
 });
 const worlds = WORLDS.filter(({ name }) => values.only === undefined || values.only === name);
 if (worlds.length === 0) {
-  console.error(`--only ${values.only}: there are ${WORLDS.map(({ name }) => name).join(', ')}`);
+  console.error(`--only ${values.only}: expected one of ${WORLDS.map(({ name }) => name).join(', ')}`);
   process.exit(2);
 }
 const metaWorlds = new Map();
@@ -86,33 +86,33 @@ for (const world of worlds)
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed > 0 ? 1 : 0);
 
-/** Cached per copy of the source code. */
+/** Loads the Meta simulation, once for each copy of the source code. */
 function metaWorld(copy = '') {
   metaWorlds.set(copy, metaWorlds.get(copy) ?? loadMetaWorld(copy));
   return metaWorlds.get(copy);
 }
 
-async function outcome(world) {
+async function runWorld(world) {
   const violations = await world.run();
   return { violations, trace: world.trace };
 }
 
-function count(isGood) {
-  if (isGood) passed++;
+function recordResult(hasPassed) {
+  if (hasPassed) passed++;
   else failed++;
 }
 
 async function replay({ what, run }, seed) {
   const { violations, trace } = await run(seed);
   console.log(`${what}\n${trace.join('\n')}\n${violations.join('\n')}`);
-  count(violations.length === 0);
+  recordResult(violations.length === 0);
 }
 
 async function runSeeds({ what, run }) {
   const started = performance.now();
   for (let seed = first; seed < first + seeds; seed++) {
     const { violations } = await run(seed);
-    count(violations.length === 0);
+    recordResult(violations.length === 0);
     if (violations.length > 0)
       console.log(
         `seed ${seed}: ${violations[0]}${violations.length > 1 ? ` (and ${violations.length - 1} more)` : ''}`,
@@ -123,14 +123,16 @@ async function runSeeds({ what, run }) {
 
 async function catchMutants({ run, mutants: { folder, entry, all } }) {
   for (const mutant of all) {
-    const seen = await withBrokenCopy(folder, mutant, entry, async (source, copy) => {
+    const detection = await withBrokenCopy(folder, mutant, entry, async (source, copy) => {
       for (let seed = first; seed < first + seeds; seed++) {
         const { violations } = await run(seed, source, { ...mutant, copy });
         if (violations.length > 0) return `seed ${seed}: ${violations[0].split('\n')[0].slice(0, 160)}`;
       }
       return undefined;
     });
-    count(seen !== undefined);
-    console.log(`${seen === undefined ? '!! MISSED' : 'ok'} ${mutant.name}${seen === undefined ? '' : `\n   ${seen}`}`);
+    recordResult(detection !== undefined);
+    console.log(
+      `${detection === undefined ? '!! MISSED' : 'ok'} ${mutant.name}${detection === undefined ? '' : `\n   ${detection}`}`,
+    );
   }
 }

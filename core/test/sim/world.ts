@@ -3,8 +3,8 @@ import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import memoryEngine from '@robustmq/engine-memory';
 import { batch, DEFAULTS } from '../storage/harness.ts';
-import { lastingEngine } from './disks.ts';
-import { MetaWeather } from './faulty-meta.ts';
+import { persistentEngine } from './disks.ts';
+import { MetaFaults } from './faulty-meta.ts';
 import { Process } from './process.ts';
 
 const { silentLogger, sleep, StorageError, noopMetrics } = core;
@@ -15,16 +15,16 @@ const PUBLISHERS = 6;
 const RECORDS = 60;
 const CHAOS_MS = 30_000;
 /** Everything must be served and acknowledged within this time after the last fault. */
-const CALM_MS = 120_000;
+const RECOVERY_TIMEOUT_MS = 120_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
 const TOPICS = { shared: 'bucket', local: 'disk', both: 'disk' };
 /** Number of idle shards, so that there is something to rebalance. */
-const WIDE = 30;
+const IDLE_SHARDS = 30;
 /** A drained node must be empty within this time. */
-const MOVED_MS = 90_000;
+const DRAIN_TIMEOUT_MS = 90_000;
 /** Nodes whose clocks are off by up to a day in either direction. */
-const WRONG_CLOCKS = [2, 3];
+const SKEWED_NODES = [2, 3];
 
 /** Five nodes that share one Meta, in one thread, on a virtual clock. The same seed gives the same run. */
 export class World {
@@ -41,7 +41,7 @@ export class World {
   readonly #acknowledged = new Map();
   readonly #epochs = new Map();
   /** The last error of each blocked producer. */
-  readonly #refusals = new Map();
+  readonly #lastErrors = new Map();
   #bucket;
   #isOver = false;
 
@@ -51,7 +51,7 @@ export class World {
   constructor(seed, using = core) {
     this.#core = using;
     this.random = new SeededRandom(seed);
-    this.weather = new MetaWeather(this.random, this.clock);
+    this.weather = new MetaFaults(this.random, this.clock);
   }
 
   /** @returns descriptions of the violations */
@@ -65,12 +65,12 @@ export class World {
     return this.violations;
   }
 
-  #say(what) {
+  #trace(what) {
     this.trace.push(`${String(Math.round(this.clock.monotonic())).padStart(6)} ${what}`);
   }
 
   #violation(what) {
-    this.#say(`VIOLATION ${what}`);
+    this.#trace(`VIOLATION ${what}`);
     this.violations.push(what);
   }
 
@@ -84,19 +84,19 @@ export class World {
 
   // ---- nodes
 
-  async #medium() {
+  async #openBackingStore() {
     const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: noopMetrics };
     return memoryEngine.open({ ...context, health: () => {} });
   }
 
   async #start(node) {
-    const machine = this.#machines.get(node) ?? { node, disk: await this.#medium() };
-    machine.skewMs = WRONG_CLOCKS.includes(node) ? Math.floor((this.random.next() * 2 - 1) * DAY_MS) : 0;
+    const machine = this.#machines.get(node) ?? { node, disk: await this.#openBackingStore() };
+    machine.skewMs = SKEWED_NODES.includes(node) ? Math.floor((this.random.next() * 2 - 1) * DAY_MS) : 0;
     this.#machines.set(node, machine);
     const process = new Process();
     machine.process = process;
     machine.storage = undefined;
-    this.#say(`node ${node} starts`);
+    this.#trace(`node ${node} starts`);
     const clock = process.clock(this.clock, machine.skewMs);
     const meta = this.weather.of(this.meta, process);
     const world = { clock, random: this.random, logger: silentLogger, metrics: noopMetrics, meta };
@@ -105,7 +105,7 @@ export class World {
       ['bucket', 'cluster', this.#bucket],
       ['disk', 'node', machine.disk],
     ]) {
-      const definition = lastingEngine(name, placement, { engine, clock, random: this.random, process });
+      const definition = persistentEngine(name, placement, { engine, clock, random: this.random, process });
       const options = {
         ...world,
         instance: name,
@@ -114,7 +114,7 @@ export class World {
         config: {},
         signal: new AbortController().signal,
       };
-      engines.set(name, await this.#patiently(() => this.#core.openInstance(definition, options)));
+      engines.set(name, await this.#retryUntilMetaAvailable(() => this.#core.openInstance(definition, options)));
     }
     const defaults = {
       ...DEFAULTS,
@@ -123,7 +123,7 @@ export class World {
       retention: { ms: HOUR_MS, bytes: -1 },
       segment: { bytes: 1500, ms: 5000 },
     };
-    const storage = await this.#patiently(() =>
+    const storage = await this.#retryUntilMetaAvailable(() =>
       this.#core.openStorage({
         ...world,
         nodeId: node,
@@ -138,7 +138,7 @@ export class World {
   }
 
   /** Retries startup while Meta is unavailable, like a process manager. */
-  async #patiently(open) {
+  async #retryUntilMetaAvailable(open) {
     for (;;)
       try {
         return await open();
@@ -155,7 +155,7 @@ export class World {
     const { process } = this.#machines.get(from);
     const call = async (run) => {
       await process.pass();
-      const answer = await this.#ask(to, run);
+      const answer = await this.#request(to, run);
       await process.pass();
       return answer;
     };
@@ -186,7 +186,7 @@ export class World {
   }
 
   /** Sends a network request. It fails if the process is dead, and times out after one to three seconds. */
-  async #ask(node, run) {
+  async #request(node, run) {
     const machine = this.#machines.get(node);
     if (machine === undefined) throw new StorageError('NODE_DOWN', 'connection refused');
     const { process } = machine;
@@ -211,12 +211,14 @@ export class World {
   async #scenario() {
     this.weather.calm = true;
     await this.#core.foundCluster(this.meta, { id: 'sim', founder: 1, random: this.random });
-    this.#bucket = await this.#medium();
+    this.#bucket = await this.#openBackingStore();
     await Promise.all(NODES.map((node) => this.#start(node)));
     for (const [name, engine] of Object.entries(TOPICS))
-      await this.#patiently(() => this.#machines.get(1).storage.createTopic(name, { overrides: { engine } }));
-    const wide = { engine: 'bucket', shards: WIDE };
-    await this.#patiently(() => this.#machines.get(1).storage.createTopic('wide', { overrides: wide }));
+      await this.#retryUntilMetaAvailable(() =>
+        this.#machines.get(1).storage.createTopic(name, { overrides: { engine } }),
+      );
+    const wide = { engine: 'bucket', shards: IDLE_SHARDS };
+    await this.#retryUntilMetaAvailable(() => this.#machines.get(1).storage.createTopic('wide', { overrides: wide }));
     this.weather.calm = false;
     const load = Promise.all([
       ...Array.from({ length: PRODUCERS }, (_, id) => this.#produce(id)),
@@ -224,17 +226,17 @@ export class World {
     ]);
     const reading = this.#read();
     await this.#chaos();
-    this.#say('calm');
+    this.#trace('calm');
     this.weather.calm = true;
-    const isServed = await Promise.race([load.then(() => true), this.#pause(CALM_MS).then(() => false)]);
+    const isServed = await Promise.race([load.then(() => true), this.#pause(RECOVERY_TIMEOUT_MS).then(() => false)]);
     if (!isServed)
       this.#violation(
-        `not everything was acknowledged two minutes after the last fault: ${[...this.#refusals.values()]}`,
+        `not everything was acknowledged two minutes after the last fault: ${[...this.#lastErrors.values()]}`,
       );
     this.#isOver = true;
     await reading;
     await this.#checkAll();
-    await this.#checkPlaces();
+    await this.#checkPlacement();
     for (const { process } of this.#machines.values()) process.kill();
   }
 
@@ -246,44 +248,44 @@ export class World {
       await this.#checkEpochs();
       const running = [...this.#machines.values()].filter(({ process, storage }) => process.isRunning && storage);
       const victim = this.#pick(running);
-      const dice = random.next();
-      if (dice < 0.3 && running.length > 2) {
-        this.#say(`kill ${victim.node}`);
+      const roll = random.next();
+      if (roll < 0.3 && running.length > 2) {
+        this.#trace(`kill ${victim.node}`);
         victim.process.kill();
         restarts.push(this.#pause(random.next() * 8000).then(() => this.#start(victim.node)));
-      } else if (dice < 0.5 && running.length > 2) {
+      } else if (roll < 0.5 && running.length > 2) {
         const ms = random.next() * 6000;
-        this.#say(`pause ${victim.node} for ${Math.round(ms)} ms`);
+        this.#trace(`pause ${victim.node} for ${Math.round(ms)} ms`);
         victim.process.pause();
         restarts.push(this.#pause(ms).then(() => victim.process.resume()));
-      } else if (dice < 0.65) {
+      } else if (roll < 0.65) {
         const { process } = victim;
         process.metaMs = random.next() * 3000;
-        this.#say(`node ${victim.node} reaches Meta in ${Math.round(process.metaMs)} ms`);
+        this.#trace(`node ${victim.node} has a Meta latency of up to ${Math.round(process.metaMs)} ms`);
         restarts.push(
           this.#pause(random.next() * 8000).then(() => {
             process.metaMs = 0;
           }),
         );
-      } else if (dice < 0.75) {
+      } else if (roll < 0.75) {
         await this.#move(victim.storage);
-      } else if (dice < 0.8) {
+      } else if (roll < 0.8) {
         const engine = this.#pick(['bucket', 'disk']);
-        this.#say(`both to the ${engine}`);
+        this.#trace(`alter topic "both" to engine ${engine}`);
         await victim.storage.alterTopic('both', { engine }, { allowWeakerDurability: true }).catch(() => {});
-      } else if (dice < 0.85) {
-        this.#say('Meta away');
+      } else if (roll < 0.85) {
+        this.#trace('Meta is unavailable');
         this.weather.isAway = true;
         await this.#pause(random.next() * 3000);
         this.weather.isAway = false;
-        this.#say('Meta back');
-      } else if (dice < 0.92) {
+        this.#trace('Meta is available again');
+      } else if (roll < 0.92) {
         this.weather.slowMs = random.next() * 400;
-        this.#say(`Meta takes ${Math.round(this.weather.slowMs)} ms`);
-      } else if (dice < 0.96) {
-        this.#say(`drain ${victim.node}`);
+        this.#trace(`Meta latency is up to ${Math.round(this.weather.slowMs)} ms`);
+      } else if (roll < 0.96) {
+        this.#trace(`drain ${victim.node}`);
         const via = this.#pick(running).node;
-        await this.#ask(via, ({ cluster }) => cluster.drain(victim.node, { force: true })).catch(() => {});
+        await this.#request(via, ({ cluster }) => cluster.drain(victim.node, { force: true })).catch(() => {});
       }
     }
     this.weather.slowMs = 0;
@@ -295,7 +297,7 @@ export class World {
     const index = Math.floor(this.random.next() * SHARDS);
     const to = this.#pick(NODES);
     if (topic === undefined) return;
-    this.#say(`shared/${index} to ${to}`);
+    this.#trace(`shared/${index} to ${to}`);
     await storage.moveShard(topic, index, to).catch(() => {});
   }
 
@@ -308,19 +310,19 @@ export class World {
       // outside the range of ids that Meta assigns to nodes
       const producer = { id: 1e9 + id * 10 + Object.keys(TOPICS).indexOf(name) };
       const index = id % SHARDS;
-      producer.sequence = this.#next(`${name} ${producer.id}`);
+      producer.sequence = this.#nextSequence(`${name} ${producer.id}`);
       const value = `${producer.id}-${producer.sequence}`;
       for (;;) {
         try {
           const offset = await this.#send(name, index, [batch([value], producer)]);
-          this.#know(`${name}/${index}`, offset, value);
+          this.#recordValue(`${name}/${index}`, offset, value);
           this.#acknowledged.set(`${name}/${index} ${value}`, offset);
-          this.#refusals.delete(id);
+          this.#lastErrors.delete(id);
           break;
         } catch (error) {
           if (error.code === 'SEQUENCE_GAP' || error.code === 'CORRUPT' || error.code === undefined)
             this.#violation(`${name}/${index} refused ${value}: ${error.stack}`);
-          this.#refusals.set(id, `${name}/${index} ${error.message}`);
+          this.#lastErrors.set(id, `${name}/${index} ${error.message}`);
           await this.#pause(20 + this.random.next() * 200);
         }
       }
@@ -349,26 +351,26 @@ export class World {
 
   /** @returns true if stored, false if the outcome is unknown, undefined if certainly not stored */
   async #publishFrom(storage, process, { name, index, value }) {
-    let told: { readonly isStored: boolean | undefined } | undefined;
+    let settled: { readonly isStored: boolean | undefined } | undefined;
     const append = async () => storage.shard(topicOf(storage, name), index).append([batch([value])]);
     append().then(
       ({ base }) => {
         if (process.isDead) return;
-        this.#know(`${name}/${index}`, base, value);
+        this.#recordValue(`${name}/${index}`, base, value);
         this.#acknowledged.set(`${name}/${index} ${value}`, base);
-        told = { isStored: true };
+        settled = { isStored: true };
       },
       ({ outcome }) => {
-        told = { isStored: outcome === 'none' ? undefined : false };
+        settled = { isStored: outcome === 'none' ? undefined : false };
       },
     );
-    while (told === undefined && !process.isDead) await this.#pause(10);
-    return told === undefined ? false : told.isStored;
+    while (settled === undefined && !process.isDead) await this.#pause(10);
+    return settled === undefined ? false : settled.isStored;
   }
 
   readonly #sequences = new Map();
 
-  #next(name) {
+  #nextSequence(name) {
     const next = this.#sequences.get(name) ?? 0;
     this.#sequences.set(name, next + 1);
     return next;
@@ -377,11 +379,13 @@ export class World {
   async #send(name, index, batches) {
     const via = this.#pick(NODES);
     if (this.random.next() < 0.3) {
-      const { base } = await this.#ask(via, (storage) => storage.shard(topicOf(storage, name), index).append(batches));
+      const { base } = await this.#request(via, (storage) =>
+        storage.shard(topicOf(storage, name), index).append(batches),
+      );
       return base;
     }
-    const { node } = await this.#ask(via, (storage) => storage.ownerOf(topicOf(storage, name), index));
-    const { base } = await this.#ask(node, (storage) =>
+    const { node } = await this.#request(via, (storage) => storage.ownerOf(topicOf(storage, name), index));
+    const { base } = await this.#request(node, (storage) =>
       storage.ownShard(topicOf(storage, name), index).append(batches),
     );
     return base;
@@ -390,10 +394,11 @@ export class World {
   // ---- invariants
 
   /** Checks that an offset never has two different values. */
-  #know(shard, offset, value) {
+  #recordValue(shard, offset, value) {
     const key = `${shard} ${offset}`;
     const known = this.#content.get(key);
-    if (known !== undefined && known !== value) this.#violation(`${key} was ${known} and is ${value}`);
+    if (known !== undefined && known !== value)
+      this.#violation(`the value at ${key} changed from ${known} to ${value}`);
     this.#content.set(key, value);
   }
 
@@ -414,16 +419,16 @@ export class World {
       const name = this.#pick(Object.keys(TOPICS));
       const index = Math.floor(this.random.next() * SHARDS);
       await this.#readShard(this.#pick(NODES), name, index).catch(() => {});
-      await this.#askOwner(name, index).catch(() => {});
+      await this.#checkOwner(name, index).catch(() => {});
     }
   }
 
   /** Checks that a confirmed owner has every record that was acknowledged before the request. */
-  async #askOwner(name, index) {
+  async #checkOwner(name, index) {
     const shard = `${name}/${index}`;
     const before = [...this.#acknowledged].flatMap(([key, offset]) => (key.startsWith(`${shard} `) ? offset : []));
     for (const node of NODES) {
-      const end = await this.#ask(node, async (storage) => {
+      const end = await this.#request(node, async (storage) => {
         const own = storage.ownShard(topicOf(storage, name), index);
         const { committed } = await own.offsets();
         await own.confirm();
@@ -431,20 +436,20 @@ export class World {
       }).catch(() => undefined);
       if (end !== undefined && end <= Math.max(-1, ...before))
         this.#violation(
-          `node ${node} is sure that ${shard} ends at ${end}, but ${Math.max(...before)} was acknowledged`,
+          `node ${node} confirmed that ${shard} ends at ${end}, but offset ${Math.max(...before)} was acknowledged`,
         );
     }
   }
 
   async #readShard(node, name, index) {
     const records = [];
-    const ask = (run) => this.#ask(node, (storage) => run(storage.shard(topicOf(storage, name), index)));
+    const ask = (run) => this.#request(node, (storage) => run(storage.shard(topicOf(storage, name), index)));
     const { logStart, committed } = await ask((shard) => shard.offsets());
     if (logStart !== 0) this.#violation(`${name}/${index} begins at ${logStart}`);
     for (let at = 0; at < committed; ) {
       const { chunks, next } = await ask((shard) => shard.read(at, { maxBytes: 100_000 }));
       for (const { offset, value } of chunks.flatMap(recordsIn)) {
-        this.#know(`${name}/${index}`, offset, value);
+        this.#recordValue(`${name}/${index}`, offset, value);
         records.push({ offset, value });
       }
       if (next <= at) break;
@@ -456,10 +461,10 @@ export class World {
   async #checkAll() {
     for (const name of Object.keys(TOPICS))
       for (let index = 0; index < SHARDS; index++) {
-        const records = await this.#retried(() => this.#readShard(this.#pick(NODES), name, index));
+        const records = await this.#retry(() => this.#readShard(this.#pick(NODES), name, index));
         if (records === undefined) continue;
         const values = records.map(({ value }) => value);
-        if (new Set(values).size < values.length) this.#violation(`${name}/${index} holds something twice`);
+        if (new Set(values).size < values.length) this.#violation(`${name}/${index} contains a duplicate record`);
         for (const [key, offset] of this.#acknowledged) {
           const [shard, value] = key.split(' ');
           if (shard !== `${name}/${index}`) continue;
@@ -467,10 +472,11 @@ export class World {
             this.#violation(`${shard} has lost ${value}, acknowledged at ${offset}`);
         }
         // a record that a publisher gave up on may still be stored later
-        const isSure = (value) => !value.startsWith('p') || this.#acknowledged.has(`${name}/${index} ${value}`);
+        const isOrderGuaranteed = (value) =>
+          !value.startsWith('p') || this.#acknowledged.has(`${name}/${index} ${value}`);
         for (const id of new Set(values.map((value) => value.split('-')[0]))) {
           const sequences = values
-            .filter(isSure)
+            .filter(isOrderGuaranteed)
             .filter((value) => value.startsWith(`${id}-`))
             .map((value) => Number(value.split('-')[1]));
           if (sequences.some((sequence, at) => at > 0 && sequence <= sequences[at - 1]))
@@ -484,35 +490,36 @@ export class World {
    * Drains the last node, then checks that the others own all movable shards and that none owns much more than the
    * mean.
    */
-  async #checkPlaces() {
+  async #checkPlacement() {
     const last = NODES.at(-1);
     const { storage } = this.#machines.get(1);
     for (const node of NODES)
-      await this.#retried(() =>
+      await this.#retry(() =>
         node === last ? storage.cluster.drain(node, { force: true }) : storage.cluster.undrain(node),
       );
-    await this.#pause(MOVED_MS);
+    await this.#pause(DRAIN_TIMEOUT_MS);
     const owners = ['shared', 'wide'].flatMap((name) => {
       const topic = topicOf(storage, name);
       return Array.from({ length: topic.shards }, (_, index) => storage.ownerOf(topic, index).node);
     });
-    if (owners.includes(last)) this.#violation(`node ${last} was drained, and owns shards still`);
-    // includes shards that moved recently
-    await this.#retried(() => storage.cluster.balance());
-    await this.#pause(MOVED_MS / 3);
+    if (owners.includes(last)) this.#violation(`node ${last} was drained but still owns shards`);
+    // an explicit rebalance also moves shards that were moved recently
+    await this.#retry(() => storage.cluster.balance());
+    await this.#pause(DRAIN_TIMEOUT_MS / 3);
     const { nodes } = await storage.cluster.status();
     const counts = nodes.flatMap(({ id, shards }) => (id === last ? [] : shards));
     const mean = counts.reduce((sum, count) => sum + count, 0) / counts.length;
-    if (Math.max(...counts) > Math.max(mean * 1.1, mean + 5)) this.#violation(`shards lie uneven: ${counts}`);
+    if (Math.max(...counts) > Math.max(mean * 1.1, mean + 5))
+      this.#violation(`shards are unevenly distributed: ${counts}`);
   }
 
-  async #retried(run) {
+  async #retry(run) {
     for (let attempt = 0; ; attempt++)
       try {
         return await run();
       } catch (error) {
         if (attempt > 100) {
-          this.#violation(`cannot be read: ${error.stack}`);
+          this.#violation(`an operation still fails after 100 retries: ${error.stack}`);
           return undefined;
         }
         await this.#pause(100);
@@ -522,7 +529,7 @@ export class World {
   /** Checks that every stored segment is referenced by a row in Meta. */
   async #checkLeaks() {
     await this.#pause(30_000);
-    const named = new Set(
+    const referenced = new Set(
       (await rowsOf(this.meta, 'chain/')).map(({ value }) => JSON.parse(Buffer.from(value.subarray(4)).toString()).id),
     );
     const media = [
@@ -531,7 +538,7 @@ export class World {
     ];
     for (const [where, engine] of media)
       for (const id of await engine.list({ prefix: '', limit: 10_000 }))
-        if (!named.has(id)) this.#violation(`${id} is left on the ${where}`);
+        if (!referenced.has(id)) this.#violation(`segment ${id} was leaked on the ${where}`);
   }
 }
 

@@ -43,8 +43,8 @@ test('if a snapshot is abandoned, a node applies its held appends in order and j
   expect(answer({ type: 'release', holder: 'next' })).toEqual({ isBusy: true });
   expect(appended).toEqual([]);
   await clock.advance(2000);
-  expect([appended, pause.keepsRetention]).toEqual([[1, 2, 3], true]);
+  expect([appended, pause.isRetentionPaused]).toEqual([[1, 2, 3], true]);
   await clock.advance(15_000);
-  expect(pause.keepsRetention).toBe(false);
+  expect(pause.isRetentionPaused).toBe(false);
   expect(answer({ type: 'pause', holder: 'next', compaction: true })).toEqual({});
 });

@@ -17,7 +17,7 @@ const MANIFEST = {
 };
 
 /** Appends a valid checksum, in the format that the manual describes. */
-function signed(line: string): Buffer {
+function withChecksum(line: string): Buffer {
   return Buffer.from(`${line}\n{"sha256":"${createHash('sha256').update(`${line}\n`).digest('hex')}"}\n`);
 }
 
@@ -30,29 +30,29 @@ function codeOf(bytes: Uint8Array): string {
   }
 }
 
-const lineWith = (own: object): string =>
-  JSON.stringify({ magic: 'robustmq snapshot', version: 1, ...MANIFEST, ...own });
+const lineWith = (overrides: object): string =>
+  JSON.stringify({ magic: 'robustmq snapshot', version: 1, ...MANIFEST, ...overrides });
 
 test('a manifest has the documented format; a newer version or a file name that is not a hash is rejected', () => {
-  expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(signed(lineWith({})));
-  expect(decodeManifest(signed(lineWith({})), 'here')).toEqual(MANIFEST);
-  expect(codeOf(signed(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
-  expect(codeOf(signed(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
+  expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(withChecksum(lineWith({})));
+  expect(decodeManifest(withChecksum(lineWith({})), 'here')).toEqual(MANIFEST);
+  expect(codeOf(withChecksum(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
+  expect(codeOf(withChecksum(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
 });
 
 test('a truncated or modified manifest is reported as damaged, and no input causes an untyped error', () => {
-  const whole = encodeManifest(MANIFEST);
+  const encoded = encodeManifest(MANIFEST);
   const random = new SeededRandom(1);
-  const below = (bound: number): number => Math.floor(random.next() * bound);
-  for (let at = 0; at < whole.length; at++) {
-    expect(codeOf(whole.subarray(0, at))).toBe('SNAPSHOT_DAMAGED');
-    expect(codeOf(whole.with(at, whole[at] ^ (1 << below(8))))).toBe('SNAPSHOT_DAMAGED');
+  const randomBelow = (bound: number): number => Math.floor(random.next() * bound);
+  for (let at = 0; at < encoded.length; at++) {
+    expect(codeOf(encoded.subarray(0, at))).toBe('SNAPSHOT_DAMAGED');
+    expect(codeOf(encoded.with(at, encoded[at] ^ (1 << randomBelow(8))))).toBe('SNAPSHOT_DAMAGED');
   }
   const line = lineWith({});
   const pieces = ['', 'null', '[]', '{}', '"', ',', '-1', '1e99', '0'];
   for (let round = 0; round < 2000; round++) {
-    const at = below(line.length);
-    const changed = line.slice(0, at) + pieces[below(pieces.length)] + line.slice(at + below(12));
-    expect(['taken', 'SNAPSHOT_DAMAGED', 'FORMAT_TOO_NEW']).toContain(codeOf(signed(changed)));
+    const at = randomBelow(line.length);
+    const changed = line.slice(0, at) + pieces[randomBelow(pieces.length)] + line.slice(at + randomBelow(12));
+    expect(['taken', 'SNAPSHOT_DAMAGED', 'FORMAT_TOO_NEW']).toContain(codeOf(withChecksum(changed)));
   }
 });

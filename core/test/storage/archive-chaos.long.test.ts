@@ -31,7 +31,7 @@ const FIRST_SEED = Number(process.env.CHAOS_SEED ?? 1);
 const STEPS = 120;
 const MINUTE = 60_000;
 
-/** Real engines on real files; half of the archives keep manifests. */
+/** Real engines on real files. Of the two archive targets, only `shelved` keeps manifests. */
 const ENGINES: Readonly<Record<string, EngineDefinition>> = {
   hot: localFile as EngineDefinition,
   cold: localFile as EngineDefinition,
@@ -52,13 +52,13 @@ class World {
   readonly folder: string;
   readonly meta: Meta = new MemoryMeta();
   readonly clock: Clock & { shift: number };
-  isCalm = true;
+  faultsDisabled = true;
   node: Node | undefined;
   #instances = new Map<string, OpenEngineInstance>();
   /** Acknowledged values, by offset. */
   readonly acknowledged = new Map<number, string>();
   /** Values whose append has an unknown outcome. */
-  readonly unsure = new Set<string>();
+  readonly outcomeUnknown = new Set<string>();
   #sent = 0;
 
   constructor(seed: number, folder: string) {
@@ -93,9 +93,9 @@ class World {
       });
       this.#instances.set(name, instance);
     }
-    const engines = new Map([...this.#instances].map(([name, instance]) => [name, this.#stormy(instance)]));
+    const engines = new Map([...this.#instances].map(([name, instance]) => [name, this.#withFaults(instance)]));
     this.node = await openNode({
-      meta: this.#stormyMeta(),
+      meta: this.#faultyMeta(),
       engines,
       clock: this.clock,
       tuning: { maintenanceIntervalMs: 3_600_000, manifestIntervalMs: 10, deleteGraceMs: 1000 },
@@ -116,7 +116,7 @@ class World {
   }
 
   async shard(): Promise<LogShard> {
-    if (this.node === undefined) throw new Error('it is not open');
+    if (this.node === undefined) throw new Error('the node is not open');
     return (await shardOf(this.node.storage, 't')) as LogShard; // created by this adapter
   }
 
@@ -125,12 +125,12 @@ class World {
     try {
       const { base } = await (await this.shard()).append([batch(values)]);
       for (const [i, value] of values.entries()) {
-        expect(this.acknowledged.has(base + i), `offset ${base + i} is given out once`).toBe(false);
+        expect(this.acknowledged.has(base + i), `offset ${base + i} is assigned only once`).toBe(false);
         this.acknowledged.set(base + i, value);
       }
     } catch (error) {
       if (!isStorageError(error)) throw error;
-      if (error.outcome === 'unknown') for (const value of values) this.unsure.add(value);
+      if (error.outcome === 'unknown') for (const value of values) this.outcomeUnknown.add(value);
     }
     if (this.random.next() < 0.6) await (await this.shard()).log.rollNow().catch(() => {});
   }
@@ -140,7 +140,7 @@ class World {
     const { log } = await this.shard();
     await log.opened().catch(() => {});
     await upkeep(log).catch(() => {}); // the real loops only log this error
-    for (let went = true; went; ) went = await log.moves.next(() => {}).catch(() => false);
+    for (let progressed = true; progressed; ) progressed = await log.moves.next(() => {}).catch(() => false);
   }
 
   /** Compares the stored records with the acknowledged ones. */
@@ -161,29 +161,32 @@ class World {
     for (const [offset, value] of this.acknowledged)
       if (offset >= logStart) expect(seen.get(offset), `offset ${offset}`).toBe(value);
     const values = [...seen.values()];
-    expect(new Set(values).size, 'nothing is there twice').toBe(values.length);
+    expect(new Set(values).size, 'no value is stored twice').toBe(values.length);
     for (const [offset, value] of seen)
-      if (!this.acknowledged.has(offset)) expect(this.unsure.has(value), `${value} at ${offset}`).toBe(true);
+      if (!this.acknowledged.has(offset)) expect(this.outcomeUnknown.has(value), `${value} at ${offset}`).toBe(true);
   }
 
   /** Lists ids that are in an engine but not in the chain, or the reverse. */
   async differences(): Promise<string[]> {
     const { log } = await this.shard();
     const rows = [...log.rows, ...log.deleting, ...(log.open === undefined ? [] : [log.open.row])];
-    const named = new Set(
+    const inChain = new Set(
       rows.filter(({ state }) => state !== 'PREPARED').map(({ instance, id }) => `${instance} ${id}`),
     );
-    const there = new Set<string>();
+    const inEngines = new Set<string>();
     for (const [name, { engine }] of this.#instances)
-      for (const id of await engine.list({ prefix: '', limit: 1000 })) there.add(`${name} ${id}`);
-    return [...[...named].filter((name) => !there.has(name)), ...[...there].filter((name) => !named.has(name))];
+      for (const id of await engine.list({ prefix: '', limit: 1000 })) inEngines.add(`${name} ${id}`);
+    return [
+      ...[...inChain].filter((name) => !inEngines.has(name)),
+      ...[...inEngines].filter((name) => !inChain.has(name)),
+    ];
   }
 
   #chance(probability: number): boolean {
-    return !this.isCalm && this.random.next() < probability;
+    return !this.faultsDisabled && this.random.next() < probability;
   }
 
-  #stormyMeta(): Meta {
+  #faultyMeta(): Meta {
     const { meta } = this;
     return {
       get: (key) => meta.get(key),
@@ -200,9 +203,9 @@ class World {
   }
 
   /** Makes calls fail at random, before or after they take effect. */
-  #stormy(instance: OpenEngineInstance): OpenEngineInstance {
+  #withFaults(instance: OpenEngineInstance): OpenEngineInstance {
     const lost = (): StorageError => new StorageError('IO_ERROR', 'the connection broke', { retryable: true });
-    const stormy =
+    const withFaults =
       (call: (...args: unknown[]) => Promise<unknown>, probability: number) =>
       async (...args: unknown[]) => {
         if (this.#chance(probability)) throw lost();
@@ -210,19 +213,19 @@ class World {
         if (this.#chance(probability)) throw lost();
         return result;
       };
-    const members = <T extends object>(target: T, storms: Readonly<Record<string, number>>): T =>
+    const wrapMembers = <T extends object>(target: T, failureRates: Readonly<Record<string, number>>): T =>
       new Proxy(target, {
         get: (_, name) => {
           const member: unknown = Reflect.get(target, name);
           if (name === 'shelf' && typeof member === 'object' && member !== null)
-            return members(member, { place: 0.05, putManifest: 0.1, deleteManifest: 0.05 });
+            return wrapMembers(member, { place: 0.05, putManifest: 0.1, deleteManifest: 0.05 });
           if (typeof member !== 'function') return member;
-          const probability = storms[String(name)];
+          const probability = failureRates[String(name)];
           const call = (...args: unknown[]) => Reflect.apply(member, target, args);
-          return probability === undefined ? call : stormy(call, probability);
+          return probability === undefined ? call : withFaults(call, probability);
         },
       });
-    const engine = members(instance.engine, { ingest: 0.1, delete: 0.1, openReader: 0.03 });
+    const engine = wrapMembers(instance.engine, { ingest: 0.1, delete: 0.1, openReader: 0.03 });
     return new Proxy(instance, { get: (target, name) => (name === 'engine' ? engine : Reflect.get(target, name)) });
   }
 }
@@ -236,18 +239,18 @@ it.each(seeds)(
     try {
       await world.start();
       await world.shard(); // creates the topic
-      world.isCalm = false;
+      world.faultsDisabled = false;
       for (let step = 0; step < STEPS; step++) {
         const chance = world.random.next();
         if (chance < 0.4) await world.append();
         else if (chance < 0.6) await world.round();
         else if (chance < 0.8) world.clock.shift += Math.floor(world.random.next() * 15 * MINUTE);
-        else if (chance < 0.87) await world.check().catch(onlyWeather);
+        else if (chance < 0.87) await world.check().catch(ignoreStorageError);
         else if (chance < 0.9) await trimSome(world);
         else if (chance < 0.95) await world.restart();
         else await alter(world);
       }
-      world.isCalm = true;
+      world.faultsDisabled = true;
       await world.restart();
       await world.check();
       for (let round = 0; round < 12; round++) {
@@ -278,7 +281,7 @@ it.each(seeds)(
 );
 
 /** Ignores storage errors: a read may fail, but must never return wrong data. */
-function onlyWeather(error: unknown): void {
+function ignoreStorageError(error: unknown): void {
   if (!isStorageError(error)) throw error;
 }
 
@@ -288,12 +291,12 @@ async function trimSome(world: World): Promise<void> {
     const { logStart, committed } = await shard.offsets();
     await shard.trim(logStart + Math.floor(world.random.next() * 0.3 * (committed - logStart)));
   } catch (error) {
-    onlyWeather(error);
+    ignoreStorageError(error);
   }
 }
 
 async function alter(world: World): Promise<void> {
   const change = ALTERATIONS[Math.floor(world.random.next() * ALTERATIONS.length)] ?? {};
   await world.shard();
-  await world.node?.storage.alterTopic('t', change, { allowWeakerDurability: true }).catch(onlyWeather);
+  await world.node?.storage.alterTopic('t', change, { allowWeakerDurability: true }).catch(ignoreStorageError);
 }

@@ -10,8 +10,8 @@ import {
 import { MemoryMeta } from '@robustmq/core/testing';
 import type { LogShard } from '../../src/shard/shard.ts';
 import { upkeep } from '../../src/shard/upkeep.ts';
+import { durableMemoryEngine } from './durable-memory-engine.ts';
 import { batch, type Node, openInstanceOf, openMemoryInstance, openNode, readAll, shardOf } from './harness.ts';
-import { lastingMemory } from './lasting-memory.ts';
 
 export const MINUTE = 60_000;
 
@@ -28,26 +28,26 @@ export class Steps {
   readonly crash = Promise.withResolvers<void>();
 
   async take<T>(run: () => Promise<T>): Promise<T> {
-    if (this.crashed) throw gone();
+    if (this.crashed) throw crashedError();
     const step = ++this.count;
     const isLast = step === this.crashAt?.step;
     if (isLast && this.crashAt?.applied === false) {
       this.crashed = true;
       this.crash.resolve();
-      throw gone();
+      throw crashedError();
     }
     const result = await run();
     if (isLast) {
       this.crashed = true;
       this.crash.resolve();
-      throw gone();
+      throw crashedError();
     }
-    if (this.crashed) throw gone();
+    if (this.crashed) throw crashedError();
     return result;
   }
 }
 
-function gone(): StorageError {
+function crashedError(): StorageError {
   return new StorageError('META_UNAVAILABLE', 'the process is dead');
 }
 
@@ -70,7 +70,8 @@ export class ArchiveWorld {
   static async open(defaults: Partial<TopicSettings>): Promise<ArchiveWorld> {
     const meta = new MemoryMeta();
     const instances = new Map<string, EngineInstance>();
-    for (const name of ['hot', 'cold', 'other']) instances.set(name, await openInstanceOf(lastingMemory(), name, meta));
+    for (const name of ['hot', 'cold', 'other'])
+      instances.set(name, await openInstanceOf(durableMemoryEngine(), name, meta));
     instances.set('fleeting', await openMemoryInstance('fleeting', meta));
     const world = new ArchiveWorld(instances, { engine: 'hot', ...defaults });
     await world.start();
@@ -82,13 +83,13 @@ export class ArchiveWorld {
     const steps = new Steps();
     this.steps = steps;
     const meta: Meta = {
-      get: (key) => (steps.crashed ? Promise.reject(gone()) : this.meta.get(key)),
-      list: (options) => (steps.crashed ? Promise.reject(gone()) : this.meta.list(options)),
+      get: (key) => (steps.crashed ? Promise.reject(crashedError()) : this.meta.get(key)),
+      list: (options) => (steps.crashed ? Promise.reject(crashedError()) : this.meta.list(options)),
       watch: (options) => this.meta.watch(options),
       commitEach: (mutations) => steps.take(() => this.meta.commitEach(mutations)),
       commit: (mutation) => steps.take(() => this.meta.commit(mutation)),
     };
-    const engines = new Map([...this.instances].map(([name, instance]) => [name, stepwise(instance, steps)]));
+    const engines = new Map([...this.instances].map(([name, instance]) => [name, withStepCounting(instance, steps)]));
     this.node = await openNode({
       meta,
       engines,
@@ -105,7 +106,7 @@ export class ArchiveWorld {
   }
 
   async shard(): Promise<LogShard> {
-    if (this.node === undefined) throw new Error('it is not open');
+    if (this.node === undefined) throw new Error('the node is not open');
     return (await shardOf(this.node.storage, 't')) as LogShard; // created by this adapter
   }
 
@@ -124,7 +125,7 @@ export class ArchiveWorld {
     await log.opened();
     for (let i = 0; i < count; i++) {
       await upkeep(log).catch(() => {}); // the real loops only log this error
-      for (let went = true; went; ) went = await log.moves.next(() => {}).catch(() => false);
+      for (let progressed = true; progressed; ) progressed = await log.moves.next(() => {}).catch(() => false);
     }
   }
 
@@ -161,7 +162,7 @@ export class ArchiveWorld {
 }
 
 /** Counts mutating calls as steps, and makes reads fail after the crash. */
-function stepwise(instance: EngineInstance, steps: Steps): EngineInstance {
+function withStepCounting(instance: EngineInstance, steps: Steps): EngineInstance {
   const engine = new Proxy(instance.engine, {
     get: (target, name) => {
       const member: unknown = Reflect.get(target, name);
@@ -169,12 +170,12 @@ function stepwise(instance: EngineInstance, steps: Steps): EngineInstance {
       return (...args: unknown[]) => {
         // every engine method returns a promise
         const call = () => Reflect.apply(member, target, args) as Promise<unknown>;
-        if (CHANGES.has(name)) return steps.take(call);
-        return steps.crashed ? Promise.reject(gone()) : call();
+        if (MUTATING_METHODS.has(name)) return steps.take(call);
+        return steps.crashed ? Promise.reject(crashedError()) : call();
       };
     },
   });
   return new Proxy(instance, { get: (target, name) => (name === 'engine' ? engine : Reflect.get(target, name)) });
 }
 
-const CHANGES: ReadonlySet<string | symbol> = new Set(['ingest', 'delete', 'create', 'recover']);
+const MUTATING_METHODS: ReadonlySet<string | symbol> = new Set(['ingest', 'delete', 'create', 'recover']);

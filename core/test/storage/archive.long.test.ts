@@ -52,7 +52,7 @@ describe('Archiving', () => {
     await world.rounds();
     const cold = world.instances.get('cold');
     const hot = world.instances.get('hot');
-    if (cold === undefined || hot === undefined) throw new Error('they are configured');
+    if (cold === undefined || hot === undefined) throw new Error('the hot and cold engines are not configured');
     let opened = 0;
     const { openReader } = cold.engine;
     cold.engine.openReader = (id) => {
@@ -188,7 +188,7 @@ describe('Archiving', () => {
     await world.fill(0, 1);
     world.clock.shift += 11 * MINUTE;
     const cold = world.instances.get('cold');
-    if (cold === undefined) throw new Error('it is configured');
+    if (cold === undefined) throw new Error('the cold engine is not configured');
     const { ingest } = cold.engine;
     cold.engine.ingest = () => Promise.reject(new Error('the store is away'));
     await world.restart();
@@ -211,12 +211,12 @@ describe('Archiving', () => {
     ],
     ['is not sealed', (reader) => ({ offsets: () => ({ ...reader.offsets(), sealed: false }) }), /should have 0 to 1/],
     ['has lost its state', () => ({ state: async () => new Uint8Array(3) }), /lost its state/],
-  ])('keeps the original segment if the archived copy %s', async (_, spoilt, seen) => {
+  ])('keeps the original segment if the archived copy %s', async (_, overridesFor, expectedMessage) => {
     world = await ArchiveWorld.open({ archive: { ...ARCHIVE, keepLocal: 0 } });
     await world.fill(0, 1);
     world.clock.shift += 11 * MINUTE;
     const cold = world.instances.get('cold');
-    if (cold === undefined) throw new Error('it is configured');
+    if (cold === undefined) throw new Error('the cold engine is not configured');
     const { openReader } = cold.engine;
     cold.engine.openReader = async (id) => {
       const reader = await openReader.call(cold.engine, id);
@@ -224,13 +224,16 @@ describe('Archiving', () => {
         offsets: () => reader.offsets(),
         state: () => reader.state(),
         close: () => reader.close(),
-        ...spoilt(reader),
+        ...overridesFor(reader),
       };
       return Object.assign(Object.create(reader) as SegmentReader, { offsets, state, close });
     };
     await world.rounds();
     const { log } = await world.shard();
-    expect(log.moves.failure?.error).toMatchObject({ code: 'CORRUPT', message: expect.stringMatching(seen) });
+    expect(log.moves.failure?.error).toMatchObject({
+      code: 'CORRUPT',
+      message: expect.stringMatching(expectedMessage),
+    });
     expect(await world.chain()).toEqual(['0-1 hot']);
     cold.engine.openReader = openReader;
     expect(await world.read()).toEqual(values(1));
@@ -252,7 +255,7 @@ describe('A shard that always has more to move', () => {
     await world.restart(tuning);
     const { storage } = world.node as NonNullable<typeof world.node>; // the node is open
     const cold = world.instances.get('cold');
-    if (cold === undefined) throw new Error('it is configured');
+    if (cold === undefined) throw new Error('the cold engine is not configured');
     const { ingest } = cold.engine;
     cold.engine.ingest = async (...args) => {
       await new Promise((resolve) => setTimeout(resolve, 10));
@@ -284,7 +287,7 @@ describe('A shard that has been idle since startup', () => {
     await world.fill(0, 3);
     await world.restart();
     await world.node?.storage.alterTopic('t', { engine: 'cold' });
-    await isOpened();
+    await waitUntilOpened();
     await world.rounds();
     expect(await world.chain()).toEqual(['0-3 cold']);
   });
@@ -294,7 +297,7 @@ describe('A shard that has been idle since startup', () => {
     await world.fill(0, 3);
     await world.node?.storage.alterTopic('t', { engine: 'cold' });
     await world.restart();
-    await isOpened();
+    await waitUntilOpened();
     await world.rounds();
     expect(await world.chain()).toEqual(['0-3 cold']);
   });
@@ -309,7 +312,8 @@ describe('A shard that has been idle since startup', () => {
   });
 
   /** Waits for the node to open the shard without any client request. */
-  const isOpened = () => expect.poll(() => world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 0 });
+  const waitUntilOpened = () =>
+    expect.poll(() => world.node?.storage.archiveStatus()).toMatchObject({ shardsNotOpen: 0 });
 });
 
 describe('A crash at any step of archiving', () => {
@@ -322,7 +326,7 @@ describe('A crash at any step of archiving', () => {
         await world.restart();
         await (await world.shard()).log.opened();
         world.steps.crashAt = { step: world.steps.count + step, applied };
-        await Promise.race([archiveThenForget(), world.steps.crash.promise]);
+        await Promise.race([archiveThenDropLocalCopies(), world.steps.crash.promise]);
         const { crashed } = world.steps;
         await world.restart();
         expect(await world.read(), `step ${step}`).toEqual(values(3));
@@ -342,7 +346,7 @@ describe('A crash at any step of archiving', () => {
       }
     }, 60_000);
 
-  async function archiveThenForget(): Promise<void> {
+  async function archiveThenDropLocalCopies(): Promise<void> {
     await world.rounds();
     world.clock.shift += 40 * MINUTE;
     await world.rounds();

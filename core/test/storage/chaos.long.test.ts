@@ -20,8 +20,8 @@ const WINDOW = 4;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** A single seeded source of faults for a shard's engines and Meta. Setting `calm` stops the faults. */
-class Weather {
+/** A single seeded source of faults for a shard's engines and Meta. Setting `disabled` stops the faults. */
+class FaultSource {
   readonly random: SeededRandom;
   calm = false;
 
@@ -35,23 +35,23 @@ class Weather {
 }
 
 /** Commits take up to 3 ms, and one response in ten is lost. */
-function stormyMeta(inner: Meta, weather: Weather): Meta {
+function faultyMeta(inner: Meta, faults: FaultSource): Meta {
   return {
     get: (key) => inner.get(key),
     list: (options) => inner.list(options),
     watch: (options) => inner.watch(options),
     commitEach: (mutations) => inner.commitEach(mutations),
     commit: async (mutation) => {
-      await pause(weather.random.next() * 3);
+      await pause(faults.random.next() * 3);
       const result = await inner.commit(mutation);
-      if (weather.chance(0.1)) throw new StorageError('META_UNAVAILABLE', 'the reply was lost');
+      if (faults.chance(0.1)) throw new StorageError('META_UNAVAILABLE', 'the reply was lost');
       return result;
     },
   };
 }
 
 /** Appends fail, lose their response after being applied, are refused with DISK_FULL, or demand a new segment. */
-function stormyWriter(writer: SegmentWriter, weather: Weather): SegmentWriter {
+function faultyWriter(writer: SegmentWriter, faults: FaultSource): SegmentWriter {
   let failed = false;
   const failure = () => new StorageError('WRITER_FAILED', 'the connection broke');
   return {
@@ -65,23 +65,23 @@ function stormyWriter(writer: SegmentWriter, weather: Weather): SegmentWriter {
     seal: () => (failed ? Promise.reject(failure()) : writer.seal()),
     append: async (batches, options) => {
       if (failed) throw failure();
-      if (weather.chance(0.05)) {
+      if (faults.chance(0.05)) {
         failed = true;
         throw failure();
       }
-      if (weather.chance(0.05)) throw new StorageError('SEGMENT_MUST_ROLL', 'another segment, please');
-      if (weather.chance(0.05)) throw new StorageError('DISK_FULL', 'no room');
-      const replyIsLost = weather.chance(0.05);
+      if (faults.chance(0.05)) throw new StorageError('SEGMENT_MUST_ROLL', 'another segment, please');
+      if (faults.chance(0.05)) throw new StorageError('DISK_FULL', 'no room');
+      const replyIsLost = faults.chance(0.05);
       if (replyIsLost) failed = true;
       const result = await writer.append(batches, options);
-      if (weather.chance(0.5)) await pause(weather.random.next() * 3);
+      if (faults.chance(0.5)) await pause(faults.random.next() * 3);
       if (replyIsLost) throw failure();
       return result;
     },
   };
 }
 
-function stormyEngine(weather: Weather): EngineDefinition {
+function faultyEngine(faults: FaultSource): EngineDefinition {
   const inner = memoryEngine as EngineDefinition;
   return {
     ...inner,
@@ -89,7 +89,7 @@ function stormyEngine(weather: Weather): EngineDefinition {
       const engine = await inner.open(ctx);
       return {
         incarnation: engine.incarnation,
-        create: async (id, options) => stormyWriter(await engine.create(id, options), weather),
+        create: async (id, options) => faultyWriter(await engine.create(id, options), faults),
         recover: (id, options) => engine.recover(id, options),
         ingest: (id, options, batches) => engine.ingest(id, options, batches),
         openReader: (id) => engine.openReader(id),
@@ -102,7 +102,12 @@ function stormyEngine(weather: Weather): EngineDefinition {
 }
 
 /** Sends batches in order, a few at a time, and retries each until it is acknowledged. */
-async function produce(shard: Shard, id: number, weather: Weather, acknowledged: Map<string, number>): Promise<void> {
+async function produce(
+  shard: Shard,
+  id: number,
+  faults: FaultSource,
+  acknowledged: Map<string, number>,
+): Promise<void> {
   const send = async (sequence: number): Promise<void> => {
     for (;;)
       try {
@@ -118,7 +123,7 @@ async function produce(shard: Shard, id: number, weather: Weather, acknowledged:
   for (let sequence = 0; sequence < BATCHES; sequence++) {
     window.push(send(sequence));
     if (window.length >= WINDOW) await window.shift();
-    if (weather.random.next() < 0.2) await pause(1);
+    if (faults.random.next() < 0.2) await pause(1);
   }
   await Promise.all(window);
 }
@@ -126,18 +131,18 @@ async function produce(shard: Shard, id: number, weather: Weather, acknowledged:
 describe('Shard under random faults', () => {
   it('stores each acknowledged record once at its offset despite writer failures, full disks, lost Meta replies and engine changes', async () => {
     for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
-      const weather = new Weather(seed);
-      weather.calm = true;
-      const meta = stormyMeta(new MemoryMeta(), weather);
+      const faults = new FaultSource(seed);
+      faults.calm = true;
+      const meta = faultyMeta(new MemoryMeta(), faults);
       const engines = new Map([
-        ['memory', await openInstanceOf(stormyEngine(weather), 'memory', meta)],
-        ['second', await openInstanceOf(stormyEngine(weather), 'second', meta)],
+        ['memory', await openInstanceOf(faultyEngine(faults), 'memory', meta)],
+        ['second', await openInstanceOf(faultyEngine(faults), 'second', meta)],
       ]);
       const tuning = { maintenanceIntervalMs: 5, deleteGraceMs: 5 };
       const defaults = { segment: { bytes: 3000, ms: 3_600_000 } };
       const { storage } = await openNode({ meta, engines, tuning, defaults });
       const shard = storage.shard(await storage.createTopic('t'), 0);
-      weather.calm = false;
+      faults.calm = false;
       const acknowledged = new Map<string, number>();
       const changing = (async () => {
         for (const engine of ['second', 'memory', 'second', 'memory']) {
@@ -146,13 +151,13 @@ describe('Shard under random faults', () => {
           await storage.alterTopic('t', { engine }).catch(() => {});
         }
       })();
-      await Promise.all(Array.from({ length: PRODUCERS }, (_, i) => produce(shard, i + 1, weather, acknowledged)));
+      await Promise.all(Array.from({ length: PRODUCERS }, (_, i) => produce(shard, i + 1, faults, acknowledged)));
       await changing;
-      weather.calm = true;
+      faults.calm = true;
       const found = new Map<string, number>();
       for (const line of await readAll(shard)) {
         const [offset = '', value = ''] = line.split(':');
-        expect(found.has(value), `seed ${seed}: ${value} is there twice`).toBe(false);
+        expect(found.has(value), `seed ${seed}: ${value} is stored twice`).toBe(false);
         found.set(value, Number(offset));
       }
       expect(found, `seed ${seed}`).toEqual(acknowledged);

@@ -5,34 +5,34 @@ import { batch, openMemoryInstance, openNode, readAll, shardOf } from './harness
 const MIB = 1024 * 1024;
 
 /**
- * Creates an engine that outlives its nodes, like a shared engine. `given` transforms the checkpoint that recovery
+ * Creates an engine that outlives its nodes, like a shared engine. `transform` changes the checkpoint that recovery
  * returns.
  */
-async function engineWith(given = (checkpoint) => checkpoint) {
+async function engineWith(transform = (checkpoint) => checkpoint) {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta);
   const read = { bytes: 0 };
   const { engine } = instance;
   const changed = {
-    recover: async (...asked) => {
-      const { end, checkpoint } = await engine.recover(...asked);
-      return { end, checkpoint: given(checkpoint) };
+    recover: async (...args) => {
+      const { end, checkpoint } = await engine.recover(...args);
+      return { end, checkpoint: transform(checkpoint) };
     },
     openReader: async (id) => {
       const reader = await engine.openReader(id);
-      const readSome = async (...asked) => {
-        const found = await reader.read(...asked);
+      const readSome = async (...args) => {
+        const found = await reader.read(...args);
         read.bytes += found.bytes.length;
         return found;
       };
-      return over(reader, { read: readSome });
+      return withOverrides(reader, { read: readSome });
     },
   };
-  const engines = new Map([['memory', over(instance, { engine: over(engine, changed) })]]);
+  const engines = new Map([['memory', withOverrides(instance, { engine: withOverrides(engine, changed) })]]);
   return { read, options: { meta, engines, defaults: { segment: { bytes: 64 * MIB, ms: 86_400_000 } } } };
 }
 
-function over(target, members) {
+function withOverrides(target, members) {
   return new Proxy(target, {
     get(_, name) {
       const member = members[name] ?? target[name];
@@ -45,8 +45,8 @@ function over(target, members) {
  * Writes 10 MiB with an idempotent producer, then lets another node take over the shard.
  * @returns the bytes that the new owner reads before its first append, and the segment's metadata
  */
-async function takenOver(given) {
-  const { read, options } = await engineWith(given);
+async function measureTakeover(transform) {
+  const { read, options } = await engineWith(transform);
   const former = await openNode(options);
   onTestFinished(() => former.close().catch(() => {}));
   const shard = await shardOf(former.storage, 'orders');
@@ -77,17 +77,17 @@ async function takenOver(given) {
 }
 
 test('a takeover reads at most 4 MiB and gets the same result as reading the whole segment', async () => {
-  const short = await takenOver();
-  const whole = await takenOver(() => undefined);
-  expect(short.bytes).toBeLessThan(4 * MIB + 200_000);
-  expect(whole.bytes).toBeGreaterThan(10 * MIB);
-  expect(short.facts).toEqual(whole.facts);
+  const withCheckpoint = await measureTakeover();
+  const withoutCheckpoint = await measureTakeover(() => undefined);
+  expect(withCheckpoint.bytes).toBeLessThan(4 * MIB + 200_000);
+  expect(withoutCheckpoint.bytes).toBeGreaterThan(10 * MIB);
+  expect(withCheckpoint.facts).toEqual(withoutCheckpoint.facts);
 });
 
 test.each([
   ['is damaged', ({ at, state }) => ({ at, state: state.map((byte, i) => (i === 40 ? byte ^ 1 : byte)) })],
-  ['is cut off', ({ at, state }) => ({ at, state: state.subarray(0, 9) })],
+  ['is truncated', ({ at, state }) => ({ at, state: state.subarray(0, 9) })],
   ['belongs to another offset', ({ at, state }) => ({ at: at - 1, state })],
-])('a checkpoint that %s is not used', async (_what, given) => {
-  expect((await takenOver(given)).bytes).toBeGreaterThan(10 * MIB);
+])('a checkpoint that %s is not used', async (_what, transform) => {
+  expect((await measureTakeover(transform)).bytes).toBeGreaterThan(10 * MIB);
 });

@@ -22,8 +22,8 @@ class World {
     held: this.held,
   });
 
-  read(bytes = MiB, most = bytes, signal?: AbortSignal): Promise<unknown> {
-    return this.cold.run(most, signal, async () => {
+  read(bytes = MiB, maxBytes = bytes, signal?: AbortSignal): Promise<unknown> {
+    return this.cold.run(maxBytes, signal, async () => {
       this.started++;
       await new Promise<void>((resolve) => this.clock.timer(5, resolve));
       this.done++;
@@ -191,16 +191,16 @@ describe('Archive reads', () => {
     world.busy = 1;
     const end = world.readers(4);
     await world.advance(10_000);
-    const giveUp = new AbortController();
-    const held = Array.from({ length: 5 }, () => world.read(4 * MiB, 4 * MiB, giveUp.signal));
+    const abort = new AbortController();
+    const held = Array.from({ length: 5 }, () => world.read(4 * MiB, 4 * MiB, abort.signal));
     const outcomes = Promise.allSettled(held);
-    giveUp.abort();
+    abort.abort();
     const started = world.started;
     expect((await outcomes).map((one) => one.status === 'rejected' && (one.reason as StorageError).code)).toEqual(
       Array(5).fill('ABORTED'),
     );
     expect(world.started).toBe(started);
-    await expect(world.read(4 * MiB, 4 * MiB, giveUp.signal)).rejects.toMatchObject({ code: 'ABORTED' });
+    await expect(world.read(4 * MiB, 4 * MiB, abort.signal)).rejects.toMatchObject({ code: 'ABORTED' });
     await end();
     expect(world.clock.pending).toBe(0);
   });

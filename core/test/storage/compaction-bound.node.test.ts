@@ -7,11 +7,11 @@ import { openNode } from './harness.ts';
 const SEGMENT_BYTES = 8 * 1024;
 const ROUND_MS = 5000;
 /** A tombstone is kept for a minute from the round that finds it, and is dropped by the next round. */
-const DELETION_MS = 60_000 + 2 * ROUND_MS;
+const TOMBSTONE_LIFETIME_MS = 60_000 + 2 * ROUND_MS;
 const VALUE = Buffer.alloc(50);
-/** The size of a batch with a single record, which is how compaction may leave it. */
+/** The size of a batch with a single record. Compaction may leave each live record in a batch of its own. */
 const RECORD_BYTES = encodeBatch([{ timestamp: 1, key: Buffer.from('k1000'), value: VALUE }]).length;
-const DELETION_BYTES = RECORD_BYTES - VALUE.length;
+const TOMBSTONE_BYTES = RECORD_BYTES - VALUE.length;
 
 const nodes = [];
 afterEach(async () => {
@@ -29,7 +29,7 @@ async function smallInternalShard(clock) {
 it('replaying an internal topic reads at most twice the live data, plus two segments and the records they supersede', async () => {
   const clock = { shift: 0, ...systemClock, wall: () => systemClock.wall() + clock.shift };
   const shard = await smallInternalShard(clock);
-  /** By key: the time and offset of its deletion, if any. */
+  /** Maps each key to the time and offset of its tombstone, or to undefined if the key is live. */
   const keys = new Map();
 
   /** The number of bytes by which a replay exceeds the bound. */
@@ -40,14 +40,14 @@ it('replaying an internal topic reads at most twice the live data, plus two segm
     let live = 0;
     for (const deleted of keys.values()) {
       if (deleted === undefined || deleted.offset >= newest) live += RECORD_BYTES;
-      if (deleted?.at > clock.wall() - DELETION_MS) live += DELETION_BYTES;
+      if (deleted?.at > clock.wall() - TOMBSTONE_LIFETIME_MS) live += TOMBSTONE_BYTES;
     }
     return replayed - 2 * live - 2 * SEGMENT_BYTES;
   };
 
   /** Runs maintenance rounds, each after a batch of changes. `next` returns a key and whether to delete it. */
   const excessOf = async (rounds, next) => {
-    let most = Number.NEGATIVE_INFINITY;
+    let maxExcess = Number.NEGATIVE_INFINITY;
     for (let round = 0; round < rounds; round++) {
       const changes = next === undefined ? [] : Array.from({ length: 40 }, (_, i) => next(round * 40 + i));
       const records = changes.map(([key, isDeleted = false]) => ({
@@ -62,20 +62,20 @@ it('replaying an internal topic reads at most twice the live data, plus two segm
       }
       await upkeep(shard.log);
       clock.shift += ROUND_MS;
-      most = Math.max(most, await excessNow());
+      maxExcess = Math.max(maxExcess, await excessNow());
     }
-    return most;
+    return maxExcess;
   };
 
   const random = new SeededRandom(1);
   const excess = {
-    'it grows': await excessOf(50, (i) => [`k${i}`]),
-    'all of it is updated': await excessOf(100, () => [`k${Math.floor(random.next() * 2000)}`]),
+    'keys are added': await excessOf(50, (i) => [`k${i}`]),
+    'all keys are updated': await excessOf(100, () => [`k${Math.floor(random.next() * 2000)}`]),
     'one key is updated': await excessOf(100, () => ['k1']),
-    'it shrinks': await excessOf(50, (i) => [`k${i}`, true]),
-    'it rests': await excessOf(20),
-    'keys come and go': await excessOf(100, (i) => [`s${i >> 1}`, i % 2 === 1]),
-    'it rests again': await excessOf(20),
+    'keys are deleted': await excessOf(50, (i) => [`k${i}`, true]),
+    'the topic is idle': await excessOf(20),
+    'keys are added and deleted': await excessOf(100, (i) => [`s${i >> 1}`, i % 2 === 1]),
+    'the topic is idle again': await excessOf(20),
   };
   expect(Object.entries(excess).filter(([, bytes]) => bytes > 0)).toEqual([]);
   const { rewrittenBytes, appendedBytes } = shard.log.environment.counters;

@@ -38,7 +38,7 @@ it.each([
 });
 
 describe('compaction', () => {
-  async function pass(log: Uint8Array, from: number, nowMs: number): Promise<Uint8Array> {
+  async function runCompactionPass(log: Uint8Array, from: number, nowMs: number): Promise<Uint8Array> {
     const chunks = async function* () {
       yield log;
     };
@@ -51,7 +51,7 @@ describe('compaction', () => {
     forEachBatch(log, (_, at) => void found.push(...decodeRecords(log, {}, at)));
     return found;
   };
-  const shown = (log: Uint8Array) =>
+  const describeRecords = (log: Uint8Array) =>
     recordsOf(log).map(({ offset, key, value, timestamp }) => `${offset} ${key} ${value} ${timestamp}`);
 
   it.each(['none', 'gzip'] as const)(
@@ -62,14 +62,14 @@ describe('compaction', () => {
         encodeBatch([record('a', 'old', 1000, { 'robust.ttl': '999999' })]),
         encodeBatch([...newer, record('c', 'c', 1003)], { baseOffset: 1, codec }),
       ]);
-      const first = await pass(log, 0, 2000);
-      expect(shown(first)).toEqual(['1 a null 1001', '2 b b 1002', '3 c c 1003']);
+      const first = await runCompactionPass(log, 0, 2000);
+      expect(describeRecords(first)).toEqual(['1 a null 1001', '2 b b 1002', '3 c c 1003']);
       expect(recordsOf(first).map((one) => expiresAt(one, {}))).toEqual([1010, 2050, NEVER]);
       // the batch's first tombstone expires, and the second tombstone's retention starts
-      const second = await pass(first, 4, 2100);
-      expect(shown(second)).toEqual(['2 b null 1002', '3 c c 1003']);
-      expect(shown(await pass(second, 4, 2199))).toEqual(shown(second));
-      expect(shown(await pass(second, 4, 6003))).toEqual(['3 c null 1003']);
+      const second = await runCompactionPass(first, 4, 2100);
+      expect(describeRecords(second)).toEqual(['2 b null 1002', '3 c c 1003']);
+      expect(describeRecords(await runCompactionPass(second, 4, 2199))).toEqual(describeRecords(second));
+      expect(describeRecords(await runCompactionPass(second, 4, 6003))).toEqual(['3 c null 1003']);
     },
   );
 
@@ -96,13 +96,13 @@ it('the archive of a topic with messageTtlMs omits expired records, and can be v
   const now = systemClock.wall();
   const batchOf = (id: number, sequence: number, ...records: ReturnType<typeof record>[]) =>
     encodeBatch(records, { codec: 'zstd', producer: { id, epoch: 0, sequence }, transactional: id > 1 });
-  const whollyExpired = () => batchOf(1, 3, record('k', 'd', 1));
+  const fullyExpiredBatch = () => batchOf(1, 3, record('k', 'd', 1));
   const archive = async (name: string, messageTtlMs: number | null): Promise<void> => {
     await world.node?.storage.createTopic(name, { overrides: { messageTtlMs, archive: { to: 'none' } } });
     const shard = await world.shard(name);
     const own = record('k', 'c', now, { 'robust.expires': '1' });
     await shard.append([batchOf(1, 0, record('k', 'a', 1), record('k', 'b', now), own)]);
-    await shard.append([whollyExpired()]);
+    await shard.append([fullyExpiredBatch()]);
     for (const [producerId, outcome] of [
       [2, 'abort'],
       [3, 'commit'],
@@ -117,12 +117,12 @@ it('the archive of a topic with messageTtlMs omits expired records, and can be v
   await archive('plain', null);
   await archive('t', 3_600_000);
   const marker = '\0'.repeat(6);
-  const left = ['1:b', '4:abort', `5:${marker}`, `7:${marker}`, '9:last'];
+  const remaining = ['1:b', '4:abort', `5:${marker}`, `7:${marker}`, '9:last'];
   await world.stop();
   await world.start();
   expect(await world.read('plain')).toHaveLength(10);
-  expect(await world.read()).toEqual(left);
-  expect(await (await world.shard()).append([whollyExpired()])).toMatchObject({ base: 3, duplicate: true });
+  expect(await world.read()).toEqual(remaining);
+  expect(await (await world.shard()).append([fullyExpiredBatch()])).toMatchObject({ base: 3, duplicate: true });
 
   await world.loseAllButArchive();
   const [reader, manifest] = [await world.archive(), await world.manifest()];
@@ -131,5 +131,5 @@ it('the archive of a topic with messageTtlMs omits expired records, and can be v
   const options = { clock: systemClock, random: systemRandom, engines: new Set(['hot', 'cold']), defaultEngine: 'hot' };
   await restoreArchive({ ...options, meta: world.meta, reader, manifest, instance: 'cold' });
   await world.start();
-  expect(await world.read()).toEqual(left);
+  expect(await world.read()).toEqual(remaining);
 });

@@ -27,17 +27,17 @@ async function node(options: Parameters<typeof openNode>[0] = {}): Promise<Node>
 }
 
 /** The outcome to inject into a segment's next append. */
-type Fate = 'fine' | 'applied, reply lost' | 'not applied' | 'disk full' | 'must roll';
+type InjectedOutcome = 'fine' | 'applied, reply lost' | 'not applied' | 'disk full' | 'must roll';
 
 /** The memory engine with fault injection for each append and recovery. */
 async function flakyInstance(
   meta: Meta,
-  fate: () => Fate,
+  nextOutcome: () => InjectedOutcome,
   recovers: () => boolean = () => true,
 ): Promise<EngineInstance> {
   const definition: EngineDefinition = {
     ...(memoryEngine as EngineDefinition),
-    open: async (ctx) => flaky(await (memoryEngine as EngineDefinition).open(ctx), fate, recovers),
+    open: async (ctx) => flaky(await (memoryEngine as EngineDefinition).open(ctx), nextOutcome, recovers),
   };
   return openInstanceOf(definition, 'memory', meta);
 }
@@ -59,14 +59,14 @@ function wrappedInstance(meta: Meta, wrap: (writer: SegmentWriter) => SegmentWri
 }
 
 /** The writer's methods, as an object that can be spread. */
-function bound(writer: SegmentWriter): SegmentWriter {
+function boundMethods(writer: SegmentWriter): SegmentWriter {
   return flakyWriter(writer, () => 'fine');
 }
 
-function flaky(engine: StorageEngine, fate: () => Fate, recovers: () => boolean): StorageEngine {
+function flaky(engine: StorageEngine, nextOutcome: () => InjectedOutcome, recovers: () => boolean): StorageEngine {
   return {
     incarnation: engine.incarnation,
-    create: async (id, options) => flakyWriter(await engine.create(id, options), fate),
+    create: async (id, options) => flakyWriter(await engine.create(id, options), nextOutcome),
     recover: async (id, options) => {
       if (!recovers()) throw new StorageError('IO_ERROR', 'the disk does not answer', { retryable: true });
       return engine.recover(id, options);
@@ -79,7 +79,7 @@ function flaky(engine: StorageEngine, fate: () => Fate, recovers: () => boolean)
   };
 }
 
-function flakyWriter(writer: SegmentWriter, fate: () => Fate): SegmentWriter {
+function flakyWriter(writer: SegmentWriter, nextOutcome: () => InjectedOutcome): SegmentWriter {
   let failed = false;
   const failure = () => new StorageError('WRITER_FAILED', 'the connection broke');
   return {
@@ -93,7 +93,7 @@ function flakyWriter(writer: SegmentWriter, fate: () => Fate): SegmentWriter {
     seal: () => (failed ? Promise.reject(failure()) : writer.seal()),
     append: async (batches, options) => {
       if (failed) throw failure();
-      const what = fate();
+      const what = nextOutcome();
       if (what === 'disk full') throw new StorageError('DISK_FULL', 'no room');
       if (what === 'must roll') throw new StorageError('SEGMENT_MUST_ROLL', 'another segment, please');
       if (what === 'not applied') {
@@ -115,13 +115,13 @@ describe('Shard with a failing writer', () => {
     for (let seed = 1; seed <= 40; seed++) {
       const random = new SeededRandom(seed);
       const meta = new MemoryMeta();
-      const fate = (): Fate => {
-        const dice = random.next();
-        if (dice < 0.1) return 'applied, reply lost';
-        if (dice < 0.2) return 'not applied';
-        return dice < 0.3 ? 'must roll' : 'fine';
+      const nextOutcome = (): InjectedOutcome => {
+        const roll = random.next();
+        if (roll < 0.1) return 'applied, reply lost';
+        if (roll < 0.2) return 'not applied';
+        return roll < 0.3 ? 'must roll' : 'fine';
       };
-      const engines = new Map([['memory', await flakyInstance(meta, fate)]]);
+      const engines = new Map([['memory', await flakyInstance(meta, nextOutcome)]]);
       const { storage } = await node({ meta, engines });
       const shard = await shardOf(storage, 't');
       const appends = Array.from({ length: 60 }, (_, i) => shard.append([batch([`${i}`], { id: 1, sequence: i })]));
@@ -153,13 +153,13 @@ describe('Shard with a failing writer', () => {
   it('holds an append while its segment cannot be recovered, then times out with outcome unknown', async () => {
     const meta = new MemoryMeta();
     let broken = true;
-    let fates: Fate[] = ['fine', 'applied, reply lost'];
+    let outcomes: InjectedOutcome[] = ['fine', 'applied, reply lost'];
     const engines = new Map([
       [
         'memory',
         await flakyInstance(
           meta,
-          () => fates.shift() ?? 'fine',
+          () => outcomes.shift() ?? 'fine',
           () => !broken,
         ),
       ],
@@ -172,7 +172,7 @@ describe('Shard with a failing writer', () => {
     const owned = shard.own().then(() => readAll(shard));
     const waiting = shard.append([batch(['c'])]);
     broken = false;
-    fates = [];
+    outcomes = [];
     expect(await waiting).toMatchObject({ base: 2 });
     // a read after `own()` sees every record ever appended
     expect((await owned).slice(0, 2)).toEqual(['0:a', '1:b']);
@@ -194,7 +194,7 @@ describe('Shard with a failing writer', () => {
       [
         'memory',
         await wrappedInstance(meta, (writer) => {
-          const inner = bound(writer);
+          const inner = boundMethods(writer);
           return { ...inner, append: (base, batches) => (refuses ? denied() : inner.append(base, batches)) };
         }),
       ],
@@ -215,26 +215,26 @@ describe('Shard with a failing writer', () => {
 
   it('continues after a loss that an operator accepted, and never reuses its offsets', async () => {
     const meta = new MemoryMeta();
-    let fates: Fate[] = ['fine', 'not applied'];
+    let outcomes: InjectedOutcome[] = ['fine', 'not applied'];
     const lost = () => new StorageError('CORRUPT', 'a proven batch is damaged');
     let damaged = true;
     const recovers = () => {
       if (damaged) throw lost();
       return true;
     };
-    const engines = new Map([['memory', await flakyInstance(meta, () => fates.shift() ?? 'fine', recovers)]]);
+    const engines = new Map([['memory', await flakyInstance(meta, () => outcomes.shift() ?? 'fine', recovers)]]);
     const { storage } = await node({ meta, engines });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
     await expect(shard.append([batch(['b'])])).rejects.toMatchObject({ code: 'CORRUPT', outcome: 'unknown' });
     await expect(shard.append([batch(['c'])])).rejects.toMatchObject({ code: 'CORRUPT' });
     expect(storage.status().problems).toMatchObject([{ code: 'CORRUPT', where: 't/0' }]);
-    fates = [];
-    const given = await storage.acceptLosses('t');
-    expect(given).toMatchObject([{ shard: 0, base: 0 }]);
+    outcomes = [];
+    const gaps = await storage.acceptLosses('t');
+    expect(gaps).toMatchObject([{ shard: 0, base: 0 }]);
     damaged = false;
     const after = await shard.append([batch(['d'])]);
-    expect(after.base).toBe(given[0]?.end);
+    expect(after.base).toBe(gaps[0]?.end);
     expect(after.base).toBeGreaterThan(1);
     expect(await readAll(shard)).toEqual([`${after.base}:d`]);
     expect(storage.status().ready).toBe(true);
@@ -242,10 +242,10 @@ describe('Shard with a failing writer', () => {
 
   it.each([[['a']], [[]]])(
     'keeps the surviving records of a segment, %j, and leaves a gap for its tail',
-    async (left) => {
+    async (surviving) => {
       const meta = new MemoryMeta();
-      const fates: Fate[] = [...left.map((): Fate => 'fine'), 'not applied'];
-      const instance = await flakyInstance(meta, () => fates.shift() ?? 'fine');
+      const outcomes: InjectedOutcome[] = [...surviving.map((): InjectedOutcome => 'fine'), 'not applied'];
+      const instance = await flakyInstance(meta, () => outcomes.shift() ?? 'fine');
       const recover = instance.engine.recover.bind(instance.engine);
       instance.engine.recover = async (id, options) => {
         if (!options.acceptLoss) throw new StorageError('SEGMENT_LOST', 'too few copies');
@@ -253,16 +253,16 @@ describe('Shard with a failing writer', () => {
       };
       const { storage } = await node({ meta, engines: new Map([['memory', instance]]) });
       const shard = await shardOf(storage, 't');
-      for (const value of left) await shard.append([batch([value])]);
+      for (const value of surviving) await shard.append([batch([value])]);
       await expect(shard.append([batch(['b'])])).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
-      const given = await storage.acceptLosses('t');
+      const gaps = await storage.acceptLosses('t');
       const { base } = await shard.append([batch(['c'])]);
-      expect(given).toEqual([{ shard: 0, base: left.length, end: base }]);
+      expect(gaps).toEqual([{ shard: 0, base: surviving.length, end: base }]);
       expect(base).toBeGreaterThan(1000);
-      expect(await readAll(shard)).toEqual([...left.map((value) => `0:${value}`), `${base}:c`]);
+      expect(await readAll(shard)).toEqual([...surviving.map((value) => `0:${value}`), `${base}:c`]);
       for (const offsets of [await shard.offsets(), storage.offsetsInMemory(shard.topic, 0)])
         expect([0, 500, base, base + 1, base + 9].map((at) => lagFrom(at, offsets))).toEqual([
-          left.length + 1,
+          surviving.length + 1,
           1,
           1,
           0,
@@ -279,7 +279,7 @@ describe('Shard with a failing writer', () => {
       [
         'memory',
         await wrappedInstance(meta, (writer) => ({
-          ...bound(writer),
+          ...boundMethods(writer),
           ready: (n) => (broken ? refusal() : writer.ready(n)),
         })),
       ],
@@ -298,8 +298,8 @@ describe('Shard with a failing writer', () => {
 
   it("does not accept a producer's later batch as its first after an earlier batch was refused", async () => {
     const meta = new MemoryMeta();
-    const fates: Fate[] = ['fine', 'disk full'];
-    const engines = new Map([['memory', await flakyInstance(meta, () => fates.shift() ?? 'fine')]]);
+    const outcomes: InjectedOutcome[] = ['fine', 'disk full'];
+    const engines = new Map([['memory', await flakyInstance(meta, () => outcomes.shift() ?? 'fine')]]);
     const { storage } = await node({ meta, engines });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['warm'])]);
@@ -343,18 +343,18 @@ describe('Shard with a failing writer', () => {
 
   it('ends waits by timeout or abort while Meta is unavailable, and reports the problem', async () => {
     const inner = new MemoryMeta();
-    let away = false;
+    let isUnavailable = false;
     const meta: Meta = {
       get: (key) => inner.get(key),
       list: (options) => inner.list(options),
       watch: (options) => inner.watch(options),
       commitEach: (mutations) => inner.commitEach(mutations),
       commit: (mutation) =>
-        away ? Promise.reject(new StorageError('META_UNAVAILABLE', 'nobody answers')) : inner.commit(mutation),
+        isUnavailable ? Promise.reject(new StorageError('META_UNAVAILABLE', 'nobody answers')) : inner.commit(mutation),
     };
     const { storage } = await node({ meta, tuning: { recoverTimeoutMs: 1500 } });
     const shard = await shardOf(storage, 't');
-    away = true;
+    isUnavailable = true;
     const abort = new AbortController();
     const aborted = shard.append([batch(['a'])], { signal: abort.signal });
     const timedOut = shard.append([batch(['b'])]);
@@ -362,19 +362,19 @@ describe('Shard with a failing writer', () => {
     await expect(aborted).rejects.toMatchObject({ code: 'ABORTED', outcome: 'none' });
     await expect(timedOut).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'none' });
     await expect.poll(() => storage.status().problems).toMatchObject([{ code: 'META_UNAVAILABLE', where: 't/0' }]);
-    away = false;
+    isUnavailable = false;
     expect(await shard.append([batch(['c'])])).toMatchObject({ base: 0 });
     await expect.poll(() => storage.status().ready).toBe(true);
   });
 
   it('does not block an alter or a drain on a shard that needs operator action', async () => {
     const meta = new MemoryMeta();
-    const fates: Fate[] = ['fine', 'not applied'];
+    const outcomes: InjectedOutcome[] = ['fine', 'not applied'];
     const recovers = () => {
       throw new StorageError('CORRUPT', 'a proven batch is damaged');
     };
     const engines = new Map([
-      ['memory', await flakyInstance(meta, () => fates.shift() ?? 'fine', recovers)],
+      ['memory', await flakyInstance(meta, () => outcomes.shift() ?? 'fine', recovers)],
       ['other', await openMemoryInstance('other', meta)],
     ]);
     const { storage } = await node({ meta, engines });
@@ -387,14 +387,14 @@ describe('Shard with a failing writer', () => {
 
   it('hides records that the engine has committed until the shard commits them', async () => {
     const meta = new MemoryMeta();
-    const fates: Fate[] = ['fine', 'applied, reply lost'];
+    const outcomes: InjectedOutcome[] = ['fine', 'applied, reply lost'];
     let recovers = false;
     const engines = new Map([
       [
         'memory',
         await flakyInstance(
           meta,
-          () => fates.shift() ?? 'fine',
+          () => outcomes.shift() ?? 'fine',
           () => recovers,
         ),
       ],
@@ -402,29 +402,29 @@ describe('Shard with a failing writer', () => {
     const { storage } = await node({ meta, engines });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
-    const doubtful = shard.append([batch(['b'])]);
+    const outcomeUnknown = shard.append([batch(['b'])]);
     await new Promise((resolve) => setTimeout(resolve, 20));
     expect(await shard.read(0, { maxBytes: 10_000 })).toMatchObject({ next: 1, offsets: { committed: 1 } });
     recovers = true;
-    expect(await doubtful).toMatchObject({ base: 1 });
+    expect(await outcomeUnknown).toMatchObject({ base: 1 });
     expect(await readAll(shard)).toEqual(['0:a', '1:b']);
   });
 
   it('rejects a tiny batch that claims a million records', async () => {
     const { storage } = await node();
     const shard = await shardOf(storage, 't');
-    const lying = batch(['a']);
-    const view = new DataView(lying.buffer, lying.byteOffset);
+    const forged = batch(['a']);
+    const view = new DataView(forged.buffer, forged.byteOffset);
     view.setInt32(23, 999_999);
     view.setInt32(57, 1_000_000);
-    view.setUint32(17, crc32c(lying.subarray(21)));
-    await expect(shard.append([lying])).rejects.toMatchObject({ code: 'BATCH_INVALID' });
+    view.setUint32(17, crc32c(forged.subarray(21)));
+    await expect(shard.append([forged])).rejects.toMatchObject({ code: 'BATCH_INVALID' });
   });
 
   it('reads up to a damaged batch, reports it in the status, and turns the segment into a gap when the loss is accepted', async () => {
     const meta = new MemoryMeta();
     let damaged = false;
-    const spoil = (bytes: Uint8Array) => {
+    const corrupt = (bytes: Uint8Array) => {
       const copy = Uint8Array.from(bytes);
       if (damaged) copy[copy.length - 1] = (copy.at(-1) ?? 0) ^ 1;
       return copy;
@@ -440,7 +440,7 @@ describe('Shard with a failing writer', () => {
           close: () => reader.close(),
           read: async (from, options) => {
             const { bytes, next } = await reader.read(from, options);
-            return { bytes: spoil(bytes), next };
+            return { bytes: corrupt(bytes), next };
           },
         };
       };
@@ -494,13 +494,13 @@ describe('Shard with a failing writer', () => {
 class SlowMeta implements Meta {
   readonly #inner: Meta;
   readonly #delayMs: number;
-  readonly #loses: () => boolean;
+  readonly #losesReply: () => boolean;
   commits = 0;
 
   constructor(inner: Meta, delayMs: number, loses: () => boolean = () => false) {
     this.#inner = inner;
     this.#delayMs = delayMs;
-    this.#loses = loses;
+    this.#losesReply = loses;
   }
 
   async get(key: string) {
@@ -517,7 +517,7 @@ class SlowMeta implements Meta {
     this.commits++;
     await this.#wait();
     const result = await this.#inner.commit(mutation);
-    if (this.#loses()) throw new StorageError('META_UNAVAILABLE', 'the reply was lost');
+    if (this.#losesReply()) throw new StorageError('META_UNAVAILABLE', 'the reply was lost');
     return result;
   }
 

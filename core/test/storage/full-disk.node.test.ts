@@ -60,9 +60,9 @@ test("only consumer state may use an engine's reserve", async () => {
   const world = await open({});
   const { storage } = world.node;
   const create = vi.spyOn(world.instances.get('hot').engine, 'create');
-  const users = (await world.shard()).topic;
-  const topics = [users, ...(await Promise.all(INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
+  const userTopic = (await world.shard()).topic;
+  const topics = [userTopic, ...(await Promise.all(INTERNAL_TOPICS.map((name) => storage.internalTopic(name))))];
   for (const topic of topics) await storage.shard(topic, 0).append([batch(['a'])]);
-  const refused = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
-  expect(refused.map(({ name }) => name)).toEqual(['t', '__retained', '__later']);
+  const withoutReserve = topics.filter((_, at) => create.mock.calls[at][1].mayUseReserve !== true);
+  expect(withoutReserve.map(({ name }) => name)).toEqual(['t', '__retained', '__later']);
 });

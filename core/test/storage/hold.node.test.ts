@@ -3,7 +3,7 @@ import { holdAnnotations } from '@robustmq/core/internal';
 import { expect, onTestFinished, test } from 'vitest';
 import { ShelfWorld } from '../archive/shelf-world.ts';
 
-const REMOVALS = {
+const REMOVAL_SETTINGS = {
   'retention by age': { retention: { ms: 1 } },
   'retention by size': { retention: { bytes: 1 } },
   compaction: { cleanup: 'compact', maxCompactionLagMs: 20 },
@@ -25,7 +25,7 @@ async function open() {
   return { world, write, gone, storage: world.node.storage };
 }
 
-test.each(Object.entries(REMOVALS))('%s removes records below a hold only', async (_, removal) => {
+test.each(Object.entries(REMOVAL_SETTINGS))('%s removes records below a hold only', async (_, removal) => {
   const { world, write, gone, storage } = await open();
   const holds = { queue: { from: [3] }, stream: { retention: { ms: 3_600_000, bytes: -1 } }, free: undefined };
   for (const [name, hold] of Object.entries(holds))

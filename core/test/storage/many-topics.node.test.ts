@@ -6,12 +6,12 @@ import { batch, type Node, openNode, shardOf } from './harness.ts';
 
 const NAMES = Array.from({ length: 100 }, (_, at) => `topic-${at}`);
 const HOUR_MS = 3_600_000;
-const PATIENT = { timeout: 20_000, interval: 5 };
+const POLL_OPTIONS = { timeout: 20_000, interval: 5 };
 
 let node: Node;
 afterEach(() => node.close());
 
-async function filled(options: Parameters<typeof openNode>[0]): Promise<StorageEngine> {
+async function openNodeWithTopics(options: Parameters<typeof openNode>[0]): Promise<StorageEngine> {
   node = await openNode(options);
   for (const name of NAMES) await (await shardOf(node.storage, name)).append([batch(['x'])]);
   return node.engines.get('memory')?.engine ?? expect.unreachable();
@@ -24,23 +24,23 @@ function rowsListed(meta: MemoryMeta): () => number {
     list.mock.settledResults.reduce((sum, one) => sum + (one.type === 'fulfilled' ? one.value.entries.length : 0), 0);
 }
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('With many topics', () => {
   it("a deletion reads only its own topic's rows, not those of earlier deletions", async () => {
     const meta = new MemoryMeta();
-    const engine = await filled({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
+    const engine = await openNodeWithTopics({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
     const listed = rowsListed(meta);
-    for (const name of NAMES) await node.storage.deleteTopic(name).then(turn);
-    await expect.poll(() => engine.list({ prefix: '', limit: 1 }), PATIENT).toEqual([]);
+    for (const name of NAMES) await node.storage.deleteTopic(name).then(nextTick);
+    await expect.poll(() => engine.list({ prefix: '', limit: 1 }), POLL_OPTIONS).toEqual([]);
     expect(listed()).toBeLessThan(5 * NAMES.length);
   });
 
   it("a settings change reads only its own topic's rows", async () => {
     const meta = new MemoryMeta();
-    await filled({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
+    await openNodeWithTopics({ meta, tuning: { maintenanceIntervalMs: HOUR_MS } });
     const listed = rowsListed(meta);
-    for (const name of NAMES) await node.storage.alterTopic(name, { retention: { ms: HOUR_MS } }).then(turn);
+    for (const name of NAMES) await node.storage.alterTopic(name, { retention: { ms: HOUR_MS } }).then(nextTick);
     expect(listed()).toBeGreaterThan(0);
     expect(listed()).toBeLessThan(5 * NAMES.length);
   });
@@ -48,17 +48,17 @@ describe('With many topics', () => {
   it("a few listings of a local engine find deleted topics' orphans, and other topics are untouched", async () => {
     let shift = 0;
     const clock = { ...systemClock, wall: () => systemClock.wall() + shift };
-    const engine = await filled({ clock, tuning: { maintenanceIntervalMs: 5, deleteGraceMs: HOUR_MS } });
+    const engine = await openNodeWithTopics({ clock, tuning: { maintenanceIntervalMs: 5, deleteGraceMs: HOUR_MS } });
     const [kept = '', ...prefixes] = NAMES.map((name) => segmentIdPrefix(node.storage.topic(name)?.id ?? ''));
     const deleting = async () => (await node.meta.list({ prefix: 'deleting/' })).entries;
     for (const name of NAMES.slice(1)) await node.storage.deleteTopic(name);
     const isEmptied = async () => (await deleting()).every(({ value }) => Buffer.from(value).includes('emptiedAt'));
-    await expect.poll(isEmptied, PATIENT).toBe(true);
+    await expect.poll(isEmptied, POLL_OPTIONS).toBe(true);
     for (const prefix of prefixes.toSorted().filter((_, at) => at % 49 === 0))
       await engine.create(`${prefix}late`, { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
     const list = vi.spyOn(engine, 'list');
     shift = 2 * HOUR_MS;
-    await expect.poll(deleting, PATIENT).toEqual([]);
+    await expect.poll(deleting, POLL_OPTIONS).toEqual([]);
     expect(list.mock.calls.length).toBeLessThan(NAMES.length / 4);
     const left = await engine.list({ prefix: '', limit: 1000 });
     expect(new Set(left.map((id) => id.slice(0, kept.length)))).toEqual(new Set([kept]));

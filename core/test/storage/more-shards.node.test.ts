@@ -49,15 +49,15 @@ it("a topic's followers on every node are notified of new shards", async () => {
   const there = await open({ nodeId: 2, meta: here.meta, engines: here.engines });
   const stale = await here.storage.createTopic('t');
   await expect.poll(() => there.storage.topic('t')).toBeDefined();
-  const told = { here: [], there: [], late: [], gone: [] };
-  const follow = ({ storage }, who) =>
-    storage.follow(stale, { gained: ({ index }) => told[who].push(index), lost: () => {} });
+  const notified = { here: [], there: [], late: [], gone: [] };
+  const follow = ({ storage }, follower) =>
+    storage.follow(stale, { gained: ({ index }) => notified[follower].push(index), lost: () => {} });
   follow(here, 'here');
   follow(there, 'there');
   follow(here, 'gone')();
   await here.storage.alterTopic('t', { shards: 3 });
   follow(here, 'late'); // using the stale topic object
   await here.storage.alterTopic('t', { retention: { ms: 1000 } });
-  await expect.poll(() => told.there).toEqual([0, 1, 2]);
-  expect(told).toMatchObject({ here: [0, 1, 2], late: [0, 1, 2], gone: [0] });
+  await expect.poll(() => notified.there).toEqual([0, 1, 2]);
+  expect(notified).toMatchObject({ here: [0, 1, 2], late: [0, 1, 2], gone: [0] });
 });

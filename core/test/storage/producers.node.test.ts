@@ -4,7 +4,7 @@ import { batch, openNode, readAll, shardOf } from './harness.ts';
 
 const LAST_SEQUENCE = 2 ** 31 - 1;
 /** The number of batches that a shard remembers per producer. */
-const REMEMBERED = 5;
+const REMEMBERED_BATCHES = 5;
 
 const produced = (sequence, records = 1, epoch = 0) =>
   batch(
@@ -14,8 +14,8 @@ const produced = (sequence, records = 1, epoch = 0) =>
 const refusal = (code) => ({ code, outcome: 'none' });
 
 /** A shard's guarantees to idempotent producers. */
-const promises = {
-  'stores a batch once, and answers a repeat with the first result': async (shard) => {
+const guarantees = {
+  'stores a batch once, and answers a duplicate with the original result': async (shard) => {
     const first = await shard.append([produced(0, 3)]);
     await shard.append([produced(3)]);
     for (let i = 0; i < 3; i++)
@@ -23,7 +23,7 @@ const promises = {
     expect(await readAll(shard)).toHaveLength(4);
   },
 
-  'refuses a gap in a sequence, and a producer of an older epoch': async (shard) => {
+  'refuses a gap in the sequence, and a producer with an older epoch': async (shard) => {
     await shard.append([produced(0)]);
     await expect(shard.append([produced(2)])).rejects.toMatchObject(refusal('SEQUENCE_GAP'));
     await shard.append([produced(1)]);
@@ -31,7 +31,7 @@ const promises = {
     await expect(shard.append([produced(2)])).rejects.toMatchObject(refusal('PRODUCER_FENCED'));
   },
 
-  'counts a sequence on from 2^31 - 1 to 0, also inside a batch': async (shard) => {
+  'counts sequence numbers with wraparound from 2^31 - 1 to 0, even inside a batch': async (shard) => {
     const first = await shard.append([produced(LAST_SEQUENCE - 3, 3)]);
     const second = await shard.append([produced(LAST_SEQUENCE, 4)]);
     expect(second).toMatchObject({ base: first.next, duplicate: false });
@@ -40,7 +40,7 @@ const promises = {
     expect(await shard.append([produced(LAST_SEQUENCE, 4)])).toMatchObject({ ...second, duplicate: true });
   },
 
-  'stores a batch once that comes again while the first is on its way, or whose sender stopped waiting': async (
+  'stores a batch once that is resent while the original is in flight, or after its sender stopped waiting': async (
     shard,
   ) => {
     const both = await Promise.all([shard.append([produced(0, 2)]), shard.append([produced(0, 2)])]);
@@ -56,35 +56,35 @@ const promises = {
     expect(await readAll(shard)).toHaveLength(3);
   },
 
-  'refuses a repeat that is too old to be known, and stores nothing of it': async (shard) => {
-    for (let i = 0; i <= REMEMBERED; i++) await shard.append([produced(i)]);
+  'refuses a repeat that is too old to be remembered, and does not store it': async (shard) => {
+    for (let i = 0; i <= REMEMBERED_BATCHES; i++) await shard.append([produced(i)]);
     await expect(shard.append([produced(0)])).rejects.toMatchObject(refusal('SEQUENCE_GAP'));
     expect(await shard.append([produced(1)])).toMatchObject({ base: 1, next: 2, duplicate: true });
-    expect(await readAll(shard)).toHaveLength(REMEMBERED + 1);
+    expect(await readAll(shard)).toHaveLength(REMEMBERED_BATCHES + 1);
   },
 };
 
-async function opened() {
+async function openShard() {
   const node = await openNode();
   onTestFinished(() => node.close());
   return await shardOf(node.storage, 't');
 }
 
-it.each(Object.entries(promises))('a shard %s', async (_, keeps) => {
-  await keeps(await opened());
+it.each(Object.entries(guarantees))('a shard %s', async (_, checkGuarantee) => {
+  await checkGuarantee(await openShard());
 });
 
 /** Removes the producer id from a batch. */
-function unnumbered(bytes) {
+function clearProducerId(bytes) {
   viewOf(bytes).setBigInt64(43, -1n);
   writeCrc(bytes);
 }
 
-const orStored = (shard, isTaken) => (batches, options) => {
-  const taken = isTaken(batches[0]);
+const acceptingGaps = (shard, shouldAccept) => (batches, options) => {
+  const taken = shouldAccept(batches[0]);
   return shard.append(batches, options).catch((error) => {
     if (!taken || !isStorageError(error, 'SEQUENCE_GAP')) throw error;
-    unnumbered(batches[0]);
+    clearProducerId(batches[0]);
     return shard.append(batches, options);
   });
 };
@@ -92,16 +92,16 @@ const orStored = (shard, isTaken) => (batches, options) => {
 // Check that the tests above detect broken implementations.
 it.each([
   [
-    'stores a repeat again',
+    'stores a duplicate',
     /^stores a batch once, and/,
     (shard) => (batches, options) => {
-      unnumbered(batches[0]);
+      clearProducerId(batches[0]);
       return shard.append(batches, options);
     },
   ],
-  ['takes a gap', /^refuses a gap/, (shard) => orStored(shard, () => true)],
+  ['accepts a sequence gap', /^refuses a gap/, (shard) => acceptingGaps(shard, () => true)],
   [
-    'knows no sequence behind 2^31 - 1',
+    'does not wrap sequence numbers after 2^31 - 1',
     /^counts/,
     (shard) => async (batches, options) => {
       const { baseSequence, lastOffsetDelta } = readHeader(batches[0]);
@@ -110,24 +110,24 @@ it.each([
     },
   ],
   [
-    'knows only what has landed',
+    'does not deduplicate in-flight batches',
     /^stores a batch once that/,
     (shard) => {
-      const onTheirWay = new Set();
+      const inFlight = new Set();
       return async (batches, options) => {
         const { baseSequence } = readHeader(batches[0]);
-        if (onTheirWay.has(baseSequence)) unnumbered(batches[0]);
-        onTheirWay.add(baseSequence);
-        return await shard.append(batches, options).finally(() => onTheirWay.delete(baseSequence));
+        if (inFlight.has(baseSequence)) clearProducerId(batches[0]);
+        inFlight.add(baseSequence);
+        return await shard.append(batches, options).finally(() => inFlight.delete(baseSequence));
       };
     },
   ],
   [
-    'takes a repeat for new that is older than what it remembers',
+    'treats a duplicate older than the remembered batches as new',
     /^refuses a repeat/,
     (shard) => {
       let newest = -1;
-      return orStored(shard, (bytes) => {
+      return acceptingGaps(shard, (bytes) => {
         const { baseSequence } = readHeader(bytes);
         const isOld = baseSequence < newest;
         newest = Math.max(newest, baseSequence);
@@ -135,9 +135,9 @@ it.each([
       });
     },
   ],
-])('the tests detect a shard that %s', async (_, promise, wrong) => {
-  const shard = await opened();
-  const [, keeps] = Object.entries(promises).find(([name]) => promise.test(name));
-  const broken = { append: wrong(shard), read: shard.read.bind(shard), offsets: shard.offsets.bind(shard) };
-  await expect(keeps(broken)).rejects.toThrow();
+])('the tests detect a shard that %s', async (_, guaranteePattern, brokenAppend) => {
+  const shard = await openShard();
+  const [, checkGuarantee] = Object.entries(guarantees).find(([name]) => guaranteePattern.test(name));
+  const broken = { append: brokenAppend(shard), read: shard.read.bind(shard), offsets: shard.offsets.bind(shard) };
+  await expect(checkGuarantee(broken)).rejects.toThrow();
 });

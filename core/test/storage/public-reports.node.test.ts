@@ -8,7 +8,7 @@ let world = null;
 afterEach(() => world.close());
 
 /** Writes one segment. Each string is `key=value`, or `key` for a tombstone. */
-async function segment(texts, { timestamp = 1, ...options } = {}) {
+async function writeSegment(texts, { timestamp = 1, ...options } = {}) {
   const records = texts.map((text) => {
     const [key, value = null] = text.split('=').map((part) => Buffer.from(part));
     return { timestamp, key, value };
@@ -18,7 +18,7 @@ async function segment(texts, { timestamp = 1, ...options } = {}) {
   await shard.log.rollNow();
 }
 
-async function later() {
+async function advanceAndRunMaintenance() {
   world.clock.shift += 11 * MINUTE;
   await world.rounds();
 }
@@ -29,22 +29,22 @@ describe('compaction', () => {
   async function compact() {
     // tombstones are dropped in the second pass
     for (let pass = 0; pass < 3; pass++) {
-      await segment(['last=last']);
-      await later();
+      await writeSegment(['last=last']);
+      await advanceAndRunMaintenance();
     }
   }
   const read = async () => (await world.read()).filter((record) => !record.endsWith(':last'));
 
   test('KAFKA-8351: does not reveal an aborted transaction that spans segments', async () => {
     world = await ArchiveWorld.open(COMPACT);
-    await segment(['a=kept']);
+    await writeSegment(['a=kept']);
     for (const [sequence, text] of ['a=aborted', 'b=aborted'].entries())
-      await segment([text], { producer: { id: 7, epoch: 0, sequence }, transactional: true });
-    await later();
+      await writeSegment([text], { producer: { id: 7, epoch: 0, sequence }, transactional: true });
+    await advanceAndRunMaintenance();
     await (await world.shard()).endTransaction({ producerId: 7, producerEpoch: 0, outcome: 'abort' });
-    await segment(['c=kept']);
+    await writeSegment(['c=kept']);
     for (let round = 0; round < 3; round++) {
-      await later();
+      await advanceAndRunMaintenance();
       await world.restart();
       expect(Object.fromEntries((await consume(await world.shard())).newest)).toEqual({ a: 'kept', c: 'kept' });
     }
@@ -53,32 +53,32 @@ describe('compaction', () => {
 
   test('KAFKA-9133: continues after the log start moves into the open segment', async () => {
     world = await ArchiveWorld.open(COMPACT);
-    await segment(['a=0']);
+    await writeSegment(['a=0']);
     const shard = await world.shard();
     await shard.append([encodeBatch([1, 2].map(() => ({ timestamp: 1, key: Buffer.from('b'), value: Buffer.of() })))]);
     await shard.trim(2);
-    await later();
-    await segment(['b=3', 'c=4']);
+    await advanceAndRunMaintenance();
+    await writeSegment(['b=3', 'c=4']);
     await compact();
     expect(await read()).toEqual(['3:3', '4:4']);
   });
 
   test('apache/pulsar#20980: keeps the other records of a batch with a tombstone', async () => {
     world = await ArchiveWorld.open(COMPACT);
-    await segment(['a=0', 'b', 'c=2']);
-    await segment(['d=3', 'c']);
+    await writeSegment(['a=0', 'b', 'c=2']);
+    await writeSegment(['d=3', 'c']);
     await compact();
     expect(await read()).toEqual(['0:0', '3:3']);
   });
 
   test('apache/pulsar#6795: leaves no reader stuck when every key was deleted', async () => {
     world = await ArchiveWorld.open(COMPACT);
-    await segment(['a=0', 'b=1']);
-    await segment(['a', 'b']);
+    await writeSegment(['a=0', 'b=1']);
+    await writeSegment(['a', 'b']);
     await compact();
     await world.restart();
     expect(await read()).toEqual([]);
-    await segment(['a=7']);
+    await writeSegment(['a=7']);
     expect(await read()).toEqual(['7:7']);
   });
 
@@ -88,7 +88,7 @@ describe('compaction', () => {
       cleanup: 'compact,delete',
       retention: { ms: 40 * MINUTE, bytes: -1 },
     });
-    await segment(['a=0', 'a=1']);
+    await writeSegment(['a=0', 'a=1']);
     await compact();
     expect(await read()).toEqual(['1:1']);
     await compact();
@@ -99,8 +99,8 @@ describe('compaction', () => {
 describe('in an archived log', () => {
   async function archived(...timestamps) {
     world = await ArchiveWorld.open({ archive: { to: 'cold', after: 1, keepLocal: 0 } });
-    for (const timestamp of timestamps) await segment(['k=v', 'k=v'], { timestamp });
-    await later();
+    for (const timestamp of timestamps) await writeSegment(['k=v', 'k=v'], { timestamp });
+    await advanceAndRunMaintenance();
     expect((await world.chain()).join()).toMatch(/^0-\d+ cold/);
   }
   const offsetAt = async (timestamp) => (await (await world.shard()).offsetForTimestamp(timestamp))?.offset;
@@ -121,11 +121,11 @@ describe('in an archived log', () => {
   test('AutoMQ/automq#1222: an emptied shard continues at its end offset after a crash', async () => {
     await archived(10, 20);
     await (await world.shard()).trim(4);
-    await later();
+    await advanceAndRunMaintenance();
     world.steps.crashed = true;
     await world.restart();
     expect(await (await world.shard()).offsets()).toMatchObject({ logStart: 4, committed: 4 });
-    await segment(['k=new']);
+    await writeSegment(['k=new']);
     expect(await world.read()).toEqual(['4:new']);
   });
 });

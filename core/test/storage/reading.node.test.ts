@@ -5,13 +5,13 @@ import { batch, openMemoryInstance, openNode, shardOf } from './harness.ts';
 test('a read fetches no more bytes from the engine than it returns', async () => {
   const meta = new MemoryMeta();
   const instance = await openMemoryInstance('memory', meta);
-  let given = 0;
+  let fetchedBytes = 0;
   const create = async (...options) => {
     const writer = await instance.engine.create(...options);
     const read = writer.read.bind(writer);
-    writer.read = async (...asked) => {
-      const found = await read(...asked);
-      given += found.bytes.length;
+    writer.read = async (...args) => {
+      const found = await read(...args);
+      fetchedBytes += found.bytes.length;
       return found;
     };
     return writer;
@@ -28,7 +28,7 @@ test('a read fetches no more bytes from the engine than it returns', async () =>
   onTestFinished(() => close());
   const shard = await shardOf(storage, 't');
   for (let at = 0; at < 10; at++) await shard.append([batch(['x'.repeat(10_000)])]);
-  given = 0;
+  fetchedBytes = 0;
   const read = await shard.read(0, { maxBytes: 55_000 });
-  expect([read.next, read.bytes]).toEqual([5, given]);
+  expect([read.next, read.bytes]).toEqual([5, fetchedBytes]);
 });

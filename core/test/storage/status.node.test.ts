@@ -12,7 +12,7 @@ async function open(options) {
   return node;
 }
 
-const failed = (instance) =>
+const withFailedHealth = (instance) =>
   new Proxy(instance, {
     get: (target, name) =>
       name === 'health' ? { status: 'failed', detail: 'it is away' } : Reflect.get(target, name, target),
@@ -21,7 +21,7 @@ const failed = (instance) =>
 it('a failed engine is a problem if topics write to it, and a warning if it only holds an archive', async () => {
   const first = await open();
   const [meta, memory] = [first.meta, first.engines.get('memory')];
-  const cold = failed(await openMemoryInstance('cold', meta));
+  const cold = withFailedHealth(await openMemoryInstance('cold', meta));
   const { storage } = await open({ meta, engines: new Map([...first.engines, ['cold', cold]]) });
   expect(storage.status()).toMatchObject({ ready: true, problems: [], warnings: [{ where: 'cold' }] });
   await storage.createTopic('t', { overrides: { engine: 'cold' } });

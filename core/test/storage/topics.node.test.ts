@@ -10,7 +10,7 @@ afterEach(async () => {
 });
 
 /** Creates a Meta whose watch events are delayed until the gate opens. */
-function lateMeta(gate: Promise<void>): Meta {
+function metaWithDelayedEvents(gate: Promise<void>): Meta {
   const meta = new MemoryMeta();
   return {
     get: (key) => meta.get(key),
@@ -29,7 +29,7 @@ function lateMeta(gate: Promise<void>): Meta {
 it('a deleted topic does not reappear when its creation event arrives late', async () => {
   let open = (): void => {};
   const node = await openNode({
-    meta: lateMeta(
+    meta: metaWithDelayedEvents(
       new Promise((resolve) => {
         open = resolve;
       }),
@@ -60,13 +60,13 @@ it('a deleted topic does not reappear when its creation event arrives late', asy
 
 it('a segment that was being created when its topic was deleted does not stay in the engine', async () => {
   const meta = new MemoryMeta();
-  let isCreating = (): void => {};
-  let goOn = (): void => {};
+  let signalCreating = (): void => {};
+  let openGate = (): void => {};
   const creating = new Promise<void>((resolve) => {
-    isCreating = resolve;
+    signalCreating = resolve;
   });
   const gate = new Promise<void>((resolve) => {
-    goOn = resolve;
+    openGate = resolve;
   });
   const definition: EngineDefinition = {
     ...(memoryEngine as EngineDefinition),
@@ -74,7 +74,7 @@ it('a segment that was being created when its topic was deleted does not stay in
       const engine = await (memoryEngine as EngineDefinition).open(ctx);
       const create = engine.create.bind(engine);
       engine.create = async (id, options) => {
-        isCreating();
+        signalCreating();
         await gate;
         return create(id, options);
       };
@@ -93,7 +93,7 @@ it('a segment that was being created when its topic was deleted does not stay in
   await creating;
   await opened.storage.deleteTopic('t');
   await expect.poll(async () => (await meta.list({ prefix: 'chain/' })).entries.length).toBe(0);
-  goOn();
+  openGate();
   await append;
   await expect.poll(async () => (await meta.list({ prefix: 'deleting/' })).entries.length).toBe(0);
   expect(await instance.engine.list({ prefix: '', limit: 10 })).toEqual([]);

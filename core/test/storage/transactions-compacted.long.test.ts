@@ -64,7 +64,7 @@ it.each(Array.from({ length: cases(8) }, (_, i) => i + 1))(
     }
     const { batches, listed } = await check();
     expect(listed).toBe(0);
-    // a record and a marker for each key, and the open segment
+    // at most one record and one marker for each key, plus the batches in the open segment
     expect(batches).toBeLessThanOrEqual(2 * 7 + 15);
   },
 );

@@ -8,7 +8,7 @@ const batchOf = (sequence: number): Uint8Array =>
     transactional: true,
   });
 
-async function begun() {
+async function shardWithOpenTransaction() {
   const node = await openNode();
   onTestFinished(() => node.close());
   const shard = await shardOf(node.storage, 't');
@@ -20,7 +20,7 @@ it.each([
   { producerEpoch: 0, code: 'TRANSACTION_STATE' },
   { producerEpoch: 1, code: 'PRODUCER_FENCED' },
 ])('a batch queued right after its marker opens no transaction: $code', async ({ producerEpoch, code }) => {
-  const shard = await begun();
+  const shard = await shardWithOpenTransaction();
   const ended = shard.endTransaction({ producerId: 1, producerEpoch, outcome: 'abort', transaction: 1 });
   await expect(shard.append([batchOf(1)], { transaction: 1 })).rejects.toMatchObject({ code });
   await ended;
@@ -28,7 +28,7 @@ it.each([
 });
 
 it('a producer continues after a duplicate of a stored batch was rejected', async () => {
-  const shard = await begun();
+  const shard = await shardWithOpenTransaction();
   shard.expectAgain(batchOf(0));
   expect(await shard.append([batchOf(1)], { transaction: 1 })).toMatchObject({ base: 1 });
 });

@@ -32,7 +32,7 @@ class Producer {
 const plain = (value) => encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(value), headers: [] }]);
 
 /** Returns the values that a read-committed consumer sees. */
-async function seen(shard) {
+async function readCommitted(shard) {
   const found = [];
   for (let at = (await shard.offsets()).logStart; ; ) {
     const read = await shard.read(at, { maxBytes: 500, isolation: 'stable' });
@@ -54,11 +54,11 @@ describe('Transactions', () => {
     await one.send(shard, 'a', 'b');
     await two.send(shard, 'x');
     await shard.append([plain('p')]);
-    expect(await seen(shard)).toEqual([]);
+    expect(await readCommitted(shard)).toEqual([]);
     expect(await shard.offsets()).toMatchObject({ committed: 4, lastStable: 0 });
     await two.end(shard, 'abort');
     await one.end(shard, 'commit');
-    expect(await seen(shard)).toEqual(['a', 'b', 'p']);
+    expect(await readCommitted(shard)).toEqual(['a', 'b', 'p']);
     expect(await shard.offsets()).toMatchObject({ committed: 6, lastStable: 6 });
   });
 
@@ -72,7 +72,7 @@ describe('Transactions', () => {
     await new Producer(1, 1).end(shard, 'abort');
     for (const late of [old.send(shard, 'late'), old.end(shard, 'commit')])
       await expect(late).rejects.toSatisfy((error) => isStorageError(error, 'PRODUCER_FENCED'));
-    expect(await seen(shard)).toEqual(['a']);
+    expect(await readCommitted(shard)).toEqual(['a']);
   });
 
   it('with a number are not affected by a late end or batch of an earlier one, even after a restart', async () => {
@@ -94,10 +94,10 @@ describe('Transactions', () => {
     await send(3, 1, 'b');
     await world.restart();
     await end(1, 'commit');
-    expect(await seen(await world.shard())).toEqual(['a']);
+    expect(await readCommitted(await world.shard())).toEqual(['a']);
     await end(2, 'abort');
     await end(3, 'commit');
-    expect(await seen(await world.shard())).toEqual(['a', 'b']);
+    expect(await readCommitted(await world.shard())).toEqual(['a', 'b']);
   });
 
   it('commit with commitFrom only if they began at that offset', async () => {
@@ -108,7 +108,7 @@ describe('Transactions', () => {
     await producer.end(shard, { commitFrom: 0 });
     await producer.send(shard, 'b');
     await producer.end(shard, { commitFrom: 0 });
-    expect(await seen(shard)).toEqual(['a']);
+    expect(await readCommitted(shard)).toEqual(['a']);
   });
 
   it('wake a read-committed reader when they end, not on later appends', async () => {
@@ -167,7 +167,7 @@ describe('Transactions', () => {
         const undecided = log.findIndex(({ ending }) => ending === undefined);
         const decided = undecided < 0 ? log : log.slice(0, undecided);
         const expected = decided.filter(({ ending }) => ending === 'commit').map(({ value }) => value);
-        expect(await seen(await world.shard()), `seed ${seed}, step ${step}`).toEqual(expected);
+        expect(await readCommitted(await world.shard()), `seed ${seed}, step ${step}`).toEqual(expected);
       }
       await world.close();
     }

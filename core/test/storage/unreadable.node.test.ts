@@ -13,7 +13,7 @@ afterEach(async () => {
 
 const SEGMENTS = 11;
 /** Base offset of the unreadable segment. */
-const BAD = 5;
+const BAD_SEGMENT_BASE = 5;
 
 /** Creates a shard with one record per segment. Maintenance runs only when the test triggers it. */
 async function shardWithBadSegment() {
@@ -35,7 +35,7 @@ async function shardWithBadSegment() {
         return reader;
       };
       engine.create = async (id, options) => {
-        if (options.base !== BAD) return create(id, options);
+        if (options.base !== BAD_SEGMENT_BASE) return create(id, options);
         bad = id;
         return damaged(await create(id, options));
       };

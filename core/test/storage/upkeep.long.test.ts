@@ -24,16 +24,16 @@ function movableClock() {
 }
 
 const SMALL_SEGMENTS = { segment: { bytes: 16 * 1024, ms: 3_600_000 } };
-const FAST: Partial<StorageOptions> = { tuning: { maintenanceIntervalMs: 5, deleteGraceMs: 0 } };
+const FAST_MAINTENANCE: Partial<StorageOptions> = { tuning: { maintenanceIntervalMs: 5, deleteGraceMs: 0 } };
 const value = (i: number) => `${i}-${'x'.repeat(4000)}`;
 
 describe('Upkeep', () => {
   it('does not mistake a copy started during the orphan sweep for an orphan', async () => {
     const meta = new MemoryMeta();
-    const [asked, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const [sweepStarted, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const list: typeof meta.list = async (options) => {
       if (options.prefix.startsWith('copy/')) {
-        asked.resolve();
+        sweepStarted.resolve();
         await Promise.race([written.promise, pause(300)]);
       }
       return meta.list(options);
@@ -53,10 +53,10 @@ describe('Upkeep', () => {
       ['memory', await openMemoryInstance('memory', meta)],
       ['other', await openMemoryInstance('other', meta)],
     ]);
-    const { storage } = await node({ ...FAST, meta: slow, engines });
+    const { storage } = await node({ ...FAST_MAINTENANCE, meta: slow, engines });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
-    await asked.promise;
+    await sweepStarted.promise;
     await storage.alterTopic('t', { engine: 'other' });
     await expect
       .poll(async () => (await shard.segments()).map(({ instance, state }) => `${instance} ${state}`))
@@ -66,7 +66,7 @@ describe('Upkeep', () => {
 
   it('drops whole segments beyond retention.bytes, and their data', async () => {
     const { storage, engines } = await node({
-      ...FAST,
+      ...FAST_MAINTENANCE,
       defaults: { ...SMALL_SEGMENTS, retention: { ms: -1, bytes: 40_000 } },
     });
     const shard = await shardOf(storage, 't');
@@ -78,13 +78,14 @@ describe('Upkeep', () => {
     );
     // retention never goes below retention.bytes
     expect(60 - logStart).toBeGreaterThanOrEqual(10);
-    const left = async () => (await engines.get('memory')?.engine.list({ prefix: '', limit: 1000 }))?.length ?? 0;
-    await expect.poll(left).toBeLessThan(6);
+    const segmentCount = async () =>
+      (await engines.get('memory')?.engine.list({ prefix: '', limit: 1000 }))?.length ?? 0;
+    await expect.poll(segmentCount).toBeLessThan(6);
   });
 
   it('drops segments by the time of their newest append, including the open one', async () => {
     const clock = movableClock();
-    const { storage } = await node({ ...FAST, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
+    const { storage } = await node({ ...FAST_MAINTENANCE, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
     const shard = await shardOf(storage, 't');
     // client timestamps, whether old or in the future, are ignored
     await shard.append([batch(['old'], undefined, 1000)]);
@@ -97,7 +98,7 @@ describe('Upkeep', () => {
   });
 
   it('rolls an open segment by age', async () => {
-    const { storage } = await node({ ...FAST, defaults: { segment: { bytes: 1_000_000, ms: 30 } } });
+    const { storage } = await node({ ...FAST_MAINTENANCE, defaults: { segment: { bytes: 1_000_000, ms: 30 } } });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'])]);
     await expect.poll(async () => (await shard.segments()).map((s) => s.state)).toEqual(['SEALED']);
@@ -106,7 +107,10 @@ describe('Upkeep', () => {
   });
 
   it('merges small adjacent segments during reads, and deletes the originals', async () => {
-    const { storage, engines } = await node({ ...FAST, defaults: { segment: { bytes: 1_000_000, ms: 2 } } });
+    const { storage, engines } = await node({
+      ...FAST_MAINTENANCE,
+      defaults: { segment: { bytes: 1_000_000, ms: 2 } },
+    });
     const shard = await shardOf(storage, 't');
     for (let i = 0; i < 20; i++) {
       await shard.append([batch([value(i)])]);
@@ -115,13 +119,14 @@ describe('Upkeep', () => {
     }
     await expect.poll(async () => (await shard.segments()).length).toBeLessThan(10);
     expect(await readAll(shard)).toEqual(Array.from({ length: 20 }, (_, i) => `${i}:${value(i)}`));
-    const left = async () => (await engines.get('memory')?.engine.list({ prefix: '', limit: 1000 }))?.length ?? 0;
-    await expect.poll(left).toBeLessThan(10);
+    const segmentCount = async () =>
+      (await engines.get('memory')?.engine.list({ prefix: '', limit: 1000 }))?.length ?? 0;
+    await expect.poll(segmentCount).toBeLessThan(10);
     expect(await shard.endOffsetForEpoch(1)).toEqual({ epoch: 1, end: 20 });
   });
 
   it('compacts: the newest record of each key stays, at its offset', async () => {
-    const { storage } = await node({ ...FAST, defaults: { ...SMALL_SEGMENTS, cleanup: 'compact' } });
+    const { storage } = await node({ ...FAST_MAINTENANCE, defaults: { ...SMALL_SEGMENTS, cleanup: 'compact' } });
     const shard = await shardOf(storage, 't');
     const random = new SeededRandom(5);
     const newest = new Map<string, number>();
@@ -154,7 +159,11 @@ describe('Upkeep', () => {
     const compacted = { ...SMALL_SEGMENTS, cleanup: 'compact' };
     const machine = movableClock();
     const clock = new DeletionClock(machine, { lastSeen: undefined, maxStepMs: 86_400_000 });
-    const { storage } = await node({ ...FAST, clock, defaults: { ...compacted, minCompactionLagMs: 3_600_000 } });
+    const { storage } = await node({
+      ...FAST_MAINTENANCE,
+      clock,
+      defaults: { ...compacted, minCompactionLagMs: 3_600_000 },
+    });
     const shard = await shardOf(storage, 't');
     const probe = await shardOf(storage, 'probe');
     await storage.alterTopic('probe', { minCompactionLagMs: 0, minDirtyRatio: 0 });
@@ -165,7 +174,7 @@ describe('Upkeep', () => {
   });
 
   it('compacts after maxCompactionLagMs even if the log is idle and below minDirtyRatio', async () => {
-    const { storage } = await node({ ...FAST, defaults: { cleanup: 'compact', minDirtyRatio: 1 } });
+    const { storage } = await node({ ...FAST_MAINTENANCE, defaults: { cleanup: 'compact', minDirtyRatio: 1 } });
     const shard = await shardOf(storage, 't');
     await storage.alterTopic('t', { maxCompactionLagMs: 50 });
     for (let i = 0; i < 3; i++) {
@@ -198,7 +207,7 @@ describe('Upkeep', () => {
       ['kept', kept],
       ['wiped', await openMemoryInstance('wiped', meta)],
     ]);
-    const { storage } = await node({ ...FAST, meta, engines, defaults: settings });
+    const { storage } = await node({ ...FAST_MAINTENANCE, meta, engines, defaults: settings });
     const shard = await shardOf(storage, 't');
     expect((await shard.segments()).map((segment) => segment.state)).toContain('LOST');
     const tombstone = [{ timestamp: 1, key: Buffer.from('deleted later'), value: null }];
@@ -210,7 +219,7 @@ describe('Upkeep', () => {
   });
 
   it('deletes the segments of a deleted topic, and its rows', async () => {
-    const { storage, engines, meta } = await node({ ...FAST, defaults: SMALL_SEGMENTS });
+    const { storage, engines, meta } = await node({ ...FAST_MAINTENANCE, defaults: SMALL_SEGMENTS });
     const shard = await shardOf(storage, 't');
     for (let i = 0; i < 30; i++) await shard.append([batch([value(i)])]);
     await storage.deleteTopic('t');
@@ -248,8 +257,8 @@ describe('A node that crashes and restarts on the same engine', () => {
       ]);
       const acknowledged = new Map<number, string>();
       let sent = 0;
-      for (let life = 0; life < 12; life++) {
-        const opened = await openNode({ ...FAST, meta, engines, defaults: SMALL_SEGMENTS });
+      for (let restart = 0; restart < 12; restart++) {
+        const opened = await openNode({ ...FAST_MAINTENANCE, meta, engines, defaults: SMALL_SEGMENTS });
         const shard = await shardOf(opened.storage, 't');
         const appends: Promise<unknown>[] = [];
         for (let i = 0; i < 5 + random.next() * 40; i++) {
@@ -280,7 +289,7 @@ describe('A node that crashes and restarts on the same engine', () => {
     const meta = new MemoryMeta();
     const engines = new Map([['memory', await openMemoryInstance('memory', meta)]]);
     let sequence = 0;
-    for (let life = 0; life < 6; life++) {
+    for (let restart = 0; restart < 6; restart++) {
       const opened = await openNode({ meta, engines, defaults: SMALL_SEGMENTS });
       const shard = await shardOf(opened.storage, 't');
       if (sequence > 0) {
@@ -288,7 +297,7 @@ describe('A node that crashes and restarts on the same engine', () => {
         expect(again).toMatchObject({ base: sequence - 1, duplicate: true });
       }
       for (let i = 0; i < 11; i++, sequence++) await shard.append([batch([value(sequence)], { id: 3, sequence })]);
-      if (life % 2 === 0) await opened.storage.drain();
+      if (restart % 2 === 0) await opened.storage.drain();
       await opened.close();
     }
     const last = await node({ meta, engines });
@@ -299,7 +308,7 @@ describe('A node that crashes and restarts on the same engine', () => {
     const clock = movableClock();
     const meta = new MemoryMeta();
     const engines = new Map([['memory', await openMemoryInstance('memory', meta)]]);
-    const options = { ...FAST, clock, meta, engines, defaults: { retention: { ms: 60_000, bytes: -1 } } };
+    const options = { ...FAST_MAINTENANCE, clock, meta, engines, defaults: { retention: { ms: 60_000, bytes: -1 } } };
     const first = await openNode(options);
     const before = await shardOf(first.storage, 't');
     await before.append([batch(['a'], { id: 7, sequence: 0 })]);
@@ -321,7 +330,7 @@ describe('A node that crashes and restarts on the same engine', () => {
 
   it('keeps no segment past retention for a producer that has been idle for a day', async () => {
     const clock = movableClock();
-    const { storage } = await node({ ...FAST, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
+    const { storage } = await node({ ...FAST_MAINTENANCE, clock, defaults: { retention: { ms: 60_000, bytes: -1 } } });
     const shard = await shardOf(storage, 't');
     await shard.append([batch(['a'], { id: 7, sequence: 0 })]);
     clock.shift = 120_000;

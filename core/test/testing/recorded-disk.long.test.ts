@@ -14,8 +14,8 @@ import {
 } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 
-const everything: Survivors = { names: (count) => count, sector: () => true, resized: () => true };
-const nothing: Survivors = { names: () => 0, sector: () => false, resized: () => false };
+const allSurvive: Survivors = { names: (count) => count, sector: () => true, resized: () => true };
+const noneSurvive: Survivors = { names: () => 0, sector: () => false, resized: () => false };
 
 interface World {
   readonly root: string;
@@ -52,16 +52,16 @@ describe('after a simulated power cut', () => {
     await put(fs, join(root, 'a'), 'synced', true);
     await put(fs, join(root, 'b'), 'not synced', false);
     await fs.syncDirectory(root);
-    expect(textOf(left(nothing))).toEqual({ a: 'synced', b: '' });
-    expect(textOf(left(everything))).toEqual({ a: 'synced', b: 'not synced' });
+    expect(textOf(left(noneSurvive))).toEqual({ a: 'synced', b: '' });
+    expect(textOf(left(allSurvive))).toEqual({ a: 'synced', b: 'not synced' });
   });
 
   test('a synced file may be missing if its directory was not synced', async () => {
     const { root, fs, left } = await world();
     await put(fs, join(root, 'a'), 'synced', true);
-    expect(textOf(left(nothing))).toEqual({});
+    expect(textOf(left(noneSurvive))).toEqual({});
     await fs.syncDirectory(root);
-    expect(textOf(left(nothing))).toEqual({ a: 'synced' });
+    expect(textOf(left(noneSurvive))).toEqual({ a: 'synced' });
   });
 
   test("a rename may survive without the file's data", async () => {
@@ -70,9 +70,9 @@ describe('after a simulated power cut', () => {
     await fs.syncDirectory(root);
     await put(fs, join(root, 'a.tmp'), 'new', false);
     await fs.rename(join(root, 'a.tmp'), join(root, 'a'));
-    expect(textOf(left(nothing))).toEqual({ a: 'old' });
-    expect(textOf(left({ ...nothing, names: (count) => count }))).toEqual({ a: '' });
-    expect(textOf(left(everything))).toEqual({ a: 'new' });
+    expect(textOf(left(noneSurvive))).toEqual({ a: 'old' });
+    expect(textOf(left({ ...noneSurvive, names: (count) => count }))).toEqual({ a: '' });
+    expect(textOf(left(allSurvive))).toEqual({ a: 'new' });
   });
 
   test('entries survive in order within a directory, and independently across directories', async () => {
@@ -82,8 +82,8 @@ describe('after a simulated power cut', () => {
     await fs.syncDirectory(root);
     for (const name of ['one/a', 'one/b', 'two/c']) await put(fs, join(root, name), name, true);
     await fs.syncDirectory(join(root, 'two'));
-    expect(Object.keys(textOf(left(nothing)))).toEqual(['two/c']);
-    expect(Object.keys(textOf(left({ ...nothing, names: () => 1 })))).toEqual(['one/a', 'two/c']);
+    expect(Object.keys(textOf(left(noneSurvive)))).toEqual(['two/c']);
+    expect(Object.keys(textOf(left({ ...noneSurvive, names: () => 1 })))).toEqual(['one/a', 'two/c']);
   });
 
   test('unsynced entries are counted across all directories until each is synced', async () => {
@@ -113,10 +113,10 @@ describe('after a simulated power cut', () => {
     await put(fs, join(root, 'a'), 'kept', true);
     await fs.syncDirectory(root);
     await fs.unlink(join(root, 'a'));
-    expect(textOf(left(nothing))).toEqual({ a: 'kept' });
-    expect(textOf(left(everything))).toEqual({});
+    expect(textOf(left(noneSurvive))).toEqual({ a: 'kept' });
+    expect(textOf(left(allSurvive))).toEqual({});
     await fs.syncDirectory(root);
-    expect(textOf(left(nothing))).toEqual({});
+    expect(textOf(left(noneSurvive))).toEqual({});
   });
 
   test('sectors of a write survive individually, and a surviving sector includes earlier writes to it', async () => {
@@ -126,10 +126,10 @@ describe('after a simulated power cut', () => {
     await file.write(Buffer.alloc(1536, 'x'), 0);
     await file.write(Buffer.from('yy'), 512);
     await file.close();
-    const second = left({ ...nothing, sector: (op, sector) => op === 3 && sector === 1 }).files.get('a');
+    const second = left({ ...noneSurvive, sector: (op, sector) => op === 3 && sector === 1 }).files.get('a');
     expect(second?.size).toBe(1024);
     expect(second?.read(510, 6).toString('latin1')).toBe('\0\0yyxx');
-    const mixed = left({ ...nothing, sector: (_, sector) => sector === 2 }).files.get('a');
+    const mixed = left({ ...noneSurvive, sector: (_, sector) => sector === 2 }).files.get('a');
     expect(mixed?.size).toBe(1536);
     expect(mixed?.read(1022, 4).toString('latin1')).toBe('\0\0xx');
   });
@@ -139,9 +139,9 @@ describe('after a simulated power cut', () => {
     await put(fs, join(root, 'a'), 'a long text', true);
     await fs.syncDirectory(root);
     await put(fs, join(root, 'a'), 'new', false);
-    expect(textOf(left(nothing))).toEqual({ a: 'a long text' });
-    expect(textOf(left({ ...nothing, resized: () => true }))).toEqual({ a: '' });
-    expect(textOf(left({ ...nothing, sector: () => true }))).toEqual({ a: 'new' });
+    expect(textOf(left(noneSurvive))).toEqual({ a: 'a long text' });
+    expect(textOf(left({ ...noneSurvive, resized: () => true }))).toEqual({ a: '' });
+    expect(textOf(left({ ...noneSurvive, sector: () => true }))).toEqual({ a: 'new' });
   });
 
   test('an O_DSYNC write may survive once it has started, and always survives once it has returned', async () => {
@@ -161,7 +161,7 @@ describe('after a simulated power cut', () => {
     const seen: string[][] = [];
     for (const event of log.events()) {
       disk.apply(event);
-      seen.push([textOf(disk.left(nothing)).a ?? '-', textOf(disk.left(everything)).a ?? '-']);
+      seen.push([textOf(disk.left(noneSurvive)).a ?? '-', textOf(disk.left(allSurvive)).a ?? '-']);
     }
     const text = 'in a worker';
     expect(seen).toEqual([
@@ -183,7 +183,7 @@ describe('after a simulated power cut', () => {
     await expect(fs.rename(join(root, 'x'), join(root, 'a'))).rejects.toMatchObject({ code: 'ENOENT' });
     await expect(fs.rename(join(root, 'a'), join(root, 'none', 'a'))).rejects.toMatchObject({ code: 'ENOENT' });
     await expect(fs.unlink(join(root, 'x'))).rejects.toMatchObject({ code: 'ENOENT' });
-    expect(textOf(left(everything))).toEqual({ a: 'here' });
+    expect(textOf(left(allSurvive))).toEqual({ a: 'here' });
   });
 });
 
@@ -246,13 +246,13 @@ test.each([1, 2, 3, 4, 5])(
     const real: Record<string, string> = {};
     for (const name of await readdir(root, { recursive: true }))
       if ((await stat(join(root, name))).isFile()) real[name] = (await readFile(join(root, name))).toString('latin1');
-    expect(textOf(left(everything))).toEqual(real);
+    expect(textOf(left(allSurvive))).toEqual(real);
     for (const name of Object.keys(real)) {
       const file = await fs.open(join(root, name), 'r+');
       await file.datasync();
       await file.close();
     }
     for (const directory of directories) await fs.syncDirectory(directory);
-    expect(textOf(left(nothing))).toEqual(real);
+    expect(textOf(left(noneSurvive))).toEqual(real);
   },
 );

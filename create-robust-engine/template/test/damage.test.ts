@@ -19,10 +19,10 @@ import {
 import { MemoryMeta } from '@robustmq/core/testing';
 import engine from '../src/index.ts';
 
-// What is special about this engine's file. Put tests of your own beside these; the suite looks at every promise of the
+// Tests specific to this engine's file format. Add your own tests here; the conformance suite covers the engine
 // contract.
 describe('segments.log', () => {
-  it('cuts a torn tail at the last whole frame', async (test) => {
+  it('truncates a torn tail after the last complete frame', async (test) => {
     const place = await directory(test);
     await write(place.file, 3);
     await writeFile(
@@ -32,7 +32,7 @@ describe('segments.log', () => {
     assert.equal(await recovered(place.dir), 3);
   });
 
-  it('says CORRUPT of damage that a later frame proves, and cuts nothing', async (test) => {
+  it('reports CORRUPT and truncates nothing if a later frame shows that the damaged data was synced', async (test) => {
     const place = await directory(test);
     await write(place.file, 3);
     const bytes = await readFile(place.file);

@@ -1,6 +1,7 @@
 /**
- * `authorize` for clusters that ask for Kerberos: a ticket for each request to a NameNode. It takes Debian's
- * python3-gssapi, and a keytab of the user in KRB5_CLIENT_KTNAME (or tickets that `kinit` or k5start keeps fresh).
+ * An `authorize` hook for clusters that require Kerberos. It obtains a ticket for each request to a NameNode. It needs
+ * Debian's python3-gssapi, and either the user's keytab in KRB5_CLIENT_KTNAME or tickets that `kinit` or k5start keeps
+ * renewed.
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
@@ -14,7 +15,7 @@ print(base64.b64encode(gssapi.SecurityContext(name=name, mech=spnego, usage="ini
 
 export default async function authorize({ url }) {
   const { hostname, searchParams } = new URL(url);
-  // a NameNode sends us on to a DataNode with a token, which is all that one asks for
+  // a NameNode redirects to a DataNode with a delegation token, and the DataNode needs no other credentials
   if (searchParams.has('delegation')) return {};
   const { stdout } = await promisify(execFile)('/usr/bin/python3', ['-c', TICKET, hostname], { timeout: 5000 });
   return { authorization: `Negotiate ${stdout.trim()}` };

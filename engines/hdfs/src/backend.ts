@@ -41,7 +41,7 @@ export async function backendOf(
   return {
     store,
     warning: () => store.warning(),
-    // a rename is carried out by one NameNode, under one lock
+    // creation is atomic, because one NameNode performs the rename under one lock
     creates: 'atomic',
     fileBytes,
     place: { noun: 'directory', settings: 'nameNodes, path and prefix' },
@@ -60,7 +60,7 @@ export const HINTS: Hints = {
   'read-only':
     'The NameNode is in safe mode: after a start it leaves safe mode automatically; otherwise run `hdfs dfsadmin -safemode leave`',
   unclosed:
-    'Its DataNodes were killed during a write: HDFS serves none of the file until it has closed it, one to three minutes after they are back. The engine requests this and retries automatically',
+    "The file's DataNodes were killed during a write: HDFS serves none of the file until it has closed it, one to three minutes after they are back. The engine requests this and retries automatically",
   server: "Check the NameNode's and the DataNodes' logs, and that the DataNodes are running and have free space",
   full: 'Free space on the DataNodes, or raise the quota of the directory',
   denied:
@@ -85,7 +85,7 @@ export function tlsOf({ caFile, certFile, keyFile }: HdfsSettings): Tls {
     try {
       return readFileSync(file, 'utf8');
     } catch (cause) {
-      const { code } = cause as NodeJS.ErrnoException; // as node:fs throws it
+      const { code } = cause as NodeJS.ErrnoException; // the type of error that node:fs throws
       throw new StorageError('STORE_MISCONFIGURED', `${file} cannot be read: ${code}`, { cause });
     }
   };

@@ -25,9 +25,10 @@ export class Paths {
     const { cluster, name } = this.#split(key);
     const [first = '', ...rest] = name.split('/');
     const root = this.rootOf(cluster);
-    if (rest.length === 0 || first === WORK) return `${root}/${name}`;
-    if (HASH.test(first)) return `${root}/${first.slice(0, DIGITS)}/${name.replaceAll('/', SLASH)}`;
-    return `${root}/${first}/${rest.join(SLASH)}`;
+    if (rest.length === 0 || first === TMP_DIRECTORY) return `${root}/${name}`;
+    if (HASH_PATTERN.test(first))
+      return `${root}/${first.slice(0, DIRECTORY_DIGITS)}/${name.replaceAll('/', SLASH_SUBSTITUTE)}`;
+    return `${root}/${first}/${rest.join(SLASH_SUBSTITUTE)}`;
   }
 
   /** Returns the path of the marker file of the cluster that an object belongs to. */
@@ -42,22 +43,22 @@ export class Paths {
 
   /** The parent directory of all cluster directories, and the prefix that their names share. */
   get clusters(): { readonly directory: string; readonly letters: string } {
-    const some = `${this.#path}/${this.#prefix}x`;
-    return { directory: dirname(some), letters: basename(some).slice(0, -1) };
+    const samplePath = `${this.#path}/${this.#prefix}x`;
+    return { directory: dirname(samplePath), letters: basename(samplePath).slice(0, -1) };
   }
 
   /**
    * @returns the prefix of all object names in this subdirectory of a cluster, or `undefined` if it holds no objects
    */
   static namePrefixIn(directory: string): string | undefined {
-    if (directory === WORK) return undefined;
-    return HASHED.test(directory) ? directory : `${directory}/`;
+    if (directory === TMP_DIRECTORY) return undefined;
+    return HASH_DIRECTORY_PATTERN.test(directory) ? directory : `${directory}/`;
   }
 
-  /** Returns the name of the object that a file in such a directory holds. */
+  /** Returns the name of the object stored in `file`, which is in the cluster's subdirectory `directory`. */
   static nameOf(directory: string, file: string): string {
-    const name = file.replaceAll(SLASH, '/');
-    return HASHED.test(directory) ? name : `${directory}/${name}`;
+    const name = file.replaceAll(SLASH_SUBSTITUTE, '/');
+    return HASH_DIRECTORY_PATTERN.test(directory) ? name : `${directory}/${name}`;
   }
 
   #split(key: string): { cluster: string; name: string } {
@@ -68,9 +69,9 @@ export class Paths {
   }
 }
 
-const WORK = 'tmp';
-const DIGITS = 2;
-const HASH = /^[0-9a-f]{4}$/;
-const HASHED = /^[0-9a-f]{2}$/;
+const TMP_DIRECTORY = 'tmp';
+const DIRECTORY_DIGITS = 2;
+const HASH_PATTERN = /^[0-9a-f]{4}$/;
+const HASH_DIRECTORY_PATTERN = /^[0-9a-f]{2}$/;
 /** Replaces `/` in file names. Object names never contain it. */
-const SLASH = '~';
+const SLASH_SUBSTITUTE = '~';

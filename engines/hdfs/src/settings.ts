@@ -25,11 +25,11 @@ type FixedName = 'uploads' | 'partBytes' | 'partsAtOnce';
  * A file is written sequentially, so log flushes run one at a time, and one part of a stream is written while the next
  * is buffered.
  */
-const FIXED: Pick<ObjectSettings, FixedName> = { uploads: 1, partBytes: 4 * MiB, partsAtOnce: 2 };
+const FIXED_SETTINGS: Pick<ObjectSettings, FixedName> = { uploads: 1, partBytes: 4 * MiB, partsAtOnce: 2 };
 
 /** Adds the fixed settings that the shared object-store code needs. */
 export function objectSettings(settings: HdfsSettings): HdfsSettings & ObjectSettings {
-  return { ...settings, ...FIXED };
+  return { ...settings, ...FIXED_SETTINGS };
 }
 
 const { uploads: _uploads, partBytes: _partBytes, partsAtOnce: _partsAtOnce, ...shared } = OBJECT_PROPERTIES;
@@ -92,9 +92,13 @@ export const SETTINGS_SCHEMA: JsonSchema = {
     },
     ...shared,
     flushIntervalMs: duration('Time between two appends to the log of a busy node', 1000, 1),
-    idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
+    idleFlushMs: duration(
+      'How long the first append after an idle period waits for more appends to batch with it',
+      10,
+      0,
+    ),
     pieceBytes: size('Size of the aligned pieces that files are read in', 8 * MiB, 64 * 1024),
-    // streaming a file takes one request while another one reads its source
+    // the minimum is 2: streaming a file takes one request, and reading its source takes another
     hotRequests: wholeNumber('Maximum concurrent requests for live data', 16, 2, 512),
     coldRequests: wholeNumber('Maximum concurrent reads of sealed segments', 8, 1, 512),
     prices: {
@@ -104,7 +108,9 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       description:
         'Prices of the store, in any currency, for `robust-server cost` and the metrics; the defaults are three replicas on AWS disks (st1, us-east-1) in US dollars, with free requests',
       properties: {
-        per1000Puts: price('1,000 writes: a file, an append, a part of a large file'),
+        per1000Puts: price(
+          'Price of 1,000 writes; creating a file, an append and a part of a large file each count as one',
+        ),
         per1000Gets: price('1,000 reads'),
         perGbMonth: price('Storage of 1 GB for a month, including all replicas', 0.135),
         perGbRead: price('1 GB read'),
@@ -126,7 +132,7 @@ export function checkSettings(settings: HdfsSettings): URL[] {
   );
   if (names.length > 1)
     throw misconfigured(`${names.join(' and ')} are set`, 'Set only one of them: a token already identifies its user');
-  if (!`${path}/${prefix}cluster`.split('/').slice(1).every(isName))
+  if (!`${path}/${prefix}cluster`.split('/').slice(1).every(isValidHdfsName))
     throw misconfigured(
       `path and prefix are ${JSON.stringify(path)} and ${JSON.stringify(prefix)}`,
       'An HDFS name cannot contain a colon, be empty, or be `.` or `..`',
@@ -148,7 +154,7 @@ function withoutSecrets(address: string): string {
   return address.replace(/[?#].*$/s, '').replace(/\/\/.*@/s, '//...@');
 }
 
-function isName(name: string): boolean {
+function isValidHdfsName(name: string): boolean {
   return name !== '' && name !== '.' && name !== '..' && !name.includes(':');
 }
 

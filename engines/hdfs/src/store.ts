@@ -109,10 +109,10 @@ export class HdfsStore implements FileStore {
     }
     const temporary = this.#work.temporary('file');
     await this.#work.abandonOnError(temporary, async () => {
-      const inCopies = this.#isErasureCoded;
-      const made = await this.#work.create(temporary, key, body, { ...options, replicated: inCopies });
+      const asReplicated = this.#isErasureCoded;
+      const made = await this.#work.create(temporary, key, body, { ...options, replicated: asReplicated });
       if (made.ecBit === true) {
-        this.#onErasureCoded(inCopies);
+        this.#onErasureCoded(asReplicated);
         takesNoMore?.();
       }
       try {
@@ -198,8 +198,8 @@ export class HdfsStore implements FileStore {
     body: readonly Uint8Array[],
     options: CallOptions = {},
   ): Promise<string> {
-    const found = this.#upload(key, upload);
-    if (part !== found.parts + 1) throw noUpload(key, `part ${part} cannot follow part ${found.parts}`);
+    const found = this.#requireUpload(key, upload);
+    if (part !== found.parts + 1) throw noUploadError(key, `part ${part} cannot follow part ${found.parts}`);
     found.parts = part;
     const writing = found.last.then(async () => {
       for (const chunk of body) {
@@ -220,8 +220,9 @@ export class HdfsStore implements FileStore {
     { signal }: CallOptions = {},
   ): Promise<void> {
     const options = callOptions(signal);
-    const found = this.#upload(key, upload);
-    if (parts.length !== found.parts) throw noUpload(key, `it has ${found.parts} parts, not ${parts.length}`);
+    const found = this.#requireUpload(key, upload);
+    if (parts.length !== found.parts)
+      throw noUploadError(key, `the upload has ${found.parts} parts, not ${parts.length}`);
     if (!found.isWritten) {
       try {
         await found.last;
@@ -301,35 +302,35 @@ export class HdfsStore implements FileStore {
 
   /**
    * Called when a file meant for appends turns out to be erasure coded.
-   * @param wasAsked whether a replicated file was requested
+   * @param requestedReplicated whether a replicated file was requested
    */
-  #onErasureCoded(wasAsked: boolean): void {
+  #onErasureCoded(requestedReplicated: boolean): void {
     const { logger, path } = this.#options;
     if (!this.#isErasureCoded) {
       this.#isErasureCoded = true;
       logger?.warn({ path }, this.#erasureCodingWarning());
-    } else if (wasAsked && !this.#warnedNoAppends) {
+    } else if (requestedReplicated && !this.#warnedNoAppends) {
       this.#warnedNoAppends = true;
       logger?.warn(
         { path },
-        `This gateway cannot create replicated files because ${path} is erasure coded, so each flush creates its own file: configure the NameNodes instead of the gateway, or run ${replicate(path)}`,
+        `This gateway cannot create replicated files because ${path} is erasure coded, so each flush creates its own file: configure the NameNodes instead of the gateway, or run ${replicateCommand(path)}`,
       );
     }
   }
 
   #erasureCodingWarning(): string {
     const { path } = this.#options;
-    return `${path} is erasure coded, and such files do not support appends, so files that need appends are created as replicated. To replicate all files, run ${replicate(path)}`;
+    return `${path} is erasure coded, and such files do not support appends, so files that need appends are created as replicated. To replicate all files, run ${replicateCommand(path)}`;
   }
 
-  #upload(key: string, upload: string): Upload {
+  #requireUpload(key: string, upload: string): Upload {
     const found = this.#uploads.get(upload);
-    if (found === undefined) throw noUpload(key, 'the connection of the upload has closed');
+    if (found === undefined) throw noUploadError(key, 'the connection of the upload has closed');
     return found;
   }
 }
 
-function replicate(path: string): string {
+function replicateCommand(path: string): string {
   return `hdfs ec -setPolicy -replicate -path ${path}`;
 }
 
@@ -337,6 +338,6 @@ function callOptions(signal: AbortSignal | undefined): CallOptions {
   return signal === undefined ? {} : { signal };
 }
 
-function noUpload(key: string, why: string): StoreError {
+function noUploadError(key: string, why: string): StoreError {
   return new StoreError('no-upload', `${key}: ${why}`, { mayBeApplied: false });
 }

@@ -26,7 +26,10 @@ export class WorkFolder {
   readonly #client: WebHdfs;
   readonly #paths: Paths;
   readonly #directories = new Set<string>();
-  /** Clusters whose marker file has been seen. While the marker is missing, no directory is recreated there. */
+  /**
+   * Paths of the cluster marker files that have been seen. If one of them disappears, no directory is recreated for
+   * that cluster.
+   */
   readonly #marked = new Set<string>();
   /** Paths of abandoned files in the work folder. */
   readonly #abandoned = new Set<string>();
@@ -116,7 +119,8 @@ export class WorkFolder {
     try {
       await this.#client.setAttribute(path, UID_ATTRIBUTE, uid, options);
     } catch (error) {
-      // the cluster may not support extended attributes; a lost response is then reported as such
+      // the cluster may not support extended attributes; the writer of a file then cannot be identified after a lost
+      // response
       if (!isAttributesUnsupported(error)) throw asNotApplied(error);
       this.#hasAttributes = false;
     }
@@ -152,7 +156,7 @@ export class WorkFolder {
     await this.ensureDirectory(to, key, options);
     try {
       if (await this.#client.replace(from, to, options)) return;
-      // over HttpFS the file is briefly missing
+      // HttpFS cannot overwrite, so delete and then rename; the file is briefly missing
       await this.#client.delete(to, { ...options, recursive: false });
       if (await this.#client.rename(from, to, options)) return;
       throw new StoreError('conflict', `${from} could not be renamed to ${to}`, { mayBeApplied: false });

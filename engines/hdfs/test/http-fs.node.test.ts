@@ -5,9 +5,9 @@ import { backendOf } from '../src/backend.ts';
 import { type HttpFs, startHttpFs } from './support/http-fs.ts';
 import { settingsOf } from './support/settings.ts';
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0)) await close();
+  for (const close of cleanups.splice(0)) await close();
 });
 
 async function storeOn({ server }: HttpFs) {
@@ -17,7 +17,7 @@ async function storeOn({ server }: HttpFs) {
   const { store, warning } = await backendOf(settings, new VirtualClock(), logger);
   const files = store as FileStore; // the HDFS backend always returns a FileStore
   files.workIn('c/tmp/1/');
-  closing.push(
+  cleanups.push(
     () => files.close(),
     () => server.close(),
   );
@@ -68,7 +68,7 @@ test('a read past the end of a file over HttpFS is reported as truncated', async
 });
 
 test.each<[string, (files: FileStore) => Promise<unknown>]>([
-  ['a file that grows', (files) => files.append('c/log/2', 0, [Buffer.from('one')])],
+  ['an appendable file', (files) => files.append('c/log/2', 0, [Buffer.from('one')])],
   ['a stream', (files) => files.beginUpload('c/tmp/x', { uid: 'a' })],
 ])('HttpFS does not recreate the directories of a moved cluster for %s', async (_, write) => {
   const hdfs = await startHttpFs();

@@ -13,20 +13,20 @@ import {
 import { Paths } from '../src/paths.ts';
 
 /** The HDFS limit dfs.namenode.fs-limits.max-component-length. */
-const LONGEST_NAME = 255;
+const MAX_NAME_BYTES = 255;
 
 const segment = fc.stringMatching(/^[a-z0-9._-]{1,128}$/).filter((id) => id !== '.' && id !== '..');
 const uid = fc.uuid();
-const life = fc.tuple(fc.nat(), fc.nat()).map(([node, number]) => `${node}-${number}`);
+const session = fc.tuple(fc.nat(), fc.nat()).map(([node, number]) => `${node}-${number}`);
 const offset = fc.maxSafeNat();
 const name = fc.oneof(
-  fc.tuple(life, uid, fc.nat()).map((parts) => logObject(...parts)),
+  fc.tuple(session, uid, fc.nat()).map((parts) => logObject(...parts)),
   fc
     .tuple(segment, fc.record({ base: offset, end: offset, epoch: fc.nat() }), uid)
     .map((parts) => segmentObject(...parts)),
-  fc.tuple(life, uid).map((parts) => sharedObject(...parts)),
+  fc.tuple(session, uid).map((parts) => sharedObject(...parts)),
   fc.tuple(segment, uid).map((parts) => stateObject(...parts)),
-  fc.tuple(life, uid, fc.nat(7)).map(([its, id, number]) => probeObjects(its, id)[number] ?? ''),
+  fc.tuple(session, uid, fc.nat(7)).map(([owner, id, number]) => probeObjects(owner, id)[number] ?? ''),
   offset.map(manifestObject),
   fc.constant(MARKER_OBJECT),
 );
@@ -45,9 +45,9 @@ function placeOf(paths: Paths, root: string, key: string): readonly [directory: 
 describe('the HDFS path of an object', () => {
   test('maps to and from the object name', () => {
     fc.assert(
-      fc.property(prefix, cluster, name, (before, its, object) => {
-        const paths = new Paths('/robust', before);
-        const [directory, file] = placeOf(paths, paths.rootOf(its), `${before}${its}/${object}`);
+      fc.property(prefix, cluster, name, (keyPrefix, owner, object) => {
+        const paths = new Paths('/robust', keyPrefix);
+        const [directory, file] = placeOf(paths, paths.rootOf(owner), `${keyPrefix}${owner}/${object}`);
         if (directory === undefined) {
           expect(file).toBe(object);
           return;
@@ -75,7 +75,7 @@ describe('the HDFS path of an object', () => {
         const [directory, file] = placeOf(paths, '/robust/c', `c/${object}`);
         directories.add(directory);
         expect(directory ?? 'ab').toMatch(/^([0-9a-f]{2}|probe|manifest)$/);
-        expect(Buffer.byteLength(file)).toBeLessThanOrEqual(LONGEST_NAME);
+        expect(Buffer.byteLength(file)).toBeLessThanOrEqual(MAX_NAME_BYTES);
         expect(file).not.toContain(':');
       }),
     );
@@ -104,8 +104,8 @@ describe('the HDFS path of an object', () => {
     ['a/', { directory: '/robust/a', letters: '' }],
     ['team-', { directory: '/robust', letters: 'team-' }],
     ['a/team-', { directory: '/robust/a', letters: 'team-' }],
-  ])('places clusters under the prefix %j where listings look for them', (before, clusters) => {
-    const paths = new Paths('/robust', before);
+  ])('places clusters under the prefix %j where listings look for them', (keyPrefix, clusters) => {
+    const paths = new Paths('/robust', keyPrefix);
     expect(paths.clusters).toEqual(clusters);
     expect(paths.rootOf('c')).toBe(`${clusters.directory}/${clusters.letters}c`);
   });

@@ -2,8 +2,8 @@ import { describe, expect, test } from 'vitest';
 import { checkSettings, type HdfsSettings } from '../src/settings.ts';
 import { settingsOf } from './support/settings.ts';
 
-const check = (own: Partial<HdfsSettings>): string[] =>
-  checkSettings(settingsOf({ nameNodes: ['http://nn1:9870'], ...own })).map(String);
+const check = (overrides: Partial<HdfsSettings>): string[] =>
+  checkSettings(settingsOf({ nameNodes: ['http://nn1:9870'], ...overrides })).map(String);
 
 describe('the settings', () => {
   test.each([
@@ -13,7 +13,7 @@ describe('the settings', () => {
     ['http://[::1]:9870', 'http://[::1]:9870/webhdfs/v1'],
     ['https://knox:8443/gateway/default/webhdfs/v1', 'https://knox:8443/gateway/default/webhdfs/v1'],
     ['https://knox:8443/gateway/default/webhdfs/v1//', 'https://knox:8443/gateway/default/webhdfs/v1'],
-  ])('take %s for %s', (address, url) => {
+  ])('resolve %s to %s', (address, url) => {
     expect(check({ nameNodes: [address] })).toEqual([url]);
   });
 
@@ -32,14 +32,14 @@ describe('the settings', () => {
     ['http://nn1:9870#SECRET', 'http://nn1:9870'],
     ['http://me:SEC/RET@nn1:9870', '//...@nn1:9870'],
     ['http://me:SEC@RET@nn1:9870', '//...@nn1:9870'],
-  ])('refuse the address %j without echoing possible secrets', (address, told) => {
+  ])('refuse the address %j without echoing possible secrets', (address, expectedText) => {
     let message = '';
     try {
       check({ nameNodes: [address] });
     } catch (error) {
       message = String(error);
     }
-    expect(message).toContain(told);
+    expect(message).toContain(expectedText);
     expect(message).not.toMatch(/SEC|RET/);
   });
 
@@ -62,8 +62,8 @@ describe('the settings', () => {
     { prefix: '/a/' },
     { prefix: 'a//b' },
     { prefix: 'a:' },
-  ])('refuse %j', (own) => {
-    expect(() => check(own)).toThrow(
+  ])('refuse %j', (overrides) => {
+    expect(() => check(overrides)).toThrow(
       expect.objectContaining({ code: 'STORE_MISCONFIGURED', hint: expect.stringMatching(/./) }),
     );
   });
@@ -75,7 +75,7 @@ describe('the settings', () => {
     { path: '/user/robust/a b/ü' },
     { prefix: 'team-' },
     { prefix: 'a/b/' },
-  ])('take %j', (own) => {
-    expect(check(own)).toHaveLength(1);
+  ])('accept %j', (overrides) => {
+    expect(check(overrides)).toHaveLength(1);
   });
 });

@@ -2,17 +2,25 @@ import { buffer } from 'node:stream/consumers';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { backendOf } from '../src/backend.ts';
-import { type Answer, byOp, json, littleServer, redirectTo, refusal } from './support/little-server.ts';
+import { byOp, json, type Responder, redirectTo, remoteException, startMockServer } from './support/mock-server.ts';
 import { settingsOf } from './support/settings.ts';
 
-const UNCLOSED = refusal(403, 'CannotObtainBlockLengthException', 'Cannot obtain block length for LocatedBlock{}');
-const HELD = refusal(403, 'AlreadyBeingCreatedException', 'this file lease is currently owned by DFSClient_1');
+const UNCLOSED = remoteException(
+  403,
+  'CannotObtainBlockLengthException',
+  'Cannot obtain block length for LocatedBlock{}',
+);
+const LEASE_HELD = remoteException(
+  403,
+  'AlreadyBeingCreatedException',
+  'this file lease is currently owned by DFSClient_1',
+);
 
 test('the read error includes the reason why closing the file failed', async () => {
-  const dataNode = await littleServer(
-    byOp({ APPEND: refusal(403, 'AccessControlException', 'Permission denied: user=reader') }, UNCLOSED),
+  const dataNode = await startMockServer(
+    byOp({ APPEND: remoteException(403, 'AccessControlException', 'Permission denied: user=reader') }, UNCLOSED),
   );
-  const nameNode = await littleServer(redirectTo(() => dataNode.address));
+  const nameNode = await startMockServer(redirectTo(() => dataNode.address));
   const { store } = await backendOf(settingsOf({ nameNodes: [nameNode.address] }), new VirtualClock());
   try {
     await expect(store.getRange('c/log/1', 0, 4)).rejects.toMatchObject({
@@ -30,19 +38,19 @@ test('each read of an unclosed file tries to close it with an empty append, whic
   const appended: number[] = [];
   const status = { pathSuffix: '', type: 'FILE', length: 4, modificationTime: 7 };
   let isOpen = true;
-  const append: Answer = async (request, response) => {
+  const append: Responder = async (request, response) => {
     appended.push((await buffer(request)).length);
-    if (appended.length < 3) HELD(request, response);
+    if (appended.length < 3) LEASE_HELD(request, response);
     else response.writeHead(200).end();
     isOpen = appended.length < 3;
   };
-  const dataNode = await littleServer(
+  const dataNode = await startMockServer(
     byOp(
       { OPEN: (request, response) => (isOpen ? UNCLOSED(request, response) : response.end('one,')), APPEND: append },
       json(500, {}),
     ),
   );
-  const nameNode = await littleServer(
+  const nameNode = await startMockServer(
     byOp(
       { GETFILESTATUS: json(200, { FileStatus: status }) },
       redirectTo(() => dataNode.address),

@@ -55,9 +55,13 @@ export async function readChecked(replica: ReplicaPort, target: Target, options:
     const read = await replica.read(target, options);
     splitBatches(read.bytes);
     if (read.next > options.at) return read;
-    throw new StorageError('CORRUPT', `A copy of the segment ends at ${read.next}, the segment at ${options.to}`, {
-      where,
-    });
+    throw new StorageError(
+      'CORRUPT',
+      `A copy of the segment ends at ${read.next}, but the segment ends at ${options.to}`,
+      {
+        where,
+      },
+    );
   } catch (cause) {
     if (!isStorageError(cause, 'BATCH_INVALID')) throw cause;
     throw new StorageError('CORRUPT', 'A copy of the segment is damaged', { where, cause });

@@ -4,8 +4,8 @@ import type { FileHandle, FileSystem } from '@robustmq/core';
 const BLOCK = new Uint8Array(4096);
 
 /**
- * Overwrites one block of a file in the journal's directory and syncs it. It works on an idle node too, which is how a
- * repaired disk is noticed.
+ * Tests the disk by overwriting one block of a file in the journal's directory and syncing it. The probe works on an
+ * idle node too, which is how a repaired disk is noticed.
  */
 export class DiskProbe {
   readonly #fs: FileSystem;

@@ -90,10 +90,10 @@ export class JournalEngine implements StorageEngine {
   ): Promise<Recovered> {
     return this.#locks.run(id, async () => {
       const { members, rows, clock, logger } = this.#parts;
-      const fenced = (): void => this.#writers.get(id)?.fail(over(id, `taken over in epoch ${epoch}`));
+      const fenced = (): void => this.#writers.get(id)?.fail(fencedError(id, `taken over in epoch ${epoch}`));
       const { row, ...found } = await takeOver({ members, rows, clock, logger, fenced, acceptLoss }, id, epoch);
       this.#parts.counters.takeovers.value++;
-      void this.#sealed(id, row);
+      void this.#notifySealed(id, row);
       return { end: row.end, ...found, ...(row.mayBeShort && { mayBeShort: true }) };
     });
   }
@@ -111,7 +111,7 @@ export class JournalEngine implements StorageEngine {
       const { rows, members } = this.#parts;
       for (let known = await rows.get(id); known !== undefined; known = await rows.get(id)) {
         if (!(await rows.remove(known))) continue;
-        this.#writers.get(id)?.fail(over(id, 'deleted'));
+        this.#writers.get(id)?.fail(fencedError(id, 'deleted'));
         await dropCopies(members, known.row.copy, known.row.replicas);
       }
     });
@@ -149,7 +149,7 @@ export class JournalEngine implements StorageEngine {
   async #create(id: SegmentId, options: CreateOptions): Promise<SegmentWriter> {
     const { base, epoch, config, state } = options;
     const { members, rows, replica, clock, logger, counters } = this.#parts;
-    if ((await rows.get(id)) !== undefined) throw exists(id);
+    if ((await rows.get(id)) !== undefined) throw segmentExistsError(id);
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const make = ({ node, storage }: Disk): Promise<void> =>
       members.of(node).create({ copy, storage }, { base, state });
@@ -169,7 +169,7 @@ export class JournalEngine implements StorageEngine {
     const revision = await rows.put(id, row, 0);
     if (revision === undefined) {
       await dropCopies(members, copy, replicas);
-      throw exists(id);
+      throw segmentExistsError(id);
     }
     const { self } = members;
     const local = isAmong(self, replicas) ? await replica.writer({ copy, storage: self.storage }, row.term) : undefined;
@@ -183,7 +183,7 @@ export class JournalEngine implements StorageEngine {
       clock,
       logger,
       leftOut: counters.leftOut,
-      sealed: (sealed) => this.#sealed(id, sealed).then(() => this.#readerOf(id, sealed)),
+      sealed: (sealed) => this.#notifySealed(id, sealed).then(() => this.#readerOf(id, sealed)),
       over: () => {
         if (this.#writers.get(id) === writer) this.#writers.delete(id);
       },
@@ -197,7 +197,7 @@ export class JournalEngine implements StorageEngine {
     const { base, end, epoch, uid, config = {} } = options;
     const { self } = members;
     const before = await rows.get(id);
-    if (before !== undefined) return sameCopy(before, uid);
+    if (before !== undefined) return resultOfSameIngest(before, uid);
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
     const make = async (disk: Disk): Promise<void> => {
       if (isSameDisk(disk, self)) return;
@@ -207,16 +207,16 @@ export class JournalEngine implements StorageEngine {
       await dropCopies(members, copy, [self]);
       throw error;
     };
-    // the batches can be iterated only once, so the other replicas pull them from this node; disks use terms, not
-    // epochs
+    // the batches can be iterated only once, so store them here and let the other replicas pull them; the local store's
+    // epoch is the segment's term (1), not core's epoch
     const result = await store.ingest(copy, { ...options, epoch: 1 }, batches).catch(undo);
     const placed = await placeSegment(this.#parts, { id, copy, config, make }).catch(undo);
     const row: SegmentRow = { copy, base, end, epoch, ...placed, state: 'SEALED', term: 1, ingest: { uid, ...result } };
     if ((await rows.put(id, row, 0)) === undefined) {
       await dropCopies(members, copy, [self, ...row.replicas]);
-      return sameCopy(await this.#requireRow(id), uid);
+      return resultOfSameIngest(await this.#requireRow(id), uid);
     }
-    // upkeep deletes the local copy once all replicas have theirs
+    // upkeep (background replica maintenance) deletes the local copy once all replicas have theirs
     if (!isAmong(self, row.replicas)) this.#parts.replica.suspects.add(id);
     return result;
   }
@@ -240,16 +240,16 @@ export class JournalEngine implements StorageEngine {
   async #loadOrCached(id: SegmentId, load: () => Promise<SegmentRow>): Promise<SegmentRow> {
     const { clock } = this.#parts;
     const known = this.#cachedRows.get(id);
-    const over = new AbortController();
+    const fencedError = new AbortController();
     try {
-      const late = known && sleep({ clock, signal: over.signal }, META_TIMEOUT_MS).then(() => known);
-      const row = await (late === undefined ? load() : Promise.race([load(), late]));
+      const fallback = known && sleep({ clock, signal: fencedError.signal }, META_TIMEOUT_MS).then(() => known);
+      const row = await (fallback === undefined ? load() : Promise.race([load(), fallback]));
       const [oldest] = this.#cachedRows.keys();
       if (this.#cachedRows.size >= MAX_CACHED_ROWS && oldest !== undefined) this.#cachedRows.delete(oldest);
       this.#cachedRows.set(id, row);
       return row;
     } finally {
-      over.abort();
+      fencedError.abort();
     }
   }
 
@@ -264,18 +264,18 @@ export class JournalEngine implements StorageEngine {
    * since it may be under-replicated. A replica that misses the notification finds out on its own. Resolves when the
    * local replica has responded, or the first one if none is local.
    */
-  #sealed(id: SegmentId, row: SegmentRow): Promise<unknown> {
+  #notifySealed(id: SegmentId, row: SegmentRow): Promise<unknown> {
     const { copy, term, end, replicas } = row;
     const { members } = this.#parts;
-    const told = replicas.map(({ node, storage }) =>
+    const notified = replicas.map(({ node, storage }) =>
       this.#trackNotification(members.of(node).seal({ copy, storage }, { term, end })),
     );
     this.#parts.upkeep.sealed(id, row);
-    return told[replicas.findIndex((disk) => isSameDisk(disk, members.self))] ?? Promise.race(told);
+    return notified[replicas.findIndex((disk) => isSameDisk(disk, members.self))] ?? Promise.race(notified);
   }
 
-  #trackNotification(told: Promise<unknown>): Promise<unknown> {
-    const done = told.catch((error: unknown) => {
+  #trackNotification(notified: Promise<unknown>): Promise<unknown> {
+    const done = notified.catch((error: unknown) => {
       if (!isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED'))
         this.#parts.logger.debug({ err: error }, 'a replica could not seal its copy yet');
     });
@@ -285,18 +285,18 @@ export class JournalEngine implements StorageEngine {
   }
 }
 
-function sameCopy({ id, row: { ingest } }: KnownSegment, uid: string): IngestResult {
-  if (ingest?.uid !== uid) throw exists(id);
+function resultOfSameIngest({ id, row: { ingest } }: KnownSegment, uid: string): IngestResult {
+  if (ingest?.uid !== uid) throw segmentExistsError(id);
   return { bytes: ingest.bytes, crc: ingest.crc };
 }
 
-function exists(id: SegmentId): StorageError {
+function segmentExistsError(id: SegmentId): StorageError {
   return new StorageError('SEGMENT_EXISTS', 'A segment with this name already exists', {
     where: `segment ${id}`,
     outcome: 'none',
   });
 }
 
-function over(id: SegmentId, by: string): StorageError {
+function fencedError(id: SegmentId, by: string): StorageError {
   return new StorageError('FENCED', `The segment was ${by}`, { where: `segment ${id}` });
 }

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '@robustmq/core';
 
-export interface Gathered<T> {
+export interface GatherResult<T> {
   readonly succeeded: readonly T[];
   readonly failed: readonly unknown[];
 }
@@ -13,7 +13,7 @@ export function gather<T>(
   clock: Clock,
   calls: readonly Promise<T>[],
   { enough, graceMs }: { readonly enough: number; readonly graceMs: number },
-): Promise<Gathered<T>> {
+): Promise<GatherResult<T>> {
   return new Promise((resolve) => {
     const succeeded: T[] = [];
     const failed: unknown[] = [];

@@ -6,7 +6,7 @@ export const MAX_BATCH_BYTES: number = 8 * MiB;
 /** Maximum unacknowledged bytes per segment. */
 export const WINDOW_BYTES: number = 2 * MAX_BATCH_BYTES;
 
-/** A replica that does not respond for this long is left out. */
+/** A replica that does not respond for this long is dropped from the segment's replica set. */
 export const REPLICA_TIMEOUT_MS = 1000;
 
 /** The longer timeout for a replica that cannot be replaced. */

@@ -46,8 +46,8 @@ export class Members {
   #roster: readonly Omit<Member, 'presence'>[] = [];
   /** Sequence numbers of Meta reads, so that a slow read cannot overwrite the result of a later one. */
   readonly #reads = { begun: 0, taken: 0 };
-  /** Per node, the time since which it has failed every survey. */
-  readonly #missing = new Map<number, number>();
+  /** Per node, the time since which it has failed every ping in `survey`. */
+  readonly #missingSince = new Map<number, number>();
   #readAt = Number.NEGATIVE_INFINITY;
   /** Per node, when it last failed to respond. */
   readonly #unresponsiveAt = new Map<number, number>();
@@ -116,7 +116,7 @@ export class Members {
   get known(): readonly Member[] {
     const { clock, replaceAfterMs } = this.#options;
     return this.#roster.map((member) => {
-      const since = this.#missing.get(member.node);
+      const since = this.#missingSince.get(member.node);
       if (since === undefined) return { ...member, presence: 'up' };
       return { ...member, presence: clock.monotonic() - since < replaceAfterMs ? 'silent' : 'away' };
     });
@@ -146,19 +146,19 @@ export class Members {
 
   /** Pings every member. */
   async survey(): Promise<readonly Member[]> {
-    const ask = async ({ node, storage, hasBadDisk }: Member): Promise<void> => {
+    const ping = async ({ node, storage, hasBadDisk }: Member): Promise<void> => {
       const port = this.of(node);
-      const answer = await port
+      const response = await port
         .hello()
         .catch(() => port.hello())
         .catch(() => undefined);
-      if (answer?.storage === storage && hasBadDisk !== true) this.#missing.delete(node);
+      if (response?.storage === storage && hasBadDisk !== true) this.#missingSince.delete(node);
       else {
         this.avoid(node);
-        this.#missing.set(node, this.#missing.get(node) ?? this.#options.clock.monotonic());
+        this.#missingSince.set(node, this.#missingSince.get(node) ?? this.#options.clock.monotonic());
       }
     };
-    await Promise.all((await this.refresh()).map(ask));
+    await Promise.all((await this.refresh()).map(ping));
     return this.known;
   }
 
@@ -178,7 +178,7 @@ export class Members {
     return now - (this.#downSince.get(node) ?? now);
   }
 
-  #trackReachability<Answer>(node: number, call: Promise<Answer>): Promise<Answer> {
+  #trackReachability<Result>(node: number, call: Promise<Result>): Promise<Result> {
     const reached = (): void => void this.#downSince.delete(node);
     call.then(reached, (error: unknown) => {
       if (!isStorageError(error, 'NODE_DOWN')) reached();

@@ -31,22 +31,29 @@ export async function placeSegment(
   const { members } = options;
   const { replicas: wanted, quorum } = await replicationFor(options, config);
   const { self, known: candidates } = members;
-  const asked: Disk[] = [];
-  const ask = (disk: Disk): Promise<unknown> => {
-    asked.push(disk);
+  const attempted: Disk[] = [];
+  const attempt = (disk: Disk): Promise<unknown> => {
+    attempted.push(disk);
     return make(disk);
   };
   const have = isAmong(self, candidates.filter(acceptsCopies)) ? [self] : [];
-  const own = Promise.all(have.map(ask));
-  own.catch(() => {}); // awaited below
+  const localCreation = Promise.all(have.map(attempt));
+  localCreation.catch(() => {}); // awaited below
   try {
-    const { succeeded: came, failed } = await recruit(options, { id, have, candidates, wanted, quorum, make: ask });
-    await own;
-    if (came.length >= quorum) return { replicas: came, quorum, wanted };
-    throw tooFewReplicas(copy, `${came.length} of ${quorum}`, failed);
+    const { succeeded: created, failed } = await recruit(options, {
+      id,
+      have,
+      candidates,
+      wanted,
+      quorum,
+      make: attempt,
+    });
+    await localCreation;
+    if (created.length >= quorum) return { replicas: created, quorum, wanted };
+    throw tooFewReplicasError(copy, `${created.length} of ${quorum}`, failed);
   } catch (error) {
-    await own.catch(() => {});
-    await dropCopies(members, copy, asked);
+    await localCreation.catch(() => {});
+    await dropCopies(members, copy, attempted);
     throw error;
   }
 }
@@ -57,7 +64,7 @@ export async function dropCopies(members: Members, copy: string, disks: readonly
 }
 
 /** Reports a disk error in preference to NODE_DOWN: a node whose disk rejected the copy is not down. */
-function tooFewReplicas(copy: string, count: string, failed: readonly unknown[]): StorageError {
+function tooFewReplicasError(copy: string, count: string, failed: readonly unknown[]): StorageError {
   const where = `copy ${copy}`;
   const cause = failed.find((error) => isStorageError(error, 'DISK_FULL', 'IO_ERROR', 'WRITER_FAILED'));
   if (isStorageError(cause))

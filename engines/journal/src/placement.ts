@@ -15,7 +15,7 @@ export interface Member extends Disk {
   readonly hasBadDisk?: boolean;
   /** See `DiskRow.isUnverified`. */
   readonly isUnverified?: boolean;
-  /** `away`: unresponsive for long enough that other nodes replace it. */
+  /** `silent`: unresponsive, but not yet replaced. `away`: unresponsive for long enough that other nodes replace it. */
   readonly presence: 'up' | 'silent' | 'away';
 }
 

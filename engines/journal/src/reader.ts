@@ -68,17 +68,17 @@ export class JournalReader implements SegmentReader {
       const row = await reload();
       await members.refresh();
       this.#row = row;
-      return await this.#callAny(call).catch((error: unknown) => this.#explain(error));
+      return await this.#callAny(call).catch((error: unknown) => this.#rethrowAsLost(error));
     }
   }
 
-  async #explain(cause: unknown): Promise<never> {
+  async #rethrowAsLost(cause: unknown): Promise<never> {
     if (!isStorageError(cause, 'SEGMENT_UNKNOWN')) throw cause;
-    // the segment may just have been deleted
+    // if the segment has just been deleted, the reload throws SEGMENT_UNKNOWN instead
     await this.#options.reload();
     throw new StorageError('SEGMENT_LOST', 'No disk that should have the segment has it', {
       where: `segment ${this.#options.id}`,
-      hint: 'A disk may have been restored from an older backup. Put the newer one back, or serve the rest: robust-server topic recover TOPIC --accept-loss',
+      hint: 'A disk may have been restored from an older backup. Put the newer disk back, or serve the remaining records with: robust-server topic recover TOPIC --accept-loss',
       cause,
     });
   }

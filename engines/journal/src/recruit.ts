@@ -1,5 +1,5 @@
 import type { Clock, SegmentId } from '@robustmq/core';
-import { type Gathered, gather } from './gather.ts';
+import { type GatherResult, gather } from './gather.ts';
 import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import { choose, isAmong, type Member } from './placement.ts';
@@ -23,19 +23,20 @@ export interface RecruitOptions {
 export async function recruit(
   { members, clock }: { readonly members: Members; readonly clock: Clock },
   { id, have, candidates, wanted, quorum, make }: RecruitOptions,
-): Promise<Gathered<Disk>> {
+): Promise<GatherResult<Disk>> {
   const succeeded = [...have];
   const failed: unknown[] = [];
   const rank = ({ node }: Member): number => Number(members.isAvoided(node));
-  const ask = ({ node, storage }: Disk): Promise<Disk> => make({ node, storage }).then(() => ({ node, storage }));
-  let left = candidates.filter(({ node, isJournal }) => isJournal && !have.some((disk) => disk.node === node));
+  const createCopy = ({ node, storage }: Disk): Promise<Disk> =>
+    make({ node, storage }).then(() => ({ node, storage }));
+  let untried = candidates.filter(({ node, isJournal }) => isJournal && !have.some((disk) => disk.node === node));
   for (;;) {
-    const staying = left.filter(({ isDraining }) => !isDraining);
-    const [from, upTo] = staying.length > 0 ? [staying, wanted] : [left, quorum];
-    const beside = members.known.filter((member) => isAmong(member, succeeded));
-    const next = choose(from, { id, count: upTo - succeeded.length, alreadyChosen: beside, rank });
-    left = left.filter((member) => !next.includes(member));
-    const round = await gather(clock, next.map(ask), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
+    const notDraining = untried.filter(({ isDraining }) => !isDraining);
+    const [from, upTo] = notDraining.length > 0 ? [notDraining, wanted] : [untried, quorum];
+    const holders = members.known.filter((member) => isAmong(member, succeeded));
+    const next = choose(from, { id, count: upTo - succeeded.length, alreadyChosen: holders, rank });
+    untried = untried.filter((member) => !next.includes(member));
+    const round = await gather(clock, next.map(createCopy), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
     succeeded.push(...round.succeeded);
     failed.push(...round.failed);
     // a node that refuses is replaced; a slow one is not, since that would add another wait to every new segment

@@ -4,12 +4,13 @@ import { allCopies, type CopyStore } from './replica/replica.ts';
 import type { SegmentRow } from './rows.ts';
 
 /**
- * This node's disk when its directory is a copy, which may be older than Meta's rows say. The replicas that it had at
- * startup reject appends, since they may have lost a fence, and are not trusted to determine the end of a segment. The
- * cluster treats the disk as unverified until upkeep has checked every row that references it.
+ * Represents this node's disk when its directory was copied or restored from a backup, and so may be older than the
+ * rows in Meta say. The replicas that the disk had at startup reject appends, since they may have lost a fence, and are
+ * not trusted to determine the end of a segment. The cluster treats the disk as unverified until `Upkeep` has checked
+ * every row that references it.
  */
 export class RestoredDisk {
-  /** The names of the copies that it had at startup. */
+  /** The names of the segment copies that the disk had at startup. */
   readonly copies: ReadonlySet<string>;
   readonly #marker: DirectoryMarker;
   readonly #store: CopyStore;

@@ -33,7 +33,7 @@ export interface SegmentRow {
   /** RECOVERING: the writer is being fenced, and may not know it yet. */
   readonly state: 'OPEN' | 'RECOVERING' | 'SEALED';
   readonly base: number;
-  /** -1 until it is sealed. */
+  /** The end offset, or -1 until the segment is sealed. */
   readonly end: number;
   /** The highest core epoch that has created or recovered the segment. */
   readonly epoch: number;
@@ -56,7 +56,7 @@ export const ensembleCodec: RowCodec<EnsembleRow> = rowCodec('E', 1, ({ id }) =>
   return { id };
 });
 
-/** Includes the node's traits, because the cluster learns them only after the disk is in use. */
+/** Includes the node's traits (roles and zone), because the cluster learns them only after the disk is in use. */
 export interface DiskRow extends Disk, NodeTraits {
   /** The disk was restored from a backup, and may lack data that segment rows say it has. */
   readonly isUnverified?: boolean;
@@ -64,7 +64,7 @@ export interface DiskRow extends Disk, NodeTraits {
 
 export const diskCodec: RowCodec<DiskRow> = rowCodec('D', 1, (json) => ({
   ...traitsOf(json),
-  ...disk(json),
+  ...parseDisk(json),
   ...(json.isUnverified === true && { isUnverified: true }),
 }));
 
@@ -75,25 +75,29 @@ export const segmentCodec: RowCodec<SegmentRow> = rowCodec('J', 1, (json) => {
   for (const key of ['base', 'end', 'epoch', 'term', 'quorum', 'wanted'])
     if (!Number.isSafeInteger(json[key])) throw new Error(`${key} is not an integer`);
   if (!Array.isArray(replicas) || replicas.length === 0) throw new Error('there are no replicas');
-  for (const one of replicas) disk(one as Record<string, unknown>);
+  for (const one of replicas) parseDisk(one as Record<string, unknown>);
   return json as unknown as SegmentRow; // every field was validated
 });
 
 export const checkpointCodec: RowCodec<SegmentCheckpoint> = {
-  encode: ({ at, state }) => stored.encode({ at, state: Buffer.from(state).toString('base64') }),
+  encode: ({ at, state }) => storedCheckpointCodec.encode({ at, state: Buffer.from(state).toString('base64') }),
   decode: (value, key) => {
-    const { at, state } = stored.decode(value, key);
+    const { at, state } = storedCheckpointCodec.decode(value, key);
     return { at, state: Buffer.from(state, 'base64') };
   },
 };
 
-const stored: RowCodec<{ readonly at: number; readonly state: string }> = rowCodec('C', 1, ({ at, state }) => {
-  if (typeof at !== 'number' || typeof state !== 'string')
-    throw new Error('a checkpoint must have an offset and a state');
-  return { at, state };
-});
+const storedCheckpointCodec: RowCodec<{ readonly at: number; readonly state: string }> = rowCodec(
+  'C',
+  1,
+  ({ at, state }) => {
+    if (typeof at !== 'number' || typeof state !== 'string')
+      throw new Error('a checkpoint must have an offset and a state');
+    return { at, state };
+  },
+);
 
-function disk({ node, storage }: Record<string, unknown>): Disk {
+function parseDisk({ node, storage }: Record<string, unknown>): Disk {
   if (typeof node !== 'number' || typeof storage !== 'string')
     throw new Error('a disk must have a node and a storage id');
   return { node, storage };

@@ -13,15 +13,15 @@ import type { Disk, SegmentRow } from './rows.ts';
  */
 export async function salvage(members: Members, id: SegmentId, row: SegmentRow): Promise<SegmentRow | undefined> {
   const disks = await members.refresh();
-  const left = row.replicas.filter((disk) => isAmong(disk, disks));
-  const ends = await Promise.all(left.map((disk) => endOn(members, disk, id, row)));
+  const remaining = row.replicas.filter((disk) => isAmong(disk, disks));
+  const ends = await Promise.all(remaining.map((disk) => endOffsetOn(members, disk, id, row)));
   const end = Math.max(...ends);
   if (end < row.base) return undefined;
-  return { ...row, state: 'SEALED', end, replicas: left.filter((_, at) => ends[at] === end), mayBeShort: true };
+  return { ...row, state: 'SEALED', end, replicas: remaining.filter((_, at) => ends[at] === end), mayBeShort: true };
 }
 
 /** The error for a caller that has not accepted the loss and would otherwise reuse the offsets past the end. */
-export function tailLost(id: SegmentId, { end }: SegmentRow): StorageError {
+export function tailLostError(id: SegmentId, { end }: SegmentRow): StorageError {
   return new StorageError('SEGMENT_LOST', `The segment's records from offset ${end} on are lost`, {
     where: `segment ${id}`,
     hint: 'Run `topic recover --accept-loss` again: it did not finish',
@@ -29,7 +29,7 @@ export function tailLost(id: SegmentId, { end }: SegmentRow): StorageError {
 }
 
 /** @returns -1 for a copy that is damaged or gone */
-async function endOn(
+async function endOffsetOn(
   members: Members,
   { node, storage }: Disk,
   id: SegmentId,

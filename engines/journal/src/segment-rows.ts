@@ -2,7 +2,7 @@ import type { MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, 
 import { pagesOf } from '@robustmq/core/internal';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
 export interface KnownSegment {
   readonly id: SegmentId;
@@ -76,7 +76,7 @@ export class SegmentRows {
 
   /** All segments, a page at a time. */
   async *pages(): AsyncGenerator<readonly KnownSegment[]> {
-    for await (const page of pagesOf(this.#meta, { prefix: SEGMENT_PREFIX, limit: PAGE }))
+    for await (const page of pagesOf(this.#meta, { prefix: SEGMENT_PREFIX, limit: PAGE_SIZE }))
       yield page.entries.map(segmentOf);
   }
 

@@ -21,7 +21,7 @@ export interface JournalSettings extends SegmentStoreSettings {
   readonly backfillBytesPerSecond: number;
   readonly slowAppendMs: number;
   readonly replaceAfterMs: number;
-  /** For forecasts. */
+  /** Used for cost forecasts. */
   readonly prices: { readonly perGbMonth: number };
 }
 
@@ -141,7 +141,7 @@ export function checkTopic({ replicas = MAX_REPLICAS, quorum = 1 }: Partial<Repl
 
 function checkQuorum({ replicas, quorum }: ReplicationSettings, code: StorageCode): void {
   if (quorum > replicas)
-    throw new StorageError(code, `quorum is ${quorum}, and there are ${replicas} replicas`, {
+    throw new StorageError(code, `quorum is ${quorum}, but there are only ${replicas} replicas`, {
       hint: `Set quorum to ${majorityOf(replicas)}, or leave it out`,
     });
 }

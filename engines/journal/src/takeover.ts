@@ -8,14 +8,14 @@ import {
 } from '@robustmq/core';
 import { higherEpoch } from '@robustmq/engine-segment-store';
 import { isDamage } from './any-copy.ts';
-import { type Gathered, gather } from './gather.ts';
+import { type GatherResult, gather } from './gather.ts';
 import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import { isAmong } from './placement.ts';
 import { recruit } from './recruit.ts';
 import type { FencedCopy, RaiseOptions } from './replica/port.ts';
 import type { Disk, SegmentRow } from './rows.ts';
-import { salvage, tailLost } from './salvage.ts';
+import { salvage, tailLostError } from './salvage.ts';
 import type { SegmentRows } from './segment-rows.ts';
 
 export interface TakeoverOptions {
@@ -68,17 +68,17 @@ export async function takeOver(options: TakeoverOptions, id: SegmentId, epoch: n
     const { row, revision } = known;
     if (epoch < row.epoch) throw higherEpoch(id, epoch, row.epoch);
     if (row.state === 'SEALED') {
-      if (row.mayBeShort === true && options.acceptLoss !== true) throw tailLost(id, row);
+      if (row.mayBeShort === true && options.acceptLoss !== true) throw tailLostError(id, row);
       if (epoch === row.epoch || (await rows.put(id, { ...row, epoch }, revision)) !== undefined) return { row };
       continue;
     }
     const recovering: SegmentRow = { ...row, state: 'RECOVERING', epoch, term: row.term + 1 };
-    const taken = await rows.put(id, recovering, revision);
-    if (taken === undefined) continue;
+    const newRevision = await rows.put(id, recovering, revision);
+    if (newRevision === undefined) continue;
     options.fenced(id);
     const sealed = await findEnd(options, id, recovering);
     const checkpoint = await rows.checkpoint(row);
-    if (sealed !== undefined && (await rows.put(id, sealed, taken)) !== undefined)
+    if (sealed !== undefined && (await rows.put(id, sealed, newRevision)) !== undefined)
       return { row: sealed, ...(checkpoint !== undefined && checkpoint.at <= sealed.end && { checkpoint }) };
     // the segment was taken over or deleted concurrently
   }
@@ -90,15 +90,15 @@ async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow)
   const { copy, term, replicas, quorum } = row;
   // any set of this many replicas includes one that has synced every acknowledged append
   const enough = replicas.length - quorum + 1;
-  const asked = replicas.map(async (disk): Promise<FenceResponse> => {
-    const answer = await members.of(disk.node).fence({ copy, storage: disk.storage }, { term });
-    return { ...answer, disk };
+  const fenceCalls = replicas.map(async (disk): Promise<FenceResponse> => {
+    const response = await members.of(disk.node).fence({ copy, storage: disk.storage }, { term });
+    return { ...response, disk };
   });
   // the more replicas respond, the more disks are known to have a complete copy
-  const answers = await gather(clock, asked, { enough: Math.max(enough, quorum), graceMs: GRACE_MS });
-  if (answers.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
+  const responses = await gather(clock, fenceCalls, { enough: Math.max(enough, quorum), graceMs: GRACE_MS });
+  if (responses.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   try {
-    return await resolveEnd(options, id, row, answers);
+    return await resolveEnd(options, id, row, responses);
   } catch (error) {
     if (options.acceptLoss !== true || !isStorageError(error, 'SEGMENT_LOST', 'CORRUPT')) throw error;
     const left = await salvage(members, id, row);
@@ -115,71 +115,77 @@ async function resolveEnd(
   options: TakeoverOptions,
   id: SegmentId,
   row: SegmentRow,
-  { succeeded: came, failed }: Gathered<FenceResponse>,
+  { succeeded: responded, failed }: GatherResult<FenceResponse>,
 ): Promise<SegmentRow | undefined> {
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
   // a truncated replica is not trusted for the end offset while another replica may still report a higher one
-  const isFinal = came.length + failed.filter(isDamage).length === replicas.length;
+  const isFinal = responded.length + failed.filter(isDamage).length === replicas.length;
   // a restored replica is not trusted until it has been compared with all others, which is impossible if a disk was
   // wiped
   const isCompared =
-    came.length + failed.filter((error) => isStorageError(error, 'SEGMENT_UNKNOWN')).length === replicas.length;
-  const certain = came.filter(({ mayBeShort, isRestored }) =>
+    responded.length + failed.filter((error) => isStorageError(error, 'SEGMENT_UNKNOWN')).length === replicas.length;
+  const trusted = responded.filter(({ mayBeShort, isRestored }) =>
     isRestored === true ? isCompared : isFinal || mayBeShort !== true,
   );
-  // replicas that do not respond may be part of the write quorum, so only this many responses are sure to cover all
-  // acknowledged appends
-  const counted = quorum - (replicas.length - certain.length);
-  // take the longest even if no other replica reaches it: a truncated log looks the same as a lagging one
-  const last = counted > 0 ? came.toSorted((a, b) => b.end - a.end)[0] : undefined;
-  if (last === undefined) throw tooFewReplicas(id, row, { succeeded: came, failed, disks: await members.refresh() });
-  const { end, bytes, disk: from } = last;
-  const committed = Math.max(...came.map((answer) => answer.committed));
+  // replicas without a trusted response may be part of the write quorum, so only this many of the responses are sure to
+  // cover all acknowledged appends
+  const counted = quorum - (replicas.length - trusted.length);
+  // take the longest copy even if no other replica reaches its end: a truncated log looks the same as a lagging one
+  const longest = counted > 0 ? responded.toSorted((a, b) => b.end - a.end)[0] : undefined;
+  if (longest === undefined)
+    throw tooFewReplicasError(id, row, { succeeded: responded, failed, disks: await members.refresh() });
+  const { end, bytes, disk: from } = longest;
+  const committed = Math.max(...responded.map((response) => response.committed));
   if (end < committed)
     throw new StorageError('CORRUPT', `The replicas end at ${end}, but ${committed} was acknowledged`, {
       where: `segment ${id}`,
       hint: 'A disk has lost data that it had synced. Start the other replicas, or keep what is left with `topic recover --accept-loss`',
     });
-  const raised = came.map(async ({ disk, end: own }): Promise<Disk> => {
-    if (own < end) await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from });
+  const catchUps = responded.map(async ({ disk, end: replicaEnd }): Promise<Disk> => {
+    if (replicaEnd < end)
+      await members.of(disk.node).raise({ copy, storage: disk.storage }, { term, end, bytes, from });
     return disk;
   });
   // only a replica that confirms having everything counts as a complete copy
-  const whole = await gather(clock, raised, { enough: quorum, graceMs: GRACE_MS });
-  if (whole.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
+  const complete = await gather(clock, catchUps, { enough: quorum, graceMs: GRACE_MS });
+  if (complete.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   // a tail that is damaged or does not fit on disk must not block recovery if the other replicas can determine the end
   // without it
   const isStuck =
-    whole.succeeded.length < quorum &&
-    whole.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
-  if (isStuck && whole.failed.length > 0 && counted > 1)
-    return await resolveEnd(options, id, row, { succeeded: came.filter((answer) => answer !== last), failed });
+    complete.succeeded.length < quorum &&
+    complete.failed.every((error) => isStorageError(error, 'DISK_FULL') || isDamage(error));
+  if (isStuck && complete.failed.length > 0 && counted > 1)
+    return await resolveEnd(options, id, row, {
+      succeeded: responded.filter((response) => response !== longest),
+      failed,
+    });
   const damaged = failed.filter(isUnusable).length;
-  const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, whole);
+  const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, complete);
   if (holders === undefined) return undefined;
   logger.info({ segment: id, end, replicas: holders.length }, 'a segment was taken over');
   return { ...row, state: 'SEALED', end, replicas: holders };
 }
 
 /**
- * Fewer than `quorum` responses can determine the end, but it may be beyond what the unresponsive replicas have. Sealed
- * in that state, the segment would tolerate fewer disk failures than promised, so it is copied to other nodes first.
- * @returns the disks that have a complete copy; `undefined` if a higher term has fenced one
+ * Makes sure that `quorum` disks have a complete copy. Fewer than `quorum` responses can determine the end offset, but
+ * that offset may be beyond what the unresponsive replicas have. Sealed in that state, the segment would tolerate fewer
+ * disk failures than promised, so it is copied to other nodes first.
+ * @returns the disks that have a complete copy; `undefined` if a higher term has fenced one of them
  */
 async function reachQuorum(
   options: TakeoverOptions,
   { id, row, goal, damaged }: SealPlan,
-  whole: Gathered<Disk>,
+  complete: GatherResult<Disk>,
 ): Promise<readonly Disk[] | undefined> {
   const { members } = options;
   const { copy, base, quorum, replicas } = row;
-  if (whole.succeeded.length >= quorum) return whole.succeeded;
+  if (complete.succeeded.length >= quorum) return complete.succeeded;
   const all = await members.refresh();
   const candidates = all.filter((member) => member.isJournal && !isAmong(member, replicas));
   const make = async ({ node, storage }: Disk): Promise<void> => {
     const state = await members.of(goal.from.node).state({ copy, storage: goal.from.storage });
-    // a replica that was left out earlier already has a partial copy
+    // a replica that was dropped from the segment earlier already has a partial copy
     await members
       .of(node)
       .create({ copy, storage }, { base, state })
@@ -188,9 +194,9 @@ async function reachQuorum(
       });
     await members.of(node).raise({ copy, storage }, goal);
   };
-  const { succeeded: came, failed } = await recruit(options, {
+  const { succeeded: responded, failed } = await recruit(options, {
     id,
-    have: whole.succeeded,
+    have: complete.succeeded,
     candidates,
     wanted: quorum,
     quorum,
@@ -199,29 +205,32 @@ async function reachQuorum(
   if (failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   // do not wait for disks that are no longer in the cluster or whose copy is damaged
   const possible = candidates.length + replicas.filter((disk) => isAmong(disk, all)).length - damaged;
-  if (came.length >= Math.min(quorum, possible)) return came;
-  const silent = [...replicas, ...candidates].filter((disk) => isAmong(disk, all) && !isAmong(disk, came));
+  if (responded.length >= Math.min(quorum, possible)) return responded;
+  const silent = [...replicas, ...candidates].filter((disk) => isAmong(disk, all) && !isAmong(disk, responded));
   throw new StorageError(
     'TIMEOUT',
-    `Sealing the segment requires a complete copy on ${quorum} disks, but only ${came.length} have one`,
+    `Sealing the segment requires a complete copy on ${quorum} disks, but only ${responded.length} have one`,
     {
       where: `segment ${id}`,
       hint: `Start nodes ${silent.map(({ node }) => node).join(', ')} again, or check their disks and the network`,
-      cause: failed[0] ?? whole.failed[0],
+      cause: failed[0] ?? complete.failed[0],
     },
   );
 }
 
-/** Whether the disk is the one in the row, but its copy is damaged or missing after a restore. */
+/**
+ * Whether the error means that the disk is the one listed in the segment's row, but its copy is damaged or missing
+ * after a restore.
+ */
 function isUnusable(error: unknown): boolean {
   return isStorageError(error, 'CORRUPT', 'SEGMENT_UNKNOWN');
 }
 
 /** `disks`: the disks currently in the cluster. */
-function tooFewReplicas(
+function tooFewReplicasError(
   id: SegmentId,
   { replicas, quorum }: SegmentRow,
-  { succeeded: came, failed, disks }: Gathered<FenceResponse> & { readonly disks: readonly Disk[] },
+  { succeeded: responded, failed, disks }: GatherResult<FenceResponse> & { readonly disks: readonly Disk[] },
 ): StorageError {
   const enough = replicas.length - quorum + 1;
   const gone = failed.filter(isUnusable).length + replicas.filter((disk) => !isAmong(disk, disks)).length;
@@ -233,9 +242,9 @@ function tooFewReplicas(
       hint: 'Put an old disk back, or keep what is left with `topic recover --accept-loss`',
       cause,
     });
-  const restored = came.flatMap(({ disk, isRestored }) => (isRestored === true ? disk.node : [])).join(', ');
+  const restored = responded.flatMap(({ disk, isRestored }) => (isRestored === true ? disk.node : [])).join(', ');
   // a disk that responded and was wiped afterwards counts only once
-  const answered = came.filter(({ disk }) => isAmong(disk, disks)).length;
+  const answered = responded.filter(({ disk }) => isAmong(disk, disks)).length;
   if (restored !== '' && answered + gone >= replicas.length)
     return new StorageError(
       'SEGMENT_LOST',

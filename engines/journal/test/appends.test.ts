@@ -11,7 +11,7 @@ const batchAt = (baseOffset, bytes = 10) =>
   Buffer.from(encodeBatch([{ key: null, value: Buffer.alloc(bytes, baseOffset), timestamp: 0 }], { baseOffset }));
 
 /** A connection to a replica that accepts all appends except those to the copy `fenced`. */
-function connected() {
+function connectToReplica() {
   const clock = new VirtualClock();
   const network = new LocalNodes(clock);
   const peer = { requests: [], stored: new Map(), isOld: false, disk: Promise.resolve() };
@@ -38,7 +38,7 @@ function connected() {
 
 describe('Appends to copies on the same node', () => {
   test('share a request, and each gets its own result', async () => {
-    const { peer, append } = connected();
+    const { peer, append } = connectToReplica();
     const damaged = batchAt(0).fill(9, 70);
     const sent = [
       append('a', batchAt(2 ** 40)),
@@ -52,7 +52,7 @@ describe('Appends to copies on the same node', () => {
   });
 
   test('arrive intact at any size, even if their buffers are reused while they wait', async () => {
-    const { peer, clock, append } = connected();
+    const { peer, clock, append } = connectToReplica();
     const { promise, resolve } = Promise.withResolvers();
     peer.disk = promise;
     const sizes = [1, 1, 1, 200_000, 100_000, 3_000_000, 1, 1];
@@ -70,7 +70,7 @@ describe('Appends to copies on the same node', () => {
   });
 
   test('all time out when the node does not respond, including those still queued', async () => {
-    const { peer, clock, append } = connected();
+    const { peer, clock, append } = connectToReplica();
     peer.disk = new Promise(() => {});
     const sent = [];
     for (; sent.length < 9; await clock.advance(1)) sent.push(append('a', batchAt(0)));
@@ -79,7 +79,7 @@ describe('Appends to copies on the same node', () => {
   });
 
   test('are sent singly to an older version, and batched once it is upgraded', async () => {
-    const { peer, append } = connected();
+    const { peer, append } = connectToReplica();
     peer.isOld = true;
     expect(await Promise.all([append('fenced', batchAt(0)), append('a', batchAt(0))])).toEqual(['FENCED', 1]);
     expect(decodeNodeMessage(peer.requests.at(-1).request)).toEqual({

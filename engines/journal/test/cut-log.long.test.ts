@@ -1,7 +1,7 @@
 import { cp, readFile, rename, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { append, begin, Nodes, read } from './nodes.ts';
+import { append, createSegment, Nodes, read } from './nodes.ts';
 
 test.each([
   [1, 0],
@@ -11,7 +11,7 @@ test.each([
   'a replica whose log was truncated at a multiple of %i bytes does not decide the segment end, even after %i restarts',
   async (step, restarts) => {
     const all = await Nodes.start(1, 2, 3);
-    const writer = await begin(all.engines.get(1), 's');
+    const writer = await createSegment(all.engines.get(1), 's');
     await all.stop(3);
     await append(writer, 0, 20);
     // the state after a crash: the records are only in the write-ahead log

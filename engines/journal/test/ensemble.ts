@@ -3,7 +3,7 @@ import { noopMetrics } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import journal from '../src/index.ts';
 
-export const SMALL = {
+export const SMALL_CONFIG = {
   walFileBytes: 40 * 1024 * 1024,
   walFiles: 3,
   ringBytes: 20 * 1024 * 1024,
@@ -24,8 +24,8 @@ export function inThisProcess({ clock }) {
 }
 
 /**
- * Presents several nodes, each with its own directory, as one engine: the first node, which closes and crashes together
- * with the rest. `newNetwork` returns a function that opens connected nodes; `members` are their traits.
+ * Presents several nodes, each with its own directory, as one engine. Calls go to the first node, and all nodes close
+ * and crash together. `newNetwork` returns a function that opens connected nodes; `members` lists each node's traits.
  */
 export function asOneEngine(name, newNetwork, members = [{}, {}, {}]) {
   /** Keyed by parent folder: nodes opened in sibling directories can reach each other. */

@@ -1,11 +1,11 @@
 import { readFile, rm } from 'node:fs/promises';
 import { expect, test, vi } from 'vitest';
 import { RemoteReplica } from '../src/replica/remote-replica.ts';
-import { append, begin, Nodes, nodesOf, read, until } from './nodes.ts';
+import { append, createSegment, Nodes, nodesOf, read, until } from './nodes.ts';
 
 test('a segment has three replicas and continues with two when a node stops; the next segment has three again', async () => {
   const all = await Nodes.start(1, 2, 3);
-  const writer = await begin(all.engines.get(1), 's1');
+  const writer = await createSegment(all.engines.get(1), 's1');
   await append(writer, 0, 10);
   expect(nodesOf(await all.row('s1'))).toEqual([1, 2, 3]);
   await all.stop(3);
@@ -16,7 +16,7 @@ test('a segment has three replicas and continues with two when a node stops; the
   await all.maintain();
   await expect(append(writer, 30, 31)).rejects.toMatchObject({ code: 'SEGMENT_MUST_ROLL', outcome: 'none' });
   expect(await writer.seal()).toEqual({ end: 30 });
-  await append(await begin(all.engines.get(1), 's2', { base: 30 }), 30, 31);
+  await append(await createSegment(all.engines.get(1), 's2', { base: 30 }), 30, 31);
   expect(nodesOf(await all.row('s2'))).toEqual([1, 2, 3]);
   await all.settle('s1', [1, 2, 3]);
   await all.stop(1);
@@ -26,7 +26,7 @@ test('a segment has three replicas and continues with two when a node stops; the
 
 test('an idle open segment is replicated once more nodes are available', async () => {
   const all = await Nodes.start(1);
-  const writer = await begin(all.engines.get(1), 's');
+  const writer = await createSegment(all.engines.get(1), 's');
   await append(writer, 0, 5);
   for (const node of [2, 3]) await all.start(node);
   // new nodes are discovered after a delay
@@ -37,18 +37,18 @@ test('an idle open segment is replicated once more nodes are available', async (
 
 test("another node takes over a dead node's open segment with all acknowledged records", async () => {
   const all = await Nodes.start(1, 2, 3);
-  await append(await begin(all.engines.get(1), 's'), 0, 50);
+  await append(await createSegment(all.engines.get(1), 's'), 0, 50);
   await all.stop(1);
   const { end } = await all.engines.get(2).recover('s', { epoch: 2 });
   expect(end).toBe(50);
   expect(await read(all.engines.get(3), 's')).toBe(50);
   await all.stop(3);
-  await expect(begin(all.engines.get(2), 't')).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
+  await expect(createSegment(all.engines.get(2), 't')).rejects.toMatchObject({ code: 'NODE_DOWN', outcome: 'none' });
 });
 
 test('a segment with one replica down and the other wiped waits, and loses nothing', async () => {
   const all = await Nodes.start(1, 2);
-  const writer = await begin(all.engines.get(1), 's');
+  const writer = await createSegment(all.engines.get(1), 's');
   await append(writer, 0, 10);
   await all.stop(2);
   // stored only on node 1, and never acknowledged
@@ -69,7 +69,7 @@ test('a segment with one replica down and the other wiped waits, and loses nothi
 
 test('a wiped disk is refilled, and a damaged copy is bypassed and repaired', async () => {
   const all = await Nodes.start(1, 2, 3);
-  const writer = await begin(all.engines.get(1), 's');
+  const writer = await createSegment(all.engines.get(1), 's');
   await append(writer, 0, 40);
   await writer.seal();
   await all.wipe(2);
@@ -98,10 +98,10 @@ test('a single node keeps one copy, warns and refuses larger quorums; its data i
   expect(all.logged).toEqual([
     'there is one node: data on this engine is not replicated until the node joins a cluster',
   ]);
-  const writer = await begin(alone, 's');
+  const writer = await createSegment(alone, 's');
   await append(writer, 0, 5);
   await writer.seal();
-  await expect(begin(alone, 't', { config: { quorum: 2 } })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+  await expect(createSegment(alone, 't', { config: { quorum: 2 } })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   await all.stop(1);
   for (const node of [1, 2, 3]) await all.start(node);
   await all.settle('s', [1, 2, 3]);
@@ -118,8 +118,8 @@ test('a single node refuses an empty disk in place of its own', async () => {
 test('a segment with two replicas does not wait long for a dead one when a third node is available', async () => {
   const all = await Nodes.start(1, 2, 3);
   await all.stop(3);
-  const writer = await begin(all.engines.get(1), 's');
-  const other = await begin(all.engines.get(1), 'other');
+  const writer = await createSegment(all.engines.get(1), 's');
+  const other = await createSegment(all.engines.get(1), 'other');
   await append(writer, 0, 5);
   await all.start(3);
   await all.stop(2);
@@ -131,7 +131,7 @@ test('a segment with two replicas does not wait long for a dead one when a third
   tries.mockRestore();
   // new segments share one listing of the nodes
   const lists = vi.spyOn(all.meta, 'list');
-  await Promise.all(['a', 'b', 'c', 'd'].map((id) => begin(all.engines.get(1), id)));
+  await Promise.all(['a', 'b', 'c', 'd'].map((id) => createSegment(all.engines.get(1), id)));
   expect(lists.mock.calls.filter(([{ prefix }]) => prefix === 'node/')).toHaveLength(1);
   expect(await all.engines.get(1).recover('s', { epoch: 2 })).toMatchObject({ end: 6 });
   expect(nodesOf(await all.row('s'))).toEqual([1, 3]);

@@ -15,7 +15,7 @@ import { LocalNodes, MemoryMeta } from '@robustmq/core/testing';
 import { expect, onTestFinished, vi } from 'vitest';
 import journal from '../src/index.ts';
 import { GRACE_MS } from '../src/limits.ts';
-import { SMALL } from './ensemble.ts';
+import { SMALL_CONFIG } from './ensemble.ts';
 
 /**
  * Extends the grace period: tests assert which nodes have a copy, so a busy machine must not cause one to be skipped.
@@ -51,7 +51,7 @@ export class Nodes {
       instance: 'journal',
       node,
       dir,
-      config: { ...SMALL, ...config },
+      config: { ...SMALL_CONFIG, ...config },
       fs,
       lock: lockDirectory,
       clock,
@@ -137,9 +137,9 @@ export class Nodes {
 
 export const nodesOf = ({ replicas }) => replicas.map(({ node }) => node).toSorted();
 /** Waits for background work. */
-export const until = (look) => vi.waitFor(look, { timeout: 50_000, interval: 50 });
+export const until = (check) => vi.waitFor(check, { timeout: 50_000, interval: 50 });
 
-export function begin(engine, id, { base = 0, epoch = 1, config = {} } = {}) {
+export function createSegment(engine, id, { base = 0, epoch = 1, config = {} } = {}) {
   return engine.create(id, { base, epoch, config, state: Buffer.from(id) });
 }
 

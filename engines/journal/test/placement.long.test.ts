@@ -3,7 +3,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { ensembleOf } from '../src/placement.ts';
 import { throttle } from '../src/upkeep/throttle.ts';
-import { append, begin, Nodes, nodesOf, read } from './nodes.ts';
+import { append, createSegment, Nodes, nodesOf, read } from './nodes.ts';
 
 test('an ensemble has a disk in each zone, and the disks in a zone share its load', () => {
   const members = [...'aaabbc'].map((zone, node) => ({ node, zone, storage: '', isJournal: true, presence: 'up' }));
@@ -21,11 +21,11 @@ test('a new segment is spread across zones, and uses fewer only while one is dow
   for (const [at, zone] of [...'aab'].entries()) await all.start(at + 1, { zone });
   const config = { replicas: 2 };
   for (const id of 'stuv') {
-    await begin(all.engines.get(1), id, { config });
+    await createSegment(all.engines.get(1), id, { config });
     expect(nodesOf(await all.row(id))).toEqual([1, 3]);
   }
   await all.stop(3);
-  await append(await begin(all.engines.get(1), 'w', { config }), 0, 3);
+  await append(await createSegment(all.engines.get(1), 'w', { config }), 0, 3);
   expect(nodesOf(await all.row('w'))).toEqual([1, 2]);
   await all.start(3, { zone: 'b' });
   await all.settle('w', [expect.any(Number), 3]);
@@ -34,7 +34,7 @@ test('a new segment is spread across zones, and uses fewer only while one is dow
 test('nodes without the journal role write, read, ingest and take over, but store no copy', async () => {
   const all = await Nodes.start(1, 2);
   const [one, other] = [await all.start(4, { roles: ['broker'] }), await all.start(5, { roles: ['broker'] })];
-  const writer = await begin(one, 's');
+  const writer = await createSegment(one, 's');
   await append(writer, 0, 20);
   expect(await writer.read(5, { maxBytes: 100_000 })).toMatchObject({ next: 20 });
   expect(await writer.offsetForTimestamp(7)).toBe(7);
@@ -49,10 +49,10 @@ test('nodes without the journal role write, read, ingest and take over, but stor
 
 test('a drained node gets no new copies, and keeps those it has until another node can take them', async () => {
   const all = await Nodes.start(1, 2, 3);
-  await append(await begin(all.engines.get(1), 'old'), 0, 10);
+  await append(await createSegment(all.engines.get(1), 'old'), 0, 10);
   all.draining.add(3);
   await all.maintain();
-  await begin(all.engines.get(3), 'new');
+  await createSegment(all.engines.get(3), 'new');
   expect([nodesOf(await all.row('old')), nodesOf(await all.row('new'))]).toEqual([
     [1, 2, 3],
     [1, 2],
@@ -65,7 +65,7 @@ test('a drained node gets no new copies, and keeps those it has until another no
 
 test('a sealed writer can still read after all its copies have moved', async () => {
   const all = await Nodes.start(1);
-  const writer = await begin(await all.start(3, { roles: ['broker'] }), 's', { config: { replicas: 1 } });
+  const writer = await createSegment(await all.start(3, { roles: ['broker'] }), 's', { config: { replicas: 1 } });
   await append(writer, 0, 10);
   await writer.seal();
   await all.start(2);
@@ -77,7 +77,7 @@ test('a sealed writer can still read after all its copies have moved', async () 
 
 test('the copies of a node that stays down are recreated on another', async () => {
   const all = await Nodes.start(1, 2, 3);
-  const writer = await begin(all.engines.get(1), 's');
+  const writer = await createSegment(all.engines.get(1), 's');
   await append(writer, 0, 10);
   await writer.seal();
   await all.settle('s', [1, 2, 3]);
@@ -88,7 +88,7 @@ test('the copies of a node that stays down are recreated on another', async () =
 
 test('no copy is dropped in favour of a damaged one', async () => {
   const all = await Nodes.start(1, 2);
-  const writer = await begin(all.engines.get(1), 's');
+  const writer = await createSegment(all.engines.get(1), 's');
   await append(writer, 0, 10);
   await writer.seal();
   await all.damage(1);
@@ -121,8 +121,8 @@ test('back-fill respects its rate limit, and halves it while appends are slow', 
 
 test('a node that has just joined gets a copy of the next segment', async () => {
   const all = await Nodes.start(1, 2);
-  await begin(all.engines.get(1), 'before');
+  await createSegment(all.engines.get(1), 'before');
   await all.start(3);
-  await begin(all.engines.get(1), 'after');
+  await createSegment(all.engines.get(1), 'after');
   expect(nodesOf(await all.row('after'))).toEqual([1, 2, 3]);
 });

@@ -1,21 +1,21 @@
 import { encodeBatch, nodeFileSystem } from '@robustmq/core';
 import { expect, test } from 'vitest';
-import { append, begin, Nodes, nodesOf } from './nodes.ts';
+import { append, createSegment, Nodes, nodesOf } from './nodes.ts';
 
 const MIB = 1024 * 1024;
-const FULL = { config: { reserveBytes: 64 * MIB }, fs: { ...nodeFileSystem, freeBytes: async () => 60 * MIB } };
+const FULL_DISK = { config: { reserveBytes: 64 * MIB }, fs: { ...nodeFileSystem, freeBytes: async () => 60 * MIB } };
 
 test('on full disks, a segment allowed to use the reserve can be written, even after a replica restarts, and copied', async () => {
   const nodes = await Nodes.start();
-  for (const node of [1, 2]) await nodes.start(node, FULL);
+  for (const node of [1, 2]) await nodes.start(node, FULL_DISK);
   const engine = nodes.engines.get(1);
-  await expect(begin(engine, 'records')).rejects.toMatchObject({ code: 'DISK_FULL' });
+  await expect(createSegment(engine, 'records')).rejects.toMatchObject({ code: 'DISK_FULL' });
 
   const options = { base: 0, epoch: 1, config: {}, state: Buffer.alloc(0), mayUseReserve: true };
   const writer = await engine.create('offsets', options);
   await append(writer, 0, 1);
   await nodes.stop(2);
-  await nodes.start(2, FULL);
+  await nodes.start(2, FULL_DISK);
   await append(writer, 1, 2);
   expect(await writer.seal()).toEqual({ end: 2 });
 

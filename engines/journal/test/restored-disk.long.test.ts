@@ -1,7 +1,7 @@
 import { cp, rm } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import { RemoteReplica } from '../src/replica/remote-replica.ts';
-import { append, begin, Nodes, read, until } from './nodes.ts';
+import { append, createSegment, Nodes, read, until } from './nodes.ts';
 
 const CONFIGS = { revision: 0, of: () => undefined };
 
@@ -22,7 +22,7 @@ async function backUp(nodes, node) {
  * Waits until every replica has the segment up to `end`. A replica that lags when its node stops is removed from the
  * row.
  */
-async function replicated(nodes, id, end) {
+async function waitUntilReplicated(nodes, id, end) {
   const { copy, replicas } = await nodes.row(id);
   for (const { node, storage } of replicas) {
     const signal = new AbortController().signal;
@@ -39,9 +39,9 @@ async function unverifiedOf(engine) {
 
 test('a restored disk does not decide the segment end, even after another restart', async () => {
   const nodes = await Nodes.start(1, 2, 3);
-  const writer = await begin(nodes.engines.get(1), 's');
+  const writer = await createSegment(nodes.engines.get(1), 's');
   await append(writer, 0, 10);
-  await replicated(nodes, 's', 10);
+  await waitUntilReplicated(nodes, 's', 10);
   const restore = await backUp(nodes, 2);
   await append(writer, 10, 11);
   await nodes.stop(3);
@@ -71,9 +71,9 @@ test('a restored disk does not decide the segment end, even after another restar
 
 test('a restored disk plus a wiped one requires an operator to accept the loss', async () => {
   const nodes = await Nodes.start(1, 2, 3);
-  const writer = await begin(nodes.engines.get(1), 's');
+  const writer = await createSegment(nodes.engines.get(1), 's');
   await append(writer, 0, 10);
-  await replicated(nodes, 's', 10);
+  await waitUntilReplicated(nodes, 's', 10);
   const restore = await backUp(nodes, 2);
   await restore();
   await nodes.start(2);
@@ -86,11 +86,11 @@ test('a restored disk plus a wiped one requires an operator to accept the loss',
 test('a restored disk receives its missing segments, including an idle open one', async () => {
   const nodes = await Nodes.start(1, 2, 3);
   const restore = await backUp(nodes, 2);
-  const sealed = await begin(nodes.engines.get(1), 'sealed');
+  const sealed = await createSegment(nodes.engines.get(1), 'sealed');
   await append(sealed, 0, 10);
   await sealed.seal();
-  await append(await begin(nodes.engines.get(1), 'open'), 0, 5);
-  await replicated(nodes, 'open', 5);
+  await append(await createSegment(nodes.engines.get(1), 'open'), 0, 5);
+  await waitUntilReplicated(nodes, 'open', 5);
   await restore();
   const restored = await nodes.start(2);
   await until(async () => {
@@ -104,8 +104,8 @@ test('a restored disk receives its missing segments, including an idle open one'
 
 test('three restored disks that start together need no operator', async () => {
   const nodes = await Nodes.start(1, 2, 3);
-  await append(await begin(nodes.engines.get(1), 's'), 0, 10);
-  await replicated(nodes, 's', 10);
+  await append(await createSegment(nodes.engines.get(1), 's'), 0, 10);
+  await waitUntilReplicated(nodes, 's', 10);
   for (const node of [1, 2, 3]) await (await backUp(nodes, node))();
   for (const node of [1, 2, 3]) await nodes.start(node);
   expect(await nodes.engines.get(2).recover('s', { epoch: 2 })).toEqual({ end: 10 });
@@ -113,7 +113,7 @@ test('three restored disks that start together need no operator', async () => {
 
 test('a single node only warns', async () => {
   const nodes = await Nodes.start();
-  await append(await begin(await nodes.start(1, { isAlone: true }), 's'), 0, 10);
+  await append(await createSegment(await nodes.start(1, { isAlone: true }), 's'), 0, 10);
   await (await backUp(nodes, 1))();
   const engine = await nodes.start(1, { isAlone: true });
   expect(nodes.logged).toContainEqual(expect.stringContaining('directory is a copy'));

@@ -8,7 +8,7 @@ import { startNode } from '@robustmq/server';
 import { expect, onTestFinished, test } from 'vitest';
 import { configIn, urlOf } from '../../../server/test/node-fixture.ts';
 import { segmentCodec } from '../src/rows.ts';
-import { SMALL } from './ensemble.ts';
+import { SMALL_CONFIG } from './ensemble.ts';
 import { nodesOf, until } from './nodes.ts';
 
 test("a topic's replicas follow roles, zones, replication settings and drains", async () => {
@@ -57,7 +57,7 @@ async function startCluster(meta, settings) {
   });
   await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
   const shared = [
-    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL })}`,
+    `engines.journal=${JSON.stringify({ use: 'journal', ...SMALL_CONFIG })}`,
     'storage.maintenanceIntervalMs=200',
   ];
   for (const own of settings) {

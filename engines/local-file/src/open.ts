@@ -17,7 +17,7 @@ export async function openLocalFile(ctx: EngineContext<Partial<LocalFileSettings
 
 const HELP = {
   wal: 'Bytes of the write-ahead log that are not yet in synced segment files',
-  groups: 'Groups written to the write-ahead log since the start',
+  groups: 'Group commits to the write-ahead log since startup',
   tail: 'Bytes of committed data in memory that are not yet written to segment files',
   segments: 'Segments that are open, or sealed but still in the write-ahead log',
   files: 'Segment files that are open',

@@ -51,12 +51,12 @@ export class Budget {
     return this.#used + bytes + this.#headroom <= this.limit;
   }
 
-  take(bytes: number): void {
+  allocate(bytes: number): void {
     this.#used += bytes;
     this.#report();
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#used -= bytes;
     this.#wake();
   }
@@ -93,12 +93,12 @@ export class Budget {
 
   #report(): void {
     // a large append may have to wait long before usage nears the limit
-    const pressed =
+    const isUnderPressure =
       this.#waiting.length > 0 || this.#used > this.limit * (this.#underPressure ? PRESSURE_UNTIL : PRESSURE_FROM);
-    if (pressed === this.#underPressure) return;
-    this.#underPressure = pressed;
+    if (isUnderPressure === this.#underPressure) return;
+    this.#underPressure = isUnderPressure;
     this.#health(
-      pressed
+      isUnderPressure
         ? {
             status: 'pressure',
             detail: `${this.#used} of ${this.limit} bytes are used: the oldest segments are being deleted`,

@@ -17,10 +17,10 @@ import { MemoryWriter } from './memory-writer.ts';
 import { Segment, SLAB_BYTES } from './segment.ts';
 
 /**
- * One segment may use the limit divided by this number, because core can only drop whole segments when memory runs
- * short.
+ * One segment may use at most the memory limit divided by this number, because core can only drop whole segments when
+ * memory runs short.
  */
-const SHARES = 8;
+const SEGMENT_LIMIT_DIVISOR = 8;
 
 interface SegmentEntry {
   readonly segment: Segment;
@@ -41,14 +41,14 @@ export class MemoryEngine implements StorageEngine {
     const { limitBytes } = ctx.config;
     this.incarnation = ctx.random.uuid();
     this.#budget = new Budget(limitBytes, SLAB_BYTES, ctx.instance, (report) => ctx.health(report), ctx.metrics);
-    this.#maxSegmentBytes = Math.floor(limitBytes / SHARES);
+    this.#maxSegmentBytes = Math.floor(limitBytes / SEGMENT_LIMIT_DIVISOR);
     ctx.metrics.gauge('robust_memory_engine_segments', 'Segments held in memory', () => this.#entries.size, {
       instance: ctx.instance,
     });
   }
 
   async create(id: string, options: CreateOptions): Promise<SegmentWriter> {
-    this.#refuseExisting(id);
+    this.#throwIfExists(id);
     if (!this.#budget.hasCapacity(options.state.length)) throw this.#budget.full(id);
     const segment = new Segment(options.base, options.state, this.#budget);
     const writer = new MemoryWriter(id, segment, this.#budget, this.#maxSegmentBytes);
@@ -57,18 +57,18 @@ export class MemoryEngine implements StorageEngine {
   }
 
   async recover(id: string, options: { readonly epoch: number }): Promise<Recovered> {
-    const held = this.#find(id);
-    if (options.epoch < held.epoch)
-      throw new StorageError('FENCED', `The segment is owned by epoch ${held.epoch}`, { where: id, outcome: 'none' });
-    held.epoch = options.epoch;
-    held.writer?.fence(fenced(id, `Epoch ${options.epoch} took the segment over`));
-    held.segment.sealed = true;
-    const { end, checkpoint } = held.segment;
+    const entry = this.#find(id);
+    if (options.epoch < entry.epoch)
+      throw new StorageError('FENCED', `The segment is owned by epoch ${entry.epoch}`, { where: id, outcome: 'none' });
+    entry.epoch = options.epoch;
+    entry.writer?.fence(fencedError(id, `Epoch ${options.epoch} took the segment over`));
+    entry.segment.sealed = true;
+    const { end, checkpoint } = entry.segment;
     return checkpoint === undefined ? { end } : { end, checkpoint };
   }
 
   async ingest(id: string, options: IngestOptions, batches: AsyncIterable<Uint8Array>): Promise<IngestResult> {
-    const before = this.#ingested(id, options.uid);
+    const before = this.#earlierIngestResult(id, options.uid);
     if (before !== undefined) return before;
     if (!this.#budget.hasCapacity(options.state.length)) throw this.#budget.full(id);
     const segment = new Segment(options.base, options.state, this.#budget);
@@ -82,13 +82,13 @@ export class MemoryEngine implements StorageEngine {
       segment.end = options.end;
       segment.sealed = true;
       // a concurrent attempt may have finished first
-      const meanwhile = this.#ingested(id, options.uid);
-      if (meanwhile === undefined) {
+      const concurrentResult = this.#earlierIngestResult(id, options.uid);
+      if (concurrentResult === undefined) {
         this.#entries.set(id, { segment, writer: undefined, epoch: options.epoch, uid: options.uid });
         return { bytes: segment.bytes, crc: segment.digest };
       }
       segment.drop();
-      return meanwhile;
+      return concurrentResult;
     } catch (error) {
       segment.drop();
       throw error;
@@ -103,11 +103,11 @@ export class MemoryEngine implements StorageEngine {
   }
 
   async delete(id: string): Promise<void> {
-    const held = this.#entries.get(id);
-    if (held === undefined) return;
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return;
     this.#entries.delete(id);
-    held.writer?.fence(fenced(id, 'The segment has been deleted'));
-    held.segment.drop();
+    entry.writer?.fence(fencedError(id, 'The segment has been deleted'));
+    entry.segment.drop();
   }
 
   async list(options: { readonly prefix: string; readonly after?: string; readonly limit: number }): Promise<string[]> {
@@ -129,27 +129,27 @@ export class MemoryEngine implements StorageEngine {
    * lost.
    */
   #find(id: string): SegmentEntry {
-    const held = this.#entries.get(id);
-    if (held !== undefined) return held;
+    const entry = this.#entries.get(id);
+    if (entry !== undefined) return entry;
     throw new StorageError('SEGMENT_LOST', 'The segment is not in the memory of this process', {
       where: id,
       hint: 'Segments in memory are lost when the process that wrote them ends',
     });
   }
 
-  #refuseExisting(id: string): void {
+  #throwIfExists(id: string): void {
     if (this.#entries.has(id)) throw new StorageError('SEGMENT_EXISTS', 'The segment already exists', { where: id });
   }
 
-  #ingested(id: string, uid: string): IngestResult | undefined {
-    const held = this.#entries.get(id);
-    if (held === undefined) return undefined;
-    if (held.uid !== uid) this.#refuseExisting(id);
-    return { bytes: held.segment.bytes, crc: held.segment.digest };
+  #earlierIngestResult(id: string, uid: string): IngestResult | undefined {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return undefined;
+    if (entry.uid !== uid) this.#throwIfExists(id);
+    return { bytes: entry.segment.bytes, crc: entry.segment.digest };
   }
 }
 
-function fenced(id: string, message: string): StorageError {
+function fencedError(id: string, message: string): StorageError {
   // this engine has no appends in flight, so a fenced call was certainly not applied
   return new StorageError('FENCED', message, { where: id, outcome: 'none' });
 }

@@ -19,11 +19,11 @@ export class MemoryWriter implements SegmentWriter {
   readonly #reader: MemoryReader;
   #fenced: StorageError | undefined;
 
-  constructor(id: string, segment: Segment, budget: Budget, shareBytes: number) {
+  constructor(id: string, segment: Segment, budget: Budget, maxSegmentBytes: number) {
     this.#id = id;
     this.#segment = segment;
     this.#budget = budget;
-    this.#maxSegmentBytes = shareBytes;
+    this.#maxSegmentBytes = maxSegmentBytes;
     this.#reader = new MemoryReader(segment);
   }
 

@@ -41,7 +41,7 @@ export class Segment {
     this.end = base;
     this.state = state.length === 0 ? EMPTY : new Uint8Array(state);
     this.#budget = budget;
-    budget.take(this.state.length);
+    budget.allocate(this.state.length);
   }
 
   /** Adds one whole batch. The caller has already checked the budget. */
@@ -81,15 +81,15 @@ export class Segment {
   setCheckpoint(checkpoint: SegmentCheckpoint | undefined): void {
     const before = this.checkpoint?.state.length ?? 0;
     this.checkpoint = checkpoint && { at: checkpoint.at, state: new Uint8Array(checkpoint.state) };
-    this.#budget.take(checkpoint?.state.length ?? 0);
-    this.#budget.give(before);
+    this.#budget.allocate(checkpoint?.state.length ?? 0);
+    this.#budget.release(before);
   }
 
   drop(): void {
     if (this.dropped) return;
     this.dropped = true;
     this.setCheckpoint(undefined);
-    this.#budget.give(this.state.length + this.#slabs.reduce((sum, slab) => sum + slab.bytes.length, 0));
+    this.#budget.release(this.state.length + this.#slabs.reduce((sum, slab) => sum + slab.bytes.length, 0));
     this.#slabs = [];
     this.#maxTimestamps = [];
   }
@@ -103,7 +103,7 @@ export class Segment {
     if (last !== undefined && last.free >= bytes) return last;
     const doubled = last === undefined ? FIRST_SLAB_BYTES : Math.min(2 * last.bytes.length, SLAB_BYTES);
     const slab = new Slab(bytes >= LARGE_BATCH_BYTES ? bytes : Math.max(doubled, bytes), base);
-    this.#budget.take(slab.bytes.length);
+    this.#budget.allocate(slab.bytes.length);
     this.#slabs.push(slab);
     return slab;
   }

@@ -37,7 +37,7 @@ export async function open(limitBytes: number, seed = 1): Promise<{ engine: Stor
   return { engine: guardEngine(engine, memory, { instance: 'ram', clock, metrics: noopMetrics }), health };
 }
 
-export const create = { epoch: 1, config: {}, state: new Uint8Array(0) };
+export const CREATE_OPTIONS = { epoch: 1, config: {}, state: new Uint8Array(0) };
 
 export function batch(base: number, size = 100, maxTimestamp = 1000): Uint8Array {
   const bytes = new Uint8Array(size);

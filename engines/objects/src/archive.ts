@@ -40,15 +40,15 @@ import { retryingStore } from './store/retrying.ts';
 import type { RetryingStore } from './store/retrying-store.ts';
 import { markerAfterRestore, uidOfMarker } from './store-ownership.ts';
 
-const INDEX_SHARE = 1 / 8;
-const LIST_PAGE = 1000;
+const INDEX_CACHE_FRACTION = 1 / 8;
+const LIST_PAGE_SIZE = 1000;
 /** Maximum number of listing pages searched for clusters. A shared store may contain many unrelated names. */
-const CLUSTER_PAGES = 50;
-const CLUSTER = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
+const MAX_CLUSTER_SEARCH_PAGES = 50;
+const CLUSTER_ID_PATTERN = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/;
 /** Matches objects that hold segment data: images, and appended data that has no image yet. */
-const HOLDS_SEGMENTS = /^[0-9a-f]{4}\/(seg|log)\//;
-/** Sessions are numbered from 1, so this session counts as ended. */
-const LIFE_OF_ADOPTED = '0-0';
+const SEGMENT_OBJECT_PATTERN = /^[0-9a-f]{4}\/(seg|log)\//;
+/** The writer session recorded for adopted segments. Sessions are numbered from 1, so session 0 counts as ended. */
+const ADOPTED_SESSION_NAME = '0-0';
 /**
  * A LIST may lag, and a manifest that it does not show yet would be the latest one. So each number above the highest
  * listed one is probed until this many in a row are missing. Gaps occur because the numbers of failed writes are never
@@ -67,7 +67,7 @@ export async function openObjectArchive(
   const { config: settings } = ctx;
   const store = operatorStore(ctx, backend);
   try {
-    const cluster = ctx.cluster ?? (await onlyCluster(store, settings.prefix, backend.place));
+    const cluster = ctx.cluster ?? (await findSingleCluster(store, settings.prefix, backend.place));
     return new ObjectArchive(store, settings, cluster, ctx);
   } catch (error) {
     await store.close();
@@ -92,14 +92,14 @@ export function operatorStore(ctx: ArchiveContext<ObjectSettings>, backend: Obje
   });
 }
 
-async function onlyCluster(store: RetryingStore, prefix: string, place: ObjectBackend['place']): Promise<string> {
+async function findSingleCluster(store: RetryingStore, prefix: string, place: ObjectBackend['place']): Promise<string> {
   const { clusters, isWhole } = await clustersIn(store, prefix);
   const [only] = clusters;
   if (only !== undefined && clusters.length === 1 && isWhole) return only;
   if (!isWhole)
     throw new StorageError(
       'INVALID_ARGUMENT',
-      `The ${place.noun} has more names under this prefix than the search for clusters covers (${CLUSTER_PAGES * LIST_PAGE})`,
+      `The ${place.noun} has more names under this prefix than the search for clusters covers (${MAX_CLUSTER_SEARCH_PAGES * LIST_PAGE_SIZE})`,
       {
         where: `${store.where}/${prefix}`,
         hint: `Name the cluster with --cluster${only === undefined ? '' : `, such as ${clusters.slice(0, 10).join(', ')}`}`,
@@ -127,14 +127,16 @@ async function clustersIn(
 ): Promise<{ readonly clusters: readonly string[]; readonly isWhole: boolean }> {
   const clusters: string[] = [];
   let after: string | undefined;
-  for (let pages = 0; pages < CLUSTER_PAGES; pages++) {
+  for (let pages = 0; pages < MAX_CLUSTER_SEARCH_PAGES; pages++) {
     const page = await store.list({
       prefix,
       delimiter: '/',
-      limit: LIST_PAGE,
+      limit: LIST_PAGE_SIZE,
       ...(after === undefined ? {} : { after }),
     });
-    clusters.push(...page.prefixes.map((found) => found.slice(prefix.length, -1)).filter((name) => CLUSTER.test(name)));
+    clusters.push(
+      ...page.prefixes.map((found) => found.slice(prefix.length, -1)).filter((name) => CLUSTER_ID_PATTERN.test(name)),
+    );
     // continue after the whole last folder: stores return the folder again if the listing starts at its name
     const last = [...page.prefixes.slice(-1).map(keyAfterFolder), ...page.objects.slice(-1).map(({ key }) => key)];
     after = last.toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b))).at(-1);
@@ -173,8 +175,12 @@ class ObjectArchive implements ArchiveReader {
     this.#world = { clock, random };
     const { pieceBytes, cacheBytes } = settings;
     const reads = readsOf(store);
-    this.#pieces = new PieceCache(reads, { clock, pieceBytes, cacheBytes: Math.floor(cacheBytes * (1 - INDEX_SHARE)) });
-    this.#indexes = new IndexCache(reads, this.#pieces, { limitBytes: Math.floor(cacheBytes * INDEX_SHARE) });
+    this.#pieces = new PieceCache(reads, {
+      clock,
+      pieceBytes,
+      cacheBytes: Math.floor(cacheBytes * (1 - INDEX_CACHE_FRACTION)),
+    });
+    this.#indexes = new IndexCache(reads, this.#pieces, { limitBytes: Math.floor(cacheBytes * INDEX_CACHE_FRACTION) });
   }
 
   async manifests({ after = 0, limit }: { readonly after?: number; readonly limit: number }): Promise<number[]> {
@@ -204,7 +210,7 @@ class ObjectArchive implements ArchiveReader {
   }
 
   async openReader(place: ArchivePlace): Promise<SegmentReader> {
-    const { uid, object, from, at, bytes, objectBytes } = shelvedAt(place);
+    const { uid, object, from, at, bytes, objectBytes } = parseArchivePlace(place);
     return await openImage(
       this.#pieces,
       { key: appendedKey(this.#names.keyOf(object), from), at, bytes, objectBytes },
@@ -221,18 +227,18 @@ class ObjectArchive implements ArchiveReader {
   async *objects(): AsyncGenerator<{ readonly name: string; readonly bytes: number; readonly putAt: number }> {
     for await (const { key, bytes, putAt } of this.#list(this.#names.root)) {
       const name = key.slice(this.#names.root.length);
-      if (HOLDS_SEGMENTS.test(name)) yield { name, bytes, putAt };
+      if (SEGMENT_OBJECT_PATTERN.test(name)) yield { name, bytes, putAt };
     }
   }
 
   objectOf(place: ArchivePlace): string {
-    return shelvedAt(place).object;
+    return parseArchivePlace(place).object;
   }
 
   async adopt(meta: Meta, segments: readonly ShelvedSegment[]): Promise<{ readonly incarnation: string }> {
     await this.#takeOwnership(meta);
     for (let at = 0; at < segments.length; at += ADOPT_BATCH_SIZE)
-      await meta.commitEach(segments.slice(at, at + ADOPT_BATCH_SIZE).map((segment) => this.#rowsOf(segment)));
+      await meta.commitEach(segments.slice(at, at + ADOPT_BATCH_SIZE).map((segment) => this.#adoptMutation(segment)));
     return { incarnation: this.cluster };
   }
 
@@ -268,10 +274,10 @@ class ObjectArchive implements ArchiveReader {
   }
 
   /** Builds the commit that adopts a segment. An existing segment is left unchanged. */
-  #rowsOf({ id, base, end, epoch, place }: ShelvedSegment): MetaMutation {
-    const { uid, ...found } = shelvedAt(place);
+  #adoptMutation({ id, base, end, epoch, place }: ShelvedSegment): MetaMutation {
+    const { uid, ...found } = parseArchivePlace(place);
     // the image records its segment's uid, which is checked against the row
-    const row: SegmentRow = { uid, life: LIFE_OF_ADOPTED, base, epoch, end, place: found };
+    const row: SegmentRow = { uid, life: ADOPTED_SESSION_NAME, base, epoch, end, place: found };
     const key = segmentKey(id);
     return {
       id: this.#world.random.uuid(),
@@ -280,7 +286,7 @@ class ObjectArchive implements ArchiveReader {
         { key, value: segmentCodec.encode(row) },
         {
           key: objectKey(found.object),
-          value: objectCodec.encode({ kind: 'segment', state: 'stored', life: LIFE_OF_ADOPTED }),
+          value: objectCodec.encode({ kind: 'segment', state: 'stored', life: ADOPTED_SESSION_NAME }),
         },
       ],
     };
@@ -318,7 +324,7 @@ class ObjectArchive implements ArchiveReader {
 
   async *#list(prefix: string, from?: string): AsyncGenerator<ListedObject> {
     for (let after = from, more = true; more; ) {
-      const page = await this.#store.list({ prefix, limit: LIST_PAGE, ...(after === undefined ? {} : { after }) });
+      const page = await this.#store.list({ prefix, limit: LIST_PAGE_SIZE, ...(after === undefined ? {} : { after }) });
       yield* page.objects;
       after = page.objects.at(-1)?.key;
       more = page.more && after !== undefined;
@@ -326,7 +332,7 @@ class ObjectArchive implements ArchiveReader {
   }
 }
 
-function shelvedAt(place: ArchivePlace): Place & { readonly uid: string } {
+function parseArchivePlace(place: ArchivePlace): Place & { readonly uid: string } {
   const { uid, object, from, at, bytes, objectBytes } = place;
   const isNamed = typeof uid === 'string' && typeof object === 'string';
   if (isNamed && [at, bytes, objectBytes, from ?? 0].every(Number.isSafeInteger))

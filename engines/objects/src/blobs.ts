@@ -7,7 +7,7 @@ import { operatorStore } from './archive.ts';
 import type { ObjectBackend } from './backend.ts';
 import type { ObjectSettings } from './settings.ts';
 
-const LIST_PAGE = 1000;
+const LIST_PAGE_SIZE = 1000;
 
 export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: ObjectBackend): BlobStore {
   const { config, random, signal } = ctx;
@@ -28,7 +28,13 @@ export function openObjectBlobs(ctx: ArchiveContext<ObjectSettings>, backend: Ob
       const prefix = root + folder;
       const names = new Set<string>();
       for (let after: string | undefined; ; ) {
-        const page = await store.list({ prefix, delimiter: '/', limit: LIST_PAGE, signal, ...(after && { after }) });
+        const page = await store.list({
+          prefix,
+          delimiter: '/',
+          limit: LIST_PAGE_SIZE,
+          signal,
+          ...(after && { after }),
+        });
         const keys = [...page.objects.map(({ key }) => key), ...page.prefixes].sort();
         for (const key of keys) names.add(key.slice(prefix.length).replace(/\/$/, ''));
         // continue after the whole last folder: stores return the folder again if the listing starts at its name

@@ -1,7 +1,8 @@
 /**
- * Rewrites a sealed segment's runs as one image, so that the segment can be read in large pieces and the write-ahead
- * objects can be deleted. Each byte is rewritten exactly once. A crash is safe after any of the steps: write the image,
- * point the segment's row at it instead of the runs, delete the rows of the runs, delete unreferenced objects.
+ * Rewrites a sealed segment's runs (its batches in write-ahead objects) as one contiguous image, so that the segment
+ * can be read in large pieces and the write-ahead objects can be deleted. Each byte is rewritten exactly once. A crash
+ * is safe after any of the steps: write the image, point the segment's row at it instead of the runs, delete the rows
+ * of the runs, delete unreferenced objects.
  */
 import { isStorageError } from '@robustmq/core';
 import type { Environment } from './environment.ts';
@@ -10,14 +11,14 @@ import { pointerKey, type SegmentRow } from './meta/rows.ts';
 import type { Segments } from './segment/segments.ts';
 
 /** Small segments wait until this many bytes of them can share an object. */
-export const SHARE_BYTES: number = 4 * 1024 * 1024;
+export const SMALL_SEGMENT_GROUP_BYTES: number = 4 * 1024 * 1024;
 /** Small segments wait at most this long, because they keep write-ahead objects alive in the meantime. */
-export const SHARE_AFTER_MS: number = 10 * 60 * 1000;
+export const SMALL_SEGMENT_MAX_WAIT_MS: number = 10 * 60 * 1000;
 /** Maximum rows per commit. */
 const ROWS_PER_COMMIT = 100;
 
 interface Candidate {
-  /** Monotonic ms. */
+  /** When the segment became a candidate, in monotonic ms. */
   readonly since: number;
   readonly bytes: number;
 }
@@ -56,7 +57,7 @@ export class Compaction {
    */
   async run(requests: number, signal: AbortSignal): Promise<number> {
     let used = 0;
-    for (const id of this.#due()) {
+    for (const id of this.#dueSegments()) {
       // each segment needs at least one read and one put
       if (used + 2 > requests || signal.aborted) break;
       const bytes = this.#candidates.get(id)?.bytes ?? 0;
@@ -82,14 +83,14 @@ export class Compaction {
    * Large segments are due immediately. Small ones are due together, once they are large enough in total or have waited
    * long enough.
    */
-  #due(): string[] {
+  #dueSegments(): string[] {
     const now = this.#environment.clock.monotonic();
     const entries = [...this.#candidates];
     const large = entries.filter(([, { bytes }]) => bytes >= SMALL_IMAGE_BYTES);
     const small = entries.filter(([, { bytes }]) => bytes < SMALL_IMAGE_BYTES);
     const bytes = small.reduce((sum, [, one]) => sum + one.bytes, 0);
-    const isLate = small.some(([, { since }]) => now - since >= SHARE_AFTER_MS);
-    return [...large, ...(bytes >= SHARE_BYTES || isLate ? small : [])].map(([id]) => id);
+    const isLate = small.some(([, { since }]) => now - since >= SMALL_SEGMENT_MAX_WAIT_MS);
+    return [...large, ...(bytes >= SMALL_SEGMENT_GROUP_BYTES || isLate ? small : [])].map(([id]) => id);
   }
 
   async #compact(id: string): Promise<void> {
@@ -130,8 +131,8 @@ export class Compaction {
   async dropRuns(uid: string, pointers: readonly { readonly object: string; readonly base: number }[]): Promise<void> {
     const { meta, random, objects } = this.#environment;
     for (let at = 0; at < pointers.length; at += ROWS_PER_COMMIT) {
-      const some = pointers.slice(at, at + ROWS_PER_COMMIT);
-      await meta.commit({ id: random.uuid(), deletes: some.map(({ base }) => pointerKey(uid, base)) });
+      const chunk = pointers.slice(at, at + ROWS_PER_COMMIT);
+      await meta.commit({ id: random.uuid(), deletes: chunk.map(({ base }) => pointerKey(uid, base)) });
     }
     for (const { object } of pointers) objects.released(object, uid);
   }

@@ -223,7 +223,8 @@ export class ObjectEngine implements StorageEngine {
   async #place(id: string): Promise<ArchivePlace> {
     for (;;) {
       const { row } = await this.#segments.get(id);
-      if (row.end < 0) throw new StorageError('SEGMENT_NOT_SEALED', 'It is still being written', { where: id });
+      if (row.end < 0)
+        throw new StorageError('SEGMENT_NOT_SEALED', 'The segment is still being written', { where: id });
       if (row.place !== undefined) return { ...row.place, uid: row.uid };
       await this.#parts.compaction.compact(id);
     }

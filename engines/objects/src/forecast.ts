@@ -5,7 +5,7 @@
  */
 import { type Clock, type EngineForecast, type ForecastLoad, retainedBytes, storageForecast } from '@robustmq/core';
 import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
-import { SHARE_AFTER_MS, SHARE_BYTES } from './compaction.ts';
+import { SMALL_SEGMENT_GROUP_BYTES, SMALL_SEGMENT_MAX_WAIT_MS } from './compaction.ts';
 import { SMALL_IMAGE_BYTES } from './images.ts';
 import { flushDelay } from './log/pace.ts';
 import { MAX_RUNS } from './segment/writer.ts';
@@ -18,11 +18,11 @@ const MONTH_HOURS = 730;
 /** Assumed duration of a PUT of a write-ahead object. A rough value is enough, because eight are in flight at once. */
 const UPLOAD_MS = 100;
 /** Core reads back the end and the state of an archived segment before it deletes its own copy. */
-const READ_BACK = 2;
+const READ_BACK_REQUESTS = 2;
 /** Core merges small adjacent segments four at a time, and one of the four is the result of the previous merge. */
 const SEGMENTS_PER_MERGE = 3;
 /** A segment smaller than this fraction of the topic's segment size is merged with its neighbours. */
-const MERGE_BELOW = 1 / 4;
+const MERGE_BELOW_FRACTION = 1 / 4;
 
 export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: Billing = PLAIN_BILL): EngineForecast {
   const log = load.archived ? NO_LOG : hourlyLog(settings, load);
@@ -137,35 +137,36 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
     : (perShard * MAX_RUNS * Math.max(flushMs, recordMs(load))) / HOUR_MS;
   const segment = Math.min(load.segmentBytes, byAge, byRuns);
   const segments = bytesPerHour / segment;
-  const readAgain = (isJoined: boolean): Pick<HourlyImages, 'readBytes' | 'replacedBytes'> => ({
+  const rereadAndReplaced = (isMerged: boolean): Pick<HourlyImages, 'readBytes' | 'replacedBytes'> => ({
     readBytes: load.archived
-      ? segments * READ_BACK * Math.min(segment, settings.pieceBytes)
-      : isJoined
+      ? segments * READ_BACK_REQUESTS * Math.min(segment, settings.pieceBytes)
+      : isMerged
         ? bytesPerHour
         : 0,
-    replacedBytes: isJoined ? bytesPerHour : 0,
+    replacedBytes: isMerged ? bytesPerHour : 0,
   });
   if (segment >= SMALL_IMAGE_BYTES) {
-    const reads = load.archived ? segments * READ_BACK : readsOf(settings, bytesPerHour, segment);
-    const merges = load.archived || segment >= load.segmentBytes * MERGE_BELOW ? 0 : segments / SEGMENTS_PER_MERGE;
+    const reads = load.archived ? segments * READ_BACK_REQUESTS : readsOf(settings, bytesPerHour, segment);
+    const merges =
+      load.archived || segment >= load.segmentBytes * MERGE_BELOW_FRACTION ? 0 : segments / SEGMENTS_PER_MERGE;
     return {
       puts: segments * putsOf(segment, settings) + merges,
       gets: reads + merges,
-      ...readAgain(merges > 0),
+      ...rereadAndReplaced(merges > 0),
       objectBytes: segment,
     };
   }
   // segments archived at the same moment may share an object, which would be cheaper; compacted segments wait to share
   // one
-  const together = load.archived
+  const sharedObjectBytes = load.archived
     ? segment
-    : Math.max(segment, Math.min(SHARE_BYTES, (bytesPerHour * SHARE_AFTER_MS) / HOUR_MS));
+    : Math.max(segment, Math.min(SMALL_SEGMENT_GROUP_BYTES, (bytesPerHour * SMALL_SEGMENT_MAX_WAIT_MS) / HOUR_MS));
   const merges = load.archived ? 0 : segments / SEGMENTS_PER_MERGE;
   return {
-    puts: bytesPerHour / together + merges,
-    gets: load.archived ? segments * READ_BACK : merges,
-    ...readAgain(merges > 0),
-    objectBytes: together,
+    puts: bytesPerHour / sharedObjectBytes + merges,
+    gets: load.archived ? segments * READ_BACK_REQUESTS : merges,
+    ...rereadAndReplaced(merges > 0),
+    objectBytes: sharedObjectBytes,
   };
 }
 

@@ -18,7 +18,7 @@ export class HealthAggregator {
 
   /** Records the current health of `part`. `undefined` means healthy. */
   update(part: string, health: EngineHealth | StorageError | undefined): void {
-    this.#parts.set(part, health === undefined ? HEALTHY : 'status' in health ? health : failedBy(health));
+    this.#parts.set(part, health === undefined ? HEALTHY : 'status' in health ? health : failedHealth(health));
     const all = [...this.#parts.values()];
     const worst = BY_SEVERITY.flatMap((status) => all.find((one) => one.status === status) ?? []).at(0) ?? HEALTHY;
     if (worst.status === this.#last.status && worst.detail === this.#last.detail) return;
@@ -27,6 +27,6 @@ export class HealthAggregator {
   }
 }
 
-function failedBy(error: StorageError): EngineHealth {
+function failedHealth(error: StorageError): EngineHealth {
   return { status: 'failed', detail: describeError(error) };
 }

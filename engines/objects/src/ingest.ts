@@ -38,8 +38,8 @@ export async function ingest(
   });
   if (committed) return digest.result;
   // another attempt may have finished first; either way this image is garbage
-  const meanwhile = await earlierResult(segments, id, attempt);
-  if (meanwhile !== undefined) return meanwhile;
+  const concurrentResult = await earlierResult(segments, id, attempt);
+  if (concurrentResult !== undefined) return concurrentResult;
   throw new StorageError('FENCED', 'Another process is writing as this node', { where: id, outcome: 'none' });
 }
 

@@ -32,7 +32,7 @@ export const MARKER_OBJECT = 'medium';
 export const MANIFEST_PREFIX = 'manifest/';
 
 export function logObject(session: string, uid: string, number: number): string {
-  return withHashPrefix(`log/${session}-${short(uid)}/${String(number).padStart(12, '0')}`);
+  return withHashPrefix(`log/${session}-${shortUid(uid)}/${String(number).padStart(12, '0')}`);
 }
 
 export function segmentObject(
@@ -41,15 +41,15 @@ export function segmentObject(
   uid: string,
 ): string {
   const { base, end, epoch } = range;
-  return withHashPrefix(`seg/${id}/${padded(base)}-${padded(end)}-e${epoch}-${short(uid)}`);
+  return withHashPrefix(`seg/${id}/${padded(base)}-${padded(end)}-e${epoch}-${shortUid(uid)}`);
 }
 
 export function sharedObject(session: string, uid: string): string {
-  return withHashPrefix(`seg/shared/${session}-${short(uid)}`);
+  return withHashPrefix(`seg/shared/${session}-${shortUid(uid)}`);
 }
 
 export function stateObject(id: string, uid: string): string {
-  return withHashPrefix(`state/${id}/${short(uid)}`);
+  return withHashPrefix(`state/${id}/${shortUid(uid)}`);
 }
 
 /**
@@ -57,14 +57,14 @@ export function stateObject(id: string, uid: string): string {
  * LIST.
  */
 export function probeObjects(session: string, uid: string): string[] {
-  return Array.from({ length: PROBES }, (_, number) => `probe/${session}-${short(uid)}-${number}`);
+  return Array.from({ length: PROBE_OBJECT_COUNT }, (_, number) => `probe/${session}-${shortUid(uid)}-${number}`);
 }
 
-const PROBES = 8;
+const PROBE_OBJECT_COUNT = 8;
 
 /** A folder that is private to one session. */
 export function workFolder(session: string, uid: string): string {
-  return `tmp/${session}-${short(uid)}/`;
+  return `tmp/${session}-${shortUid(uid)}/`;
 }
 
 export function manifestObject(number: number): string {
@@ -80,6 +80,6 @@ function padded(value: number): string {
 }
 
 /** The first 96 bits, which are enough to be unique. */
-function short(uid: string): string {
+function shortUid(uid: string): string {
   return uid.replaceAll('-', '').slice(0, 24);
 }

@@ -5,14 +5,17 @@
 export class ObjectTable {
   readonly #references = new Map<string, Set<string>>();
   /** Files that are open for appends. They are kept even if nothing references them. */
-  readonly #growing = new Set<string>();
+  readonly #openFiles = new Set<string>();
   /** Per file, the number of appends whose rows have neither been committed nor given up yet. */
   readonly #pins = new Map<string, number>();
   readonly #garbage = new Set<string>();
   /** Objects whose failed put may still arrive, with the deadline for that in monotonic ms. */
   readonly #outcomeUnknown = new Map<string, number>();
-  /** The same deadline for stored objects, which a late put would recreate if they were deleted too early. */
-  readonly #late = new Map<string, number>();
+  /**
+   * For stored objects, the deadline until which an earlier put attempt may still arrive. It would recreate the object
+   * if that were deleted too early.
+   */
+  readonly #latePutDeadlines = new Map<string, number>();
 
   get garbage(): number {
     return this.#garbage.size + this.#outcomeUnknown.size;
@@ -32,12 +35,12 @@ export class ObjectTable {
 
   /** Marks a file as open for appends. Until `closed`, it is kept and its references accumulate. */
   opened(object: string): void {
-    this.#growing.add(object);
+    this.#openFiles.add(object);
   }
 
   /** Marks a file as closed for appends. */
   closed(object: string): void {
-    if (this.#growing.delete(object)) this.#settled(object);
+    if (this.#openFiles.delete(object)) this.#dropIfUnreferenced(object);
   }
 
   /**
@@ -53,12 +56,15 @@ export class ObjectTable {
         return;
       }
       this.#pins.delete(object);
-      this.#settled(object);
+      this.#dropIfUnreferenced(object);
     };
   }
 
-  /** From now on references are only removed, also by other nodes, so the rows show which ones remain. */
-  #settled(object: string): void {
+  /**
+   * Called once this process adds no more references to the file. From then on references are only removed, also by
+   * other nodes, so the rows in Meta show which ones remain.
+   */
+  #dropIfUnreferenced(object: string): void {
     if (!this.#references.has(object)) this.#drop(object);
   }
 
@@ -72,7 +78,7 @@ export class ObjectTable {
 
   /** Records that an abandoned put of the object may arrive until `until`. */
   mayArriveLate(object: string, until: number): void {
-    this.#late.set(object, until);
+    this.#latePutDeadlines.set(object, until);
   }
 
   /** Records that the segment no longer references the object. */
@@ -90,15 +96,15 @@ export class ObjectTable {
    * Whether the file is open for appends or pinned. In both cases this table has complete knowledge of its references.
    */
   #isHeld(object: string): boolean {
-    return this.#growing.has(object) || this.#pins.has(object);
+    return this.#openFiles.has(object) || this.#pins.has(object);
   }
 
   #drop(object: string): void {
     if (this.#isHeld(object)) return;
-    const until = this.#late.get(object);
+    const until = this.#latePutDeadlines.get(object);
     if (until === undefined) this.#garbage.add(object);
     else this.#outcomeUnknown.set(object, until);
-    this.#late.delete(object);
+    this.#latePutDeadlines.delete(object);
   }
 
   /** Records an object that no row will ever point to, but whose put may still arrive until `until` (monotonic ms). */
@@ -129,7 +135,7 @@ export class ObjectTable {
   }
 
   /** Returns an object to the garbage because it could not be deleted yet. */
-  giveBack(object: string): void {
+  requeueGarbage(object: string): void {
     this.#garbage.add(object);
   }
 }

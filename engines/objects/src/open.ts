@@ -30,7 +30,7 @@ import { clusterOf, StoreOwnership } from './store-ownership.ts';
 import { Sweeper } from './sweeper.ts';
 
 /** The fraction of the cache's memory that is used for image indexes. */
-const INDEX_SHARE = 1 / 8;
+const INDEX_CACHE_FRACTION = 1 / 8;
 
 /** Opens an instance on a store. */
 export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: ObjectBackend): Promise<StorageEngine> {
@@ -39,10 +39,10 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
   const meter = new Meter(instance, metrics, settings.prices, (report) => ctx.usage(report));
   const health = new HealthAggregator((report) => ctx.health(report));
   let isConditional = backend.creates === 'atomic';
-  /** Set once a session has begun. Nothing is put before that. */
+  /** Names of the probe objects. Set once a session has begun; nothing is put before that. */
   let probes: readonly string[] = [];
   let checks = 0;
-  let doubt = (_object: string): void => {};
+  let reportUnknownPut = (_object: string): void => {};
   let lost = (_error: StorageError): void => {};
   const store = retryingStore({
     store: backend.store,
@@ -57,7 +57,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     checkKey: (access) => {
       if (access === 'read') return keyOf(MARKER_OBJECT);
       const object = probes[checks++ % probes.length] ?? '';
-      doubt(object);
+      reportUnknownPut(object);
       return keyOf(object);
     },
     health: (report) => health.update('store', report),
@@ -76,7 +76,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const session = await beginSession({ meta, node: ctx.node, random, clock });
     const objects = new ObjectTable();
     probes = probeObjects(session.name, session.uid);
-    doubt = (object) => objects.markOutcomeUnknown(object, clock.monotonic() + settings.orphanGraceMs);
+    reportUnknownPut = (object) => objects.markOutcomeUnknown(object, clock.monotonic() + settings.orphanGraceMs);
     if (isFileStore(backend.store)) backend.store.workIn(names.keyOf(workFolder(session.name, session.uid)));
     const growing = (limitBytes: number, next: () => Promise<{ object: string; number: number }>): GrowingFile =>
       new GrowingFile({
@@ -90,7 +90,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
         opened: (object) => objects.opened(object),
         closed: (object) => objects.closed(object),
         pin: (object) => objects.pin(object),
-        doubt,
+        doubt: reportUnknownPut,
       });
     const ownership = new StoreOwnership({
       meta,
@@ -107,7 +107,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
       ...(backend.createPlace === undefined ? {} : { createPlace: withStorageErrors(backend.createPlace, backend) }),
       // runs once the store is reachable, before any data is put
       prepare: async () => {
-        for (const object of probes) doubt(object);
+        for (const object of probes) reportUnknownPut(object);
         if (backend.creates === 'probed')
           isConditional = await probe(backend.store, { budget, meter, keys: probes.map(keyOf) });
         logger.info({ conditionalCreates: isConditional }, 'the store has been probed');
@@ -120,15 +120,17 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const pieces = new PieceCache(reads, {
       clock,
       pieceBytes: settings.pieceBytes,
-      cacheBytes: Math.floor(settings.cacheBytes * (1 - INDEX_SHARE)),
+      cacheBytes: Math.floor(settings.cacheBytes * (1 - INDEX_CACHE_FRACTION)),
     });
-    const indexes = new IndexCache(reads, pieces, { limitBytes: Math.floor(settings.cacheBytes * INDEX_SHARE) });
+    const indexes = new IndexCache(reads, pieces, {
+      limitBytes: Math.floor(settings.cacheBytes * INDEX_CACHE_FRACTION),
+    });
     const { fileBytes } = backend;
     const files =
       fileBytes === undefined
         ? undefined
-        : { fileBytes, pack: growing(fileBytes, async () => await nextPack({ meta, session, random })) };
-    const logFile = fileBytes === undefined ? undefined : growing(fileBytes, async () => await nextLog(session));
+        : { fileBytes, pack: growing(fileBytes, async () => await nextSharedFile({ meta, session, random })) };
+    const logFile = fileBytes === undefined ? undefined : growing(fileBytes, async () => await nextLogFile(session));
     const environment: Environment = {
       files,
       names,
@@ -169,7 +171,7 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
             priority: 'cold',
           },
         ),
-      doubt,
+      doubt: reportUnknownPut,
       mayArriveLate: (object) => objects.mayArriveLate(object, clock.monotonic() + settings.orphanGraceMs),
       deletable: () => ownership.deletable(),
       forget: (object) => {
@@ -181,7 +183,15 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     const keep = (key: string, body: Uint8Array): void => pieces.put(key, [body]);
     const target =
       logFile === undefined
-        ? new LogObjects({ session, names, keep, store, random, doubt, mayArriveLate: environment.mayArriveLate })
+        ? new LogObjects({
+            session,
+            names,
+            keep,
+            store,
+            random,
+            doubt: reportUnknownPut,
+            mayArriveLate: environment.mayArriveLate,
+          })
         : new LogFile({ session, names, keep, file: logFile });
     const segments = new Segments(environment);
     const images = new Images(environment);
@@ -230,7 +240,7 @@ function withStorageErrors(createPlace: () => Promise<void>, { store, hints }: O
   };
 }
 
-async function nextPack(
+async function nextSharedFile(
   environment: Pick<Environment, 'meta' | 'session' | 'random'>,
 ): Promise<{ object: string; number: number }> {
   const object = sharedObject(environment.session.name, environment.random.uuid());
@@ -238,7 +248,7 @@ async function nextPack(
   return { object, number: 0 };
 }
 
-async function nextLog(session: WriterSession): Promise<{ object: string; number: number }> {
+async function nextLogFile(session: WriterSession): Promise<{ object: string; number: number }> {
   const number = await session.number();
   return { object: logObject(session.name, session.uid, number), number };
 }

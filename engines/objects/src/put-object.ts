@@ -23,7 +23,12 @@ export async function planObject(
  * @returns whether an earlier attempt may still reach the store
  */
 export async function putObject(
-  { names, store, doubt, mayArriveLate }: Pick<Environment, 'names' | 'store' | 'doubt' | 'mayArriveLate'>,
+  {
+    names,
+    store,
+    doubt: reportUnknownPut,
+    mayArriveLate,
+  }: Pick<Environment, 'names' | 'store' | 'doubt' | 'mayArriveLate'>,
   object: string,
   body: readonly Uint8Array[],
   uid: string,
@@ -39,7 +44,7 @@ export async function putObject(
       },
     });
   } catch (error) {
-    doubt(object);
+    reportUnknownPut(object);
     throw error;
   }
   return isLate;

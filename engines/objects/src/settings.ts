@@ -76,7 +76,11 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   patienceMs: duration('How long a failed request is retried before the operation fails', 30_000, 0),
   flushBytes: size('Put a write-ahead object at this size', 8 * MiB, 64 * KiB),
   flushIntervalMs: duration('Time between two write-ahead objects of a busy node', 250, 1),
-  idleFlushMs: duration('How long the first append after a pause waits for others', 10, 0),
+  idleFlushMs: duration(
+    'How long the first append after an idle period waits for more appends to batch with it',
+    10,
+    0,
+  ),
   uploads: wholeNumber('Maximum concurrent uploads of write-ahead objects', 8, 1, 64),
   windowBytes: size('Memory for appends that are not durable yet; when it is full, writers wait', 64 * MiB, 16 * MiB),
   cacheBytes: size('Cache for pieces of objects that were written or read recently', 128 * MiB, 8 * MiB),

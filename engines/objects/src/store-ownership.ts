@@ -15,7 +15,7 @@ const CHECK_INTERVAL_MS = 5 * 60_000;
 const FIRST_RETRY_MS = 200;
 const MAX_RETRY_MS = 5000;
 /** Callers that need the store get an error once it has been unavailable for this long. */
-const WAIT_MS = 5000;
+const UNAVAILABLE_AFTER_MS = 5000;
 /**
  * The retry timeout for requests of the first check. It is short because a node can start without its store, and data
  * on other engines should not wait for it.
@@ -114,7 +114,7 @@ export class StoreOwnership {
   async confirmed(): Promise<void> {
     if (this.#failure === undefined || this.#confirmed === undefined) return await this.#confirmed;
     const { clock } = this.#options;
-    const leftMs = Math.max(0, this.#failure.since + WAIT_MS - clock.monotonic());
+    const leftMs = Math.max(0, this.#failure.since + UNAVAILABLE_AFTER_MS - clock.monotonic());
     if (!(await settlesWithin(clock, leftMs, this.#confirmed))) throw this.#unavailableError();
   }
 
@@ -160,12 +160,12 @@ export class StoreOwnership {
 
   async #recheck(): Promise<void> {
     const { names, clock, onError } = this.#options;
-    const asked = { monotonic: clock.monotonic(), wall: clock.wall() };
-    const { row } = await this.#row();
+    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
+    const { row } = await this.#loadRow();
     const mark = await this.#readMarker(names.keyOf(MARKER_OBJECT), row, { priority: 'upkeep' });
-    this.#checkedAt = asked;
+    this.#checkedAt = startedAt;
     const before = this.#lost;
-    this.#lost = mark === expected(row) ? undefined : this.#changed(mark, row);
+    this.#lost = mark === expectedMarker(row) ? undefined : this.#ownershipLostError(mark, row);
     if (before?.message !== this.#lost?.message) onError(this.#lost);
   }
 
@@ -206,15 +206,16 @@ export class StoreOwnership {
 
   async #check(options: RetryingOptions = {}): Promise<void> {
     const { meta, store, names, random, place, clock } = this.#options;
-    const asked = { monotonic: clock.monotonic(), wall: clock.wall() };
-    const { row, revision } = await this.#row();
+    const startedAt = { monotonic: clock.monotonic(), wall: clock.wall() };
+    const { row, revision } = await this.#loadRow();
     const key = names.keyOf(MARKER_OBJECT);
     const mark = await this.#readMarkerOrCreate(key, row, options);
-    if (mark === undefined ? row.marked : mark !== expected(row) && mark.startsWith(row.cluster))
-      throw this.#changed(mark, row);
-    if (mark === undefined) await store.put(key, [Buffer.from(expected(row))], uidOfMarker(expected(row)), options);
+    if (mark === undefined ? row.marked : mark !== expectedMarker(row) && mark.startsWith(row.cluster))
+      throw this.#ownershipLostError(mark, row);
+    if (mark === undefined)
+      await store.put(key, [Buffer.from(expectedMarker(row))], uidOfMarker(expectedMarker(row)), options);
     // read the first put back, because the endpoint may not be a store at all
-    if ((mark ?? (await this.#readMarker(key, row, options))) !== expected(row))
+    if ((mark ?? (await this.#readMarker(key, row, options))) !== expectedMarker(row))
       throw new StorageError(
         'STORE_MISCONFIGURED',
         `The endpoint returned different data than was written (${store.where}, ${key})`,
@@ -223,7 +224,7 @@ export class StoreOwnership {
         },
       );
     await this.#options.prepare();
-    this.#checkedAt = asked;
+    this.#checkedAt = startedAt;
     if (row.marked) return;
     await meta.commit({
       id: random.uuid(),
@@ -232,10 +233,10 @@ export class StoreOwnership {
     });
   }
 
-  async #row(): Promise<{ readonly row: MediumRow; readonly revision: number }> {
+  async #loadRow(): Promise<{ readonly row: MediumRow; readonly revision: number }> {
     const found = await this.#options.meta.get(MEDIUM_KEY);
     if (found === undefined)
-      throw new StorageError('CORRUPT', 'Meta has no record of the storage', { where: MEDIUM_KEY });
+      throw new StorageError('CORRUPT', 'Meta has no record of this object store', { where: MEDIUM_KEY });
     return { row: mediumCodec.decode(found.value, found.key), revision: found.revision };
   }
 
@@ -256,7 +257,7 @@ export class StoreOwnership {
     }
   }
 
-  #changed(mark: string | undefined, { cluster }: MediumRow): StorageError {
+  #ownershipLostError(mark: string | undefined, { cluster }: MediumRow): StorageError {
     const { store, names, place } = this.#options;
     const where = `${store.where}, ${names.keyOf(MARKER_OBJECT)}`;
     if (mark?.startsWith(cluster) !== true)
@@ -283,7 +284,7 @@ export class StoreOwnership {
     } catch (error) {
       if (isStorageError(error, 'SEGMENT_LOST')) return undefined;
       if (storeErrorKindOf(error) === 'frozen' && (await this.#isOwnFrozenMarker(key, row, options)))
-        return expected(row);
+        return expectedMarker(row);
       throw error;
     }
   }
@@ -293,9 +294,9 @@ export class StoreOwnership {
    */
   async #isOwnFrozenMarker(key: string, row: MediumRow, options: RetryingOptions): Promise<boolean> {
     const found = await this.#options.store.head(key, options);
-    if (found?.uid === uidOfMarker(expected(row))) return true;
+    if (found?.uid === uidOfMarker(expectedMarker(row))) return true;
     // the first releases put the marker with an arbitrary uid, so compare sizes: a restored archive's marker is longer
-    return row.mark === undefined && found?.bytes === expected(row).length;
+    return row.mark === undefined && found?.bytes === expectedMarker(row).length;
   }
 
   #pause(delayMs: number): Promise<void> {
@@ -316,6 +317,6 @@ function isFinal(error: StorageError): boolean {
   return (error.code === 'CORRUPT' || error.code === 'FORMAT_TOO_NEW') && storeErrorKindOf(error) === undefined;
 }
 
-function expected({ cluster, mark }: MediumRow): string {
+function expectedMarker({ cluster, mark }: MediumRow): string {
   return mark ?? cluster;
 }

@@ -91,14 +91,14 @@ export class Sweeper {
     let used = 0;
     for (const object of objects.takeGarbage(clock.monotonic())) {
       if (used >= requests || signal.aborted) {
-        objects.giveBack(object);
+        objects.requeueGarbage(object);
         continue;
       }
       try {
         used += await this.#delete(object);
       } catch (error) {
         used++;
-        objects.giveBack(object);
+        objects.requeueGarbage(object);
         if (stopsSweep(error)) return used;
         this.#environment.logger.warn({ object, err: error }, 'an object could not be deleted yet');
       }
@@ -111,11 +111,11 @@ export class Sweeper {
     const { names, store, meta, random } = this.#environment;
     await this.#environment.deletable();
     const entry = await meta.get(objectKey(object));
-    let made = 1;
+    let requestCount = 1;
     if (entry !== undefined) {
       const { upload } = objectCodec.decode(entry.value, entry.key);
       if (upload !== undefined) {
-        made++;
+        requestCount++;
         await store.abortUpload(names.keyOf(object), upload, { priority: 'upkeep' });
       }
     }
@@ -123,7 +123,7 @@ export class Sweeper {
     this.#environment.forget(object);
     this.#environment.session.gone(object);
     if (entry !== undefined) await meta.commit({ id: random.uuid(), deletes: [objectKey(object)] });
-    return made;
+    return requestCount;
   }
 
   /**
@@ -143,8 +143,8 @@ export class Sweeper {
     }
     const alive = await this.#liveSessions();
     const references = await this.#references(alive);
-    for (const { object, life: its, mayArriveLate } of stored) {
-      if ((its !== session.name && alive.has(its)) || own.has(object)) continue;
+    for (const { object, life: ownerSession, mayArriveLate } of stored) {
+      if ((ownerSession !== session.name && alive.has(ownerSession)) || own.has(object)) continue;
       if (mayArriveLate && !objects.isKnown(object)) this.#environment.mayArriveLate(object);
       objects.stored(object, references.users.get(object) ?? []);
     }

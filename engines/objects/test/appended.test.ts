@@ -2,10 +2,10 @@ import { expect, test } from 'vitest';
 import { appendedKey, isAppended, readsOf } from '../src/read/appended.ts';
 import type { RetryingStore } from '../src/store/retrying-store.ts';
 
-const asked: string[] = [];
+const requests: string[] = [];
 const reads = readsOf({
   getRange: async (key, at, bytes) => {
-    asked.push(`${key} ${at} ${bytes}`);
+    requests.push(`${key} ${at} ${bytes}`);
     return new Uint8Array(bytes);
   },
 } as RetryingStore); // only `getRange` is called
@@ -16,7 +16,7 @@ test.each(['c/log/1', 'team#1/c/log/1', '#/c/log/1', 'a#12'])(
     const key = appendedKey(`${file}/0`, 300);
     expect(isAppended(key)).toBe(true);
     await reads.getRange(key, 20, 5);
-    expect(asked.splice(0)).toEqual([`${file}/0 320 5`]);
+    expect(requests.splice(0)).toEqual([`${file}/0 320 5`]);
   },
 );
 
@@ -26,6 +26,6 @@ test.each(['c/log/1', 'team#1/c/log/1', '#7/c/log/1'])(
     expect(appendedKey(key, undefined)).toBe(key);
     expect(isAppended(key)).toBe(false);
     await reads.getRange(key, 20, 5);
-    expect(asked.splice(0)).toEqual([`${key} 20 5`]);
+    expect(requests.splice(0)).toEqual([`${key} 20 5`]);
   },
 );

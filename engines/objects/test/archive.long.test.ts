@@ -20,25 +20,25 @@ import { openObjects } from '../src/open.ts';
 import { batch } from './batches.ts';
 import { backendOf } from './support/backend.ts';
 import { Bucket } from './support/bucket.ts';
+import { NO_FAULTS, type RequestOutcome } from './support/fault-profile.ts';
 import { MemoryStore, type MemoryStoreOptions } from './support/memory-store.ts';
 import { settingsOf } from './support/settings.ts';
-import { CALM, type Fate } from './support/weather.ts';
 
 const random = new SeededRandom(1);
 const config = settingsOf({ prefix: 'here/' });
 
-type Own = Pick<MemoryStoreOptions, 'interfere' | 'weather' | 'requestTimeoutMs'>;
+type StoreOverrides = Pick<MemoryStoreOptions, 'interfere' | 'weather' | 'requestTimeoutMs'>;
 
-function storeOn(bucket: Bucket, own: Own = {}): MemoryStore {
-  return new MemoryStore({ bucket, clock: systemClock, random: new SeededRandom(2), ...own });
+function storeOn(bucket: Bucket, overrides: StoreOverrides = {}): MemoryStore {
+  return new MemoryStore({ bucket, clock: systemClock, random: new SeededRandom(2), ...overrides });
 }
 
-function open(bucket: Bucket, meta: Meta, own: Partial<EngineContext> = {}): Promise<StorageEngine> {
+function open(bucket: Bucket, meta: Meta, overrides: Partial<EngineContext> = {}): Promise<StorageEngine> {
   const ctx: EngineContext<typeof config> = {
     instance: 'cold',
     node: 1,
     dir: '/nowhere',
-    fs: undefined as never, // it uses no files
+    fs: undefined as never, // the engine uses no files
     lock: () => Promise.reject(new Error('no files')),
     clock: systemClock,
     random,
@@ -48,13 +48,18 @@ function open(bucket: Bucket, meta: Meta, own: Partial<EngineContext> = {}): Pro
     health: () => {},
     usage: () => {},
     signal: new AbortController().signal,
-    ...own,
+    ...overrides,
     config,
   };
   return openObjects(ctx, backendOf(storeOn(bucket)));
 }
 
-function archiveOf(bucket: Bucket, cluster?: string, own: Own = {}, patienceMs = 0): Promise<ArchiveReader> {
+function archiveOf(
+  bucket: Bucket,
+  cluster?: string,
+  overrides: StoreOverrides = {},
+  patienceMs = 0,
+): Promise<ArchiveReader> {
   const ctx = {
     config: { ...config, patienceMs },
     clock: systemClock,
@@ -62,7 +67,10 @@ function archiveOf(bucket: Bucket, cluster?: string, own: Own = {}, patienceMs =
     logger: silentLogger,
     signal: new AbortController().signal,
   };
-  return openObjectArchive({ ...ctx, ...(cluster === undefined ? {} : { cluster }) }, backendOf(storeOn(bucket, own)));
+  return openObjectArchive(
+    { ...ctx, ...(cluster === undefined ? {} : { cluster }) },
+    backendOf(storeOn(bucket, overrides)),
+  );
 }
 
 async function* chunksFrom(base: number, count: number): AsyncGenerator<Uint8Array> {
@@ -83,10 +91,10 @@ async function offsetsIn(engine: Pick<StorageEngine, 'openReader'>, id: string):
 }
 
 /** Stores two small segments in one shared object, and returns their manifest entries. */
-async function filled(bucket: Bucket, meta: Meta = new MemoryMeta(), own: Partial<EngineContext> = {}) {
-  const engine = await open(bucket, meta, own);
+async function openWithSegments(bucket: Bucket, meta: Meta = new MemoryMeta(), overrides: Partial<EngineContext> = {}) {
+  const engine = await open(bucket, meta, overrides);
   const { shelf } = engine;
-  if (shelf === undefined) throw new Error('it has one');
+  if (shelf === undefined) throw new Error('the engine has no shelf');
   const options = { epoch: 3, state: new Uint8Array(2) };
   const results = await Promise.all(
     [0, 10].map((base) =>
@@ -110,7 +118,7 @@ async function filled(bucket: Bucket, meta: Meta = new MemoryMeta(), own: Partia
 
 it('reads manifests and segments from the bucket alone', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
-  const { engine, shelf, segments } = await filled(bucket);
+  const { engine, shelf, segments } = await openWithSegments(bucket);
   // manifest 2 is put twice, as after a lost response
   for (const number of [1, 2, 2, 11]) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
   await expect(shelf.putManifest(2, Buffer.from('another'))).rejects.toMatchObject({ code: 'SEGMENT_EXISTS' });
@@ -142,7 +150,7 @@ it('reads manifests and segments from the bucket alone', async () => {
 
 it('adopts segments into a new Meta idempotently, and deletes their object when they are dropped', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
-  const { engine, segments } = await filled(bucket);
+  const { engine, segments } = await openWithSegments(bucket);
   await engine.close();
   const archive = await archiveOf(bucket);
   const meta = new MemoryMeta();
@@ -179,7 +187,11 @@ it('fences the original cluster after a restore, so that it no longer writes or 
   let slept = 0;
   const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + slept };
   const health: EngineHealth[] = [];
-  const { engine: old, shelf, segments } = await filled(bucket, before, { clock, health: (now) => health.push(now) });
+  const {
+    engine: old,
+    shelf,
+    segments,
+  } = await openWithSegments(bucket, before, { clock, health: (now) => health.push(now) });
   const writer = await old.create('open', { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
   const archive = await archiveOf(bucket);
   const meta = new MemoryMeta();
@@ -212,9 +224,9 @@ it('fences the original cluster after a restore, so that it no longer writes or 
 it('requires a cluster ID when there are several, and fails when there is none', async () => {
   const bucket = new Bucket({ clock: systemClock, random });
   await expect(archiveOf(bucket)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-  const first = await filled(bucket);
+  const first = await openWithSegments(bucket);
   await first.engine.close();
-  const second = await filled(bucket);
+  const second = await openWithSegments(bucket);
   await second.engine.close();
   await expect(archiveOf(bucket)).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
@@ -239,7 +251,7 @@ describe('In a bucket with many unrelated keys', () => {
   it.each([
     ['folders', (number: string) => `${number}/of-others`],
     ['objects', (number: string) => number],
-    ['names of all Unicode', (number: string) => `\u{1F600}\uFF5E${number}/of-others`],
+    ['non-ASCII names', (number: string) => `\u{1F600}\uFF5E${number}/of-others`],
   ])('finds the only cluster after thousands of %s', async (_, name) => {
     const bucket = shared([...numbered(0, 2500, name), `${CLUSTER}/medium`, 'z/of-others']);
     const archive = await archiveOf(bucket);
@@ -279,29 +291,30 @@ describe('In a bucket with many unrelated keys', () => {
 });
 
 describe('On a store whose LIST fails or is slow', () => {
-  const STRAYS = 2500;
+  const ORPHANS = 2500;
 
   /** An archive with three pages of orphan objects, and a manifest to verify it against. */
-  async function strewn() {
+  async function archiveWithOrphans() {
     const bucket = new Bucket({ clock: systemClock, random });
-    const { engine, segments } = await filled(bucket);
+    const { engine, segments } = await openWithSegments(bucket);
     await engine.close();
     const root = `here/${engine.incarnation}`;
-    for (let i = 0; i < STRAYS; i++) bucket.put(`${root}/00ab/seg/${String(i).padStart(5, '0')}`, Buffer.alloc(1), 'u');
+    for (let i = 0; i < ORPHANS; i++)
+      bucket.put(`${root}/00ab/seg/${String(i).padStart(5, '0')}`, Buffer.alloc(1), 'u');
     const shards = [{ shard: 0, segments: [] as typeof segments }];
     const manifest = { topics: [{ name: 't', shards }], writtenAt: systemClock.wall() } as unknown as ArchiveManifest;
     return { bucket, manifest };
   }
 
-  async function strays(archive: ArchiveReader, manifest: ArchiveManifest): Promise<string[]> {
+  async function findOrphans(archive: ArchiveReader, manifest: ArchiveManifest): Promise<string[]> {
     const found: string[] = [];
     for await (const finding of verifyArchive(archive, manifest))
       if (finding.kind === 'unlisted') found.push(finding.object.name);
     return found;
   }
 
-  /** Applies the fates in order to the LIST requests from this page on. */
-  function onPage(page: number, fates: readonly Fate[]): Pick<MemoryStoreOptions, 'interfere'> {
+  /** Applies the given outcomes, in order, to the LIST requests from this page on. */
+  function onPage(page: number, fates: readonly RequestOutcome[]): Pick<MemoryStoreOptions, 'interfere'> {
     const left = [...fates];
     let pages = 0;
     return {
@@ -311,36 +324,36 @@ describe('On a store whose LIST fails or is slow', () => {
       },
     };
   }
-  const FAILS: Fate = { kind: 'answered', trouble: 'server', applied: false };
+  const SERVER_ERROR: RequestOutcome = { kind: 'answered', trouble: 'server', applied: false };
 
   it('verify resumes in the middle of a listing, and reports each object once', async () => {
-    const { bucket, manifest } = await strewn();
-    const archive = await archiveOf(bucket, undefined, onPage(2, [FAILS, FAILS]), 60_000);
-    const found = await strays(archive, manifest);
+    const { bucket, manifest } = await archiveWithOrphans();
+    const archive = await archiveOf(bucket, undefined, onPage(2, [SERVER_ERROR, SERVER_ERROR]), 60_000);
+    const found = await findOrphans(archive, manifest);
     expect(new Set(found).size).toBe(found.length);
-    expect(found.filter((name) => name.startsWith('00ab/'))).toHaveLength(STRAYS);
+    expect(found.filter((name) => name.startsWith('00ab/'))).toHaveLength(ORPHANS);
     await archive.close();
   });
 
   it("verify fails with the store's error on a lasting failure, instead of reporting completion", async () => {
-    const { bucket, manifest } = await strewn();
-    const archive = await archiveOf(bucket, undefined, onPage(2, Array(1000).fill(FAILS)));
-    await expect(strays(archive, manifest)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    const { bucket, manifest } = await archiveWithOrphans();
+    const archive = await archiveOf(bucket, undefined, onPage(2, Array(1000).fill(SERVER_ERROR)));
+    await expect(findOrphans(archive, manifest)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
     await archive.close();
   });
 
   it('verify waits for slow pages', async () => {
-    const { bucket, manifest } = await strewn();
-    const archive = await archiveOf(bucket, undefined, { weather: { ...CALM, delayMs: 200 } }, 60_000);
-    expect((await strays(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(STRAYS);
+    const { bucket, manifest } = await archiveWithOrphans();
+    const archive = await archiveOf(bucket, undefined, { weather: { ...NO_FAULTS, delayMs: 200 } }, 60_000);
+    expect((await findOrphans(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(ORPHANS);
     await archive.close();
   });
 
   it('verify retries a page that never arrived', async () => {
-    const { bucket, manifest } = await strewn();
-    const own = { ...onPage(3, [{ kind: 'lost', silent: true }]), requestTimeoutMs: 50 };
-    const archive = await archiveOf(bucket, undefined, own, 60_000);
-    expect((await strays(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(STRAYS);
+    const { bucket, manifest } = await archiveWithOrphans();
+    const overrides = { ...onPage(3, [{ kind: 'lost', silent: true }]), requestTimeoutMs: 50 };
+    const archive = await archiveOf(bucket, undefined, overrides, 60_000);
+    expect((await findOrphans(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(ORPHANS);
     await archive.close();
   });
 });
@@ -354,24 +367,24 @@ describe('On a store whose LIST lags', () => {
     return { bucket: new Bucket({ clock, random: slowest, staleListMs: 1 }), settle: () => void now++ };
   }
 
-  async function listing(shown: readonly number[], notShown: readonly number[], gone: readonly number[] = []) {
+  async function listing(listed: readonly number[], unlisted: readonly number[], gone: readonly number[] = []) {
     const { bucket, settle } = lagging();
-    const { engine, shelf } = await filled(bucket);
-    for (const number of shown) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
+    const { engine, shelf } = await openWithSegments(bucket);
+    for (const number of listed) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
     settle();
-    for (const number of notShown) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
+    for (const number of unlisted) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
     for (const number of gone) await shelf.deleteManifest(number);
     await engine.close();
     return await archiveOf(bucket);
   }
 
   it.each([
-    ['the next ones', [1, 2], [3, 4], [1, 2, 3, 4]],
-    ['one behind numbers that were taken in vain', [1, 2], [258], [1, 2, 258]],
-    ['one behind another', [1], [200, 400], [1, 200, 400]],
-    ['the first ones', [], [2, 3], [2, 3]],
-  ])('finds %s', async (_, shown, notShown, all) => {
-    const archive = await listing(shown, notShown);
+    ['the next manifests', [1, 2], [3, 4], [1, 2, 3, 4]],
+    ['a manifest after a gap of unused numbers', [1, 2], [258], [1, 2, 258]],
+    ['manifests after successive gaps', [1], [200, 400], [1, 200, 400]],
+    ['the first manifests', [], [2, 3], [2, 3]],
+  ])('finds %s', async (_, listed, unlisted, all) => {
+    const archive = await listing(listed, unlisted);
     expect(await archive.manifests({ limit: 1000 })).toEqual(all);
     expect(await archive.manifests({ after: all[0] ?? 0, limit: 1 })).toEqual(all.slice(1, 2));
     await archive.close();
@@ -386,7 +399,7 @@ describe('On a store whose LIST lags', () => {
 
   it('relies on the listing if HEAD is denied for missing objects', async () => {
     const { bucket, settle } = lagging();
-    const { engine, shelf } = await filled(bucket);
+    const { engine, shelf } = await openWithSegments(bucket);
     await shelf.putManifest(1, Buffer.from('manifest 1'));
     settle();
     await engine.close();

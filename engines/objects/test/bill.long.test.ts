@@ -16,13 +16,13 @@ import { openObjects } from '../src/open.ts';
 import type { ObjectSettings } from '../src/settings.ts';
 import { backendOf } from './support/backend.ts';
 import { Bucket } from './support/bucket.ts';
+import { NO_FAULTS } from './support/fault-profile.ts';
 import { MemoryStore } from './support/memory-store.ts';
 import { settingsOf } from './support/settings.ts';
-import { CALM } from './support/weather.ts';
 
 const HOUR_MS = 3_600_000;
 /** How often core calls `maintain`. */
-const MAINTAIN_MS = 30_000;
+const MAINTENANCE_INTERVAL_MS = 30_000;
 const SEGMENT_BYTES = 128 * 1024 * 1024;
 /** The round-trip time of a request. */
 const DELAY_MS = 40;
@@ -36,7 +36,7 @@ interface Load {
 }
 
 /** The real engine, in virtual time, on a store that counts requests. */
-class Hour {
+class CostSimulation {
   readonly clock = new VirtualClock();
   readonly store: MemoryStore;
   readonly #bucket: Bucket;
@@ -52,7 +52,7 @@ class Hour {
       bucket: this.#bucket,
       clock: this.clock,
       random,
-      weather: { ...CALM, delayMs: DELAY_MS },
+      weather: { ...NO_FAULTS, delayMs: DELAY_MS },
     });
   }
 
@@ -63,7 +63,7 @@ class Hour {
         node: 1,
         dir: '/nowhere',
         config: this.#settings,
-        // it uses no files
+        // the engine uses no files
         fs: undefined as never,
         lock: () => Promise.reject(new Error('it locks nothing')),
         clock: this.clock,
@@ -138,8 +138,8 @@ class Hour {
       const append = shard
         .append(load.recordBytes)
         .then(
-          (took) => {
-            if (took) written++;
+          (wasAccepted) => {
+            if (wasAccepted) written++;
             else waited++;
           },
           (error: unknown) => void failures.push(error),
@@ -147,7 +147,7 @@ class Hour {
         .finally(() => void busy.delete(append));
       busy.add(append);
       await this.clock.advance(load.everyMs);
-      if (now - maintained < MAINTAIN_MS) continue;
+      if (now - maintained < MAINTENANCE_INTERVAL_MS) continue;
       maintained = now;
       engine.maintain?.({ requestBudget: 200, signal: new AbortController().signal }).catch(() => {});
     }
@@ -232,50 +232,50 @@ function loadOf({ shards, recordBytes, everyMs }: Load): ForecastLoad {
   };
 }
 
-const TRICKLE: Load = { shards: 1, recordBytes: 1000, everyMs: 1000, forMs: HOUR_MS };
+const LOW_THROUGHPUT: Load = { shards: 1, recordBytes: 1000, everyMs: 1000, forMs: HOUR_MS };
 const MANY_SHARDS: Load = { shards: 1000, recordBytes: 1000, everyMs: 100, forMs: HOUR_MS / 4 };
-/** Extrapolates the hour from 90 seconds, because a longer run would only be slower. */
-const MUCH: Load = { shards: 4, recordBytes: 1000 * 1024, everyMs: 98, forMs: HOUR_MS / 40 };
+/** Runs for 90 seconds and extrapolates to an hour, because a longer run would give the same result. */
+const HIGH_THROUGHPUT: Load = { shards: 4, recordBytes: 1000 * 1024, everyMs: 98, forMs: HOUR_MS / 40 };
 
 /** The default of `archive.after`. */
-const ARCHIVED_AFTER_MS = 600_000;
+const ARCHIVE_AFTER_MS = 600_000;
 const ARCHIVED_ROUNDS = 3;
 const ARCHIVED_BATCH_BYTES = 60 * 1024;
 
 describe('The request count', () => {
   it('of an idle shard is zero', async () => {
-    const hour = new Hour({});
-    await hour.write({ ...TRICKLE, forMs: 10_000 });
-    const { engine } = hour;
+    const simulation = new CostSimulation({});
+    await simulation.write({ ...LOW_THROUGHPUT, forMs: 10_000 });
+    const { engine } = simulation;
     for (let minutes = 0; minutes < 15; minutes++) {
       await engine?.maintain?.({ requestBudget: 200, signal: new AbortController().signal });
-      await hour.clock.advance(60_000);
+      await simulation.clock.advance(60_000);
     }
-    const { requests } = hour.store;
+    const { requests } = simulation.store;
     for (let minutes = 0; minutes < 60; minutes++) {
       engine?.maintain?.({ requestBudget: 200, signal: new AbortController().signal }).catch(() => {});
-      await hour.clock.advance(60_000);
+      await simulation.clock.advance(60_000);
     }
-    expect(hour.store.requests).toBe(requests);
+    expect(simulation.store.requests).toBe(requests);
   });
 
   it.each([
-    ['a trickle', TRICKLE],
+    ['a trickle', LOW_THROUGHPUT],
     ['a thousand shards', MANY_SHARDS],
-    ['10 MiB/s', MUCH],
+    ['10 MiB/s', HIGH_THROUGHPUT],
   ])(
     'of %s is within 10 % of the forecast',
     async (_, load) => {
-      const hour = new Hour({});
-      await hour.open();
-      const before = hour.puts;
-      const { waited } = await hour.write(load);
+      const simulation = new CostSimulation({});
+      await simulation.open();
+      const before = simulation.puts;
+      const { waited } = await simulation.write(load);
       expect(waited).toBe(0);
-      const counted = ((hour.puts - before) * HOUR_MS) / load.forMs;
+      const counted = ((simulation.puts - before) * HOUR_MS) / load.forMs;
       const { putsPerHour } = forecast(settingsOf(), loadOf(load));
       expect(counted / putsPerHour).toBeGreaterThan(0.9);
       expect(counted / putsPerHour).toBeLessThan(1.1);
-      expect(hour.usage.puts + hour.usage.lists).toBeCloseTo(hour.puts, 3);
+      expect(simulation.usage.puts + simulation.usage.lists).toBeCloseTo(simulation.puts, 3);
     },
     60_000,
   );
@@ -287,26 +287,26 @@ describe('The request count', () => {
   ])(
     'of archiving %s matches the forecast, %s; GETs are within 10 %',
     async (_, __, { shards, segmentBytes, atLeast, atMost }) => {
-      const hour = new Hour({});
-      await hour.open();
-      const before = { puts: hour.puts, gets: hour.gets };
+      const simulation = new CostSimulation({});
+      await simulation.open();
+      const before = { puts: simulation.puts, gets: simulation.gets };
       for (let round = 0; round < ARCHIVED_ROUNDS; round++) {
-        await hour.archive(round, shards, segmentBytes);
-        await hour.clock.advance(ARCHIVED_AFTER_MS);
+        await simulation.archive(round, shards, segmentBytes);
+        await simulation.clock.advance(ARCHIVE_AFTER_MS);
       }
       const load = {
         ...loadOf({ shards, recordBytes: 1000, everyMs: 1, forMs: HOUR_MS }),
-        bytesPerSecond: (shards * segmentBytes * 1000) / ARCHIVED_AFTER_MS,
-        segmentMs: ARCHIVED_AFTER_MS,
+        bytesPerSecond: (shards * segmentBytes * 1000) / ARCHIVE_AFTER_MS,
+        segmentMs: ARCHIVE_AFTER_MS,
         archived: true,
         // manifests are written by core
         manifestIntervalMs: Number.POSITIVE_INFINITY,
       };
       const { putsPerHour, getsPerHour } = forecast(settingsOf(), load);
-      const hours = (ARCHIVED_ROUNDS * ARCHIVED_AFTER_MS) / HOUR_MS;
+      const hours = (ARCHIVED_ROUNDS * ARCHIVE_AFTER_MS) / HOUR_MS;
       const ratios = {
-        puts: (hour.puts - before.puts) / hours / putsPerHour,
-        gets: (hour.gets - before.gets) / hours / getsPerHour,
+        puts: (simulation.puts - before.puts) / hours / putsPerHour,
+        gets: (simulation.gets - before.gets) / hours / getsPerHour,
       };
       expect(ratios.puts).toBeGreaterThanOrEqual(atLeast);
       expect(ratios.puts).toBeLessThanOrEqual(atMost);
@@ -317,19 +317,19 @@ describe('The request count', () => {
   );
 
   it.each([
-    ['a trickle', TRICKLE, 600],
+    ['a trickle', LOW_THROUGHPUT, 600],
     ['a thousand shards', MANY_SHARDS, 1200],
-    ['10 MiB/s', MUCH, 1200],
+    ['10 MiB/s', HIGH_THROUGHPUT, 1200],
   ])(
     'of %s stays within the budget, by delaying flushes first',
     async (_, load, putsPerHour) => {
-      const hour = new Hour({ requestBudget: { putsPerHour } });
-      const { written, waited } = await hour.write(load);
+      const simulation = new CostSimulation({ requestBudget: { putsPerHour } });
+      const { written, waited } = await simulation.write(load);
       // the burst plus the elapsed share of the hour
-      expect(hour.puts).toBeLessThanOrEqual(putsPerHour * (0.1 + (0.9 * (load.forMs + 60_000)) / HOUR_MS) + 1);
+      expect(simulation.puts).toBeLessThanOrEqual(putsPerHour * (0.1 + (0.9 * (load.forMs + 60_000)) / HOUR_MS) + 1);
       expect(written).toBeGreaterThan(0);
       // producers wait only if the buffer cannot hold the data that the budget delays
-      if (load !== MUCH) expect(waited).toBe(0);
+      if (load !== HIGH_THROUGHPUT) expect(waited).toBe(0);
     },
     60_000,
   );

@@ -1,7 +1,7 @@
 import { crc32c } from '@node-rs/crc32';
 import { isStorageError } from '@robustmq/core';
 import { describe, expect, test } from 'vitest';
-import { places } from '../../../test/support/seeds.ts';
+import { bytePositions } from '../../../test/support/seeds.ts';
 import { FOOTER_BYTES, HEADER_BYTES, type Placement } from '../src/image/format.ts';
 import { writeImage } from '../src/image/image-writer.ts';
 import { TAIL_BYTES } from '../src/image/index-cache.ts';
@@ -9,11 +9,11 @@ import { batch } from './batches.ts';
 import { codeOf, ImageWorld, image, readAll, UID } from './image-world.ts';
 
 const BATCHES = [0, 1, 2, 3].map((i) => batch({ base: i * 2, count: 2, payloadBytes: 40 }));
-const WHOLE = Buffer.concat(BATCHES);
-const SMALL = image(BATCHES, { base: 0, end: 9, blockBytes: 250 });
+const ALL_BATCH_BYTES = Buffer.concat(BATCHES);
+const SMALL_IMAGE = image(BATCHES, { base: 0, end: 9, blockBytes: 250 });
 
 /** An image larger than the tail read, so that its index is fetched from the tail. */
-function large(): { readonly batches: readonly Buffer[]; readonly bytes: Uint8Array } {
+function largeImage(): { readonly batches: readonly Buffer[]; readonly bytes: Uint8Array } {
   const batches = Array.from({ length: 1300 }, (_, i) => batch({ base: i, payloadBytes: 30 }));
   return { batches, ...image(batches, { base: 0, end: 1300, blockBytes: 1 }) };
 }
@@ -23,8 +23,8 @@ async function codeOfReading(world: ImageWorld, place: Placement | undefined, wa
     const reader = await world.open(place, { expect: { uid: UID, base: 0 } });
     const read = await readAll(reader, 0, 1 << 20);
     expect(read.equals(wanted), 'wrong data').toBe(true);
-    expect(Buffer.from(await reader.state()).toString(), 'a wrong state').toBe('a fold');
-    expect(await reader.offsetForTimestamp(1004), 'a wrong place').toBe(4);
+    expect(Buffer.from(await reader.state()).toString(), 'wrong state').toBe('a fold');
+    expect(await reader.offsetForTimestamp(1004), 'wrong offset for the timestamp').toBe(4);
     return 'nothing';
   } catch (error) {
     if (!isStorageError(error)) throw error;
@@ -39,22 +39,22 @@ describe('a damaged image', () => {
     ['in one piece', 1 << 20],
     ['in small pieces', 64],
   ])('is CORRUPT whichever bit of it is flipped, %s', async (_, pieceBytes) => {
-    for (const at of places(SMALL.bytes.length))
+    for (const at of bytePositions(SMALL_IMAGE.bytes.length))
       for (let bit = 0; bit < 8; bit += at % 3 === 0 ? 1 : 3) {
-        const bytes = Buffer.from(SMALL.bytes);
+        const bytes = Buffer.from(SMALL_IMAGE.bytes);
         bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
         const world = new ImageWorld({ pieceBytes });
-        const [place] = world.place('k', { ...SMALL, bytes });
-        expect(await codeOfReading(world, place, WHOLE), `byte ${at}, bit ${bit}`).toBe('CORRUPT');
+        const [place] = world.place('k', { ...SMALL_IMAGE, bytes });
+        expect(await codeOfReading(world, place, ALL_BATCH_BYTES), `byte ${at}, bit ${bit}`).toBe('CORRUPT');
       }
   });
 
   test('is CORRUPT when truncated, extended or replaced by other bytes', async () => {
-    const { batches, bytes } = large();
+    const { batches, bytes } = largeImage();
     const wanted = Buffer.concat(batches);
     expect(bytes.length).toBeGreaterThan(TAIL_BYTES * 2);
     for (const [image_, all] of [
-      [SMALL.bytes, WHOLE],
+      [SMALL_IMAGE.bytes, ALL_BATCH_BYTES],
       [bytes, wanted],
     ] as const)
       for (const other of [
@@ -65,17 +65,17 @@ describe('a damaged image', () => {
         Buffer.alloc(image_.length),
       ]) {
         const world = new ImageWorld();
-        const [place] = world.place('k', { ...SMALL, bytes: image_ });
+        const [place] = world.place('k', { ...SMALL_IMAGE, bytes: image_ });
         world.store.objects.set('k', other);
         // an extra byte after a small image is harmless
-        const harmless = image_ === SMALL.bytes && other.length > image_.length;
+        const harmless = image_ === SMALL_IMAGE.bytes && other.length > image_.length;
         expect(await codeOfReading(world, place, all)).toBe(harmless ? 'nothing' : 'CORRUPT');
       }
   });
 
   test('is CORRUPT when any footer field differs from the expected one', async () => {
     const other = image(BATCHES, { base: 0, end: 10, blockBytes: 250 });
-    expect(other.bytes.length).toBe(SMALL.bytes.length);
+    expect(other.bytes.length).toBe(SMALL_IMAGE.bytes.length);
     const world = new ImageWorld();
     const [place] = world.place('k', other);
     for (const expect_ of [{ end: 9 }, { epoch: 2 }, { base: 1 }, { uid: UID.replace('0', '1') }, { digest: 1 }])
@@ -91,28 +91,28 @@ describe('a damaged image', () => {
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 60)), 60);
     const world = new ImageWorld();
     const [place] = world.place('k', { ...other, bytes });
-    expect(await codeOfReading(world, place, WHOLE)).toBe('CORRUPT');
+    expect(await codeOfReading(world, place, ALL_BATCH_BYTES)).toBe('CORRUPT');
   });
 
   test.each([
     ['footer', (bytes: Buffer) => bytes.length - FOOTER_BYTES, 120, 112],
     ['header', () => 0, 4, 60],
   ])('is FORMAT_TOO_NEW when its %s has a later version', async (_, start, versionAt, crcAt) => {
-    const bytes = Buffer.from(SMALL.bytes);
+    const bytes = Buffer.from(SMALL_IMAGE.bytes);
     const at = start(bytes);
     bytes.writeUInt32LE(2, at + versionAt);
     const crc =
       at === 0 ? crc32c(bytes.subarray(0, 60)) : crc32c(bytes.subarray(at + 116), crc32c(bytes.subarray(at, at + 112)));
     bytes.writeUInt32LE(crc, at + crcAt);
     const world = new ImageWorld();
-    const [place] = world.place('k', { ...SMALL, bytes });
-    expect(await codeOfReading(world, place, WHOLE)).toBe('FORMAT_TOO_NEW');
+    const [place] = world.place('k', { ...SMALL_IMAGE, bytes });
+    expect(await codeOfReading(world, place, ALL_BATCH_BYTES)).toBe('FORMAT_TOO_NEW');
   });
 
   test('is refetched once before being reported, and can be read after repair', async () => {
     const world = new ImageWorld();
-    const { batches, bytes } = large();
-    const [place] = world.place('k', { ...SMALL, bytes });
+    const { batches, bytes } = largeImage();
+    const [place] = world.place('k', { ...SMALL_IMAGE, bytes });
     const reader = await world.open(place);
     const damaged = Buffer.from(bytes);
     damaged[HEADER_BYTES + 70] = 0xee;
@@ -132,11 +132,11 @@ describe('a damaged image', () => {
 
   test('is SEGMENT_LOST when there is no such object', async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', SMALL);
+    const [place] = world.place('k', SMALL_IMAGE);
     world.store.objects.delete('k');
     expect(await codeOf(world.open(place))).toBe('SEGMENT_LOST');
-    const { bytes } = large();
-    const [far] = world.place('far', { ...SMALL, bytes });
+    const { bytes } = largeImage();
+    const [far] = world.place('far', { ...SMALL_IMAGE, bytes });
     const reader = await world.open(far);
     world.store.objects.delete('far');
     expect(await codeOf(reader.read(0, { maxBytes: 1 }))).toBe('SEGMENT_LOST');

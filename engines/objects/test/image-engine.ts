@@ -17,7 +17,7 @@ import { IndexCache } from '../src/image/index-cache.ts';
 import { PieceCache } from '../src/read/piece-cache.ts';
 import { StoredObjects } from './stored-objects.ts';
 
-interface Kept {
+interface StoredSegment {
   readonly place: Placement;
   readonly options: Pick<IngestOptions, 'base' | 'end' | 'uid'>;
   readonly result: IngestResult;
@@ -26,7 +26,7 @@ interface Kept {
 
 interface Medium {
   readonly store: StoredObjects;
-  readonly segments: Map<string, Kept>;
+  readonly segments: Map<string, StoredSegment>;
 }
 
 /** Media by their name in Meta. Like a bucket, they outlive an instance and are shared between nodes. */
@@ -51,7 +51,7 @@ function openImages(ctx: EngineContext, name: string): StorageEngine {
   const pieces = new PieceCache(store, { clock: systemClock, pieceBytes: 4096, cacheBytes: 64 * 1024, mergePieces: 2 });
   const indexes = new IndexCache(store, pieces, { limitBytes: 16 * 1024 });
 
-  const find = (id: string): Kept => {
+  const find = (id: string): StoredSegment => {
     const kept = segments.get(id);
     if (kept === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'There is no such segment', { where: id });
     return kept;
@@ -60,22 +60,23 @@ function openImages(ctx: EngineContext, name: string): StorageEngine {
   return {
     incarnation: 'images',
     create: async () => {
-      throw new StorageError('NOT_SUPPORTED', 'It takes whole segments');
+      throw new StorageError('NOT_SUPPORTED', 'This engine only ingests whole segments');
     },
     async recover(id, { epoch }) {
       const kept = find(id);
-      if (epoch < kept.epoch) throw new StorageError('FENCED', `Epoch ${kept.epoch} has it`, { outcome: 'none' });
+      if (epoch < kept.epoch)
+        throw new StorageError('FENCED', `The segment is fenced at epoch ${kept.epoch}`, { outcome: 'none' });
       kept.epoch = epoch;
       return { end: kept.options.end };
     },
     async ingest(id, options, batches) {
       const before = segments.get(id);
       if (before?.options.uid === options.uid) return before.result;
-      if (before !== undefined) throw new StorageError('SEGMENT_EXISTS', 'There is another', { where: id });
+      if (before !== undefined) throw new StorageError('SEGMENT_EXISTS', 'Another segment has this id', { where: id });
       const image = writeImage({ ...options, uid: ctx.random.uuid().replaceAll('-', ''), blockBytes: 1000 }, batches);
       const chunks: Buffer[] = [];
       for await (const chunk of image.chunks) chunks.push(Buffer.from(chunk));
-      if (segments.has(id)) throw new StorageError('SEGMENT_EXISTS', 'There is another', { where: id });
+      if (segments.has(id)) throw new StorageError('SEGMENT_EXISTS', 'Another segment has this id', { where: id });
       const key = `${id}/${options.uid}`;
       const object = Buffer.concat(chunks);
       store.objects.set(key, object);

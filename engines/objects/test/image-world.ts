@@ -58,7 +58,7 @@ export async function readAll(reader: ImageReader, from: number, maxBytes: numbe
   const { committed } = reader.offsets();
   for (let next = from; next < committed; ) {
     const read = await reader.read(next, { maxBytes });
-    if (read.next <= next) throw new Error(`a read from ${next} goes on at ${read.next}`);
+    if (read.next <= next) throw new Error(`a read from ${next} made no progress: the next offset is ${read.next}`);
     parts.push(read.bytes);
     next = read.next;
   }

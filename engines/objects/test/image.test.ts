@@ -17,7 +17,7 @@ const shapes = fc.array(
 );
 type Shape = Required<Omit<SmallBatch, 'base'>> & { readonly hole: number };
 
-interface Laid {
+interface BatchLayout {
   readonly batches: readonly {
     readonly base: number;
     readonly end: number;
@@ -27,7 +27,7 @@ interface Laid {
   readonly end: number;
 }
 
-function lay(base: number, shapesOf: readonly Shape[], tailHole: number): Laid {
+function layOutBatches(base: number, shapesOf: readonly Shape[], tailHole: number): BatchLayout {
   let next = base;
   const batches = shapesOf.map(({ hole, ...shape }) => {
     const at = next + hole;
@@ -53,7 +53,7 @@ describe('an image', () => {
           reads: fc.array(fc.tuple(fc.nat(200), fc.constantFrom(1, 161, 500, 3000, 1 << 20)), { maxLength: 20 }),
         }),
         async ({ shapes: shaped, base, tailHole, blockBytes, pieceBytes, cacheBytes, ahead, kept, reads }) => {
-          const { batches, end } = lay(base, shaped, tailHole);
+          const { batches, end } = layOutBatches(base, shaped, tailHole);
           const world = new ImageWorld({ pieceBytes, cacheBytes });
           const bytes = batches.map((one) => one.bytes);
           const other = image([batch({ base: 5 })], { base: 5, end: 6 });
@@ -90,7 +90,7 @@ describe('an image', () => {
   test('is identical when streamed, for any chunking and from a reused buffer', async () => {
     await fc.assert(
       fc.asyncProperty(shapes, fc.infiniteStream(fc.integer({ min: 1, max: 4 })), async (shaped, sizes) => {
-        const { batches, end } = lay(3, shaped, 0);
+        const { batches, end } = layOutBatches(3, shaped, 0);
         const options = { uid: UID, base: 3, end, epoch: 1, state: Buffer.from('s'), blockBytes: 400 };
         const whole = encodeImage(
           options,

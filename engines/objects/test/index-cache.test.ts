@@ -4,7 +4,7 @@ import { TAIL_BYTES } from '../src/image/index-cache.ts';
 import { batch } from './batches.ts';
 import { codeOf, ImageWorld, image, readAll, type TestImage } from './image-world.ts';
 
-function ofBlocks(count: number, payloadBytes = 30): TestImage {
+function imageWithBlocks(count: number, payloadBytes = 30): TestImage {
   const batches = Array.from({ length: count }, (_, i) => batch({ base: i, payloadBytes }));
   return image(batches, { base: 0, end: count, blockBytes: 1 });
 }
@@ -12,7 +12,7 @@ function ofBlocks(count: number, payloadBytes = 30): TestImage {
 describe('the index of an image', () => {
   test("is fetched with one tail request, which also returns the object's size", async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', ofBlocks(1000));
+    const [place] = world.place('k', imageWithBlocks(1000));
     await world.open(place);
     await world.open(place);
     const { objectBytes = 0 } = place ?? {};
@@ -22,7 +22,7 @@ describe('the index of an image', () => {
 
   test('takes one more request if it is longer than the tail', async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', ofBlocks(3000));
+    const [place] = world.place('k', imageWithBlocks(3000));
     const reader = await world.open(place);
     expect(world.store.asked.map(({ bytes }) => bytes)).toEqual([
       TAIL_BYTES,
@@ -33,7 +33,7 @@ describe('the index of an image', () => {
 
   test('is fetched as pieces for a small image, together with its neighbours', async () => {
     const world = new ImageWorld();
-    const places = world.place('k', ofBlocks(5), ofBlocks(7), ofBlocks(9));
+    const places = world.place('k', imageWithBlocks(5), imageWithBlocks(7), imageWithBlocks(9));
     for (const place of places) {
       const reader = await world.open(place);
       expect((await readAll(reader, 0, 100)).length).toBe(reader.offsets().end * 91);
@@ -44,23 +44,23 @@ describe('the index of an image', () => {
 
   test('is fetched once for concurrent callers, even if the first aborts', async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', ofBlocks(1000), ofBlocks(1));
-    let go = (): void => {};
+    const [place] = world.place('k', imageWithBlocks(1000), imageWithBlocks(1));
+    let openGate = (): void => {};
     const gate = new Promise<void>((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     world.store.gate = () => gate;
     const first = new AbortController();
     const opened = [world.open(place, { signal: first.signal }), world.open(place), world.open(place)];
     first.abort();
-    go();
+    openGate();
     expect((await Promise.all(opened)).length).toBe(3);
     expect(world.store.asked.length).toBe(1);
   });
 
   test('is fetched again after a failure', async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', ofBlocks(1000));
+    const [place] = world.place('k', imageWithBlocks(1000));
     const object = world.store.objects.get('k') ?? Buffer.alloc(0);
     world.store.objects.delete('k');
     expect(await codeOf(world.open(place))).toBe('SEGMENT_LOST');
@@ -69,7 +69,7 @@ describe('the index of an image', () => {
   });
 
   test('is cached, with LRU eviction', async () => {
-    const one = ofBlocks(1000);
+    const one = imageWithBlocks(1000);
     const world = new ImageWorld({ indexBytes: 200_000 });
     const [a, b, c] = ['a', 'b', 'c'].map((key) => world.place(key, one)[0]);
     for (const place of [a, b, a, c, a]) await world.open(place);
@@ -84,7 +84,7 @@ describe('the index of an image', () => {
 
   test('is usable but not cached when it is too large for the cache', async () => {
     const world = new ImageWorld({ indexBytes: 10 });
-    const [place] = world.place('k', ofBlocks(1000));
+    const [place] = world.place('k', imageWithBlocks(1000));
     const reader = await world.open(place);
     expect(world.indexes.bytes).toBe(0);
     expect((await reader.read(999, { maxBytes: 1 })).next).toBe(1000);
@@ -94,10 +94,10 @@ describe('the index of an image', () => {
 describe('a reader', () => {
   test('verifies a block only once while it is cached', async () => {
     const world = new ImageWorld({ pieceBytes: 1 << 20 });
-    const [place] = world.place('k', ofBlocks(1000));
+    const [place] = world.place('k', imageWithBlocks(1000));
     const reader = await world.open(place);
     const { bytes } = await reader.read(0, { maxBytes: 1 });
-    // only a test can modify the cached buffer, so it is not verified again
+    // a cached block is not verified again, so this change to the cached buffer goes unnoticed
     bytes[70] = 0xee;
     expect((await reader.read(0, { maxBytes: 1 })).bytes[70]).toBe(0xee);
     world.pieces.drop('k');
@@ -106,7 +106,7 @@ describe('a reader', () => {
 
   test('returns bytes within one piece without copying', async () => {
     const world = new ImageWorld({ pieceBytes: 1 << 20 });
-    const [place] = world.place('k', ofBlocks(1000));
+    const [place] = world.place('k', imageWithBlocks(1000));
     const reader = await world.open(place);
     const [one, two] = [await reader.read(0, { maxBytes: 500 }), await reader.read(500, { maxBytes: 500 })];
     expect(one.bytes.buffer).toBe(two.bytes.buffer);
@@ -114,7 +114,7 @@ describe('a reader', () => {
 
   test('refuses calls after close or abort', async () => {
     const world = new ImageWorld();
-    const [place] = world.place('k', ofBlocks(3));
+    const [place] = world.place('k', imageWithBlocks(3));
     const reader = await world.open(place);
     const signal = AbortSignal.abort();
     expect(await codeOf(reader.read(0, { maxBytes: 1, signal }))).toBe('ABORTED');

@@ -32,7 +32,7 @@ async function open(node: number, itsMeta: Meta): Promise<StorageEngine> {
     node,
     dir: '/nowhere',
     config: settingsOf({ flushIntervalMs: 1, idleFlushMs: 1 }),
-    fs: undefined as never, // it uses no files
+    fs: undefined as never, // the engine uses no files
     lock: () => Promise.reject(new Error('no files')),
     clock: systemClock,
     random,
@@ -71,7 +71,7 @@ async function offsetsIn(engine: StorageEngine): Promise<number[]> {
   for (let at = base; at < end; ) {
     const { bytes, next } = await reader.read(at, { maxBytes: 1 << 20 });
     forEachBatch(bytes, ({ baseOffset }) => void found.push(baseOffset));
-    expect(next, 'a read goes on').toBeGreaterThan(at);
+    expect(next, 'a read makes progress').toBeGreaterThan(at);
     at = next;
   }
   await reader.close();

@@ -15,13 +15,13 @@ import { settingsOf } from './support/settings.ts';
 
 /** An instance on an in-memory bucket, with its health reports. */
 function world(
-  own: Partial<MemoryStoreOptions> = {},
+  overrides: Partial<MemoryStoreOptions> = {},
   settings: Partial<ObjectSettings> = {},
   bucket: Partial<BucketOptions> = {},
 ) {
   return worldOn(
     (options) => {
-      const store = new MemoryStore({ ...options, ...own });
+      const store = new MemoryStore({ ...options, ...overrides });
       return { store, backend: backendOf(store) };
     },
     settings,
@@ -32,11 +32,11 @@ function world(
 function worldOn<S extends MemoryStore>(
   connect: (options: MemoryStoreOptions) => { readonly store: S; readonly backend: ObjectBackend },
   settings: Partial<ObjectSettings>,
-  ofBucket: Partial<BucketOptions> = {},
+  bucketOptions: Partial<BucketOptions> = {},
 ) {
   const clock = new VirtualClock();
   const random = new SeededRandom(1);
-  const bucket = new Bucket({ clock, random, ...ofBucket });
+  const bucket = new Bucket({ clock, random, ...bucketOptions });
   const { store, backend } = connect({ bucket, clock, random });
   const hurry = new AbortController();
   const health: EngineHealth[] = [];
@@ -45,7 +45,7 @@ function worldOn<S extends MemoryStore>(
     node: 1,
     dir: '/nowhere',
     config: settingsOf(settings),
-    // it uses no files
+    // the engine uses no files
     fs: undefined as never,
     lock: () => Promise.reject(new Error('it locks nothing')),
     clock,
@@ -60,10 +60,10 @@ function worldOn<S extends MemoryStore>(
   return { clock, bucket, store, hurry, health, open: () => openObjects(ctx, backend) };
 }
 
-const CREATE = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) };
+const CREATE_OPTIONS = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) };
 
 /** Advances the clock until the promise settles. */
-async function inTime<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
+async function advanceUntilSettled<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
   let isOver = false;
   const end = (): void => {
     isOver = true;
@@ -82,7 +82,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 
 test.each([
   ['probes the store', 960, 1 + PROBE_REQUESTS],
-  ['leaves the probe out', 950, 1],
+  ['skips the probe', 950, 1],
 ])('within the startup budget, an instance %s without waiting', async (_, putsPerHour, puts) => {
   const { clock, store, open } = world({}, { requestBudget: { putsPerHour, getsPerHour: 60 } });
   const engine = await open();
@@ -95,13 +95,13 @@ test.each([
 test('a forced stop waits neither for an unavailable store nor for the retry timeout', async () => {
   const { clock, store, hurry, open } = world();
   const engine = await open();
-  const writer = await engine.create('a-1', CREATE);
+  const writer = await engine.create('a-1', CREATE_OPTIONS);
   store.down = true;
   const appending = codeOf(writer.append([batch({ base: 0 })], { base: 0 }));
   const ingesting = codeOf(
     engine.ingest(
       'a-2',
-      { ...CREATE, end: 1, uid: 'u' },
+      { ...CREATE_OPTIONS, end: 1, uid: 'u' },
       (async function* () {
         yield batch({ base: 0 });
       })(),
@@ -126,7 +126,7 @@ test('a node starts without its store, long before the retry timeout', async () 
   expect(opened).toBeDefined();
   store.down = false;
   for (let i = 0; i < 100; i++) await clock.advance(100);
-  await opened?.create('a-1', CREATE);
+  await opened?.create('a-1', CREATE_OPTIONS);
   await opened?.close();
   await opening;
 });
@@ -136,16 +136,18 @@ test.each(['no-bucket', 'wrong-region', 'refused', 'denied'] as const)(
   async (trouble) => {
     const { clock, bucket, health, open } = world();
     bucket.trouble = trouble;
-    const engine = await inTime(clock, open());
+    const engine = await advanceUntilSettled(clock, open());
     expect(health.at(-1)).toMatchObject({ status: 'failed' });
-    await expect(inTime(clock, engine.create('a-1', CREATE))).rejects.toMatchObject({
+    await expect(advanceUntilSettled(clock, engine.create('a-1', CREATE_OPTIONS))).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       outcome: 'none',
       hint: expect.any(String),
     });
     bucket.trouble = undefined;
     await clock.advance(6000);
-    expect((await inTime(clock, engine.create('a-1', CREATE))).offsets()).toMatchObject({ base: 0 });
+    expect((await advanceUntilSettled(clock, engine.create('a-1', CREATE_OPTIONS))).offsets()).toMatchObject({
+      base: 0,
+    });
     for (let i = 0; i < 700; i++) await clock.advance(100);
     expect(health.at(-1)).toEqual({ status: 'ok', detail: '' });
     await engine.close();
@@ -166,7 +168,7 @@ test('a missing bucket is created if the settings allow it, but never if it has 
   await (await open()).close();
   expect(made).toBe(1);
   bucket.trouble = 'no-bucket';
-  await (await inTime(clock, open())).close();
+  await (await advanceUntilSettled(clock, open())).close();
   expect(made).toBe(1);
   expect(health.at(-1)?.status).toBe('failed');
 });
@@ -174,15 +176,15 @@ test('a missing bucket is created if the settings allow it, but never if it has 
 test('new and existing instances work on a store that hides whether an object exists', async () => {
   const { clock, health, open } = world({}, {}, { hidesMissing: true });
   for (let i = 0; i < 2; i++) {
-    const engine = await inTime(clock, open());
-    await engine.create(`a-${i}`, CREATE);
+    const engine = await advanceUntilSettled(clock, open());
+    await engine.create(`a-${i}`, CREATE_OPTIONS);
     await engine.close();
     expect(health.at(-1)?.status ?? 'ok').toBe('ok');
   }
 });
 
 test('maintenance removes the leftovers of failures from the work folder, even with nothing else to delete', async () => {
-  class Left extends MemoryFiles {
+  class FilesWithLeftovers extends MemoryFiles {
     files = 0;
     override get left(): number {
       return this.files;
@@ -193,7 +195,7 @@ test('maintenance removes the leftovers of failures from the work folder, even w
   }
   const { clock, store, open } = worldOn(
     (options) => {
-      const files = new Left(options);
+      const files = new FilesWithLeftovers(options);
       return { store: files, backend: fileBackendOf(files, 1000) };
     },
     { patienceMs: 1000 },
@@ -258,7 +260,7 @@ describe('health', () => {
     store.down = false;
     for (let i = 0; i < 200; i++) await clock.advance(100);
     expect(health.at(-1)).toEqual({ status: 'ok', detail: '' });
-    await engine.create('a-1', CREATE);
+    await engine.create('a-1', CREATE_OPTIONS);
     await engine.close();
   });
 });

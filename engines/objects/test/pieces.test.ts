@@ -19,14 +19,14 @@ function world(options: { cacheBytes?: number; mergePieces?: number } = {}) {
 }
 
 /** Blocks the store's reads until the returned function is called. */
-function hold(store: StoredObjects): (failure?: Error) => void {
-  let go = (_failure?: Error): void => {};
+function blockReads(store: StoredObjects): (failure?: Error) => void {
+  let release = (_failure?: Error): void => {};
   const gate = new Promise<void>((resolve, reject) => {
-    go = (failure) => (failure === undefined ? resolve() : reject(failure));
+    release = (failure) => (failure === undefined ? resolve() : reject(failure));
   });
   gate.catch(() => {});
   store.gate = () => gate;
-  return go;
+  return release;
 }
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
@@ -62,14 +62,14 @@ describe('pieces of objects', () => {
 
   test('in flight are shared by all callers', async () => {
     const { store, range, asked } = world();
-    const go = hold(store);
+    const release = blockReads(store);
     const reads = [range(0, 150), range(120, 10), range(150, 100), range(0, 1)];
     await turn();
     expect(asked()).toEqual([
       [0, 200],
       [200, 100],
     ]);
-    go();
+    release();
     expect(await Promise.all(reads)).toEqual([
       OBJECT.subarray(0, 150),
       OBJECT.subarray(120, 130),
@@ -80,10 +80,10 @@ describe('pieces of objects', () => {
 
   test('that fail to load reject all waiters, and are fetched again by the next caller', async () => {
     const { store, range, asked } = world();
-    const go = hold(store);
+    const release = blockReads(store);
     const reads = [range(0, 10), range(5, 10)].map((read) => read.catch((error: Error) => error.message));
     await turn();
-    go(new Error('cut'));
+    release(new Error('cut'));
     expect(await Promise.all(reads)).toEqual(['cut', 'cut']);
     store.gate = async () => {};
     expect(await range(0, 10)).toEqual(OBJECT.subarray(0, 10));
@@ -95,7 +95,7 @@ describe('pieces of objects', () => {
 
   test('keep loading when one caller aborts, and are cancelled when all do', async () => {
     const { store, range, asked } = world();
-    const go = hold(store);
+    const release = blockReads(store);
     const [one, two] = [new AbortController(), new AbortController()];
     const first = codeOf(range(0, 10, one.signal));
     const second = range(0, 10, two.signal);
@@ -103,10 +103,10 @@ describe('pieces of objects', () => {
     one.abort();
     expect(await first).toBe('ABORTED');
     expect(store.asked[0]?.options?.signal?.aborted).toBe(false);
-    go();
+    release();
     expect(await second).toEqual(OBJECT.subarray(0, 10));
-    // with no caller left
-    const later = hold(store);
+    // the request is cancelled once no caller is left
+    const later = blockReads(store);
     const third = codeOf(range(100, 10, one.signal));
     expect(await third).toBe('ABORTED');
     const alone = codeOf(range(100, 10, two.signal));
@@ -128,7 +128,7 @@ describe('pieces of objects', () => {
 
   test('are evicted in LRU order, and views already returned stay valid', async () => {
     const { range, asked, pieces } = world({ cacheBytes: 300 });
-    const handed = await pieces.range(PLACE, 0, 100);
+    const views = await pieces.range(PLACE, 0, 100);
     await range(100, 1);
     await range(200, 1);
     await range(0, 1);
@@ -141,7 +141,7 @@ describe('pieces of objects', () => {
     expect(asked()).toEqual([[100, 100]]);
     expect(pieces.stats().bytes).toBe(300);
     for (let at = 0; at < 1000; at += 100) await range(at, 1);
-    expect(Buffer.from(joinViews(handed))).toEqual(OBJECT.subarray(0, 100));
+    expect(Buffer.from(joinViews(views))).toEqual(OBJECT.subarray(0, 100));
   });
 
   test('that exceed the cache size are returned but not cached', async () => {
@@ -175,11 +175,11 @@ describe('pieces of objects', () => {
 
   test('of an object dropped during the fetch are returned but not cached', async () => {
     const { store, range, pieces } = world();
-    const go = hold(store);
+    const release = blockReads(store);
     const read = range(0, 10);
     await turn();
     pieces.drop('k');
-    go();
+    release();
     expect(await read).toEqual(OBJECT.subarray(0, 10));
     expect(pieces.stats().bytes).toBe(0);
   });

@@ -3,21 +3,21 @@ import { ReadAhead } from '../src/read/read-ahead.ts';
 import { batch } from './batches.ts';
 import { ImageWorld, image } from './image-world.ts';
 
-const BATCH = 1000;
+const BATCH_BYTES = 1000;
 /** 100 batches of 1000 bytes: pieces of 4096 hold four and a bit. */
 const IMAGE = image(
-  Array.from({ length: 100 }, (_, i) => batch({ base: i, payloadBytes: BATCH - 61 })),
-  { base: 0, end: 100, blockBytes: BATCH },
+  Array.from({ length: 100 }, (_, i) => batch({ base: i, payloadBytes: BATCH_BYTES - 61 })),
+  { base: 0, end: 100, blockBytes: BATCH_BYTES },
 );
 
-async function reading(options: { ahead: number; cacheBytes?: number }) {
+async function openReader(options: { ahead: number; cacheBytes?: number }) {
   const world = new ImageWorld({ pieceBytes: 4096, cacheBytes: options.cacheBytes ?? 1 << 20, mergePieces: 8 });
   const places = world.place('k', IMAGE, IMAGE);
   const reader = await world.open(places[0], { readAheadPieces: options.ahead });
   world.store.asked.length = 0;
   /** Reads a batch, and returns the pieces requested as a result. */
   const read = async (offset: number): Promise<number[]> => {
-    await reader.read(offset, { maxBytes: BATCH });
+    await reader.read(offset, { maxBytes: BATCH_BYTES });
     await new Promise((resolve) => setImmediate(resolve));
     return world.store.asked
       .splice(0)
@@ -28,7 +28,7 @@ async function reading(options: { ahead: number; cacheBytes?: number }) {
 
 describe('read-ahead', () => {
   test('starts with one piece, doubles with each piece consumed, and stops at the end of the image', async () => {
-    const { read, reader } = await reading({ ahead: 4 });
+    const { read, reader } = await openReader({ ahead: 4 });
     const asked: number[][] = [];
     for (let i = 0; i < 100; i++) asked.push(await read(i));
     const flat = asked.flat();
@@ -43,11 +43,11 @@ describe('read-ahead', () => {
   });
 
   test('continues when a batch that did not fit is read again', async () => {
-    const { reader, world } = await reading({ ahead: 4 });
+    const { reader, world } = await openReader({ ahead: 4 });
     // like Kafka's fetch: two batches fit, then a read for the remaining space returns a batch that is too large
     for (let i = 0; i < 100; i += 2) {
-      expect((await reader.read(i, { maxBytes: 2.5 * BATCH })).next).toBe(i + 2);
-      await reader.read(i + 2, { maxBytes: BATCH / 2 });
+      expect((await reader.read(i, { maxBytes: 2.5 * BATCH_BYTES })).next).toBe(i + 2);
+      await reader.read(i + 2, { maxBytes: BATCH_BYTES / 2 });
       await new Promise((resolve) => setImmediate(resolve));
     }
     const { asked } = world.store;
@@ -61,20 +61,20 @@ describe('read-ahead', () => {
   });
 
   test('restarts after a seek', async () => {
-    const { read, world } = await reading({ ahead: 8 });
+    const { read, world } = await openReader({ ahead: 8 });
     for (let i = 0; i < 30; i++) await read(i);
     expect(await read(88)).toEqual([21]);
     expect(await read(10)).toEqual([]);
     expect(await read(70)).toEqual([17]);
     expect(await read(71)).toEqual([18]);
     // two sequential readers count as active until they have been idle for a while
-    expect(world.pieces.aheadShare).toBe(Math.floor((1 << 20) / 2 / 4096 / 2));
+    expect(world.pieces.readAheadLimit).toBe(Math.floor((1 << 20) / 2 / 4096 / 2));
     await world.clock.advance(11_000);
-    expect(world.pieces.aheadShare).toBe(Math.floor((1 << 20) / 2 / 4096));
+    expect(world.pieces.readAheadLimit).toBe(Math.floor((1 << 20) / 2 / 4096));
   });
 
   test('continues for two interleaved readers at different positions in one segment', async () => {
-    const { read, world } = await reading({ ahead: 4 });
+    const { read, world } = await openReader({ ahead: 4 });
     const asked: number[][] = [];
     for (let i = 0; i < 40; i++) asked.push(await read(i), await read(i + 50));
     // each piece once, in shared requests, as for a single reader
@@ -85,14 +85,14 @@ describe('read-ahead', () => {
   });
 
   test('continues for a sequential reader while others seek', async () => {
-    const { reader, read, world } = await reading({ ahead: 4 });
+    const { reader, read, world } = await openReader({ ahead: 4 });
     await read(0);
     let late = 0;
     for (let i = 1; i < 45; i++) {
       for (const jump of [50 + ((i * 7) % 50), 50 + ((i * 11) % 50)]) await reader.read(jump, { maxBytes: 10 });
       world.store.asked.length = 0;
       // the piece it needs has already been fetched
-      if ((await read(i)).includes(Math.floor(((i + 1) * BATCH) / 4096))) late++;
+      if ((await read(i)).includes(Math.floor(((i + 1) * BATCH_BYTES) / 4096))) late++;
     }
     expect(late).toBe(0);
   });
@@ -105,7 +105,7 @@ describe('read-ahead', () => {
       const reader = await world.open(world.place(key, IMAGE)[0], { readAheadPieces: 8 });
       world.store.asked.length = 0;
       for (let i = 0; i < 100; i++) {
-        await reader.read(i, { maxBytes: BATCH });
+        await reader.read(i, { maxBytes: BATCH_BYTES });
         await new Promise((resolve) => setImmediate(resolve));
       }
       requests = world.store.asked.length;
@@ -115,33 +115,33 @@ describe('read-ahead', () => {
   });
 
   test('is skipped for random reads and when disabled', async () => {
-    const { read } = await reading({ ahead: 8 });
+    const { read } = await openReader({ ahead: 8 });
     for (const offset of [0, 50, 21, 88]) expect((await read(offset)).length).toBe(1);
-    const none = await reading({ ahead: 0 });
+    const none = await openReader({ ahead: 0 });
     for (let i = 0; i < 20; i++) expect((await none.read(i)).length).toBeLessThan(2);
   });
 
   test('by many readers uses at most half of the cache', async () => {
-    const { world } = await reading({ ahead: 8, cacheBytes: 4096 * 16 });
+    const { world } = await openReader({ ahead: 8, cacheBytes: 4096 * 16 });
     const object = { key: 'k', objectBytes: IMAGE.bytes.length * 2 };
-    expect(world.pieces.aheadShare).toBe(8);
+    expect(world.pieces.readAheadLimit).toBe(8);
     const all = Array.from({ length: 4 }, () => new ReadAhead(world.pieces, object, 100_000, 8, {}));
     for (const one of all) {
       one.moved(10, false);
       one.moved(20, true);
     }
-    expect(world.pieces.aheadShare).toBe(2);
+    expect(world.pieces.readAheadLimit).toBe(2);
     for (const one of all) one.close();
     for (const one of all) one.close();
-    expect(world.pieces.aheadShare).toBe(8);
+    expect(world.pieces.readAheadLimit).toBe(8);
   });
 
   test('is cancelled when the reader is closed', async () => {
-    const { world, read, reader } = await reading({ ahead: 8 });
+    const { world, read, reader } = await openReader({ ahead: 8 });
     await read(0);
     world.store.gate = () => new Promise(() => {});
     const signals = world.store.asked;
-    await reader.read(1, { maxBytes: BATCH });
+    await reader.read(1, { maxBytes: BATCH_BYTES });
     await new Promise((resolve) => setImmediate(resolve));
     expect(signals.map(({ options }) => options?.signal?.aborted)).toEqual([false]);
     await reader.close();

@@ -46,9 +46,9 @@ const HINTS: Hints = {
   'not-found': 'The object was deleted externally: restore it from a version or a copy of the bucket',
   exists: 'Another writer uses the same names: give each cluster its own bucket or prefix',
   truncated: 'The object was modified externally: restore it from a version or a copy of the bucket',
-  unreachable: 'Check the setting endpoint, the network, and that the store is running',
+  unreachable: 'Check the endpoint setting, the network, and that the store is running',
   // a web server that answers everything with 200 is indistinguishable from a store that fails after sending its status
-  server: "Check the store's own log. If it never worked, check that the setting endpoint names an S3 store",
+  server: "Check the store's own log. If it never worked, check that the endpoint setting names an S3 store",
   denied:
     'Allow these credentials s3:GetObject, s3:PutObject, s3:DeleteObject, s3:AbortMultipartUpload and s3:ListBucket on the bucket; without s3:ListBucket a missing object also causes this error',
   frozen:

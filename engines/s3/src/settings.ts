@@ -106,8 +106,11 @@ export function checkSettings({ endpoint, accessKeyId, secretAccessKey, sessionT
   if (rest.profile !== undefined && accessKeyId !== undefined)
     throw misconfigured('both accessKeyId and profile are set', 'Set one of them');
   if (rest.kmsKeyId !== undefined && rest.serverSideEncryption !== 'aws:kms')
-    throw misconfigured('kmsKeyId is set and nothing is encrypted with it', 'Set serverSideEncryption to aws:kms');
-  if (rest.storageClass !== undefined && FROZEN.has(rest.storageClass))
+    throw misconfigured(
+      'kmsKeyId is set, but serverSideEncryption is not aws:kms',
+      'Set serverSideEncryption to aws:kms',
+    );
+  if (rest.storageClass !== undefined && RESTORE_REQUIRED_CLASSES.has(rest.storageClass))
     throw misconfigured(
       `storageClass is ${rest.storageClass}, which can only be read after a restore that takes hours`,
       'Set GLACIER_IR, which has immediate access, or STANDARD_IA',
@@ -115,10 +118,10 @@ export function checkSettings({ endpoint, accessKeyId, secretAccessKey, sessionT
 }
 
 /**
- * These classes require a restore before reading, but an archived segment is read back before the topic's own copy is
- * deleted.
+ * These classes cannot be used: they require a restore before reading, but an archived segment is read back before the
+ * topic's own copy is deleted.
  */
-const FROZEN: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
+const RESTORE_REQUIRED_CLASSES: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
 
 function misconfigured(message: string, hint: string): StorageError {
   return new StorageError('STORE_MISCONFIGURED', message, { hint });

@@ -10,16 +10,16 @@ import { AwsRules } from './support/aws-rules.ts';
 import { HttpStore } from './support/http-store.ts';
 import { settingsOf } from './support/settings.ts';
 
-const closing = [];
+const cleanups = [];
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 /** An instance on a bucket that follows S3's documentation strictly. */
-async function world(client, rules, own = {}, ofBucket = {}) {
-  const bucket = new Bucket({ clock: systemClock, random: systemRandom, ...ofBucket });
+async function world(client, rules, overrides = {}, bucketOptions = {}) {
+  const bucket = new Bucket({ clock: systemClock, random: systemRandom, ...bucketOptions });
   const http = await HttpStore.start({ bucket, interfere: rules.interfere });
-  closing.push(() => http.close());
+  cleanups.push(() => http.close());
   const health = [];
   const warnings = [];
   const ctx = {
@@ -32,7 +32,7 @@ async function world(client, rules, own = {}, ofBucket = {}) {
       accessKeyId: 'key',
       secretAccessKey: 'secret',
       partBytes: 5 * 1024 * 1024,
-      ...own,
+      ...overrides,
     }),
     clock: systemClock,
     random: systemRandom,
@@ -45,14 +45,14 @@ async function world(client, rules, own = {}, ofBucket = {}) {
   };
   const open = async () => {
     const engine = await engineS3.open(ctx);
-    closing.push(() => engine.close());
+    cleanups.push(() => engine.close());
     return engine;
   };
   return { bucket, http, ctx, open, health, warnings };
 }
 
 /** Writes one segment directly, and archives another with a multipart upload. */
-async function use(engine) {
+async function writeAndArchive(engine) {
   const writer = await engine.create('written', { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) });
   await writer.append([batch({ base: 0 })], { base: 0 });
   await writer.seal();
@@ -71,7 +71,7 @@ async function archive(engine, id) {
   );
 }
 
-async function firstOf(engine, id) {
+async function firstReadBytes(engine, id) {
   const reader = await engine.openReader(id);
   try {
     return (await reader.read(0, { maxBytes: 1 })).bytes.length;
@@ -84,35 +84,35 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
   test('works when Object Lock requires checksums, unannounced part checksums are refused, and missing objects are hidden', async () => {
     const { open, health } = await world(client, new AwsRules({ isLocked: true }), {}, { hidesMissing: true });
     const engine = await open();
-    await use(engine);
-    expect(await firstOf(engine, 'archived')).toBeGreaterThan(0);
+    await writeAndArchive(engine);
+    expect(await firstReadBytes(engine, 'archived')).toBeGreaterThan(0);
     expect(health.at(-1)?.status ?? 'ok').toBe('ok');
   });
 
   test('applies the configured storage class only to sealed segments', async () => {
     const { open, http } = await world(client, new AwsRules(), { storageClass: 'STANDARD_IA' });
-    await use(await open());
-    const classed = http.requests.filter(({ headers }) => headers['x-amz-storage-class'] !== undefined);
-    expect(classed.length).toBeGreaterThan(0);
-    expect(classed.filter(({ key }) => !key.includes('/seg/'))).toEqual([]);
+    await writeAndArchive(await open());
+    const withStorageClass = http.requests.filter(({ headers }) => headers['x-amz-storage-class'] !== undefined);
+    expect(withStorageClass.length).toBeGreaterThan(0);
+    expect(withStorageClass.filter(({ key }) => !key.includes('/seg/'))).toEqual([]);
   });
 
   test('reports objects archived by a lifecycle rule, still starts, and reads them once restored', async () => {
     const rules = new AwsRules();
     const { open, bucket, health } = await world(client, rules);
     const first = await open();
-    await use(first);
+    await writeAndArchive(first);
     await first.close();
     for (const key of bucket.objects.keys()) rules.frozen.add(key);
     const engine = await open();
-    await expect(firstOf(engine, 'archived')).rejects.toMatchObject({
+    await expect(firstReadBytes(engine, 'archived')).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
       hint: expect.stringContaining('restore-object'),
     });
     await archive(engine, 'another');
     expect(health.at(-1)?.status ?? 'ok').toBe('ok');
     rules.frozen.clear();
-    expect(await firstOf(engine, 'archived')).toBeGreaterThan(0);
+    expect(await firstReadBytes(engine, 'archived')).toBeGreaterThan(0);
   });
 
   test('warns when a versioned bucket never expires old versions', async () => {
@@ -141,7 +141,7 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
       tags: { team: 'data' },
     });
     const engine = await open();
-    await use(engine);
+    await writeAndArchive(engine);
     // a failed ingest aborts its upload
     const broken = (async function* () {
       for (let base = 0; base < 6; base++) yield batch({ base, payloadBytes: 1024 * 1024 });
@@ -151,7 +151,7 @@ describe.each(['aws', 'minio'])('On a bucket that behaves as S3 documents, the %
     const range = { base: 0, end: 6, epoch: 1, state: new Uint8Array(0), uid: 'broken' };
     await expect(engine.ingest('broken', range, broken)).rejects.toThrow();
     const archived = await engineS3.openArchive(ctx);
-    closing.push(() => archived.close());
+    cleanups.push(() => archived.close());
     await archived.manifests({ limit: 1 });
     expect([...rules.actions].sort()).toEqual(policy.Statement.flatMap(({ Action }) => Action).sort());
   });

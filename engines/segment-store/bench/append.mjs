@@ -1,5 +1,6 @@
-// Appends of 1 KB, each its own, so many in flight, spread over so many segments, against a loop that does nothing but
-// group commit on the same disk in the same run: node engines/segment-store/bench/append.mjs [seconds] [directory]
+// Benchmarks individual 1 KB appends, for several numbers of in-flight appends and of segments. The baseline is a loop
+// that does nothing but group commit, on the same disk in the same run.
+// Usage: node engines/segment-store/bench/append.mjs [seconds] [directory]
 import * as fs from 'node:fs';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,7 +23,10 @@ function batch() {
   return bytes;
 }
 
-/** The best a JavaScript loop does: all that wait are copied into one buffer, one write to a zeroed file, O_DSYNC. */
+/**
+ * The baseline, which is the best that JavaScript can do: all waiting appends are copied into one buffer and written
+ * with one O_DSYNC write to a zeroed file.
+ */
 async function raw(inFlight) {
   const path = join(root, 'raw');
   const size = 256 * 1024 * 1024;
@@ -133,7 +137,7 @@ async function engine(inFlight, segments, warm) {
 const template = batch();
 const pool = Array.from({ length: 4096 }, () => Buffer.from(template));
 let used = 0;
-/** A record of its own for each append in flight, as a broker would have. */
+/** Returns a separate buffer for each in-flight append, as a broker would have. */
 function batch0() {
   return pool[used++ & 4095];
 }

@@ -34,14 +34,14 @@ export interface CheckpointerOptions {
   onTrouble(detail: string | undefined): void;
 }
 
-const CONCURRENT = 3;
+const PERSIST_CONCURRENCY = 3;
 const RETRY_MS = 1000;
 /** Delay of the first round after startup, which leaves the disk to segment recovery. */
 const STARTUP_DELAY_MS = 5000;
 /** How long rounds may fail before the operator is alerted. */
 const ALERT_AFTER_MS = 10_000;
 /** Maximum number of segments to sync on close. With more, the next startup replays the WAL instead. */
-const CLOSE_LIMIT = 1024;
+const MAX_SEGMENTS_SYNCED_ON_CLOSE = 1024;
 
 /**
  * Frees WAL files for reuse. A round syncs the WAL's contents to segment files, then writes a checkpoint that records
@@ -53,15 +53,15 @@ export class Checkpointer {
   #place: WalPlace;
   #running: Promise<void> | undefined;
   /** A checkpoint write in progress whose only purpose is to record the WAL file names. */
-  #naming: Promise<void> | undefined;
-  #retry: Timer | undefined;
-  #start: Timer | undefined;
+  #recordingWalFiles: Promise<void> | undefined;
+  #retryTimer: Timer | undefined;
+  #startupTimer: Timer | undefined;
   /** Raises the first round after startup to normal concurrency. */
   #expedite: (() => void) | undefined;
   /** Number of WAL files that existed when the checkpoint was written. */
-  #named = 0;
+  #recordedWalFileCount = 0;
   /** No round has succeeded yet. */
-  #first = true;
+  #isFirstRound = true;
   #closed = false;
   /** Start of the current run of failed rounds. */
   #failingSince: number | undefined;
@@ -103,14 +103,14 @@ export class Checkpointer {
     this.#directoryChanged = true;
   }
 
-  /** Called after each group: begins a round when it is time. */
+  /** Called after each group commit. Starts a checkpoint round if one is due. */
   progress(): void {
     const { files, checkpointBytes } = this.#options;
-    // appends would otherwise have to wait for the slow round
+    // no spare WAL file is left, so appends would otherwise have to wait for the throttled first round
     if (this.#expedite !== undefined && !files.spare) this.#expedite();
-    if (this.#running !== undefined || this.#retry !== undefined || this.#closed) return;
-    if (this.#named !== files.made) this.#recordWalFiles();
-    if (files.spare && (this.#start !== undefined || this.distance < checkpointBytes)) return;
+    if (this.#running !== undefined || this.#retryTimer !== undefined || this.#closed) return;
+    if (this.#recordedWalFileCount !== files.made) this.#recordWalFiles();
+    if (files.spare && (this.#startupTimer !== undefined || this.distance < checkpointBytes)) return;
     void this.run();
   }
 
@@ -122,8 +122,8 @@ export class Checkpointer {
     // the previous process may have been killed before syncing the directory entries of files that it created, replaced
     // or removed
     this.#directoryChanged = true;
-    this.#start = this.#options.clock.timer(STARTUP_DELAY_MS, () => {
-      this.#start = undefined;
+    this.#startupTimer = this.#options.clock.timer(STARTUP_DELAY_MS, () => {
+      this.#startupTimer = undefined;
       void this.run();
     });
     this.progress();
@@ -134,16 +134,18 @@ export class Checkpointer {
    * would not notice.
    */
   #recordWalFiles(): void {
-    this.#naming ??= this.#writeNames()
+    this.#recordingWalFiles ??= this.#writeWalFileNames()
       // the next round writes another checkpoint
-      .catch((error: unknown) => this.#options.logger.warn({ error }, 'a new file of the log is not in the checkpoint'))
+      .catch((error: unknown) =>
+        this.#options.logger.warn({ error }, 'could not record a new write-ahead log file in the checkpoint'),
+      )
       .finally(() => {
-        this.#naming = undefined;
+        this.#recordingWalFiles = undefined;
       });
   }
 
-  async #writeNames(): Promise<void> {
-    this.#named = this.#options.files.made;
+  async #writeWalFileNames(): Promise<void> {
+    this.#recordedWalFileCount = this.#options.files.made;
     // the checkpoint's rows describe files written by a failed round, which a power failure could lose until the
     // directory is synced
     if (this.#directoryChanged) await this.#syncDirectory();
@@ -154,16 +156,16 @@ export class Checkpointer {
   kick(): void {
     // the caller has also reported the store as healthy, so a continuing failure must be reported again
     this.#isAlerted = false;
-    this.#retry?.cancel();
-    this.#retry = undefined;
+    this.#retryTimer?.cancel();
+    this.#retryTimer = undefined;
     this.progress();
   }
 
   /** Runs one round. Never rejects: data that could not be synced stays in the WAL and is retried. */
   run(): Promise<void> {
-    this.#start?.cancel();
-    this.#start = undefined;
-    this.#running ??= Promise.resolve(this.#naming)
+    this.#startupTimer?.cancel();
+    this.#startupTimer = undefined;
+    this.#running ??= Promise.resolve(this.#recordingWalFiles)
       .then(() => this.#round())
       .finally(() => {
         this.#running = undefined;
@@ -175,15 +177,15 @@ export class Checkpointer {
 
   async close(): Promise<void> {
     this.#closed = true;
-    this.#retry?.cancel();
-    this.#start?.cancel();
+    this.#retryTimer?.cancel();
+    this.#startupTimer?.cancel();
     this.#expedite?.();
     await this.#running;
-    await this.#naming;
+    await this.#recordingWalFiles;
     const { table, wal } = this.#options;
-    if (table.dirtyCount > CLOSE_LIMIT || wal.dead !== undefined) return;
+    if (table.dirtyCount > MAX_SEGMENTS_SYNCED_ON_CLOSE || wal.dead !== undefined) return;
     await this.#round();
-    this.#retry?.cancel();
+    this.#retryTimer?.cancel();
   }
 
   async #round(): Promise<void> {
@@ -210,9 +212,9 @@ export class Checkpointer {
       // after startup the backlog may be the whole WAL; one segment at a time leaves disk and threads for other work
       const workers = [persist()];
       const expedite = (): void => {
-        while (workers.length < CONCURRENT) workers.push(persist());
+        while (workers.length < PERSIST_CONCURRENCY) workers.push(persist());
       };
-      if (this.#first && files.spare && !this.#closed) this.#expedite = expedite;
+      if (this.#isFirstRound && files.spare && !this.#closed) this.#expedite = expedite;
       else expedite();
       for (let turn = 0; turn < workers.length; turn++) await workers[turn];
       this.#expedite = undefined;
@@ -226,10 +228,10 @@ export class Checkpointer {
       this.#succeeded();
     } catch (error) {
       this.#failed(error);
-      logger.warn({ error }, 'the write-ahead log cannot be shortened yet: segment files are not synced');
+      logger.warn({ error }, 'the write-ahead log cannot be truncated yet: segment files are not synced');
       if (!this.#closed)
-        this.#retry ??= this.#options.clock.timer(RETRY_MS, () => {
-          this.#retry = undefined;
+        this.#retryTimer ??= this.#options.clock.timer(RETRY_MS, () => {
+          this.#retryTimer = undefined;
           void this.run();
         });
     }
@@ -248,7 +250,7 @@ export class Checkpointer {
   }
 
   #succeeded(): void {
-    this.#first = false;
+    this.#isFirstRound = false;
     this.#failingSince = undefined;
     if (!this.#isAlerted) return;
     this.#isAlerted = false;
@@ -258,7 +260,7 @@ export class Checkpointer {
   #failed(error: unknown): void {
     const now = this.#options.clock.monotonic();
     this.#failingSince ??= now;
-    if (this.#isAlerted || this.#closed || now - this.#failingSince < ALERT_AFTER_MS || isFull(error)) return;
+    if (this.#isAlerted || this.#closed || now - this.#failingSince < ALERT_AFTER_MS || isDiskFullError(error)) return;
     this.#isAlerted = true;
     const { path, message } = error as { path?: string; message: string };
     this.#options.onTrouble(`${path ?? this.#options.dir}: ${message}`);
@@ -272,7 +274,7 @@ export class Checkpointer {
 
   async write(place: WalPlace): Promise<void> {
     const { table, dir, fs, files, generation, maxGroupBytes } = this.#options;
-    this.#named = files.made;
+    this.#recordedWalFileCount = files.made;
     const checkpoint: Checkpoint = {
       generation,
       nextSequence: files.nextSequence,
@@ -289,7 +291,7 @@ export class Checkpointer {
 }
 
 /** Whether the disk is full. That is reported elsewhere and clears on its own. */
-function isFull(error: unknown): boolean {
+function isDiskFullError(error: unknown): boolean {
   const { code, cause } = error as { code?: string; cause?: { code?: string } };
   return [code, cause?.code].some((one) => one === 'ENOSPC' || one === 'EDQUOT' || one === 'DISK_FULL');
 }

@@ -13,10 +13,10 @@ export interface DiskSpaceOptions {
 }
 
 const MiB = 1024 * 1024;
-const CHECK_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 /** Below this much free space the disk is polled more often, because written bytes may have been counted twice. */
-const LOW_BYTES = 2 ** 31;
-const LOW_CHECK_MS = 20;
+const LOW_SPACE_BYTES = 2 ** 31;
+const LOW_SPACE_POLL_INTERVAL_MS = 20;
 const RETRY_MS = 500;
 /** Free space needed to leave the full state, so that a nearly full disk does not flap. */
 const RESUME_BYTES = MiB;
@@ -43,8 +43,8 @@ export class DiskSpace {
   }
 
   /**
-   * Reserves space for an append twice: for the WAL and for the segment file. No append may use the second half of the
-   * reserve.
+   * Reserves space for an append twice: for the WAL and for the segment file. Even with `mayUseReserve`, an append may
+   * use only the first half of the reserve.
    */
   admit(bytes: number, mayUseReserve = false): boolean {
     if (this.#full && !mayUseReserve) return false;
@@ -60,7 +60,7 @@ export class DiskSpace {
 
   /** Call periodically while writing. */
   tick(): void {
-    const wait = this.#availableBytes < LOW_BYTES ? LOW_CHECK_MS : CHECK_MS;
+    const wait = this.#availableBytes < LOW_SPACE_BYTES ? LOW_SPACE_POLL_INTERVAL_MS : POLL_INTERVAL_MS;
     if (this.#checking !== undefined || this.#options.clock.monotonic() - this.#checkedAt < wait) return;
     void this.check();
   }

@@ -23,6 +23,6 @@ export interface EngineParts {
   readonly wal: Wal;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;
-  /** Called after each WAL group. */
+  /** Called after each group commit of the WAL. */
   onGroup(): void;
 }

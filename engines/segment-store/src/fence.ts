@@ -38,17 +38,18 @@ export async function checkFiles(
       outcome: 'none',
     });
   if (size >= segment.synced.bytes) return;
-  segment.corrupt = `its file has ${size} bytes, it had ${segment.synced.bytes}`;
-  throw corrupted(segment);
+  segment.corrupt = `its file has ${size} bytes, but ${segment.synced.bytes} were synced`;
+  throw corruptSegmentError(segment);
 }
 
-export function corrupted(segment: OpenSegment): StorageError {
+export function corruptSegmentError(segment: OpenSegment): StorageError {
   return new StorageError('CORRUPT', `Committed data of the segment is damaged: ${segment.corrupt}`, {
     where: `segment ${segment.id}`,
     hint: 'Restore the directory from a copy, or abandon the segment with `topic recover --accept-loss`',
   });
 }
 
+/** The FENCED error for a caller whose epoch is lower than one that the segment has already seen. */
 export function higherEpoch(id: SegmentId, epoch: number, seen: number): StorageError {
   return new StorageError('FENCED', `Epoch ${epoch} is stale: the segment has seen epoch ${seen}`, {
     where: `segment ${id}`,

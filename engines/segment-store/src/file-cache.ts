@@ -101,7 +101,7 @@ export class FileCache {
   }
 
   async #open(path: string, create: boolean): Promise<FileHandle> {
-    // the next user of the file must learn whether that sync has failed
+    // wait for the sync before the previous close, because the next user of the file must learn whether it failed
     if (this.#flushing.has(path)) await this.#flushing.get(path);
     try {
       return await this.#fs.open(path, 'r+');

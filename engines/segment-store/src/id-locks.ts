@@ -11,12 +11,12 @@ export class IdLocks {
 
   run<T>(id: string, work: () => Promise<T>): Promise<T> {
     const before = this.#last.get(id) ?? Promise.resolve();
-    const mine = before.then(work, work);
-    this.#last.set(id, mine);
+    const result = before.then(work, work);
+    this.#last.set(id, result);
     const done = (): void => {
-      if (this.#last.get(id) === mine) this.#last.delete(id);
+      if (this.#last.get(id) === result) this.#last.delete(id);
     };
-    mine.then(done, done);
-    return mine;
+    result.then(done, done);
+    return result;
   }
 }

@@ -15,7 +15,7 @@ import { encodeDescriptor } from './segment/descriptor.ts';
 import type { SegmentPaths } from './segment/segment-files.ts';
 import { encodeIndexHeader, SparseIndex } from './segment/sparse-index.ts';
 
-/** Small chunks share a write. */
+/** Small chunks are buffered up to this size and written together. */
 const WRITE_BYTES = 256 * 1024;
 /** Sync in small steps: syncing a whole segment at once would stall the write-ahead log on the same disk. */
 const SYNC_BYTES = 1_000_000;
@@ -89,31 +89,39 @@ async function writeLog(
   let bytes = 0;
   let crc = 0;
   let next = options.base;
-  let held: Uint8Array[] = [];
-  let heldBytes = 0;
+  let buffered: Uint8Array[] = [];
+  let bufferedBytes = 0;
   let synced = 0;
   const flush = async (): Promise<void> => {
-    if (heldBytes === 0) return;
-    if (!how.reserve(heldBytes)) throw new StorageError('DISK_FULL', 'The disk is full', { where: `segment ${id}` });
-    await file.write(held.length === 1 && held[0] !== undefined ? held[0] : Buffer.concat(held), bytes - heldBytes);
-    held = [];
-    heldBytes = 0;
+    if (bufferedBytes === 0) return;
+    if (!how.reserve(bufferedBytes))
+      throw new StorageError('DISK_FULL', 'The disk is full', { where: `segment ${id}` });
+    await file.write(
+      buffered.length === 1 && buffered[0] !== undefined ? buffered[0] : Buffer.concat(buffered),
+      bytes - bufferedBytes,
+    );
+    buffered = [];
+    bufferedBytes = 0;
   };
   for await (const chunk of batches) {
     forEachBatch(chunk, (header, at) => {
       if (header.baseOffset < next || nextOffset(header) > options.end)
-        throw new StorageError('BATCH_INVALID', `A batch at offset ${header.baseOffset}, after ${next}`, {
-          where: `segment ${id}, which ends at ${options.end}`,
-        });
+        throw new StorageError(
+          'BATCH_INVALID',
+          `The batch at offset ${header.baseOffset} is outside the expected range, which starts at ${next}`,
+          {
+            where: `segment ${id}, which ends at ${options.end}`,
+          },
+        );
       next = nextOffset(header);
       index.add(header.baseOffset, bytes + at, header.maxTimestamp);
       crc = headerDigest(crc, chunk, at);
     });
     bytes += chunk.length;
-    heldBytes += chunk.length;
+    bufferedBytes += chunk.length;
     // the producer may reuse the bytes once the next chunk is requested
-    held.push(chunk.length >= WRITE_BYTES ? chunk : Buffer.from(chunk));
-    if (heldBytes >= WRITE_BYTES) await flush();
+    buffered.push(chunk.length >= WRITE_BYTES ? chunk : Buffer.from(chunk));
+    if (bufferedBytes >= WRITE_BYTES) await flush();
     if (bytes - synced < SYNC_BYTES) continue;
     await file.datasync();
     synced = bytes;

@@ -17,7 +17,7 @@ export async function readInstance(fs: FileSystem, dir: string): Promise<string 
   if (version > FORMAT_VERSION)
     throw new StorageError(
       'FORMAT_TOO_NEW',
-      `The directory has format ${version}, this release knows ${FORMAT_VERSION}`,
+      `The directory has format ${version}, but this release supports up to ${FORMAT_VERSION}`,
       {
         where: path,
         hint: 'It was written by a newer release: start that release',

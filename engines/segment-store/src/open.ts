@@ -9,7 +9,7 @@ import { readInstance, writeInstance } from './instance-file.ts';
 import { type Leftover, Rebuild } from './rebuild.ts';
 import { openStored } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
-import { KINDS, parseSegmentFile, SegmentPaths } from './segment/segment-files.ts';
+import { FILE_KINDS, parseSegmentFile, SegmentPaths } from './segment/segment-files.ts';
 import { readFooter } from './segment/stored.ts';
 import { SegmentTable } from './segment-table.ts';
 import { MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
@@ -26,13 +26,13 @@ import { WalFiles } from './wal/wal-files.ts';
 import { WalWorker } from './wal/wal-worker.ts';
 import { WriteBack } from './write-back.ts';
 
-/** Overhead of a group in its file, on top of its bytes in the ring. */
+/** Overhead of one group commit in a WAL file, on top of its bytes in the ring buffer. */
 const GROUP_OVERHEAD_BYTES = 2 * SECTOR_BYTES;
 
 export interface StoreOptions {
   /** The engine's name, for log messages. */
   readonly name: string;
-  /** Called after each group of the write-ahead log. */
+  /** Called after each group commit of the write-ahead log. */
   onGroup(): void;
 }
 
@@ -77,15 +77,18 @@ async function openLocked(
   checkWalComplete(dir, found, survey);
   const { end, torn, gap } = await replay(logReads, survey.replay, found.place, found.maxGroupBytes, rebuild);
   if (gap !== undefined)
-    throw incompleteWalError(dir, `a file of it between sequences ${gap.after} and ${gap.before} is gone`);
+    throw incompleteWalError(dir, `a file between sequences ${gap.after} and ${gap.before} is gone`);
   rebuild.finish();
-  // files grow by whole sectors, and by zero-filled steps ahead of all but large groups
-  const cut = survey.files.find(({ path, state, zeroedBytes: size }) => {
+  // detect truncation by size: files grow by whole sectors, and by zero-filled steps ahead of all but large groups
+  const truncatedFile = survey.files.find(({ path, state, zeroedBytes: size }) => {
     const step = path === rebuild.ranOutIn ? ZERO_BYTES : SECTOR_BYTES;
     return state === 'used' && size % step !== 0 && size < settings.walFileBytes;
   });
-  if (cut !== undefined) {
-    logger.warn({ path: cut.path }, 'a file of the write-ahead log ends early: if it was cut, records are missing');
+  if (truncatedFile !== undefined) {
+    logger.warn(
+      { path: truncatedFile.path },
+      'a file of the write-ahead log ends early: if it was truncated, records are missing',
+    );
     for (const segment of table.all()) segment.mayBeShort = true;
   }
 
@@ -159,7 +162,7 @@ async function openLocked(
       if (detail !== undefined)
         services.engine?.report({
           status: 'failed',
-          detail: `The write-ahead log cannot be shortened: ${detail}. Check the disk`,
+          detail: `The write-ahead log cannot be truncated: ${detail}. Check the disk`,
         });
       else if (!space.full) services.engine?.report({ status: 'ok', detail: '' });
     },
@@ -182,8 +185,8 @@ async function openLocked(
   });
   services.engine = engine;
   try {
-    await finishLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
-    await sweep(ctx, paths, table);
+    await applyLeftovers(ctx, paths, table, cache, settings, rebuild.leftovers);
+    await removeTemporaryFiles(ctx, paths, table);
     // from here on this generation may write
     await checkpointer.begin(found.place);
     await space.check();
@@ -249,7 +252,7 @@ function checkWalComplete(dir: string, found: Checkpoint, survey: Survey): void 
   if (size < offset)
     throw incompleteWalError(
       dir,
-      `its file ${basename(needed.path)} has ${size} bytes, the checkpoint names offset ${offset}`,
+      `its file ${basename(needed.path)} has ${size} bytes, but the checkpoint refers to offset ${offset}`,
     );
 }
 
@@ -264,7 +267,7 @@ function incompleteWalError(dir: string, what: string): StorageError {
 }
 
 /** Applies WAL entries for segments that are no longer open, unless they were already applied before the crash. */
-async function finishLeftovers(
+async function applyLeftovers(
   ctx: EngineContext<unknown>,
   paths: SegmentPaths,
   table: SegmentTable,
@@ -283,7 +286,7 @@ async function finishLeftovers(
       continue;
     }
     if (kind === 'fence') {
-      // an earlier fence entry may already have added it to the table, and each may have a higher epoch
+      // an earlier fence entry may already have added the segment to the table, and each entry may have a higher epoch
       const known = table.get(id);
       if (footer === undefined || footer.nonce !== nonce || (known !== undefined && known.nonce !== nonce)) continue;
       if ((known ?? footer).fencedEpoch >= epoch) continue;
@@ -302,12 +305,16 @@ async function finishLeftovers(
       if (footer !== undefined) await removeFile(ctx.fs, paths.of(id, 'footer'));
       continue;
     }
-    for (const file of KINDS) await removeFile(ctx.fs, paths.of(id, file));
+    for (const file of FILE_KINDS) await removeFile(ctx.fs, paths.of(id, file));
   }
 }
 
 /** Removes files left by an unfinished ingest or file replacement. */
-async function sweep(ctx: EngineContext<unknown>, paths: SegmentPaths, table: SegmentTable): Promise<void> {
+async function removeTemporaryFiles(
+  ctx: EngineContext<unknown>,
+  paths: SegmentPaths,
+  table: SegmentTable,
+): Promise<void> {
   const names = await ctx.fs.readdir(paths.dir);
   const found = new Set(names);
   for (const name of names) {

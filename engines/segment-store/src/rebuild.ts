@@ -32,9 +32,9 @@ export interface Leftover {
  */
 export class Rebuild implements ReplayVisitor {
   readonly #options: RebuildOptions;
-  readonly #unknown = new Set<number>();
+  readonly #unknownNumbers = new Set<number>();
   readonly leftovers: Leftover[] = [];
-  /** See {@link ReplayVisitor.ranOut}. */
+  /** See {@link ReplayVisitor.onEndOfFile}. */
   ranOutIn: string | undefined;
   /** Bytes of the log that replay had to skip because they are damaged. */
   damagedBytes = 0;
@@ -69,10 +69,10 @@ export class Rebuild implements ReplayVisitor {
     }
     // data that is already in the segment file does not need the WAL
     if (header.kind === KIND.append && header.offset + header.count <= segment.log.end) return;
-    this.#corrupt(segment, `its data from offset ${header.offset} on is damaged in the write-ahead log`);
+    this.#markCorrupt(segment, `its data from offset ${header.offset} on is damaged in the write-ahead log`);
   }
 
-  ranOut(path: string): void {
+  onEndOfFile(path: string): void {
     this.ranOutIn = path;
   }
 
@@ -87,8 +87,8 @@ export class Rebuild implements ReplayVisitor {
   /** To be called when all entries have been seen. */
   finish(): void {
     for (const segment of this.#options.table.all())
-      if (segment.suspicion !== undefined) this.#corrupt(segment, segment.suspicion);
-    if (this.#unknown.size > 0) this.#options.table.suspect = true;
+      if (segment.suspicion !== undefined) this.#markCorrupt(segment, segment.suspicion);
+    if (this.#unknownNumbers.size > 0) this.#options.table.suspect = true;
   }
 
   #fromRow(row: SegmentRow): OpenSegment {
@@ -115,13 +115,13 @@ export class Rebuild implements ReplayVisitor {
     const segment = table.byNumber(header.number);
     if (segment === undefined) {
       // the segment is sealed or deleted later in the WAL, or its create entry is lost
-      this.#unknown.add(header.number);
+      this.#unknownNumbers.add(header.number);
       return;
     }
     const { log } = segment;
     if (segment.corrupt !== undefined || header.offset < log.end) return;
     if (header.offset > log.end) {
-      this.#corrupt(segment, `its data between offsets ${log.end} and ${header.offset} is missing in the log`);
+      this.#markCorrupt(segment, `its data between offsets ${log.end} and ${header.offset} is missing in the log`);
       return;
     }
     log.adopt(body, file, place);
@@ -145,7 +145,7 @@ export class Rebuild implements ReplayVisitor {
   }
 
   #seal(header: EntryHeader): void {
-    this.#unknown.delete(header.number);
+    this.#unknownNumbers.delete(header.number);
     const segment = this.#options.table.byNumber(header.number);
     if (segment === undefined || segment.corrupt !== undefined) return;
     segment.sealed = segment.log.end === header.offset;
@@ -153,7 +153,7 @@ export class Rebuild implements ReplayVisitor {
       // all of its data is accounted for
       segment.suspicion = undefined;
       this.#options.table.touch(segment);
-    } else this.#corrupt(segment, `it was sealed at ${header.offset}, and ends at ${segment.log.end}`);
+    } else this.#markCorrupt(segment, `it was sealed at ${header.offset}, but ends at ${segment.log.end}`);
   }
 
   #fence(header: EntryHeader, body: Buffer): void {
@@ -166,7 +166,7 @@ export class Rebuild implements ReplayVisitor {
 
   #snapshot(header: EntryHeader, body: Buffer): void {
     const segment = this.#options.table.byNumber(header.number);
-    // the checkpoint may have a newer one
+    // the checkpoint may have a newer snapshot
     if (segment === undefined || header.offset < (segment.snapshot?.at ?? 0)) return;
     segment.snapshot = { at: header.offset, state: Buffer.from(body) };
     this.#options.table.touch(segment);
@@ -175,7 +175,7 @@ export class Rebuild implements ReplayVisitor {
   #delete(header: EntryHeader, body: Buffer): void {
     const { table } = this.#options;
     const { id, nonce } = decodeBody(body);
-    this.#unknown.delete(header.number);
+    this.#unknownNumbers.delete(header.number);
     const segment = table.get(id);
     if (segment?.nonce === nonce) {
       segment.deleted = true;
@@ -189,7 +189,7 @@ export class Rebuild implements ReplayVisitor {
     segment.log.tail.dropInLog();
   }
 
-  #corrupt(segment: OpenSegment, reason: string): void {
+  #markCorrupt(segment: OpenSegment, reason: string): void {
     segment.corrupt ??= reason;
     this.#options.table.touch(segment);
   }

@@ -1,17 +1,17 @@
 import { type CreateOptions, type SegmentId, type SegmentReader, StorageError } from '@robustmq/core';
 import type { EngineParts } from './engine-parts.ts';
-import { checkFiles, corrupted, fenceInLog, higherEpoch } from './fence.ts';
+import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';
 import type { IdLocks } from './id-locks.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 import { SealedReader } from './segment/segment-reader.ts';
-import { type CopyWriter, fenced, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
+import { type CopyWriter, fencedError, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
 
 export interface CopyFacts {
   readonly base: number;
   readonly end: number;
   /** Total size of its batches. */
   readonly bytes: number;
-  /** The WAL was found truncated, so the copy may have synced more. */
+  /** The WAL was found truncated, so the copy may have synced more than it has now. */
   readonly mayBeShort?: boolean;
 }
 
@@ -41,10 +41,10 @@ export class SegmentCopies {
    */
   fence(id: SegmentId, { epoch }: { readonly epoch: number }): Promise<CopyFacts> {
     return this.#options.locks.run(id, async () => {
-      const open = await this.#unsealed(id);
+      const open = await this.#requireUnsealed(id);
       if (epoch < open.fencedEpoch) throw higherEpoch(id, epoch, open.fencedEpoch);
       if (epoch > open.fencedEpoch || open.failure !== undefined) {
-        open.fail(fenced(open, `taken over in epoch ${epoch}`));
+        open.fail(fencedError(open, `taken over in epoch ${epoch}`));
         await fenceInLog(open, epoch, this.#options.parts);
         await checkFiles(open, this.#options.parts);
         // all in-flight appends have settled, so the next writer continues at the log's end
@@ -67,7 +67,7 @@ export class SegmentCopies {
    */
   resume(id: SegmentId, { epoch, mayUseReserve }: Pick<CreateOptions, 'epoch' | 'mayUseReserve'>): Promise<CopyWriter> {
     return this.#options.locks.run(id, async () => {
-      const open = await this.#unsealed(id);
+      const open = await this.#requireUnsealed(id);
       if (epoch !== open.fencedEpoch) throw higherEpoch(id, epoch, open.fencedEpoch);
       if (open.failure !== undefined) throw open.failure;
       return new StoreWriter(open, this.#options.services, epoch, mayUseReserve);
@@ -88,9 +88,9 @@ export class SegmentCopies {
     await this.#options.parts.wal.settledSoFar();
   }
 
-  async #unsealed(id: SegmentId): Promise<OpenSegment> {
+  async #requireUnsealed(id: SegmentId): Promise<OpenSegment> {
     const open = this.#options.parts.table.get(id);
-    if (open?.corrupt !== undefined) throw corrupted(open);
+    if (open?.corrupt !== undefined) throw corruptSegmentError(open);
     if (open !== undefined && !open.sealed) return open;
     await this.#options.sealed(id);
     throw new StorageError('SEGMENT_SEALED', 'The segment is sealed', { where: `segment ${id}` });

@@ -150,7 +150,7 @@ export class SegmentSync {
       if (table.get(segment.id) !== segment || segment.deleted) continue;
       // set first, whatever fails later: a row in the checkpoint would reopen the segment
       segment.hasFooter = true;
-      // recovered meanwhile: the next round writes a footer with that epoch
+      // the segment was recovered meanwhile: the next round writes a footer with the new epoch
       if (segment.dirty) continue;
       table.remove(segment);
       dropped.push(segment);

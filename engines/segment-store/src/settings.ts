@@ -72,7 +72,7 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   reserveBytes: size(
     'reserveBytes',
     0,
-    'Free space on the disk below which appends are refused with DISK_FULL. The state of consumers may use half of it; the rest is for metadata, sealing and deleting',
+    'Free space on the disk below which appends are refused with DISK_FULL. Consumer state may use half of this reserve; the rest is for metadata, sealing and deleting',
   ),
   writeBackBytes: size('writeBackBytes', 4096, 'Write a segment to its file once it has this much in memory'),
   tailBytes: size(

@@ -14,16 +14,16 @@ import {
 } from '@robustmq/core';
 import { removeFile } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
-import { checkFiles, corrupted, fenceInLog, higherEpoch } from './fence.ts';
+import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';
 import { IdLocks } from './id-locks.ts';
 import { ingestSegment } from './ingest.ts';
 import { openStored, sealedLog } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { OpenSegment } from './segment/open-segment.ts';
-import { KINDS, parseSegmentFile } from './segment/segment-files.ts';
+import { FILE_KINDS, parseSegmentFile } from './segment/segment-files.ts';
 import { SegmentLog } from './segment/segment-log.ts';
 import { SealedReader } from './segment/segment-reader.ts';
-import { fenced, StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
+import { fencedError, StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
 import { SparseIndex } from './segment/sparse-index.ts';
 import { bodyOf, checkLog, exists, readFooter, snapshotOf, stateOf } from './segment/stored.ts';
 import { SegmentCopies } from './segment-copies.ts';
@@ -94,12 +94,12 @@ export class SegmentStoreEngine implements SegmentStore {
     const { table, ctx, paths, cache, settings } = this.#parts;
     const open = table.get(id);
     if (open !== undefined) {
-      if (open.corrupt !== undefined) throw corrupted(open);
+      if (open.corrupt !== undefined) throw corruptSegmentError(open);
       if (!open.sealed) throw this.#error('SEGMENT_NOT_SEALED', 'The segment is not sealed', id);
       return new SealedReader(open.log, () => this.#state(open));
     }
     const footer = await this.#footer(id);
-    if (footer === undefined) throw await this.#missing(id);
+    if (footer === undefined) throw await this.#missingSegmentError(id);
     await checkLog(ctx.fs, paths, id, footer.bytes);
     const log = sealedLog(paths, cache, id, footer, settings.indexIntervalBytes);
     return new SealedReader(log, () => stateOf(ctx.fs, paths, id));
@@ -134,7 +134,7 @@ export class SegmentStoreEngine implements SegmentStore {
     return this.#closing;
   }
 
-  /** Called after each group of the log. */
+  /** Called after each group commit of the WAL. */
   progress(): void {
     this.#parts.onGroup();
     this.#parts.space.tick();
@@ -197,9 +197,9 @@ export class SegmentStoreEngine implements SegmentStore {
     const open = table.get(id);
     if (open === undefined) return await this.#recoverSealed(id, epoch);
     if (epoch < open.fencedEpoch) throw higherEpoch(id, epoch, open.fencedEpoch);
-    open.fail(fenced(open, `taken over in epoch ${epoch}`));
+    open.fail(fencedError(open, `taken over in epoch ${epoch}`));
     if (epoch > open.fencedEpoch || !open.sealed) await fenceInLog(open, epoch, this.#parts);
-    if (open.corrupt !== undefined) throw corrupted(open);
+    if (open.corrupt !== undefined) throw corruptSegmentError(open);
     if (!open.sealed) {
       await checkFiles(open, this.#parts);
       const end = open.log.end;
@@ -213,7 +213,7 @@ export class SegmentStoreEngine implements SegmentStore {
   async #recoverSealed(id: SegmentId, epoch: number): Promise<{ readonly end: number }> {
     const { ctx, paths, cache, settings } = this.#parts;
     const footer = await this.#footer(id);
-    if (footer === undefined) throw await this.#missing(id);
+    if (footer === undefined) throw await this.#missingSegmentError(id);
     if (epoch < footer.fencedEpoch) throw higherEpoch(id, epoch, footer.fencedEpoch);
     await checkLog(ctx.fs, paths, id, footer.bytes);
     if (epoch === footer.fencedEpoch) return { end: footer.end };
@@ -253,7 +253,7 @@ export class SegmentStoreEngine implements SegmentStore {
     // a corrupt footer identifies no segment, so delete whatever files exist
     const footer = open === undefined ? await this.#footer(id).catch(() => undefined) : undefined;
     if (open === undefined && footer === undefined && !(await this.#hasFiles(id))) return;
-    if (open !== undefined) open.fail(fenced(open, 'deleted'));
+    if (open !== undefined) open.fail(fencedError(open, 'deleted'));
     const nonce = open?.nonce ?? footer?.nonce ?? 0;
     const fields = { number: open?.number ?? footer?.number ?? 0, epoch: 0, offset: 0 };
     await wal.write('delete', fields, encodeBody(nonce, id), () => {
@@ -268,7 +268,7 @@ export class SegmentStoreEngine implements SegmentStore {
       // a later write by the checkpointer would be mistaken for data of the next segment with this name
       await checkpointer.leaves(open);
     }
-    for (const kind of KINDS) {
+    for (const kind of FILE_KINDS) {
       cache.forget(paths.of(id, kind));
       await removeFile(ctx.fs, paths.of(id, kind));
     }
@@ -277,14 +277,14 @@ export class SegmentStoreEngine implements SegmentStore {
 
   async #close(): Promise<void> {
     const { wal, writeBack, checkpointer, cache, space, lock, logReads } = this.#parts;
-    for (const segment of this.#parts.table.all()) if (!segment.sealed) segment.fail(closed(segment.id));
+    for (const segment of this.#parts.table.all()) if (!segment.sealed) segment.fail(closedError(segment.id));
     space.close();
     try {
-      const stuck = new StorageError('CLOSED', 'The engine was closed before this reached the disk', {
+      const shutdownError = new StorageError('CLOSED', 'The engine was closed before this reached the disk', {
         where: this.#parts.dir,
         outcome: 'unknown',
       });
-      await wal.stopWaiting(stuck);
+      await wal.stopWaiting(shutdownError);
       await writeBack.stop();
       await checkpointer.close();
       await wal.close();
@@ -304,7 +304,7 @@ export class SegmentStoreEngine implements SegmentStore {
     return readFooter(this.#parts.ctx.fs, this.#parts.paths, id);
   }
 
-  async #missing(id: SegmentId): Promise<StorageError> {
+  async #missingSegmentError(id: SegmentId): Promise<StorageError> {
     const { table } = this.#parts;
     if (await this.#hasFiles(id)) return this.#error('SEGMENT_LOST', 'Some files of the segment are gone', id);
     if (table.suspect)
@@ -329,6 +329,6 @@ export class SegmentStoreEngine implements SegmentStore {
 }
 
 /** In-flight appends may have reached the WAL, where the next recovery will find them. */
-function closed(id: SegmentId): StorageError {
+function closedError(id: SegmentId): StorageError {
   return new StorageError('CLOSED', 'The engine was closed', { where: `segment ${id}`, outcome: 'unknown' });
 }

@@ -20,7 +20,7 @@ const SYNC_BYTES = 4 * 1024 * 1024;
 const PIECE_BYTES = 1024 * 1024;
 
 /** Half of libuv's thread pool, which leaves threads for reads and syncs. */
-const CONCURRENT = 2;
+const MAX_CONCURRENT_WRITES = 2;
 
 /**
  * Writes committed bytes from memory, or from the WAL after startup, to segment files. It can wait for large pieces
@@ -32,23 +32,23 @@ export class WriteBack {
   /** Segments with data in memory. */
   readonly #unwritten = new Set<OpenSegment>();
   readonly #capacityFreed = new Condition();
-  readonly #scratches: Buffer[] = [];
+  readonly #scratchBuffers: Buffer[] = [];
   #active = 0;
   #stopped = false;
   /** The last write failed. Nothing is retried until the next commit or explicit request. */
   #failing = false;
-  #held = 0;
+  #heldBytes = 0;
 
   constructor(options: WriteBackOptions) {
     this.#options = options;
   }
 
   get heldBytes(): number {
-    return this.#held;
+    return this.#heldBytes;
   }
 
   get full(): boolean {
-    return this.#held >= 2 * this.#options.totalBytes;
+    return this.#heldBytes >= 2 * this.#options.totalBytes;
   }
 
   /** Returns `undefined` if there is capacity, otherwise a promise that resolves when there is. */
@@ -58,7 +58,7 @@ export class WriteBack {
 
   /** Called when bytes were committed to the segment. */
   committed(segment: OpenSegment): void {
-    this.#count(segment);
+    this.#updateHeldBytes(segment);
     if (!segment.unwritten) {
       segment.unwritten = true;
       this.#unwritten.add(segment);
@@ -66,8 +66,8 @@ export class WriteBack {
     if (segment.writing !== undefined) return;
     this.#failing = false;
     if (segment.log.tail.bytes >= this.#options.segmentBytes) this.#queue.add(segment);
-    else if (this.#held <= this.#options.totalBytes) return;
-    if (this.#active < CONCURRENT) this.#pump();
+    else if (this.#heldBytes <= this.#options.totalBytes) return;
+    if (this.#active < MAX_CONCURRENT_WRITES) this.#pump();
   }
 
   /** Resolves when everything that is committed now is in the file. */
@@ -81,7 +81,7 @@ export class WriteBack {
     this.#queue.delete(segment);
     this.#forget(segment);
     segment.log.tail.dropInLog();
-    this.#held -= segment.counted;
+    this.#heldBytes -= segment.counted;
     segment.counted = 0;
     this.#wake();
   }
@@ -94,7 +94,7 @@ export class WriteBack {
   }
 
   #pump(): void {
-    while (this.#active < CONCURRENT && !this.#stopped) {
+    while (this.#active < MAX_CONCURRENT_WRITES && !this.#stopped) {
       const segment = this.#next();
       if (segment === undefined) return;
       this.#active++;
@@ -122,7 +122,7 @@ export class WriteBack {
       this.#queue.delete(segment);
       return segment;
     }
-    if (this.#held <= this.#options.totalBytes || this.#failing) return undefined;
+    if (this.#heldBytes <= this.#options.totalBytes || this.#failing) return undefined;
     for (const segment of this.#unwritten) {
       if (segment.writing !== undefined) continue;
       // move it to the back, so that a failing segment does not starve the others
@@ -159,7 +159,7 @@ export class WriteBack {
   async #writeTail(segment: OpenSegment): Promise<void> {
     const { tail, path } = segment.log;
     const target = tail.end;
-    const scratch = this.#scratches.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
+    const scratch = this.#scratchBuffers.pop() ?? Buffer.allocUnsafeSlow(PIECE_BYTES);
     const write = async (file: FileHandle): Promise<void> => {
       while (tail.start < target) {
         const piece = tail.isInLog ? await tail.oldestInLog(scratch) : tail.oldest(scratch);
@@ -168,7 +168,7 @@ export class WriteBack {
         tail.written();
         segment.unsynced += piece.bytes.length;
         if (segment.unsynced >= SYNC_BYTES) await syncLog(segment, file);
-        this.#count(segment);
+        this.#updateHeldBytes(segment);
         this.#wake();
       }
     };
@@ -184,14 +184,14 @@ export class WriteBack {
       else segment.fail(writeError(segment, error));
       throw error;
     } finally {
-      if (this.#scratches.length < CONCURRENT) this.#scratches.push(scratch);
+      if (this.#scratchBuffers.length < MAX_CONCURRENT_WRITES) this.#scratchBuffers.push(scratch);
     }
   }
 
-  #count(segment: OpenSegment): void {
+  #updateHeldBytes(segment: OpenSegment): void {
     const { held } = segment.log.tail;
     if (segment.deleted) return;
-    this.#held += held - segment.counted;
+    this.#heldBytes += held - segment.counted;
     segment.counted = held;
   }
 

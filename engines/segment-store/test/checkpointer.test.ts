@@ -15,7 +15,7 @@ import { surveyWal } from '../src/wal/survey.ts';
 import { WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
 import { temporaryDirectory } from './harness.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { TestLog } from './wal-log.ts';
 
 const FILE_BYTES = 10_000;
@@ -169,7 +169,7 @@ describe('a checkpoint round', () => {
     w.disk.fault = (call) => {
       if (call !== `sync ${of('a', 'log')}`) return undefined;
       w.disk.fault = () => undefined;
-      return coded('EIO');
+      return errorWithCode('EIO');
     };
     for (let other = 0; other < 16; other++) await w.writeBack.drain(segment(w, `other${other}`));
     expect(w.disk.openHandles).toBe(16);
@@ -183,7 +183,7 @@ describe('a checkpoint round', () => {
     const w = world();
     segment(w, 'a');
     segment(w, 'b');
-    w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? errorWithCode('EIO') : undefined);
     await w.checkpointer.run();
     expect(w.checkpointer.place).toEqual(PLACE);
     expect(w.written()).toBeUndefined();
@@ -207,7 +207,7 @@ describe('a checkpoint round', () => {
   test('does not overlap another round, or retry early after a failure', async () => {
     const w = world();
     w.wal.durable = { sequence: 5, offset: 0, position: 30_000 };
-    w.disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('rename') ? errorWithCode('EIO') : undefined);
     const round = w.checkpointer.run();
     expect(w.checkpointer.run()).toBe(round);
     await round;
@@ -241,7 +241,7 @@ describe('a checkpoint round', () => {
     segment(w, 'a');
     segment(w, 'b', { sealed: true, state: Buffer.from('') });
     const names = `syncDirectory ${paths.dir}`;
-    w.disk.fault = (call) => (call === names ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call === names ? errorWithCode('EIO') : undefined);
     await w.checkpointer.run();
     expect(w.checkpointer.place).toEqual(PLACE);
     expect(w.table.get('b')).toBeDefined();
@@ -264,7 +264,7 @@ describe('a checkpoint round', () => {
     w.files.made = 0;
     segment(w, 'a');
     const names = `syncDirectory ${paths.dir}`;
-    w.disk.fault = (call) => (call === names ? coded('ENOSPC') : undefined);
+    w.disk.fault = (call) => (call === names ? errorWithCode('ENOSPC') : undefined);
     await w.checkpointer.run();
     w.files.made = 5;
     w.checkpointer.kick();
@@ -360,7 +360,7 @@ describe('a round starts', () => {
     expect(w.disk.calls.filter((call) => call === 'rename /r/checkpoint')).toHaveLength(2);
     // a failure is harmless: the next round writes another checkpoint
     w.files.made = 6;
-    w.disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('rename') ? errorWithCode('EIO') : undefined);
     w.checkpointer.progress();
     await settle();
     await settle();
@@ -371,16 +371,16 @@ describe('a round starts', () => {
 
   test('only after a pending checkpoint that lists log files', async () => {
     const w = world();
-    let goOn = (): void => {};
+    let resume = (): void => {};
     const held = new Promise<void>((resolve) => {
-      goOn = resolve;
+      resume = resolve;
     });
     w.disk.hold = (call) => (call.startsWith('rename') ? held : undefined);
     w.checkpointer.progress();
     const round = w.checkpointer.run();
     await settle();
     expect(w.disk.calls).not.toContain('filesReleased');
-    goOn();
+    resume();
     await round;
     expect(w.written()?.place).toEqual(DURABLE);
   });
@@ -426,9 +426,9 @@ describe('the number of segments written concurrently', () => {
   });
 
   test.each([
-    ['when there is no file to spare', (w: World) => Object.assign(w.files, { spare: false })],
+    ['when there is no spare log file', (w: World) => Object.assign(w.files, { spare: false })],
     ['after the first round', (w: World) => w.checkpointer.run()],
-  ])('three %s', async (_, before) => {
+  ])('is three %s', async (_, before) => {
     const w = world();
     await before(w);
     const { free, waiting } = held(w, 5);
@@ -472,10 +472,13 @@ describe('closing', () => {
 
   test.each([
     [
-      'more segments than are worth it',
+      'more than 1024 segments',
       (w: World) => Array.from({ length: 1025 }, (_, i) => segment(w, `s${i}`, { batches: 0 })),
     ],
-    ['a log that is dead', (w: World) => Object.assign(w.wal, { dead: new Error('dead') }) && segment(w, 'a')],
+    [
+      'the segments of a failed log',
+      (w: World) => Object.assign(w.wal, { dead: new Error('dead') }) && segment(w, 'a'),
+    ],
   ])('leaves %s to the next start', async (_, before) => {
     const w = world();
     before(w);
@@ -493,19 +496,19 @@ describe('closing', () => {
   test('does not retry failures', async () => {
     const w = world();
     segment(w, 'a');
-    w.disk.fault = (call) => (call.startsWith('sync') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('sync') ? errorWithCode('EIO') : undefined);
     await w.checkpointer.close();
     expect(w.clock.pending).toBe(0);
     expect(w.troubles).toEqual([]);
   });
 });
 
-describe('trouble', () => {
+describe('a checkpoint failure', () => {
   test('is reported after ten seconds of failed rounds, and cleared when one succeeds', async () => {
     const w = world();
     segment(w, 'a');
     w.disk.fault = (call) =>
-      call.startsWith('write') ? Object.assign(coded('EIO'), { message: 'bad disk' }) : undefined;
+      call.startsWith('write') ? Object.assign(errorWithCode('EIO'), { message: 'bad disk' }) : undefined;
     await w.checkpointer.run();
     for (let i = 0; i < 9; i++) await w.clock.advance(1000);
     for (let i = 0; i < 5; i++) await settle();
@@ -528,7 +531,7 @@ describe('trouble', () => {
     const w = world();
     segment(w, 'a');
     w.disk.fault = (call) =>
-      call.startsWith('write') ? Object.assign(coded('EIO'), { path: '/other', message: 'bad' }) : undefined;
+      call.startsWith('write') ? Object.assign(errorWithCode('EIO'), { path: '/other', message: 'bad' }) : undefined;
     await w.checkpointer.run();
     for (let i = 0; i < 12; i++) {
       await w.clock.advance(1000);
@@ -539,7 +542,7 @@ describe('trouble', () => {
 
   test('is timed afresh after a successful round', async () => {
     const w = world();
-    const fails = () => coded('EIO');
+    const fails = () => errorWithCode('EIO');
     w.disk.fault = fails;
     await w.checkpointer.run();
     await w.clock.advance(8000);
@@ -553,10 +556,10 @@ describe('trouble', () => {
   });
 
   test.each([
-    ['ENOSPC', coded('ENOSPC')],
-    ['EDQUOT', coded('EDQUOT')],
-    ['DISK_FULL', coded('DISK_FULL')],
-    ['a cause that is one', Object.assign(coded('IO_ERROR'), { cause: coded('ENOSPC') })],
+    ['ENOSPC', errorWithCode('ENOSPC')],
+    ['EDQUOT', errorWithCode('EDQUOT')],
+    ['DISK_FULL', errorWithCode('DISK_FULL')],
+    ['an error caused by ENOSPC', Object.assign(errorWithCode('IO_ERROR'), { cause: errorWithCode('ENOSPC') })],
   ])('excludes a full disk, which is reported elsewhere: %s', async (_, error) => {
     const w = world();
     w.disk.fault = (call) => (call.startsWith('rename') ? error : undefined);
@@ -685,7 +688,7 @@ describe('the files of a segment', () => {
     w.disk.fault = (call) => {
       if (failed || call !== `unlink ${of('a', 'head')}`) return undefined;
       failed = true;
-      return coded('EIO');
+      return errorWithCode('EIO');
     };
     await w.checkpointer.run();
     expect([failed, w.checkpointer.place]).toEqual([true, PLACE]);
@@ -709,7 +712,7 @@ describe('the files of a segment', () => {
     const w = world();
     segment(w, 'a', { sealed: true, state: Buffer.from('') });
     w.disk.files.set(of('a', 'head'), Buffer.alloc(1));
-    w.disk.fault = (call) => (call.startsWith('unlink') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('unlink') ? errorWithCode('EIO') : undefined);
     await w.checkpointer.run();
     expect(w.checkpointer.place).toEqual(PLACE);
   });
@@ -767,7 +770,7 @@ describe('the files of a segment', () => {
         hold: () => {},
         release: () => {},
         read: async (into: Buffer, at: number, length: number, position: number) => {
-          if (broken) throw coded('EIO');
+          if (broken) throw errorWithCode('EIO');
           return bytes.copy(into, at, position, position + length);
         },
       };
@@ -791,9 +794,9 @@ describe('the files of a segment', () => {
     const w = world();
     const a = segment(w, 'a', { sealed: true, state: Buffer.from('x') });
     const b = segment(w, 'b');
-    let goOn = (): void => {};
+    let resume = (): void => {};
     w.disk.hold = (call) =>
-      call === `rename ${of('a', 'footer')}` ? new Promise<void>((resolve) => (goOn = resolve)) : undefined;
+      call === `rename ${of('a', 'footer')}` ? new Promise<void>((resolve) => (resume = resolve)) : undefined;
     const round = w.checkpointer.run();
     while (w.disk.calls.at(-1) !== `rename ${of('a', 'footer')}`) await settle();
     await w.checkpointer.leaves(b);
@@ -804,7 +807,7 @@ describe('the files of a segment', () => {
     });
     await settle();
     expect(left).toBe(false);
-    goOn();
+    resume();
     await leaves;
     const { length } = w.disk.calls;
     await round;
@@ -818,7 +821,7 @@ describe('the files of a segment', () => {
     w.disk.fault = (call) => {
       if (!call.startsWith('sync /r/segments')) return undefined;
       a.deleted = true;
-      return coded('EIO');
+      return errorWithCode('EIO');
     };
     await w.checkpointer.run();
     expect(w.table.dirtyCount).toBe(0);
@@ -826,11 +829,11 @@ describe('the files of a segment', () => {
 });
 
 describe('rewriting a file after a failed sync', () => {
-  async function logged(offsets: readonly number[], of: number, payloadBytes: number) {
+  async function writeLog(offsets: readonly number[], of: number, payloadBytes: number) {
     const dir = await temporaryDirectory();
     const log = new TestLog(dir, { generation: 5, position: 0, fileBytes: 4 * 1024 * 1024 });
     log.use(1, 2);
-    // another segment's, at the same offset
+    // an entry of another segment, at the same offset
     log.group([{ number: of + 100, offset: 0, payloadBytes: payloadBytes + 7 }]);
     for (const offset of offsets) log.group([{ number: of, offset, payloadBytes }]);
     const position = log.position;
@@ -842,18 +845,18 @@ describe('rewriting a file after a failed sync', () => {
   }
 
   async function failed(offsets: readonly number[], payloadBytes = 100) {
-    const mine = number;
-    const { files, position } = await logged(offsets, mine, payloadBytes);
+    const segmentNumber = number;
+    const { files, position } = await writeLog(offsets, segmentNumber, payloadBytes);
     const logReads = new LogReads(nodeFileSystem);
     const w = world({ logReads, place: { sequence: 2, offset: 0, position: 0 } });
     w.files.from = () => files as unknown[];
     w.wal.durable = { sequence: 2, offset: 1, position };
     const a = segment(w, 'a', { batches: 0 });
-    expect(a.number).toBe(mine);
+    expect(a.number).toBe(segmentNumber);
     for (let i = 0; i < 3; i++) a.log.commit([batch(i, payloadBytes)], i + 1);
     const all = Buffer.concat([0, 1, 2].map((i) => batch(i, payloadBytes)));
     w.writeBack.committed(a);
-    w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call === `sync ${of('a', 'log')}` ? errorWithCode('EIO') : undefined);
     await w.checkpointer.run();
     expect(a.mustRewrite).toBe(true);
     // the page cache considers the file clean, but the disk holds different data

@@ -44,7 +44,7 @@ function extentsOf(start: number, pieces: readonly (readonly [File, place: numbe
 }
 
 /** Reads a range into the middle of a buffer, and also checks that the surrounding bytes are untouched. */
-async function readsAs(extents: Extents, start: number, expected: Buffer, from: number, to: number): Promise<void> {
+async function expectRead(extents: Extents, start: number, expected: Buffer, from: number, to: number): Promise<void> {
   const into = Buffer.alloc(to - from + 12, 0xee);
   await extents.read(into, 5, from, to - from);
   const wanted = Buffer.concat([
@@ -58,7 +58,7 @@ async function readsAs(extents: Extents, start: number, expected: Buffer, from: 
 describe('segment data in the log', () => {
   test.each([1, 2, 3, 4])('can be read at any range, wherever its pieces are: seed %i', async (seed) => {
     const random = new SeededRandom(seed);
-    const upTo = (most: number): number => Math.floor(random.next() * most);
+    const upTo = (bound: number): number => Math.floor(random.next() * bound);
     const files = ['a', 'b', 'c'].map((name) => logFile(name));
     const pieces: [File, number, number][] = [];
     for (const file of files) {
@@ -82,10 +82,10 @@ describe('segment data in the log', () => {
       edges.push(at - 1, at, at + 1);
     }
     const usable = edges.filter((edge) => edge >= start && edge <= extents.end);
-    await readsAs(extents, start, expected, start, extents.end);
+    await expectRead(extents, start, expected, start, extents.end);
     for (let i = 0; i < 150; i++) {
       const [one = start, other = start] = [0, 1].map(() => usable[upTo(usable.length)] ?? start);
-      await readsAs(extents, start, expected, Math.min(one, other), Math.max(one, other));
+      await expectRead(extents, start, expected, Math.min(one, other), Math.max(one, other));
     }
   });
 
@@ -93,22 +93,22 @@ describe('segment data in the log', () => {
     const near = 16 * KIB;
     const cases: readonly (readonly [what: string, second: number, length: number, reads: readonly string[]])[] = [
       ['next to each other', 100, 50, ['0 150']],
-      ['far behind', 500 * KIB + 100, 50, ['512000 150']],
-      ['by itself more than is read at once', 100, 300 * KIB, ['0 100', '100 307200']],
-      ['as far as is worth it', 100 + near, 50, [`0 ${150 + near}`]],
-      ['too far', 101 + near, 50, ['0 100', `${101 + near} 50`]],
-      ['in front of the other', 500 * KIB - 1, 50, ['512000 100', '511999 50']],
-      ['as much as is read at once', 100, 256 * KIB - 100, [`0 ${256 * KIB}`]],
-      ['more than that', 100, 256 * KIB - 99, ['0 100', `100 ${256 * KIB - 99}`]],
+      ['adjacent, far into the file', 500 * KIB + 100, 50, ['512000 150']],
+      ['a piece larger than the maximum read', 100, 300 * KIB, ['0 100', '100 307200']],
+      ['at the largest gap that is merged', 100 + near, 50, [`0 ${150 + near}`]],
+      ['gap too large to merge', 101 + near, 50, ['0 100', `${101 + near} 50`]],
+      ['second piece before the first', 500 * KIB - 1, 50, ['512000 100', '511999 50']],
+      ['exactly the maximum read', 100, 256 * KIB - 100, [`0 ${256 * KIB}`]],
+      ['one byte more than the maximum read', 100, 256 * KIB - 99, ['0 100', `100 ${256 * KIB - 99}`]],
     ];
     for (const [what, second, length, reads] of cases) {
       const file = logFile('a');
-      const first = what === 'in front of the other' || what === 'far behind' ? 500 * KIB : 0;
+      const first = what === 'second piece before the first' || what === 'adjacent, far into the file' ? 500 * KIB : 0;
       const { extents, expected } = extentsOf(0, [
         [file, first, 100],
         [file, second, length],
       ]);
-      await readsAs(extents, 0, expected, 0, extents.end);
+      await expectRead(extents, 0, expected, 0, extents.end);
       expect(file.reads, what).toEqual(reads);
     }
   });
@@ -132,11 +132,11 @@ describe('segment data in the log', () => {
       [309, 310, ['499 1']],
     ] as const) {
       file.reads.length = 0;
-      await readsAs(extents, 10, expected, from, to);
+      await expectRead(extents, 10, expected, from, to);
       expect(file.reads, `${from} to ${to}`).toEqual(reads);
     }
     expect(other.reads).toEqual([]);
-    await readsAs(extents, 10, expected, 310, 410);
+    await expectRead(extents, 10, expected, 310, 410);
     expect([file.reads, other.reads]).toEqual([['499 1'], ['0 100']]);
   });
 
@@ -154,15 +154,15 @@ describe('segment data in the log', () => {
     const open = (): boolean[] => [a.isOpen, b.isOpen];
     extents.releaseBefore(199);
     expect(open()).toEqual([true, true]);
-    await readsAs(extents, 0, expected, 199, 500);
+    await expectRead(extents, 0, expected, 199, 500);
     // a later piece is in the same file
     extents.releaseBefore(200);
     expect(open()).toEqual([true, true]);
     extents.releaseBefore(300);
-    await readsAs(extents, 0, expected, 300, 500);
+    await expectRead(extents, 0, expected, 300, 500);
     extents.releaseBefore(400);
     expect(open()).toEqual([false, true]);
-    await readsAs(extents, 0, expected, 400, 500);
+    await expectRead(extents, 0, expected, 400, 500);
     extents.clear();
     expect(open()).toEqual([false, false]);
     expect(extents.end).toBe(500);
@@ -189,7 +189,7 @@ describe('segment data in the log', () => {
       [b, 0, 100],
     ]);
     a.beforeRead = async () => extents.clear();
-    await readsAs(extents, 0, expected, 0, 200);
+    await expectRead(extents, 0, expected, 0, 200);
   });
 
   test.each([
@@ -214,6 +214,6 @@ describe('segment data in the log', () => {
       where: 'a',
     });
     a.cut = cut + 1;
-    await readsAs(extents, 0, expected, 0, expected.length);
+    await expectRead(extents, 0, expected, 0, expected.length);
   });
 });

@@ -36,14 +36,14 @@ test('a failed sync of a segment file fails its writer; recover rewrites the fil
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs, config: { checkpointBytes: 64 * 1024 } });
-  const hurt = await create(engine, 'hurt');
+  const failing = await create(engine, 'hurt');
   const other = await create(engine, 'other');
   const failed = plan.fail('sync', /hurt\.log$/, { code: 'EIO' });
   let base = 0;
   let failure: unknown;
   while (failure === undefined) {
-    await hurt.ready(3000);
-    await hurt.append([batch(base, 3000)], { base }).then(
+    await failing.ready(3000);
+    await failing.append([batch(base, 3000)], { base }).then(
       () => base++,
       (error: unknown) => {
         failure = error;
@@ -249,10 +249,10 @@ test('health names the segment file that blocks checkpoints, and recovers when t
   // the clock runs twenty times faster; a round is retried every second
   const clock: Clock = Object.assign(Object.create(systemClock), { monotonic: () => systemClock.monotonic() * 20 });
   const { engine, health } = await open(dir, { fs, clock, config: { checkpointBytes: 16 * 1024 } });
-  const hurt = await create(engine, 'hurt');
+  const failing = await create(engine, 'hurt');
   const other = await create(engine, 'other');
   plan.fail('write', /hurt\.log$/, { code: 'EIO', times: 1e9 });
-  await hurt.append([batch(0, 3000)], { base: 0 });
+  await failing.append([batch(0, 3000)], { base: 0 });
   for (let base = 0; base < 20; base++) await other.append([batch(base, 3000)], { base });
   await eventually(() => health.length > 0);
   expect(health).toEqual([{ status: 'failed', detail: expect.stringMatching(/hurt\.log: .*(EIO|IO_ERROR|fail)/) }]);

@@ -28,10 +28,10 @@ import {
   readGroupHeader,
 } from '../src/wal/frames.ts';
 import { batch } from './batches.ts';
-import { coded } from './scripted-disk.ts';
+import { errorWithCode } from './scripted-disk.ts';
 
 /** Yields a copy of the bytes for each single-bit flip. */
-function* flips(bytes: Buffer, to = bytes.length): Generator<readonly [number, Buffer]> {
+function* bitFlips(bytes: Buffer, to = bytes.length): Generator<readonly [number, Buffer]> {
   for (let at = 0; at < to; at++)
     for (let bit = 0; bit < 8; bit++) {
       const flipped = Buffer.from(bytes);
@@ -40,7 +40,7 @@ function* flips(bytes: Buffer, to = bytes.length): Generator<readonly [number, B
     }
 }
 
-const FACTS: Descriptor = {
+const DESCRIPTOR: Descriptor = {
   number: 7,
   nonce: 0xfedcba98,
   sealed: true,
@@ -65,18 +65,18 @@ describe('the descriptor of a segment', () => {
       [true, false],
       [false, false],
     ] as const) {
-      const facts = { ...FACTS, sealed, ingested };
+      const facts = { ...DESCRIPTOR, sealed, ingested };
       const bytes = encodeDescriptor(facts, 'ü-1', state);
       expect(decodeDescriptor(bytes)).toEqual(facts);
       expect(decodeDescriptor(bytes.subarray(0, 128))).toEqual(facts);
       expect(decodeBody(bytes)).toEqual({ uid: 'ü-1', state });
     }
-    expect(decodeBody(encodeDescriptor(FACTS, '', Buffer.alloc(0)))).toEqual({ uid: '', state: Buffer.alloc(0) });
+    expect(decodeBody(encodeDescriptor(DESCRIPTOR, '', Buffer.alloc(0)))).toEqual({ uid: '', state: Buffer.alloc(0) });
   });
 
   test('is rejected when a bit is flipped or a byte is missing', () => {
-    const bytes = encodeDescriptor(FACTS, 'uid', state);
-    for (const [at, flipped] of flips(bytes)) {
+    const bytes = encodeDescriptor(DESCRIPTOR, 'uid', state);
+    for (const [at, flipped] of bitFlips(bytes)) {
       if (at < 128) expect(decodeDescriptor(flipped), `byte ${at}`).toBeUndefined();
       else expect(decodeBody(flipped), `byte ${at}`).toBeUndefined();
     }
@@ -91,7 +91,7 @@ describe('the descriptor of a segment', () => {
       [4, 2],
       [4, 0],
     ] as const) {
-      const bytes = encodeDescriptor(FACTS, '', state);
+      const bytes = encodeDescriptor(DESCRIPTOR, '', state);
       bytes.writeUInt32LE(value, at);
       bytes.writeUInt32LE(crc32c(bytes.subarray(0, 124)), 124);
       expect(decodeDescriptor(bytes)).toBeUndefined();
@@ -141,7 +141,7 @@ describe('an index', () => {
   });
 
   test('is rejected when a bit is flipped, a byte is missing, or it belongs to another segment', () => {
-    for (const [at, flipped] of flips(file)) expect(decodeIndex(flipped, 10, 3), `byte ${at}`).toBeUndefined();
+    for (const [at, flipped] of bitFlips(file)) expect(decodeIndex(flipped, 10, 3), `byte ${at}`).toBeUndefined();
     expect(decodeIndex(file.subarray(0, file.length - 1), 10, 3)).toBeUndefined();
     expect(decodeIndex(Buffer.alloc(0), 10, 0)).toBeUndefined();
     expect(decodeIndex(file, 11, 3)).toBeUndefined();
@@ -172,13 +172,13 @@ describe('a checkpoint', () => {
 
   test('round-trips', () => {
     expect(decodeCheckpoint(bytes, 'x')).toEqual(checkpoint);
-    // as every release has written it
+    // every release has written these same bytes
     expect(bytes.toString('latin1', 0, 8)).toBe('RMQC\x01\0\0\0');
   });
 
   test('is rejected when a bit is flipped or its length is wrong', () => {
-    // the CRC does not cover the version, so a higher version is believed
-    for (const [at, flipped] of flips(bytes))
+    // the CRC does not cover the version field, so a flip there looks like a newer version
+    for (const [at, flipped] of bitFlips(bytes))
       if (at < 4 || at >= 8) expect(decodeCheckpoint(flipped, 'x'), `byte ${at}`).toBeUndefined();
     for (const length of [0, 15, 16, bytes.length - 1])
       expect(decodeCheckpoint(bytes.subarray(0, length), 'x')).toBeUndefined();
@@ -204,7 +204,7 @@ describe('log frames', () => {
     for (const at of [1, 62, 64]) expect(readGroupHeader(bytes, at)).toBeUndefined();
     // the buffer's previous contents do not leak into it
     expect(bytes.subarray(36, 60).every((byte) => byte === 0)).toBe(true);
-    for (const [at, flipped] of flips(bytes)) expect(readGroupHeader(flipped, 0), `byte ${at}`).toBeUndefined();
+    for (const [at, flipped] of bitFlips(bytes)) expect(readGroupHeader(flipped, 0), `byte ${at}`).toBeUndefined();
     bytes.writeUInt32LE(2, 4);
     bytes.writeUInt32LE(crc32c(bytes.subarray(0, 60)), 60);
     expect(readGroupHeader(bytes, 0)).toBeUndefined();
@@ -233,7 +233,7 @@ describe('log frames', () => {
     expect(readEntryHeader(bytes, 0, 2 ** 40 + 1, 2)).toBeUndefined();
     expect(readEntryHeader(bytes, 0, 2 ** 40, 1)).toBeUndefined();
     for (const at of [1, 40, 48]) expect(readEntryHeader(bytes, at, 2 ** 40, 2)).toBeUndefined();
-    for (const [at, flipped] of flips(bytes))
+    for (const [at, flipped] of bitFlips(bytes))
       expect(readEntryHeader(flipped, 0, 2 ** 40, 2), `byte ${at}`).toBeUndefined();
   });
 
@@ -241,34 +241,34 @@ describe('log frames', () => {
     const batches = [batch(0, 10), batch(1, 0), batch(2, 33)];
     const body = Buffer.concat(batches);
     const heads = batches.reduce((crc, one) => crc32c(one.subarray(0, 21), crc), 0);
-    const whole = (bytes: Buffer): boolean => {
+    const isIntact = (bytes: Buffer): boolean => {
       const header = readEntryHeader(bytes, 0, 2 ** 40, 2);
       if (header === undefined) throw new Error('no header');
       return isBodyIntact(bytes, 0, header);
     };
     const bytes = entry(KIND.append, 3, body, heads);
-    expect(whole(bytes)).toBe(true);
-    expect(whole(Buffer.concat([bytes, Buffer.alloc(9)]))).toBe(true);
+    expect(isIntact(bytes)).toBe(true);
+    expect(isIntact(Buffer.concat([bytes, Buffer.alloc(9)]))).toBe(true);
     for (const cut of [1, body.length - 5, body.length])
-      expect(whole(bytes.subarray(0, bytes.length - cut))).toBe(false);
-    for (const [at, flipped] of flips(body))
-      expect(whole(entry(KIND.append, 3, flipped, heads)), `byte ${at}`).toBe(false);
+      expect(isIntact(bytes.subarray(0, bytes.length - cut))).toBe(false);
+    for (const [at, flipped] of bitFlips(body))
+      expect(isIntact(entry(KIND.append, 3, flipped, heads)), `byte ${at}`).toBe(false);
     // one batch too many, one too few, and a partial batch
-    expect(whole(entry(KIND.append, 2, body, heads))).toBe(false);
-    expect(whole(entry(KIND.append, 4, body, heads))).toBe(false);
-    expect(whole(entry(KIND.append, 3, Buffer.concat([body, Buffer.alloc(8)]), heads))).toBe(false);
-    expect(whole(entry(KIND.append, 3, body.subarray(0, body.length - 80), heads))).toBe(false);
-    expect(whole(entry(KIND.append, 1, Buffer.alloc(20), 0))).toBe(false);
+    expect(isIntact(entry(KIND.append, 2, body, heads))).toBe(false);
+    expect(isIntact(entry(KIND.append, 4, body, heads))).toBe(false);
+    expect(isIntact(entry(KIND.append, 3, Buffer.concat([body, Buffer.alloc(8)]), heads))).toBe(false);
+    expect(isIntact(entry(KIND.append, 3, body.subarray(0, body.length - 80), heads))).toBe(false);
+    expect(isIntact(entry(KIND.append, 1, Buffer.alloc(20), 0))).toBe(false);
     // a batch with a hugely negative length and the CRC of empty data
     const before = Buffer.from(body);
     before.writeInt32BE(-(2 ** 31), 8);
     before.writeUInt32BE(0, 17);
-    expect(whole(entry(KIND.append, 3, before, heads))).toBe(false);
+    expect(isIntact(entry(KIND.append, 3, before, heads))).toBe(false);
   });
 
   test('any other body is verified by its own CRC', () => {
     const body = Buffer.from('a name');
-    for (const [, flipped] of flips(body)) {
+    for (const [, flipped] of bitFlips(body)) {
       const bytes = entry(KIND.create, 0, flipped, crc32c(body));
       const header = readEntryHeader(bytes, 0, 2 ** 40, 2);
       expect(header !== undefined && isBodyIntact(bytes, 0, header)).toBe(false);
@@ -288,9 +288,9 @@ describe('log frames', () => {
 
   test('a prepared but unwritten file is recognised by its marker', () => {
     expect(isPrepared(Buffer.concat([encodePrepared(), Buffer.alloc(100)]))).toBe(true);
-    for (const [, flipped] of flips(encodePrepared())) expect(isPrepared(flipped)).toBe(false);
+    for (const [, flipped] of bitFlips(encodePrepared())) expect(isPrepared(flipped)).toBe(false);
     expect(isPrepared(encodePrepared().subarray(0, 11))).toBe(false);
-    // as every release has written it
+    // every release has written these same bytes
     expect(encodePrepared().subarray(0, 8).toString('latin1')).toBe('RMQP\x01\0\0\0');
     expect(encodePrepared().readUInt32LE(8)).toBe(crc32c(encodePrepared().subarray(0, 8)));
   });
@@ -316,7 +316,7 @@ describe('small files', () => {
     const calls: string[] = [];
     const step = async <T>(name: string, value: T): Promise<T> => {
       calls.push(name);
-      if (name === at) throw coded(code);
+      if (name === at) throw errorWithCode(code);
       return value;
     };
     const file = {
@@ -373,12 +373,12 @@ describe('small files', () => {
     const typed = new StorageError('CORRUPT', 'x');
     expect(ioError('it failed', 'here', typed)).toBe(typed);
     for (const code of ['ENOSPC', 'EDQUOT'])
-      expect(ioError('it failed', 'here', coded(code))).toMatchObject({
+      expect(ioError('it failed', 'here', errorWithCode(code))).toMatchObject({
         code: 'DISK_FULL',
         retryable: true,
         outcome: 'none',
       });
-    expect(ioError('it failed', 'here', coded('EIO'))).toMatchObject({
+    expect(ioError('it failed', 'here', errorWithCode('EIO'))).toMatchObject({
       code: 'IO_ERROR',
       retryable: true,
       where: 'here',

@@ -2,12 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { CONTROL } from '../src/wal/channel.ts';
 import { GROUP_HEADER_BYTES, readGroupHeader, SECTOR_BYTES } from '../src/wal/frames.ts';
 import { GroupWriter, NoSpaceError } from '../src/wal/group-writer.ts';
-import { coded, ScriptedDisk } from './scripted-disk.ts';
+import { errorWithCode, ScriptedDisk } from './scripted-disk.ts';
 
 const FILE_BYTES = 16 * 1024;
 const MIB = 1024 * 1024;
 
-function begin(options: { ringBytes?: number; fileBytes?: number; position?: number } = {}) {
+function createWriter(options: { ringBytes?: number; fileBytes?: number; position?: number } = {}) {
   const disk = new ScriptedDisk();
   const ring = new SharedArrayBuffer(options.ringBytes ?? 8192);
   const bytes = new Uint8Array(ring);
@@ -37,7 +37,7 @@ const thrown = (run: () => void): unknown => {
 
 describe('a group', () => {
   test('follows its header, is padded to a sector, and records the previous end', () => {
-    const { disk, writer, ring } = begin();
+    const { disk, writer, ring } = createWriter();
     writer.grant({ path: 'a', sequence: 5, zeroedBytes: 0 });
     writer.ensureSpace(100);
     writer.write(100);
@@ -55,7 +55,7 @@ describe('a group', () => {
   });
 
   test('that fills its sectors exactly has no padding, and may fill its file exactly', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (let sector = 0; sector < 4; sector++) {
       writer.ensureSpace(SECTOR_BYTES - GROUP_HEADER_BYTES);
@@ -67,7 +67,7 @@ describe('a group', () => {
   });
 
   test('can wrap around the end of the ring', () => {
-    const { disk, writer, ring } = begin({ ringBytes: 1000 });
+    const { disk, writer, ring } = createWriter({ ringBytes: 1000 });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     for (const bytes of [700, 600, 400]) {
       writer.ensureSpace(bytes);
@@ -81,7 +81,7 @@ describe('a group', () => {
   });
 
   test('fully overwrites the old contents of its sectors', () => {
-    const { disk, writer, ring } = begin({ ringBytes: 1000 });
+    const { disk, writer, ring } = createWriter({ ringBytes: 1000 });
     disk.files.set('a', Buffer.alloc(FILE_BYTES, 0xff));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: FILE_BYTES });
     for (const bytes of [700, 600]) {
@@ -98,7 +98,7 @@ describe('a group', () => {
   });
 
   test('cannot be written before a file is granted', () => {
-    const { writer } = begin();
+    const { writer } = createWriter();
     expect(() => writer.write(10)).toThrow('ensureSpace');
     const error = thrown(() => writer.ensureSpace(10));
     expect(error).toBeInstanceOf(NoSpaceError);
@@ -108,7 +108,7 @@ describe('a group', () => {
 
 describe('a log file', () => {
   test('needs a directory sync when it is new, but not when it is reused', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     disk.files.set('b', Buffer.alloc(FILE_BYTES));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.grant({ path: 'b', sequence: 2, zeroedBytes: FILE_BYTES });
@@ -124,7 +124,7 @@ describe('a log file', () => {
   });
 
   test('left empty by a crash is reused, and its directory is synced again', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     disk.files.set('a', Buffer.alloc(0));
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.ensureSpace(10);
@@ -132,9 +132,9 @@ describe('a log file', () => {
   });
 
   test('that fails to open is opened on the next attempt', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
-    disk.fault = (call) => (call.startsWith('open') ? coded('EACCES') : undefined);
+    disk.fault = (call) => (call.startsWith('open') ? errorWithCode('EACCES') : undefined);
     expect(thrown(() => writer.ensureSpace(10))).toMatchObject({ code: 'EACCES' });
     disk.fault = () => undefined;
     writer.ensureSpace(10);
@@ -143,7 +143,7 @@ describe('a log file', () => {
   });
 
   test('is zeroed ahead of small groups, once, and not ahead of large ones', () => {
-    const { disk, writer } = begin({ ringBytes: 256 * 1024, fileBytes: 3 * MIB });
+    const { disk, writer } = createWriter({ ringBytes: 256 * 1024, fileBytes: 3 * MIB });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     const large = 64 * 1024 - GROUP_HEADER_BYTES;
     writer.ensureSpace(large);
@@ -158,7 +158,7 @@ describe('a log file', () => {
   });
 
   test('is zeroed up to its end, and no further', () => {
-    const { disk, writer } = begin({ ringBytes: 2 * MIB, fileBytes: 1.5 * MIB });
+    const { disk, writer } = createWriter({ ringBytes: 2 * MIB, fileBytes: 1.5 * MIB });
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.ensureSpace(10);
     writer.write(10);
@@ -169,13 +169,13 @@ describe('a log file', () => {
   });
 
   test('that failed is closed, ignoring close errors, and neither it nor other granted files are written again', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     writer.abandonFile();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.grant({ path: 'b', sequence: 2, zeroedBytes: 0 });
     writer.ensureSpace(10);
     writer.write(10);
-    disk.fault = (call) => (call === 'close' ? coded('EIO') : undefined);
+    disk.fault = (call) => (call === 'close' ? errorWithCode('EIO') : undefined);
     writer.abandonFile();
     expect(disk.calls.at(-1)).toBe('close a');
     expect(thrown(() => writer.ensureSpace(10))).toBeInstanceOf(NoSpaceError);
@@ -184,7 +184,7 @@ describe('a log file', () => {
   });
 
   test('is closed once at the end', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     writer.close();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.ensureSpace(10);
@@ -198,17 +198,17 @@ describe('a full disk', () => {
   test.each(['ENOSPC', 'EDQUOT'])(
     '(%s) is reported with its reason, and the same group is later written at the same position',
     (code) => {
-      const { disk, writer } = begin();
+      const { disk, writer } = createWriter();
       writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
       for (const full of ['open wx+ds', 'syncDirectory', 'write']) {
-        disk.fault = (call) => (call === full ? coded(code) : undefined);
+        disk.fault = (call) => (call === full ? errorWithCode(code) : undefined);
         const error = thrown(() => writer.ensureSpace(10));
         expect(error).toBeInstanceOf(NoSpaceError);
         expect(error).toMatchObject({ detail: `it said ${code}` });
       }
       disk.fault = () => undefined;
       writer.ensureSpace(10);
-      disk.fault = (call) => (call === 'write' ? coded(code) : undefined);
+      disk.fault = (call) => (call === 'write' ? errorWithCode(code) : undefined);
       expect(thrown(() => writer.write(10))).toBeInstanceOf(NoSpaceError);
       expect(writer).toMatchObject({ offset: 0, end: 1000 });
       disk.fault = () => undefined;
@@ -222,10 +222,10 @@ describe('a full disk', () => {
   );
 
   test('is distinguished from other failures', () => {
-    const { disk, writer } = begin();
+    const { disk, writer } = createWriter();
     writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
     writer.ensureSpace(10);
-    disk.fault = (call) => (call === 'write' ? coded('EIO') : undefined);
+    disk.fault = (call) => (call === 'write' ? errorWithCode('EIO') : undefined);
     const error = thrown(() => writer.write(10));
     expect(error).not.toBeInstanceOf(NoSpaceError);
     expect(error).toMatchObject({ code: 'EIO' });
@@ -233,7 +233,7 @@ describe('a full disk', () => {
 });
 
 test('after a failure the log resumes at a new position, and records the durable end', () => {
-  const { disk, writer, ring } = begin();
+  const { disk, writer, ring } = createWriter();
   writer.grant({ path: 'a', sequence: 1, zeroedBytes: 0 });
   writer.ensureSpace(100);
   writer.write(100);

@@ -21,7 +21,7 @@ import { openSegmentStore, type SegmentStoreSettings } from '../src/index.ts';
 export { batch } from './batches.ts';
 
 /** Settings scaled down for tests, in the same proportions as the real ones. */
-export const SMALL: Partial<SegmentStoreSettings> = {
+export const SMALL_SETTINGS: Partial<SegmentStoreSettings> = {
   walFileBytes: 512 * 1024,
   walFiles: 4,
   ringBytes: 256 * 1024,
@@ -56,7 +56,7 @@ export async function open(
   const ctx = {
     instance: 'test',
     dir,
-    config: { ...SMALL, ...options.config },
+    config: { ...SMALL_SETTINGS, ...options.config },
     fs: options.fs ?? nodeFileSystem,
     lock: options.lock === false ? async () => ({ release: async () => {} }) : lockDirectory,
     clock: options.clock ?? systemClock,
@@ -96,7 +96,7 @@ export async function readAll(
   const pieces: Uint8Array[] = [];
   for (let at = from; at < reader.offsets().committed; ) {
     const { bytes, next } = await reader.read(at, { maxBytes });
-    if (next <= at) throw new Error(`the read at ${at} went on at ${next}`);
+    if (next <= at) throw new Error(`the read at ${at} made no progress: the next offset is ${next}`);
     pieces.push(bytes);
     at = next;
   }
@@ -106,14 +106,14 @@ export async function readAll(
 /** Copies the directory of an idle engine, as a kill -9 at this moment would leave it. */
 export async function snapshot(dir: string): Promise<string> {
   for (;;) {
-    const before = await moment(dir);
+    const before = await logFingerprint(dir);
     const copy = await copyOf(dir);
     // a crash is instantaneous, but a copy takes time, during which a checkpoint may release a log file
-    if ((await moment(dir)) === before) return copy;
+    if ((await logFingerprint(dir)) === before) return copy;
   }
 }
 
-async function moment(dir: string): Promise<string> {
+async function logFingerprint(dir: string): Promise<string> {
   const checkpoint = await readFile(join(dir, 'checkpoint'), 'latin1').catch(() => '');
   return `${checkpoint} ${(await readdir(join(dir, 'wal'))).join()}`;
 }

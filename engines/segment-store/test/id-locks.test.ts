@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { IdLocks } from '../src/id-locks.ts';
 
-const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 function gates() {
   const began: string[] = [];
@@ -21,26 +21,26 @@ test('work on one id runs serially in arrival order, even after a failure', asyn
   const first = locks.run('a', work('1'));
   const second = locks.run('a', work('2'));
   const third = locks.run('a', work('3'));
-  await later();
+  await nextTick();
   expect(began).toEqual(['1']);
   ends.get('1')?.(true);
   await expect(first).rejects.toThrow('1');
-  await later();
+  await nextTick();
   expect(began).toEqual(['1', '2']);
   // a new caller waits for the last one, not the first
   const fourth = locks.run('a', work('4'));
   ends.get('2')?.();
   expect(await second).toBe('2');
-  await later();
+  await nextTick();
   expect(began).toEqual(['1', '2', '3']);
   ends.get('3')?.();
   expect(await third).toBe('3');
-  await later();
+  await nextTick();
   ends.get('4')?.();
   expect(await fourth).toBe('4');
   // nothing is queued any more
   const again = locks.run('a', work('5'));
-  await later();
+  await nextTick();
   expect(began.at(-1)).toBe('5');
   ends.get('5')?.();
   await again;
@@ -50,7 +50,7 @@ test('work on different ids runs concurrently', async () => {
   const locks = new IdLocks();
   const { began, ends, work } = gates();
   const both = [locks.run('a', work('a')), locks.run('b', work('b'))];
-  await later();
+  await nextTick();
   expect(began).toEqual(['a', 'b']);
   for (const end of ends.values()) end();
   await Promise.all(both);

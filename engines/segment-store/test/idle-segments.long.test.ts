@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { batch, create, open, temporaryDirectory } from './harness.ts';
 
 /** The number of bytes in use after garbage collection. */
-function held(): number {
+function memoryInUse(): number {
   setFlagsFromString('--expose-gc');
   runInNewContext('gc')();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
@@ -15,11 +15,11 @@ function held(): number {
 test('ten thousand idle segments hold no files and little memory, and an open engine is quiet', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config: { walFileBytes: 8 << 20, ringBytes: 4 << 20 } });
-  const before = held();
+  const before = memoryInUse();
   const ids = Array.from({ length: 10_000 }, (_, i) => `idle-${i}`);
   const writers = await Promise.all(ids.map((id) => create(engine, id)));
   await Promise.all(writers.map((writer) => writer.append([batch(0, 60)], { base: 0 })));
-  expect(held() - before).toBeLessThan(60 * 1024 * 1024);
+  expect(memoryInUse() - before).toBeLessThan(60 * 1024 * 1024);
   expect(readdirSync('/proc/self/fd').length).toBeLessThan(200);
   expect(writers[9_999]?.offsets().committed).toBe(1);
   await engine.close();

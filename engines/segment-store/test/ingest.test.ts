@@ -7,17 +7,17 @@ import { SegmentPaths } from '../src/segment/segment-files.ts';
 import { encodeIndexHeader, SparseIndex } from '../src/segment/sparse-index.ts';
 import { bodyOf, readFooter } from '../src/segment/stored.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 const KIB = 1024;
-const INTERVAL = 300;
+const INDEX_INTERVAL_BYTES = 300;
 const paths = new SegmentPaths('/r');
 const of = (kind: 'log' | 'index' | 'footer') => paths.of('a', kind);
 const temporary = (kind: 'log' | 'index' | 'footer') => paths.temporary('a', kind);
 const OPTIONS: IngestOptions = { base: 10, end: 30, epoch: 4, state: Buffer.from('a fold'), uid: 'one attempt' };
 
 /** Yields each chunk in its own buffer, which is overwritten as soon as the next is requested. */
-async function* fleeting(chunks: readonly Buffer[]): AsyncGenerator<Uint8Array> {
+async function* overwrittenAfterUse(chunks: readonly Buffer[]): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) {
     const memory = Buffer.from(chunk);
     yield memory;
@@ -31,19 +31,19 @@ function ingest(
   options: Partial<IngestOptions> = {},
   reserve: (bytes: number) => boolean = () => true,
 ) {
-  const stream = Array.isArray(batches) ? fleeting(batches) : (batches as AsyncIterable<Uint8Array>);
-  const how = { interval: INTERVAL, nonce: 77, reserve };
+  const stream = Array.isArray(batches) ? overwrittenAfterUse(batches) : (batches as AsyncIterable<Uint8Array>);
+  const how = { interval: INDEX_INTERVAL_BYTES, nonce: 77, reserve };
   return ingestSegment(disk.fs, paths, 'a', { ...OPTIONS, ...options }, stream, how);
 }
 
-const many = (from: number, to: number, payloadBytes?: number): Buffer[] =>
+const batchRange = (from: number, to: number, payloadBytes?: number): Buffer[] =>
   Array.from({ length: to - from }, (_, i) => batch(from + i, payloadBytes));
 
 describe('an ingested segment', () => {
   test('is stored unchanged, and can be read through its footer and index', async () => {
     const disk = new MemoryDisk();
     // gaps before, between and after the batches; the largest timestamp is not the last
-    const batches = [...many(12, 16), batch(16, 900, 3, 99_999), ...many(20, 28)];
+    const batches = [...batchRange(12, 16), batch(16, 900, 3, 99_999), ...batchRange(20, 28)];
     const chunks = [Buffer.concat(batches.slice(0, 3)), Buffer.concat(batches.slice(3, 4)), ...batches.slice(4)];
     const all = Buffer.concat(batches);
     let crc = 0;
@@ -55,7 +55,7 @@ describe('an ingested segment', () => {
     expect([...disk.files.keys()].sort()).toEqual([of('footer'), of('index'), of('log')]);
     expect(disk.files.get(of('log'))).toEqual(all);
     const footer = await readFooter(disk.fs, paths, 'a');
-    if (footer === undefined) throw new Error('it has one');
+    if (footer === undefined) throw new Error('the segment has no footer');
     expect(footer).toMatchObject({
       number: 0,
       nonce: 77,
@@ -70,7 +70,7 @@ describe('an ingested segment', () => {
       digest: crc,
     });
     expect(await bodyOf(disk.fs, paths, 'a')).toEqual({ uid: 'one attempt', state: Buffer.from('a fold') });
-    const index = new SparseIndex(INTERVAL);
+    const index = new SparseIndex(INDEX_INTERVAL_BYTES);
     let position = 0;
     for (const one of batches) {
       index.add(Number(one.readBigInt64BE(0)), position, Number(one.readBigInt64BE(35)));
@@ -80,21 +80,21 @@ describe('an ingested segment', () => {
     expect([footer.indexCount, footer.lastIndexed]).toEqual([index.count, index.lastPosition]);
     expect(disk.files.get(of('index'))).toEqual(Buffer.concat([encodeIndexHeader(10), index.encode(0)]));
     for (let offset = 10; offset < 30; offset++) {
-      const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', footer, INTERVAL);
+      const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', footer, INDEX_INTERVAL_BYTES);
       const first = batches.findIndex((one) => Number(one.readBigInt64BE(0)) + one.readInt32BE(23) >= offset);
       const { bytes } = await log.read(offset, 1);
       expect(Buffer.from(bytes), `at ${offset}`).toEqual(batches[first] ?? Buffer.alloc(0));
       // uses the stored index, not a rebuilt one
       if (log.index.unloaded === 0) expect(log.indexSaved).toBe(footer.indexCount);
     }
-    const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', footer, INTERVAL);
+    const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', footer, INDEX_INTERVAL_BYTES);
     expect(await log.offsetForTimestamp(2000)).toBe(16);
     expect(await log.offsetForTimestamp(1014)).toBe(14);
   });
 
   test('is synced under temporary names and then renamed, the footer last', async () => {
     const disk = new MemoryDisk();
-    await ingest(disk, many(10, 13));
+    await ingest(disk, batchRange(10, 13));
     expect(disk.calls).toEqual([
       `create ${temporary('log')}`,
       `write ${temporary('log')}`,
@@ -139,7 +139,7 @@ describe('an ingested segment', () => {
     // one batch alone, four in one piece, some joined to a large one, and the remainder
     const batches = [
       batch(10, 256 * KIB - 61),
-      ...many(11, 18, payload),
+      ...batchRange(11, 18, payload),
       batch(18, 256 * KIB - 61),
       batch(19, 100),
       batch(20, 300 * KIB),
@@ -174,8 +174,8 @@ describe('a failed ingest leaves nothing behind', () => {
     'when it fails at: %s, with %s',
     async (step, code, expected) => {
       const disk = new MemoryDisk();
-      disk.fault = (call) => (call === step ? coded(code) : undefined);
-      await expect(ingest(disk, many(10, 13))).rejects.toMatchObject({ code: expected });
+      disk.fault = (call) => (call === step ? errorWithCode(code) : undefined);
+      await expect(ingest(disk, batchRange(10, 13))).rejects.toMatchObject({ code: expected });
       expect([...disk.files.keys()]).toEqual([]);
       expect(disk.openHandles).toBe(0);
     },
@@ -184,16 +184,16 @@ describe('a failed ingest leaves nothing behind', () => {
   test('when its last sync fails: the footer is removed first, and no orphan log remains', async () => {
     const disk = new MemoryDisk();
     let syncs = 0;
-    disk.fault = (call) => (call.startsWith('syncDirectory') && ++syncs === 2 ? coded('EIO') : undefined);
-    await expect(ingest(disk, many(10, 13))).rejects.toMatchObject({ code: 'IO_ERROR' });
+    disk.fault = (call) => (call.startsWith('syncDirectory') && ++syncs === 2 ? errorWithCode('EIO') : undefined);
+    await expect(ingest(disk, batchRange(10, 13))).rejects.toMatchObject({ code: 'IO_ERROR' });
     expect([...disk.files.keys()]).toEqual([]);
     expect(disk.calls.find((call) => call.startsWith('unlink'))).toBe(`unlink ${of('footer')}`);
   });
 
   test('and removes the temporary footer last, so that after a crash the next start can identify the orphan log', async () => {
     const disk = new MemoryDisk();
-    disk.fault = (call) => (call === `rename ${of('footer')}` ? coded('EIO') : undefined);
-    await expect(ingest(disk, many(10, 13))).rejects.toMatchObject({ code: 'IO_ERROR' });
+    disk.fault = (call) => (call === `rename ${of('footer')}` ? errorWithCode('EIO') : undefined);
+    await expect(ingest(disk, batchRange(10, 13))).rejects.toMatchObject({ code: 'IO_ERROR' });
     const unlinked = disk.calls.filter((call) => call.startsWith('unlink'));
     expect(unlinked.indexOf(`unlink ${temporary('footer')}`)).toBeGreaterThan(unlinked.indexOf(`unlink ${of('log')}`));
     expect(unlinked.indexOf(`unlink ${temporary('footer')}`)).toBeGreaterThan(
@@ -204,10 +204,12 @@ describe('a failed ingest leaves nothing behind', () => {
   test('except a file that cannot be removed, and reports the first error', async () => {
     const disk = new MemoryDisk();
     disk.fault = (call) => {
-      if (call.startsWith('rename')) return coded('ENOSPC');
-      return call === `unlink ${temporary('index')}` || call === `unlink ${of('footer')}` ? coded('EIO') : undefined;
+      if (call.startsWith('rename')) return errorWithCode('ENOSPC');
+      return call === `unlink ${temporary('index')}` || call === `unlink ${of('footer')}`
+        ? errorWithCode('EIO')
+        : undefined;
     };
-    await expect(ingest(disk, many(10, 13))).rejects.toMatchObject({ code: 'DISK_FULL', where: 'segment a' });
+    await expect(ingest(disk, batchRange(10, 13))).rejects.toMatchObject({ code: 'DISK_FULL', where: 'segment a' });
     expect([...disk.files.keys()]).toEqual([temporary('index')]);
   });
 
@@ -215,7 +217,7 @@ describe('a failed ingest leaves nothing behind', () => {
     const disk = new MemoryDisk();
     let left = 1;
     const reserve = (): boolean => left-- > 0;
-    await expect(ingest(disk, many(10, 16, 100 * KIB), {}, reserve)).rejects.toMatchObject({ code: 'DISK_FULL' });
+    await expect(ingest(disk, batchRange(10, 16, 100 * KIB), {}, reserve)).rejects.toMatchObject({ code: 'DISK_FULL' });
     expect([...disk.files.keys()]).toEqual([]);
     expect(disk.calls.filter((call) => call.startsWith('write'))).toHaveLength(1);
   });
@@ -232,11 +234,11 @@ describe('a failed ingest leaves nothing behind', () => {
   });
 
   test.each([
-    ['in front of the segment', [batch(9)]],
-    ['over the one before it', [batch(10, 100, 3), batch(12)]],
-    ['over the one before it, in one chunk', [Buffer.concat([batch(10, 100, 3), batch(12)])]],
-    ['at the one before it', [batch(10), batch(10)]],
-    ['behind the end', [batch(28, 100, 3)]],
+    ["before the segment's base", [batch(9)]],
+    ['overlapping the previous one', [batch(10, 100, 3), batch(12)]],
+    ['overlapping the previous one in the same chunk', [Buffer.concat([batch(10, 100, 3), batch(12)])]],
+    ['at the same offset as the previous one', [batch(10), batch(10)]],
+    ['past the end', [batch(28, 100, 3)]],
   ])('when a batch is %s', async (_, batches) => {
     const disk = new MemoryDisk();
     await expect(ingest(disk, batches)).rejects.toMatchObject({ code: 'BATCH_INVALID' });

@@ -13,10 +13,10 @@ export class WalWorker {
   readonly #control: Int32Array<SharedArrayBuffer>;
   readonly #ended: Promise<void>;
   #listener: (message: FromWorker) => void = () => {};
-  #mail: ToWorker[] = [];
+  #inbox: ToWorker[] = [];
   #granted: number[] = [];
   #published = 0;
-  #waitsForMail = false;
+  #waitsForMessage = false;
   #failed = false;
   #running = true;
 
@@ -36,7 +36,7 @@ export class WalWorker {
 
   send(message: ToWorker): void {
     if (message.kind === 'file') this.#granted.push(message.file.sequence);
-    this.#mail.push(message);
+    this.#inbox.push(message);
     this.#ring.mailSent();
   }
 
@@ -56,9 +56,9 @@ export class WalWorker {
     const writer = new GroupWriter(await module.createSyncFileSystem(start.fs.options), start);
     while (this.#running) {
       const wake = Atomics.load(this.#control, CONTROL.wake);
-      this.#readMail(writer);
+      this.#readInbox(writer);
       const ready = Atomics.load(this.#control, CONTROL.published);
-      if (this.#running && ready !== this.#published && !this.#waitsForMail && !this.#failed)
+      if (this.#running && ready !== this.#published && !this.#waitsForMessage && !this.#failed)
         this.#commit(writer, ready);
       else if (this.#running) await this.#sleep(wake);
     }
@@ -67,7 +67,7 @@ export class WalWorker {
 
   async #sleep(wake: number): Promise<void> {
     Atomics.store(this.#control, CONTROL.sleeping, 1);
-    const woken = waiting.waitAsync(this.#control, CONTROL.wake, wake);
+    const woken = asyncAtomics.waitAsync(this.#control, CONTROL.wake, wake);
     await woken.value;
     Atomics.store(this.#control, CONTROL.sleeping, 0);
   }
@@ -79,27 +79,27 @@ export class WalWorker {
         writer.ensureSpace(bytes);
       } finally {
         const left = writer.takeCompleted();
-        if (left !== undefined) this.#say({ kind: 'left', ...left });
+        if (left !== undefined) this.#post({ kind: 'left', ...left });
       }
       writer.write(bytes);
       this.#published = ready;
       this.#progress(writer);
     } catch (error) {
       if (error instanceof NoSpaceError) {
-        this.#waitsForMail = true;
-        if (error.detail !== undefined) this.#say({ kind: 'full', detail: error.detail });
+        this.#waitsForMessage = true;
+        if (error.detail !== undefined) this.#post({ kind: 'full', detail: error.detail });
         return;
       }
       this.#failed = true;
       const { code, message } = error as { code?: string; message: string };
-      this.#say({ kind: 'failed', code: code ?? 'EIO', detail: message, sequence: writer.sequence });
+      this.#post({ kind: 'failed', code: code ?? 'EIO', detail: message, sequence: writer.sequence });
       writer.abandonFile();
     }
   }
 
-  #readMail(writer: GroupWriter): void {
-    for (const message of this.#mail.splice(0)) {
-      this.#waitsForMail = false;
+  #readInbox(writer: GroupWriter): void {
+    for (const message of this.#inbox.splice(0)) {
+      this.#waitsForMessage = false;
       if (message.kind === 'file') writer.grant(message.file);
       else if (message.kind === 'stop') this.#running = false;
       else if (message.kind === 'resume') {
@@ -116,11 +116,11 @@ export class WalWorker {
     Atomics.store(this.#control, CONTROL.sequence, writer.sequence);
     Atomics.store(this.#control, CONTROL.offset, writer.offset);
     Atomics.add(this.#control, CONTROL.turn, 1);
-    if (Atomics.exchange(this.#control, CONTROL.told, 1) === 0) this.#say({ kind: 'progress' });
+    if (Atomics.exchange(this.#control, CONTROL.told, 1) === 0) this.#post({ kind: 'progress' });
   }
 
   /** Delivers the message in a later event loop turn, like a message between threads. */
-  #say(message: FromWorker): void {
+  #post(message: FromWorker): void {
     setImmediate(() => {
       if (message.kind === 'left') this.#granted = this.#granted.filter((sequence) => sequence > message.sequence);
       else if (message.kind === 'failed') this.#granted = [];
@@ -130,6 +130,6 @@ export class WalWorker {
 }
 
 /** The non-blocking form of `Atomics.wait`. Node has it, but the configured TypeScript lib does not declare it. */
-const waiting = Atomics as unknown as {
+const asyncAtomics = Atomics as unknown as {
   waitAsync(ints: Int32Array, index: number, value: number): { readonly value: string | Promise<string> };
 };

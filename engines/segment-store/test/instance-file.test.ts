@@ -1,7 +1,7 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { readInstance, writeInstance } from '../src/instance-file.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 const UUID = '01234567-89ab-4cde-8f01-23456789abcd';
 
@@ -26,7 +26,7 @@ describe('the INSTANCE file', () => {
     'is never left incomplete when a step fails: %s',
     async (step) => {
       const disk = new MemoryDisk();
-      disk.fault = (call) => (call.startsWith(step) ? coded('EIO') : undefined);
+      disk.fault = (call) => (call.startsWith(step) ? errorWithCode('EIO') : undefined);
       await expect(writeInstance(disk.fs, '/r', new SeededRandom(1))).rejects.toMatchObject({ code: 'EIO' });
       // the next start would treat a partial file as corruption, and refuse to open
       expect(disk.files.has('/r/INSTANCE')).toBe(step === 'syncDirectory');
@@ -38,17 +38,17 @@ describe('the INSTANCE file', () => {
   });
 
   test.each([
-    ['as it should be', `RMQL 1\n${UUID}\n`, UUID],
-    ['with more behind it', `RMQL 1\n${UUID}\nwhat a later release adds${'.'.repeat(400)}`, UUID],
+    ['valid', `RMQL 1\n${UUID}\n`, UUID],
+    ['with trailing data', `RMQL 1\n${UUID}\nwhat a later release adds${'.'.repeat(400)}`, UUID],
     ['of a later format', `RMQL 2\n${UUID}\n`, 'FORMAT_TOO_NEW'],
     ['of a later format that has two digits', `RMQL 12\n${UUID}\n`, 'FORMAT_TOO_NEW'],
     ['of a later format that has no uuid', 'RMQL 2\nwho knows', 'FORMAT_TOO_NEW'],
     ['without a uuid', 'RMQL 1\nwho knows', 'CORRUPT'],
-    ['with less than a uuid', `RMQL 1\n${UUID.slice(0, 35)}\n`, 'CORRUPT'],
-    ['with other letters', `RMQL 1\n${UUID.toUpperCase()}\n`, 'CORRUPT'],
-    ['with nothing in it', '', 'CORRUPT'],
-    ['with another beginning', `RMQX 1\n${UUID}\n`, 'CORRUPT'],
-    ['with something in front', ` RMQL 1\n${UUID}\n`, 'CORRUPT'],
+    ['with a truncated uuid', `RMQL 1\n${UUID.slice(0, 35)}\n`, 'CORRUPT'],
+    ['with an upper-case uuid', `RMQL 1\n${UUID.toUpperCase()}\n`, 'CORRUPT'],
+    ['empty', '', 'CORRUPT'],
+    ['with the wrong magic', `RMQX 1\n${UUID}\n`, 'CORRUPT'],
+    ['with a leading space', ` RMQL 1\n${UUID}\n`, 'CORRUPT'],
     ['without a version', `RMQL \n${UUID}\n`, 'CORRUPT'],
     ['full of zeros', '\0'.repeat(50), 'CORRUPT'],
   ])('is parsed or refused: %s', async (_, text, expected) => {

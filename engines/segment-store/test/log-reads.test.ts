@@ -4,18 +4,18 @@ import { type LogFile, LogReads } from '../src/wal/log-reads.ts';
 import { LogWindow } from '../src/wal/log-window.ts';
 import { ReadyQueue } from '../src/wal/ready-queue.ts';
 import { Ring } from '../src/wal/ring.ts';
-import { coded } from './scripted-disk.ts';
+import { errorWithCode } from './scripted-disk.ts';
 
 const MIB = 1024 * 1024;
-const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** In-memory log files whose reads the test can block. */
 function scripted(files: Record<string, Buffer>) {
   const opened: string[] = [];
   const closed: string[] = [];
-  const nobody = undefined as Promise<void> | undefined;
+  const noHold = undefined as Promise<void> | undefined;
   const places: number[] = [];
-  const disk = { opened, closed, places, fault: undefined as unknown, hold: nobody, holdClose: nobody };
+  const disk = { opened, closed, places, fault: undefined as unknown, hold: noHold, holdClose: noHold };
   const handle = (path: string): Partial<FileHandle> => ({
     size: async () => files[path]?.length ?? 0,
     read: async (into, intoOffset, length, position) => {
@@ -33,7 +33,7 @@ function scripted(files: Record<string, Buffer>) {
   const fs: Partial<FileSystem> = {
     open: async (path) => {
       if (disk.fault !== undefined) throw disk.fault;
-      if (files[path] === undefined) throw coded('ENOENT');
+      if (files[path] === undefined) throw errorWithCode('ENOENT');
       opened.push(path);
       return handle(path) as FileHandle; // only these methods are used
     },
@@ -41,7 +41,7 @@ function scripted(files: Record<string, Buffer>) {
   return { disk, reads: new LogReads(fs as FileSystem) }; // as above
 }
 
-const some = async (reads: LogReads, path = 'a'): Promise<LogFile> => {
+const openFile = async (reads: LogReads, path = 'a'): Promise<LogFile> => {
   const file = await reads.file(path);
   if (file === undefined) throw new Error(`no ${path}`);
   return file;
@@ -56,7 +56,7 @@ async function waitsToClose(
   const closing = reads.close().then(() => {
     done = true;
   });
-  await later();
+  await nextTick();
   expect([disk.closed, done]).toEqual([[], false]);
   return { closing };
 }
@@ -64,8 +64,8 @@ async function waitsToClose(
 describe('log files opened for reading', () => {
   test('share one handle, which is closed on the last release', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
-    const [first, second] = await Promise.all([some(reads), some(reads)]);
-    const third = await some(reads);
+    const [first, second] = await Promise.all([openFile(reads), openFile(reads)]);
+    const third = await openFile(reads);
     expect([second, third]).toEqual([first, first]);
     expect(reads.open).toBe(1);
     // one of the two concurrent opens was redundant
@@ -75,29 +75,29 @@ describe('log files opened for reading', () => {
     expect([reads.open, disk.closed.length]).toEqual([1, 1]);
     third.release();
     expect([reads.open, disk.closed.length]).toEqual([0, 2]);
-    await some(reads);
+    await openFile(reads);
     expect(disk.opened.length).toBe(3);
   });
 
   test('may be missing; any other failure is passed on', async () => {
     const { reads, disk } = scripted({});
     expect(await reads.file('a')).toBeUndefined();
-    disk.fault = coded('EIO');
+    disk.fault = errorWithCode('EIO');
     await expect(reads.file('a')).rejects.toMatchObject({ code: 'EIO' });
     expect(reads.open).toBe(0);
   });
 
   test('are not closed during a read, and not read after close', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abcdef') });
-    const file = await some(reads);
-    let go = (): void => {};
+    const file = await openFile(reads);
+    let release = (): void => {};
     disk.hold = new Promise((resolve) => {
-      go = resolve;
+      release = resolve;
     });
     const into = Buffer.alloc(4);
     const read = file.read(into, 1, 3, 2);
     const { closing } = await waitsToClose(reads, disk);
-    go();
+    release();
     expect(await read).toBe(3);
     expect(into.toString('latin1', 1)).toBe('cde');
     await closing;
@@ -110,21 +110,21 @@ describe('log files opened for reading', () => {
 
   test('are all closed when close resolves, including those released earlier', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
-    let go = (): void => {};
+    let release = (): void => {};
     disk.holdClose = new Promise((resolve) => {
-      go = resolve;
+      release = resolve;
     });
-    (await some(reads)).release();
+    (await openFile(reads)).release();
     const { closing } = await waitsToClose(reads, disk);
-    go();
+    release();
     await closing;
     expect(disk.closed).toEqual(['a']);
   });
 
   test('are released even if closing them fails', async () => {
     const { reads, disk } = scripted({ a: Buffer.from('abc') });
-    await some(reads);
-    disk.fault = coded('EIO');
+    await openFile(reads);
+    disk.fault = errorWithCode('EIO');
     await reads.close();
     expect(reads.open).toBe(0);
   });
@@ -133,13 +133,13 @@ describe('log files opened for reading', () => {
 describe('a window on a log file', () => {
   // every position has unique contents
   const bytes = Buffer.from(Uint32Array.from({ length: 1.25 * MIB }, (_, at) => at).buffer);
-  const shows = (window: LogWindow, from: number, to: number): boolean =>
+  const showsRange = (window: LogWindow, from: number, to: number): boolean =>
     window.base <= from && window.bytes.subarray(from - window.base, to - window.base).equals(bytes.subarray(from, to));
 
   test('shows the requested range, whatever its previous position', async () => {
     const { reads } = scripted({ a: bytes });
     const window = new LogWindow();
-    await window.use(await some(reads));
+    await window.use(await openFile(reads));
     expect(window.size).toBe(bytes.length);
     for (const [from, to] of [
       [0, 10],
@@ -150,7 +150,7 @@ describe('a window on a log file', () => {
       [bytes.length - 5, bytes.length],
     ] as const) {
       await window.load(from, to);
-      expect(shows(window, from, to), `${from} to ${to}`).toBe(true);
+      expect(showsRange(window, from, to), `${from} to ${to}`).toBe(true);
       expect(window.load(from, to)).toBeUndefined();
     }
   });
@@ -159,14 +159,14 @@ describe('a window on a log file', () => {
     const { reads } = scripted({ a: bytes.subarray(0, 100) });
     const window = new LogWindow();
     expect(window.load(0, 0)).toBeUndefined();
-    const file = await some(reads);
+    const file = await openFile(reads);
     await window.use(file);
     await window.load(90, 200);
     expect(window.bytes.equals(bytes.subarray(90, 100))).toBe(true);
     expect(window.load(100, 200)).toBeUndefined();
     expect(window.load(300, 400)).toBeUndefined();
     const cut = scripted({ a: bytes.subarray(0, 100) });
-    const short = await some(cut.reads);
+    const short = await openFile(cut.reads);
     short.size = async () => 150; // the file was truncated after its size was read
     await window.use(short);
     await window.load(80, 140);
@@ -180,20 +180,20 @@ describe('a window on a log file', () => {
   test('is empty past the end of the file, and reads nothing there', async () => {
     const { reads } = scripted({ a: bytes });
     const window = new LogWindow();
-    await window.use(await some(reads));
+    await window.use(await openFile(reads));
     await window.load(0, 10);
     for (const from of [bytes.length + 100, bytes.length]) {
       await window.load(from, from + 64);
       expect([window.base, window.bytes.length]).toEqual([from, 0]);
       await window.load(0, 10);
-      expect(shows(window, 0, 10)).toBe(true);
+      expect(showsRange(window, 0, 10)).toBe(true);
     }
   });
 
   test('reuses loaded data when it advances, and detects a truncation there', async () => {
     const cut = 2 * MIB + 50;
     const { reads, disk } = scripted({ a: bytes.subarray(0, cut) });
-    const file = await some(reads);
+    const file = await openFile(reads);
     file.size = async () => bytes.length; // as above
     const window = new LogWindow();
     await window.use(file);
@@ -201,10 +201,10 @@ describe('a window on a log file', () => {
     await window.load(2 * MIB - 100, 2 * MIB + 1000);
     expect(disk.places).toEqual([0, 2 * MIB]);
     expect(window.base + window.bytes.length).toBe(cut);
-    expect(shows(window, 2 * MIB - 100, cut)).toBe(true);
+    expect(showsRange(window, 2 * MIB - 100, cut)).toBe(true);
     await window.load(0, 10);
     await window.load(2 * MIB - 100, 2 * MIB + 1000);
-    expect(shows(window, 2 * MIB - 100, cut)).toBe(true);
+    expect(showsRange(window, 2 * MIB - 100, cut)).toBe(true);
   });
 });
 
@@ -219,11 +219,11 @@ describe('writers waiting for space in the ring', () => {
     queue.wake();
     ring.consumed(500);
     queue.wake();
-    await later();
+    await nextTick();
     expect(woken).toEqual([]);
     ring.consumed(100);
     queue.wake();
-    await later();
+    await nextTick();
     expect(woken).toEqual([600, 300]);
     expect(queue.empty).toBe(false);
     ring.consumed(0);
@@ -244,7 +244,7 @@ describe('writers waiting for space in the ring', () => {
       [2000, [600, 700, 1500]],
     ] as const) {
       queue.wake();
-      await later();
+      await nextTick();
       expect([ring.free, woken]).toEqual([free, done]);
     }
     await Promise.all(waits);

@@ -1,14 +1,14 @@
 import { expect, test, vi } from 'vitest';
-import { isWhole } from '../../../test/support/seeds.ts';
+import { isFullRun } from '../../../test/support/seeds.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';
 
 vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'));
 
 const STATE = Buffer.from('a fold');
 const none = (code) => ({ code, outcome: 'none' });
-const begin = (engine) => engine.create('a', { base: 0, epoch: 1, config: {}, state: STATE });
+const createSegment = (engine) => engine.create('a', { base: 0, epoch: 1, config: {}, state: STATE });
 const bytesOf = (end) => Buffer.concat(Array.from({ length: end }, (_, base) => batch(base)));
 
 async function append(writer, from, end) {
@@ -22,7 +22,7 @@ async function contentOf(engine) {
 
 test('a fence stops the previous writer, and the next one continues after all in-flight appends', async () => {
   const { engine } = await openInMemory(new MemoryDisk());
-  const first = await begin(engine);
+  const first = await createSegment(engine);
   await append(first, 0, 3);
   const inFlight = [3, 4].map((base) => first.append([batch(base)], { base }));
   expect(await engine.copies.fence('a', { epoch: 2 })).toEqual({ base: 0, end: 5, bytes: bytesOf(5).length });
@@ -48,7 +48,7 @@ test('a fence stops the previous writer, and the next one continues after all in
 test('after a restart a copy continues at its end, under the latest epoch it has seen', async () => {
   const disk = new MemoryDisk();
   const before = await openInMemory(disk);
-  await append(await begin(before.engine), 0, 2);
+  await append(await createSegment(before.engine), 0, 2);
   const crashed = disk.copy();
   await before.engine.copies.fence('a', { epoch: 5 });
   const fenced = disk.copy();
@@ -67,7 +67,7 @@ test('after a restart a copy continues at its end, under the latest epoch it has
 });
 
 test('whichever step fails, a copy keeps its synced data and acknowledged fences, and contains nothing else', async () => {
-  for (let failing = 1; ; failing += isWhole ? 1 : 3) {
+  for (let failing = 1; ; failing += isFullRun ? 1 : 3) {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096, checkpointBytes: 16_384 } });
     let steps = 0;
@@ -75,10 +75,10 @@ test('whichever step fails, a copy keeps its synced data and acknowledged fences
     disk.fault = (call) => {
       if (steps++ !== failing) return undefined;
       failed = call;
-      return coded('EIO');
+      return errorWithCode('EIO');
     };
     const known = { end: 0, epoch: 1 };
-    await live(engine, known).catch((error) => {
+    await runWorkload(engine, known).catch((error) => {
       if (error.code === undefined) throw error;
     });
     disk.fault = () => undefined;
@@ -101,8 +101,8 @@ test('whichever step fails, a copy keeps its synced data and acknowledged fences
 });
 
 /** Writes a copy that is repeatedly taken over, each time with an append in flight. */
-async function live(engine, known) {
-  let writer = await begin(engine);
+async function runWorkload(engine, known) {
+  let writer = await createSegment(engine);
   for (let epoch = 1; epoch < 4; epoch++) {
     for (let left = 30; left > 0; left--) {
       const base = known.end;

@@ -21,11 +21,11 @@ export class MemoryDisk {
 
   readonly fs: FileSystem = {
     open: async (path: string, flags: string) => {
-      if (flags === 'r') this.#look(path);
+      if (flags === 'r') this.#checkReadable(path);
       if (flags === 'w+' || flags === 'wx+') {
         await this.#step(`create ${path}`);
         this.files.set(path, Buffer.alloc(0));
-      } else if (!this.files.has(path)) throw coded('ENOENT');
+      } else if (!this.files.has(path)) throw errorWithCode('ENOENT');
       else this.opened.push(path);
       return this.#handle(path);
     },
@@ -36,14 +36,14 @@ export class MemoryDisk {
     },
     unlink: async (path: string) => {
       await this.#step(`unlink ${path}`);
-      if (!this.files.delete(path)) throw coded('ENOENT');
+      if (!this.files.delete(path)) throw errorWithCode('ENOENT');
     },
     readdir: async (path: string) => {
-      this.#look(path);
+      this.#checkReadable(path);
       const names = [...this.files.keys()]
         .filter((one) => dirname(one) === path)
         .map((one) => one.slice(path.length + 1));
-      if (names.length === 0 && !this.directories.has(path)) throw coded('ENOENT');
+      if (names.length === 0 && !this.directories.has(path)) throw errorWithCode('ENOENT');
       return names;
     },
     mkdir: async (path: string) => {
@@ -54,7 +54,7 @@ export class MemoryDisk {
     freeBytes: async () => this.free,
     syncDirectory: (path: string) => this.#step(`syncDirectory ${path}`),
     // for a log that is written without a thread: see `memory-engine.ts`
-    worker: { module: new URL('./scripted-disk.ts', import.meta.url).href, options: this.#sync() },
+    worker: { module: new URL('./scripted-disk.ts', import.meta.url).href, options: this.#syncFileSystem() },
   };
 
   #handle(path: string): FileHandle {
@@ -68,36 +68,36 @@ export class MemoryDisk {
         this.#put(path, bytes, position);
       },
       datasync: () => this.#step(`sync ${path}`),
-      truncate: () => Promise.reject(new Error('nobody asks for it')),
+      truncate: () => Promise.reject(new Error('MemoryDisk does not implement truncate')),
       size: async () => now().length,
       close: async () => void this.openHandles--,
     };
   }
 
   /** The same files as the log's worker sees them. Its steps are also recorded and can fail. */
-  #sync(): SyncFileSystem {
+  #syncFileSystem(): SyncFileSystem {
     const paths: string[] = [];
     const of = (fd: number): string => paths[fd] ?? '';
     return {
       open: (path, flags) => {
-        const isThere = this.files.has(path);
-        if (flags.startsWith('wx') ? isThere : !isThere) throw coded(isThere ? 'EEXIST' : 'ENOENT');
-        if (!isThere) {
-          this.#fail(`create ${path}`);
+        const exists = this.files.has(path);
+        if (flags.startsWith('wx') ? exists : !exists) throw errorWithCode(exists ? 'EEXIST' : 'ENOENT');
+        if (!exists) {
+          this.#stepSync(`create ${path}`);
           this.files.set(path, Buffer.alloc(0));
         }
         return paths.push(path) - 1;
       },
       read: (fd, into, position) => (this.files.get(of(fd)) ?? Buffer.alloc(0)).copy(into, 0, position),
       writev: (fd, buffers, position) => {
-        this.#fail(`write ${of(fd)}`);
+        this.#stepSync(`write ${of(fd)}`);
         this.#put(of(fd), Buffer.concat(buffers), position);
       },
       datasync: () => {},
       close: () => {},
       rename: () => {},
       unlink: () => {},
-      syncDirectory: (path) => this.#fail(`syncDirectory ${path}`),
+      syncDirectory: (path) => this.#stepSync(`syncDirectory ${path}`),
     };
   }
 
@@ -110,12 +110,12 @@ export class MemoryDisk {
     this.files.set(path, after);
   }
 
-  #look(path: string): void {
+  #checkReadable(path: string): void {
     const thrown = this.unreadable(path);
     if (thrown !== undefined) throw thrown;
   }
 
-  #fail(call: string): void {
+  #stepSync(call: string): void {
     this.calls.push(call);
     const thrown = this.fault(call);
     if (thrown !== undefined) throw thrown;
@@ -137,6 +137,6 @@ export class MemoryDisk {
   }
 }
 
-export function coded(code: string): Error {
+export function errorWithCode(code: string): Error {
   return Object.assign(new Error(code), { code });
 }

@@ -3,7 +3,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test, vi } from 'vitest';
 import { decodeCheckpoint } from '../src/checkpoint.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';
 
 vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'));
@@ -21,7 +21,7 @@ async function append(writer: SegmentWriter, from: number, end: number, payloadB
   for (let base = from; base < end; base++) await writer.append([batch(base, payloadBytes)], { base });
 }
 
-async function written(engine: StorageEngine, id: string, end: number, payloadBytes = 100) {
+async function writeSegment(engine: StorageEngine, id: string, end: number, payloadBytes = 100) {
   const writer = await create(engine, id);
   await append(writer, 0, end, payloadBytes);
   return writer;
@@ -39,22 +39,22 @@ async function* chunks(...given: Buffer[]): AsyncGenerator<Uint8Array> {
   yield* given;
 }
 
-const INGESTION = { base: 0, end: 3, epoch: 1, state: STATE, uid: 'one' };
-const ofLog = (call: string): boolean => call.startsWith('write /r/wal');
+const INGEST_OPTIONS = { base: 0, end: 3, epoch: 1, state: STATE, uid: 'one' };
+const isWalWrite = (call: string): boolean => call.startsWith('write /r/wal');
 
 /** The disk of a cleanly closed engine, with these segments stored only in their files. */
-async function closed(sealed: Readonly<Record<string, number>>, open: Readonly<Record<string, number>> = {}) {
+async function closedDisk(sealed: Readonly<Record<string, number>>, open: Readonly<Record<string, number>> = {}) {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
-  for (const [id, end] of Object.entries(sealed)) await (await written(engine, id, end)).seal();
-  for (const [id, end] of Object.entries(open)) await written(engine, id, end);
+  for (const [id, end] of Object.entries(sealed)) await (await writeSegment(engine, id, end)).seal();
+  for (const [id, end] of Object.entries(open)) await writeSegment(engine, id, end);
   await engine.close();
   return disk;
 }
 
 describe('creating', () => {
   test('refuses a name that is taken, by an open segment, a footer or a log', async () => {
-    const disk = await closed({ sealed: 1 });
+    const disk = await closedDisk({ sealed: 1 });
     const { engine } = await openInMemory(disk);
     await create(engine, 'open');
     disk.files.set('/r/segments/left.log', Buffer.alloc(10));
@@ -62,7 +62,7 @@ describe('creating', () => {
     disk.calls.length = 0;
     for (const id of ['open', 'sealed', 'left', 'half'])
       await expect(create(engine, id), id).rejects.toMatchObject(none('SEGMENT_EXISTS'));
-    expect(disk.calls.filter(ofLog)).toEqual([]);
+    expect(disk.calls.filter(isWalWrite)).toEqual([]);
     // only one of two concurrent creates succeeds
     const both = await Promise.allSettled([create(engine, 'twice'), create(engine, 'twice')]);
     expect(both.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
@@ -132,12 +132,12 @@ describe('creating', () => {
   test('that fails leaves no segment', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? coded('EIO') : undefined);
+    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? errorWithCode('EIO') : undefined);
     await expect(create(engine, 'a')).rejects.toMatchObject({ code: 'IO_ERROR' });
     disk.fault = () => undefined;
     await settle();
     expect(await engine.list({ prefix: '', limit: 9 })).toEqual([]);
-    const writer = await written(engine, 'a', 2);
+    const writer = await writeSegment(engine, 'a', 2);
     expect(await writer.seal()).toEqual({ end: 2 });
     await engine.close();
   });
@@ -147,7 +147,7 @@ describe('creating', () => {
     const { engine } = await openInMemory(disk);
     const nonces = new Set<unknown>();
     for (let i = 0; i < 5; i++) {
-      await written(engine, 'a', 1);
+      await writeSegment(engine, 'a', 1);
       const left = disk.copy();
       const again = await openInMemory(left);
       await again.engine.close();
@@ -165,7 +165,7 @@ describe('recovering', () => {
   test('an open segment fences its writer, persists the epoch and the end, and refuses a lower epoch', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    const writer = await written(engine, 'a', 3);
+    const writer = await writeSegment(engine, 'a', 3);
     await expect(engine.recover('a', { epoch: 0 })).rejects.toMatchObject(none('FENCED'));
     // a refused recovery does not stop the writer
     await append(writer, 3, 4);
@@ -176,7 +176,7 @@ describe('recovering', () => {
     await expect(engine.recover('a', { epoch: 4 })).rejects.toMatchObject(none('FENCED'));
     disk.calls.length = 0;
     expect(await engine.recover('a', { epoch: 5 })).toEqual({ end: 4 });
-    expect(disk.calls.filter(ofLog)).toEqual([]);
+    expect(disk.calls.filter(isWalWrite)).toEqual([]);
     expect(await engine.recover('a', { epoch: 6 })).toEqual({ end: 4 });
     const left = disk.copy();
     await engine.close();
@@ -190,22 +190,22 @@ describe('recovering', () => {
   });
 
   test("in the segment's current epoch is also persisted, fencing the earlier writer", async () => {
-    const disk = await closed({}, { a: 2 });
+    const disk = await closedDisk({}, { a: 2 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
     expect(await engine.recover('a', { epoch: 1 })).toEqual({ end: 2 });
-    expect(disk.calls.filter(ofLog).length).toBeGreaterThan(1);
+    expect(disk.calls.filter(isWalWrite).length).toBeGreaterThan(1);
     await engine.close();
   });
 
   test('a sealed segment persists only a new epoch', async () => {
-    const disk = await closed({ a: 2 });
+    const disk = await closedDisk({ a: 2 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
     expect(await engine.recover('a', { epoch: 1 })).toEqual({ end: 2 });
     expect(disk.calls).toEqual([]);
     expect(await engine.recover('a', { epoch: 3 })).toEqual({ end: 2 });
-    expect(disk.calls.filter(ofLog).length).toBeGreaterThan(0);
+    expect(disk.calls.filter(isWalWrite).length).toBeGreaterThan(0);
     await expect(engine.recover('a', { epoch: 2 })).rejects.toMatchObject(none('FENCED'));
     expect(await contentOf(engine, 'a')).toEqual(bytesOf(2));
     const left = disk.copy();
@@ -220,7 +220,7 @@ describe('recovering', () => {
   });
 
   test('distinguishes unknown, lost and corrupt segments', async () => {
-    const disk = await closed({ gone: 2, short: 2 });
+    const disk = await closedDisk({ gone: 2, short: 2 });
     const { engine } = await openInMemory(disk);
     for (const kind of ['log', 'index', 'head']) disk.files.set(`/r/segments/only-${kind}.${kind}`, Buffer.alloc(200));
     disk.files.delete('/r/segments/gone.log');
@@ -251,7 +251,7 @@ describe('recovering', () => {
       [Buffer.concat([bytesOf(2), Buffer.alloc(50)]), undefined],
     ];
     for (const [file, code] of cases) {
-      const disk = await closed({}, { a: 2 });
+      const disk = await closedDisk({}, { a: 2 });
       if (file === undefined) disk.files.delete('/r/segments/a.log');
       else disk.files.set('/r/segments/a.log', file);
       const { engine } = await openInMemory(disk);
@@ -260,7 +260,7 @@ describe('recovering', () => {
         expect(await contentOf(engine, 'a')).toEqual(bytesOf(2));
       } else {
         await expect(engine.recover('a', { epoch: 2 })).rejects.toMatchObject({ code });
-        // and again, and after the next start
+        // the error is repeated on a second recovery
         await expect(engine.recover('a', { epoch: 3 })).rejects.toMatchObject({ code });
         if (code === 'CORRUPT') await expect(engine.openReader('a')).rejects.toMatchObject({ code });
       }
@@ -269,7 +269,7 @@ describe('recovering', () => {
   });
 
   test('an empty open segment needs no file', async () => {
-    const disk = await closed({}, { empty: 0 });
+    const disk = await closedDisk({}, { empty: 0 });
     const { engine } = await openInMemory(disk);
     expect(disk.files.has('/r/segments/empty.log')).toBe(false);
     expect(await engine.recover('empty', { epoch: 2 })).toEqual({ end: 0 });
@@ -280,12 +280,12 @@ describe('recovering', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
-    disk.fault = (call) => (call === 'sync /r/segments/a.log' ? coded('EIO') : undefined);
-    await written(engine, 'a', 1, 6000);
+    disk.fault = (call) => (call === 'sync /r/segments/a.log' ? errorWithCode('EIO') : undefined);
+    await writeSegment(engine, 'a', 1, 6000);
     await settle();
     // the page cache considers the file clean, but the disk holds different data
     disk.files.set('/r/segments/a.log', Buffer.alloc(bytesOf(1, 6000).length));
-    disk.fault = (call) => (call === 'write /r/segments/a.log' ? coded('EIO') : undefined);
+    disk.fault = (call) => (call === 'write /r/segments/a.log' ? errorWithCode('EIO') : undefined);
     await expect(engine.recover('a', { epoch: 2 })).rejects.toMatchObject({
       code: 'IO_ERROR',
       where: '/r/segments/a.log',
@@ -300,42 +300,42 @@ describe('recovering', () => {
 });
 
 test.each([
-  ['was written', 'create /r/segments/a.footer.tmp', true],
-  ['was given its name', 'rename /r/segments/a.footer', true],
-  ['was made durable', 'syncDirectory /r/segments', true],
-  ['became all that there is', 'syncDirectory /r/segments', false],
+  ['was being written', 'create /r/segments/a.footer.tmp', true],
+  ['was being renamed', 'rename /r/segments/a.footer', true],
+  ['was being synced', 'syncDirectory /r/segments', true],
+  ['was replacing the in-memory segment', 'syncDirectory /r/segments', false],
 ])('an epoch that arrived while the footer %s is not lost', async (_, step, waits) => {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk, { config: { checkpointBytes: 16_384 } });
-  await (await written(engine, 'a', 2)).seal();
+  await (await writeSegment(engine, 'a', 2)).seal();
   await settle();
-  let goOn: (() => void) | undefined;
+  let resume: (() => void) | undefined;
   disk.hold = (call) => {
     if (call !== step) return undefined;
     disk.hold = () => undefined;
-    return new Promise<void>((resolve) => (goOn = resolve));
+    return new Promise<void>((resolve) => (resume = resolve));
   };
   // triggers a checkpoint round
-  await written(engine, 'other', 3, 9000);
+  await writeSegment(engine, 'other', 3, 9000);
   await settle();
-  expect(goOn).toBeDefined();
-  const cuts: MemoryDisk[] = [];
+  expect(resume).toBeDefined();
+  const crashStates: MemoryDisk[] = [];
   const recovering = engine.recover('a', { epoch: 5 });
   if (waits) await recovering;
   for (let turn = 0; turn < 3; turn++) {
-    goOn?.();
+    resume?.();
     expect(await recovering).toEqual({ end: 2 });
-    cuts.push(disk.copy());
+    crashStates.push(disk.copy());
     await settle();
     await expect(engine.recover('a', { epoch: 4 })).rejects.toMatchObject(none('FENCED'));
     expect(await contentOf(engine, 'a')).toEqual(bytesOf(2));
-    cuts.push(disk.copy());
+    crashStates.push(disk.copy());
     // and after more rounds, when the segment is no longer in the log
-    await written(engine, `more ${turn}`, 3, 9000);
+    await writeSegment(engine, `more ${turn}`, 3, 9000);
     await settle();
   }
   await engine.close();
-  for (const [at, left] of [...cuts, disk].entries()) {
+  for (const [at, left] of [...crashStates, disk].entries()) {
     const again = await openInMemory(left);
     expect(await contentOf(again.engine, 'a'), `${at}`).toEqual(bytesOf(2));
     await expect(again.engine.recover('a', { epoch: 4 }), `${at}`).rejects.toMatchObject(none('FENCED'));
@@ -352,12 +352,12 @@ test('sealed segments stay sealed even if one of their files cannot be removed',
   await create(engine, 'first');
   await settle();
   const ids = ['a', 'b', 'c'];
-  for (const id of ids) await (await written(engine, id, 2)).seal();
+  for (const id of ids) await (await writeSegment(engine, id, 2)).seal();
   for (const id of ids) disk.files.set(`/r/segments/${id}.head`, Buffer.alloc(10));
   let failed = 0;
-  disk.fault = (call) => (call === 'unlink /r/segments/a.head' && failed++ === 0 ? coded('EIO') : undefined);
+  disk.fault = (call) => (call === 'unlink /r/segments/a.head' && failed++ === 0 ? errorWithCode('EIO') : undefined);
   for (let round = 0; round < 4; round++) {
-    await written(engine, `more ${round}`, 5, 15_000);
+    await writeSegment(engine, `more ${round}`, 5, 15_000);
     await settle();
     await clock.advance(1000);
     await settle();
@@ -376,7 +376,7 @@ describe('reading a sealed segment', () => {
   test('works while it is still in the log, and is refused before it is sealed', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    const writer = await written(engine, 'a', 2);
+    const writer = await writeSegment(engine, 'a', 2);
     await expect(engine.openReader('a')).rejects.toMatchObject(none('SEGMENT_NOT_SEALED'));
     await writer.seal();
     const reader = await engine.openReader('a');
@@ -390,35 +390,43 @@ describe('ingesting', () => {
   test('is idempotent for the same uid at any stage, and refused for another', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    const result = await engine.ingest('a', INGESTION, chunks(bytesOf(3)));
+    const result = await engine.ingest('a', INGEST_OPTIONS, chunks(bytesOf(3)));
     disk.calls.length = 0;
-    const never = chunks(Buffer.from('nobody looks at it'));
-    expect(await engine.ingest('a', INGESTION, never)).toEqual(result);
-    await expect(engine.ingest('a', { ...INGESTION, uid: 'two' }, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
+    const unreadSource = chunks(Buffer.from('nobody looks at it'));
+    expect(await engine.ingest('a', INGEST_OPTIONS, unreadSource)).toEqual(result);
+    await expect(engine.ingest('a', { ...INGEST_OPTIONS, uid: 'two' }, unreadSource)).rejects.toMatchObject(
+      none('SEGMENT_EXISTS'),
+    );
     expect(disk.calls).toEqual([]);
     // recording a new epoch puts the segment in the table
     await engine.recover('a', { epoch: 4 });
-    expect(await engine.ingest('a', INGESTION, never)).toEqual(result);
-    await expect(engine.ingest('a', { ...INGESTION, uid: 'two' }, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
-    await (await written(engine, 'own', 1)).seal();
-    await written(engine, 'open', 1);
+    expect(await engine.ingest('a', INGEST_OPTIONS, unreadSource)).toEqual(result);
+    await expect(engine.ingest('a', { ...INGEST_OPTIONS, uid: 'two' }, unreadSource)).rejects.toMatchObject(
+      none('SEGMENT_EXISTS'),
+    );
+    await (await writeSegment(engine, 'own', 1)).seal();
+    await writeSegment(engine, 'open', 1);
     disk.files.set('/r/segments/left.log', Buffer.alloc(10));
     for (const id of ['own', 'open', 'left'])
       for (const uid of ['one', ''])
-        await expect(engine.ingest(id, { ...INGESTION, uid }, never), id).rejects.toMatchObject(none('SEGMENT_EXISTS'));
+        await expect(engine.ingest(id, { ...INGEST_OPTIONS, uid }, unreadSource), id).rejects.toMatchObject(
+          none('SEGMENT_EXISTS'),
+        );
     await engine.close();
     const again = await openInMemory(disk);
     for (const id of ['own'])
       for (const uid of ['one', ''])
-        await expect(again.engine.ingest(id, { ...INGESTION, uid }, never)).rejects.toMatchObject(
+        await expect(again.engine.ingest(id, { ...INGEST_OPTIONS, uid }, unreadSource)).rejects.toMatchObject(
           none('SEGMENT_EXISTS'),
         );
     // a footer counts as a segment even if its log is missing
     const log = disk.files.get('/r/segments/own.log') as Buffer;
     disk.files.delete('/r/segments/own.log');
-    await expect(again.engine.ingest('own', INGESTION, never)).rejects.toMatchObject(none('SEGMENT_EXISTS'));
+    await expect(again.engine.ingest('own', INGEST_OPTIONS, unreadSource)).rejects.toMatchObject(
+      none('SEGMENT_EXISTS'),
+    );
     disk.files.set('/r/segments/own.log', log);
-    expect(await again.engine.ingest('a', INGESTION, never)).toEqual(result);
+    expect(await again.engine.ingest('a', INGEST_OPTIONS, unreadSource)).toEqual(result);
     expect(await contentOf(again.engine, 'a')).toEqual(bytesOf(3));
     await again.engine.close();
   });
@@ -433,16 +441,16 @@ describe('ingesting', () => {
           seen.push(await engine.list({ prefix: '', limit: 9 }));
       };
     };
-    await engine.ingest('a', INGESTION, chunks(bytesOf(3)));
+    await engine.ingest('a', INGEST_OPTIONS, chunks(bytesOf(3)));
     disk.hold = () => undefined;
     expect(seen.length).toBeGreaterThan(3);
     expect(seen.flat()).toEqual([]);
     expect(await engine.list({ prefix: '', limit: 9 })).toEqual(['a']);
     // a failed ingest does not hide a later segment of the same name
-    disk.fault = (call) => (call.startsWith('rename') ? coded('EIO') : undefined);
-    await expect(engine.ingest('b', INGESTION, chunks(bytesOf(3)))).rejects.toMatchObject({ code: 'IO_ERROR' });
+    disk.fault = (call) => (call.startsWith('rename') ? errorWithCode('EIO') : undefined);
+    await expect(engine.ingest('b', INGEST_OPTIONS, chunks(bytesOf(3)))).rejects.toMatchObject({ code: 'IO_ERROR' });
     disk.fault = () => undefined;
-    await engine.ingest('b', INGESTION, chunks(bytesOf(3)));
+    await engine.ingest('b', INGEST_OPTIONS, chunks(bytesOf(3)));
     expect(await engine.list({ prefix: '', limit: 9 })).toEqual(['a', 'b']);
     await engine.close();
   });
@@ -451,7 +459,7 @@ describe('ingesting', () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     for (const end of [3, 2, 1]) {
-      const options = { ...INGESTION, end, uid: `${end}` };
+      const options = { ...INGEST_OPTIONS, end, uid: `${end}` };
       const of = Buffer.concat([batch(0, 50 * end)]);
       await engine.ingest('a', options, chunks(of));
       const reader = await engine.openReader('a');
@@ -467,7 +475,7 @@ describe('ingesting', () => {
     disk.free = 0;
     const { engine } = await openInMemory(disk, { clock });
     disk.calls.length = 0;
-    await expect(engine.ingest('a', INGESTION, chunks(bytesOf(3)))).rejects.toMatchObject(none('DISK_FULL'));
+    await expect(engine.ingest('a', INGEST_OPTIONS, chunks(bytesOf(3)))).rejects.toMatchObject(none('DISK_FULL'));
     expect(disk.calls).toEqual([]);
     await engine.close();
   });
@@ -475,7 +483,7 @@ describe('ingesting', () => {
 
 describe('deleting', () => {
   test('an open segment fences its writer, removes all its files, and survives a crash', async () => {
-    const disk = await closed({}, { a: 2 });
+    const disk = await closedDisk({}, { a: 2 });
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
     const writer = await create(engine, 'b', 1, Buffer.alloc(2000));
     await append(writer, 0, 3, 3000);
@@ -500,7 +508,7 @@ describe('deleting', () => {
   });
 
   test('an unknown segment writes nothing, and a partial one is removed', async () => {
-    const disk = await closed({ a: 1 });
+    const disk = await closedDisk({ a: 1 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
     await engine.delete('never');
@@ -516,12 +524,12 @@ describe('deleting', () => {
   });
 
   test('is logged before any file is removed, and the next checkpoint syncs the directory', async () => {
-    const disk = await closed({ a: 1 });
+    const disk = await closedDisk({ a: 1 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
     await engine.delete('a');
     const first = disk.calls.findIndex((call) => call.startsWith('unlink'));
-    expect(disk.calls.slice(0, first).some(ofLog)).toBe(true);
+    expect(disk.calls.slice(0, first).some(isWalWrite)).toBe(true);
     disk.calls.length = 0;
     await engine.close();
     const names = disk.calls.indexOf('syncDirectory /r/segments');
@@ -530,9 +538,9 @@ describe('deleting', () => {
   });
 
   test('removes nothing if it cannot be logged', async () => {
-    const disk = await closed({ a: 2 }, { b: 2 });
+    const disk = await closedDisk({ a: 2 }, { b: 2 });
     const { engine } = await openInMemory(disk);
-    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? coded('EIO') : undefined);
+    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? errorWithCode('EIO') : undefined);
     for (const id of ['a', 'b']) await expect(engine.delete(id)).rejects.toMatchObject({ code: 'IO_ERROR' });
     disk.fault = () => undefined;
     expect(await contentOf(engine, 'a')).toEqual(bytesOf(2));
@@ -544,24 +552,24 @@ describe('deleting', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 60_000 } });
-    await written(engine, 'first', 1);
+    await writeSegment(engine, 'first', 1);
     await settle();
     // as many segments as a round writes concurrently
-    for (const id of ['x', 'y', 'z']) await written(engine, id, 1);
-    await (await written(engine, 'a', 2)).seal();
-    await engine.ingest('b', INGESTION, chunks(bytesOf(3)));
+    for (const id of ['x', 'y', 'z']) await writeSegment(engine, id, 1);
+    await (await writeSegment(engine, 'a', 2)).seal();
+    await engine.ingest('b', INGEST_OPTIONS, chunks(bytesOf(3)));
     const waiting: (() => void)[] = [];
     disk.hold = (call) =>
       /^sync .*segments.[xyz].log/.test(call) ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined;
     // triggers a checkpoint round
-    const more = await written(engine, 'more', 5, 12_000);
+    const more = await writeSegment(engine, 'more', 5, 12_000);
     await settle();
     expect([waiting.length, disk.files.has('/r/segments/a.log')]).toEqual([3, false]);
     const readers = [await engine.openReader('a'), await engine.openReader('b')];
     await readers[1]?.read(0, { maxBytes: 100 });
     await engine.delete('a');
     await engine.delete('b');
-    for (const goOn of waiting) goOn();
+    for (const resume of waiting) resume();
     await settle();
     expect([...disk.files.keys()].filter((path) => /segments.[ab]\./.test(path))).toEqual([]);
     // this segment is not in memory
@@ -573,7 +581,7 @@ describe('deleting', () => {
   test('a segment already written to its file is reported to readers as unknown, not lost', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
-    const writer = await written(engine, 'a', 1, 5000);
+    const writer = await writeSegment(engine, 'a', 1, 5000);
     await settle();
     await writer.seal();
     const reader = await engine.openReader('a');
@@ -585,7 +593,7 @@ describe('deleting', () => {
   test('is durable before the log is released, even with nothing else to write', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
-    await written(engine, 'a', 1, 5000);
+    await writeSegment(engine, 'a', 1, 5000);
     await settle();
     await engine.delete('a');
     await engine.close();
@@ -598,20 +606,20 @@ describe('deleting', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 60_000 } });
-    const writer = await written(engine, 'a', 1);
+    const writer = await writeSegment(engine, 'a', 1);
     await settle();
-    let goOn: (() => void) | undefined;
+    let resume: (() => void) | undefined;
     disk.hold = (call) =>
-      goOn === undefined && call === 'syncDirectory /r/segments'
-        ? new Promise<void>((resolve) => (goOn = resolve))
+      resume === undefined && call === 'syncDirectory /r/segments'
+        ? new Promise<void>((resolve) => (resume = resolve))
         : undefined;
-    await written(engine, 'more', 5, 12_000);
+    await writeSegment(engine, 'more', 5, 12_000);
     await settle();
-    expect(goOn).toBeDefined();
+    expect(resume).toBeDefined();
     // these come after the position of the checkpoint, which will not list the segment
     await append(writer, 1, 3);
     await engine.delete('a');
-    goOn?.();
+    resume?.();
     await settle();
     const left = disk.copy();
     await engine.close();
@@ -626,10 +634,10 @@ describe('deleting', () => {
   test('waits for a write in progress, so that the file is not recreated', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
-    let goOn = (): void => {};
+    let resume = (): void => {};
     disk.hold = (call) =>
-      call === 'create /r/segments/a.log' ? new Promise<void>((resolve) => (goOn = resolve)) : undefined;
-    await written(engine, 'a', 1, 5000);
+      call === 'create /r/segments/a.log' ? new Promise<void>((resolve) => (resume = resolve)) : undefined;
+    await writeSegment(engine, 'a', 1, 5000);
     await settle();
     let deleted = false;
     const deleting = engine.delete('a').then(() => {
@@ -638,7 +646,7 @@ describe('deleting', () => {
     await settle();
     expect(deleted).toBe(false);
     disk.hold = () => undefined;
-    goOn();
+    resume();
     await deleting;
     await settle();
     expect([...disk.files.keys()].filter((path) => path.startsWith('/r/segments/'))).toEqual([]);
@@ -648,7 +656,7 @@ describe('deleting', () => {
 
 describe('listing', () => {
   test('returns open and stored segments once each, sorted, filtered by prefix and paged', async () => {
-    const disk = await closed({ 'x-3': 1, 'x-1': 1, y: 1 }, { 'x-5': 1 });
+    const disk = await closedDisk({ 'x-3': 1, 'x-1': 1, y: 1 }, { 'x-5': 1 });
     const { engine } = await openInMemory(disk);
     await create(engine, 'x-2');
     disk.files.set('/r/segments/x-4.index', Buffer.alloc(1));
@@ -670,8 +678,8 @@ describe('closing', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
-    const writer = await written(engine, 'a', 3);
-    const sealed = await written(engine, 'b', 3);
+    const writer = await writeSegment(engine, 'a', 3);
+    const sealed = await writeSegment(engine, 'b', 3);
     await sealed.seal();
     const closing = engine.close();
     expect(engine.close()).toBe(closing);
@@ -692,12 +700,12 @@ describe('closing', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
-    await written(engine, 'a', 3);
+    await writeSegment(engine, 'a', 3);
     const left = disk.copy();
     await engine.close();
     const second = await openInMemory(left, { locks, clock });
     expect(locks.held).toBe(1);
-    left.fault = () => coded('EIO');
+    left.fault = () => errorWithCode('EIO');
     await second.engine.close().catch(() => {});
     expect([locks.held, clock.pending, left.openHandles]).toEqual([0, 0, 0]);
     left.fault = () => undefined;
@@ -711,8 +719,8 @@ describe('closing', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, locks } = await openInMemory(disk, { clock });
-    const writer = await written(engine, 'a', 1);
-    disk.fault = (call) => (call.startsWith('write /r/wal') ? coded('ENOSPC') : undefined);
+    const writer = await writeSegment(engine, 'a', 1);
+    disk.fault = (call) => (call.startsWith('write /r/wal') ? errorWithCode('ENOSPC') : undefined);
     const waiting = writer.append([batch(1)], { base: 1 }).catch((error: unknown) => error);
     await settle();
     await engine.close();
@@ -731,8 +739,8 @@ describe('when the disk has space again', () => {
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { writeBackBytes: 4096, checkpointBytes: 1 << 20 } });
     await settle();
-    disk.fault = (call) => (/segments/.test(call) ? coded('ENOSPC') : undefined);
-    await written(engine, 'a', 1, 5000);
+    disk.fault = (call) => (/segments/.test(call) ? errorWithCode('ENOSPC') : undefined);
+    await writeSegment(engine, 'a', 1, 5000);
     await settle();
     disk.fault = () => undefined;
     expect(disk.files.get('/r/segments/a.log')?.length ?? 0).toBe(0);
@@ -749,8 +757,8 @@ describe('when the disk has space again', () => {
     // the first group triggers a checkpoint round
     await create(engine, 'first');
     await settle();
-    disk.fault = (call) => (/segments|checkpoint/.test(call) ? coded('ENOSPC') : undefined);
-    await written(engine, 'a', 1, 9000);
+    disk.fault = (call) => (/segments|checkpoint/.test(call) ? errorWithCode('ENOSPC') : undefined);
+    await writeSegment(engine, 'a', 1, 9000);
     await settle();
     disk.fault = () => undefined;
     await clock.advance(500);
@@ -766,13 +774,13 @@ test('usage reports segments, files, and bytes in memory and in the log', async 
   const disk = new MemoryDisk();
   const { engine, groups } = await openInMemory(disk, { config: { writeBackBytes: 4096 } });
   expect(engine.usage()).toEqual({ walBytes: 0, tailBytes: 0, openSegments: 0, openFiles: 0 });
-  await written(engine, 'a', 1);
+  await writeSegment(engine, 'a', 1);
   await settle();
   expect(engine.usage()).toMatchObject({ openSegments: 1, openFiles: 0 });
   expect(engine.usage().tailBytes).toBeGreaterThan(100);
   expect(engine.usage().walBytes).toBeGreaterThan(100);
   expect(groups.written).toBeGreaterThanOrEqual(2);
-  await written(engine, 'b', 1, 5000);
+  await writeSegment(engine, 'b', 1, 5000);
   await settle();
   expect(engine.usage()).toMatchObject({ openSegments: 2, openFiles: 1 });
   for (const id of ['a', 'b']) await engine.delete(id);

@@ -6,7 +6,7 @@ import type { SegmentStore } from '../src/store.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 
 /** Small files, none of which is prepared in advance unless a test asks for it. */
-export const TINY: Partial<SegmentStoreSettings> = {
+export const TINY_SETTINGS: Partial<SegmentStoreSettings> = {
   walFileBytes: 72 * 1024,
   walFiles: 6,
   ringBytes: 64 * 1024,
@@ -17,7 +17,7 @@ export const TINY: Partial<SegmentStoreSettings> = {
   maxOpenFiles: 16,
 };
 
-export interface InMemory {
+export interface InMemoryEngine {
   readonly engine: SegmentStore;
   readonly health: EngineHealth[];
   /** The number of directory locks held. */
@@ -39,7 +39,7 @@ export async function openInMemory(
     readonly logged?: string[];
     readonly seed?: number;
   } = {},
-): Promise<InMemory> {
+): Promise<InMemoryEngine> {
   const health: EngineHealth[] = [];
   const { locks = { held: 0 }, logged = [], clock = systemClock } = options;
   const log = (level: string) => (_: unknown, message?: string) => void logged.push(`${level}: ${message}`);
@@ -47,7 +47,7 @@ export async function openInMemory(
   const ctx = {
     instance: 'test',
     dir: '/r',
-    config: { ...TINY, ...options.config },
+    config: { ...TINY_SETTINGS, ...options.config },
     fs: disk.fs,
     lock: async () => {
       locks.held++;

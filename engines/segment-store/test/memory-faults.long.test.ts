@@ -1,8 +1,8 @@
 import type { SegmentWriter, StorageEngine } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
-import { isWhole } from '../../../test/support/seeds.ts';
+import { isFullRun } from '../../../test/support/seeds.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';
 
 vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'));
@@ -22,35 +22,35 @@ interface Acked {
 }
 
 /** Runs a workload on several segments, continuing past any failure. */
-async function live(engine: StorageEngine): Promise<Map<string, Acked>> {
+async function runWorkload(engine: StorageEngine): Promise<Map<string, Acked>> {
   const all = new Map<string, Acked>();
   const fill = async (id: string, count: number, payloadBytes: number): Promise<SegmentWriter | undefined> => {
-    const writer = await engine.create(id, { base: 0, epoch: 1, config: {}, state: STATE }).catch(refusal);
+    const writer = await engine.create(id, { base: 0, epoch: 1, config: {}, state: STATE }).catch(ignoreCodedError);
     if (writer === undefined) return undefined;
     const acked: Acked = { payloadBytes, end: 0, epoch: 1, isSealed: false, isDeleted: false };
     all.set(id, acked);
     for (let i = 0; i < count; i++) {
       const base = acked.end;
-      const appended = await writer.append([batch(base, payloadBytes)], { base }).catch(refusal);
+      const appended = await writer.append([batch(base, payloadBytes)], { base }).catch(ignoreCodedError);
       if (appended !== undefined) acked.end = appended.next;
     }
     return writer;
   };
   const recover = async (id: string, epoch: number): Promise<void> => {
-    const recovered = await engine.recover(id, { epoch }).catch(refusal);
+    const recovered = await engine.recover(id, { epoch }).catch(ignoreCodedError);
     const acked = all.get(id);
     if (recovered !== undefined && acked !== undefined) Object.assign(acked, { epoch, isSealed: true });
   };
   await fill('a', 6, 1000);
   const b = await fill('b', 3, 3000);
-  if ((await b?.seal().catch(refusal)) !== undefined) Object.assign(all.get('b') ?? {}, { isSealed: true });
+  if ((await b?.seal().catch(ignoreCodedError)) !== undefined) Object.assign(all.get('b') ?? {}, { isSealed: true });
   await fill('c', 2, 5000);
   const c = all.get('c');
   if (c !== undefined) {
     c.isDeleted = undefined;
     await engine.delete('c').then(() => {
       c.isDeleted = true;
-    }, refusal);
+    }, ignoreCodedError);
   }
   await fill('d', 2, 200);
   await recover('d', 4);
@@ -61,12 +61,12 @@ async function live(engine: StorageEngine): Promise<Map<string, Acked>> {
   return all;
 }
 
-function refusal(error: unknown): undefined {
+function ignoreCodedError(error: unknown): undefined {
   if ((error as { code?: unknown }).code === undefined) throw error;
   return undefined;
 }
 
-async function expectAllOf(all: ReadonlyMap<string, Acked>, disk: MemoryDisk, when: string): Promise<void> {
+async function expectAcknowledgedData(all: ReadonlyMap<string, Acked>, disk: MemoryDisk, when: string): Promise<void> {
   const { engine } = await openInMemory(disk, { config: CONFIG });
   for (const [id, { payloadBytes, end, epoch, isSealed, isDeleted }] of all) {
     const what = `${id}, ${when}`;
@@ -89,13 +89,13 @@ async function expectAllOf(all: ReadonlyMap<string, Acked>, disk: MemoryDisk, wh
   expect(disk.openHandles, when).toBe(0);
 }
 
-// fails every seventh step, or every fourteenth in `npm test`; a run over all steps lost nothing either
+// Injects the failure at every seventh step, or at every fourteenth in `npm test`, to save time.
 test.each([
   ['EIO', 1],
   ['EIO', 3],
   ['ENOSPC', 1],
 ])('whichever step fails with %s, %i in a row, acknowledged data survives a crash and a close', async (code, times) => {
-  for (let failing = times; ; failing += isWhole ? 7 : 14) {
+  for (let failing = times; ; failing += isFullRun ? 7 : 14) {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: CONFIG });
     let steps = 0;
@@ -104,14 +104,14 @@ test.each([
       const step = steps++;
       if (step < failing || step >= failing + times) return undefined;
       failed ??= call;
-      return coded(code);
+      return errorWithCode(code);
     };
-    const all = await live(engine);
+    const all = await runWorkload(engine);
     disk.fault = () => undefined;
     const left = disk.copy();
     await engine.close();
     if (failed === undefined) break;
-    await expectAllOf(all, left, `crashed after step ${failing}, ${failed}`);
-    await expectAllOf(all, disk, `closed after step ${failing}, ${failed}`);
+    await expectAcknowledgedData(all, left, `crashed after step ${failing}, ${failed}`);
+    await expectAcknowledgedData(all, disk, `closed after step ${failing}, ${failed}`);
   }
 });

@@ -4,7 +4,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../src/checkpoint.ts';
 import { surveyWal } from '../src/wal/survey.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 import { openInMemory } from './memory-engine.ts';
 
 vi.mock('../src/wal/wal-worker.ts', () => import('./inline-wal-worker.ts'));
@@ -18,7 +18,7 @@ const create = (engine: StorageEngine, id: string, epoch = 1) =>
   engine.create(id, { base: 0, epoch, config: {}, state: STATE });
 
 /** Appends [0, end) to a new segment. */
-async function written(engine: StorageEngine, id: string, end: number, payloadBytes = 100) {
+async function writeSegment(engine: StorageEngine, id: string, end: number, payloadBytes = 100) {
   const writer = await create(engine, id);
   for (let base = 0; base < end; base++) await writer.append([batch(base, payloadBytes)], { base });
   return writer;
@@ -35,16 +35,16 @@ async function contentOf(engine: StorageEngine, id: string): Promise<Buffer> {
 
 function checkpointOf(disk: MemoryDisk): Checkpoint {
   const found = decodeCheckpoint(disk.files.get('/r/checkpoint') ?? Buffer.alloc(0), '');
-  if (found === undefined) throw new Error('there is none');
+  if (found === undefined) throw new Error('there is no valid checkpoint');
   return found;
 }
 
 /** The disk after a kill -9, with open, sealed, deleted, ingested and recovered segments, and unfinished operations. */
-async function crashed(): Promise<MemoryDisk> {
+async function crashedDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
-  await (await written(engine, 'sealed', 3)).seal();
-  await (await written(engine, 'fenced', 2)).seal();
+  await (await writeSegment(engine, 'sealed', 3)).seal();
+  await (await writeSegment(engine, 'fenced', 2)).seal();
   async function* batches() {
     yield bytesOf(4);
   }
@@ -52,9 +52,9 @@ async function crashed(): Promise<MemoryDisk> {
   await engine.close();
   const second = (await openInMemory(disk)).engine;
   await second.recover('fenced', { epoch: 7 });
-  await written(second, 'open', 5, 1000);
-  await (await written(second, 'late', 3)).seal();
-  await (await written(second, 'deleted', 2)).seal();
+  await writeSegment(second, 'open', 5, 1000);
+  await (await writeSegment(second, 'late', 3)).seal();
+  await (await writeSegment(second, 'deleted', 2)).seal();
   const before = disk.copy();
   await second.delete('deleted');
   await second.delete('ingested');
@@ -69,7 +69,7 @@ async function crashed(): Promise<MemoryDisk> {
   return left;
 }
 
-async function expectAllOfIt(disk: MemoryDisk): Promise<void> {
+async function expectFullRecovery(disk: MemoryDisk): Promise<void> {
   const { engine, locks } = await openInMemory(disk);
   expect([...disk.files.keys()].filter((path) => /tmp$|new$|never|ingested|deleted/.test(path))).toEqual([]);
   expect(await engine.list({ prefix: '', limit: 100 })).toEqual(['fenced', 'late', 'open', 'sealed']);
@@ -126,18 +126,18 @@ describe('a start', () => {
   });
 
   test('finds all acknowledged data, finishes interrupted operations, and removes leftovers', async () => {
-    await expectAllOfIt(await crashed());
+    await expectFullRecovery(await crashedDisk());
   });
 
   test('that fails at any step loses nothing, and leaves nothing open', async () => {
-    const left = await crashed();
+    const left = await crashedDisk();
     for (let failing = 0; ; failing++) {
       expect(failing).toBeLessThan(100);
       const disk = left.copy();
       const locks = { held: 0 };
       const clock = new VirtualClock();
       let steps = 0;
-      disk.fault = () => (steps++ === failing ? coded('EIO') : undefined);
+      disk.fault = () => (steps++ === failing ? errorWithCode('EIO') : undefined);
       const started = await openInMemory(disk, { locks, clock }).catch((error: unknown) => error);
       disk.fault = () => undefined;
       const isOpen = steps <= failing;
@@ -146,7 +146,7 @@ describe('a start', () => {
         expect(started, `step ${failing}`).toMatchObject({ code: 'IO_ERROR', where: '/r', cause: { code: 'EIO' } });
         expect([disk.openHandles, locks.held, clock.pending], `step ${failing}`).toEqual([0, 0, 0]);
       }
-      await expectAllOfIt(disk);
+      await expectFullRecovery(disk);
       if (!isOpen) continue;
       expect(failing).toBeGreaterThan(8);
       break;
@@ -154,45 +154,45 @@ describe('a start', () => {
   });
 
   test('that cannot read any one file or directory fails, and loses nothing', async () => {
-    const left = await crashed();
+    const left = await crashedDisk();
     for (let failing = 0; ; failing++) {
       expect(failing).toBeLessThan(100);
       const disk = left.copy();
       const locks = { held: 0 };
-      const looks: string[] = [];
+      const readPaths: string[] = [];
       disk.unreadable = (path) =>
-        looks.push(path) > failing && looks.length === failing + 1 ? coded('EIO') : undefined;
+        readPaths.push(path) > failing && readPaths.length === failing + 1 ? errorWithCode('EIO') : undefined;
       const started = await openInMemory(disk, { locks }).catch((error: unknown) => error);
       disk.unreadable = () => undefined;
-      if (looks.length <= failing) {
+      if (readPaths.length <= failing) {
         await (started as { engine: StorageEngine }).engine.close();
-        expect(looks).toEqual(expect.arrayContaining(['/r/segments', '/r/wal', '/r/segments/fenced.footer']));
+        expect(readPaths).toEqual(expect.arrayContaining(['/r/segments', '/r/wal', '/r/segments/fenced.footer']));
         break;
       }
-      expect(started, looks.at(-1)).toMatchObject({ code: 'IO_ERROR', cause: { code: 'EIO' } });
-      expect([disk.openHandles, locks.held], looks.at(-1)).toEqual([0, 0]);
-      await expectAllOfIt(disk);
+      expect(started, readPaths.at(-1)).toMatchObject({ code: 'IO_ERROR', cause: { code: 'EIO' } });
+      expect([disk.openHandles, locks.held], readPaths.at(-1)).toEqual([0, 0]);
+      await expectFullRecovery(disk);
     }
   });
 
   test('that crashes at any step loses nothing', async () => {
-    const left = await crashed();
+    const left = await crashedDisk();
     const disk = left.copy();
-    const cuts: MemoryDisk[] = [];
+    const crashStates: MemoryDisk[] = [];
     disk.hold = () => {
-      cuts.push(disk.copy());
+      crashStates.push(disk.copy());
       return undefined;
     };
     const { engine } = await openInMemory(disk);
     disk.hold = () => undefined;
     await engine.close();
-    expect(cuts.length).toBeGreaterThan(8);
-    for (const cut of cuts) await expectAllOfIt(cut);
+    expect(crashStates.length).toBeGreaterThan(8);
+    for (const cut of crashStates) await expectFullRecovery(cut);
   });
 
   test('on a full disk fails with DISK_FULL', async () => {
     const disk = new MemoryDisk();
-    disk.fault = (call) => (call.startsWith('write') ? coded('ENOSPC') : undefined);
+    disk.fault = (call) => (call.startsWith('write') ? errorWithCode('ENOSPC') : undefined);
     const locks = { held: 0 };
     await expect(openInMemory(disk, { locks })).rejects.toMatchObject({ code: 'DISK_FULL', where: '/r' });
     expect(locks.held).toBe(0);
@@ -202,11 +202,11 @@ describe('a start', () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const old = disk.files.get('/r/checkpoint') as Buffer;
-    await written(engine, 'a', 2);
+    await writeSegment(engine, 'a', 2);
     const left = disk.copy();
     await engine.close();
     const second = await openInMemory(left);
-    await written(second.engine, 'b', 2);
+    await writeSegment(second.engine, 'b', 2);
     const crashedAgain = left.copy();
     const { generation, nextSequence } = checkpointOf(crashedAgain);
     await second.engine.close();
@@ -216,7 +216,7 @@ describe('a start', () => {
     expect(checkpointOf(crashedAgain).nextSequence).toBeGreaterThan(nextSequence - 1);
     expect(await third.engine.recover('a', { epoch: 2 })).toEqual({ end: 2 });
     expect(await third.engine.recover('b', { epoch: 2 })).toEqual({ end: 2 });
-    await written(third.engine, 'c', 2);
+    await writeSegment(third.engine, 'c', 2);
     const last = crashedAgain.copy();
     const { files } = await surveyWal(last.fs, '/r/wal', 0);
     const sequences = files.map(({ sequence }) => sequence).filter((sequence) => sequence > 0);
@@ -245,7 +245,7 @@ describe('a start', () => {
     const { engine } = await openInMemory(disk, { config: large });
     const { maxGroupBytes } = checkpointOf(disk);
     expect(maxGroupBytes).toBeGreaterThanOrEqual(large.ringBytes);
-    await written(engine, 'a', 2, 200_000);
+    await writeSegment(engine, 'a', 2, 200_000);
     const left = disk.copy();
     await engine.close();
     for (const config of [small, small, large]) {
@@ -260,7 +260,7 @@ describe('a start', () => {
   test('recovers an append larger than the normal ring, and the appends around it', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk, { config: { ringBytes: 32 * 1024, walFileBytes: 128 * 1024 } });
-    const writer = await written(engine, 'a', 3, 9000);
+    const writer = await writeSegment(engine, 'a', 3, 9000);
     const sizes = [60_000, 9000, 100_000, 9000, 9000];
     const batches = sizes.map((size, at) => batch(3 + at, size));
     for (const [at, one] of batches.entries()) {
@@ -275,7 +275,7 @@ describe('a start', () => {
 
   test('copies data from the log into segment files, after a delay for recoveries', async () => {
     const clock = new VirtualClock();
-    const left = await crashed();
+    const left = await crashedDisk();
     const { engine } = await openInMemory(left, { clock });
     const place = checkpointOf(left).place.position;
     await clock.advance(4999);
@@ -287,7 +287,7 @@ describe('a start', () => {
     expect(left.files.get('/r/segments/open.log')).toEqual(bytesOf(5, 1000));
     expect(checkpointOf(left).place.position).toBeGreaterThan(place);
     await engine.close();
-    await expectAllOfIt(left);
+    await expectFullRecovery(left);
   });
 });
 
@@ -336,7 +336,7 @@ describe('an incomplete log', () => {
   const full = async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    const writer = await written(engine, 'a', 8, 30_000);
+    const writer = await writeSegment(engine, 'a', 8, 30_000);
     const left = disk.copy();
     await writer.close();
     await engine.close();
@@ -372,7 +372,7 @@ describe('an incomplete log', () => {
   test("is refused if the checkpoint's file is missing or shorter than its position", async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    await written(engine, 'a', 3);
+    await writeSegment(engine, 'a', 3);
     await engine.close();
     const { logFiles: _, ...older } = checkpointOf(disk);
     const { offset, sequence } = older.place;
@@ -386,7 +386,7 @@ describe('an incomplete log', () => {
     const bytes = disk.files.get(path) as Buffer;
     const short = disk.copy();
     short.files.set(path, bytes.subarray(0, offset - 1));
-    await refused(short, `has ${offset - 1} bytes, the checkpoint names offset ${offset}`);
+    await refused(short, `has ${offset - 1} bytes, but the checkpoint refers to offset ${offset}`);
     const just = disk.copy();
     just.files.set(path, bytes.subarray(0, offset));
     const again = await openInMemory(just);
@@ -409,7 +409,7 @@ describe('an incomplete log', () => {
       if (sequence === 1) await refused(gone, 'the file with sequence 1 is gone');
       const cut = left.copy();
       cut.files.set(path, (left.files.get(path) as Buffer).subarray(0, 4096));
-      await refused(cut, 'has 4096 bytes, the checkpoint names offset 5000');
+      await refused(cut, 'has 4096 bytes, but the checkpoint refers to offset 5000');
     }
   });
 
@@ -428,7 +428,7 @@ describe('damage in the log', () => {
   test('is logged at startup', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    await written(engine, 'a', 3);
+    await writeSegment(engine, 'a', 3);
     const left = disk.copy();
     await engine.close();
     const log = left.files.get('/r/wal/000000.wal') as Buffer;
@@ -463,18 +463,18 @@ describe('damage in the log', () => {
   });
 
   test.each([
-    ['is there and damaged', (disk: MemoryDisk) => disk.files.set('/r/checkpoint', Buffer.alloc(5)), true],
+    ['is damaged', (disk: MemoryDisk) => disk.files.set('/r/checkpoint', Buffer.alloc(5)), true],
     [
-      'is gone, and there are files of segments',
+      'is missing, and segment files exist',
       (disk: MemoryDisk) => disk.files.set('/r/segments/x.log', Buffer.alloc(5)),
       true,
     ],
     [
-      'is gone, and there are files of the log',
+      'is missing, and log files exist',
       (disk: MemoryDisk) => disk.files.set('/r/wal/000003.wal', Buffer.alloc(0)),
       true,
     ],
-    ['is gone, and there is nothing else', () => {}, false],
+    ['is missing, and no other files exist', () => {}, false],
   ])('is inferred from the remaining files when the checkpoint %s', async (_, change, suspect) => {
     const disk = new MemoryDisk();
     await (await openInMemory(disk)).engine.close();
@@ -489,7 +489,7 @@ describe('damage in the log', () => {
   test('is assumed if the segments directory is missing', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    await (await written(engine, 'a', 2)).seal();
+    await (await writeSegment(engine, 'a', 2)).seal();
     await engine.close();
     const whole = await openInMemory(disk);
     await expect(whole.engine.openReader('b')).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
@@ -522,7 +522,7 @@ describe('damage in the log', () => {
 test('log entries of a deleted segment are not applied to its successor of the same name, even with a damaged footer', async () => {
   const disk = new MemoryDisk();
   const { engine } = await openInMemory(disk);
-  await (await written(engine, 'a', 2)).seal();
+  await (await writeSegment(engine, 'a', 2)).seal();
   await engine.delete('a');
   async function* batches() {
     yield bytesOf(4);
@@ -552,7 +552,7 @@ describe('log entries for segments that are not open', () => {
   async function sealed() {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
-    await (await written(engine, 'a', 2)).seal();
+    await (await writeSegment(engine, 'a', 2)).seal();
     await engine.close();
     const files = new Map([...disk.files].filter(([path]) => NAMES.includes(path)));
     expect(files.size).toBeGreaterThan(1);
@@ -601,7 +601,7 @@ describe('log entries for segments that are not open', () => {
       const { disk, engine, files } = await sealed();
       await engine.recover('a', { epoch: 5 });
       await engine.delete('a');
-      const writer = await written(engine, 'a', 3, 200);
+      const writer = await writeSegment(engine, 'a', 3, 200);
       if (isSealed) await writer.seal();
       const left = disk.copy();
       await engine.close();
@@ -624,7 +624,7 @@ describe('log entries for segments that are not open', () => {
     const { engine } = await openInMemory(disk);
     const { place } = checkpointOf(disk);
     await engine.delete('a');
-    await written(engine, 'a', 3, 200);
+    await writeSegment(engine, 'a', 3, 200);
     await engine.close();
     // the state of a checkpoint that only lists log files, after a round synced this segment but failed for another
     const last = checkpointOf(disk);
@@ -653,7 +653,7 @@ describe('log entries for segments that are not open', () => {
 
   test('temporary files left by a crash are removed, but nothing that a segment needs', async () => {
     const { disk, engine } = await sealed();
-    await written(engine, 'open', 2);
+    await writeSegment(engine, 'open', 2);
     await engine.close();
     const temporary = ['a.footer.tmp', 'a.index.tmp', 'open.footer.tmp', 'part.index.tmp'];
     for (const name of [...temporary, 'part.log', 'what else', 'x.tmp'])
@@ -670,7 +670,7 @@ describe('log entries for segments that are not open', () => {
 });
 
 describe('the health of the directory', () => {
-  const passes = async (clock: VirtualClock, ms: number): Promise<void> => {
+  const advance = async (clock: VirtualClock, ms: number): Promise<void> => {
     for (let i = 0; i < ms; i += 500) {
       await clock.advance(500);
       await settle();
@@ -697,7 +697,7 @@ describe('the health of the directory', () => {
       const disk = new MemoryDisk();
       const clock = new VirtualClock();
       const { engine, health } = await openInMemory(disk, { clock, config: { writeBackBytes: 4096 } });
-      disk.fault = (call) => (path.test(call) ? coded('ENOSPC') : undefined);
+      disk.fault = (call) => (path.test(call) ? errorWithCode('ENOSPC') : undefined);
       const writer = await create(engine, 'a');
       const appends: Promise<unknown>[] = [];
       for (let base = 0; base < 4; base++) {
@@ -728,8 +728,8 @@ describe('the health of the directory', () => {
       const config = { checkpointBytes: 4096, writeBackBytes: 1 << 20 };
       const { engine, health } = await openInMemory(disk, { clock, config });
       disk.fault = (call) =>
-        call.includes('/r/segments/') ? Object.assign(coded('EIO'), { message: 'bad' }) : undefined;
-      await written(engine, 'a', 1, 5000);
+        call.includes('/r/segments/') ? Object.assign(errorWithCode('EIO'), { message: 'bad' }) : undefined;
+      await writeSegment(engine, 'a', 1, 5000);
       for (let i = 0; i < 13; i++) {
         await clock.advance(1000);
         await settle();
@@ -756,17 +756,17 @@ describe('the health of the directory', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, health } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
-    disk.fault = (call) => (call.includes('/r/segments/') ? coded('EIO') : undefined);
-    await written(engine, 'a', 1, 5000);
-    await passes(clock, 13_000);
+    disk.fault = (call) => (call.includes('/r/segments/') ? errorWithCode('EIO') : undefined);
+    await writeSegment(engine, 'a', 1, 5000);
+    await advance(clock, 13_000);
     disk.free = 0;
     await create(engine, 'b').catch(() => {});
     await settle();
     disk.free = 2 ** 40;
-    await passes(clock, 2000);
+    await advance(clock, 2000);
     expect(health.map(({ status }) => status)).toEqual(['failed', 'full', 'ok', 'failed']);
     disk.fault = () => undefined;
-    await passes(clock, 2000);
+    await advance(clock, 2000);
     expect(health.slice(4)).toEqual([{ status: 'ok', detail: '' }]);
     await engine.close();
   });
@@ -774,9 +774,9 @@ describe('the health of the directory', () => {
   test('is unchanged by a failed log write, which is logged and continues in another file', async () => {
     const disk = new MemoryDisk();
     const { engine, health, logged } = await openInMemory(disk);
-    const writer = await written(engine, 'a', 2);
+    const writer = await writeSegment(engine, 'a', 2);
     disk.fault = (call) =>
-      call.startsWith('write /r/wal/0') ? Object.assign(coded('EIO'), { message: 'bad sector' }) : undefined;
+      call.startsWith('write /r/wal/0') ? Object.assign(errorWithCode('EIO'), { message: 'bad sector' }) : undefined;
     await expect(writer.append([batch(2)], { base: 2 })).rejects.toMatchObject({
       code: 'IO_ERROR',
       where: '/r/wal',
@@ -787,7 +787,7 @@ describe('the health of the directory', () => {
     expect(logged).toContain('error: writing the write-ahead log failed');
     expect(health).toEqual([]);
     expect(await engine.recover('a', { epoch: 2 })).toEqual({ end: 2 });
-    await written(engine, 'b', 2);
+    await writeSegment(engine, 'b', 2);
     const left = disk.copy();
     await engine.close();
     const again = await openInMemory(left);
@@ -799,8 +799,8 @@ describe('the health of the directory', () => {
   test('is failed when no log file can be written', async () => {
     const disk = new MemoryDisk();
     const { engine, health } = await openInMemory(disk);
-    await written(engine, 'a', 2);
-    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? coded('EIO') : undefined);
+    await writeSegment(engine, 'a', 2);
+    disk.fault = (call) => (call.startsWith('write /r/wal/0') ? errorWithCode('EIO') : undefined);
     for (let i = 0; i < 60 && health.length === 0; i++) {
       await create(engine, `x${i}`).catch(() => {});
       await settle();
@@ -817,28 +817,28 @@ describe('the health of the directory', () => {
 
   test.each([
     ['the log is shortened', []],
-    ['a full disk has room again', ['ENOSPC']],
+    ['a full disk has space again', ['ENOSPC']],
   ])('stays failed once the log is dead, even if %s', async (_, faults) => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine, health } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
-    disk.fault = (call) => (call.includes('/r/segments/') ? coded('EIO') : undefined);
-    await written(engine, 'a', 1, 5000);
-    await passes(clock, 13_000);
-    disk.fault = (call) => (/^write .r.wal.0|segments/.test(call) ? coded('EIO') : undefined);
+    disk.fault = (call) => (call.includes('/r/segments/') ? errorWithCode('EIO') : undefined);
+    await writeSegment(engine, 'a', 1, 5000);
+    await advance(clock, 13_000);
+    disk.fault = (call) => (/^write .r.wal.0|segments/.test(call) ? errorWithCode('EIO') : undefined);
     for (let i = 0; i < 60 && health.length === 1; i++) {
       await create(engine, `x${i}`).catch(() => {});
       await settle();
     }
     for (const code of faults) {
-      disk.fault = (call) => (call.includes('/r/segments/') ? coded(code) : undefined);
-      await passes(clock, 3000);
+      disk.fault = (call) => (call.includes('/r/segments/') ? errorWithCode(code) : undefined);
+      await advance(clock, 3000);
     }
     disk.fault = () => undefined;
-    await passes(clock, 3000);
+    await advance(clock, 3000);
     expect(disk.files.get('/r/segments/a.log')).toEqual(bytesOf(1, 5000));
     expect(health).toMatchObject([
-      { status: 'failed', detail: expect.stringContaining('shortened') },
+      { status: 'failed', detail: expect.stringContaining('cannot be truncated') },
       { status: 'failed', detail: expect.stringContaining('start the node again') },
     ]);
     await engine.close();

@@ -11,20 +11,20 @@ import { SegmentTable } from '../src/segment-table.ts';
 import { FilePreparer } from '../src/wal/file-preparer.ts';
 import { LogReads } from '../src/wal/log-reads.ts';
 import { WalFiles } from '../src/wal/wal-files.ts';
-import { coded } from './scripted-disk.ts';
+import { errorWithCode } from './scripted-disk.ts';
 
 const MIB = 1024 * 1024;
-const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe('disk space', () => {
-  const begin = async (free: number, reserveBytes = 0) => {
+  const setUp = async (free: number, reserveBytes = 0) => {
     const clock = new VirtualClock();
     const disk = { free, owed: 0, asked: 0, fails: false };
     const told: string[] = [];
     const fs = {
       freeBytes: async () => {
         disk.asked++;
-        if (disk.fails) throw coded('EIO');
+        if (disk.fails) throw errorWithCode('EIO');
         return disk.free;
       },
     } as unknown as FileSystem; // only `freeBytes` is used
@@ -42,28 +42,28 @@ describe('disk space', () => {
   };
 
   test('is granted until the estimate is used up, and then measured again', async () => {
-    const { space, told, disk } = await begin(4 * MIB);
+    const { space, told, disk } = await setUp(4 * MIB);
     expect(space.admit(MIB)).toBe(true);
     expect(space.admit(MIB)).toBe(false);
     expect([space.full, told.length]).toEqual([true, 1]);
     expect(space.admit(0)).toBe(false);
-    await later();
+    await nextTick();
     expect(disk.asked).toBe(2);
     expect([space.full, told.at(-1)]).toEqual([false, 'room']);
     expect(space.admit(MIB)).toBe(true);
   });
 
   test('that is missing is reported including the reserve, and freeing that amount is enough', async () => {
-    const { space, told, disk, clock } = await begin(16 * MIB, 64 * MIB);
+    const { space, told, disk, clock } = await setUp(16 * MIB, 64 * MIB);
     expect(told).toEqual([expect.stringContaining('Free at least 49 MiB')]);
     disk.free += 49 * MIB;
     await clock.advance(500);
-    await later();
+    await nextTick();
     expect(space.full).toBe(false);
   });
 
   test('running out is reported once, and polled until there is enough', async () => {
-    const { space, told, disk, clock } = await begin(2 * MIB, 2 * MIB);
+    const { space, told, disk, clock } = await setUp(2 * MIB, 2 * MIB);
     expect([space.full, told.length]).toEqual([true, 1]);
     expect(told[0]).toContain('Free at least 1 MiB: appends resume without a restart once 3 MiB are free');
     expect(clock.pending).toBe(1);
@@ -76,9 +76,9 @@ describe('disk space', () => {
   });
 
   test('includes half of the reserve for privileged writes, until a write fails with ENOSPC', async () => {
-    const { space, disk } = await begin(8 * MIB, 8 * MIB);
+    const { space, disk } = await setUp(8 * MIB, 8 * MIB);
     expect([space.admit(0), space.admit(MIB, true), space.admit(MIB, true)]).toEqual([false, true, false]);
-    await later();
+    await nextTick();
     expect([space.full, space.admit(MIB, true)]).toEqual([true, true]);
     space.reportFull('it said ENOSPC');
     expect(space.admit(0, true)).toBe(false);
@@ -88,7 +88,7 @@ describe('disk space', () => {
   });
 
   test('is inferred from write errors when the file system cannot report it', async () => {
-    const { space, disk, told, clock } = await begin(4 * MIB);
+    const { space, disk, told, clock } = await setUp(4 * MIB);
     disk.fails = true;
     await space.check();
     expect(space.admit(1024 * MIB)).toBe(true);
@@ -104,34 +104,34 @@ describe('disk space', () => {
   });
 
   test('is measured more often when it is low, and never concurrently', async () => {
-    const { space, disk, clock } = await begin(4 * MIB);
+    const { space, disk, clock } = await setUp(4 * MIB);
     space.tick();
     expect(disk.asked).toBe(1);
     await clock.advance(20);
     space.tick();
     space.tick();
-    await later();
+    await nextTick();
     expect(disk.asked).toBe(2);
     disk.free = 2 ** 40;
     await space.check();
     await clock.advance(999);
     space.tick();
-    await later();
+    await nextTick();
     expect(disk.asked).toBe(3);
     await clock.advance(1);
     space.tick();
-    await later();
+    await nextTick();
     expect(disk.asked).toBe(4);
   });
 
   test('is no longer monitored after close', async () => {
-    const { space, told, clock } = await begin(MIB, 2 * MIB);
+    const { space, told, clock } = await setUp(MIB, 2 * MIB);
     expect(clock.pending).toBe(1);
     const retry = clock.advance(500);
     space.close();
     await retry;
     expect(clock.pending).toBe(0);
-    const other = await begin(4 * MIB);
+    const other = await setUp(4 * MIB);
     other.space.close();
     other.space.reportFull('late');
     expect([other.space.full, other.told, told.length]).toEqual([false, [], 1]);
@@ -139,51 +139,51 @@ describe('disk space', () => {
 });
 
 describe('cached segment files', () => {
-  const begin = (limit: number) => {
+  const setUp = (limit: number) => {
     const calls: string[] = [];
     const disk = { missing: new Set<string>(), fails: undefined as unknown, calls };
     const fs = {
       open: async (path: string, flags: string) => {
         calls.push(`open ${flags} ${path}`);
         if (disk.fails !== undefined) throw disk.fails;
-        if (disk.missing.has(path) && flags === 'r+') throw coded('ENOENT');
+        if (disk.missing.has(path) && flags === 'r+') throw errorWithCode('ENOENT');
         disk.missing.delete(path);
         const close = async (): Promise<void> => {
           calls.push(`close ${path}`);
-          if (path === 'stuck') throw coded('EIO');
+          if (path === 'stuck') throw errorWithCode('EIO');
         };
         return { close } as unknown as FileHandle; // only `close` is used
       },
     } as unknown as FileSystem; // a partial stub, as above
     return { cache: new FileCache(fs, limit), disk, calls };
   };
-  const nothing = async (): Promise<void> => {};
+  const noop = async (): Promise<void> => {};
 
   test('are opened once, and evicted in LRU order', async () => {
-    const { cache, calls } = begin(2);
-    for (const path of ['a', 'b', 'a', 'c', 'a']) await cache.with(path, false, nothing);
-    await later();
+    const { cache, calls } = setUp(2);
+    for (const path of ['a', 'b', 'a', 'c', 'a']) await cache.with(path, false, noop);
+    await nextTick();
     expect(calls).toEqual(['open r+ a', 'open r+ b', 'open r+ c', 'close b']);
     expect(cache.open).toBe(2);
   });
 
   test('stay open while in use', async () => {
-    const { cache, calls } = begin(1);
+    const { cache, calls } = setUp(1);
     let go = (): void => {};
     const gate = new Promise<void>((resolve) => {
       go = resolve;
     });
     const uses = ['a', 'b'].map((path) => cache.with(path, false, () => gate));
-    await cache.with('c', false, nothing);
-    await later();
+    await cache.with('c', false, noop);
+    await nextTick();
     expect(calls.filter((call) => call.startsWith('close'))).toEqual(['close c']);
     cache.forget('a');
     cache.forget('a');
     cache.forget('nobody');
-    await later();
+    await nextTick();
     expect(calls).not.toContain('close a');
     // the same name now opens a new file
-    await cache.with('a', false, nothing);
+    await cache.with('a', false, noop);
     expect(calls.filter((call) => call === 'open r+ a').length).toBe(2);
     go();
     await Promise.all(uses);
@@ -193,46 +193,46 @@ describe('cached segment files', () => {
   });
 
   test('stay open until their last user is done, and a replaced handle is not reused', async () => {
-    const { cache, calls } = begin(4);
-    const goes: (() => void)[] = [];
-    const used = [0, 1].map(() => cache.with('a', false, () => new Promise<void>((resolve) => goes.push(resolve))));
-    await later();
+    const { cache, calls } = setUp(4);
+    const releases: (() => void)[] = [];
+    const used = [0, 1].map(() => cache.with('a', false, () => new Promise<void>((resolve) => releases.push(resolve))));
+    await nextTick();
     cache.forget('a');
-    goes[0]?.();
+    releases[0]?.();
     await used[0];
-    await later();
+    await nextTick();
     expect(calls).toEqual(['open r+ a']);
     // a failure on the old handle does not close the new one either
-    await cache.with('a', false, nothing);
+    await cache.with('a', false, noop);
     const failed = used[1]?.then(() => Promise.reject(new Error('no')));
-    goes[1]?.();
+    releases[1]?.();
     await expect(failed).rejects.toThrow('no');
-    await later();
+    await nextTick();
     expect(calls).toEqual(['open r+ a', 'open r+ a', 'close a']);
-    await cache.with('a', false, nothing);
+    await cache.with('a', false, noop);
     expect(calls).toHaveLength(3);
   });
 
   test('are all closed when close resolves', async () => {
-    let goOn = (): void => {};
-    const close = () => new Promise<void>((resolve) => (goOn = resolve));
+    let finishClose = (): void => {};
+    const close = () => new Promise<void>((resolve) => (finishClose = resolve));
     const fs = { open: async () => ({ close }) } as unknown as FileSystem; // only `open` and `close` are used
     const cache = new FileCache(fs, 4);
-    await cache.with('a', false, nothing);
+    await cache.with('a', false, noop);
     let done = false;
     const closing = cache.close().then(() => {
       done = true;
     });
-    await later();
+    await nextTick();
     expect(done).toBe(false);
-    goOn();
+    finishClose();
     await closing;
   });
 
   test('are reopened after any failure', async () => {
-    const { cache, calls } = begin(4);
+    const { cache, calls } = setUp(4);
     await expect(cache.with('a', false, () => Promise.reject(new Error('no')))).rejects.toThrow('no');
-    await cache.with('a', false, nothing);
+    await cache.with('a', false, noop);
     expect(calls).toEqual(['open r+ a', 'close a', 'open r+ a']);
     const forgotten = cache.with('b', false, async () => {
       cache.forget('b');
@@ -240,19 +240,19 @@ describe('cached segment files', () => {
     });
     await expect(forgotten).rejects.toThrow('no');
     expect(calls.filter((call) => call === 'close b').length).toBe(1);
-    await cache.with('stuck', false, nothing);
+    await cache.with('stuck', false, noop);
     await cache.close();
     expect(cache.open).toBe(0);
   });
 
   test('are created when missing, but only on request', async () => {
-    const { cache, disk, calls } = begin(4);
+    const { cache, disk, calls } = setUp(4);
     disk.missing.add('a');
-    await expect(cache.with('a', false, nothing)).rejects.toMatchObject({ code: 'ENOENT' });
-    await cache.with('a', true, nothing);
+    await expect(cache.with('a', false, noop)).rejects.toMatchObject({ code: 'ENOENT' });
+    await cache.with('a', true, noop);
     expect(calls.at(-1)).toBe('open wx+ a');
-    disk.fails = coded('EACCES');
-    await expect(cache.with('b', true, nothing)).rejects.toMatchObject({ code: 'EACCES' });
+    disk.fails = errorWithCode('EACCES');
+    await expect(cache.with('b', true, noop)).rejects.toMatchObject({ code: 'EACCES' });
     expect(calls.at(-1)).toBe('open r+ b');
     expect(cache.open).toBe(1);
     await cache.close();
@@ -260,14 +260,14 @@ describe('cached segment files', () => {
 });
 
 describe('log files', () => {
-  const begin = (limit = 3) => {
+  const setUp = (limit = 3) => {
     const removed: string[] = [];
     const fs = { unlink: async (path: string) => void removed.push(path) } as unknown as FileSystem; // a partial stub
     return { files: new WalFiles(fs, 'wal', limit, [], { generation: 2, nextSequence: 5 }), removed };
   };
 
   test('are granted in order up to the limit, and reused once released', async () => {
-    const { files, removed } = begin(2);
+    const { files, removed } = setUp(2);
     expect(files.grant()).toBeUndefined();
     expect(files.grantEmpty()).toEqual({ path: 'wal/000000.wal', sequence: 5, zeroedBytes: 0 });
     expect(files.grantEmpty()?.sequence).toBe(6);
@@ -287,7 +287,7 @@ describe('log files', () => {
   });
 
   test('that failed are kept while needed, never granted again, and limited in number', async () => {
-    const { files, removed } = begin(2);
+    const { files, removed } = setUp(2);
     files.grantEmpty();
     files.grantEmpty();
     files.entered(5);
@@ -313,7 +313,7 @@ describe('log files', () => {
   });
 
   test('count as used once the worker enters a later one', () => {
-    const { files } = begin(3);
+    const { files } = setUp(3);
     files.grantEmpty();
     files.grantEmpty();
     files.entered(6);
@@ -325,7 +325,7 @@ describe('log files', () => {
 });
 
 describe('a tail whose first part is in the log', () => {
-  const begin = async () => {
+  const setUp = async () => {
     const bytes = Buffer.from(Array.from({ length: 300_000 }, (_, at) => (at * 31) & 0xff));
     const disk = { cut: bytes.length };
     const handle = {
@@ -336,14 +336,14 @@ describe('a tail whose first part is in the log', () => {
     } as unknown as FileHandle; // a partial stub
     const reads = new LogReads({ open: async () => handle } as unknown as FileSystem); // a partial stub
     const file = await reads.file('x');
-    if (file === undefined) throw new Error('it is there');
+    if (file === undefined) throw new Error('expected the log file to exist');
     return { bytes, disk, reads, file };
   };
 
   test('is read and written back from there piece by piece, and then releases the file', async () => {
-    const { bytes, reads, file } = await begin();
+    const { bytes, reads, file } = await setUp();
     const tail = new Tail(1000);
-    // near, adjacent, far, and before the previous piece
+    // Each piece is near, adjacent to, far from, or before the previous piece.
     const places: readonly (readonly [number, number])[] = [
       [100, 50],
       [200, 70],
@@ -385,7 +385,7 @@ describe('a tail whose first part is in the log', () => {
   });
 
   test('reports a read that came too late, and fails if the log was truncated', async () => {
-    const { disk, file } = await begin();
+    const { disk, file } = await setUp();
     const tail = new Tail(0);
     tail.refer(file, 100, 50);
     const into = Buffer.alloc(50);
@@ -401,7 +401,7 @@ describe('a tail whose first part is in the log', () => {
   });
 
   test('may be dropped while a piece of it is written', async () => {
-    const { file, reads } = await begin();
+    const { file, reads } = await setUp();
     const tail = new Tail(0);
     tail.refer(file, 100, 50);
     file.release();
@@ -419,7 +419,7 @@ test('the table keeps a segment that replaced another of the same name', () => {
   // a partial stub
   const log = { end: 0, bytes: 0, index: { count: 0, lastPosition: 0, maxTimestamp: 0 } } as SegmentLog;
   const [first, second] = [1, 2].map((number) => new OpenSegment({ ...facts, log, number }));
-  if (first === undefined || second === undefined) throw new Error('two were made');
+  if (first === undefined || second === undefined) throw new Error('expected two segments');
   table.add(first);
   table.add(second);
   table.touch(first);

@@ -36,7 +36,7 @@ const CHECKPOINT: Checkpoint = {
 };
 
 /** A rebuild that is fed log entries one by one. */
-function rebuilding(checkpoint: Partial<Checkpoint> = {}) {
+function setUpRebuild(checkpoint: Partial<Checkpoint> = {}) {
   const table = new SegmentTable();
   const held: number[] = [];
   const file = { hold: () => held.push(1), release: () => held.pop() } as unknown as LogFile; // nothing is read here
@@ -82,7 +82,7 @@ function rebuilding(checkpoint: Partial<Checkpoint> = {}) {
 
 describe('the table after startup', () => {
   test('starts from the checkpoint', () => {
-    const { table, rebuild } = rebuilding({ suspect: true });
+    const { table, rebuild } = setUpRebuild({ suspect: true });
     rebuild.finish();
     expect(table.suspect).toBe(true);
     expect(table.nextNumber).toBe(4);
@@ -105,13 +105,13 @@ describe('the table after startup', () => {
 
   test('keeps earlier corruption marks, and handles states stored in a file', () => {
     const { state: _, ...row } = ROW;
-    const { table, append } = rebuilding({ segments: [{ ...row, corrupt: 'in these words' }] });
+    const { table, append } = setUpRebuild({ segments: [{ ...row, corrupt: 'in these words' }] });
     append(3, 12);
     expect(table.get('a')).toMatchObject({ corrupt: 'in these words', state: undefined, log: { end: 12 } });
   });
 
   test('applies each append once, even if it is repeated', () => {
-    const { table, rebuild, append, held } = rebuilding();
+    const { table, rebuild, append, held } = setUpRebuild();
     append(3, 11);
     expect(rebuild.appends).toBe(0);
     append(3, 12);
@@ -125,7 +125,7 @@ describe('the table after startup', () => {
   });
 
   test('marks a segment corrupt when an append in the middle is missing', () => {
-    const { table, append } = rebuilding();
+    const { table, append } = setUpRebuild();
     append(3, 13);
     expect(table.get('a')).toMatchObject({
       log: { end: 12 },
@@ -137,7 +137,7 @@ describe('the table after startup', () => {
   });
 
   test('creates a segment from its create entry, once', () => {
-    const { table, rebuild, create, append } = rebuilding();
+    const { table, rebuild, create, append } = setUpRebuild();
     create(9, 'b', 100);
     append(9, 100);
     create(9, 'b', 100);
@@ -159,7 +159,7 @@ describe('the table after startup', () => {
   });
 
   test('replaces a segment that was recreated under the same name', () => {
-    const { table, create, append, held } = rebuilding();
+    const { table, create, append, held } = setUpRebuild();
     append(3, 12);
     create(9, 'a', 0);
     expect(table.get('a')?.number).toBe(9);
@@ -168,16 +168,16 @@ describe('the table after startup', () => {
   });
 
   test('is suspect after an append to an unknown number, unless a seal or delete follows', () => {
-    const unknown = rebuilding();
+    const unknown = setUpRebuild();
     unknown.append(77, 0);
     unknown.rebuild.finish();
     expect(unknown.table.suspect).toBe(true);
-    const sealed = rebuilding();
+    const sealed = setUpRebuild();
     sealed.append(77, 0);
     sealed.seal(77, 1);
     sealed.rebuild.finish();
     expect(sealed.table.suspect).toBe(false);
-    const deleted = rebuilding();
+    const deleted = setUpRebuild();
     deleted.append(77, 0);
     deleted.remove('z', 5, 77);
     deleted.rebuild.finish();
@@ -185,14 +185,14 @@ describe('the table after startup', () => {
   });
 
   test('accepts a seal only at the end of the segment', () => {
-    const { table, rebuild, append, seal } = rebuilding();
+    const { table, rebuild, append, seal } = setUpRebuild();
     rebuild.lost(5, 9);
     append(3, 12);
     seal(3, 13);
     rebuild.finish();
     expect(table.get('a')).toMatchObject({ sealed: true, corrupt: undefined, suspicion: undefined, dirty: true });
     for (const end of [12, 14]) {
-      const other = rebuilding();
+      const other = setUpRebuild();
       other.append(3, 12);
       other.seal(3, end);
       expect(other.table.get('a')).toMatchObject({
@@ -203,20 +203,20 @@ describe('the table after startup', () => {
   });
 
   test('marks a sealed segment dirty, so that its files are written', () => {
-    const { table, seal } = rebuilding();
+    const { table, seal } = setUpRebuild();
     seal(3, 12);
     expect(table.get('a')).toMatchObject({ sealed: true, dirty: true });
   });
 
   test('does not seal a corrupt segment', () => {
-    const { table, append, seal } = rebuilding();
+    const { table, append, seal } = setUpRebuild();
     append(3, 14);
     seal(3, 12);
     expect(table.get('a')?.sealed).toBe(false);
   });
 
   test('keeps the highest epoch of a known segment, and defers other fences to the footers', () => {
-    const { table, rebuild, fence } = rebuilding();
+    const { table, rebuild, fence } = setUpRebuild();
     fence('a', 33, 3);
     expect(table.get('a')?.fencedEpoch).toBe(4);
     fence('a', 33, 9);
@@ -230,7 +230,7 @@ describe('the table after startup', () => {
   });
 
   test('removes a deleted segment, but not another of the same name', () => {
-    const { table, rebuild, append, remove, held } = rebuilding();
+    const { table, rebuild, append, remove, held } = setUpRebuild();
     append(3, 12);
     remove('a', 32);
     expect(table.get('a')).toMatchObject({ deleted: false });
@@ -246,7 +246,7 @@ describe('the table after startup', () => {
   });
 
   test('ignores marks and unknown entry kinds', () => {
-    const { table, rebuild, other } = rebuilding();
+    const { table, rebuild, other } = setUpRebuild();
     other(KIND.mark);
     other(99);
     rebuild.finish();
@@ -256,13 +256,13 @@ describe('the table after startup', () => {
 
 describe('damage in the log', () => {
   test('is harmless in a mark', () => {
-    const { table, rebuild, damaged } = rebuilding();
+    const { table, rebuild, damaged } = setUpRebuild();
     damaged(KIND.mark);
     expect([table.get('a')?.corrupt, table.suspect, rebuild.damagedBytes]).toEqual([undefined, false, 7]);
   });
 
   test("in an append corrupts its segment, unless the segment's files have the data", () => {
-    const { table, damaged } = rebuilding();
+    const { table, damaged } = setUpRebuild();
     damaged(KIND.append, { offset: 10, count: 2 });
     expect(table.get('a')?.corrupt).toBeUndefined();
     damaged(KIND.append, { offset: 11, count: 2 });
@@ -271,14 +271,14 @@ describe('damage in the log', () => {
   });
 
   test('is harmless in an append to a segment that is gone', () => {
-    const { table, damaged } = rebuilding();
+    const { table, damaged } = setUpRebuild();
     damaged(KIND.append, { number: 77 });
     expect(table.suspect).toBe(false);
   });
 
   test('in a seal, fence or delete corrupts its segment, or makes the table suspect if that is unknown', () => {
     for (const kind of [KIND.seal, KIND.fence, KIND.delete]) {
-      const { table, damaged } = rebuilding();
+      const { table, damaged } = setUpRebuild();
       damaged(kind, { offset: 10 });
       expect(table.get('a')?.corrupt).toBeDefined();
       expect(table.suspect).toBe(false);
@@ -289,14 +289,14 @@ describe('damage in the log', () => {
 
   test('in a create entry makes the table suspect', () => {
     for (const number of [3, 77]) {
-      const { table, damaged } = rebuilding();
+      const { table, damaged } = setUpRebuild();
       damaged(KIND.create, { number });
       expect([table.suspect, table.get('a')?.corrupt]).toEqual([true, undefined]);
     }
   });
 
   test('that cannot be attributed corrupts every open segment, citing the first lost range', () => {
-    const { table, rebuild, create, seal } = rebuilding();
+    const { table, rebuild, create, seal } = setUpRebuild();
     create(9, 'sealed', 0);
     seal(9, 0);
     rebuild.lost(100, 150);

@@ -7,13 +7,13 @@ import { batch, create, faulty, open, readAll, STATE, snapshot, temporaryDirecto
 // Core's guard stops most of these calls before they reach the engine, but the engine must give the same answers on its
 // own.
 
-const none = (code: string) => ({ code, outcome: 'none' });
+const notApplied = (code: string) => ({ code, outcome: 'none' });
 
 async function outcome(promise: Promise<unknown> | undefined): Promise<unknown> {
   return await promise?.catch((error: unknown) => error);
 }
 
-async function started(config = {}): Promise<{ dir: string; engine: StorageEngine; writer: SegmentWriter }> {
+async function startEngine(config = {}): Promise<{ dir: string; engine: StorageEngine; writer: SegmentWriter }> {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config });
   return { dir, engine, writer: await create(engine, 'a') };
@@ -26,10 +26,10 @@ async function* chunks(...given: Buffer[]): AsyncGenerator<Uint8Array> {
 }
 
 test('an append with a wrong base or aborted beforehand leaves no trace; one aborted later is still applied', async () => {
-  const { engine, writer } = await started();
-  expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(none('OFFSET_MISMATCH'));
+  const { engine, writer } = await startEngine();
+  expect(await outcome(writer.append([batch(1)], { base: 1 }))).toMatchObject(notApplied('OFFSET_MISMATCH'));
   const given = { base: 0, signal: AbortSignal.abort() };
-  expect(await outcome(writer.append([batch(0)], given))).toMatchObject(none('ABORTED'));
+  expect(await outcome(writer.append([batch(0)], given))).toMatchObject(notApplied('ABORTED'));
   expect(await outcome(writer.read(0, { maxBytes: 1, signal: given.signal }))).toMatchObject({ code: 'ABORTED' });
   const abort = new AbortController();
   const first = outcome(writer.append([batch(0)], { base: 0, signal: abort.signal }));
@@ -44,16 +44,16 @@ test('an append with a wrong base or aborted beforehand leaves no trace; one abo
 });
 
 test('a sealed, closed, fenced or deleted writer reports its state to appends and credit waits', async () => {
-  const { engine, writer } = await started();
+  const { engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   expect(await writer.seal()).toEqual({ end: 1 });
   expect(await writer.seal()).toEqual({ end: 1 });
   for (const call of [writer.append([batch(1)], { base: 1 }), writer.ready(1)])
-    expect(await outcome(call)).toMatchObject(none('SEGMENT_SEALED'));
+    expect(await outcome(call)).toMatchObject(notApplied('SEGMENT_SEALED'));
   const closed = await create(engine, 'b');
   await closed.close();
   for (const call of [closed.append([batch(0)], { base: 0 }), closed.ready(1), closed.seal()])
-    expect(await outcome(call)).toMatchObject(none('CLOSED'));
+    expect(await outcome(call)).toMatchObject(notApplied('CLOSED'));
   const fenced = await create(engine, 'c');
   await engine.recover('c', { epoch: 2 });
   for (const call of [fenced.append([batch(0)], { base: 0 }), fenced.ready(1)])
@@ -61,29 +61,29 @@ test('a sealed, closed, fenced or deleted writer reports its state to appends an
   // seal returns the same end as the recovery
   expect(await outcome(fenced.seal())).toEqual({ end: 0 });
   const deleted = await create(engine, 'd');
-  const behind = outcome(deleted.append([batch(0)], { base: 0 }));
+  const pendingAppend = outcome(deleted.append([batch(0)], { base: 0 }));
   await engine.delete('d');
   // the append precedes the deletion in the log
-  expect(await behind).toEqual({ next: 1 });
+  expect(await pendingAppend).toEqual({ next: 1 });
   expect(await outcome(deleted.seal())).toMatchObject({ code: 'FENCED' });
   await engine.close();
   expect(await outcome(deleted.append([batch(0)], { base: 0 }))).toMatchObject({ code: 'FENCED' });
 });
 
 test('a recovery of a sealed segment remembers the highest epoch, before and after a restart, and refuses a lower one', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
   const second = (await open(dir)).engine;
   expect(await second.recover('a', { epoch: 5 })).toEqual({ end: 1 });
   expect(await second.recover('a', { epoch: 5 })).toEqual({ end: 1 });
-  expect(await outcome(second.recover('a', { epoch: 4 }))).toMatchObject(none('FENCED'));
+  expect(await outcome(second.recover('a', { epoch: 4 }))).toMatchObject(notApplied('FENCED'));
   const crashed = await snapshot(dir);
   await second.close();
   for (const at of [dir, crashed]) {
     const third = (await open(at)).engine;
-    expect(await outcome(third.recover('a', { epoch: 4 }))).toMatchObject(none('FENCED'));
+    expect(await outcome(third.recover('a', { epoch: 4 }))).toMatchObject(notApplied('FENCED'));
     expect(await third.recover('a', { epoch: 5 })).toEqual({ end: 1 });
     expect(await third.recover('a', { epoch: 6 })).toEqual({ end: 1 });
     expect(await readAll(await third.openReader('a'), 0)).toEqual(batch(0));
@@ -92,18 +92,18 @@ test('a recovery of a sealed segment remembers the highest epoch, before and aft
 });
 
 test('ingest is idempotent per uid, with small and large pieces, even after a recovery', async () => {
-  const { engine } = await started();
+  const { engine } = await startEngine();
   const pieces = [batch(0, 300 * 1024), batch(1, 10), batch(2, 20)];
   const result = await engine.ingest('i', ingestion, chunks(...pieces));
   expect(result.bytes).toBe(Buffer.concat(pieces).length);
   expect(await engine.ingest('i', ingestion, chunks())).toEqual(result);
   expect(await outcome(engine.ingest('i', { ...ingestion, uid: 'two' }, chunks()))).toMatchObject(
-    none('SEGMENT_EXISTS'),
+    notApplied('SEGMENT_EXISTS'),
   );
   expect(await engine.recover('i', { epoch: 4 })).toEqual({ end: 3 });
   expect(await engine.ingest('i', ingestion, chunks())).toEqual(result);
   expect(await outcome(engine.ingest('i', { ...ingestion, uid: 'two' }, chunks()))).toMatchObject(
-    none('SEGMENT_EXISTS'),
+    notApplied('SEGMENT_EXISTS'),
   );
   const reader = await engine.openReader('i');
   expect(await readAll(reader, 0)).toEqual(Buffer.concat(pieces));
@@ -111,7 +111,7 @@ test('ingest is idempotent per uid, with small and large pieces, even after a re
   expect(await outcome(reader.read(0, { maxBytes: 1, signal: AbortSignal.abort() }))).toMatchObject({
     code: 'ABORTED',
   });
-  expect(await outcome(engine.ingest('a', ingestion, chunks()))).toMatchObject(none('SEGMENT_EXISTS'));
+  expect(await outcome(engine.ingest('a', ingestion, chunks()))).toMatchObject(notApplied('SEGMENT_EXISTS'));
   await engine.close();
 });
 
@@ -120,10 +120,10 @@ test('an ingest of unordered batches, or on a full disk, leaves nothing', async 
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs });
   for (const pieces of [[batch(1), batch(0)], [batch(2, 10, 2)]])
-    expect(await outcome(engine.ingest('i', ingestion, chunks(...pieces)))).toMatchObject(none('BATCH_INVALID'));
+    expect(await outcome(engine.ingest('i', ingestion, chunks(...pieces)))).toMatchObject(notApplied('BATCH_INVALID'));
   plan.budget(100_000);
   const large = chunks(batch(0, 300 * 1024));
-  expect(await outcome(engine.ingest('i', ingestion, large))).toMatchObject(none('DISK_FULL'));
+  expect(await outcome(engine.ingest('i', ingestion, large))).toMatchObject(notApplied('DISK_FULL'));
   plan.budget(undefined);
   expect(readdirSync(join(dir, 'segments'))).toEqual([]);
   expect(await engine.list({ prefix: '', limit: 9 })).toEqual([]);
@@ -131,7 +131,7 @@ test('an ingest of unordered batches, or on a full disk, leaves nothing', async 
 });
 
 test('lists segments by prefix and in pages, ignoring unrelated files', async () => {
-  const { dir, engine } = await started();
+  const { dir, engine } = await startEngine();
   await create(engine, 'b');
   await engine.ingest('c', ingestion, chunks(batch(0)));
   writeFileSync(join(dir, 'segments', 'notes.txt'), 'x');
@@ -147,14 +147,14 @@ test('lists segments by prefix and in pages, ignoring unrelated files', async ()
 });
 
 test('missing parts of a sealed segment are reported', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await writer.seal();
   await engine.close();
   const files = join(dir, 'segments');
   const second = (await open(dir)).engine;
   const reader = await second.openReader('a');
-  // truncated after the file was opened
+  // The file is truncated after it was opened.
   await reader.read(0, { maxBytes: 1 });
   truncateSync(join(files, 'a.log'), 5000);
   expect(await outcome(reader.read(20, { maxBytes: 100 }))).toMatchObject({ code: 'CORRUPT' });
@@ -163,7 +163,7 @@ test('missing parts of a sealed segment are reported', async () => {
   renameSync(join(files, 'a.footer'), join(files, 'kept'));
   expect(await outcome(third.openReader('a'))).toMatchObject({ code: 'SEGMENT_LOST' });
   expect(await outcome(third.recover('a', { epoch: 3 }))).toMatchObject({ code: 'SEGMENT_LOST' });
-  expect(await outcome(create(third, 'a'))).toMatchObject(none('SEGMENT_EXISTS'));
+  expect(await outcome(create(third, 'a'))).toMatchObject(notApplied('SEGMENT_EXISTS'));
   expect(await outcome(third.openReader('b'))).toMatchObject({ code: 'SEGMENT_UNKNOWN' });
   await third.delete('a');
   expect(readdirSync(files)).toEqual(['kept']);
@@ -171,7 +171,7 @@ test('missing parts of a sealed segment are reported', async () => {
 });
 
 test('damaged batch headers in a sealed log are reported by every kind of read', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await writer.seal();
   await engine.close();
@@ -219,7 +219,8 @@ test('the leftovers of an unfinished ingest are removed, with or without its foo
   await engine.ingest('whole', ingestion, chunks(batch(0)));
   await engine.close();
   const files = join(dir, 'segments');
-  // renamed up to the index; not renamed at all; a temporary file next to a complete segment
+  // Three leftovers: an ingest that renamed its log and index but not its footer, one that renamed nothing, and a
+  // temporary file next to a complete segment.
   for (const name of [
     'half.log',
     'half.index',
@@ -237,7 +238,7 @@ test('the leftovers of an unfinished ingest are removed, with or without its foo
 });
 
 test('a deleted and recreated segment is the new one after a crash, even if the old files reappear', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
@@ -258,7 +259,7 @@ test('a deleted and recreated segment is the new one after a crash, even if the 
 });
 
 test('a deleted segment stays deleted after a crash, even if its files reappear', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
@@ -276,7 +277,7 @@ test('a deleted segment stays deleted after a crash, even if its files reappear'
 });
 
 test('a recovered and then deleted segment stays deleted after a crash, even if its files reappear', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
@@ -296,7 +297,7 @@ test('a recovered and then deleted segment stays deleted after a crash, even if 
 });
 
 test('the state of a recovered segment is readable without its head file', async () => {
-  const { dir, engine, writer } = await started({ checkpointBytes: 16 * 1024 });
+  const { dir, engine, writer } = await startEngine({ checkpointBytes: 16 * 1024 });
   for (let base = 0; base < 40; base++) await writer.append([batch(base, 1000)], { base });
   await engine.close();
   const head = join(dir, 'segments', 'a.head');
@@ -312,7 +313,7 @@ test('the state of a recovered segment is readable without its head file', async
 });
 
 test('the highest recovery epoch of a sealed segment survives a crash and the following restart', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
@@ -322,13 +323,13 @@ test('the highest recovery epoch of a sealed segment survives a crash and the fo
   await second.close();
   for (let round = 0; round < 2; round++) {
     const again = (await open(crashed)).engine;
-    expect(await outcome(again.recover('a', { epoch: 7 }))).toMatchObject(none('FENCED'));
+    expect(await outcome(again.recover('a', { epoch: 7 }))).toMatchObject(notApplied('FENCED'));
     await again.close();
   }
 });
 
 test('log entries of a deleted segment do not apply to its successor of the same name', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   await writer.seal();
   await engine.close();
@@ -349,7 +350,7 @@ test('log entries of a deleted segment do not apply to its successor of the same
 });
 
 test('a seal interrupted by a crash keeps the data, and a log without a footer is left to the operator', async () => {
-  const { dir, engine, writer } = await started();
+  const { dir, engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   // moves the appended data from the log to the segment's file
   await engine.close();
@@ -366,7 +367,7 @@ test('a seal interrupted by a crash keeps the data, and a log without a footer i
 
 test('if the checkpoint is missing or damaged, any remaining file makes missing segments count as lost', async () => {
   for (const left of ['checkpoint', 'segments', 'wal']) {
-    const { dir, engine } = await started();
+    const { dir, engine } = await startEngine();
     await engine.delete('a');
     await engine.close();
     for (const part of ['checkpoint', 'segments', 'wal']) rmSync(join(dir, part), { recursive: true });

@@ -32,7 +32,7 @@ function garble(file: string, at: number): void {
   writeFileSync(file, bytes);
 }
 
-const ignoring: ReplayVisitor = { entry: () => {}, damaged: () => {}, lost: () => {} };
+const noopVisitor: ReplayVisitor = { entry: () => {}, damaged: () => {}, lost: () => {} };
 
 describe('the survey of a log', () => {
   test("finds each file's sequence, and which files are needed", async () => {
@@ -129,7 +129,7 @@ describe('a replay', () => {
     const { dir, ends } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const seen: number[] = [];
-    const visitor = { ...ignoring, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
+    const visitor = { ...noopVisitor, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
     const at = await replay(new LogReads(nodeFileSystem), files, START, 8192, visitor, ends[3]);
     expect(seen).toEqual([0, 1, 2, 3]);
     expect(at).toEqual({ end: ends[3], torn: false });
@@ -148,7 +148,7 @@ describe('a replay', () => {
     const { dir, ends } = await threeFiles();
     rmSync(path(dir, 0));
     expect((await replayed(dir, { position: 0, sequence: 1, offset: 0 })).gap).toEqual({ after: 0, before: 2 });
-    // but not if the file held nothing after the start position
+    // No gap is reported if the missing file held nothing after the start position.
     const position = ends[1] ?? 0;
     expect((await replayed(dir, { position, sequence: 1, offset: 8192 })).gap).toBeUndefined();
   });
@@ -158,7 +158,7 @@ describe('a replay', () => {
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const granted: ReplayFile = { path: path(dir, 7), sequence: 4, generation: 4 };
     const reads = new LogReads(nodeFileSystem);
-    expect(await replay(reads, [...files, granted], START, 8192, ignoring)).toMatchObject({ end: ends[5] });
+    expect(await replay(reads, [...files, granted], START, 8192, noopVisitor)).toMatchObject({ end: ends[5] });
     expect(reads.open).toBe(0);
   });
 
@@ -166,10 +166,10 @@ describe('a replay', () => {
     const { dir, ends } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const [first, second] = files;
-    if (first === undefined || second === undefined) throw new Error('there are three');
+    if (first === undefined || second === undefined) throw new Error('expected three log files');
     const other = { ...second, sequence: 9, generation: 5 };
     const seen: number[] = [];
-    const visitor = { ...ignoring, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
+    const visitor = { ...noopVisitor, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
     const result = await replay(new LogReads(nodeFileSystem), [first, other], START, 8192, visitor);
     expect(seen).toEqual([0, 1]);
     expect(result.end).toBe(ends[1]);
@@ -177,16 +177,16 @@ describe('a replay', () => {
 
   test('of no files ends where it starts', async () => {
     const from = { position: 77, sequence: 3, offset: 0 };
-    expect(await replay(new LogReads(nodeFileSystem), [], from, 8192, ignoring)).toEqual({ end: 77, torn: false });
+    expect(await replay(new LogReads(nodeFileSystem), [], from, 8192, noopVisitor)).toEqual({ end: 77, torn: false });
   });
 
   test('is bounded only by a next file with the expected sequence', async () => {
     const { dir } = await threeFiles();
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const [stale, file] = files;
-    if (stale === undefined || file === undefined) throw new Error('there are three');
+    if (stale === undefined || file === undefined) throw new Error('expected three log files');
     const seen: number[] = [];
-    const visitor = { ...ignoring, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
+    const visitor = { ...noopVisitor, entry: ({ offset }: { offset: number }) => void seen.push(offset) };
     const granted = { ...stale, sequence: 9, generation: 5 };
     await replay(new LogReads(nodeFileSystem), [file, granted], { ...START, sequence: 2 }, 8192, visitor);
     expect(seen).toEqual([2, 3]);
@@ -259,7 +259,7 @@ describe('a replay', () => {
     truncateSync(path(dir, 2), 4096);
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const lost: number[][] = [];
-    const visitor = { ...ignoring, lost: (from: number, to: number) => void lost.push([from, to]) };
+    const visitor = { ...noopVisitor, lost: (from: number, to: number) => void lost.push([from, to]) };
     const result = await replay(new LogReads(nodeFileSystem), files, START, 8192, visitor, ends[5]);
     expect([result, lost]).toEqual([{ end: ends[5], torn: false }, [[ends[4], ends[5]]]]);
   });
@@ -321,7 +321,7 @@ describe('a replay', () => {
     const { replay: files } = await surveyWal(nodeFileSystem, dir, 0);
     const seen: number[] = [];
     const visitor: ReplayVisitor = {
-      ...ignoring,
+      ...noopVisitor,
       entry: ({ offset, bodyBytes }, body, _file, place) => {
         if (bodyBytes === body.length && body.equals(bytes.subarray(place, place + bodyBytes))) seen.push(offset);
       },
@@ -371,7 +371,7 @@ describe('a replay', () => {
       rmSync(path(dir, 5));
       const files: ReplayFile[] = [{ path: path(dir, 0), sequence: 1, generation: 4 }];
       const lost: number[][] = [];
-      const visitor = { ...ignoring, lost: (from: number, to: number) => void lost.push([from, to]) };
+      const visitor = { ...noopVisitor, lost: (from: number, to: number) => void lost.push([from, to]) };
       const result = await replay(new LogReads(nodeFileSystem), files, START, 8192, visitor);
       expect([result, lost]).toEqual([{ end: log.position, torn: false }, []]);
     }

@@ -2,7 +2,7 @@ import { closeSync, openSync, readFileSync, truncateSync, writeFileSync, writeSy
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { cases, places } from '../../../test/support/seeds.ts';
+import { bytePositions, cases } from '../../../test/support/seeds.ts';
 import { temporaryDirectory } from './harness.ts';
 import { replayed, type TestEntry, TestLog } from './wal-log.ts';
 
@@ -62,7 +62,7 @@ test('a last group truncated or garbled at any byte ends the log at its last int
   const whole = readFileSync(path);
   const kept = [entry(1, 0), entry(2, 0)];
   const open = [entry(1, 1), entry(2, 1), entry(1, 2)];
-  for (const at of places(last.bytes))
+  for (const at of bytePositions(last.bytes))
     for (const how of ['cut', 'garbled', 'zeros'] as const) {
       writeFileSync(path, whole);
       if (how === 'cut') truncateSync(path, last.offset + at);
@@ -95,7 +95,7 @@ test('damage below a proven end is always reported, with its segment if the entr
   log.close();
   const whole = readFileSync(path);
   const size = (hit.bytes - 64) / 3;
-  for (const at of places(hit.bytes)) {
+  for (const at of bytePositions(hit.bytes)) {
     writeFileSync(path, whole);
     garble(path, hit.offset + at);
     const { entries, damaged, lost } = await replayed(dir);

@@ -4,14 +4,14 @@ import { type Progress, Ring } from '../src/wal/ring.ts';
 
 const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
 
-function begin(bytes: number, mostBytes?: number) {
-  const ring = new Ring(bytes, mostBytes);
+function setUp(bytes: number, maxBytes?: number) {
+  const ring = new Ring(bytes, maxBytes);
   const ints = new Int32Array(ring.control);
   const progress: Progress = { turn: 0, behind: 0, sequence: 0, offset: 0 };
-  const asleep = (): void => {
+  const markWorkerAsleep = (): void => {
     ints[CONTROL.sleeping] = 1;
   };
-  return { ring, ints, progress, memory: Buffer.from(ring.memory), asleep };
+  return { ring, ints, progress, memory: Buffer.from(ring.memory), asleep: markWorkerAsleep };
 }
 
 let woken = 0;
@@ -27,7 +27,7 @@ afterEach(() => {
 });
 
 test('writes are consecutive, and wrap around at the end', () => {
-  const { ring, memory } = begin(10);
+  const { ring, memory } = setUp(10);
   ring.write(Buffer.from('abcd'));
   ring.skip(2);
   expect([ring.free, ring.mark()]).toEqual([4, { published: 6, ringOffset: 6 }]);
@@ -46,7 +46,7 @@ test('writes are consecutive, and wrap around at the end', () => {
 });
 
 test('a large write is intact at any source and destination alignment', () => {
-  const { ring, memory } = begin(200_000);
+  const { ring, memory } = setUp(200_000);
   const source = Buffer.from(Uint8Array.from({ length: 150_010 }, (_, at) => at % 251));
   for (let start = 0; start < 10; start++) {
     const { ringOffset } = ring.mark();
@@ -58,7 +58,7 @@ test('a large write is intact at any source and destination alignment', () => {
 });
 
 test('the ring grows for an oversized entry once it is empty, and notifies the worker', () => {
-  const { ring, ints, memory } = begin(10, 16);
+  const { ring, ints, memory } = setUp(10, 16);
   ring.write(Buffer.from('abcdefgh'));
   expect([ring.fits(2), ring.fits(3), ring.fits(12)]).toEqual([true, false, false]);
   ring.consumed(0);
@@ -70,7 +70,7 @@ test('the ring grows for an oversized entry once it is empty, and notifies the w
 });
 
 test('published data wakes the worker, or keeps it from sleeping', () => {
-  const { ring, ints, asleep } = begin(100);
+  const { ring, ints, asleep: markWorkerAsleep } = setUp(100);
   ring.write(Buffer.from('abc'));
   expect(ints[CONTROL.published]).toBe(0);
   const before = ints[CONTROL.wake];
@@ -78,38 +78,38 @@ test('published data wakes the worker, or keeps it from sleeping', () => {
   expect(ints[CONTROL.published]).toBe(3);
   // the worker may be about to wait on the old value
   expect(ints[CONTROL.wake]).not.toBe(before);
-  asleep();
+  markWorkerAsleep();
   ring.write(Buffer.from('d'));
   ring.publish();
   expect([ints[CONTROL.published], woken]).toEqual([4, 1]);
 });
 
 test('mail wakes the worker, and increments the mail counter', () => {
-  const { ring, ints, asleep } = begin(100);
-  asleep();
+  const { ring, ints, asleep: markWorkerAsleep } = setUp(100);
+  markWorkerAsleep();
   ring.mailSent();
   expect([ints[CONTROL.mail], ints[CONTROL.wake], woken]).toEqual([1, 1, 1]);
 });
 
 test('an early publish is wanted only when the worker sleeps and much data is pending', () => {
-  const { ring, ints, asleep } = begin(1024 * 1024);
-  const much = 64 * 1024;
-  ring.skip(much);
+  const { ring, ints, asleep: markWorkerAsleep } = setUp(1024 * 1024);
+  const largeBytes = 64 * 1024;
+  ring.skip(largeBytes);
   expect(ring.isWaitedFor).toBe(false);
-  asleep();
+  markWorkerAsleep();
   expect(ring.isWaitedFor).toBe(true);
   ring.publish();
   expect(ring.isWaitedFor).toBe(false);
   ring.skip(1000);
   expect(ring.isWaitedFor).toBe(false);
-  ring.skip(much);
+  ring.skip(largeBytes);
   expect(ring.isWaitedFor).toBe(true);
   ints[CONTROL.sleeping] = 0;
   expect(ring.isWaitedFor).toBe(false);
 });
 
 test('a poll sees nothing while the worker is updating the counters', async () => {
-  const { ring, ints, progress } = begin(1000);
+  const { ring, ints, progress } = setUp(1000);
   expect(ring.look(progress)).toBe(false);
   ints[CONTROL.turn] = 1;
   expect(ring.look(progress)).toBe(false);
@@ -121,7 +121,7 @@ test('a poll sees nothing while the worker is updating the counters', async () =
 });
 
 test('a poll during which the counters change sees nothing, and the next sees everything', () => {
-  const { ring, ints, progress } = begin(1000);
+  const { ring, ints, progress } = setUp(1000);
   ring.skip(50);
   ints.set([2, 30, 4, 4096], CONTROL.turn);
   let late = true;

@@ -42,9 +42,9 @@ test('a segment that was open when the engine was closed is recovered to its end
 
 test('a recreated segment keeps its data, even if its predecessor was deleted while being checkpointed', async () => {
   const dir = await temporaryDirectory();
-  let goOn = (): void => {};
+  let resume = (): void => {};
   const gate = new Promise<void>((resolve) => {
-    goOn = resolve;
+    resume = resolve;
   });
   let reach = (): void => {};
   const reached = new Promise<void>((resolve) => {
@@ -74,7 +74,7 @@ test('a recreated segment keeps its data, even if its predecessor was deleted wh
   });
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setTimeout(resolve, 1));
   expect(deleted).toBe(false);
-  goOn();
+  resume();
   await deleting;
   const second = await create(engine, 'a', 50);
   await second.append([batch(50)], { base: 50 });

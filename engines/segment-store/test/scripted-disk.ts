@@ -21,17 +21,17 @@ export class ScriptedDisk implements SyncFileSystem {
 
   open(path: string, flags: 'r' | 'r+' | 'wx+' | 'r+ds' | 'wx+ds'): number {
     this.#call(`open ${flags}`, path);
-    if (flags.startsWith('wx') && this.files.has(path)) throw coded('EEXIST');
+    if (flags.startsWith('wx') && this.files.has(path)) throw errorWithCode('EEXIST');
     if (!this.files.has(path)) this.files.set(path, Buffer.alloc(0));
     return this.#fds.push(path) - 1;
   }
 
   read(fd: number, into: Uint8Array, position: number): number {
-    return (this.files.get(this.#of(fd)) ?? Buffer.alloc(0)).copy(into, 0, position);
+    return (this.files.get(this.#pathOf(fd)) ?? Buffer.alloc(0)).copy(into, 0, position);
   }
 
   writev(fd: number, buffers: readonly Uint8Array[], position: number): void {
-    const path = this.#of(fd);
+    const path = this.#pathOf(fd);
     this.#call('write', path);
     const bytes = Buffer.concat(buffers);
     const before = this.files.get(path) ?? Buffer.alloc(0);
@@ -44,7 +44,7 @@ export class ScriptedDisk implements SyncFileSystem {
   datasync(): void {}
 
   close(fd: number): void {
-    this.#call('close', this.#of(fd));
+    this.#call('close', this.#pathOf(fd));
   }
 
   rename(): void {}
@@ -55,7 +55,7 @@ export class ScriptedDisk implements SyncFileSystem {
     this.#call('syncDirectory', path);
   }
 
-  #of(fd: number): string {
+  #pathOf(fd: number): string {
     return this.#fds[fd] ?? '';
   }
 
@@ -66,6 +66,6 @@ export class ScriptedDisk implements SyncFileSystem {
   }
 }
 
-export function coded(code: string): Error {
+export function errorWithCode(code: string): Error {
   return Object.assign(new Error(`it said ${code}`), { code });
 }

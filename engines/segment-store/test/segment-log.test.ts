@@ -15,7 +15,7 @@ const paths = new SegmentPaths('/r');
 const LOG = paths.of('a', 'log');
 const INDEX = paths.of('a', 'index');
 
-interface Stored {
+interface StoredBatch {
   readonly base: number;
   readonly next: number;
   readonly timestamp: number;
@@ -26,16 +26,16 @@ interface Stored {
 /**
  * Test data by seed: offset gaps, multi-record batches, unordered timestamps, and a batch larger than one scan step.
  */
-const made = new Map<number, readonly Stored[]>();
-function stored(seed: number): readonly Stored[] {
-  const before = made.get(seed) ?? make(seed);
-  made.set(seed, before);
+const batchesBySeed = new Map<number, readonly StoredBatch[]>();
+function stored(seed: number): readonly StoredBatch[] {
+  const before = batchesBySeed.get(seed) ?? generateBatches(seed);
+  batchesBySeed.set(seed, before);
   return before;
 }
 
-function make(seed: number): Stored[] {
+function generateBatches(seed: number): StoredBatch[] {
   const random = new SeededRandom(seed);
-  const all: Stored[] = [];
+  const all: StoredBatch[] = [];
   let offset = BASE;
   let position = 0;
   for (let i = 0; i < 60; i++) {
@@ -51,10 +51,13 @@ function make(seed: number): Stored[] {
   return all;
 }
 
-const fileOf = (batches: readonly Stored[]): Buffer => Buffer.concat(batches.map(({ bytes }) => bytes));
+const fileOf = (batches: readonly StoredBatch[]): Buffer => Buffer.concat(batches.map(({ bytes }) => bytes));
 
 /** A log stored entirely in its file, with its index. Every file read is recorded. */
-function world(batches: readonly Stored[], { end = batches.at(-1)?.next ?? BASE, file = fileOf(batches) } = {}) {
+function logInFile(
+  batches: readonly StoredBatch[],
+  { end = batches.at(-1)?.next ?? BASE, file = fileOf(batches) } = {},
+) {
   const whole = new SparseIndex(INTERVAL);
   for (const { base, position, timestamp } of batches) whole.add(base, position, timestamp);
   const files = new Map([
@@ -95,13 +98,13 @@ describe('a segment in its file', () => {
     const file = fileOf(batches);
     for (let from = BASE; from <= end + 1; from++) {
       // a new log each time, so that no cached read position helps
-      const { log } = world(batches, { end, file });
+      const { log } = logInFile(batches, { end, file });
       for (const maxBytes of [1, 5000, 1 << 20]) {
-        const read = await world(batches, { end, file }).log.read(from, maxBytes);
+        const read = await logInFile(batches, { end, file }).log.read(from, maxBytes);
         const first = batches.findIndex(({ next }) => next > from);
         if (first < 0) expect(read).toEqual({ bytes: new Uint8Array(0), next: end });
         else {
-          const wanted: Stored[] = [];
+          const wanted: StoredBatch[] = [];
           let sum = 0;
           for (const one of batches.slice(first)) {
             if (wanted.length > 0 && sum + one.bytes.length > maxBytes) break;
@@ -121,18 +124,20 @@ describe('a segment in its file', () => {
     const file = fileOf(batches);
     for (let timestamp = -1; timestamp <= 1001; timestamp += 7) {
       const wanted = batches.find((one) => one.timestamp >= timestamp)?.base;
-      expect(await world(batches, { file }).log.offsetForTimestamp(timestamp)).toBe(wanted);
+      expect(await logInFile(batches, { file }).log.offsetForTimestamp(timestamp)).toBe(wanted);
     }
-    const most = Math.max(...batches.map(({ timestamp }) => timestamp));
-    expect(await world(batches).log.offsetForTimestamp(most)).toBe(batches.find((one) => one.timestamp === most)?.base);
+    const maxTimestamp = Math.max(...batches.map(({ timestamp }) => timestamp));
+    expect(await logInFile(batches).log.offsetForTimestamp(maxTimestamp)).toBe(
+      batches.find((one) => one.timestamp === maxTimestamp)?.base,
+    );
   });
 
   test('needs no read for a timestamp after the last batch, or for an empty segment', async () => {
     const batches = stored(1);
-    const { log, reads } = world(batches);
+    const { log, reads } = logInFile(batches);
     expect(await log.offsetForTimestamp(5000)).toBeUndefined();
     expect(reads).toEqual([]);
-    const empty = world([], { end: BASE + 4 });
+    const empty = logInFile([], { end: BASE + 4 });
     expect(await empty.log.offsetForTimestamp(-(2 ** 53))).toBeUndefined();
     for (const from of [BASE, BASE + 2, BASE + 4])
       expect(await empty.log.read(from, 100)).toEqual({ bytes: new Uint8Array(0), next: BASE + 4 });
@@ -141,11 +146,11 @@ describe('a segment in its file', () => {
 
   test.each([0, 1, 2, 3, 4])('resumes without a search where one of the last four reads ended: %i', async (which) => {
     const batches = stored(2);
-    const { log, reads } = world(batches);
+    const { log, reads } = logInFile(batches);
     const ends: { readonly next: number; readonly position: number }[] = [];
     for (const at of [3, 12, 20, 40, 50]) {
       const one = batches[at];
-      if (one === undefined) throw new Error('there are fewer');
+      if (one === undefined) throw new Error('the test data has too few batches');
       expect((await log.read(one.base, 1)).next).toBe(one.next);
       ends.push({ next: one.next, position: one.position + one.bytes.length });
     }
@@ -160,7 +165,7 @@ describe('a segment in its file', () => {
   test('scans few bytes before the target', async () => {
     const batches = stored(3);
     const last = batches.at(-1);
-    const { log, reads } = world(batches);
+    const { log, reads } = logInFile(batches);
     expect((await log.read(last?.base ?? 0, 1)).next).toBe(last?.next);
     const positions = reads.filter((read) => read.startsWith('log')).map((read) => Number(read.split(' ')[1]));
     expect((last?.position ?? 0) - Math.min(...positions)).toBeLessThan(2 * INTERVAL + 4100);
@@ -171,8 +176,8 @@ describe('a segment in its file', () => {
  * Puts the first `inFile` batches in the file, those up to `inLog` in a log file, four per entry, and the rest in
  * memory.
  */
-function spread(batches: readonly Stored[], inFile: number, inLog: number, end = batches.at(-1)?.next ?? BASE) {
-  const { log, files } = world(batches.slice(0, inFile));
+function splitLog(batches: readonly StoredBatch[], inFile: number, inLog: number, end = batches.at(-1)?.next ?? BASE) {
+  const { log, files } = logInFile(batches.slice(0, inFile));
   // the file does not exist until something is written to it
   if (inFile === 0) files.delete(LOG);
   const logged = Buffer.concat([Buffer.alloc(1000), ...batches.slice(inFile, inLog).map(({ bytes }) => bytes)]);
@@ -223,22 +228,22 @@ describe('a segment in its file, in the log, and in memory', () => {
   ])('is read across all of them: %i batches in the file, up to %i in the log', async (inFile, inLog) => {
     const batches = stored(2);
     const all = Buffer.concat(batches.map(({ bytes }) => bytes));
-    const { log } = spread(batches, inFile, inLog);
+    const { log } = splitLog(batches, inFile, inLog);
     expect([log.bytes, log.end, log.index.maxTimestamp]).toEqual([
       all.length,
       batches.at(-1)?.next,
       Math.max(...batches.map(({ timestamp }) => timestamp)),
     ]);
     await log.loadIndex();
-    expect(log.index.entries).toEqual(world(batches).whole.entries);
+    expect(log.index.entries).toEqual(logInFile(batches).whole.entries);
     for (const one of batches)
       for (const maxBytes of [1, 9000, 1 << 20]) {
         // both a fresh log and one that continues from earlier reads
-        for (const of of batches.indexOf(one) % 7 === 0 ? [spread(batches, inFile, inLog).log, log] : [log]) {
+        for (const of of batches.indexOf(one) % 7 === 0 ? [splitLog(batches, inFile, inLog).log, log] : [log]) {
           const { bytes, next } = await of.read(one.base, maxBytes);
           expect(all.subarray(one.position, one.position + bytes.length).equals(bytes)).toBe(true);
-          const behind = batches.find(({ position }) => position >= one.position + bytes.length);
-          expect(next).toBe(behind === undefined ? log.end : batches[batches.indexOf(behind) - 1]?.next);
+          const following = batches.find(({ position }) => position >= one.position + bytes.length);
+          expect(next).toBe(following === undefined ? log.end : batches[batches.indexOf(following) - 1]?.next);
           expect(bytes.length).toBeLessThanOrEqual(Math.max(maxBytes, one.bytes.length));
         }
       }
@@ -250,7 +255,7 @@ describe('a segment in its file, in the log, and in memory', () => {
     const batches = stored(3);
     const all = Buffer.concat(batches.map(({ bytes }) => bytes));
     for (const inFile of [0, 10]) {
-      const { log, state, move } = spread(batches, inFile, 50);
+      const { log, state, move } = splitLog(batches, inFile, 50);
       let left = turns;
       state.beforeRead = async () => {
         if (left-- > 0) await move(turns === 1 ? all.length : 3000);
@@ -266,8 +271,8 @@ describe('a segment in its file, in the log, and in memory', () => {
 test('a sequential read into a trailing gap returns no data', async () => {
   const batches = stored(1);
   const last = batches.at(-1);
-  if (last === undefined) throw new Error('there are some');
-  const { log } = world(batches, { end: last.next + 5 });
+  if (last === undefined) throw new Error('the test data has no batches');
+  const { log } = logInFile(batches, { end: last.next + 5 });
   expect((await log.read(last.base, 1)).next).toBe(last.next);
   expect(await log.read(last.next, 100)).toEqual({ bytes: new Uint8Array(0), next: last.next + 5 });
 });
@@ -275,7 +280,7 @@ test('a sequential read into a trailing gap returns no data', async () => {
 describe('the index of a segment', () => {
   test('is loaded once for concurrent callers', async () => {
     const batches = stored(1);
-    const { log, reads, whole } = world(batches);
+    const { log, reads, whole } = logInFile(batches);
     await Promise.all([log.loadIndex(), log.loadIndex(), log.offsetForTimestamp(500)]);
     expect(reads.filter((read) => read.startsWith('index'))).toEqual([`index 0 ${(whole.count + 1) * 32}`]);
     expect(log.index.entries).toEqual(whole.entries);
@@ -285,11 +290,11 @@ describe('the index of a segment', () => {
   });
 
   test.each([
-    ['is gone', () => undefined],
-    ['is cut', (bytes: Buffer) => bytes.subarray(0, -1)],
+    ['is missing', () => undefined],
+    ['is truncated', (bytes: Buffer) => bytes.subarray(0, -1)],
     ['is damaged', (bytes: Buffer) => bytes.map((byte, at) => (at === 40 ? byte ^ 1 : byte))],
   ])('is rebuilt from the log when it %s, and saved again from the start', async (_, change) => {
-    const { log, files, whole } = world(stored(1));
+    const { log, files, whole } = logInFile(stored(1));
     const changed = change(files.get(INDEX) ?? Buffer.alloc(0));
     if (changed === undefined) files.delete(INDEX);
     else files.set(INDEX, Buffer.from(changed));
@@ -300,7 +305,7 @@ describe('the index of a segment', () => {
   });
 
   test('is loaded again after a failure', async () => {
-    const { log, files, whole } = world(stored(1));
+    const { log, files, whole } = logInFile(stored(1));
     const bytes = files.get(LOG) ?? Buffer.alloc(0);
     files.delete(INDEX);
     files.delete(LOG);
@@ -312,17 +317,17 @@ describe('the index of a segment', () => {
 
   test('is rebuilt only for the saved part, because later entries are in memory', async () => {
     const batches = stored(2);
-    const { log, files } = world(batches.slice(0, 40));
+    const { log, files } = logInFile(batches.slice(0, 40));
     for (const { bytes, next } of batches.slice(40)) log.commit([bytes], next);
     files.delete(INDEX);
     await log.loadIndex();
-    expect(log.index.entries).toEqual(world(batches).whole.entries);
+    expect(log.index.entries).toEqual(logInFile(batches).whole.entries);
   });
 });
 
 describe('an externally modified file', () => {
   const lost = async (change: (files: Map<string, Buffer>, log: SegmentLog) => void, from = BASE + 60) => {
-    const { log, files } = world(stored(1));
+    const { log, files } = logInFile(stored(1));
     change(files, log);
     return await log.read(from, 100).then(
       () => undefined,
@@ -350,7 +355,7 @@ describe('an externally modified file', () => {
   });
 
   test('is reported when truncated, with the expected byte position', async () => {
-    const { log, files } = world(stored(1));
+    const { log, files } = logInFile(stored(1));
     files.set(LOG, (files.get(LOG) ?? Buffer.alloc(0)).subarray(0, 70));
     await expect(log.read(BASE, 100)).rejects.toMatchObject({
       code: 'CORRUPT',
@@ -372,44 +377,44 @@ describe('an externally modified file', () => {
     const batches = stored(1);
     for (const at of [0, 25]) {
       const one = batches[at];
-      if (one === undefined) throw new Error('there are fewer');
+      if (one === undefined) throw new Error('the test data has too few batches');
       const garble = (files: Map<string, Buffer>): void => {
         const bytes = files.get(LOG) ?? Buffer.alloc(0);
         bytes.writeInt32BE(length(bytes.length - one.position), one.position + 8);
       };
-      const what = {
+      const expectedError = {
         code: 'CORRUPT',
         message: expect.stringContaining(`Expected a batch at byte ${one.position}, but found none`),
       };
-      expect(await lost(garble, one.base)).toMatchObject(what);
-      // between two index entries
-      const { log, files } = world(batches);
+      expect(await lost(garble, one.base)).toMatchObject(expectedError);
+      // Without the index, the rebuild also finds the bad length when it is between two index entries.
+      const { log, files } = logInFile(batches);
       garble(files);
       files.delete(INDEX);
-      await expect(log.loadIndex()).rejects.toMatchObject(what);
+      await expect(log.loadIndex()).rejects.toMatchObject(expectedError);
     }
   });
 
   test('is reported when it ends with less than a header', async () => {
     const batches = stored(1);
     const last = batches.at(-1);
-    if (last === undefined) throw new Error('there are some');
-    const { files } = world(batches);
+    if (last === undefined) throw new Error('the test data has no batches');
+    const { files } = logInFile(batches);
     const bytes = Buffer.concat([files.get(LOG) ?? Buffer.alloc(0), Buffer.alloc(30)]);
     const facts = { base: BASE, end: last.next + 1, bytes: bytes.length, index: new SparseIndex(INTERVAL) };
     const read = async (_: Buffer, at: number, length: number, position: number) => {
       return bytes.copy(_, at, position, position + length);
     };
     const cache = { with: (_: string, __: boolean, use: (file: FileHandle) => unknown) => use({ read } as never) };
-    const begin = () => new SegmentLog('a', paths, cache as unknown as FileCache, facts);
-    const what = {
+    const openLog = () => new SegmentLog('a', paths, cache as unknown as FileCache, facts);
+    const expectedError = {
       code: 'CORRUPT',
       message: expect.stringContaining(`Expected a batch at byte ${last.position + last.bytes.length}`),
     };
-    await expect(begin().read(last.next, 100)).rejects.toMatchObject(what);
-    const log = begin();
+    await expect(openLog().read(last.next, 100)).rejects.toMatchObject(expectedError);
+    const log = openLog();
     await log.read(last.base, 1);
-    await expect(log.read(last.next, 100)).rejects.toMatchObject(what);
+    await expect(log.read(last.next, 100)).rejects.toMatchObject(expectedError);
   });
 
   test('is not suspected for a last batch of minimum size', async () => {
@@ -418,14 +423,14 @@ describe('an externally modified file', () => {
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: first, position: 0 },
       { base: BASE + 1, next: BASE + 2, timestamp: 1001 + BASE, bytes: small, position: first.length },
     ];
-    expect((await world(stored).log.read(BASE + 1, 1)).bytes).toEqual(small);
-    // as the first batch of a scan step
+    expect((await logInFile(stored).log.read(BASE + 1, 1)).bytes).toEqual(small);
+    // The same, when the small batch is the first of a scan step.
     const cut = 64 * 1024 - 61;
     const large = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: batch(BASE, cut), position: 0 },
       { base: BASE + 1, next: BASE + 2, timestamp: 1001 + BASE, bytes: small, position: cut + 61 },
     ];
-    expect((await world(large).log.read(BASE + 1, 1)).bytes).toEqual(small);
+    expect((await logInFile(large).log.read(BASE + 1, 1)).bytes).toEqual(small);
   });
 
   test('is not suspected for batches of the smallest and largest possible size', async () => {
@@ -434,9 +439,9 @@ describe('an externally modified file', () => {
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: small, position: 0 },
       { base: BASE + 1, next: BASE + 2, timestamp: 1001 + BASE, bytes: last, position: small.length },
     ];
-    const { log, files } = world(stored);
+    const { log, files } = logInFile(stored);
     expect((await log.read(BASE, 1)).bytes).toEqual(small);
-    expect((await world(stored).log.read(BASE + 1, 1)).bytes).toEqual(last);
+    expect((await logInFile(stored).log.read(BASE + 1, 1)).bytes).toEqual(last);
     files.delete(INDEX);
     await log.loadIndex();
     expect(await log.offsetForTimestamp(1001 + BASE)).toBe(BASE + 1);

@@ -5,17 +5,17 @@ import type { FileCache } from '../src/file-cache.ts';
 import { OpenSegment } from '../src/segment/open-segment.ts';
 import { SegmentPaths } from '../src/segment/segment-files.ts';
 import { SegmentLog } from '../src/segment/segment-log.ts';
-import { fenced, StoreWriter } from '../src/segment/segment-writer.ts';
+import { fencedError, StoreWriter } from '../src/segment/segment-writer.ts';
 import { SparseIndex } from '../src/segment/sparse-index.ts';
 import { SegmentTable } from '../src/segment-table.ts';
 import type { Pending, Wal } from '../src/wal/wal.ts';
 import type { WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
 
-const broken = new StorageError('IO_ERROR', 'the disk is broken');
-const none = (code: string) => ({ code, outcome: 'none' });
+const diskError = new StorageError('IO_ERROR', 'the disk is broken');
+const notApplied = (code: string) => ({ code, outcome: 'none' });
 
-function begin() {
+function setUp() {
   const index = new SparseIndex(4096);
   // no file is read here
   const log = new SegmentLog('a', new SegmentPaths('dir'), {} as FileCache, { base: 5, end: 5, bytes: 0, index });
@@ -67,7 +67,7 @@ function begin() {
 }
 
 test('an append is committed when it is on the disk, and not before', async () => {
-  const { segment, table, asked, writer } = begin();
+  const { segment, table, asked, writer } = setUp();
   const appended = writer.append([batch(5, 10), batch(6, 20, 3)], { base: 5 });
   expect(writer.offsets()).toEqual({ base: 5, committed: 5, end: 9, sealed: false });
   expect(asked.appends[0]?.fields).toEqual([7, 2, 5, 4, 2 * 61 + 30]);
@@ -79,24 +79,24 @@ test('an append is committed when it is on the disk, and not before', async () =
 });
 
 test('a failed append fails its writer, which refuses all later calls with that cause', async () => {
-  const { asked, append, writer } = begin();
+  const { asked, append, writer } = setUp();
   const first = append(5);
-  asked.appends[0]?.pending.failed(broken);
-  expect(await first).toBe(broken);
-  expect(await append(6)).toMatchObject({ ...none('WRITER_FAILED'), cause: broken, hint: expect.any(String) });
-  await expect(writer.ready(1)).rejects.toMatchObject(none('WRITER_FAILED'));
-  await expect(writer.seal()).rejects.toMatchObject(none('WRITER_FAILED'));
+  asked.appends[0]?.pending.failed(diskError);
+  expect(await first).toBe(diskError);
+  expect(await append(6)).toMatchObject({ ...notApplied('WRITER_FAILED'), cause: diskError, hint: expect.any(String) });
+  await expect(writer.ready(1)).rejects.toMatchObject(notApplied('WRITER_FAILED'));
+  await expect(writer.seal()).rejects.toMatchObject(notApplied('WRITER_FAILED'));
   expect(asked.appends.length).toBe(1);
 });
 
 test('an append that becomes durable after its writer failed is applied, but acknowledged only after a takeover', async () => {
   for (const [failure, settled] of [
-    [broken, broken],
+    [diskError, diskError],
     [undefined, { next: 6 }],
   ] as const) {
-    const { segment, asked, append } = begin();
+    const { segment, asked, append } = setUp();
     const appended = append(5);
-    segment.fail(failure ?? fenced(segment, 'taken over'));
+    segment.fail(failure ?? fencedError(segment, 'taken over'));
     asked.appends[0]?.pending.durable();
     expect(await appended).toEqual(settled);
     expect([segment.log.end, segment.dispatched]).toEqual([6, 6]);
@@ -104,8 +104,8 @@ test('an append that becomes durable after its writer failed is applied, but ack
 });
 
 test("an append that becomes durable after its segment's deletion is not applied", async () => {
-  for (const failure of [undefined, broken]) {
-    const { segment, asked, append } = begin();
+  for (const failure of [undefined, diskError]) {
+    const { segment, asked, append } = setUp();
     const appended = append(5);
     segment.deleted = true;
     if (failure !== undefined) segment.fail(failure);
@@ -116,24 +116,24 @@ test("an append that becomes durable after its segment's deletion is not applied
 });
 
 test('nothing is accepted once the log is dead', async () => {
-  const { asked, may, append, writer } = begin();
-  may.dead = broken;
-  expect(await append(5)).toMatchObject({ ...none('WRITER_FAILED'), cause: broken });
-  await expect(writer.ready(1)).rejects.toMatchObject(none('WRITER_FAILED'));
-  await expect(writer.seal()).rejects.toMatchObject(none('WRITER_FAILED'));
+  const { asked, may, append, writer } = setUp();
+  may.dead = diskError;
+  expect(await append(5)).toMatchObject({ ...notApplied('WRITER_FAILED'), cause: diskError });
+  await expect(writer.ready(1)).rejects.toMatchObject(notApplied('WRITER_FAILED'));
+  await expect(writer.seal()).rejects.toMatchObject(notApplied('WRITER_FAILED'));
   expect([asked.appends, asked.seals]).toEqual([[], []]);
 });
 
 test('nothing is accepted without capacity, and a refused append leaves no trace', async () => {
-  const { asked, may, append, writer } = begin();
+  const { asked, may, append, writer } = setUp();
   may.hasRoom = false;
-  expect(await append(5)).toMatchObject(none('BACKPRESSURE'));
+  expect(await append(5)).toMatchObject(notApplied('BACKPRESSURE'));
   may.hasRoom = true;
   may.full = true;
-  expect(await append(5)).toMatchObject(none('BACKPRESSURE'));
+  expect(await append(5)).toMatchObject(notApplied('BACKPRESSURE'));
   may.full = false;
   may.admit = false;
-  expect(await append(5)).toMatchObject({ ...none('DISK_FULL'), hint: expect.any(String) });
+  expect(await append(5)).toMatchObject({ ...notApplied('DISK_FULL'), hint: expect.any(String) });
   may.admit = true;
   expect([asked.appends, writer.offsets().end]).toEqual([[], 5]);
   void append(5);
@@ -141,14 +141,14 @@ test('nothing is accepted without capacity, and a refused append leaves no trace
 });
 
 test('credit guarantees one append, unless the ring itself is full', async () => {
-  const { asked, may, wait, append, writer } = begin();
+  const { asked, may, wait, append, writer } = setUp();
   expect(writer.ready(1)).toBeUndefined();
   let free = (): void => {};
   wait.writeBack = new Promise((resolve) => {
     free = resolve;
   });
-  const told: string[] = [];
-  const ready = writer.ready(1)?.then(() => told.push('ready'));
+  const events: string[] = [];
+  const ready = writer.ready(1)?.then(() => events.push('ready'));
   let room = (): void => {};
   wait.room = new Promise((resolve) => {
     room = resolve;
@@ -156,30 +156,30 @@ test('credit guarantees one append, unless the ring itself is full', async () =>
   free();
   await new Promise((resolve) => setImmediate(resolve));
   // write-back has capacity, but the log does not
-  expect(told).toEqual([]);
+  expect(events).toEqual([]);
   room();
   await ready;
   may.full = true;
   expect(writer.ready(1)).toBeUndefined();
   may.hasRoom = false;
   expect(writer.ready(1)).toBeInstanceOf(Promise);
-  expect(await append(5)).toMatchObject(none('BACKPRESSURE'));
+  expect(await append(5)).toMatchObject(notApplied('BACKPRESSURE'));
   may.hasRoom = true;
   void append(5);
   expect(asked.appends.length).toBe(1);
-  expect(await append(6)).toMatchObject(none('BACKPRESSURE'));
+  expect(await append(6)).toMatchObject(notApplied('BACKPRESSURE'));
 });
 
 test('a wait for credit fails if the writer failed meanwhile', async () => {
-  const { segment, wait, writer } = begin();
+  const { segment, wait, writer } = setUp();
   wait.room = Promise.resolve();
   const ready = writer.ready(1);
-  segment.fail(broken);
-  await expect(ready).rejects.toMatchObject(none('WRITER_FAILED'));
+  segment.fail(diskError);
+  await expect(ready).rejects.toMatchObject(notApplied('WRITER_FAILED'));
 });
 
 test('a flush waits only when appends are in flight', async () => {
-  const { asked, append, writer } = begin();
+  const { asked, append, writer } = setUp();
   await writer.flush();
   expect(asked.flushes).toBe(0);
   void append(5);
@@ -191,12 +191,12 @@ test('a flush waits only when appends are in flight', async () => {
 });
 
 test('a seal follows in-flight appends, and completes once it is durable', async () => {
-  const { segment, table, asked, append, writer } = begin();
+  const { segment, table, asked, append, writer } = setUp();
   void append(5);
   const sealed = writer.seal();
   expect(asked.seals[0]?.fields).toEqual({ number: 7, epoch: 2, offset: 6 });
   expect(segment.sealed).toBe(false);
-  expect(await append(6)).toMatchObject(none('SEGMENT_SEALED'));
+  expect(await append(6)).toMatchObject(notApplied('SEGMENT_SEALED'));
   asked.appends[0]?.pending.durable();
   table.takeDirty();
   asked.seals[0]?.done();
@@ -205,9 +205,9 @@ test('a seal follows in-flight appends, and completes once it is durable', async
 });
 
 test('a failed seal fails the writer, because its outcome is unknown', async () => {
-  const { segment, asked, append, writer } = begin();
-  asked.sealFails = broken;
-  await expect(writer.seal()).rejects.toBe(broken);
-  expect([segment.failure, segment.sealed]).toEqual([broken, false]);
-  expect(await append(5)).toMatchObject({ ...none('WRITER_FAILED'), cause: broken });
+  const { segment, asked, append, writer } = setUp();
+  asked.sealFails = diskError;
+  await expect(writer.seal()).rejects.toBe(diskError);
+  expect([segment.failure, segment.sealed]).toEqual([diskError, false]);
+  expect(await append(5)).toMatchObject({ ...notApplied('WRITER_FAILED'), cause: diskError });
 });

@@ -36,13 +36,13 @@ test('the event loop keeps running while thousands of appends settle', async () 
   const appends = Array.from({ length: 5000 }, (_, at) =>
     writer.append([batch(at, 100)], { base: at }).then(() => settled.push(at)),
   );
-  let most = 0;
+  let maxPerTick = 0;
   for (let before = 0; settled.length < appends.length; before = settled.length) {
     await new Promise((resolve) => setImmediate(resolve));
-    most = Math.max(most, settled.length - before);
+    maxPerTick = Math.max(maxPerTick, settled.length - before);
   }
   await Promise.all(appends);
-  expect(most).toBeLessThanOrEqual(1024);
+  expect(maxPerTick).toBeLessThanOrEqual(1024);
   expect(settled).toEqual(Array.from({ length: 5000 }, (_, at) => at));
   await engine.close();
 });
@@ -69,25 +69,25 @@ test.each(['create', 'recover', 'delete'])('a %s that is overtaken by a close is
   await first.engine.close();
 
   const closed = Promise.withResolvers();
-  let holds = false;
+  let blockNextOpen = false;
   const fs = {
     ...nodeFileSystem,
     open: async (path, flags) => {
-      if (holds) {
-        holds = false;
+      if (blockNextOpen) {
+        blockNextOpen = false;
         await closed.promise;
       }
       return await nodeFileSystem.open(path, flags);
     },
   };
   const { engine } = await open(dir, { fs });
-  holds = true;
+  blockNextOpen = true;
   const overtaken = {
     create: () => create(engine, 'new'),
     recover: () => engine.recover('sealed', { epoch: 9 }),
     delete: () => engine.delete('sealed'),
   }[call]();
-  await expect.poll(() => holds).toBe(false);
+  await expect.poll(() => blockNextOpen).toBe(false);
   await engine.close();
   closed.resolve();
   await expect(overtaken).rejects.toMatchObject({ code: 'CLOSED' });

@@ -11,10 +11,10 @@ import { SparseIndex } from '../src/segment/sparse-index.ts';
 import { bodyOf, checkLog, exists, footerOf, readFooter, stateOf } from '../src/segment/stored.ts';
 import { SegmentTable } from '../src/segment-table.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 const paths = new SegmentPaths('/r');
-const FACTS: Descriptor = {
+const DESCRIPTOR: Descriptor = {
   number: 3,
   nonce: 77,
   sealed: true,
@@ -29,9 +29,9 @@ const FACTS: Descriptor = {
   lastIndexed: 400,
   digest: 99,
 };
-const FOOTER = encodeDescriptor(FACTS, 'a uid', Buffer.from('a fold'));
+const FOOTER = encodeDescriptor(DESCRIPTOR, 'a uid', Buffer.from('a fold'));
 
-function world(files: Readonly<Record<string, Buffer>> = {}) {
+function diskWith(files: Readonly<Record<string, Buffer>> = {}) {
   const disk = new MemoryDisk();
   for (const [name, bytes] of Object.entries(files)) disk.files.set(`/r/segments/${name}`, bytes);
   return disk;
@@ -44,27 +44,27 @@ const flipped = (bytes: Buffer, at: number): Buffer => {
 };
 
 /** A file system on which every open fails with this code. */
-function failing(code: string) {
-  return { ...new MemoryDisk().fs, open: () => Promise.reject(coded(code)) };
+function failingFileSystem(code: string) {
+  return { ...new MemoryDisk().fs, open: () => Promise.reject(errorWithCode(code)) };
 }
 
 describe("a segment's files hold", () => {
   test('the footer, which is either intact or an error', async () => {
-    expect(await readFooter(world({ 'a.footer': FOOTER }).fs, paths, 'a')).toEqual(FACTS);
-    expect(await readFooter(world().fs, paths, 'a')).toBeUndefined();
+    expect(await readFooter(diskWith({ 'a.footer': FOOTER }).fs, paths, 'a')).toEqual(DESCRIPTOR);
+    expect(await readFooter(diskWith().fs, paths, 'a')).toBeUndefined();
     for (const bytes of [flipped(FOOTER, 40), FOOTER.subarray(0, 127), Buffer.alloc(0)])
-      await expect(readFooter(world({ 'a.footer': bytes }).fs, paths, 'a')).rejects.toMatchObject({
+      await expect(readFooter(diskWith({ 'a.footer': bytes }).fs, paths, 'a')).rejects.toMatchObject({
         code: 'CORRUPT',
         where: 'segment a, /r/segments/a.footer',
         hint: expect.stringContaining('--accept-loss'),
       });
-    await expect(readFooter(failing('EIO'), paths, 'a')).rejects.toMatchObject({ code: 'EIO' });
+    await expect(readFooter(failingFileSystem('EIO'), paths, 'a')).rejects.toMatchObject({ code: 'EIO' });
   });
 
   test('the uid and state, in the footer or else the head, and never read from a damaged file', async () => {
-    const head = encodeDescriptor({ ...FACTS, sealed: false }, '', Buffer.from('of the head'));
+    const head = encodeDescriptor({ ...DESCRIPTOR, sealed: false }, '', Buffer.from('of the head'));
     const bodies = { 'a.footer': FOOTER, 'b.head': head, 'c.footer': FOOTER, 'c.head': head };
-    const { fs } = world(bodies);
+    const { fs } = diskWith(bodies);
     expect(await bodyOf(fs, paths, 'a')).toEqual({ uid: 'a uid', state: Buffer.from('a fold') });
     expect((await stateOf(fs, paths, 'b')).toString()).toBe('of the head');
     expect((await stateOf(fs, paths, 'c')).toString()).toBe('a fold');
@@ -72,20 +72,20 @@ describe("a segment's files hold", () => {
     // damage in the fields, and in the body after them
     for (const at of [40, FOOTER.length - 1])
       for (const kind of ['footer', 'head'])
-        await expect(stateOf(world({ [`a.${kind}`]: flipped(FOOTER, at) }).fs, paths, 'a')).rejects.toMatchObject({
+        await expect(stateOf(diskWith({ [`a.${kind}`]: flipped(FOOTER, at) }).fs, paths, 'a')).rejects.toMatchObject({
           code: 'CORRUPT',
           where: `segment a, /r/segments/a.${kind}`,
         });
-    await expect(stateOf(failing('EACCES'), paths, 'a')).rejects.toMatchObject({ code: 'EACCES' });
+    await expect(stateOf(failingFileSystem('EACCES'), paths, 'a')).rejects.toMatchObject({ code: 'EACCES' });
   });
 
   test('the log, at least as long as the footer says', async () => {
-    const disk = world({ 'a.log': Buffer.alloc(500) });
+    const disk = diskWith({ 'a.log': Buffer.alloc(500) });
     await checkLog(disk.fs, paths, 'a', 500);
     await checkLog(disk.fs, paths, 'a', 499);
     await expect(checkLog(disk.fs, paths, 'a', 501)).rejects.toMatchObject({
       code: 'CORRUPT',
-      message: expect.stringContaining('has 500 bytes, it had 501'),
+      message: expect.stringContaining('has 500 bytes, but should have 501'),
     });
     await expect(checkLog(disk.fs, paths, 'b', 1)).rejects.toMatchObject({
       code: 'SEGMENT_LOST',
@@ -94,21 +94,21 @@ describe("a segment's files hold", () => {
     // an empty segment may have no log file
     await checkLog(disk.fs, paths, 'b', 0);
     expect(disk.openHandles).toBe(0);
-    await expect(checkLog(failing('EIO'), paths, 'a', 1)).rejects.toMatchObject({ code: 'EIO' });
+    await expect(checkLog(failingFileSystem('EIO'), paths, 'a', 1)).rejects.toMatchObject({ code: 'EIO' });
   });
 
   test('nothing if missing, which is distinguished from an I/O error', async () => {
-    const disk = world({ 'a.log': Buffer.alloc(1) });
+    const disk = diskWith({ 'a.log': Buffer.alloc(1) });
     expect(await exists(disk.fs, '/r/segments/a.log')).toBe(true);
     expect(await exists(disk.fs, '/r/segments/b.log')).toBe(false);
     expect(disk.openHandles).toBe(0);
-    await expect(exists(failing('EIO'), 'x')).rejects.toMatchObject({ code: 'EIO' });
+    await expect(exists(failingFileSystem('EIO'), 'x')).rejects.toMatchObject({ code: 'EIO' });
   });
 });
 
 describe('a sealed segment', () => {
   test('round-trips through its footer', async () => {
-    const disk = world();
+    const disk = diskWith();
     const cache = new FileCache(disk.fs, 4);
     const log = new SegmentLog('a', paths, cache, { base: 10, end: 10, bytes: 0, index: new SparseIndex(300) });
     for (let offset = 10; offset < 20; offset++) log.commit([batch(offset)], offset + 1);
@@ -117,11 +117,11 @@ describe('a sealed segment', () => {
     Object.assign(segment, { sealed: true, ingested: true, fencedEpoch: 6, digest: 99, uid: 'a uid' });
     disk.files.set(paths.of('a', 'footer'), footerOf(segment, Buffer.from('a fold')));
     const footer = await readFooter(disk.fs, paths, 'a');
-    if (footer === undefined) throw new Error('it has one');
+    if (footer === undefined) throw new Error('expected a footer');
     const { bytes, index } = log;
     expect(index.count).toBeGreaterThan(2);
     expect(footer).toEqual({
-      ...FACTS,
+      ...DESCRIPTOR,
       end: 25,
       bytes,
       maxTimestamp: 1019,
@@ -160,9 +160,9 @@ describe('a sealed segment', () => {
   });
 
   test('is read from its files lazily', async () => {
-    const disk = world();
+    const disk = diskWith();
     const bytes = Buffer.concat([batch(10), batch(11)]);
-    const facts = { ...FACTS, end: 12, bytes: bytes.length, indexCount: 0, lastIndexed: 0 };
+    const facts = { ...DESCRIPTOR, end: 12, bytes: bytes.length, indexCount: 0, lastIndexed: 0 };
     const log = sealedLog(paths, new FileCache(disk.fs, 4), 'a', facts, 300);
     disk.files.set(paths.of('a', 'log'), bytes);
     expect(Buffer.from((await log.read(11, 1)).bytes)).toEqual(batch(11));

@@ -5,25 +5,25 @@ import { Tail } from '../src/segment/tail.ts';
 test('a tail returns the appended bytes, for reads and for write-back, at any size', () => {
   const seed = 11;
   const random = new SeededRandom(seed);
-  const below = (most: number): number => Math.floor(random.next() * most);
-  const bytes = Buffer.from(Array.from({ length: 2_000_000 }, () => below(256)));
+  const randomBelow = (limit: number): number => Math.floor(random.next() * limit);
+  const bytes = Buffer.from(Array.from({ length: 2_000_000 }, () => randomBelow(256)));
   const file = Buffer.alloc(bytes.length);
   const scratch = Buffer.alloc(64 * 1024);
   const tail = new Tail(0);
   while (tail.end < bytes.length) {
     // most are small; some are larger than a chunk, and some than the buffer for one write
-    const size = Math.min(1 + below(below(20) === 0 ? 150_000 : 3000), bytes.length - tail.end);
+    const size = Math.min(1 + randomBelow(randomBelow(20) === 0 ? 150_000 : 3000), bytes.length - tail.end);
     tail.append(bytes.subarray(tail.end, tail.end + size));
-    if (below(3) === 0) {
-      const from = tail.start + below(tail.bytes);
-      const into = Buffer.alloc(1 + below(tail.end - from));
+    if (randomBelow(3) === 0) {
+      const from = tail.start + randomBelow(tail.bytes);
+      const into = Buffer.alloc(1 + randomBelow(tail.end - from));
       tail.copy(into, 0, from, into.length);
       expect(into.equals(bytes.subarray(from, from + into.length)), `seed ${seed}, at ${from}`).toBe(true);
     }
-    if (below(20) > 0) continue;
+    if (randomBelow(20) > 0) continue;
     const piece = tail.oldest(scratch);
     // data appended while a piece is being written is not part of it
-    const more = bytes.subarray(tail.end, tail.end + below(5000));
+    const more = bytes.subarray(tail.end, tail.end + randomBelow(5000));
     tail.append(more);
     if (piece === undefined) throw new Error('nothing to write');
     expect(piece.position).toBe(tail.start);

@@ -1,25 +1,25 @@
 import { describe, expect, test } from 'vitest';
 import type { FilePreparer } from '../src/wal/file-preparer.ts';
 import { isWalFileName, type WalFile, WalFiles, walFileName } from '../src/wal/wal-files.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 const path = (name: number): string => `/w/${walFileName(name)}`;
 
-function found(name: number, sequence: number, state: WalFile['state'], present = true): WalFile {
+function existingFile(name: number, sequence: number, state: WalFile['state'], present = true): WalFile {
   return { path: path(name), sequence, generation: sequence === 0 ? 0 : 1, zeroedBytes: 8192, present, state };
 }
 
-function world(limit: number, there: readonly WalFile[] = [], nextSequence = 5) {
+function setUp(limit: number, existing: readonly WalFile[] = [], nextSequence = 5) {
   const disk = new MemoryDisk();
-  for (const file of there) disk.files.set(file.path, Buffer.alloc(8192));
-  const files = new WalFiles(disk.fs, '/w', limit, there, { generation: 2, nextSequence });
+  for (const file of existing) disk.files.set(file.path, Buffer.alloc(8192));
+  const files = new WalFiles(disk.fs, '/w', limit, existing, { generation: 2, nextSequence });
   const statesOf = (): string[] =>
     files.from(0).map(({ path: at, sequence, state }) => `${Number.parseInt(at.slice(3), 10)} ${sequence} ${state}`);
   return { disk, files, statesOf };
 }
 
 /** A mock preparer that succeeds or fails as specified. */
-function preparer(done: boolean | (() => boolean)) {
+function mockPreparer(done: boolean | (() => boolean)) {
   const asked: string[] = [];
   const prepare = async (at: string): Promise<boolean> => {
     asked.push(at);
@@ -30,12 +30,16 @@ function preparer(done: boolean | (() => boolean)) {
 
 describe('files found at startup', () => {
   test('are kept while needed, and new files get unused names', () => {
-    const { files, statesOf } = world(4, [found(3, 0, 'free'), found(7, 4, 'used'), found(12, 3, 'used')]);
+    const { files, statesOf } = setUp(4, [
+      existingFile(3, 0, 'free'),
+      existingFile(7, 4, 'used'),
+      existingFile(12, 3, 'used'),
+    ]);
     // in sequence order
     expect(statesOf()).toEqual(['12 3 used', '7 4 used']);
     expect([3, 4, 5].map((sequence) => files.from(sequence).map((file) => file.sequence))).toEqual([[3, 4], [4], []]);
     expect(files.hasFree).toBe(true);
-    // written before, so its blocks are allocated
+    // This file was written before, so its blocks are allocated.
     expect(files.grant()).toEqual({ path: path(3), sequence: 5, zeroedBytes: 8192 });
     expect([files.hasFree, files.grant()]).toEqual([false, undefined]);
     expect(files.grantEmpty()).toEqual({ path: path(13), sequence: 6, zeroedBytes: 0 });
@@ -44,7 +48,7 @@ describe('files found at startup', () => {
   });
 
   test('are all kept, even if the settings now allow fewer', () => {
-    const { files } = world(2, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
+    const { files } = setUp(2, [existingFile(0, 3, 'used'), existingFile(1, 4, 'used'), existingFile(2, 0, 'free')]);
     expect(files.spare).toBe(true);
     expect(files.grantEmpty()).toBeUndefined();
     expect(files.grant()?.path).toBe(path(2));
@@ -52,7 +56,11 @@ describe('files found at startup', () => {
   });
 
   test('are reused once released, and unused ones stay free', async () => {
-    const { files, statesOf } = world(4, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
+    const { files, statesOf } = setUp(4, [
+      existingFile(0, 3, 'used'),
+      existingFile(1, 4, 'used'),
+      existingFile(2, 0, 'free'),
+    ]);
     await files.release(4);
     expect(statesOf()).toEqual(['1 4 used']);
     expect([files.grant()?.path, files.grant()?.path, files.grant()]).toEqual([path(0), path(2), undefined]);
@@ -65,9 +73,9 @@ describe('files found at startup', () => {
 
 describe('a prepared file', () => {
   test('is free, has its full size, and counts as present', async () => {
-    const { files } = world(2);
-    const { it, asked } = preparer(() => {
-      // it already has a slot, but cannot be granted yet
+    const { files } = setUp(2);
+    const { it, asked } = mockPreparer(() => {
+      // The file being prepared already has a slot, but cannot be granted yet.
       expect([files.hasFree, files.grant()]).toEqual([false, undefined]);
       expect(files.namesFrom(0)).not.toContain(walFileName(asked.length - 1));
       return true;
@@ -82,8 +90,8 @@ describe('a prepared file', () => {
   });
 
   test('that could not be created frees its slot for a file with another name', async () => {
-    const { files } = world(1);
-    const failing = preparer(false);
+    const { files } = setUp(1);
+    const failing = mockPreparer(false);
     expect(await files.prepare(failing.it)).toBe(false);
     expect(await files.prepare(failing.it)).toBe(false);
     expect(failing.asked).toEqual([path(0), path(1)]);
@@ -95,7 +103,7 @@ describe('a prepared file', () => {
 
 describe('a file that a checkpoint lists', () => {
   test('exists first: a granted file is created once, and its directory synced', async () => {
-    const { disk, files } = world(4, [found(0, 3, 'used')]);
+    const { disk, files } = setUp(4, [existingFile(0, 3, 'used')]);
     files.grantEmpty();
     files.grantEmpty();
     expect([files.namesFrom(0), files.made]).toEqual([[walFileName(0)], 0]);
@@ -110,7 +118,7 @@ describe('a file that a checkpoint lists', () => {
   });
 
   test('gets only a directory sync if it exists, because its creator may have been killed before that', async () => {
-    const { disk, files } = world(4, [found(0, 3, 'used'), found(1, 0, 'free')]);
+    const { disk, files } = setUp(4, [existingFile(0, 3, 'used'), existingFile(1, 0, 'free')]);
     files.grant();
     await files.makeGranted();
     expect(disk.calls).toEqual(['syncDirectory /w']);
@@ -118,15 +126,15 @@ describe('a file that a checkpoint lists', () => {
   });
 
   test('is never one whose directory entry could be lost in a crash', async () => {
-    const { disk, files } = world(4);
+    const { disk, files } = setUp(4);
     files.grantEmpty();
-    disk.fault = (call) => (call.startsWith('syncDirectory') ? coded('EIO') : undefined);
+    disk.fault = (call) => (call.startsWith('syncDirectory') ? errorWithCode('EIO') : undefined);
     await expect(files.makeGranted()).rejects.toMatchObject({ code: 'EIO' });
     expect([files.namesFrom(0), files.made]).toEqual([[], 0]);
   });
 
   test('may have been created by the worker itself', () => {
-    const { files } = world(4);
+    const { files } = setUp(4);
     files.grantEmpty();
     files.grantEmpty();
     files.entered(5);
@@ -138,7 +146,7 @@ describe('a file that a checkpoint lists', () => {
   });
 
   test('is never one that the worker skipped', () => {
-    const { files, statesOf } = world(4);
+    const { files, statesOf } = setUp(4);
     files.grantEmpty();
     files.grantEmpty();
     files.entered(6);
@@ -148,9 +156,9 @@ describe('a file that a checkpoint lists', () => {
   });
 
   test('is never one that is still being prepared', async () => {
-    const { disk, files } = world(4);
+    const { disk, files } = setUp(4);
     let made: Promise<void> | undefined;
-    const { it } = preparer(() => {
+    const { it } = mockPreparer(() => {
       made = files.makeGranted();
       return true;
     });
@@ -160,7 +168,7 @@ describe('a file that a checkpoint lists', () => {
   });
 
   test('may be a free one, or a failed one that is still needed', async () => {
-    const { files } = world(6, [found(0, 3, 'used'), found(1, 4, 'used'), found(2, 0, 'free')]);
+    const { files } = setUp(6, [existingFile(0, 3, 'used'), existingFile(1, 4, 'used'), existingFile(2, 0, 'free')]);
     files.retire(3);
     expect(files.namesFrom(3)).toEqual([0, 1, 2].map(walFileName));
     expect(files.namesFrom(4)).toEqual([1, 2].map(walFileName));
@@ -169,7 +177,7 @@ describe('a file that a checkpoint lists', () => {
 
 describe('files retired after a failed write', () => {
   test('are the current and the granted ones; the others keep their data and can be reused', async () => {
-    const { files, statesOf, disk } = world(6, [found(0, 3, 'used'), found(1, 0, 'free')]);
+    const { files, statesOf, disk } = setUp(6, [existingFile(0, 3, 'used'), existingFile(1, 0, 'free')]);
     files.grant();
     files.grantEmpty();
     files.grantEmpty();
@@ -189,15 +197,15 @@ describe('files retired after a failed write', () => {
   });
 
   test('are released even if they cannot be removed', async () => {
-    const { files, statesOf, disk } = world(6, [found(0, 3, 'used'), found(1, 4, 'used')]);
+    const { files, statesOf, disk } = setUp(6, [existingFile(0, 3, 'used'), existingFile(1, 4, 'used')]);
     files.retire(3);
-    disk.fault = () => coded('EIO');
+    disk.fault = () => errorWithCode('EIO');
     await files.release(5);
     expect(statesOf()).toEqual([]);
   });
 
   test('are limited to 24, after which the log gives up', () => {
-    const { files } = world(3, [found(0, 3, 'used'), found(1, 4, 'used')]);
+    const { files } = setUp(3, [existingFile(0, 3, 'used'), existingFile(1, 4, 'used')]);
     for (let count = 1; count <= 25; count++) {
       const grant = files.grantEmpty();
       files.entered(grant?.sequence ?? 0);
@@ -207,7 +215,7 @@ describe('files retired after a failed write', () => {
 });
 
 test('a file that the worker has left keeps its written length', async () => {
-  const { files } = world(2);
+  const { files } = setUp(2);
   files.grantEmpty();
   files.grantEmpty();
   files.entered(6);
@@ -221,7 +229,7 @@ test('a file that the worker has left keeps its written length', async () => {
 });
 
 test('the next group goes to the first granted file, or the next one to be granted', () => {
-  const { files } = world(3, [found(0, 3, 'used')]);
+  const { files } = setUp(3, [existingFile(0, 3, 'used')]);
   expect(files.firstGranted).toBe(5);
   files.grantEmpty();
   files.grantEmpty();

@@ -6,9 +6,9 @@ import { Ring } from '../src/wal/ring.ts';
 import { WalWorker } from '../src/wal/wal-worker.ts';
 
 /** The mock threads that were started. None of them runs; the test sends their messages. */
-const threads = vi.hoisted(() => [] as Thread[]);
+const threads = vi.hoisted(() => [] as MockThread[]);
 
-interface Thread extends EventEmitter {
+interface MockThread extends EventEmitter {
   readonly url: URL;
   readonly options: { readonly workerData: Record<string, unknown>; readonly [other: string]: unknown };
 }
@@ -17,9 +17,9 @@ vi.mock('node:worker_threads', async (original) => ({
   ...(await original<typeof import('node:worker_threads')>()),
   Worker: class extends EventEmitter {
     readonly url: URL;
-    readonly options: Thread['options'];
+    readonly options: MockThread['options'];
 
-    constructor(url: URL, options: Thread['options']) {
+    constructor(url: URL, options: MockThread['options']) {
       super();
       this.url = url;
       this.options = options;
@@ -29,23 +29,23 @@ vi.mock('node:worker_threads', async (original) => ({
 }));
 
 const START = { fs: { module: 'm', options: 1 }, dir: 'wal', fileBytes: 8192, generation: 3, position: 40 };
-const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-function begin() {
+function setUp() {
   const ring = new Ring(1000);
   const worker = new WalWorker(ring, START);
   const thread = threads.at(-1);
   if (thread === undefined) throw new Error('no thread was started');
   const port = thread.options.workerData.port as MessagePort; // the port comes from a MessageChannel
   const heard: FromWorker[] = [];
-  let hear = (): void => {};
+  let onMessage = (): void => {};
   worker.listen((message) => {
     heard.push(message);
-    hear();
+    onMessage();
   });
   const say = (message: FromWorker): Promise<void> => {
     const arrived = new Promise<void>((resolve) => {
-      hear = resolve;
+      onMessage = resolve;
     });
     port.postMessage(message);
     return arrived;
@@ -68,14 +68,14 @@ afterEach(() => {
 });
 
 test('the thread gets the shared memory, its end of the channel, and no flags', () => {
-  const { ring, thread, port } = begin();
+  const { ring, thread, port } = setUp();
   expect(thread.url.pathname).toMatch(/\/wal\/worker\.ts$/);
   expect(thread.options.workerData).toEqual({ ...START, ring: ring.memory, control: ring.control, port });
   expect(thread.options).toMatchObject({ transferList: [port], execArgv: [] });
 });
 
 test('messages arrive in order, and each increments the mail counter', () => {
-  const { worker, grant, sent, mail } = begin();
+  const { worker, grant, sent, mail } = setUp();
   grant(1);
   worker.send({ kind: 'retry' });
   expect(mail()).toBe(2);
@@ -83,7 +83,7 @@ test('messages arrive in order, and each increments the mail counter', () => {
 });
 
 test('a grant is outstanding until the file is left, a later one is entered, or the thread fails', async () => {
-  const { worker, heard, say, grant } = begin();
+  const { worker, heard, say, grant } = setUp();
   for (const sequence of [1, 2, 3, 4]) grant(sequence);
   worker.send({ kind: 'retry' });
   expect(worker.grantsOut).toBe(4);
@@ -100,7 +100,7 @@ test('a grant is outstanding until the file is left, a later one is entered, or 
 
 test('an unexpected thread exit is reported once, as a failure of its current file', () => {
   for (const detail of ['odd', 'the thread ended']) {
-    const { worker, thread, heard } = begin();
+    const { worker, thread, heard } = setUp();
     worker.entered(7);
     if (detail === 'odd') thread.emit('error', new Error('odd'));
     thread.emit('exit', 1);
@@ -109,10 +109,10 @@ test('an unexpected thread exit is reported once, as a failure of its current fi
 });
 
 test('stop notifies the thread once, waits for its exit, and closes the channel', async () => {
-  const { worker, thread, heard, port, sent } = begin();
+  const { worker, thread, heard, port, sent } = setUp();
   let done = 0;
   const stops = [worker.stop(), worker.stop()].map((stop) => stop.then(() => done++));
-  await later();
+  await nextTick();
   expect(sent()).toEqual([{ kind: 'stop' }]);
   expect(done).toBe(0);
   const closed = once(port, 'close');
@@ -125,7 +125,7 @@ test('stop notifies the thread once, waits for its exit, and closes the channel'
 });
 
 test('stop sends nothing to a thread that has already exited', async () => {
-  const { worker, thread, sent } = begin();
+  const { worker, thread, sent } = setUp();
   thread.emit('exit', 1);
   await worker.stop();
   expect(sent()).toEqual([]);

@@ -16,10 +16,10 @@ const GENERATION = 3;
 const MARK_MS = 50;
 const FILE_BYTES = 16 * 1024;
 const FIELDS = { number: 5, epoch: 2, offset: 9 };
-const later = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** A mock of the log's worker, driven by the test. */
-class Thread {
+class MockWorker {
   readonly sent: ToWorker[] = [];
   granted: number[] = [];
   stopped = false;
@@ -73,11 +73,11 @@ class Thread {
   }
 
   /** Like {@link write}, and also sends a progress message unless one is still unhandled. */
-  async wrote(durable: number, sequence = 1, offset = 4096): Promise<void> {
+  async writeAndNotify(durable: number, sequence = 1, offset = 4096): Promise<void> {
     this.write(durable, sequence, offset);
     if (Atomics.exchange(this.#control, CONTROL.told, 1) === 0) this.say({ kind: 'progress' });
-    await later();
-    await later();
+    await nextTick();
+    await nextTick();
   }
 }
 
@@ -87,9 +87,9 @@ interface Options {
   readonly prepares?: boolean;
 }
 
-function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
+function setUp({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
   const ring = new Ring(ringBytes);
-  const thread = new Thread(ring);
+  const thread = new MockWorker(ring);
   const clock = new VirtualClock();
   const told: string[] = [];
   const hooks = { progress: (): void => {} };
@@ -145,17 +145,17 @@ function begin({ ringBytes = 4096, limit = 4, prepares = true }: Options = {}) {
   return { ring, thread, clock, told, hooks, made, files, wal, settled, append };
 }
 
-/** A body of 100 bytes, with header and padding. */
-const SIZE = entryBytes(100);
+/** The size of an entry with a body of 100 bytes, including header and padding. */
+const ENTRY_BYTES = entryBytes(100);
 
 test('appends are consecutive entries that read back intact at their positions', async () => {
-  const { ring, wal, append, thread } = begin();
+  const { ring, wal, append, thread } = setUp();
   const batches = [batch(0, 10), batch(1, 22)];
   const bytes = batches.reduce((sum, one) => sum + one.length, 0);
   wal.append(7, 2, 0, 2, batches, bytes, { end: 0, durable: () => {}, failed: () => {} });
   append(2);
   const second = START + entryBytes(bytes);
-  expect(wal.position).toBe(second + SIZE);
+  expect(wal.position).toBe(second + ENTRY_BYTES);
   const memory = Buffer.from(ring.memory);
   const header = readEntryHeader(memory, 0, START, GENERATION);
   expect(header).toMatchObject({
@@ -173,68 +173,68 @@ test('appends are consecutive entries that read back intact at their positions',
   expect(next !== undefined && isBodyIntact(memory, second - START, next)).toBe(true);
   // appends in the same event loop turn form one group
   expect(thread.published).toBe(0);
-  await later();
+  await nextTick();
   expect(thread.published).toBe(wal.position - START);
   append(3);
-  await later();
+  await nextTick();
   expect(thread.published).toBe(wal.position - START);
 });
 
 test('other entries also read back intact, and settle in order once durable', async () => {
-  const { ring, wal, settled, append, thread } = begin();
+  const { ring, wal, settled, append, thread } = setUp();
   append(0);
   const written = wal.write('seal', FIELDS, Buffer.from('who'), () => void settled.push('seal'));
   append(1);
-  await later();
+  await nextTick();
   const memory = Buffer.from(ring.memory);
-  const header = readEntryHeader(memory, SIZE, START + SIZE, GENERATION);
+  const header = readEntryHeader(memory, ENTRY_BYTES, START + ENTRY_BYTES, GENERATION);
   expect(header).toMatchObject({ kind: KIND.seal, parts: 0, count: 0, ...FIELDS, bodyBytes: 3 });
-  expect(header !== undefined && isBodyIntact(memory, SIZE, header)).toBe(true);
-  await thread.wrote(SIZE + entryBytes(3));
+  expect(header !== undefined && isBodyIntact(memory, ENTRY_BYTES, header)).toBe(true);
+  await thread.writeAndNotify(ENTRY_BYTES + entryBytes(3));
   await written;
   expect(settled).toEqual(['0', 'seal']);
 });
 
 test('only durable entries settle, in order', async () => {
-  const { wal, settled, append, thread, ring, told } = begin();
+  const { wal, settled, append, thread, ring, told } = setUp();
   for (const offset of [0, 1, 2]) append(offset);
-  await later();
-  await thread.wrote(2 * SIZE - 8, 1, 8192);
+  await nextTick();
+  await thread.writeAndNotify(2 * ENTRY_BYTES - 8, 1, 8192);
   expect(settled).toEqual(['0']);
-  await thread.wrote(2 * SIZE, 1, 12_288);
+  await thread.writeAndNotify(2 * ENTRY_BYTES, 1, 12_288);
   expect(settled).toEqual(['0', '1']);
-  expect(wal.durable).toEqual({ position: START + 2 * SIZE, sequence: 1, offset: 12_288 });
-  expect(ring.free).toBe(4096 - SIZE);
+  expect(wal.durable).toEqual({ position: START + 2 * ENTRY_BYTES, sequence: 1, offset: 12_288 });
+  expect(ring.free).toBe(4096 - ENTRY_BYTES);
   append(3);
-  await thread.wrote(4 * SIZE, 2);
+  await thread.writeAndNotify(4 * ENTRY_BYTES, 2);
   expect(settled).toEqual(['0', '1', '2', '3']);
   expect(wal.durable).toEqual({ position: wal.position, sequence: 2, offset: 4096 });
   expect(told.filter((one) => one === 'progress').length).toBeGreaterThanOrEqual(3);
 });
 
 test('thousands of entries settle over several turns; the durable position advances once all have', async () => {
-  const { wal, settled, append, thread, ring } = begin({ ringBytes: 2 * 1024 * 1024 });
+  const { wal, settled, append, thread, ring } = setUp({ ringBytes: 2 * 1024 * 1024 });
   for (let offset = 0; offset < 6000; offset++) append(offset);
-  thread.write(5500 * SIZE);
+  thread.write(5500 * ENTRY_BYTES);
   thread.say({ kind: 'progress' });
-  await later();
+  await nextTick();
   expect(settled.length).toBe(1024);
   expect(wal.durable.position).toBe(START);
-  expect(ring.free).toBe(2 * 1024 * 1024 - (6000 - 1024) * SIZE);
-  for (let turn = 0; turn < 8; turn++) await later();
+  expect(ring.free).toBe(2 * 1024 * 1024 - (6000 - 1024) * ENTRY_BYTES);
+  for (let turn = 0; turn < 8; turn++) await nextTick();
   expect(settled.length).toBe(5500);
-  expect(wal.durable.position).toBe(START + 5500 * SIZE);
-  await thread.wrote(6000 * SIZE);
+  expect(wal.durable.position).toBe(START + 5500 * ENTRY_BYTES);
+  await thread.writeAndNotify(6000 * ENTRY_BYTES);
   expect(settled).toEqual(Array.from({ length: 6000 }, (_, offset) => `${offset}`));
 });
 
 test('a flush waits only for earlier entries', async () => {
-  const { wal, settled, append, thread } = begin();
+  const { wal, settled, append, thread } = setUp();
   await wal.settledSoFar();
   append(0);
   const flushed = wal.settledSoFar().then(() => settled.push('flushed'));
   append(1);
-  await thread.wrote(SIZE);
+  await thread.writeAndNotify(ENTRY_BYTES);
   await flushed;
   expect(settled).toEqual(['0', 'flushed']);
   const failed = wal.settledSoFar();
@@ -244,30 +244,35 @@ test('a flush waits only for earlier entries', async () => {
 });
 
 test('a failed write fails only the entries that are not durable, and the log continues in another file', async () => {
-  const { wal, settled, append, thread, ring, told } = begin();
+  const { wal, settled, append, thread, ring, told } = setUp();
   append(0);
   append(1);
   append(2);
   // the first is durable, but the main thread has not polled yet
-  thread.write(SIZE);
+  thread.write(ENTRY_BYTES);
   thread.say({ kind: 'failed', code: 'EIO', detail: 'gone', sequence: 1 });
   expect(settled).toEqual(['0', '1 IO_ERROR', '2 IO_ERROR']);
   expect(told).toContain('failed EIO gone');
   expect(wal.dead).toBeUndefined();
   expect(ring.free).toBe(4096);
-  // published before the worker wakes, so that void entries do not look new
-  expect(thread.published).toBe(3 * SIZE);
+  // The position is published before the worker wakes, so that the failed entries do not look new.
+  expect(thread.published).toBe(3 * ENTRY_BYTES);
   const resume = thread.sent.at(-1);
-  expect(resume).toEqual({ kind: 'resume', position: START + 3 * SIZE, published: 3 * SIZE, ringOffset: 3 * SIZE });
+  expect(resume).toEqual({
+    kind: 'resume',
+    position: START + 3 * ENTRY_BYTES,
+    published: 3 * ENTRY_BYTES,
+    ringOffset: 3 * ENTRY_BYTES,
+  });
   // a new file is granted first; the failed file and the one after it are not written again
   expect(thread.files.slice(-1)).toEqual([2]);
   append(3);
-  await thread.wrote(4 * SIZE, 2);
+  await thread.writeAndNotify(4 * ENTRY_BYTES, 2);
   expect(settled.at(-1)).toBe('3');
 });
 
 test('when the thread exits, nothing more is written and all later entries are refused', async () => {
-  const { wal, settled, append, thread, told } = begin();
+  const { wal, settled, append, thread, told } = setUp();
   append(0);
   const waiting = wal.write('fence', FIELDS, Buffer.alloc(8000)).catch((error: StorageError) => error.code);
   thread.say({ kind: 'failed', code: 'THREAD', detail: 'it ended', sequence: 1 });
@@ -280,7 +285,7 @@ test('when the thread exits, nothing more is written and all later entries are r
 });
 
 test('repeated file failures kill the log', () => {
-  const { wal, thread, told } = begin();
+  const { wal, thread, told } = setUp();
   for (let sequence = 1; sequence <= 30 && wal.dead === undefined; sequence++)
     thread.say({ kind: 'failed', code: 'EIO', detail: `${sequence}`, sequence });
   expect(wal.dead).toBeDefined();
@@ -288,27 +293,27 @@ test('repeated file failures kill the log', () => {
 });
 
 test('writers waiting for capacity are served in order', async () => {
-  const { wal, settled, append, thread } = begin({ ringBytes: 3 * SIZE });
+  const { wal, settled, append, thread } = setUp({ ringBytes: 3 * ENTRY_BYTES });
   for (const offset of [0, 1, 2]) append(offset);
   expect([wal.hasRoom(100), wal.hasRoom(0)]).toEqual([false, false]);
   const large = wal.write('seal', FIELDS, Buffer.alloc(100), () => void settled.push('large'));
-  await thread.wrote(entryBytes(0), 1);
+  await thread.writeAndNotify(entryBytes(0), 1);
   expect(settled).toEqual([]);
   // a small entry would fit, but must queue behind the waiting one
   expect(wal.hasRoom(0)).toBe(true);
   const small = wal.room(0);
   expect(small).toBeDefined();
-  await thread.wrote(2 * SIZE);
+  await thread.writeAndNotify(2 * ENTRY_BYTES);
   await small;
-  expect(wal.position).toBe(START + 4 * SIZE);
+  expect(wal.position).toBe(START + 4 * ENTRY_BYTES);
   expect(wal.room(0)).toBeUndefined();
-  await thread.wrote(4 * SIZE);
+  await thread.writeAndNotify(4 * ENTRY_BYTES);
   await large;
   expect(settled).toEqual(['0', '1', '2', 'large']);
 });
 
 test('a woken writer whose capacity was taken waits again', async () => {
-  const { wal, settled, append, thread, hooks } = begin({ ringBytes: 2 * SIZE });
+  const { wal, settled, append, thread, hooks } = setUp({ ringBytes: 2 * ENTRY_BYTES });
   append(0);
   append(1);
   const sealed = wal.write('seal', FIELDS, Buffer.alloc(100), () => void settled.push('seal'));
@@ -317,16 +322,16 @@ test('a woken writer whose capacity was taken waits again', async () => {
     hooks.progress = () => {};
     append(2);
   };
-  await thread.wrote(SIZE);
-  expect(wal.position).toBe(START + 3 * SIZE);
-  await thread.wrote(3 * SIZE);
-  await thread.wrote(4 * SIZE);
+  await thread.writeAndNotify(ENTRY_BYTES);
+  expect(wal.position).toBe(START + 3 * ENTRY_BYTES);
+  await thread.writeAndNotify(3 * ENTRY_BYTES);
+  await thread.writeAndNotify(4 * ENTRY_BYTES);
   await sealed;
   expect(settled).toEqual(['0', '1', '2', 'seal']);
 });
 
 test('a full disk is reported; after stopWaiting, all waiting entries fail', async () => {
-  const { wal, settled, append, thread, told } = begin({ ringBytes: 2 * SIZE });
+  const { wal, settled, append, thread, told } = setUp({ ringBytes: 2 * ENTRY_BYTES });
   append(0);
   append(1);
   thread.say({ kind: 'full', detail: 'no room' });
@@ -335,30 +340,30 @@ test('a full disk is reported; after stopWaiting, all waiting entries fail', asy
   expect(thread.sent.at(-1)).toEqual({ kind: 'retry' });
   // the first is durable but not yet polled; the last is too large for the ring
   const waiting = wal.room(300);
-  thread.write(SIZE);
+  thread.write(ENTRY_BYTES);
   await wal.stopWaiting(new StorageError('CLOSED', 'over'));
   expect(settled).toEqual(['0', '1 CLOSED']);
   await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
 test('progress made between two polls is seen without a message', async () => {
-  const { settled, append, thread, hooks } = begin();
+  const { settled, append, thread, hooks } = setUp();
   append(0);
   append(1);
   hooks.progress = () => {
     hooks.progress = () => {};
-    thread.write(2 * SIZE);
+    thread.write(2 * ENTRY_BYTES);
   };
-  await thread.wrote(SIZE);
-  await later();
+  await thread.writeAndNotify(ENTRY_BYTES);
+  await nextTick();
   expect(settled).toEqual(['0', '1']);
 });
 
 test('close completes when in-flight entries fail', async () => {
-  const { wal, append, thread, settled, told } = begin();
+  const { wal, append, thread, settled, told } = setUp();
   append(0);
   const closed = wal.close();
-  await later();
+  await nextTick();
   thread.say({ kind: 'failed', code: 'EIO', detail: 'gone', sequence: 1 });
   await closed;
   thread.say({ kind: 'stopped' });
@@ -367,15 +372,15 @@ test('close completes when in-flight entries fail', async () => {
 });
 
 test('after stopWaiting the log continues while there is space, and fails when there is none', async () => {
-  const { wal, settled, append, thread } = begin();
+  const { wal, settled, append, thread } = setUp();
   append(0);
   thread.say({ kind: 'full', detail: 'no room' });
-  await thread.wrote(SIZE);
+  await thread.writeAndNotify(ENTRY_BYTES);
   append(1);
   append(2);
   const stopped = wal.stopWaiting(new StorageError('CLOSED', 'over')).then(() => settled.push('stopped'));
   expect(settled).toEqual(['0']);
-  await thread.wrote(2 * SIZE);
+  await thread.writeAndNotify(2 * ENTRY_BYTES);
   expect(settled).toEqual(['0', '1']);
   thread.say({ kind: 'full', detail: 'no room' });
   await stopped;
@@ -383,7 +388,7 @@ test('after stopWaiting the log continues while there is space, and fails when t
 });
 
 test('a new entry is refused after stopWaiting on a full disk', async () => {
-  const { wal, append, thread } = begin();
+  const { wal, append, thread } = setUp();
   append(0);
   thread.say({ kind: 'full', detail: 'no room' });
   await wal.stopWaiting(new StorageError('CLOSED', 'over'));
@@ -392,7 +397,7 @@ test('a new entry is refused after stopWaiting on a full disk', async () => {
 });
 
 test('writers waiting for capacity can be failed', async () => {
-  const { wal, append } = begin({ ringBytes: SIZE });
+  const { wal, append } = setUp({ ringBytes: ENTRY_BYTES });
   append(0);
   const waiting = wal.room(100);
   wal.failWaiting(new StorageError('FENCED', 'over'));
@@ -400,73 +405,73 @@ test('writers waiting for capacity can be failed', async () => {
 });
 
 test('close waits for in-flight entries, stops the thread, and leaves no timer', async () => {
-  const { wal, append, thread, clock, told, settled } = begin();
+  const { wal, append, thread, clock, told, settled } = setUp();
   append(0);
-  await thread.wrote(SIZE);
+  await thread.writeAndNotify(ENTRY_BYTES);
   expect(clock.pending).toBe(1);
   append(1);
   const closed = wal.close();
-  await later();
+  await nextTick();
   expect([told.includes('preparer stopped'), thread.stopped]).toEqual([true, false]);
-  await thread.wrote(2 * SIZE);
+  await thread.writeAndNotify(2 * ENTRY_BYTES);
   await closed;
   expect([settled, thread.stopped, clock.pending]).toEqual([['0', '1'], true, 0]);
 });
 
 test('after an idle period a single mark proves the last group', async () => {
-  const { wal, append, thread, clock, ring } = begin();
+  const { wal, append, thread, clock, ring } = setUp();
   append(0);
-  await thread.wrote(SIZE);
+  await thread.writeAndNotify(ENTRY_BYTES);
   await clock.advance(MARK_MS - 1);
-  expect(wal.position).toBe(START + SIZE);
+  expect(wal.position).toBe(START + ENTRY_BYTES);
   await clock.advance(1);
-  expect(wal.position).toBe(START + SIZE + ENTRY_HEADER_BYTES);
-  const mark = readEntryHeader(Buffer.from(ring.memory), SIZE, START + SIZE, GENERATION);
+  expect(wal.position).toBe(START + ENTRY_BYTES + ENTRY_HEADER_BYTES);
+  const mark = readEntryHeader(Buffer.from(ring.memory), ENTRY_BYTES, START + ENTRY_BYTES, GENERATION);
   expect(mark).toMatchObject({ kind: KIND.mark, number: 0, epoch: 0, offset: 0, bodyBytes: 0 });
-  await thread.wrote(SIZE + ENTRY_HEADER_BYTES);
+  await thread.writeAndNotify(ENTRY_BYTES + ENTRY_HEADER_BYTES);
   await clock.advance(3 * MARK_MS);
-  expect([wal.position, clock.pending]).toEqual([START + SIZE + ENTRY_HEADER_BYTES, 0]);
-  // no idle period, so the next group is the proof
+  expect([wal.position, clock.pending]).toEqual([START + ENTRY_BYTES + ENTRY_HEADER_BYTES, 0]);
+  // Without an idle period no mark is written, because the next group proves that this one was durable.
   append(1);
-  await thread.wrote(2 * SIZE + ENTRY_HEADER_BYTES);
+  await thread.writeAndNotify(2 * ENTRY_BYTES + ENTRY_HEADER_BYTES);
   append(2);
   await clock.advance(MARK_MS);
-  expect(wal.position).toBe(START + 3 * SIZE + ENTRY_HEADER_BYTES);
-  await thread.wrote(3 * SIZE + ENTRY_HEADER_BYTES);
+  expect(wal.position).toBe(START + 3 * ENTRY_BYTES + ENTRY_HEADER_BYTES);
+  await thread.writeAndNotify(3 * ENTRY_BYTES + ENTRY_HEADER_BYTES);
   await clock.advance(MARK_MS);
-  expect(wal.position).toBe(START + 3 * SIZE + 2 * ENTRY_HEADER_BYTES);
+  expect(wal.position).toBe(START + 3 * ENTRY_BYTES + 2 * ENTRY_HEADER_BYTES);
 });
 
 test('the thread has a current and a next file, within the limit', async () => {
-  const { wal, append, thread, made, files } = begin({ limit: 3 });
+  const { wal, append, thread, made, files } = setUp({ limit: 3 });
   expect([thread.files, made.count]).toEqual([[1], 0]);
   append(0);
-  await thread.wrote(SIZE, 1, FILE_BYTES / 16 - 1);
+  await thread.writeAndNotify(ENTRY_BYTES, 1, FILE_BYTES / 16 - 1);
   expect(made.count).toBe(0);
   append(1);
-  await thread.wrote(2 * SIZE, 1, FILE_BYTES / 16);
+  await thread.writeAndNotify(2 * ENTRY_BYTES, 1, FILE_BYTES / 16);
   expect(made.count).toBe(1);
   made.finish();
-  await later();
+  await nextTick();
   expect(thread.files).toEqual([1, 2]);
   append(2);
-  await thread.wrote(3 * SIZE, 1, FILE_BYTES / 2);
+  await thread.writeAndNotify(3 * ENTRY_BYTES, 1, FILE_BYTES / 2);
   // no further file until the log advances to the next
   expect(made.count).toBe(1);
   append(3);
   thread.say({ kind: 'left', sequence: 1, zeroedBytes: FILE_BYTES });
-  await thread.wrote(4 * SIZE, 2, 4096);
+  await thread.writeAndNotify(4 * ENTRY_BYTES, 2, 4096);
   expect(thread.granted).toEqual([2]);
   expect(made.count).toBe(2);
   made.finish();
-  await later();
+  await nextTick();
   expect(thread.files).toEqual([1, 2, 3]);
   await files.release(2);
   wal.filesReleased();
   expect(thread.files).toEqual([1, 2, 3]);
   append(4);
   thread.say({ kind: 'left', sequence: 2, zeroedBytes: FILE_BYTES });
-  await thread.wrote(5 * SIZE, 3, 4096);
+  await thread.writeAndNotify(5 * ENTRY_BYTES, 3, 4096);
   // the first file is reused
   wal.filesReleased();
   expect(thread.sent.findLast((message) => message.kind === 'file')).toEqual({
@@ -476,22 +481,22 @@ test('the thread has a current and a next file, within the limit', async () => {
 });
 
 test('an empty file is granted if preparation fails, and the next attempt waits for a change', async () => {
-  const { wal, append, thread, made } = begin({ limit: 3, prepares: false });
+  const { wal, append, thread, made } = setUp({ limit: 3, prepares: false });
   append(0);
-  await thread.wrote(SIZE, 1, FILE_BYTES / 2);
+  await thread.writeAndNotify(ENTRY_BYTES, 1, FILE_BYTES / 2);
   expect(made.count).toBe(1);
   made.finish();
-  await later();
+  await nextTick();
   expect(thread.files).toEqual([1, 2]);
   thread.say({ kind: 'left', sequence: 1, zeroedBytes: 0 });
   append(1);
-  await thread.wrote(2 * SIZE, 2, FILE_BYTES / 2);
+  await thread.writeAndNotify(2 * ENTRY_BYTES, 2, FILE_BYTES / 2);
   expect(made.count).toBe(2);
   made.finish();
-  await later();
+  await nextTick();
   expect(thread.files).toEqual([1, 2, 3]);
   append(2);
-  await thread.wrote(3 * SIZE, 3, FILE_BYTES / 2);
+  await thread.writeAndNotify(3 * ENTRY_BYTES, 3, FILE_BYTES / 2);
   expect(made.count).toBe(2);
   wal.filesReleased();
   expect(thread.files).toEqual([1, 2, 3]);

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { CONTROL, CONTROL_INTS, type FromWorker, type ToWorker } from '../src/wal/channel.ts';
 import { readGroupHeader } from '../src/wal/frames.ts';
-import { coded, ScriptedDisk } from './scripted-disk.ts';
+import { errorWithCode, ScriptedDisk } from './scripted-disk.ts';
 
 /** Runs the worker's code on this thread with mocked inputs. Each time it sleeps, the next step of the script runs. */
 const thread = vi.hoisted(() => ({
@@ -25,7 +25,7 @@ const FILE_BYTES = 8192;
 class Script {
   readonly disk = new ScriptedDisk();
   readonly control = new Int32Array(new SharedArrayBuffer(4 * CONTROL_INTS));
-  readonly said: FromWorker[] = [];
+  readonly posted: FromWorker[] = [];
   closed = false;
   published = 0;
 
@@ -48,7 +48,7 @@ class Script {
     const left = [...steps, () => this.send({ kind: 'stop' })];
     vi.spyOn(Atomics, 'wait').mockImplementation(() => {
       const step = left.shift();
-      if (step === undefined) throw new Error('it sleeps for ever');
+      if (step === undefined) throw new Error('the worker went to sleep after the last step and would never wake');
       step();
       return 'ok';
     });
@@ -61,7 +61,7 @@ class Script {
       generation: 1,
       position: 0,
       port: {
-        postMessage: (message: FromWorker) => void this.said.push(message),
+        postMessage: (message: FromWorker) => void this.posted.push(message),
         close: () => {
           this.closed = true;
         },
@@ -98,7 +98,7 @@ test('published data is written as one group, and the counters are updated', asy
     },
     () => expect(script.durable()).toBe(150),
   );
-  expect(script.said).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
+  expect(script.posted).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
   expect(readGroupHeader(script.disk.files.get('a') ?? Buffer.alloc(0), 4096)).toMatchObject({ start: 100, bytes: 50 });
 });
 
@@ -111,7 +111,7 @@ test('at most one progress message is pending at a time', async () => {
       script.publish(10);
     },
   );
-  expect(script.said).toEqual([{ kind: 'progress' }, { kind: 'progress' }, { kind: 'stopped' }]);
+  expect(script.posted).toEqual([{ kind: 'progress' }, { kind: 'progress' }, { kind: 'stopped' }]);
   expect(script.closed).toBe(true);
   expect(script.disk.calls.at(-1)).toBe('close a');
 });
@@ -129,20 +129,20 @@ test('without a file the worker waits silently for one', async () => {
     },
     () => expect(script.durable()).toBe(20),
   );
-  expect(script.said).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
+  expect(script.posted).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
 });
 
 test('on a full disk it reports the reason, and retries only when told to', async () => {
   script.send(script.file('a', 1));
-  script.disk.fault = (call) => (call === 'write' ? coded('ENOSPC') : undefined);
+  script.disk.fault = (call) => (call === 'write' ? errorWithCode('ENOSPC') : undefined);
   await script.run(
     () => script.publish(10),
     () => {
-      expect(script.said).toEqual([{ kind: 'full', detail: 'it said ENOSPC' }]);
+      expect(script.posted).toEqual([{ kind: 'full', detail: 'it said ENOSPC' }]);
       script.publish(10);
     },
     () => {
-      expect(script.said.length).toBe(1);
+      expect(script.posted.length).toBe(1);
       script.disk.fault = () => undefined;
       script.send({ kind: 'retry' });
     },
@@ -156,11 +156,11 @@ test('after a failed write it writes nothing until told where to resume, in a fr
   await script.run(
     () => script.publish(10),
     () => {
-      script.disk.fault = (call) => (call === 'write' ? coded('EIO') : undefined);
+      script.disk.fault = (call) => (call === 'write' ? errorWithCode('EIO') : undefined);
       script.publish(10);
     },
     () => {
-      expect(script.said.at(-1)).toEqual({ kind: 'failed', code: 'EIO', detail: 'it said EIO', sequence: 1 });
+      expect(script.posted.at(-1)).toEqual({ kind: 'failed', code: 'EIO', detail: 'it said EIO', sequence: 1 });
       expect(script.disk.calls.at(-1)).toBe('close a');
       script.disk.fault = () => undefined;
       script.publish(10);
@@ -187,7 +187,7 @@ test('a failure without a code is reported as EIO', async () => {
   script.send(script.file('a', 1));
   script.disk.fault = (call) => (call.startsWith('open') ? new Error('odd') : undefined);
   await script.run(() => script.publish(10));
-  expect(script.said[0]).toEqual({ kind: 'failed', code: 'EIO', detail: 'odd', sequence: 0 });
+  expect(script.posted[0]).toEqual({ kind: 'failed', code: 'EIO', detail: 'odd', sequence: 0 });
 });
 
 test('leaving a full file is reported even if the next one fails', async () => {
@@ -196,11 +196,11 @@ test('leaving a full file is reported even if the next one fails', async () => {
     () => script.publish(3000),
     () => script.publish(3000),
     () => {
-      script.disk.fault = (call, path) => (call === 'write' && path === 'b' ? coded('EIO') : undefined);
+      script.disk.fault = (call, path) => (call === 'write' && path === 'b' ? errorWithCode('EIO') : undefined);
       script.publish(3000);
     },
   );
-  expect(script.said).toEqual([
+  expect(script.posted).toEqual([
     { kind: 'progress' },
     { kind: 'left', sequence: 1, zeroedBytes: FILE_BYTES },
     { kind: 'failed', code: 'EIO', detail: 'it said EIO', sequence: 2 },
@@ -229,7 +229,7 @@ test('a message sent while it goes to sleep is not missed', async () => {
   const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
   let late = true;
   const loadLate = (ints: Int32Array, index: number): number => {
-    // between its last check for published data and its check for mail
+    // The message arrives between the worker's last check for published data and its check for mail.
     if (late && index === CONTROL.mail && load(ints, CONTROL.sleeping) === 1) {
       late = false;
       script.send(script.file('a', 1));

@@ -8,29 +8,29 @@ import { SparseIndex } from '../src/segment/sparse-index.ts';
 import type { LogFile } from '../src/wal/log-reads.ts';
 import { syncLog, WriteBack } from '../src/write-back.ts';
 import { batch } from './batches.ts';
-import { coded, MemoryDisk } from './memory-disk.ts';
+import { errorWithCode, MemoryDisk } from './memory-disk.ts';
 
 /** Large enough to get its own chunk, so that the memory held equals the bytes committed. */
-const BATCH = 20_000;
+const BATCH_BYTES = 20_000;
 const MIB = 1024 * 1024;
 const paths = new SegmentPaths('/r');
-const of = (id: string) => paths.of(id, 'log');
+const logPath = (id: string) => paths.of(id, 'log');
 const settle = async () => {
   for (let i = 0; i < 10; i++) await new Promise((resolve) => setImmediate(resolve));
 };
 
 /**
- * A segment is written at five batches. Above twenty in total the oldest segments are written, and at forty writers
- * wait.
+ * With these limits, a segment is written back once it holds five batches. Above twenty batches in total the oldest
+ * segments are written back, and at forty the writers wait.
  */
-function world(options: { readonly segmentBytes?: number; readonly totalBytes?: number } = {}) {
+function setUp(options: { readonly segmentBytes?: number; readonly totalBytes?: number } = {}) {
   const disk = new MemoryDisk();
   const cache = new FileCache(disk.fs, 16);
   const full: string[] = [];
   const writeBack = new WriteBack({
     cache,
-    segmentBytes: 5 * BATCH,
-    totalBytes: 20 * BATCH,
+    segmentBytes: 5 * BATCH_BYTES,
+    totalBytes: 20 * BATCH_BYTES,
     onFull: (detail: string) => full.push(detail),
     ...options,
   });
@@ -48,7 +48,7 @@ function world(options: { readonly segmentBytes?: number; readonly totalBytes?: 
       writeBack.committed(to);
     }
   };
-  const written = (id: string): number => (disk.files.get(of(id))?.length ?? 0) / BATCH;
+  const written = (id: string): number => (disk.files.get(logPath(id))?.length ?? 0) / BATCH_BYTES;
   const writes = (): string[] => disk.calls.filter((call) => call.startsWith('write'));
   /** Asserts that every byte of each segment is in its file or in memory, and that the memory accounting is right. */
   const nothingIsLost = async (): Promise<void> => {
@@ -65,15 +65,15 @@ function world(options: { readonly segmentBytes?: number; readonly totalBytes?: 
 
 const made: Buffer[] = [];
 function batchAt(offset: number): Buffer {
-  made[offset] ??= batch(offset, BATCH - 61);
+  made[offset] ??= batch(offset, BATCH_BYTES - 61);
   return made[offset];
 }
 const bytesOf = (end: number): Buffer => Buffer.concat(Array.from({ length: end }, (_, i) => batchAt(i)));
 
-/** Blocks every step with this prefix until `free` is called. */
-function holding(disk: MemoryDisk, like: string) {
+/** Blocks every disk call that starts with this prefix until `free` is called. */
+function blockCalls(disk: MemoryDisk, prefix: string) {
   const waiting: (() => void)[] = [];
-  disk.hold = (call) => (call.startsWith(like) ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined);
+  disk.hold = (call) => (call.startsWith(prefix) ? new Promise<void>((resolve) => waiting.push(resolve)) : undefined);
   const free = async (): Promise<void> => {
     disk.hold = () => undefined;
     for (const go of waiting.splice(0)) go();
@@ -84,26 +84,26 @@ function holding(disk: MemoryDisk, like: string) {
 
 describe('committed data', () => {
   test('stays in memory until it is worth a write, and is then written at once', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     w.commit(a, 4);
     await settle();
     expect(w.disk.calls).toEqual([]);
-    expect([w.writeBack.heldBytes, a.unwritten]).toEqual([4 * BATCH, true]);
+    expect([w.writeBack.heldBytes, a.unwritten]).toEqual([4 * BATCH_BYTES, true]);
     w.commit(a, 1);
     await settle();
-    expect(w.disk.files.get(of('a'))?.equals(bytesOf(5))).toBe(true);
+    expect(w.disk.files.get(logPath('a'))?.equals(bytesOf(5))).toBe(true);
     expect([w.writeBack.heldBytes, a.unwritten, a.log.tail.bytes]).toEqual([0, false, 0]);
     expect(w.writes()).toHaveLength(1);
     // later data is appended
     w.commit(a, 5);
     await settle();
-    expect(w.disk.files.get(of('a'))?.equals(bytesOf(10))).toBe(true);
+    expect(w.disk.files.get(logPath('a'))?.equals(bytesOf(10))).toBe(true);
     await w.nothingIsLost();
   });
 
   test('is written oldest first while the total exceeds the limit', async () => {
-    const w = world();
+    const w = setUp();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f'].map((id) => w.segment(id));
     for (const one of segments.slice(0, 5)) w.commit(one, 4);
     await settle();
@@ -112,15 +112,15 @@ describe('committed data', () => {
     w.commit(last, 1);
     await settle();
     // two concurrent writes
-    expect(w.writes()).toEqual([`write ${of('a')}`, `write ${of('b')}`]);
-    expect(w.writeBack.heldBytes).toBe(13 * BATCH);
+    expect(w.writes()).toEqual([`write ${logPath('a')}`, `write ${logPath('b')}`]);
+    expect(w.writeBack.heldBytes).toBe(13 * BATCH_BYTES);
     await w.nothingIsLost();
   });
 
   test('that arrives during a write becomes the next piece once it is large enough', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
-    const { waiting, free } = holding(w.disk, 'write');
+    const { waiting, free } = blockCalls(w.disk, 'write');
     w.commit(a, 5);
     await settle();
     w.commit(a, 4);
@@ -128,7 +128,7 @@ describe('committed data', () => {
     await free();
     expect(w.written('a')).toBe(5);
     expect(a.unwritten).toBe(true);
-    const again = holding(w.disk, 'write');
+    const again = blockCalls(w.disk, 'write');
     w.commit(a, 1);
     await settle();
     w.commit(a, 5);
@@ -139,14 +139,14 @@ describe('committed data', () => {
   });
 
   test('is written for at most two segments at a time, with one write per segment', async () => {
-    const w = world();
+    const w = setUp();
     const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((id) => w.segment(id)) as [
       OpenSegment,
       OpenSegment,
       OpenSegment,
       OpenSegment,
     ];
-    const { waiting, free } = holding(w.disk, 'write');
+    const { waiting, free } = blockCalls(w.disk, 'write');
     w.commit(a, 5);
     await settle();
     // a second write of the same segment does not take another's slot
@@ -156,42 +156,43 @@ describe('committed data', () => {
     w.commit(d, 1);
     await settle();
     expect(waiting).toHaveLength(2);
-    expect(w.writes()).toEqual([`write ${of('a')}`, `write ${of('b')}`]);
+    expect(w.writes()).toEqual([`write ${logPath('a')}`, `write ${logPath('b')}`]);
     await free();
     expect([w.written('a'), w.written('b'), w.written('c'), w.written('d')]).toEqual([11, 5, 5, 0]);
     await w.nothingIsLost();
   });
 
   test('of a segment being written gets no second write when the total exceeds the limit', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     const b = w.segment('b');
-    const { waiting, free } = holding(w.disk, 'write');
+    const { waiting, free } = blockCalls(w.disk, 'write');
     w.commit(a, 30);
     await settle();
     w.commit(b, 1);
     await settle();
-    expect(w.writes()).toEqual([`write ${of('a')}`, `write ${of('b')}`]);
+    expect(w.writes()).toEqual([`write ${logPath('a')}`, `write ${logPath('b')}`]);
     expect(waiting).toHaveLength(2);
     await free();
     await w.nothingIsLost();
   });
 
   test('is synced every four megabytes', async () => {
-    const w = world({ segmentBytes: MIB, totalBytes: 100 * MIB });
+    const w = setUp({ segmentBytes: MIB, totalBytes: 100 * MIB });
     const a = w.segment('a');
-    const perPiece = Math.floor(MIB / BATCH);
+    const perPiece = Math.floor(MIB / BATCH_BYTES);
     for (let i = 0; i < 4; i++) {
       w.commit(a, perPiece + 1);
       await settle();
     }
-    // of 53 batches each 52 fit in a piece: the last byte of four megabytes is not reached yet
-    const before = 4 * (perPiece + 1) * BATCH;
+    // Each round commits 53 batches, of which 52 fit in one piece. The file must have been synced if and only if the
+    // total has reached four megabytes.
+    const before = 4 * (perPiece + 1) * BATCH_BYTES;
     expect(before >= 4 * MIB).toBe(w.disk.calls.some((call) => call.startsWith('sync')));
     expect(a.unsynced).toBeLessThan(4 * MIB);
     w.commit(a, 4 * perPiece);
     await w.writeBack.drain(a);
-    const syncs = w.disk.calls.filter((call) => call === `sync ${of('a')}`).length;
+    const syncs = w.disk.calls.filter((call) => call === `sync ${logPath('a')}`).length;
     expect(syncs).toBe(1);
     expect(a.unsynced).toBeGreaterThan(0);
     await w.nothingIsLost();
@@ -200,10 +201,10 @@ describe('committed data', () => {
 
 describe('a writer waiting for capacity', () => {
   test('waits from twice the limit until usage drops below that', async () => {
-    const w = world({ segmentBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30 });
     const a = w.segment('a');
     const b = w.segment('b');
-    const { free } = holding(w.disk, 'write');
+    const { free } = blockCalls(w.disk, 'write');
     w.commit(a, 20);
     w.commit(b, 19);
     expect([w.writeBack.full, w.writeBack.room()]).toEqual([false, undefined]);
@@ -221,14 +222,14 @@ describe('a writer waiting for capacity', () => {
   });
 
   test('resumes exactly when enough pieces have been written', async () => {
-    const w = world({ segmentBytes: 1 << 30, totalBytes: 2 * MIB });
+    const w = setUp({ segmentBytes: 1 << 30, totalBytes: 2 * MIB });
     const a = w.segment('a');
     // the second round fills up and waits again
     for (let round = 0; round < 2; round++) {
       const gates: (() => void)[] = [];
       w.disk.hold = (call) =>
         call.startsWith('write') ? new Promise<void>((resolve) => gates.push(resolve)) : undefined;
-      w.commit(a, Math.ceil((5 * MIB) / BATCH));
+      w.commit(a, Math.ceil((5 * MIB) / BATCH_BYTES));
       const woken: number[] = [];
       void w.writeBack.room()?.then(() => woken.push(gates.length));
       await settle();
@@ -237,7 +238,7 @@ describe('a writer waiting for capacity', () => {
         gates[piece]?.();
         await settle();
       }
-      // woken by the second piece, while the third was being written
+      // The writer was woken when the second piece completed, while the third was being written.
       expect(woken).toEqual([3]);
       w.disk.hold = () => undefined;
       for (const go of gates) go();
@@ -248,9 +249,9 @@ describe('a writer waiting for capacity', () => {
   });
 
   test('resumes when a segment is deleted', async () => {
-    const w = world({ segmentBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30 });
     const a = w.segment('a');
-    w.disk.fault = () => coded('EIO');
+    w.disk.fault = () => errorWithCode('EIO');
     w.commit(a, 40);
     let woken = false;
     void w.writeBack.room()?.then(() => {
@@ -267,9 +268,9 @@ describe('a writer waiting for capacity', () => {
 
 describe('a failed write', () => {
   test('leaves everything in memory, fails the writer, and is not retried automatically', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
-    w.disk.fault = (call) => (call.startsWith('write') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('write') ? errorWithCode('EIO') : undefined);
     w.commit(a, 30);
     await settle();
     expect(a.failure).toMatchObject({ code: 'IO_ERROR', cause: { code: 'EIO' } });
@@ -278,21 +279,21 @@ describe('a failed write', () => {
     const { length } = w.writes();
     await settle();
     expect(w.writes()).toHaveLength(length);
-    expect([w.writeBack.heldBytes, a.unwritten]).toEqual([30 * BATCH, true]);
+    expect([w.writeBack.heldBytes, a.unwritten]).toEqual([30 * BATCH_BYTES, true]);
     await w.nothingIsLost();
     await expect(w.writeBack.drain(a)).rejects.toMatchObject({ code: 'EIO' });
     w.disk.fault = () => undefined;
     await w.writeBack.drain(a);
-    expect(w.disk.files.get(of('a'))?.equals(bytesOf(30))).toBe(true);
+    expect(w.disk.files.get(logPath('a'))?.equals(bytesOf(30))).toBe(true);
     await w.nothingIsLost();
   });
 
   test.each(['ENOSPC', 'EDQUOT'])('on a full disk fails no writer: %s', async (code) => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     const b = w.segment('b');
     w.disk.fault = (call) =>
-      call.startsWith('write') ? Object.assign(coded(code), { message: 'it is full' }) : undefined;
+      call.startsWith('write') ? Object.assign(errorWithCode(code), { message: 'it is full' }) : undefined;
     w.commit(b, 1);
     w.commit(a, 5);
     await settle();
@@ -308,18 +309,19 @@ describe('a failed write', () => {
   });
 
   test('of some segments does not block the others', async () => {
-    const w = world();
+    const w = setUp();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f'].map((id) => w.segment(id));
-    w.disk.fault = (call) => ([`write ${of('a')}`, `write ${of('b')}`].includes(call) ? coded('EIO') : undefined);
+    w.disk.fault = (call) =>
+      [`write ${logPath('a')}`, `write ${logPath('b')}`].includes(call) ? errorWithCode('EIO') : undefined;
     for (const one of segments.slice(0, 5)) w.commit(one, 4);
     const last = segments[5] as OpenSegment;
     w.commit(last, 1);
     await settle();
-    expect([w.written('a'), w.written('b'), w.writeBack.heldBytes]).toEqual([0, 0, 21 * BATCH]);
+    expect([w.written('a'), w.written('b'), w.writeBack.heldBytes]).toEqual([0, 0, 21 * BATCH_BYTES]);
     // the next commit triggers writes of the others
     w.commit(last, 1);
     await settle();
-    expect([w.written('c'), w.written('d'), w.writeBack.heldBytes]).toEqual([4, 4, 14 * BATCH]);
+    expect([w.written('c'), w.written('d'), w.writeBack.heldBytes]).toEqual([4, 4, 14 * BATCH_BYTES]);
     // the failed segments are not forgotten
     w.disk.fault = () => undefined;
     w.writeBack.writeAll();
@@ -329,60 +331,61 @@ describe('a failed write', () => {
   });
 
   test('is followed by more writes after one succeeds, while the total exceeds the limit', async () => {
-    const w = world();
+    const w = setUp();
     const segments = ['a', 'b', 'c', 'd', 'e', 'f', 'g'].map((id) => w.segment(id));
-    w.disk.fault = (call) => (call.startsWith('write') ? coded('ENOSPC') : undefined);
+    w.disk.fault = (call) => (call.startsWith('write') ? errorWithCode('ENOSPC') : undefined);
     for (const one of segments) w.commit(one, 4);
     await settle();
-    expect(w.writeBack.heldBytes).toBe(28 * BATCH);
+    expect(w.writeBack.heldBytes).toBe(28 * BATCH_BYTES);
     w.disk.fault = () => undefined;
     await w.writeBack.drain(segments[6] as OpenSegment);
     await settle();
-    expect(w.writeBack.heldBytes).toBe(16 * BATCH);
+    expect(w.writeBack.heldBytes).toBe(16 * BATCH_BYTES);
     await w.nothingIsLost();
   });
 
   test('in the middle keeps the unwritten rest in memory', async () => {
-    const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
-    const count = Math.ceil((3 * MIB) / BATCH);
+    const count = Math.ceil((3 * MIB) / BATCH_BYTES);
     w.commit(a, count);
     let writes = 0;
-    w.disk.fault = (call) => (call.startsWith('write') && ++writes === 2 ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('write') && ++writes === 2 ? errorWithCode('EIO') : undefined);
     await expect(w.writeBack.drain(a)).rejects.toMatchObject({ code: 'EIO' });
-    expect(a.log.tail.start).toBe(Math.floor(MIB / BATCH) * BATCH);
+    expect(a.log.tail.start).toBe(Math.floor(MIB / BATCH_BYTES) * BATCH_BYTES);
     // the file is closed after a failure, so what was written is synced first
     expect(a.unsynced).toBe(0);
     await w.nothingIsLost();
     await w.writeBack.drain(a);
-    expect(w.disk.files.get(of('a'))?.equals(bytesOf(count))).toBe(true);
+    expect(w.disk.files.get(logPath('a'))?.equals(bytesOf(count))).toBe(true);
     await w.nothingIsLost();
   });
 
   test('during sync marks the file for rewriting', async () => {
-    const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
-    w.commit(a, Math.ceil((6 * MIB) / BATCH));
-    w.disk.fault = (call) => (call.startsWith('sync') ? coded('EIO') : undefined);
+    w.commit(a, Math.ceil((6 * MIB) / BATCH_BYTES));
+    w.disk.fault = (call) => (call.startsWith('sync') ? errorWithCode('EIO') : undefined);
     await expect(w.writeBack.drain(a)).rejects.toMatchObject({ code: 'EIO' });
     expect(a).toMatchObject({ mustRewrite: true, unsynced: 0, failure: { code: 'IO_ERROR' } });
   });
 });
 
 test('a failed sync fails the writer, whichever caller requested it', async () => {
-  const w = world();
+  const w = setUp();
   const a = w.segment('a');
   a.unsynced = 5;
-  const file = { datasync: () => Promise.reject(coded('EIO')) } as unknown as FileHandle; // only `datasync` is used
+  // only `datasync` is used
+  const file = { datasync: () => Promise.reject(errorWithCode('EIO')) } as unknown as FileHandle;
   await expect(syncLog(a, file)).rejects.toMatchObject({ code: 'EIO' });
   expect(a).toMatchObject({ mustRewrite: true, unsynced: 0, failure: { code: 'IO_ERROR', cause: { code: 'EIO' } } });
 });
 
 describe('draining', () => {
   test('ends when everything committed before it began is in the file', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
-    const { free } = holding(w.disk, 'write');
+    const { free } = blockCalls(w.disk, 'write');
     w.commit(a, 5);
     await settle();
     w.commit(a, 3);
@@ -400,7 +403,7 @@ describe('draining', () => {
   });
 
   test('does nothing if all data is in the file', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     await w.writeBack.drain(a);
     w.commit(a, 1);
@@ -411,10 +414,10 @@ describe('draining', () => {
   });
 
   test('ends when the segment is deleted, and nothing more is written', async () => {
-    const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
-    w.commit(a, Math.ceil((3 * MIB) / BATCH));
-    const { waiting, free } = holding(w.disk, 'write');
+    w.commit(a, Math.ceil((3 * MIB) / BATCH_BYTES));
+    const { waiting, free } = blockCalls(w.disk, 'write');
     const draining = w.writeBack.drain(a);
     await settle();
     expect(waiting).toHaveLength(1);
@@ -430,7 +433,7 @@ describe('draining', () => {
   });
 
   test('first writes the data found in the log at startup, and releases the log file', async () => {
-    const w = world({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
+    const w = setUp({ segmentBytes: 1 << 30, totalBytes: 1 << 30 });
     const a = w.segment('a');
     const old = bytesOf(60);
     const file = { holders: 0, hold: () => file.holders++, release: () => file.holders--, read: async () => 0 };
@@ -442,13 +445,13 @@ describe('draining', () => {
     expect(file.holders).toBe(1);
     w.commit(a, 3);
     await w.writeBack.drain(a);
-    expect(w.disk.files.get(of('a'))?.equals(bytesOf(63))).toBe(true);
+    expect(w.disk.files.get(logPath('a'))?.equals(bytesOf(63))).toBe(true);
     expect([file.holders, a.log.tail.isInLog, w.writeBack.heldBytes]).toEqual([0, false, 0]);
     await w.nothingIsLost();
   });
 
   test('leaves data in the log if it cannot be written', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     const old = bytesOf(3);
     const file = {
@@ -458,7 +461,7 @@ describe('draining', () => {
         old.copy(into, at, position, position + length),
     };
     a.log.adopt(old, file as unknown as LogFile, 0);
-    w.disk.fault = (call) => (call.startsWith('write') ? coded('EIO') : undefined);
+    w.disk.fault = (call) => (call.startsWith('write') ? errorWithCode('EIO') : undefined);
     await expect(w.writeBack.drain(a)).rejects.toMatchObject({ code: 'EIO' });
     expect([a.log.tail.start, a.log.tail.isInLog]).toEqual([0, true]);
     await w.nothingIsLost();
@@ -467,23 +470,23 @@ describe('draining', () => {
 
 describe('a deleted segment', () => {
   test('is skipped by a queued write, and gets no file', async () => {
-    const w = world();
+    const w = setUp();
     const [a, b, c] = ['a', 'b', 'c'].map((id) => w.segment(id)) as [OpenSegment, OpenSegment, OpenSegment];
-    const { free } = holding(w.disk, 'write');
+    const { free } = blockCalls(w.disk, 'write');
     for (const one of [a, b, c]) w.commit(one, 5);
     await settle();
     c.deleted = true;
     w.writeBack.drop(c);
     await free();
-    expect([...w.disk.files.keys()]).toEqual([of('a'), of('b')]);
+    expect([...w.disk.files.keys()]).toEqual([logPath('a'), logPath('b')]);
     w.writeBack.writeAll();
     await settle();
-    expect([...w.disk.files.keys()]).toEqual([of('a'), of('b')]);
+    expect([...w.disk.files.keys()]).toEqual([logPath('a'), logPath('b')]);
     expect(w.writeBack.heldBytes).toBe(0);
   });
 
   test('releases the log', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     const file = { holders: 0, hold: () => file.holders++, release: () => file.holders-- };
     a.log.adopt(bytesOf(3), file as unknown as LogFile, 0);
@@ -493,7 +496,7 @@ describe('a deleted segment', () => {
   });
 
   test('no longer counts toward memory usage, even after more commits', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
     w.commit(a, 3);
     a.deleted = true;
@@ -505,9 +508,9 @@ describe('a deleted segment', () => {
 
 describe('stopping', () => {
   test('waits for writes in progress, and starts no more', async () => {
-    const w = world();
+    const w = setUp();
     const [a, b, c] = ['a', 'b', 'c'].map((id) => w.segment(id)) as [OpenSegment, OpenSegment, OpenSegment];
-    const { free } = holding(w.disk, 'write');
+    const { free } = blockCalls(w.disk, 'write');
     for (const one of [a, b, c]) w.commit(one, 5);
     await settle();
     let stopped = false;
@@ -519,7 +522,7 @@ describe('stopping', () => {
     await free();
     await stopping;
     await settle();
-    expect(w.writes()).toEqual([`write ${of('a')}`, `write ${of('b')}`]);
+    expect(w.writes()).toEqual([`write ${logPath('a')}`, `write ${logPath('b')}`]);
     w.commit(c, 20);
     w.writeBack.writeAll();
     await settle();
@@ -531,10 +534,10 @@ describe('stopping', () => {
   });
 
   test('succeeds even if a write fails', async () => {
-    const w = world();
+    const w = setUp();
     const a = w.segment('a');
-    const { free } = holding(w.disk, 'write');
-    w.disk.fault = (call) => (call.startsWith('write') ? coded('EIO') : undefined);
+    const { free } = blockCalls(w.disk, 'write');
+    w.disk.fault = (call) => (call.startsWith('write') ? errorWithCode('EIO') : undefined);
     w.commit(a, 5);
     await settle();
     const stopping = w.writeBack.stop();

@@ -58,11 +58,11 @@ export class Commits {
       try {
         if (this.#database.broken) await this.#reopen();
         const draft = this.#database.draft();
-        const room = await this.#hasCapacity(group);
-        for (const work of group) settle.push(this.#run(work, draft, room));
+        const hasCapacity = await this.#hasCapacity(group);
+        for (const work of group) settle.push(this.#run(work, draft, hasCapacity));
         await this.#database.commit(draft);
         for (const each of settle) each();
-        this.#report(room ? 'ok' : 'full');
+        this.#report(hasCapacity ? 'ok' : 'full');
       } catch (error) {
         // operations queued in the meantime had to follow this group, so they fail too
         for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(toStorageError(error, this.#dir));
@@ -72,8 +72,8 @@ export class Commits {
   }
 
   /** @returns a function that settles the caller's promise, to be called once the commit is durable */
-  #run({ bytes, run, resolve, reject }: Operation, draft: Draft, room: boolean): () => void {
-    if (bytes > 0 && !room)
+  #run({ bytes, run, resolve, reject }: Operation, draft: Draft, hasCapacity: boolean): () => void {
+    if (bytes > 0 && !hasCapacity)
       return () => reject(new StorageError('DISK_FULL', 'not enough free disk space', { where: this.#dir }));
     const before = draft.changes.length;
     try {

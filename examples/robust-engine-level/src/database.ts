@@ -2,21 +2,21 @@ import { dirname, join } from 'node:path';
 import { describeError, type EngineContext, StorageError } from '@robustmq/core';
 import { ClassicLevel } from 'classic-level';
 import { type Change, Draft } from './draft.ts';
-import { LogNames, syncNames } from './names.ts';
+import { LogNames, syncDirectory } from './names.ts';
 import { Proof } from './proof.ts';
 import {
-  damaged,
+  damagedError,
   decodeRow,
-  doomedKey,
+  deletionMarkerKey,
   encodeRow,
   FORMAT,
-  keyOfDoomed,
+  keyOfDeletionMarker,
   MEDIUM_KEY,
   type MediumRow,
   rangeOf,
+  rowChecksum,
   type SegmentRow,
   segmentKey,
-  shareOf,
   stateKey,
 } from './rows.ts';
 import { MAX_BATCH_BYTES, type Settings } from './settings.ts';
@@ -24,7 +24,9 @@ import { MAX_BATCH_BYTES, type Settings } from './settings.ts';
 export type Level = ClassicLevel<Buffer, Uint8Array>;
 
 const WRITE_BUFFER_BYTES = 2 * MAX_BATCH_BYTES;
-/** Maximum time without a proof while commits arrive continuously. */
+/**
+ * Maximum time between updates of the proof file (the commit count, see proof.ts) while commits arrive continuously.
+ */
 const PROOF_WITHIN_MS = 1000;
 /**
  * LevelDB reclaims deleted space on its own schedule. Deleting a segment of at least this size triggers a compaction.
@@ -35,7 +37,7 @@ const COMPACT_FROM_BYTES = 4 * 1024 * 1024;
  * Open databases by directory. The holder of the directory lock owns the database. An instance in this process that has
  * lost that lock without being closed was abandoned by a test, and still holds LevelDB's own lock.
  */
-const OPEN = new Map<string, Database>();
+const OPEN_DATABASES = new Map<string, Database>();
 
 /**
  * One LevelDB, an in-memory copy of its segment rows, and the proof file that records how many commits it must contain.
@@ -58,23 +60,23 @@ export class Database {
   broken = false;
 
   static async open(ctx: EngineContext<Settings>, dir: string): Promise<Database> {
-    await OPEN.get(dir)?.close();
+    await OPEN_DATABASES.get(dir)?.close();
     const proof = await Proof.open(join(dir, 'proof'));
     let level: Level | undefined;
     try {
       level = await openLevel(ctx, dir, proof.commits === 0);
       const { medium, segments } = await load(level, proof.commits, () => ctx.random.uuid());
-      await syncNames(dir);
-      await syncNames(dirname(dir));
+      await syncDirectory(dir);
+      await syncDirectory(dirname(dir));
       const database = new Database(ctx, dir, proof, level, medium);
       database.#segments = segments;
       await database.#logs.sync();
-      OPEN.set(dir, database);
+      OPEN_DATABASES.set(dir, database);
       await proof.write(medium.commits);
-      await database.#sweepRemains();
+      await database.#sweepLeftovers();
       return database;
     } catch (error) {
-      OPEN.delete(dir);
+      OPEN_DATABASES.delete(dir);
       await level?.close().catch(() => {});
       await proof.close();
       throw toStorageError(error, dir);
@@ -145,7 +147,7 @@ export class Database {
 
   /** Removes the rows of a key in the background, one key at a time. Unfinished work is completed at the next start. */
   sweep({ key, bytes }: { readonly key: number; readonly bytes: number }): Promise<void> {
-    const sweeping = this.#sweeping.then(() => this.#logs.during(() => this.#sweep(key, bytes)));
+    const sweeping = this.#sweeping.then(() => this.#logs.duringUnsizedWrites(() => this.#sweep(key, bytes)));
     this.#sweeping = sweeping.catch((error) => {
       this.broken = true;
       this.#ctx.logger.warn(
@@ -163,7 +165,7 @@ export class Database {
 
   async #close(): Promise<void> {
     this.#closed = true;
-    if (OPEN.get(this.#dir) === this) OPEN.delete(this.#dir);
+    if (OPEN_DATABASES.get(this.#dir) === this) OPEN_DATABASES.delete(this.#dir);
     this.#timer?.cancel();
     await this.#sweeping;
     await this.#prove();
@@ -184,8 +186,8 @@ export class Database {
     }
   }
 
-  async #sweepRemains(): Promise<void> {
-    const keys = (await this.#level.keys(rangeOf('d')).all()).map(keyOfDoomed);
+  async #sweepLeftovers(): Promise<void> {
+    const keys = (await this.#level.keys(rangeOf('d')).all()).map(keyOfDeletionMarker);
     for (const key of keys) await this.#sweep(key, COMPACT_FROM_BYTES);
   }
 
@@ -196,10 +198,10 @@ export class Database {
       await this.#level.clear({ gte, lt });
       if (kind === 'b' && bytes >= COMPACT_FROM_BYTES && !this.#closed) await this.#level.compactRange(gte, lt);
     }
-    await this.#level.del(doomedKey(key));
+    await this.#level.del(deletionMarkerKey(key));
   }
 
-  /** Schedules a proof for when commits pause, or after `PROOF_WITHIN_MS` at the latest. */
+  /** Schedules an update of the proof file for when commits pause, or after `PROOF_WITHIN_MS` at the latest. */
   #proveSoon(): void {
     if (this.#closed || this.#timer !== undefined) return;
     const { clock, config } = this.#ctx;
@@ -269,11 +271,11 @@ async function load(
   for await (const [key, value] of level.iterator(rangeOf('s'))) {
     const bytes = Buffer.from(value);
     const row = decodeRow<SegmentRow>(key, bytes);
-    if (!segmentKey(row.id).equals(key)) throw damaged(`the row of ${row.id}`);
-    digest ^= shareOf(bytes);
+    if (!segmentKey(row.id).equals(key)) throw damagedError(`the row of ${row.id}`);
+    digest ^= rowChecksum(bytes);
     segments.set(row.id, row);
   }
-  if (digest >>> 0 !== medium.digest) throw damaged('a row of a segment');
+  if (digest >>> 0 !== medium.digest) throw damagedError('a row of a segment');
   return { medium, segments };
 }
 
@@ -283,12 +285,16 @@ async function loadMedium(level: Level, commits: number, incarnation?: () => str
   if (found !== undefined) {
     const medium = decodeRow<MediumRow>(found[0], Buffer.from(found[1]));
     if (medium.format > FORMAT)
-      throw new StorageError('FORMAT_TOO_NEW', `format ${medium.format}, and this version reads ${FORMAT}`);
-    if (medium.commits < commits) throw damaged(`of ${commits} commits the last ${commits - medium.commits}`);
+      throw new StorageError(
+        'FORMAT_TOO_NEW',
+        `the database has format ${medium.format}, but this version reads format ${FORMAT}`,
+      );
+    if (medium.commits < commits)
+      throw damagedError(`the data of the last ${commits - medium.commits} of ${commits} commits`);
     return medium;
   }
-  const [something] = await level.keys({ limit: 1 }).all();
-  if (commits > 0 || something !== undefined || incarnation === undefined) throw damaged('the row of the medium');
+  const [anyKey] = await level.keys({ limit: 1 }).all();
+  if (commits > 0 || anyKey !== undefined || incarnation === undefined) throw damagedError('the row of the medium');
   const medium: MediumRow = { format: FORMAT, incarnation: incarnation(), commits: 1, nextKey: 1, digest: 0 };
   await level.batch([{ type: 'put', key: MEDIUM_KEY, value: encodeRow(MEDIUM_KEY, medium) }], { sync: true });
   return medium;
@@ -297,6 +303,6 @@ async function loadMedium(level: Level, commits: number, incarnation?: () => str
 /** @throws CORRUPT */
 export async function loadState(level: Level, { key, id }: SegmentRow): Promise<Uint8Array> {
   const [found] = await level.values({ gte: stateKey(key), lte: stateKey(key) }).all();
-  if (found === undefined) throw damaged(`the state of ${id}`);
+  if (found === undefined) throw damagedError(`the state of ${id}`);
   return found;
 }

@@ -2,13 +2,13 @@ import { crc32 } from 'node:zlib';
 import { forEachBatch, headerDigest, type IngestOptions, nextOffset, StorageError } from '@robustmq/core';
 import {
   batchKey,
-  doomedKey,
+  deletionMarkerKey,
   encodeRow,
   MEDIUM_KEY,
   type MediumRow,
+  rowChecksum,
   type SegmentRow,
   segmentKey,
-  shareOf,
   stateKey,
   timeKey,
 } from './rows.ts';
@@ -42,11 +42,11 @@ export class Draft {
 
   /** The database records every segment, so a missing segment either never existed here or was deleted. */
   find(id: string): SegmentRow {
-    return this.get(id) ?? unknown(id);
+    return this.get(id) ?? throwUnknownSegment(id);
   }
 
   create(id: string, options: { readonly base: number; readonly epoch: number; readonly state: Uint8Array }): void {
-    if (this.get(id) !== undefined) throw exists(id);
+    if (this.get(id) !== undefined) throw segmentExistsError(id);
     const { base, epoch, state } = options;
     const key = this.newKey();
     const row = { id, key, base, end: base, last: base, epoch, sealed: false, bytes: 0, crc: 0 };
@@ -56,8 +56,8 @@ export class Draft {
 
   append(id: string, key: number, batches: readonly Uint8Array[], base: number): void {
     const row = this.get(id);
-    if (row?.key !== key) throw fenced(id, 'the segment has been deleted');
-    if (row.sealed) throw fenced(id, `epoch ${row.epoch} has sealed the segment`);
+    if (row?.key !== key) throw fencedError(id, 'the segment has been deleted');
+    if (row.sealed) throw fencedError(id, `epoch ${row.epoch} has sealed the segment`);
     if (base !== row.end) throw new StorageError('OFFSET_MISMATCH', `expected offset ${row.end}`, { where: id });
     let copy: Copy = row;
     for (const chunk of batches) copy = this.part(copy, chunk);
@@ -89,22 +89,22 @@ export class Draft {
   /** Begins a copy and marks its key for deletion, so that it is removed at the next start unless it is published. */
   beginCopy(base: number): Copy {
     const key = this.newKey();
-    this.#put(doomedKey(key), new Uint8Array(0));
+    this.#put(deletionMarkerKey(key), new Uint8Array(0));
     return { key, last: base, bytes: 0, crc: 0 };
   }
 
   publish(id: string, options: IngestOptions, copy: Copy): void {
-    if (this.get(id) !== undefined) throw exists(id);
+    if (this.get(id) !== undefined) throw segmentExistsError(id);
     const { base, end, epoch, state, uid } = options;
     this.#put(stateKey(copy.key), state);
-    this.changes.push({ type: 'del', key: doomedKey(copy.key) });
+    this.changes.push({ type: 'del', key: deletionMarkerKey(copy.key) });
     this.touched.set(id, { ...copy, id, base, end, epoch, uid, sealed: true, stateCrc: crc32(state) });
   }
 
   seal(id: string, key: number): SegmentRow {
     const row = this.get(id);
-    if (row?.key !== key) throw fenced(id, 'the segment has been deleted');
-    if (row.sealed) throw fenced(id, `epoch ${row.epoch} has sealed the segment`);
+    if (row?.key !== key) throw fencedError(id, 'the segment has been deleted');
+    if (row.sealed) throw fencedError(id, `epoch ${row.epoch} has sealed the segment`);
     const sealed = { ...row, sealed: true };
     this.touched.set(id, sealed);
     return sealed;
@@ -113,7 +113,7 @@ export class Draft {
   /** Appends that are ahead of this in the queue are kept, and later ones are rejected. */
   recover(id: string, epoch: number): SegmentRow {
     const row = this.find(id);
-    if (epoch < row.epoch) throw fenced(id, `the segment is owned by epoch ${row.epoch}`);
+    if (epoch < row.epoch) throw fencedError(id, `the segment is owned by epoch ${row.epoch}`);
     const recovered = { ...row, epoch, sealed: true };
     if (!row.sealed || epoch > row.epoch) this.touched.set(id, recovered);
     return recovered;
@@ -122,7 +122,7 @@ export class Draft {
   delete(id: string): SegmentRow | undefined {
     const row = this.get(id);
     if (row === undefined) return undefined;
-    this.#put(doomedKey(row.key), new Uint8Array(0));
+    this.#put(deletionMarkerKey(row.key), new Uint8Array(0));
     this.changes.push({ type: 'del', key: stateKey(row.key) });
     this.touched.set(id, undefined);
     return row;
@@ -134,11 +134,11 @@ export class Draft {
     for (const [id, row] of this.touched) {
       const key = segmentKey(id);
       const before = this.#before.get(id);
-      if (before !== undefined) digest ^= shareOf(encodeRow(key, before));
+      if (before !== undefined) digest ^= rowChecksum(encodeRow(key, before));
       if (row === undefined) this.changes.push({ type: 'del', key });
       else {
         const value = encodeRow(key, row);
-        digest ^= shareOf(value);
+        digest ^= rowChecksum(value);
         this.#put(key, value);
       }
     }
@@ -158,15 +158,15 @@ export class Draft {
   }
 }
 
-export function exists(id: string): StorageError {
+export function segmentExistsError(id: string): StorageError {
   return new StorageError('SEGMENT_EXISTS', 'the segment already exists', { where: id });
 }
 
-export function unknown(id: string): never {
+export function throwUnknownSegment(id: string): never {
   throw new StorageError('SEGMENT_UNKNOWN', 'there is no such segment', { where: id });
 }
 
 /** The error for an operation that was not applied. */
-export function fenced(id: string, why: string): StorageError {
+export function fencedError(id: string, why: string): StorageError {
   return new StorageError('FENCED', why, { where: id, outcome: 'none' });
 }

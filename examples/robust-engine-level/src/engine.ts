@@ -14,7 +14,7 @@ import {
 } from '@robustmq/core';
 import { Commits } from './commits.ts';
 import { Database, toStorageError } from './database.ts';
-import { type Copy, unknown } from './draft.ts';
+import { type Copy, throwUnknownSegment } from './draft.ts';
 import { Reader } from './reader.ts';
 import type { SegmentRow } from './rows.ts';
 import type { Settings } from './settings.ts';
@@ -124,7 +124,7 @@ export class LevelEngine implements StorageEngine {
   }
 
   #find(id: string): SegmentRow {
-    return this.#database.get(id) ?? unknown(id);
+    return this.#database.get(id) ?? throwUnknownSegment(id);
   }
 }
 

@@ -1,7 +1,7 @@
 import { open, readdir } from 'node:fs/promises';
 
 /** Upper bound of LevelDB's memory overhead per row. */
-const ROW_BYTES = 128;
+const ROW_OVERHEAD_BYTES = 128;
 
 /**
  * LevelDB starts a new log file when its write buffer is full. It syncs the file's data but not its directory entry, so
@@ -14,7 +14,7 @@ export class LogNames {
   #newest = '';
   /** Estimated bytes written since the newest log was started. */
   #bytes = 0;
-  #unknown = 0;
+  #unsizedWrites = 0;
 
   constructor(dir: string, writeBufferBytes: number) {
     this.#dir = dir;
@@ -23,21 +23,21 @@ export class LogNames {
 
   /** Call this after each commit, with the commit's changes. */
   async wrote(changes: readonly { readonly key: Uint8Array; readonly value?: Uint8Array }[]): Promise<void> {
-    for (const { key, value } of changes) this.#bytes += key.length + (value?.length ?? 0) + ROW_BYTES;
+    for (const { key, value } of changes) this.#bytes += key.length + (value?.length ?? 0) + ROW_OVERHEAD_BYTES;
     // LevelDB allocates memory in blocks, so it may reach the limit early
-    if (this.#unknown > 0 || this.#bytes > this.#writeBufferBytes / 2) await this.sync();
+    if (this.#unsizedWrites > 0 || this.#bytes > this.#writeBufferBytes / 2) await this.sync();
   }
 
   /**
    * Runs writes of unknown size. Every commit checks for a new log while they run, and afterwards until the next log
    * appears.
    */
-  async during(writes: () => Promise<void>): Promise<void> {
-    this.#unknown++;
+  async duringUnsizedWrites(writes: () => Promise<void>): Promise<void> {
+    this.#unsizedWrites++;
     try {
       await writes();
     } finally {
-      this.#unknown--;
+      this.#unsizedWrites--;
       this.#bytes += this.#writeBufferBytes;
     }
   }
@@ -50,14 +50,14 @@ export class LogNames {
         .sort(byNumber)
         .at(-1) ?? '';
     if (newest === this.#newest) return;
-    await syncNames(this.#dir);
+    await syncDirectory(this.#dir);
     this.#newest = newest;
     this.#bytes -= bytes; // bytes written in the meantime may be in yet another log
   }
 }
 
-/** Makes the names in a directory durable. */
-export async function syncNames(dir: string): Promise<void> {
+/** Makes a directory's entries durable. */
+export async function syncDirectory(dir: string): Promise<void> {
   if (process.platform === 'win32') return;
   const handle = await open(dir, 'r');
   try {

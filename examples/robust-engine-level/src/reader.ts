@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
 import type { SegmentOffsets, SegmentRead, SegmentReader, SegmentState } from '@robustmq/core';
 import { type Database, loadState, toStorageError } from './database.ts';
-import { unknown } from './draft.ts';
+import { throwUnknownSegment } from './draft.ts';
 import {
   batchBound,
   checkedBatch,
-  damaged,
+  damagedError,
   decodeRow,
   rangeOf,
   type SegmentRow,
@@ -42,7 +42,7 @@ export class Reader implements SegmentReader {
   state(): Promise<SegmentState> {
     return this.#withRow(async (row) => {
       const state = await loadState(this.database.level, row);
-      if (crc32(state) !== row.stateCrc) throw damaged(`the state of ${this.id}`);
+      if (crc32(state) !== row.stateCrc) throw damagedError(`the state of ${this.id}`);
       return state;
     });
   }
@@ -56,9 +56,9 @@ export class Reader implements SegmentReader {
       if (maxTime === undefined || timestamp > maxTime) return undefined;
       const range = { gte: timeKey(key, timestamp), lt: rangeOf('t', key).lt, limit: 1 };
       const [found] = await this.database.level.iterator(range).all();
-      if (found === undefined) throw damaged(`a time index entry of ${this.id}`);
+      if (found === undefined) throw damagedError(`a time index entry of ${this.id}`);
       const { base, before } = decodeRow<TimeRow>(found[0], Buffer.from(found[1]));
-      if (before !== undefined && before >= timestamp) throw damaged(`a time index entry of ${this.id}`);
+      if (before !== undefined && before >= timestamp) throw damagedError(`a time index entry of ${this.id}`);
       return base;
     });
   }
@@ -78,11 +78,11 @@ export class Reader implements SegmentReader {
     try {
       while (next < last && (found.length === 0 || bytes < maxBytes)) {
         const page = await rows.nextv(FETCH_ROWS);
-        if (page.length === 0) throw damaged(`a batch of ${this.id}`);
+        if (page.length === 0) throw damagedError(`a batch of ${this.id}`);
         for (const [rowKey, batch] of page) {
           if (found.length > 0 && bytes + batch.length > maxBytes) return { bytes: join(found), next };
           const row = checkedBatch(rowKey, batch);
-          if (found.length === 0 ? row.prev > from : row.prev !== next) throw damaged(`a batch of ${this.id}`);
+          if (found.length === 0 ? row.prev > from : row.prev !== next) throw damagedError(`a batch of ${this.id}`);
           found.push(batch);
           bytes += batch.length;
           next = row.next;
@@ -106,7 +106,7 @@ export class Reader implements SegmentReader {
   }
 
   #throwIfDeleted(): void {
-    if (this.database.get(this.id)?.key !== this.#row.key) unknown(this.id);
+    if (this.database.get(this.id)?.key !== this.#row.key) throwUnknownSegment(this.id);
   }
 }
 

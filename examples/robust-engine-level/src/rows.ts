@@ -62,11 +62,11 @@ export function stateKey(key: number): Buffer {
   return keyOf('x', key);
 }
 
-export function doomedKey(key: number): Buffer {
+export function deletionMarkerKey(key: number): Buffer {
   return keyOf('d', key);
 }
 
-export function keyOfDoomed(row: Uint8Array): number {
+export function keyOfDeletionMarker(row: Uint8Array): number {
   return Number(Buffer.from(row).readBigUInt64BE(1));
 }
 
@@ -103,7 +103,7 @@ export function checkedBatch(row: Buffer, batch: Uint8Array): { readonly next: n
     batch.length < BATCH_HEADER_BYTES ||
     row.readUInt32BE(25) !== batchCrc(row, batch, 0)
   )
-    throw damaged('a batch');
+    throw damagedError('a batch');
   return { next: Number(row.readBigUInt64BE(9)), prev: Number(row.readBigUInt64BE(17)) };
 }
 
@@ -131,17 +131,17 @@ export function encodeRow(key: Uint8Array, row: MediumRow | SegmentRow | TimeRow
 
 export function decodeRow<Row extends MediumRow | SegmentRow | TimeRow>(key: Uint8Array, bytes: Buffer): Row {
   if (bytes.length < 4 || crc32(bytes.subarray(4), crc32(key)) !== bytes.readUInt32BE(0))
-    throw damaged(`the row ${Buffer.from(key).toString('latin1')}`);
+    throw damagedError(`the row ${Buffer.from(key).toString('latin1')}`);
   // the checksum shows that this engine wrote it, and the key determines its kind
   return JSON.parse(bytes.toString('utf8', 4)) as Row;
 }
 
 /** A row's contribution to the overall digest. It is added and removed with XOR. */
-export function shareOf(encoded: Buffer): number {
+export function rowChecksum(encoded: Buffer): number {
   return encoded.readUInt32BE(0);
 }
 
-export function damaged(what: string): StorageError {
+export function damagedError(what: string): StorageError {
   return new StorageError('CORRUPT', `${what} is damaged or missing`, { hint: 'Restore the directory from a copy' });
 }
 

@@ -1,7 +1,7 @@
 import { type Credit, nextOffset, readHeader, type SegmentWriter, StorageError } from '@robustmq/core';
 import type { Commits } from './commits.ts';
 import type { Database } from './database.ts';
-import { fenced } from './draft.ts';
+import { fencedError } from './draft.ts';
 import { Reader } from './reader.ts';
 import type { SegmentRow } from './rows.ts';
 
@@ -44,7 +44,7 @@ export class Writer extends Reader implements SegmentWriter {
       await written;
       return { next };
     } catch (error) {
-      // all later appends have failed with this one
+      // every append queued after this one fails too, so the end offset goes back to `base`
       this.#dispatched = Math.min(this.#dispatched, base);
       throw error;
     } finally {
@@ -53,8 +53,8 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   ready(bytes: number): Promise<void> | undefined {
-    const why = this.#fence();
-    if (why !== undefined) return Promise.reject(why);
+    const fenceError = this.#fenceError();
+    if (fenceError !== undefined) return Promise.reject(fenceError);
     return this.#credit.wait(bytes)?.then(() => this.#throwIfFenced());
   }
 
@@ -69,14 +69,14 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   #throwIfFenced(): void {
-    const why = this.#fence();
-    if (why !== undefined) throw why;
+    const fenceError = this.#fenceError();
+    if (fenceError !== undefined) throw fenceError;
   }
 
   /** Only an early check. The order in the commit queue decides which appends are fenced. */
-  #fence(): StorageError | undefined {
+  #fenceError(): StorageError | undefined {
     const row = this.database.get(this.id);
-    if (row?.key !== this.#key) return fenced(this.id, 'the segment has been deleted');
-    return row.sealed ? fenced(this.id, `epoch ${row.epoch} has sealed the segment`) : undefined;
+    if (row?.key !== this.#key) return fencedError(this.id, 'the segment has been deleted');
+    return row.sealed ? fencedError(this.id, `epoch ${row.epoch} has sealed the segment`) : undefined;
   }
 }

@@ -2,5 +2,6 @@ import { describe, it } from 'node:test';
 import { conformance } from '@robustmq/conformance';
 import engine from '../src/index.ts';
 
-// one test for each promise; what the capabilities do not claim is not asked
+// Runs one test for each guarantee of the engine contract. Capabilities that the engine does not declare are not
+// tested.
 conformance({ describe, it, engine, module: import.meta.resolve('../src/index.ts') });

@@ -9,65 +9,69 @@ import { open, write } from './instance.ts';
 const BATCHES = 60;
 const CUT_AT = 40;
 
-// LevelDB does its own I/O, so the suite cannot spoil it: what it makes of damaged files is looked at here.
+// LevelDB does its own I/O, so the conformance suite cannot corrupt its files. These tests cover how the engine handles
+// damaged files.
 describe('damage', () => {
-  let whole: string;
+  let intactDir: string;
   let bytes: Buffer;
 
   before(async () => {
-    whole = await mkdtemp(join(tmpdir(), 'level-'));
-    const instance = await open(whole);
+    intactDir = await mkdtemp(join(tmpdir(), 'level-'));
+    const instance = await open(intactDir);
     const writer = await write(instance, 'sealed', BATCHES);
     await writer.seal();
     await write(instance, 'open', CUT_AT);
     await instance.close();
-    bytes = Buffer.from(await everything(whole));
+    bytes = Buffer.from(await readEverything(intactDir));
   });
 
-  after(() => rm(whole, { recursive: true }));
+  after(() => rm(intactDir, { recursive: true }));
 
-  it('cuts a torn tail that nothing proves, and keeps all before it', async (test) => {
-    const dir = await copyOf(test, whole);
+  it('truncates a torn tail that the proof file does not cover, and keeps everything before it', async (test) => {
+    const dir = await copyOf(test, intactDir);
     await rm(join(dir, 'proof'));
-    await tear(dir);
-    const left = Buffer.from(await everything(dir, 'sealed'));
-    assert.ok(left.equals(Buffer.from(await everything(await copyOf(test, whole), 'sealed'))));
+    await tearLastWrite(dir);
+    const left = Buffer.from(await readEverything(dir, 'sealed'));
+    assert.ok(left.equals(Buffer.from(await readEverything(await copyOf(test, intactDir), 'sealed'))));
   });
 
-  it('says CORRUPT when what is torn had been proven', async (test) => {
-    const dir = await copyOf(test, whole);
-    await tear(dir);
-    await assert.rejects(everything(dir), (error) => isStorageError(error, 'CORRUPT'));
+  it('reports CORRUPT when the proof file covers the torn write', async (test) => {
+    const dir = await copyOf(test, intactDir);
+    await tearLastWrite(dir);
+    await assert.rejects(readEverything(dir), (error) => isStorageError(error, 'CORRUPT'));
   });
 
-  it('says CORRUPT again at the next start', async (test) => {
-    const dir = await copyOf(test, whole);
+  it('reports CORRUPT again at the next start', async (test) => {
+    const dir = await copyOf(test, intactDir);
     const log = await logOf(dir);
-    await flip(log, Math.floor((await stat(log)).size / 2));
-    for (let i = 0; i < 2; i++) await assert.rejects(everything(dir), (error) => isStorageError(error, 'CORRUPT'));
+    await flipBit(log, Math.floor((await stat(log)).size / 2));
+    for (let i = 0; i < 2; i++) await assert.rejects(readEverything(dir), (error) => isStorageError(error, 'CORRUPT'));
   });
 
-  it('does not begin anew in a directory whose database is gone', async (test) => {
-    const dir = await copyOf(test, whole);
+  it('does not start empty in a directory whose database is missing', async (test) => {
+    const dir = await copyOf(test, intactDir);
     await rm(join(dir, 'db'), { recursive: true });
-    await assert.rejects(everything(dir));
-    await assert.rejects(everything(dir));
+    await assert.rejects(readEverything(dir));
+    await assert.rejects(readEverything(dir));
   });
 
-  it('notices a flipped bit in any file, or shows the right bytes', async (test) => {
-    // once opened again: the log has become a table, and there is a new log
-    const tabled = await copyOf(test, whole);
-    await (await open(tabled)).close();
+  it('detects a flipped bit in any file, or returns the correct bytes', async (test) => {
+    // Reopening makes LevelDB convert its log to a table file and start a new log.
+    const reopenedDir = await copyOf(test, intactDir);
+    await (await open(reopenedDir)).close();
     let [noticed, harmless] = [0, 0];
-    for (const from of [whole, tabled])
+    for (const from of [intactDir, reopenedDir])
       for (const file of await readdir(join(from, 'db'))) {
         const { size } = await stat(join(from, 'db', file));
         if (file === 'LOCK' || file.startsWith('LOG')) continue;
         for (let at = 0; at < size; at += Math.max(1, Math.floor(size / 16))) {
           const dir = await copyOf(test, from);
-          await flip(join(dir, 'db', file), at);
+          await flipBit(join(dir, 'db', file), at);
           try {
-            assert.ok(bytes.equals(Buffer.from(await everything(dir))), `${file}: other bytes after a flip at ${at}`);
+            assert.ok(
+              bytes.equals(Buffer.from(await readEverything(dir))),
+              `${file}: wrong bytes were returned after a bit flip at byte ${at}`,
+            );
             harmless++;
           } catch (error) {
             if (!isStorageError(error)) throw error;
@@ -88,14 +92,14 @@ async function copyOf(test: TestContext, dir: string): Promise<string> {
   return copy;
 }
 
-async function flip(file: string, at: number): Promise<void> {
+async function flipBit(file: string, at: number): Promise<void> {
   const content = await readFile(file);
   content[at] = (content[at] ?? 0) ^ 16;
   await writeFile(file, content);
 }
 
-/** As a crash in the middle of the last write leaves it. */
-async function tear(dir: string): Promise<void> {
+/** Truncates LevelDB's log, as a crash in the middle of the last write would. */
+async function tearLastWrite(dir: string): Promise<void> {
   const log = await logOf(dir);
   const content = await readFile(log);
   await writeFile(log, content.subarray(0, content.length - 7));
@@ -106,8 +110,8 @@ async function logOf(dir: string): Promise<string> {
   return join(dir, 'db', names.find((name) => name.endsWith('.log')) ?? '');
 }
 
-/** All that can be asked for, as bytes to compare. */
-async function everything(dir: string, ...ids: readonly string[]): Promise<Uint8Array> {
+/** Reads everything that the engine can return, concatenated for comparison. */
+async function readEverything(dir: string, ...ids: readonly string[]): Promise<Uint8Array> {
   const instance = await open(dir);
   try {
     const found: Uint8Array[] = [Buffer.from((await instance.engine.list({ prefix: '', limit: 10 })).join())];

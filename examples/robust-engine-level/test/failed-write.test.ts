@@ -7,11 +7,11 @@ import { isStorageError } from '@robustmq/core';
 import { ClassicLevel } from 'classic-level';
 import { batchAt, open, write } from './instance.ts';
 
-// After a failed write LevelDB goes on behind a half-written entry of its log, and drops all that follows at its next
-// start.
+// After a failed write, LevelDB keeps appending after the half-written entry in its log, and drops everything after
+// that entry at its next start.
 describe('a commit that fails', () => {
   for (const applied of [true, false])
-    it(`is unknown, and the segment ends where the disk says (${applied ? 'applied' : 'not applied'})`, async (test) => {
+    it(`has outcome unknown, and recovery finds the end that is on disk (${applied ? 'applied' : 'not applied'})`, async (test) => {
       const dir = await mkdtemp(join(tmpdir(), 'level-'));
       test.after(() => rm(dir, { recursive: true }));
       const instance = await open(dir);

@@ -6,7 +6,7 @@ import { it } from 'node:test';
 import { ClassicLevel } from 'classic-level';
 import { batchAt, open, write } from './instance.ts';
 
-// kill -9 does not show it: the kernel keeps what was never synced
+// A kill -9 test cannot detect a missing sync, because the kernel keeps unsynced data.
 it('syncs each commit', async (test) => {
   const dir = await mkdtemp(join(tmpdir(), 'level-'));
   test.after(() => rm(dir, { recursive: true }));
@@ -24,13 +24,14 @@ it('syncs each commit', async (test) => {
   await writer.seal();
   await instance.engine.recover('one', { epoch: 2 });
   const copy = { base: 0, end: 1, epoch: 1, state: new Uint8Array(0), uid: 'attempt' };
-  await instance.engine.ingest('two', copy, only(batchAt(0)));
+  await instance.engine.ingest('two', copy, singleChunk(batchAt(0)));
   await instance.engine.delete('one');
   await instance.close();
-  // the medium, create, 2 appends, seal, recover; of a copy its begin, its batches, its publication; delete
+  // Ten commits: storing the medium id, create, two appends, seal, recover, three for the ingest (start, batches,
+  // publication), and delete.
   assert.deepEqual(synced, Array(10).fill(true));
 });
 
-async function* only(chunk: Uint8Array): AsyncGenerator<Uint8Array> {
+async function* singleChunk(chunk: Uint8Array): AsyncGenerator<Uint8Array> {
   yield chunk;
 }

@@ -2,12 +2,12 @@ import { DatabaseSync } from 'node:sqlite';
 import { Worker } from 'node:worker_threads';
 import { type EngineContext, StorageError } from '@robustmq/core';
 import type { Settings } from './settings.ts';
-import type { Answer, Done, Failure, FromWorker, Group, Work } from './work.ts';
+import type { Failure, FromWorker, Group, Work, WorkResult, WorkSuccess } from './work.ts';
 
 interface Pending {
   readonly work: Work;
   readonly bytes: readonly Uint8Array[];
-  readonly resolve: (done: Done) => void;
+  readonly resolve: (done: WorkSuccess) => void;
   readonly reject: (error: StorageError) => void;
 }
 
@@ -28,7 +28,7 @@ const ALLOWED_WHEN_FULL: ReadonlySet<Work['kind']> = new Set<Work['kind']>([
 const SPACE_FACTOR = 3;
 
 /** The size of the pages that even the smallest operation changes. */
-const WORK_BYTES = 16 * 1024;
+const MIN_OPERATION_BYTES = 16 * 1024;
 
 /**
  * The client of the writer thread. Operations that arrive while a group is in flight share the next one, with one
@@ -49,7 +49,7 @@ export class Database {
   /** Bytes that may be written before free disk space is checked again. */
   #capacity = 0;
   #status: 'ok' | 'full' | 'failed' = 'ok';
-  #idle: { cancel(): void } | undefined;
+  #idleTimer: { cancel(): void } | undefined;
   #proven = true;
   #swept = false;
   /** The keys of ingests in progress. */
@@ -97,7 +97,7 @@ export class Database {
    * Resolves once the operation is committed and synced.
    * @throws a rejection (outcome none), DISK_FULL (none), IO_ERROR (unknown)
    */
-  run(work: Work, bytes: readonly Uint8Array[] = []): Promise<Done> {
+  run(work: Work, bytes: readonly Uint8Array[] = []): Promise<WorkSuccess> {
     return new Promise((resolve, reject) => {
       if (this.#closing) reject(new StorageError('CLOSED', 'the engine is closed', { outcome: 'none' }));
       else {
@@ -123,28 +123,28 @@ export class Database {
   async close(): Promise<void> {
     this.#closing = true;
     await this.#writing;
-    this.#idle?.cancel();
+    this.#idleTimer?.cancel();
     this.reader.close();
     this.#worker.postMessage('close');
     await this.#exit;
   }
 
   async #writePending(): Promise<void> {
-    this.#idle?.cancel();
+    this.#idleTimer?.cancel();
     // let the operations of this tick share the group
     await null;
     while (this.#pending.length > 0) {
       const group = await this.#admit(this.#pending.splice(0));
       if (group.length === 0) continue;
-      const answered = await this.#send(group);
-      if ('answers' in answered) this.#settle(group, answered.answers);
-      else if ('failed' in answered) this.#fail(group, answered.failed);
+      const response = await this.#send(group);
+      if ('answers' in response) this.#settle(group, response.answers);
+      else if ('failed' in response) this.#fail(group, response.failed);
     }
     this.#writing = undefined;
     this.#scheduleIdleWork();
   }
 
-  #settle(group: readonly Pending[], answers: readonly Answer[]): void {
+  #settle(group: readonly Pending[], answers: readonly WorkResult[]): void {
     if (this.#status === 'failed') this.#report('ok', '');
     for (const [i, { work, resolve, reject }] of group.entries()) {
       const answer = answers[i];
@@ -183,7 +183,7 @@ export class Database {
   /** Rejects a group's data before any of it is written, while there is still space to seal, recover and delete. */
   async #admit(group: Pending[]): Promise<Pending[]> {
     const data = group.filter(({ work }) => !ALLOWED_WHEN_FULL.has(work.kind));
-    const wanted = data.reduce((sum, { bytes }) => sum + lengthOf(bytes) + WORK_BYTES, 0) * SPACE_FACTOR;
+    const wanted = data.reduce((sum, { bytes }) => sum + lengthOf(bytes) + MIN_OPERATION_BYTES, 0) * SPACE_FACTOR;
     if (wanted > this.#capacity) {
       const { reserveBytes } = this.#ctx.config;
       // the write itself will report a full disk
@@ -215,9 +215,9 @@ export class Database {
    * Schedules work for an idle moment: recording the number of commits outside the database, and removing deleted data.
    */
   #scheduleIdleWork(): void {
-    this.#idle?.cancel();
+    this.#idleTimer?.cancel();
     if (this.#closing || (this.#proven && this.#swept)) return;
-    this.#idle = this.#ctx.clock.timer(this.#ctx.config.proofIdleMs, () => {
+    this.#idleTimer = this.#ctx.clock.timer(this.#ctx.config.proofIdleMs, () => {
       if (this.#writing !== undefined) return;
       const work: Work = this.#proven ? { kind: 'sweep', not: [...this.#attempts] } : { kind: 'prove' };
       this.run(work).catch(() => {});

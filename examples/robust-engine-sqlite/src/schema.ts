@@ -1,6 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { DamagedRow } from './damage.ts';
+import { DamagedRowError } from './damage.ts';
 
 export const FORMAT = 1;
 
@@ -89,9 +89,9 @@ export function digestOf(row: SegmentRow): number {
   return crc32(JSON.stringify([key, id, base, end, last, epoch, sealed, uid, bytes, crc, stateDigest]));
 }
 
-/** Validates a row from `SELECT *` on `segments`. @throws DamagedRow */
+/** Validates a row from `SELECT *` on `segments`. @throws DamagedRowError */
 export function checkedRow(found: Readonly<Record<string, unknown>>): SegmentRow {
   const row = found as unknown as SegmentRow; // the table is STRICT, and the digest covers the rest
-  if (digestOf(row) !== found.digest) throw new DamagedRow(`the row of segment ${row.id} is damaged`);
+  if (digestOf(row) !== found.digest) throw new DamagedRowError(`the row of segment ${row.id} is damaged`);
   return row;
 }

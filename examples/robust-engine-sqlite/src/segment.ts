@@ -8,7 +8,7 @@ export class Segment {
   readonly id: string;
   readonly key: number;
   readonly base: number;
-  readonly #read: ReadStatements;
+  readonly #statements: ReadStatements;
   /** Where the last batch ends: below `end` when a hole follows. */
   last: number;
   end: number;
@@ -21,7 +21,7 @@ export class Segment {
     this.last = row.last;
     this.end = row.end;
     this.sealed = row.sealed !== 0;
-    this.#read = read;
+    this.#statements = read;
   }
 
   offsets(): SegmentOffsets {
@@ -34,39 +34,39 @@ export class Segment {
     let bytes = 0;
     let next = from;
     this.#throwIfDeleted();
-    for (const row of this.#read.batches.iterate(this.key, from, this.last)) {
+    for (const row of this.#statements.batches.iterate(this.key, from, this.last)) {
       const batch = row.bytes as Uint8Array; // a BLOB in a STRICT table
       if (parts.length > 0 && bytes + batch.length > maxBytes) break;
-      if (Number(row.prev) > next || headerDigest(0, batch, 0) !== row.digest) throw this.#damaged(next);
+      if (Number(row.prev) > next || headerDigest(0, batch, 0) !== row.digest) throw this.#damagedError(next);
       parts.push(batch);
       bytes += batch.length;
       next = Number(row.next);
     }
     if (parts.length > 0) return { bytes: parts.length === 1 && parts[0] ? parts[0] : Buffer.concat(parts), next };
-    if (from < this.last) throw this.#damaged(from);
+    if (from < this.last) throw this.#damagedError(from);
     return { bytes: new Uint8Array(0), next: this.end };
   }
 
   state(): SegmentState {
     this.#throwIfDeleted();
-    const state = this.#read.state.get(this.key)?.state as Uint8Array | undefined; // a BLOB in a STRICT table
-    if (state === undefined || crc32(state) !== this.#read.row(this.id)?.stateDigest)
-      throw new StorageError('CORRUPT', 'the state is damaged', { where: this.id });
+    const state = this.#statements.state.get(this.key)?.state as Uint8Array | undefined; // a BLOB in a STRICT table
+    if (state === undefined || crc32(state) !== this.#statements.row(this.id)?.stateDigest)
+      throw new StorageError('CORRUPT', 'the stored state of the segment is damaged', { where: this.id });
     return state;
   }
 
   offsetForTimestamp(timestamp: number): number | undefined {
     this.#throwIfDeleted();
-    const found = this.#read.byTime.get(this.key, timestamp, this.last);
+    const found = this.#statements.byTime.get(this.key, timestamp, this.last);
     return found && Number(found.base);
   }
 
   #throwIfDeleted(): void {
-    if (this.#read.there.get(this.key) === undefined)
+    if (this.#statements.segmentExists.get(this.key) === undefined)
       throw new StorageError('SEGMENT_UNKNOWN', 'the segment has been deleted', { where: this.id });
   }
 
-  #damaged(offset: number): StorageError {
+  #damagedError(offset: number): StorageError {
     return new StorageError('CORRUPT', `the batch of offset ${offset} is damaged or missing`, { where: this.id });
   }
 }
@@ -75,7 +75,7 @@ export class Segment {
 export class ReadStatements {
   readonly batches: StatementSync;
   readonly state: StatementSync;
-  readonly there: StatementSync;
+  readonly segmentExists: StatementSync;
   readonly byTime: StatementSync;
   readonly #row: StatementSync;
   readonly #ids: StatementSync;
@@ -88,7 +88,7 @@ export class ReadStatements {
     this.byTime = db.prepare(
       'SELECT base FROM batches WHERE segment = ? AND maxTimestamp >= ? AND next <= ? ORDER BY next LIMIT 1',
     );
-    this.there = db.prepare('SELECT 1 FROM segments WHERE key = ?');
+    this.segmentExists = db.prepare('SELECT 1 FROM segments WHERE key = ?');
     this.#row = db.prepare('SELECT * FROM segments WHERE id = ?');
     this.#ids = db.prepare('SELECT id FROM segments WHERE id > ? AND id >= ? AND id < ? ORDER BY id LIMIT ?');
   }

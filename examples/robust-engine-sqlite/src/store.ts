@@ -2,13 +2,13 @@ import { closeSync, fsyncSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { DamagedRow } from './damage.ts';
+import { DamagedRowError } from './damage.ts';
 import { CommitCountFile } from './proof.ts';
 import { checkedRow, createTables, digestOf, FORMAT, openForWriting, type SegmentRow } from './schema.ts';
-import type { Answer, BatchRow, Done, Group, Published, Refused, Work } from './work.ts';
+import type { BatchRow, Group, PublishedSegment, Work, WorkRejection, WorkResult, WorkSuccess } from './work.ts';
 
 const SWEEP_ROWS = 128;
-const EMPTY_RESULT: Done = { key: 0, end: 0, bytes: 0, crc: 0 };
+const EMPTY_RESULT: WorkSuccess = { key: 0, end: 0, bytes: 0, crc: 0 };
 
 /**
  * Runs on the writer thread, with one transaction per group. A group is committed and synced either completely or not
@@ -41,12 +41,12 @@ export class Store {
       if (createTables(this.#db, incarnation)) syncDirectories(dir);
       this.#sql = prepareAll(this.#db);
       const medium = this.#sql.medium.get() ?? {};
-      if (Number(medium.format) > FORMAT) throw new NewerFormat(Number(medium.format));
+      if (Number(medium.format) > FORMAT) throw new NewerFormatError(Number(medium.format));
       this.incarnation = String(medium.incarnation);
       this.#commits = Number(medium.commits);
       this.#keys = Number(medium.keys);
       if (this.#commits < this.#commitCountFile.commits)
-        throw new DamagedRow(
+        throw new DamagedRowError(
           `${this.#commitCountFile.commits} commits were synced and ${this.#commits} are left: segments.db-wal is damaged or gone`,
         );
       this.#opening = Number(medium.opening) + 1;
@@ -61,13 +61,13 @@ export class Store {
   }
 
   /** @throws SQLite's error, in which case it is unknown whether the group is on disk */
-  run({ works, bytes }: Group): Answer[] {
+  run({ works, bytes }: Group): WorkResult[] {
     if (works.length === 1 && works[0]?.kind === 'prove') {
       this.#commitCountFile.write(this.#commits);
       return [EMPTY_RESULT];
     }
     try {
-      return this.#transaction(() => works.map((work) => this.#try(work, bytes)));
+      return this.#transaction(() => works.map((work) => this.#tryExecute(work, bytes)));
     } catch (error) {
       this.#reopen();
       throw error;
@@ -116,21 +116,21 @@ export class Store {
    * Damage to one segment does not fail operations on the others, because rows are looked up before anything is
    * changed.
    */
-  #try(work: Work, bytes: Uint8Array): Answer {
+  #tryExecute(work: Work, bytes: Uint8Array): WorkResult {
     try {
-      return this.#do(work, bytes);
+      return this.#execute(work, bytes);
     } catch (error) {
-      if (error instanceof DamagedRow) return { code: 'CORRUPT', detail: error.message };
+      if (error instanceof DamagedRowError) return { code: 'CORRUPT', detail: error.message };
       throw error;
     }
   }
 
-  #do(work: Work, bytes: Uint8Array): Answer {
+  #execute(work: Work, bytes: Uint8Array): WorkResult {
     switch (work.kind) {
       case 'create':
-        return this.#create(work.id, work.base, work.epoch, cut(bytes, work.at, work.length));
+        return this.#create(work.id, work.base, work.epoch, slice(bytes, work.at, work.length));
       case 'append':
-        return this.#append(work.key, work.base, work.rows, cut(bytes, work.at, work.length));
+        return this.#append(work.key, work.base, work.rows, slice(bytes, work.at, work.length));
       case 'seal':
         return this.#seal(this.#row(work.key), 0);
       case 'recover':
@@ -139,10 +139,10 @@ export class Store {
         this.#sql.doom.run(++this.#keys);
         return { ...EMPTY_RESULT, key: this.#keys };
       case 'part':
-        this.#insert(work.key, work.rows, cut(bytes, work.at, work.length));
+        this.#insert(work.key, work.rows, slice(bytes, work.at, work.length));
         return EMPTY_RESULT;
       case 'publish':
-        return this.#publish(work.key, work.segment, cut(bytes, work.at, work.length));
+        return this.#publish(work.key, work.segment, slice(bytes, work.at, work.length));
       case 'delete':
         return this.#delete(work.id);
       case 'sweep':
@@ -152,14 +152,14 @@ export class Store {
     }
   }
 
-  #create(id: string, base: number, epoch: number, state: Uint8Array): Answer {
-    if (this.#find(id) !== undefined) return exists(id);
+  #create(id: string, base: number, epoch: number, state: Uint8Array): WorkResult {
+    if (this.#find(id) !== undefined) return segmentExists(id);
     const stateDigest = crc32(state);
     const row = { id, base, end: base, last: base, epoch, sealed: 0, uid: '', bytes: 0, crc: 0, stateDigest };
     return this.#insertSegment({ key: ++this.#keys, ...row }, state);
   }
 
-  #append(key: number, base: number, rows: readonly BatchRow[], bytes: Uint8Array): Answer {
+  #append(key: number, base: number, rows: readonly BatchRow[], bytes: Uint8Array): WorkResult {
     const row = this.#row(key);
     if (row === undefined) return { code: 'FENCED', detail: 'the segment has been deleted' };
     if (row.sealed !== 0) return { code: 'FENCED', detail: 'the segment has been sealed' };
@@ -170,8 +170,8 @@ export class Store {
     return { ...EMPTY_RESULT, end };
   }
 
-  #seal(row: SegmentRow | undefined, epoch: number): Answer {
-    if (row === undefined) return unknown();
+  #seal(row: SegmentRow | undefined, epoch: number): WorkResult {
+    if (row === undefined) return unknownSegment();
     if (epoch > 0 && epoch < row.epoch) return { code: 'FENCED', detail: `the segment is owned by epoch ${row.epoch}` };
     if (this.#sql.lastBatch.get(row.key)?.next !== (row.last === row.base ? undefined : row.last))
       return { code: 'CORRUPT', detail: `the batch that ends at ${row.last} is missing` };
@@ -179,15 +179,15 @@ export class Store {
     return { ...EMPTY_RESULT, end: row.end };
   }
 
-  #publish(key: number, segment: Published, state: Uint8Array): Answer {
+  #publish(key: number, segment: PublishedSegment, state: Uint8Array): WorkResult {
     const { batches, ...published } = segment;
-    if (this.#find(segment.id) !== undefined) return exists(segment.id);
+    if (this.#find(segment.id) !== undefined) return segmentExists(segment.id);
     if (this.#sql.count.get(key)?.n !== batches) return { code: 'CORRUPT', detail: 'batches of the copy are missing' };
     this.#sql.spare.run(key);
     return this.#insertSegment({ key, ...published, sealed: 1, stateDigest: crc32(state) }, state);
   }
 
-  #delete(id: string): Answer {
+  #delete(id: string): WorkResult {
     const found = this.#sql.byId.get(id);
     if (found === undefined) return EMPTY_RESULT;
     const key = Number(found.key);
@@ -202,8 +202,8 @@ export class Store {
   /**
    * Deletes a few rows at a time, because other operations wait behind it. A non-zero `end` means that more may remain.
    */
-  #sweep(not: readonly number[]): Answer {
-    const key = this.#sql.doomed.all().find(({ segment }) => !not.includes(Number(segment)))?.segment;
+  #sweep(excludedKeys: readonly number[]): WorkResult {
+    const key = this.#sql.doomed.all().find(({ segment }) => !excludedKeys.includes(Number(segment)))?.segment;
     if (key === undefined) return EMPTY_RESULT;
     const { changes } = this.#sql.dropBatches.run(key, SWEEP_ROWS);
     if (changes < SWEEP_ROWS) this.#sql.spare.run(key);
@@ -212,10 +212,10 @@ export class Store {
 
   #insert(key: number, rows: readonly BatchRow[], bytes: Uint8Array): void {
     for (const { at, length, prev, base, next, maxTimestamp, digest } of rows)
-      this.#sql.insert.run(key, next, prev, base, maxTimestamp, digest, cut(bytes, at, length));
+      this.#sql.insert.run(key, next, prev, base, maxTimestamp, digest, slice(bytes, at, length));
   }
 
-  #insertSegment(row: SegmentRow, state: Uint8Array): Done {
+  #insertSegment(row: SegmentRow, state: Uint8Array): WorkSuccess {
     this.#sql.insertSegment.run(row.key, row.id);
     this.#sql.insertState.run(row.key, state);
     this.#change(row);
@@ -248,9 +248,9 @@ export class Store {
   }
 }
 
-export class NewerFormat extends Error {
+export class NewerFormatError extends Error {
   constructor(format: number) {
-    super(`the database has format ${format}, this engine knows ${FORMAT}`);
+    super(`the database has format ${format}, but this engine supports up to ${FORMAT}`);
   }
 }
 
@@ -291,14 +291,14 @@ function syncDirectories(dir: string): void {
   }
 }
 
-function cut(bytes: Uint8Array, at: number, length: number): Uint8Array {
+function slice(bytes: Uint8Array, at: number, length: number): Uint8Array {
   return bytes.subarray(at, at + length);
 }
 
-function exists(id: string): Refused {
+function segmentExists(id: string): WorkRejection {
   return { code: 'SEGMENT_EXISTS', detail: `segment ${id} already exists` };
 }
 
-function unknown(): Refused {
+function unknownSegment(): WorkRejection {
   return { code: 'SEGMENT_UNKNOWN', detail: 'there is no such segment' };
 }

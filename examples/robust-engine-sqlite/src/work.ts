@@ -12,7 +12,7 @@ export type Work =
   | { readonly kind: 'recover'; readonly id: string; readonly epoch: number }
   | { readonly kind: 'begin' }
   | ({ readonly kind: 'part'; readonly key: number } & Batches)
-  | ({ readonly kind: 'publish'; readonly key: number; readonly segment: Published } & Bytes)
+  | ({ readonly kind: 'publish'; readonly key: number; readonly segment: PublishedSegment } & Bytes)
   | { readonly kind: 'delete'; readonly id: string }
   | { readonly kind: 'sweep'; readonly not: readonly number[] }
   | { readonly kind: 'prove' };
@@ -38,7 +38,7 @@ export interface BatchRow {
   readonly digest: number;
 }
 
-export interface Published {
+export interface PublishedSegment {
   readonly id: string;
   readonly base: number;
   readonly end: number;
@@ -50,9 +50,9 @@ export interface Published {
   readonly batches: number;
 }
 
-export type Answer = Done | Refused;
+export type WorkResult = WorkSuccess | WorkRejection;
 
-export interface Done {
+export interface WorkSuccess {
   readonly key: number;
   readonly end: number;
   readonly bytes: number;
@@ -60,14 +60,14 @@ export interface Done {
 }
 
 /** The operation had no effect. */
-export interface Refused {
+export interface WorkRejection {
   readonly code: 'SEGMENT_EXISTS' | 'SEGMENT_UNKNOWN' | 'FENCED' | 'OFFSET_MISMATCH' | 'CORRUPT';
   readonly detail: string;
 }
 
 export type FromWorker =
   | { readonly opened: { readonly incarnation: string } }
-  | { readonly answers: readonly Answer[] }
+  | { readonly answers: readonly WorkResult[] }
   | { readonly failed: Failure };
 
 export interface Failure {

@@ -1,6 +1,6 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { isCorruption } from './damage.ts';
-import { NewerFormat, Store } from './store.ts';
+import { NewerFormatError, Store } from './store.ts';
 import type { Failure, FromWorker, Group } from './work.ts';
 
 /** The writer thread. `node:sqlite` blocks while it syncs, which on the main thread would stall every broker. */
@@ -31,6 +31,6 @@ try {
 }
 
 function failureOf(error: unknown): Failure {
-  const code = error instanceof NewerFormat ? 'FORMAT_TOO_NEW' : isCorruption(error) ? 'CORRUPT' : 'IO_ERROR';
+  const code = error instanceof NewerFormatError ? 'FORMAT_TOO_NEW' : isCorruption(error) ? 'CORRUPT' : 'IO_ERROR';
   return { code, detail: error instanceof Error ? error.message : String(error) };
 }

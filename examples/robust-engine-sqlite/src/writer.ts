@@ -11,8 +11,8 @@ export class Writer extends Reader implements SegmentWriter {
   readonly #onSealed: () => void;
   /** The end offset, including appends that are still in flight. */
   #dispatched: number;
-  #fence: string | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  #fenceReason: string | undefined;
+  #lastAppend: Promise<unknown> = Promise.resolve();
 
   constructor(segment: Segment, database: Database, credit: Credit, onSealed: () => void) {
     super(segment);
@@ -25,7 +25,7 @@ export class Writer extends Reader implements SegmentWriter {
 
   /** Stops this writer from sending any more operations. */
   fence(why: string): void {
-    this.#fence ??= why;
+    this.#fenceReason ??= why;
   }
 
   sealed(end: number): void {
@@ -51,14 +51,14 @@ export class Writer extends Reader implements SegmentWriter {
     this.#dispatched = next;
     this.#credit.take(length);
     const written = this.#database.run({ kind: 'append', key: this.#segment.key, base, rows, at: 0, length }, batches);
-    this.#last = written.catch(() => {});
+    this.#lastAppend = written.catch(() => {});
     try {
       await written;
       this.#segment.end = next;
       this.#segment.last = next;
       return { next };
     } catch (error) {
-      // all later appends have failed with this one
+      // every append queued after this one fails too, so the end offset goes back to `base`
       this.#dispatched = Math.min(this.#dispatched, base);
       throw error;
     } finally {
@@ -67,17 +67,17 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   ready(bytes: number): Promise<void> | undefined {
-    if (this.#fence !== undefined) return Promise.reject(this.#fenced());
+    if (this.#fenceReason !== undefined) return Promise.reject(this.#fencedError());
     return this.#credit.wait(bytes)?.then(() => this.#throwIfFenced());
   }
 
   async flush(): Promise<void> {
-    await this.#last;
+    await this.#lastAppend;
   }
 
   async seal(): Promise<{ readonly end: number }> {
     this.#throwIfFenced();
-    await this.#last;
+    await this.#lastAppend;
     if (!this.#segment.sealed) {
       const { end } = await this.#database.run({ kind: 'seal', key: this.#segment.key });
       this.sealed(end);
@@ -86,11 +86,11 @@ export class Writer extends Reader implements SegmentWriter {
   }
 
   #throwIfFenced(): void {
-    if (this.#fence !== undefined) throw this.#fenced();
+    if (this.#fenceReason !== undefined) throw this.#fencedError();
   }
 
   /** The outcome is `none`, because a rejected call never reaches the writer thread. */
-  #fenced(): StorageError {
-    return new StorageError('FENCED', this.#fence ?? '', { where: this.#segment.id, outcome: 'none' });
+  #fencedError(): StorageError {
+    return new StorageError('FENCED', this.#fenceReason ?? '', { where: this.#segment.id, outcome: 'none' });
   }
 }

@@ -4,35 +4,36 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, it } from 'node:test';
 import { isStorageError } from '@robustmq/core';
-import { directory, open, written } from './world.ts';
+import { crashedCopy, directory, open } from './world.ts';
 
-// The suite can spoil what goes through ctx.fs only. What SQLite does not notice by itself is shown here.
+// The conformance suite can only corrupt I/O that goes through ctx.fs. These tests cover damage that SQLite does not
+// detect by itself.
 describe('segments.db', () => {
-  it('is lost in no part when the process is gone: all is in the write-ahead log', async (t) => {
-    const place = await written(t, 3);
-    assert.equal(await recovered(place), 3);
+  it('loses nothing when the process is killed, because all data is in the write-ahead log', async (t) => {
+    const place = await crashedCopy(t, 3);
+    assert.equal(await recoveredEnd(place), 3);
   });
 
-  it('cuts a torn tail of the write-ahead log', async (t) => {
-    const place = await written(t, 3);
+  it('truncates a torn tail of the write-ahead log', async (t) => {
+    const place = await crashedCopy(t, 3);
     const log = join(place, 'segments.db-wal');
     await writeFile(log, Buffer.concat([await readFile(log), Buffer.alloc(5000, 7)]));
-    assert.equal(await recovered(place), 3);
+    assert.equal(await recoveredEnd(place), 3);
   });
 
-  it('says CORRUPT of a damaged write-ahead log, which SQLite would cut in silence', async (t) => {
-    const place = await written(t, 3);
+  it('reports CORRUPT for a damaged write-ahead log, which SQLite would silently truncate', async (t) => {
+    const place = await crashedCopy(t, 3);
     const log = join(place, 'segments.db-wal');
     const bytes = await readFile(log);
     bytes[bytes.length - 6000] = (bytes[bytes.length - 6000] ?? 0) ^ 1;
     await writeFile(log, bytes);
-    await assert.rejects(recovered(place), (error) => isStorageError(error, 'CORRUPT'));
+    await assert.rejects(recoveredEnd(place), (error) => isStorageError(error, 'CORRUPT'));
   });
 
-  it('says CORRUPT when the write-ahead log is gone', async (t) => {
-    const place = await written(t, 3);
+  it('reports CORRUPT when the write-ahead log is missing', async (t) => {
+    const place = await crashedCopy(t, 3);
     await rm(join(place, 'segments.db-wal'));
-    await assert.rejects(recovered(place), (error) => isStorageError(error, 'CORRUPT'));
+    await assert.rejects(recoveredEnd(place), (error) => isStorageError(error, 'CORRUPT'));
   });
 
   for (const [what, statement] of [
@@ -40,8 +41,8 @@ describe('segments.db', () => {
     ['the last batch is missing', 'DELETE FROM batches WHERE next = 3'],
     ['the end of a segment was changed', 'UPDATE segments SET "end" = 2, last = 2'],
   ] as const)
-    it(`says CORRUPT when ${what}`, async (t) => {
-      const place = await written(t, 3);
+    it(`reports CORRUPT when ${what}`, async (t) => {
+      const place = await crashedCopy(t, 3);
       const db = new DatabaseSync(join(place, 'segments.db'));
       db.exec(statement);
       db.close();
@@ -57,7 +58,7 @@ describe('segments.db', () => {
   });
 });
 
-async function recovered(dir: string): Promise<number> {
+async function recoveredEnd(dir: string): Promise<number> {
   const instance = await open(dir);
   try {
     return (await instance.engine.recover('s', { epoch: 2 })).end;

@@ -7,20 +7,20 @@ import { batchAt, CREATE, directory, open } from './world.ts';
 const STATE = { at: 0, length: 0 };
 
 describe('a group that fails', () => {
-  it('leaves nothing behind, and the next one is not harmed', async (t) => {
+  it('leaves nothing behind, and does not affect the next group', async (t) => {
     const store = new Store(await directory(t), 'medium');
     t.after(() => store.close());
     const row = { at: 0, length: 1, prev: 0, base: 0, next: 1, maxTimestamp: 0, digest: 0 };
-    const twice = { kind: 'part', key: 7, rows: [row, row], at: 0, length: 1 } as const;
+    const duplicateRows = { kind: 'part', key: 7, rows: [row, row], at: 0, length: 1 } as const;
     const create = { kind: 'create', id: 's', base: 0, epoch: 1, ...STATE } as const;
-    assert.throws(() => store.run({ works: [create, twice], bytes: new Uint8Array(1) }), /UNIQUE/);
+    assert.throws(() => store.run({ works: [create, duplicateRows], bytes: new Uint8Array(1) }), /UNIQUE/);
     const [recovered] = store.run({ works: [{ kind: 'recover', id: 's', epoch: 1 }], bytes: new Uint8Array(0) });
     assert.equal(recovered !== undefined && 'code' in recovered && recovered.code, 'SEGMENT_UNKNOWN');
     const [created] = store.run({ works: [create], bytes: new Uint8Array(0) });
     assert.ok(created !== undefined && 'key' in created);
   });
 
-  it('commits nothing for an instance whose database another one has opened', async (t) => {
+  it('commits nothing after another instance has opened the same database', async (t) => {
     const dir = await directory(t);
     const old = new Store(dir, 'medium');
     t.after(() => old.close());
@@ -32,7 +32,7 @@ describe('a group that fails', () => {
   });
 });
 
-it('refuses data for a full disk before anything is written, goes on to seal, and takes data again when there is room', async (t) => {
+it('refuses appends on a full disk before writing anything, still seals, and accepts appends again when there is space', async (t) => {
   let free = Number.POSITIVE_INFINITY;
   const fs = { ...nodeFileSystem, freeBytes: async () => free };
   const instance = await open(await directory(t), fs);
@@ -41,10 +41,10 @@ it('refuses data for a full disk before anything is written, goes on to seal, an
   const other = await instance.engine.create('b', CREATE);
   free = 0;
   let base = 0;
-  const untilRefused = async (): Promise<never> => {
+  const appendUntilRefused = async (): Promise<never> => {
     for (;;) base = (await writer.append([batchAt(base)], { base })).next;
   };
-  await assert.rejects(untilRefused(), (error) => isStorageError(error, 'DISK_FULL') && error.outcome === 'none');
+  await assert.rejects(appendUntilRefused(), (error) => isStorageError(error, 'DISK_FULL') && error.outcome === 'none');
   assert.deepEqual(await other.seal(), { end: 0 });
   free = Number.POSITIVE_INFINITY;
   await writer.append([batchAt(base)], { base });

@@ -48,8 +48,11 @@ export function batchAt(base: number): Uint8Array {
   return batch;
 }
 
-/** The files as they are while the engine runs: what a killed process leaves. */
-export async function written(t: TestContext, count: number): Promise<string> {
+/**
+ * Appends `count` batches and copies the files while the engine is running. The copy is what a killed process would
+ * leave.
+ */
+export async function crashedCopy(t: TestContext, count: number): Promise<string> {
   const place = await directory(t);
   const copy = await directory(t);
   const instance = await open(place);
@@ -59,7 +62,7 @@ export async function written(t: TestContext, count: number): Promise<string> {
     for (let base = 0; base < count - 1; base++) await writer.append([batchAt(base)], { base });
     const unproven = await readFile(proof);
     await writer.append([batchAt(count - 1)], { base: count - 1 });
-    // it proves in quiet moments only
+    // The engine updates the proof file only when it is idle.
     while ((await readFile(proof)).equals(unproven)) await sleep(5);
     for (const name of ['segments.db', 'segments.db-wal', 'segments.proof'])
       await cp(join(place, name), join(copy, name));

@@ -32,7 +32,7 @@ const ROLES = ['follower', 'candidate', 'leader', 'candidate'] as const;
  * Values of raftpb.MessageType that may be sent before the sync. Receivers validate appends and heartbeats, whereas
  * votes and acknowledgements are promises.
  */
-const EARLY: ReadonlySet<number> = new Set([3, 8]);
+const EARLY_MESSAGE_TYPES: ReadonlySet<number> = new Set([3, 8]);
 const SNAPSHOT = 7;
 
 const NO_BYTES = new Uint8Array();
@@ -45,7 +45,7 @@ export class Core {
   readonly #exports: CoreExports;
   #failure: CoreFailed | undefined;
   /** The Go runtime's stderr output, which has the reason if it terminates. */
-  #printed = '';
+  #stderr = '';
 
   constructor(log: LogView, world: CoreWorld) {
     const memory = (): ArrayBuffer => this.#exports.memory.buffer;
@@ -63,7 +63,7 @@ export class Core {
             for (let i = 0; i < into.length; i++) into[i] = world.random.next() * 256;
           },
           stderr: (text) => {
-            this.#printed = (this.#printed + text).slice(0, 4096);
+            this.#stderr = (this.#stderr + text).slice(0, 4096);
           },
         },
         memory,
@@ -202,7 +202,7 @@ export class Core {
       entries: output.list((): Frame => output.frame()),
       messages: output.list(() => {
         const [to, type, bytes] = [output.f64(), output.u32(), output.bytes()];
-        return { to, bytes, early: EARLY.has(type), isSnapshot: type === SNAPSHOT };
+        return { to, bytes, early: EARLY_MESSAGE_TYPES.has(type), isSnapshot: type === SNAPSHOT };
       }),
       committed: output.flag() ? [output.f64(), output.f64()] : undefined,
       reads: output.list(() => ({ index: output.f64(), context: output.bytes() })),
@@ -218,7 +218,7 @@ export class Core {
     const answer = this.#run(call);
     if (answer === 1)
       throw new ProposalDropped('proposal dropped: this member is not the leader, or too many entries are uncommitted');
-    if (answer !== 0) throw new Error(`Raft refuses this: ${Buffer.from(this.#output())}`);
+    if (answer !== 0) throw new Error(`Raft rejected the call: ${Buffer.from(this.#output())}`);
   }
 
   #input(parts: readonly Uint8Array[]): void {
@@ -238,8 +238,7 @@ export class Core {
       return call(this.#exports);
     } catch (cause) {
       const reason =
-        /^(?:panic|fatal error): (.*)/m.exec(this.#printed)?.[1] ??
-        (cause instanceof Error ? cause.message : 'unknown');
+        /^(?:panic|fatal error): (.*)/m.exec(this.#stderr)?.[1] ?? (cause instanceof Error ? cause.message : 'unknown');
       this.#failure = new CoreFailed(`the Raft core has ended: ${reason}`, { cause });
       throw this.#failure;
     }

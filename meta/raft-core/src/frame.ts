@@ -80,11 +80,11 @@ export class WireReader {
   }
 
   bytes(): Uint8Array {
-    return this.#cut(this.u32());
+    return this.#take(this.u32());
   }
 
   frame(): Frame {
-    return this.#cut(HEAD_BYTES + this.#view.getUint32(this.#at, true));
+    return this.#take(HEAD_BYTES + this.#view.getUint32(this.#at, true));
   }
 
   members(): Members {
@@ -97,7 +97,7 @@ export class WireReader {
     return Array.from({ length: this.u32() }, read);
   }
 
-  #cut(length: number): Uint8Array {
+  #take(length: number): Uint8Array {
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);
   }

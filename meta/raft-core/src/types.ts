@@ -3,7 +3,7 @@ import type { Frame, Members } from './frame.ts';
 /** State that a member must persist before it sends any message that depends on it. */
 export interface HardState {
   readonly term: number;
-  /** Whom it voted for in this term; 0 for nobody. */
+  /** The member voted for in this term; 0 if none. */
   readonly vote: number;
   readonly commit: number;
 }
@@ -41,7 +41,7 @@ export interface Ready {
   readonly mustSync: boolean;
   readonly hardState: HardState | undefined;
   readonly snapshot: Snapshot | undefined;
-  /** They replace the log's entries from the first one's index on. */
+  /** Entries to append. They replace any existing entries at or after the first one's index. */
   readonly entries: readonly Frame[];
   readonly messages: readonly Message[];
   /** Indexes of the first and the last entry to apply; they are in the log, or in `entries`. */

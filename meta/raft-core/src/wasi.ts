@@ -19,7 +19,7 @@ const SUBSCRIPTION_BYTES = 48;
 export function wasiImports(world: WasiEnvironment, memory: () => ArrayBuffer): Readonly<Record<string, Call>> {
   const view = (): DataView => new DataView(memory());
   const bytes = (at: number, length: number): Uint8Array => new Uint8Array(memory(), at, length);
-  const twoNumbers = (one: number, other: number): number => {
+  const writeZeroSizes = (one: number, other: number): number => {
     view().setUint32(one, 0, true);
     view().setUint32(other, 0, true);
     return OK;
@@ -27,9 +27,9 @@ export function wasiImports(world: WasiEnvironment, memory: () => ArrayBuffer): 
 
   const known: Readonly<Record<string, Call>> = {
     // no arguments and no environment
-    args_sizes_get: twoNumbers,
+    args_sizes_get: writeZeroSizes,
     args_get: () => OK,
-    environ_sizes_get: twoNumbers,
+    environ_sizes_get: writeZeroSizes,
     environ_get: () => OK,
     random_get: (at: number, length: number) => {
       world.fill(bytes(at, length));

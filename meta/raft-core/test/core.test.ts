@@ -26,7 +26,7 @@ function member(id, { members = VOTERS, log = [], hardState } = {}) {
   return self;
 }
 
-/** Does all that is to do, until nobody has anything. */
+/** Processes the members' pending work and delivers their messages until all of them are idle. */
 function settle(...all) {
   for (let isBusy = true; isBusy; ) {
     isBusy = false;
@@ -48,7 +48,7 @@ function settle(...all) {
   }
 }
 
-it('three members elect a leader, and apply the same in the same order', () => {
+it('three members elect a leader, and apply the same entries in the same order', () => {
   const all = [member(1), member(2), member(3)];
   all[1].core.campaign();
   settle(...all);
@@ -74,7 +74,7 @@ it('three members elect a leader, and apply the same in the same order', () => {
   expect(all[0].reads).toEqual([['r', 3]]);
 });
 
-it('a change of members says who, and who they are from then on', () => {
+it('a membership change reports the affected member and the new membership', () => {
   const one = member(1, { members: { voters: [1], learners: [] } });
   one.core.campaign();
   settle(one);
@@ -88,7 +88,7 @@ it('a change of members says who, and who they are from then on', () => {
   });
 });
 
-it('a log that has lost its end ends the member, with the reason', () => {
+it('a log that is shorter than its commit index fails the member, with the reason', () => {
   const start = () =>
     member(1, {
       log: [frameOf({ index: 1, term: 1, isChange: false, data: Buffer.from('a') })],
@@ -98,9 +98,9 @@ it('a log that has lost its end ends the member, with the reason', () => {
   expect(start).toThrow(/commit 5 is out of range/);
 });
 
-it('what is no message is refused, and the member goes on', () => {
+it('a malformed message is refused, and the member keeps running', () => {
   const one = member(1, { members: { voters: [1], learners: [] } });
-  expect(() => one.core.step(Buffer.from('nonsense'))).toThrow(/Raft refuses this/);
+  expect(() => one.core.step(Buffer.from('nonsense'))).toThrow(/Raft rejected the call/);
   one.core.campaign();
   settle(one);
   expect(one.core.status().role).toBe('leader');

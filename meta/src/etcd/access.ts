@@ -1,5 +1,5 @@
 export interface EtcdAccess {
-  /** `http://host:port` or `https://host:port` of its members. */
+  /** `http://host:port` or `https://host:port` of the etcd members. */
   readonly endpoints: readonly string[];
   readonly user?: string | undefined;
   readonly password?: string | undefined;

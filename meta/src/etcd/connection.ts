@@ -93,7 +93,7 @@ export class EtcdConnection {
     name: Name,
     request: EtcdCalls[Name][0],
   ): Promise<EtcdCalls[Name][1]> {
-    let isFresh = false;
+    let hasRefreshedToken = false;
     for (let left = this.#members.clients.length; ; ) {
       const member = this.#member;
       let token: Promise<string> | undefined;
@@ -104,10 +104,10 @@ export class EtcdConnection {
       } catch (cause) {
         const error = cause as ServiceError;
         // the token is invalid after etcd has restarted or its users have changed
-        const isOldToken = /invalid auth token|revision of auth store is old/.test(error.details);
-        if (isOldToken && !isFresh) {
-          isFresh = true;
-          // another call may have a new one already
+        const isStaleToken = /invalid auth token|revision of auth store is old/.test(error.details);
+        if (isStaleToken && !hasRefreshedToken) {
+          hasRefreshedToken = true;
+          // another call may have obtained a new token already
           if (this.#token === token) this.#token = undefined;
           continue;
         }

@@ -62,11 +62,11 @@ export class EtcdMeta implements Meta {
 
   async list({ prefix, after, limit = META_LIMITS.page }: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
     const first = this.#keys.row(prefix);
-    const behind = after === undefined ? first : Buffer.concat([this.#keys.row(after), Buffer.of(0)]);
+    const startKey = after === undefined ? first : Buffer.concat([this.#keys.row(after), Buffer.of(0)]);
     const end = endOf(first);
-    if (Buffer.compare(behind, end) >= 0) return { entries: [], revision: await this.#revision(), more: false };
+    if (Buffer.compare(startKey, end) >= 0) return { entries: [], revision: await this.#revision(), more: false };
     const { kvs, header, more } = await this.#etcd.call('KV/Range', {
-      key: Buffer.compare(behind, first) < 0 ? first : behind,
+      key: Buffer.compare(startKey, first) < 0 ? first : startKey,
       range_end: end,
       limit: Math.min(limit, META_LIMITS.page),
     });

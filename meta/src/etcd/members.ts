@@ -8,14 +8,14 @@ import type { EtcdAccess } from './access.ts';
 const SETTINGS = {
   // gRPC would otherwise use the environment's `http_proxy`, even for localhost
   'grpc.enable_http_proxy': 0,
-  // a member that comes back at another address would be missed for 30 s
+  // with gRPC's default, a member that restarts at another address would be missed for 30 s
   'grpc.dns_min_time_between_resolutions_ms': 1000,
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 1000,
   // detect silently dropped connections; etcd allows one ping per 5 s
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5000,
-  // pages of a thousand rows
+  // no size limit, because a page holds up to a thousand rows
   'grpc.max_receive_message_length': -1,
   'grpc.max_send_message_length': -1,
 } as const;

@@ -93,14 +93,14 @@ function idempotentTxn(mutation: MetaMutation, keys: Keys, lease: bigint): TxnRe
         ? { request_delete_range: { key: keys.row(key) } }
         : { request_put: { key: keys.row(key), value } },
   );
-  const judged: TxnRequest = {
+  const guardedTxn: TxnRequest = {
     compare: (mutation.guards ?? []).map(({ key, revision }) => revisionEquals(keys.row(key), revision)),
     success: [result(APPLIED), ...nestIfLarge(changes)],
     failure: [result(REFUSED)],
   };
   return {
     compare: [revisionEquals(id, 0)],
-    success: [{ request_txn: judged }],
+    success: [{ request_txn: guardedTxn }],
     failure: [{ request_range: { key: id } }],
   };
 }

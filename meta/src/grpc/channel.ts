@@ -14,7 +14,7 @@ const SETTINGS = {
   // a new channel is a new connection, without the back-off of an old one
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_retries': 0,
-  // pages of a thousand rows
+  // no size limit, because a page holds up to a thousand rows
   'grpc.max_receive_message_length': -1,
 } as const;
 

@@ -17,7 +17,7 @@ export class Failover {
   #channel: Channel;
   /** Per address, the error that caused the failover. */
   readonly #errors = new Map<string, string>();
-  #end: RobustError | undefined;
+  #terminalError: RobustError | undefined;
 
   constructor(addresses: readonly string[], options: ChannelOptions, seeds: readonly string[] = []) {
     this.addresses = addresses;
@@ -29,7 +29,7 @@ export class Failover {
 
   /** The terminal error, after which all calls fail. */
   get ended(): RobustError | undefined {
-    return this.#end;
+    return this.#terminalError;
   }
 
   /** Applies to new connections. */
@@ -51,13 +51,13 @@ export class Failover {
 
   /** Calls the current member. @returns `undefined` if it failed, in which case all calls go to the next member */
   async attempt<Answer>(send: (channel: Channel) => Promise<Answer>): Promise<Answer | undefined> {
-    if (this.#end !== undefined) throw this.#end;
+    if (this.#terminalError !== undefined) throw this.#terminalError;
     const channel = this.#channel;
     try {
       return await send(channel);
     } catch (error) {
       if (error instanceof RobustError && ['MEMBER_REMOVED', 'NODE_TWICE'].includes(error.code)) this.end(error);
-      if (this.#end !== undefined) throw this.#end;
+      if (this.#terminalError !== undefined) throw this.#terminalError;
       if (!isMemberSpecific(error)) throw error;
       // another call may have failed over already
       if (channel === this.#channel) this.#failOver(error.message);
@@ -74,8 +74,8 @@ export class Failover {
   }
 
   end(error: RobustError): void {
-    if (this.#end !== undefined) return;
-    this.#end = error;
+    if (this.#terminalError !== undefined) return;
+    this.#terminalError = error;
     this.#channel.close();
   }
 

@@ -2,7 +2,7 @@ import { NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robu
 import { isSendingHeartbeats } from '@robustmq/core/internal';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
-import { joinWith, parseAddress, refuseOtherId, seedsOf, untilReady } from '../raft/begin.ts';
+import { joinWith, parseAddress, refuseOtherId, retryUntilReady, seedsOf } from '../raft/begin.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
 import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
@@ -38,7 +38,7 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   try {
     options.renewable?.((now) => members.useTls(now));
     options.opening?.(meta);
-    await untilReady(options, async () => {
+    await retryUntilReady(options, async () => {
       await refuseForeignDirectory(meta, id, disk);
       // this returns once the member's node has started, which must happen first after a recovery
       await members.call('Join', { id, disk, address: '', roles });

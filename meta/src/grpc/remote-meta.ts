@@ -30,7 +30,7 @@ const UNHEALTHY_AFTER_MS = 4000;
 
 export interface RemoteMetaOptions {
   readonly members: Failover;
-  /** Must be begun before the first commit. */
+  /** The session must be started with `BeginSession` before the first commit. */
   readonly session: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -124,7 +124,7 @@ export class RemoteMeta implements Meta {
       try {
         const status = await members.attempt((channel) => this.#poll(channel));
         if (status === undefined) await sleep({ clock }, RETRY_MS);
-        else await this.#noteMembers(status);
+        else await this.#updateAddresses(status);
       } catch (error) {
         if (members.ended !== undefined) return;
         logger.error({ err: error }, 'polling Meta for changes failed; retrying');
@@ -146,7 +146,7 @@ export class RemoteMeta implements Meta {
     return status;
   }
 
-  async #noteMembers(status: MemberStatus): Promise<void> {
+  async #updateAddresses(status: MemberStatus): Promise<void> {
     const { members, moved } = this.#options;
     const addresses = status.members.flatMap(({ address }) => address || []);
     if (addresses.length === 0 || addresses.join() === members.addresses.join()) return;

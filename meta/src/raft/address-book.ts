@@ -1,7 +1,7 @@
 import type { Clock } from '@robustmq/core';
 
 /** Interval between searches while there is a leader but some member is unreachable. */
-const SEARCH_MS = 5000;
+const SEARCH_INTERVAL_MS = 5000;
 const MAX_HINTS = 64;
 
 /** Exchanged by two members when one of them is searching for the others. */
@@ -33,7 +33,7 @@ export class AddressBook {
   readonly #options: AddressBookOptions;
   readonly #moved = new Map<number, string>();
   readonly #hints = new Set<string>();
-  readonly #greeting = new Set<string>();
+  readonly #greetingsInFlight = new Set<string>();
   #searchedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: AddressBookOptions) {
@@ -48,34 +48,34 @@ export class AddressBook {
 
   /** Processes another member's greeting and returns the response. */
   answer(greeting: Greeting): Greeting {
-    this.#note(greeting);
-    return this.#own();
+    this.#recordGreeting(greeting);
+    return this.#ownGreeting();
   }
 
   /** Greets every address at which one of `members` may be. Call it regularly while any of them is unreachable. */
   search(members: readonly number[], hasLeader: boolean): void {
     const { address: own, seeds, stored, greet, clock } = this.#options;
-    if (hasLeader && clock.monotonic() - this.#searchedAt < SEARCH_MS) return;
+    if (hasLeader && clock.monotonic() - this.#searchedAt < SEARCH_INTERVAL_MS) return;
     this.#searchedAt = clock.monotonic();
     const known = members.flatMap((id) => stored(id) ?? []);
     const addresses = new Set([...seeds, ...known, ...this.#moved.values(), ...this.#hints]);
     this.#hints.clear();
     for (const address of addresses) {
-      if (address === own || this.#greeting.has(address)) continue;
-      this.#greeting.add(address);
-      greet(address, this.#own())
-        .then((answer) => this.#note(answer))
+      if (address === own || this.#greetingsInFlight.has(address)) continue;
+      this.#greetingsInFlight.add(address);
+      greet(address, this.#ownGreeting())
+        .then((answer) => this.#recordGreeting(answer))
         .catch(() => {}) // the next search tries again
-        .finally(() => this.#greeting.delete(address));
+        .finally(() => this.#greetingsInFlight.delete(address));
     }
   }
 
-  #own(): Greeting {
+  #ownGreeting(): Greeting {
     const { id, address } = this.#options;
     return { id, address, others: [...this.#moved.values()] };
   }
 
-  #note({ id, address, others }: Greeting): void {
+  #recordGreeting({ id, address, others }: Greeting): void {
     if (id === this.#options.id) return;
     this.#moved.set(id, address);
     for (const hint of others) if (this.#hints.size < MAX_HINTS) this.#hints.add(hint);

@@ -51,7 +51,10 @@ export class BackupCheck {
     void this.#options.marker?.trust();
   }
 
-  /** The new term deposes the leader. A handover gets there without an election timeout, so it is tried first. */
+  /**
+   * Moves to the comparison's term, which deposes the leader. A leadership transfer reaches that term without an
+   * election timeout, so it is tried first.
+   */
   async #changeTerm(quarantine: Quarantine, comparison: Comparison): Promise<void> {
     this.#isChangingTerm = true;
     const reports = [...this.#member.reports.latest];

@@ -53,7 +53,7 @@ export function refuseOtherId(id: number, { nodeId = id }: RaftMetaOptions): voi
 }
 
 /** Retries until the cluster is ready, so that nodes started together wait for each other. */
-export async function untilReady(options: RaftMetaOptions, attempt: () => Promise<unknown>): Promise<void> {
+export async function retryUntilReady(options: RaftMetaOptions, attempt: () => Promise<unknown>): Promise<void> {
   const { clock = systemClock, signal, logger } = options;
   for (let isFirst = true; ; isFirst = false)
     try {

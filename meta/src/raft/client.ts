@@ -36,7 +36,7 @@ export class RaftClient implements Meta {
   #revision = 0;
   #health = '';
   /** The terminal error, after which all calls fail. */
-  #end: RobustError | undefined;
+  #terminalError: RobustError | undefined;
   /** Join requests received before admission was enabled. */
   #pendingJoins: Extract<FromMember, { readonly kind: 'asked' }>[] = [];
   #admit: ((request: JoinRequest) => Promise<JoinAnswer>) | undefined;
@@ -92,7 +92,7 @@ export class RaftClient implements Meta {
 
   /** Fails all calls permanently: the member was removed or must be removed, or its thread has exited. */
   end(error: RobustError): void {
-    this.#end = error;
+    this.#terminalError = error;
     for (const { reject } of this.#calls.values()) reject(error);
     this.#calls.clear();
   }
@@ -114,7 +114,7 @@ export class RaftClient implements Meta {
   #call<Name extends keyof Calls>(name: Name, ...args: Parameters<Calls[Name]>): ReturnType<Calls[Name]> {
     const answer = new Promise((resolve, reject) => {
       if (this.#isClosed) throw closed();
-      if (this.#end !== undefined) throw this.#end;
+      if (this.#terminalError !== undefined) throw this.#terminalError;
       const message: CallMessage = { kind: 'call', call: ++this.#count, name, args };
       this.#calls.set(message.call, { message, resolve, reject });
       this.#post(message);

@@ -23,12 +23,12 @@ export async function sendCopy(
 ): Promise<void> {
   try {
     let count = 0;
-    let part = begin(count);
+    let part = newPart(count);
     for await (const [key, sealed] of copy.rows) {
       part.text(key).bytes(sealed);
       if (part.size < PART_BYTES) continue;
       await call(part.done());
-      part = begin(++count);
+      part = newPart(++count);
     }
     await call(part.done());
     await call(
@@ -43,7 +43,7 @@ export async function sendCopy(
   }
 }
 
-function begin(count: number): ByteWriter {
+function newPart(count: number): ByteWriter {
   return new ByteWriter().u8(ROWS).u32(count);
 }
 
@@ -91,7 +91,7 @@ export class RowsDirectory {
     }
     const receiving = this.#receiving;
     if (receiving === undefined || receiving.from !== from || receiving.parts !== count)
-      throw new StorageError('INVALID_ARGUMENT', `part ${count} of a copy, which is not the next one`);
+      throw new StorageError('INVALID_ARGUMENT', `part ${count} of a metadata copy arrived out of order`);
     if (kind === END) {
       await receiving.db.close();
       this.#receiving = undefined;

@@ -2,7 +2,7 @@ import type { Clock } from '@robustmq/core';
 import type { Report } from './peer-reports.ts';
 
 const SAMPLES = 9;
-/** A leader with faster log writes is not worth replacing, however fast the others are. */
+/** A leader whose log writes are faster than this is not worth replacing, however fast the other members are. */
 const SLOW_SYNC_MS = 50;
 const SLOW_FACTOR = 10;
 const STALL_MS = 3000;

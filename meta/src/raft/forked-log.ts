@@ -7,7 +7,7 @@ import { readFrame } from '@robustmq/raft-core';
 import { framesOf, type MemberLog } from './member-log.ts';
 import { decodeMessageEntry, MESSAGE_TYPES, type RaftMessage } from './raft-message.ts';
 
-const CHOOSE =
+const FORKED_LOG_HINT =
   "Keep this node's data directory: it has acknowledged changes and records that the others have lost. To continue with its data, stop all nodes and run `robust-server cluster recover --others-are-lost` here, which discards what the others have stored since. To continue with their data, replace this node";
 
 /** Whether a leader's message conflicts with entries that this member knows to be committed. */
@@ -33,9 +33,9 @@ export function contradicts(log: MemberLog, message: RaftMessage): boolean {
 
 export function forkedLog(): StorageError {
   const message = 'the other members have lost committed entries, as when one of them was restored from a backup';
-  return new StorageError('CORRUPT', message, { hint: CHOOSE });
+  return new StorageError('CORRUPT', message, { hint: FORKED_LOG_HINT });
 }
 
 export function isForkedLog(failure: unknown): boolean {
-  return isStorageError(failure, 'CORRUPT') && failure.hint === CHOOSE;
+  return isStorageError(failure, 'CORRUPT') && failure.hint === FORKED_LOG_HINT;
 }

@@ -44,7 +44,7 @@ const COPY_PART_TIMEOUT_MS = 30_000;
 /** Timeout for a whole copy. */
 const COPY_TIMEOUT_MS = 600_000;
 const ANNOUNCE_MS = 2000;
-/** A node with an empty disk listens only briefly for its former cluster before it founds a new one. */
+/** Short, because a node with an empty disk listens only briefly for its former cluster before it starts a new one. */
 const REDIAL_MS = 250;
 
 const RAFT = 'meta.raft';
@@ -56,9 +56,9 @@ const TRANSFER = 'meta.transfer';
 
 export interface HostOptions {
   readonly directory: MemberDirectory;
-  /** Where it listens for the other members. */
+  /** Where this member listens for the other members. */
   readonly listen: Address;
-  /** The `host:port` at which the other members reach it. */
+  /** The `host:port` at which the other members reach this one. */
   readonly address: string;
   readonly tls?: SecureContextOptions | undefined;
   /** Where to look for other members that are not at their stored addresses. */
@@ -313,8 +313,8 @@ export class MemberHost {
   async #closeFailed(member: Member, error: unknown): Promise<void> {
     try {
       // persist the failure: otherwise a supervisor would keep restarting the node until it meets a different leader
-      if (isOlderLog(error)) await this.#options.directory.renew({ ...this.#identity, hasOlderLog: true });
-      if (isForkedLog(error)) await this.#options.directory.renew({ ...this.#identity, hasForkedLog: true });
+      if (isOlderLog(error)) await this.#options.directory.saveIdentity({ ...this.#identity, hasOlderLog: true });
+      if (isForkedLog(error)) await this.#options.directory.saveIdentity({ ...this.#identity, hasForkedLog: true });
     } finally {
       await member.close();
     }
@@ -400,9 +400,11 @@ export class MemberHost {
     this.#isAnnouncing = true;
     try {
       const request: JoinRequest = { id, disk, address };
-      const said = await this.#links.call(any, JOIN, Buffer.from(JSON.stringify(request)), { timeoutMs: ANNOUNCE_MS });
-      const answer: JoinAnswer = JSON.parse(Buffer.from(said).toString());
-      // the others send the removal notice to its previous address
+      const response = await this.#links.call(any, JOIN, Buffer.from(JSON.stringify(request)), {
+        timeoutMs: ANNOUNCE_MS,
+      });
+      const answer: JoinAnswer = JSON.parse(Buffer.from(response).toString());
+      // the other members send the removal notice to this member's previous address, so it would never arrive
       if ('refused' in answer && answer.refused.code === removed(id).code) this.#isRemoved = true;
     } catch (error) {
       this.#options.logger.debug({ err: error, to: any }, 'the address of this member could not be announced');
@@ -411,7 +413,7 @@ export class MemberHost {
   }
 
   #reportHealth(): void {
-    // it may have applied its own removal before the others stopped sending it the log
+    // this member may have applied its own removal before the others stopped sending it the log
     this.#isRemoved ||= this.#member?.isRemoved(this.#identity.id) === true;
     const detail = healthDetail({
       id: this.#identity.id,

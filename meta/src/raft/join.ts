@@ -87,12 +87,12 @@ export async function removeMember(
   const key = `${MEMBER_PREFIX}${id}`;
   const found = await client.get(key);
   const { members } = await client.status();
-  const isIn = members.some((member) => member.id === id);
+  const isAlreadyMember = members.some((member) => member.id === id);
   if (found === undefined)
     throw new StorageError('INVALID_ARGUMENT', `the cluster has no member ${id}`, {
       hint: `Its members are ${members.map((member) => member.id).join(', ')}`,
     });
-  if (isIn && !members.some((member) => member.isVoter && member.id !== id))
+  if (isAlreadyMember && !members.some((member) => member.isVoter && member.id !== id))
     throw new StorageError('INVALID_ARGUMENT', `node ${id} is the only member that has a vote`, {
       hint: 'Let others join, and wait until they vote',
     });
@@ -112,8 +112,8 @@ export async function removeMember(
   }
 }
 
-export function refusal(told: ErrorJson): RobustError {
-  return unpackError({ retryable: false, ...told });
+export function refusal(error: ErrorJson): RobustError {
+  return unpackError({ retryable: false, ...error });
 }
 
 export function otherToken(where: string): RobustError {
@@ -133,11 +133,11 @@ export function removed(id: number): ErrorJson {
 /** @param id this machine's former node id, if known */
 export function clusterExists(evidence: string, id?: number): RobustError {
   return new RobustError('CLUSTER_EXISTS', `this node must not start a second cluster: ${evidence}`, {
-    hint: `If this node has lost its disk: ${replacement(id)}. To start a new cluster instead, first stop all nodes of the old one`,
+    hint: `If this node has lost its disk: ${replacementHint(id)}. To start a new cluster instead, first stop all nodes of the old one`,
   });
 }
 
-function replacement(id: number | undefined): string {
+function replacementHint(id: number | undefined): string {
   return `run \`robust-server cluster remove ${id ?? 'ID'} --machine-is-off\` on a running node, then start this one with \`robust-server cluster join HOST:PORT --token-file FILE\`, an empty data directory and no node.id. It gets a new id`;
 }
 
@@ -145,7 +145,7 @@ function idTaken(id: number, address: string): ErrorJson {
   return {
     code: 'JOIN_REFUSED',
     message: `the cluster has a node ${id} already${address === '' ? '' : `, at ${address}`}`,
-    hint: `If this machine was node ${id} and has lost its disk: ${replacement(id)}. If it is an additional node, leave out node.id or choose an unused one`,
+    hint: `If this machine was node ${id} and has lost its disk: ${replacementHint(id)}. If it is an additional node, leave out node.id or choose an unused one`,
   };
 }
 

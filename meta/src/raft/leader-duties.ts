@@ -4,14 +4,17 @@ import type { DiskWatch } from './disk-watch.ts';
 import type { MemberOptions } from './member-options.ts';
 import { type MemberRows, nextChange } from './member-rows.ts';
 import type { PeerReports } from './peer-reports.ts';
-import { unlessDropped } from './unless-dropped.ts';
+import { tryPropose } from './unless-dropped.ts';
 
 /** A new member counts as caught up when it lags by at most this many entries. */
 const MAX_CAUGHT_UP_LAG = 1000;
 const RESEND_MS = 2000;
 /** Minimum interval between leadership transfers caused by a slow disk. */
 const HANDOVER_MS = 5000;
-/** An even number of voters is normal for a moment, while two learners are promoted one after the other. */
+/**
+ * Delay before a voter is demoted. An even number of voters is normal for a moment, while two learners are promoted one
+ * after the other.
+ */
 const DEMOTE_MS = 3000;
 
 /** The parts of a member that its duties as leader use. */
@@ -44,7 +47,7 @@ export class LeaderDuties {
   watchDisk(): void {
     const { clock, logger } = this.#options;
     if (this.#member.status().role !== 'leader' || clock.monotonic() - this.#handoverAt < HANDOVER_MS) return;
-    const to = this.#byHealth().find((id) => {
+    const to = this.#votersByHealth().find((id) => {
       const report = this.#member.reports.fresh(id);
       return report !== undefined && this.#member.disk.isWorseThan(report);
     });
@@ -64,7 +67,7 @@ export class LeaderDuties {
     if (asked.members === this.#member.config.members && now - asked.at < RESEND_MS) return;
     const hasCaughtUp = (id: number): boolean =>
       progress.some((one) => one.id === id && one.isActive && one.match > 0 && one.match + MAX_CAUGHT_UP_LAG >= commit);
-    const spare = now - this.#member.config.changedAt < DEMOTE_MS ? undefined : this.#byHealth().at(-1);
+    const spare = now - this.#member.config.changedAt < DEMOTE_MS ? undefined : this.#votersByHealth().at(-1);
     const change = nextChange(this.#member.rows.all, this.#member.config.members, hasCaughtUp, spare);
     if (change === undefined) {
       this.#member.endRemovedSessions();
@@ -76,11 +79,11 @@ export class LeaderDuties {
       void this.#member.resign(); // the next leader removes this member
       return;
     }
-    unlessDropped(() => this.#member.core.change(kind, id));
+    tryPropose(() => this.#member.core.change(kind, id));
   }
 
   /** The other voters: those that are up first, then by the length of their logs. */
-  #byHealth(): number[] {
+  #votersByHealth(): number[] {
     const matchOf = (id: number): number => this.#member.status().progress.find((one) => one.id === id)?.match ?? 0;
     return this.#member.config.others.sort(
       (a, b) => Number(this.#member.isUp(b)) - Number(this.#member.isUp(a)) || matchOf(b) - matchOf(a),

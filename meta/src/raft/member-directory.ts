@@ -30,7 +30,7 @@ import { openDirectoryMarker } from '@robustmq/core/internal';
 import { corrupt } from '../level-errors.ts';
 import { RowsDirectory } from './copy.ts';
 import { RaftLog } from './log/raft-log.ts';
-import { type Place, Replica } from './replica.ts';
+import { Replica, type RowsPosition } from './replica.ts';
 
 export interface Identity {
   /** The node id. */
@@ -40,7 +40,8 @@ export interface Identity {
   /** Addresses of the members at the time this one joined, by id. */
   readonly seeds: Readonly<Record<string, string>>;
   /**
-   * It was recovered alone after the others were lost, and has not yet advanced past the state that they may have had.
+   * This member was recovered alone after the others were lost, and has not yet advanced past the state that they may
+   * have had.
    */
   readonly isRecovered?: boolean;
   /** A leader relied on entries that this log lacks. Persisted because the next leader would not notice. */
@@ -63,7 +64,7 @@ const MIN_TOKEN_LENGTH = 16;
  * In a cluster founded on existing rows, the log starts after this entry, which forces every new member to get a copy
  * of the rows.
  */
-const FIRST = { index: 1, term: 1 } as const;
+const INITIAL_POSITION = { index: 1, term: 1 } as const;
 
 export class MemberDirectory {
   readonly rows: RowsDirectory;
@@ -151,16 +152,16 @@ export class MemberDirectory {
     try {
       return (await readFile(file, 'utf8')).trim();
     } catch {
-      const disk = random.uuid();
+      const diskId = random.uuid();
       await nodeFileSystem.mkdir(this.#dir);
-      await write(file, `${disk}\n`);
+      await write(file, `${diskId}\n`);
       await nodeFileSystem.syncDirectory(this.#dir);
-      return disk;
+      return diskId;
     }
   }
 
   /** @param token if given, replaces the token as well */
-  async renew(identity: Identity, token?: string): Promise<void> {
+  async saveIdentity(identity: Identity, token?: string): Promise<void> {
     if (token !== undefined) await replace(this.tokenFile, `${token}\n`);
     await replace(join(this.#dir, 'MEMBER'), `${JSON.stringify(identity)}\n`);
     await nodeFileSystem.syncDirectory(this.#dir);
@@ -171,9 +172,13 @@ export class MemberDirectory {
     const { id } = identity;
     await this.#begin(identity, token);
     const log = await this.openLog();
-    log.restart(FIRST.index, FIRST.term, { term: FIRST.term, vote: 0, commit: FIRST.index });
+    log.restart(INITIAL_POSITION.index, INITIAL_POSITION.term, {
+      term: INITIAL_POSITION.term,
+      vote: 0,
+      commit: INITIAL_POSITION.index,
+    });
     log.close();
-    await placeRows(this.#standaloneDir, { ...FIRST, members: { voters: [id], learners: [] } });
+    await setRowsPosition(this.#standaloneDir, { ...INITIAL_POSITION, members: { voters: [id], learners: [] } });
     await this.#finish(this.#standaloneDir);
   }
 
@@ -181,7 +186,7 @@ export class MemberDirectory {
   async join(identity: Identity, token: string): Promise<void> {
     await this.#begin(identity, token);
     const rows = join(this.#dir, 'rows.new');
-    await placeRows(rows, { index: 0, term: 0, members: { voters: [], learners: [] } });
+    await setRowsPosition(rows, { index: 0, term: 0, members: { voters: [], learners: [] } });
     await this.#finish(rows);
   }
 
@@ -236,7 +241,7 @@ export function isNameOfCluster(name: string): boolean {
   return /^meta-[0-9a-f]{32}$/.test(name);
 }
 
-async function placeRows(path: string, place: Place): Promise<void> {
+async function setRowsPosition(path: string, place: RowsPosition): Promise<void> {
   const rows = await Replica.open(path);
   await rows.moveTo(place);
   await rows.close();

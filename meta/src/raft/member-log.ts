@@ -2,12 +2,12 @@ import { dirname } from 'node:path';
 import type { Frame, HardState, LogView } from '@robustmq/raft-core';
 import { corrupt } from '../level-errors.ts';
 import { damagedLog } from './log/raft-log.ts';
-import type { Place } from './replica.ts';
+import type { RowsPosition } from './replica.ts';
 
 /** The log on disk. Calls are synchronous. After a call throws, the log must be reopened. */
 export interface MemberLog extends Omit<LogView, 'snapshot'> {
   readonly hardState: HardState | undefined;
-  /** The entries replace the log's entries from the first one's index on. */
+  /** Appends the entries, replacing any existing entries at or after the first one's index. */
   append(entries: readonly Frame[], hardState: HardState | undefined, mustSync: boolean): void;
   /** Resets the log to start after this entry, which is the position of a received copy. */
   restart(index: number, term: number, hardState: HardState): void;
@@ -19,7 +19,7 @@ export interface MemberLog extends Omit<LogView, 'snapshot'> {
 /**
  * Checks that the log reaches as far as the rows, and resets it if that was not yet done after a copy was installed.
  */
-export function reconcileLog(log: MemberLog, { index, term, isCopy }: Place, where: string): void {
+export function reconcileLog(log: MemberLog, { index, term, isCopy }: RowsPosition, where: string): void {
   const hardState = log.hardState ?? { term, vote: 0, commit: index };
   if (log.term(index) === term) {
     // the commit index is not always synced, and the rows prove a higher one

@@ -30,7 +30,7 @@ export interface MemberOptions {
   readonly logger: Logger;
   readonly tickMs?: number;
   committed(commits: readonly PublishedCommit[]): void;
-  /** Called when the rows were replaced by a copy. Changes up to this revision are not reported. */
+  /** Called when the rows were replaced by a copy. Changes up to `revision` are not passed to `committed`. */
   skipped(revision: number): void;
   /** Called on a fatal error. The member must be closed and reopened. */
   failed(error: unknown): void;

@@ -9,7 +9,7 @@ import type { Members, Replica } from './replica.ts';
 
 export interface MemberRow {
   /**
-   * The `host:port` at which the other members reach it. Empty for a node without the role meta, whose row only
+   * The `host:port` at which the other members reach this node. Empty for a node without the role meta, whose row only
    * reserves its id.
    */
   readonly address: string;
@@ -75,16 +75,16 @@ export class MemberRows {
   async read(replica: Pick<Replica, 'list'>): Promise<void> {
     this.#rows.clear();
     const { entries } = await replica.list({ prefix: MEMBER_PREFIX });
-    for (const { key, value } of entries) this.#take(key, value);
+    for (const { key, value } of entries) this.#store(key, value);
   }
 
   follow(commits: readonly PublishedCommit[]): void {
     for (const { events } of commits)
       for (const event of events)
-        if (event.type === 'put' && event.key.startsWith(MEMBER_PREFIX)) this.#take(event.key, event.value);
+        if (event.type === 'put' && event.key.startsWith(MEMBER_PREFIX)) this.#store(event.key, event.value);
   }
 
-  #take(key: string, value: Uint8Array): void {
+  #store(key: string, value: Uint8Array): void {
     this.#rows.set(Number(key.slice(MEMBER_PREFIX.length)), memberCodec.decode(value, key));
   }
 }

@@ -15,7 +15,7 @@ export interface MemberStatus extends Omit<Status, 'progress'> {
     readonly id: number;
     readonly address: string | undefined;
     readonly isVoter: boolean;
-    /** How many entries it lags by, and whether it responds, as seen by the leader. */
+    /** How many entries this member lags by, and whether it responds, as seen by the leader. */
     readonly lag?: number;
     readonly isActive?: boolean;
   }[];

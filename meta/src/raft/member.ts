@@ -37,7 +37,7 @@ import { noLeaderError, Proposals } from './proposals.ts';
 import { decodeMessage, isVoteRequest } from './raft-message.ts';
 import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
-import { unlessDropped } from './unless-dropped.ts';
+import { tryPropose } from './unless-dropped.ts';
 
 const TICK_MS = 100;
 /**
@@ -81,7 +81,7 @@ export class Member {
   /** Members whose connection has ended since the last tick. */
   readonly #disconnected = new Set<number>();
   #tick: Timer;
-  #isAwake = false;
+  #isScheduled = false;
   #isClosed = false;
   /** A `Ready` was only partly processed, so this object must do nothing more. */
   #hasFailed = false;
@@ -143,7 +143,7 @@ export class Member {
     let member: Member | undefined;
     const replica = await Replica.open(directory.path, {
       written: () => {
-        if (member !== undefined) member.#written();
+        if (member !== undefined) member.#onRowsWritten();
       },
       failed: (error) => {
         if (member !== undefined) member.#fail(error);
@@ -170,7 +170,7 @@ export class Member {
     return this.#replica.revision;
   }
 
-  /** Its database has stopped storing committed entries. */
+  /** Whether this member's database has stopped storing committed entries. */
   get isStalled(): boolean {
     return this.#disk.isStalled;
   }
@@ -209,12 +209,12 @@ export class Member {
   }
 
   async get(key: string): Promise<MetaEntry | undefined> {
-    await this.#caughtUp();
+    await this.#waitUntilCaughtUp();
     return this.#replica.get(key).catch((error: unknown) => this.#readFailed(error));
   }
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
-    await this.#caughtUp();
+    await this.#waitUntilCaughtUp();
     return this.#replica.list(options).catch((error: unknown) => this.#readFailed(error));
   }
 
@@ -242,9 +242,9 @@ export class Member {
     if (message === undefined) return;
     this.#run(() => {
       this.#step(from, message);
-      this.#pump();
+      this.#processReady();
     });
-    const restoring = this.#restoring as Promise<void> | undefined; // `#pump` may have set it
+    const restoring = this.#restoring as Promise<void> | undefined; // `#processReady` may have set it
     if (restoring === undefined) await directory.drop();
     else await restoring;
   }
@@ -423,14 +423,14 @@ export class Member {
 
   /** Schedules processing, so that everything from one event loop iteration shares a write. */
   #wake(): void {
-    if (this.#isAwake) return;
-    this.#isAwake = true;
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
     setImmediate(() => {
-      this.#isAwake = false;
+      this.#isScheduled = false;
       if (this.#isInactive) return;
       try {
         this.#sendWaiting();
-        this.#pump();
+        this.#processReady();
       } catch (error) {
         this.#fail(error);
       }
@@ -485,10 +485,10 @@ export class Member {
       for (const entry of entries) writer.bytes(entry);
       return this.#options.peers.send(leader, 'propose', writer.done());
     }
-    return unlessDropped(() => this.#core.propose(entries));
+    return tryPropose(() => this.#core.propose(entries));
   }
 
-  #pump(): void {
+  #processReady(): void {
     const before = this.#leader;
     for (let todo = this.#core.ready(); todo !== undefined; todo = this.#core.ready()) {
       for (const message of todo.messages) if (message.early) this.#send(message);
@@ -583,7 +583,7 @@ export class Member {
   }
 
   /** Called after the rows were written. Releases the log up to their position. */
-  #written(): void {
+  #onRowsWritten(): void {
     if (this.#isInactive) return;
     this.#copies.written(this.#replica);
     try {
@@ -606,7 +606,7 @@ export class Member {
     this.#propose(over.map((session) => encodeEntry({ type: 'session-ended', session })));
   }
 
-  async #caughtUp(): Promise<void> {
+  async #waitUntilCaughtUp(): Promise<void> {
     if (this.#isClosed) throw closed();
     this.#wake();
     await this.#reads.wait();
@@ -620,7 +620,7 @@ export class Member {
     await this.#replica.close();
     await installCopy(directory, { index, term, members });
     this.#replica = await Replica.open(directory.path, {
-      written: () => this.#written(),
+      written: () => this.#onRowsWritten(),
       failed: (error) => this.#fail(error),
       clock: this.#options.clock,
     });

@@ -73,11 +73,11 @@ export class NumberedCommits {
   #send(mutations: readonly MetaMutation[]): Promise<MetaCommitResult[]> {
     return new Promise((resolve) => {
       this.#waiting.push({ mutations, resolve });
-      this.#launch();
+      this.#sendWaiting();
     });
   }
 
-  #launch(): void {
+  #sendWaiting(): void {
     for (let next = this.#waiting[0]; next !== undefined && this.#hasCapacity(next); next = this.#waiting[0]) {
       this.#waiting.shift();
       const group = next;
@@ -89,7 +89,7 @@ export class NumberedCommits {
       this.#open.set(group, first);
       const done = this.#deliver(sent).finally(() => {
         this.#open.delete(group);
-        this.#launch();
+        this.#sendWaiting();
       });
       group.resolve(done);
     }

@@ -1,9 +1,9 @@
 import type { Clock } from '@robustmq/core';
 import type { Snapshot } from '@robustmq/raft-core';
 import type { RowsCopy } from '../level-rows.ts';
-import type { Place, Replica } from './replica.ts';
+import type { Replica, RowsPosition } from './replica.ts';
 
-/** Raft asks again within a heartbeat, if at all. */
+/** How long a prepared copy is kept. Raft requests it again within a heartbeat, if at all. */
 const KEEP_MS = 5000;
 const NO_BYTES = new Uint8Array();
 
@@ -13,7 +13,7 @@ const NO_BYTES = new Uint8Array();
  */
 export class OfferedCopies {
   readonly #clock: Clock;
-  #prepared: { readonly place: Place; readonly copy: RowsCopy; readonly at: number } | undefined;
+  #prepared: { readonly place: RowsPosition; readonly copy: RowsCopy; readonly at: number } | undefined;
   #isWanted = false;
   /** Copies for the snapshot messages that Raft will emit, in order. */
   readonly #offered: RowsCopy[] = [];

@@ -5,23 +5,23 @@ import { isForkedLog } from './forked-log.ts';
 import { REPLACE_MEMBER_HINT } from './log/raft-log.ts';
 
 /** This message is the core's only signal that a leader relies on entries which this log lacks. */
-const LACKS_ENTRIES = /tocommit\(\d+\) is out of range/;
-const OLDER = 'the log of this member lacks entries that it once had, as after a restore from a backup';
+const MISSING_ENTRIES_PATTERN = /tocommit\(\d+\) is out of range/;
+const OLDER_LOG_MESSAGE = 'the log of this member lacks entries that it once had, as after a restore from a backup';
 
 /**
  * An intact log that lacks entries it once acknowledged is reported as CORRUPT, because reopening it would let it vote
  * again.
  */
 export function explainOlderLog(error: CoreFailed): Error {
-  return LACKS_ENTRIES.test(error.message) ? olderLog() : error;
+  return MISSING_ENTRIES_PATTERN.test(error.message) ? olderLog() : error;
 }
 
 export function olderLog(): StorageError {
-  return new StorageError('CORRUPT', OLDER, { hint: REPLACE_MEMBER_HINT });
+  return new StorageError('CORRUPT', OLDER_LOG_MESSAGE, { hint: REPLACE_MEMBER_HINT });
 }
 
 export function isOlderLog(failure: unknown): boolean {
-  return isStorageError(failure, 'CORRUPT') && failure.message.includes(OLDER);
+  return isStorageError(failure, 'CORRUPT') && failure.message.includes(OLDER_LOG_MESSAGE);
 }
 
 /** The error to report to the node if the failure is permanent. */

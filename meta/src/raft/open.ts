@@ -3,7 +3,7 @@ import { MessageChannel, Worker } from 'node:worker_threads';
 import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
-import { joinWith, refuseOtherId, seedsOf, untilReady } from './begin.ts';
+import { joinWith, refuseOtherId, retryUntilReady, seedsOf } from './begin.ts';
 import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
 import { admit, admitted, removeMember } from './join.ts';
@@ -14,7 +14,8 @@ import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
 /** How long to wait for the thread to exit before terminating it. */
 const STOP_TIMEOUT_MS = 5000;
-const BLOCKED = 'the thread of Meta has been blocked for seconds, most likely by a write: check the disk and its mount';
+const BLOCKED_DETAIL =
+  'the thread of Meta has been blocked for seconds, most likely by a write: check the disk and its mount';
 
 /** Implements `openRaftMeta`. */
 export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & { readonly member: MetaMember }> {
@@ -52,7 +53,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
     await thread.opened;
     options.renewable?.((now) => thread.useTls(now));
     options.opening?.({ health: () => thread.health ?? client.health() });
-    await untilReady(options, () => client.get(''));
+    await retryUntilReady(options, () => client.get(''));
     // the founding member has no row yet, and no node may be admitted before it has one
     admitted(await admit(client, random, { id, disk, address, ...(roles && { roles }) }));
   } catch (error) {
@@ -66,7 +67,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       nodeId: id,
       isFounder: Object.keys(seeds).length === 0,
       isRecovered: identity.isRecovered === true,
-      passed: () => directory.renew({ id, disk, seeds }),
+      passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
       letIn: () => client.letIn((request) => admit(client, random, request)),
       status: () => client.status(),
@@ -84,7 +85,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   };
 }
 
-/** The flags that it joined with may stay on the command line, but flags for another cluster are an error. */
+/** Rejects join flags for another cluster. The flags that this node joined with may stay on the command line. */
 async function refuseOtherCluster(directory: MemberDirectory, begin: Bootstrap | undefined): Promise<void> {
   if (begin?.kind !== 'join') return;
   const asked = await readToken(begin.tokenFile).catch(() => undefined); // the token file may have been removed
@@ -153,7 +154,7 @@ class MemberThread {
   }
 
   get health(): ReturnType<LevelMeta['health']> | undefined {
-    const detail = this.#failure ?? (this.#watch.isBlocked ? BLOCKED : undefined);
+    const detail = this.#failure ?? (this.#watch.isBlocked ? BLOCKED_DETAIL : undefined);
     return detail === undefined ? undefined : { status: 'failed', detail };
   }
 

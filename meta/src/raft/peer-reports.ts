@@ -1,7 +1,7 @@
 import type { Clock } from '@robustmq/core';
 import type { Members } from './replica.ts';
 
-/** A member whose last report is older counts as down. */
+/** A member whose last report is older than this counts as down. */
 const FRESH_MS = 3000;
 
 export interface LogEnd {
@@ -17,7 +17,7 @@ export interface Report {
   readonly members: Members;
   readonly isLeader: boolean;
   readonly logEnd?: LogEnd;
-  /** It was restored from a backup, and has not caught up yet. */
+  /** The member was restored from a backup, and has not caught up yet. */
   readonly isCopy?: boolean;
   /** Median duration of its recent log writes. */
   readonly syncMs?: number | undefined;
@@ -49,7 +49,7 @@ export class PeerReports {
     return this.#clock.monotonic() - answeredAt < FRESH_MS ? this.#latest.get(id) : undefined;
   }
 
-  /** Asks each of them that was not asked within `intervalMs`. */
+  /** Requests a report from each of `ids` that was not polled within `intervalMs`. */
   poll(ids: Iterable<number>, intervalMs: number): void {
     const now = this.#clock.monotonic();
     for (const id of ids) {

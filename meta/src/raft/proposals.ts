@@ -2,14 +2,14 @@ import { type Clock, META_LIMITS, type MetaCommitResult, StorageError } from '@r
 import { encodeEntry, entryOfMutations } from './entries.ts';
 import type { Applied } from './replica.ts';
 
-/** An election takes one to two seconds. */
+/** Long enough for several elections, which take one to two seconds each. */
 const TIMEOUT_MS = 10_000;
 /**
  * Resend after this long, since the proposal may have been lost. A duplicate changes nothing and gets the same result.
  */
 const RESEND_MS = 2000;
 
-interface Job {
+interface Proposal {
   readonly numbers: readonly number[];
   readonly bytes: Uint8Array;
   readonly until: number;
@@ -29,8 +29,8 @@ export class Proposals {
   readonly #session: string;
   readonly #clock: Clock;
   /** By session and number of the first mutation. */
-  readonly #open = new Map<string, Job[]>();
-  #unsent: Job[] = [];
+  readonly #open = new Map<string, Proposal[]>();
+  #unsent: Proposal[] = [];
   #hasBegun: boolean;
   #begunAt: { readonly leader: string; readonly at: number } | undefined;
 
@@ -120,7 +120,7 @@ export class Proposals {
     this.#unsent = [];
   }
 
-  #close(first: string, job: Job): Job {
+  #close(first: string, job: Proposal): Proposal {
     const left = (this.#open.get(first) ?? []).filter((other) => other !== job);
     if (left.length > 0) this.#open.set(first, left);
     else this.#open.delete(first);

@@ -41,26 +41,29 @@ export class Quarantine {
 
   /** The members to request reports from. */
   peers(own: Report): number[] {
-    return [...new Set([...this.#witnesses(own), ...this.#senders])].filter((id) => id !== this.#id);
+    return [...new Set([...this.#membersToCompare(own), ...this.#senders])].filter((id) => id !== this.#id);
   }
 
   /** The members without which the current phase cannot end. */
   waitingFor(own: Report): readonly number[] {
-    return this.#comparison?.sources ?? this.#witnesses(own).filter((id) => this.#logEndOf(id, own) === undefined);
+    return (
+      this.#comparison?.sources ?? this.#membersToCompare(own).filter((id) => this.#logEndOf(id, own) === undefined)
+    );
   }
 
   /** `undefined`: too few members have reported. */
   compare(own: Report): Comparison | undefined {
-    const witnesses = this.#witnesses(own);
+    const witnesses = this.#membersToCompare(own);
     if (witnesses.length === 0) return undefined;
     const term = 1 + Math.max(own.term, ...[...this.#reports.values()].map((report) => report.term));
     const ends = witnesses.flatMap((id) => this.#logEndOf(id, own) ?? []);
     if (ends.length === witnesses.length) {
       const target = ends.reduce((best, end) => (reaches(best, end) ? best : end));
-      return { term, target, sources: witnesses.filter((_, at) => reaches(ends[at] ?? EMPTY, target)) };
+      return { term, target, sources: witnesses.filter((_, at) => reaches(ends[at] ?? EMPTY_LOG, target)) };
     }
-    // Such a majority overlaps every quorum that the copy was part of, and can elect a leader without it.
-    const { voters } = this.#newest(own).members;
+    // A majority of voters that are not copies overlaps every quorum that this copy was part of, and can elect a leader
+    // without it.
+    const { voters } = this.#newestReport(own).members;
     const intact = voters.filter((id) => this.#reports.has(id) && this.#reports.get(id)?.isCopy !== true);
     return 2 * intact.length > voters.length ? { term, target: { term, index: 0 }, sources: intact } : undefined;
   }
@@ -86,13 +89,16 @@ export class Quarantine {
     return message.type !== MESSAGE_TYPES.timeoutNow;
   }
 
-  /** A sole voter has nobody but its learners to compare with, and they may have been promoted since the backup. */
-  #witnesses(own: Report): readonly number[] {
-    const { voters, learners } = this.#newest(own).members;
+  /**
+   * The members to compare logs with: normally the voters. A sole voter also uses its learners, since they may have
+   * been promoted since the backup.
+   */
+  #membersToCompare(own: Report): readonly number[] {
+    const { voters, learners } = this.#newestReport(own).members;
     return voters.length === 1 && voters[0] === this.#id ? [...voters, ...learners] : voters;
   }
 
-  #newest(own: Report): Report {
+  #newestReport(own: Report): Report {
     return [...this.#reports.values()].reduce(
       (newest, report) => (report.commit > newest.commit ? report : newest),
       own,
@@ -105,7 +111,7 @@ export class Quarantine {
   }
 }
 
-const EMPTY: LogEnd = { term: 0, index: 0 };
+const EMPTY_LOG: LogEnd = { term: 0, index: 0 };
 
 /** Raft's "at least as up to date". */
 function reaches(end: LogEnd, target: LogEnd): boolean {

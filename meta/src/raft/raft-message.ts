@@ -31,7 +31,7 @@ export function isVoteRequest({ type }: RaftMessage): boolean {
   return type === MESSAGE_TYPES.vote || type === MESSAGE_TYPES.preVote;
 }
 
-/** Makes the core that steps it a follower without a leader in `term`. */
+/** A message that, when passed to `Core.step`, makes the core a follower without a leader in `term`. */
 export function enterTerm(term: number): Uint8Array {
   return RAFT.encode('Message', { type: MESSAGE_TYPES.forgetLeader, term, logTerm: 0, index: 0, entries: [] });
 }

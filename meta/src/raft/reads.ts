@@ -23,7 +23,7 @@ export class Reads {
    * The reads whose index is being requested. A response to any of the requests will do, since all were sent after the
    * reads began.
    */
-  #inFlight: { readonly questions: string[]; readonly reads: PendingRead[]; leader: string; at: number } | undefined;
+  #inFlight: { readonly contexts: string[]; readonly reads: PendingRead[]; leader: string; at: number } | undefined;
   #awaitingApply: { readonly index: number; readonly reads: readonly PendingRead[] }[] = [];
   #applied: number;
   #count = 0;
@@ -46,19 +46,19 @@ export class Reads {
     const now = this.#clock.monotonic();
     if (this.#inFlight === undefined) {
       if (this.#waiting.length === 0) return undefined;
-      this.#inFlight = { questions: [], reads: this.#waiting, leader, at: now };
+      this.#inFlight = { contexts: [], reads: this.#waiting, leader, at: now };
       this.#waiting = [];
     } else if (this.#inFlight.leader === leader && now - this.#inFlight.at < RETRY_MS) {
       return undefined;
     }
     const context = `${this.#name}/${++this.#count}`;
-    this.#inFlight.questions.push(context);
+    this.#inFlight.contexts.push(context);
     Object.assign(this.#inFlight, { leader, at: now });
     return Buffer.from(context);
   }
 
   answered(context: Uint8Array, index: number): void {
-    if (this.#inFlight?.questions.includes(Buffer.from(context).toString()) !== true) return;
+    if (this.#inFlight?.contexts.includes(Buffer.from(context).toString()) !== true) return;
     this.#awaitingApply.push({ index, reads: this.#inFlight.reads });
     this.#inFlight = undefined;
     this.applied(this.#applied);
@@ -76,18 +76,18 @@ export class Reads {
   /** Rejects reads that have timed out. */
   expire(): void {
     const now = this.#clock.monotonic();
-    const isOpen = ({ until, reject }: PendingRead): boolean => {
+    const isPending = ({ until, reject }: PendingRead): boolean => {
       if (until > now) return true;
       reject(noLeaderError(false));
       return false;
     };
-    this.#waiting = this.#waiting.filter(isOpen);
+    this.#waiting = this.#waiting.filter(isPending);
     // the leader may have died after responding but before sending the entries up to that index
     this.#awaitingApply = this.#awaitingApply
-      .map(({ index, reads }) => ({ index, reads: reads.filter(isOpen) }))
+      .map(({ index, reads }) => ({ index, reads: reads.filter(isPending) }))
       .filter(({ reads }) => reads.length > 0);
     if (this.#inFlight !== undefined)
-      this.#inFlight = { ...this.#inFlight, reads: this.#inFlight.reads.filter(isOpen) };
+      this.#inFlight = { ...this.#inFlight, reads: this.#inFlight.reads.filter(isPending) };
   }
 
   close(error: Error): void {

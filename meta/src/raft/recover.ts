@@ -44,7 +44,7 @@ export async function recoverMember(
     const lost = [...voters, ...learners].filter((other) => other !== id);
     if (dryRun) return { id, term, index, lost, tokenFile };
     // change the token first, so that the others cannot reach this member even if the rest fails
-    await directory.renew(
+    await directory.saveIdentity(
       { id, disk: identity.disk, seeds: {}, isRecovered: true },
       `${random.uuid()}${random.uuid()}`,
     );

@@ -37,7 +37,7 @@ export interface Members {
 }
 
 /** A log position and the members at that position. */
-export interface Place {
+export interface RowsPosition {
   readonly index: number;
   readonly term: number;
   readonly members: Members;
@@ -70,17 +70,17 @@ export interface ReplicaListener {
   readonly clock: Clock;
 }
 
-const PLACE = 'place';
-const SESSIONS = 'session/';
-const RESULTS = 'result/';
+const POSITION_KEY = 'place';
+const SESSION_PREFIX = 'session/';
+const RESULT_PREFIX = 'result/';
 
 export class Replica {
   readonly #dir: string;
   readonly #rows: LevelRows;
   readonly #state: MetaState = emptyMetaState();
   /** `#place` is the database's log position, `#next` that of the in-memory state. */
-  #place: Place = { index: 0, term: 0, members: { voters: [], learners: [] } };
-  #next: Place = this.#place;
+  #place: RowsPosition = { index: 0, term: 0, members: { voters: [], learners: [] } };
+  #next: RowsPosition = this.#place;
   /** Revision of the latest commit in the database. */
   #revision = 0;
   /** Changes not yet written to the database. */
@@ -127,7 +127,7 @@ export class Replica {
   }
 
   /** Position of the last entry in the database. */
-  get place(): Place {
+  get place(): RowsPosition {
     return this.#place;
   }
 
@@ -158,7 +158,7 @@ export class Replica {
   }
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
-    await this.#untilWritten();
+    await this.#waitForFlush();
     // read the revision first: the page is then at least that new, so a watch from it may repeat changes but never
     // skips any
     const revision = this.#revision;
@@ -190,14 +190,14 @@ export class Replica {
     let { index, term, members } = this.#next;
     for (const entry of entries) ({ index, term, members = members } = entry);
     this.#next = { index, term, members };
-    if (this.#commits.length > MAX_UNFLUSHED_COMMITS) await this.#untilWritten();
+    if (this.#commits.length > MAX_UNFLUSHED_COMMITS) await this.#waitForFlush();
     else this.#scheduleFlush();
     return applied;
   }
 
   /** Records that the current rows correspond to the log position `place`. */
-  async moveTo(place: Place): Promise<void> {
-    await this.#untilWritten();
+  async moveTo(place: RowsPosition): Promise<void> {
+    await this.#waitForFlush();
     this.#next = place;
     await this.#write();
   }
@@ -229,16 +229,21 @@ export class Replica {
     const { revision } = await this.#rows.load();
     this.#revision = revision;
     this.#state.revision = revision;
-    const place = await this.#rows.auxiliary(PLACE);
+    const place = await this.#rows.auxiliary(POSITION_KEY);
     if (place !== undefined) {
-      const { featureLevel, ...rest } = JSON.parse(Buffer.from(place).toString()) as Place & { featureLevel: number };
+      const { featureLevel, ...rest } = JSON.parse(Buffer.from(place).toString()) as RowsPosition & {
+        featureLevel: number;
+      };
       this.#place = rest;
       this.#next = rest;
       this.#state.featureLevel = featureLevel;
     }
-    for await (const [name, value] of this.#rows.listAuxiliary(SESSIONS))
-      this.#state.sessions.set(name.slice(SESSIONS.length), { seen: new ByteReader(value).f64(), results: new Map() });
-    for await (const [name, value] of this.#rows.listAuxiliary(RESULTS)) {
+    for await (const [name, value] of this.#rows.listAuxiliary(SESSION_PREFIX))
+      this.#state.sessions.set(name.slice(SESSION_PREFIX.length), {
+        seen: new ByteReader(value).f64(),
+        results: new Map(),
+      });
+    for await (const [name, value] of this.#rows.listAuxiliary(RESULT_PREFIX)) {
       const [, session = '', number] = name.split('/');
       const known = this.#state.sessions.get(session);
       if (known === undefined) throw corrupt(this.#dir, `the session ${session} is missing`);
@@ -261,7 +266,7 @@ export class Replica {
     if (entry.type === 'session-ended') {
       for (const number of sessions.get(entry.session)?.results.keys() ?? [])
         auxiliary.set(resultKey(entry.session, number), undefined);
-      auxiliary.set(SESSIONS + entry.session, undefined);
+      auxiliary.set(SESSION_PREFIX + entry.session, undefined);
     }
     const before = new Map<string, number>();
     if (entry.type === 'mutations')
@@ -284,7 +289,7 @@ export class Replica {
   }
 
   #noteSession(name: string, auxiliary: Map<string, Uint8Array | undefined>): void {
-    auxiliary.set(SESSIONS + name, new ByteWriter().f64(this.#state.sessions.get(name)?.seen ?? 0).done());
+    auxiliary.set(SESSION_PREFIX + name, new ByteWriter().f64(this.#state.sessions.get(name)?.seen ?? 0).done());
   }
 
   #scheduleFlush(): void {
@@ -315,7 +320,7 @@ export class Replica {
     const [place, commits, auxiliary] = [this.#next, this.#commits, this.#auxiliary];
     this.#commits = [];
     this.#auxiliary = new Map();
-    auxiliary.set(PLACE, Buffer.from(JSON.stringify({ ...place, featureLevel })));
+    auxiliary.set(POSITION_KEY, Buffer.from(JSON.stringify({ ...place, featureLevel })));
     await this.#rows.write(commits, auxiliary);
     this.#place = place;
     this.#revision = revision;
@@ -323,7 +328,7 @@ export class Replica {
       for (const event of events) if (this.#changed.get(event.key) === event) this.#changed.delete(event.key);
   }
 
-  async #untilWritten(): Promise<void> {
+  async #waitForFlush(): Promise<void> {
     const { index } = this.#next;
     while (this.#place.index < index) {
       this.#flush();
@@ -335,7 +340,7 @@ export class Replica {
 }
 
 function resultKey(session: string, number: number): string {
-  return `${RESULTS}${session}/${number}`;
+  return `${RESULT_PREFIX}${session}/${number}`;
 }
 
 function writeResult(result: MetaCommitResult): Uint8Array {

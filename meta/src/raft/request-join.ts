@@ -5,7 +5,7 @@ import { type Admission, admitted, JOIN, type JoinAnswer, type JoinRequest, othe
 import { nameOfCluster } from './member-directory.ts';
 
 const TIMEOUT_MS = 15_000;
-const NOT_UP =
+const NOT_RUNNING_PATTERN =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|ETIMEDOUT|resolution failed|no answer in|not answered in|no hello came/;
 
 export interface JoinOptions extends Pick<NodeLinksOptions, 'clock' | 'random' | 'tls'> {
@@ -55,9 +55,9 @@ export async function requestJoin(request: JoinRequest, options: JoinOptions): P
       timeoutMs: TIMEOUT_MS,
       ...(signal && { signal }),
     });
-    return admitted(JSON.parse(Buffer.from(bytes).toString()) as JoinAnswer); // `MemberHost` wrote it
+    return admitted(JSON.parse(Buffer.from(bytes).toString()) as JoinAnswer); // `MemberHost` encoded this response
   } catch (error) {
-    throw explained(error, request, options);
+    throw explainJoinError(error, request, options);
   } finally {
     signal?.removeEventListener('abort', interrupt);
     channel.close();
@@ -69,12 +69,12 @@ function isUnanswered(error: unknown): error is StorageError {
   return error instanceof StorageError && error.code !== 'META_UNAVAILABLE' && error.cause === undefined;
 }
 
-function explained(cause: unknown, request: JoinRequest, { where, tls }: JoinOptions): unknown {
+function explainJoinError(cause: unknown, request: JoinRequest, { where, tls }: JoinOptions): unknown {
   if (cause instanceof StorageError && cause.cause instanceof RobustError) return cause.cause;
   if (!isUnanswered(cause)) return cause;
   if (/is of cluster/.test(cause.message)) return otherToken(`at ${where}`);
   const hints = ['Specify meta.host and meta.port of a running node that has the role meta'];
-  const wasDropped = cause.code !== 'NOT_SUPPORTED' && !NOT_UP.test(cause.message);
+  const wasDropped = cause.code !== 'NOT_SUPPORTED' && !NOT_RUNNING_PATTERN.test(cause.message);
   if (wasDropped) {
     hints.push(
       tls === undefined

@@ -96,7 +96,10 @@ export class MemberService {
     return answer.finally(() => this.#pendingJoins.delete(question));
   }
 
-  /** Fails calls that have timed out. No member may be open, or each may fail in turn, as on a full disk. */
+  /**
+   * Fails calls that have timed out. This happens when no member is open, or when each reopened member fails again, as
+   * on a full disk.
+   */
   expireCalls(now: number, why: string): void {
     for (const [call, since = now] of this.#open) {
       this.#open.set(call, since);

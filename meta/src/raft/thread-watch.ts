@@ -23,17 +23,17 @@ export class ThreadWatch {
   /** The thread has sent a heartbeat. The first one starts the watch. */
   beat(): void {
     this.#missed = 0;
-    if (this.#timer === undefined) this.#count();
+    if (this.#timer === undefined) this.#scheduleCheck();
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  #count(): void {
+  #scheduleCheck(): void {
     this.#timer = this.#clock.timer(HEARTBEAT_MS, () => {
       this.#missed++;
-      this.#count();
+      this.#scheduleCheck();
     });
   }
 }

@@ -1,7 +1,7 @@
 import { ProposalDropped } from '@robustmq/raft-core';
 
 /** @returns false if Raft dropped the proposal */
-export function unlessDropped(propose: () => void): boolean {
+export function tryPropose(propose: () => void): boolean {
   try {
     propose();
     return true;

@@ -11,7 +11,7 @@ import { realNodes, tlsOf } from '../raft/real-nodes.ts';
 
 const { node, open, token, found } = realNodes();
 const roles = ['broker'];
-const SOON = { timeout: 30_000 };
+const POLL_OPTIONS = { timeout: 30_000 };
 
 portSuite('gRPC', async () => {
   const meta = await open(await node({ begin: (await found()).begin, roles }));
@@ -26,45 +26,45 @@ portSuite('gRPC', async () => {
 });
 
 /** A proxy in front of a member. It can drop gRPC responses, or close gRPC connections like a release without gRPC. */
-async function relay() {
-  const way = { port: await freePort(), advertised: '', isMute: false, isOld: false };
-  const server = createServer((near) => {
-    const far = connect(way.port, '127.0.0.1');
-    for (const socket of [near, far])
-      socket.on('error', () => {}).on('close', () => [near, far].map((end) => end.destroy()));
+async function startProxy() {
+  const proxy = { port: await freePort(), advertised: '', isMute: false, isOld: false };
+  const server = createServer((downstream) => {
+    const upstream = connect(proxy.port, '127.0.0.1');
+    for (const socket of [downstream, upstream])
+      socket.on('error', () => {}).on('close', () => [downstream, upstream].map((end) => end.destroy()));
     let isGrpc: boolean | undefined;
-    near.on('data', (bytes) => {
+    downstream.on('data', (bytes) => {
       isGrpc ??= bytes.includes('PRI');
-      if (isGrpc && way.isOld) near.destroy();
-      else far.write(bytes);
+      if (isGrpc && proxy.isOld) downstream.destroy();
+      else upstream.write(bytes);
     });
-    far.on('data', (bytes) => (isGrpc && way.isMute) || near.write(bytes));
+    upstream.on('data', (bytes) => (isGrpc && proxy.isMute) || downstream.write(bytes));
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
-  way.advertised = `127.0.0.1:${server.address().port}`;
-  return way;
+  proxy.advertised = `127.0.0.1:${server.address().port}`;
+  return proxy;
 }
 
 it('commits whose responses are lost are retried on another member, applied once and watched once', async () => {
-  const ways = [await relay(), await relay(), await relay()];
-  const { one, begin } = await found(ways[0]);
-  for (const way of ways.slice(1)) (await open(await node({ begin, ...way }))).member.letIn();
+  const proxies = [await startProxy(), await startProxy(), await startProxy()];
+  const { one, begin } = await found(proxies[0]);
+  for (const proxy of proxies.slice(1)) (await open(await node({ begin, ...proxy }))).member.letIn();
   const meta = await open(await node({ begin, roles }));
   const voters = async () => (await meta.member.status()).members.map(({ isVoter }) => isVoter);
-  await expect.poll(voters, SOON).toEqual([true, true, true]);
+  await expect.poll(voters, POLL_OPTIONS).toEqual([true, true, true]);
   const { revision } = await meta.list({ prefix: 'k/' });
   const keys = [];
   for (let round = 0; round < 3; round++) {
-    const way = ways[(await meta.member.status()).id - 1];
-    way.isMute = true;
+    const proxy = proxies[(await meta.member.status()).id - 1];
+    proxy.isMute = true;
     const some = Array.from({ length: 20 }, (_, i) => `k/${round}/${i}`);
     // if a commit were applied twice, its guard would fail
     const results = await Promise.all(some.map((key) => meta.commit(put(key, key, 'v', 0))));
     for (const [i, key] of some.entries())
       expect(results[i]).toEqual({ ok: true, revision: (await one.get(key)).revision });
     keys.push(...some);
-    way.isMute = false;
+    proxy.isMute = false;
   }
   const seen = [];
   for await (const [{ key }] of meta.watch({ prefix: 'k/', from: revision, signal: new AbortController().signal }))
@@ -72,18 +72,18 @@ it('commits whose responses are lost are retried on another member, applied once
   expect(seen.sort()).toEqual(keys.sort());
 
   await meta.member.transfer(3);
-  await expect.poll(async () => (await meta.member.status()).leader, SOON).toBe(3);
+  await expect.poll(async () => (await meta.member.status()).leader, POLL_OPTIONS).toBe(3);
   await meta.member.remove(2);
   expect((await meta.member.status()).members.map(({ id }) => id)).toEqual([1, 3]);
 });
 
 it('joins a release without gRPC over the frame protocol, and rejects split roles while such a node runs', async () => {
-  const way = await relay();
-  const { one, begin } = await found(way);
-  way.isOld = true;
+  const proxy = await startProxy();
+  const { one, begin } = await found(proxy);
+  proxy.isOld = true;
   expect((await open(await node({ begin }))).member.nodeId).toBe(2);
   await expect(open(await node({ begin, roles }))).rejects.toMatchObject({ hint: expect.stringMatching(/upgrade/) });
-  way.isOld = false;
+  proxy.isOld = false;
   await one.commit({ id: 'a', puts: [{ key: 'node/2', value: nodeCodec.encode({ session: 's', state: 'up' }) }] });
   await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that does not support roles');
 });
@@ -118,7 +118,7 @@ it('keeps its id and roles, cannot run twice, and stops when it is removed', asy
   await expect(open({ ...first, roles })).rejects.toMatchObject({ code: 'ROLES_INVALID' });
 
   await one.member.remove(2);
-  await expect.poll(() => later.health().detail, SOON).toMatch(/was removed/);
+  await expect.poll(() => later.health().detail, POLL_OPTIONS).toMatch(/was removed/);
   await expect(open(copy)).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
 });
 
@@ -127,7 +127,7 @@ it('reports unreachable members, and stays in a recovered cluster once it has th
   const options = await node({ begin, roles });
   const before = await open(options);
   await one.close();
-  await expect.poll(() => before.health().detail, SOON).toMatch(/ECONNREFUSED.*More than half/);
+  await expect.poll(() => before.health().detail, POLL_OPTIONS).toMatch(/ECONNREFUSED.*More than half/);
   expect(await before.member.status()).toMatchObject({ leader: 0 });
   await before.close();
 

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { openEtcdMeta } from '@robustmq/meta';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { startEtcd } from '../../../test/support/servers/etcd-server.ts';
-import { lostAnswerSuite, portSuite, put } from '../port-suite.ts';
+import { lostResponseSuite, portSuite, put } from '../port-suite.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
 const tls = { certificate: pem('server'), key: pem('server-key'), clientAuthority: pem('authority') };
@@ -42,7 +42,7 @@ async function onEtcd() {
 }
 
 portSuite('etcd', onEtcd);
-lostAnswerSuite('etcd', onEtcd);
+lostResponseSuite('etcd', onEtcd);
 
 it('fails fast while etcd is down, and resumes commits and watches when it returns', async () => {
   const meta = await open();
@@ -91,23 +91,23 @@ it('tries the next member when one does not answer', async () => {
 
 it('explains certificate errors', async () => {
   const endpoints = [etcd.tlsEndpoint];
-  const own = { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') };
-  const meta = await open({ endpoints, tls: own });
+  const clientTls = { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') };
+  const meta = await open({ endpoints, tls: clientTls });
   expect(await meta.commit(put('a', 'k', '1'))).toMatchObject({ ok: true });
   const refused = async (options) => {
     const error = await open(options).catch((thrown) => thrown);
     return `${error.code} ${error.hint}`;
   };
   expect(await refused({ endpoints })).toMatch(/^META_UNAVAILABLE .*meta\.tls\.authorities/);
-  expect(await refused({ endpoints, tls: { authorities: own.authorities } })).toMatch(/meta\.tls\.certificate/);
+  expect(await refused({ endpoints, tls: { authorities: clientTls.authorities } })).toMatch(/meta\.tls\.certificate/);
   expect(await refused({ endpoints: [etcd.endpoint.replace('http', 'https')] })).toMatch(/write http:/);
   expect(await refused({ endpoints: [etcd.tlsEndpoint.replace('https', 'http')] })).toMatch(/https:/);
   expect(await refused({ endpoints, tls: { authorities: 'no such file' } })).toMatch(/^TLS_INVALID/);
 });
 
 it('logs in with a password, logs in again after etcd restarts, and is limited to its prefix', async () => {
-  const guarded = await startEtcd();
-  cleanups.push(() => guarded.stop());
+  const secured = await startEtcd();
+  cleanups.push(() => secured.stop());
   const key = Buffer.from('mine/').toString('base64');
   const end = Buffer.from('mine0').toString('base64');
   for (const [path, request] of [
@@ -119,13 +119,13 @@ it('logs in with a password, logs in again after etcd restarts, and is limited t
     ['auth/user/grant', { user: 'robust', role: 'robust' }],
     ['auth/enable', {}],
   ])
-    await guarded.ask(path, request);
-  const access = { endpoints: [guarded.endpoint], user: 'robust', password: 'secret', prefix: 'mine/' };
+    await secured.ask(path, request);
+  const access = { endpoints: [secured.endpoint], user: 'robust', password: 'secret', prefix: 'mine/' };
   const meta = await open(access);
   expect(await meta.commit(put('a', 'k', '1'))).toMatchObject({ ok: true });
-  await guarded.kill();
+  await secured.kill();
   await expect(meta.get('k')).rejects.toMatchObject({ code: 'META_UNAVAILABLE' });
-  await guarded.start();
+  await secured.start();
   while (meta.health().status !== 'ok') await new Promise((resolve) => setTimeout(resolve, 50));
   expect(await meta.commit(put('a', 'k', '1'))).toMatchObject({ ok: true });
   const hint = (text) => ({ code: 'META_UNAVAILABLE', hint: expect.stringContaining(text) });
@@ -140,25 +140,29 @@ it('checks the certificate against an IP address, and does not send that as a se
   const warned = ({ code }) => warnings.push(code);
   process.on('warning', warned);
   cleanups.push(() => process.off('warning', warned));
-  const own = { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') };
-  const meta = await open({ endpoints: [etcd.tlsEndpoint.replace('localhost', '127.0.0.1')], tls: own });
+  const clientTls = { authorities: pem('authority'), certificate: pem('client'), key: pem('client-key') };
+  const meta = await open({ endpoints: [etcd.tlsEndpoint.replace('localhost', '127.0.0.1')], tls: clientTls });
   expect(await meta.commit(put('a', 'k', '1'))).toMatchObject({ ok: true });
   expect(warnings).not.toContain('DEP0123');
 });
 
 it('uses renewed certificates when the old ones no longer get a connection', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-tls-'));
-  const other = await startEtcd({ tls: { ...tls, clientAuthority: await copied('authority', 'ca') } });
+  const other = await startEtcd({ tls: { ...tls, clientAuthority: await copyPem('authority', 'ca') } });
   cleanups.push(() => rm(folder, { recursive: true }), other.stop);
-  const [certificate, key] = [await copied('client', 'own'), await copied('client-key', 'own-key')];
-  const own = { authorities: pem('authority'), certificate, key };
-  const meta = await open({ endpoints: [other.tlsEndpoint], tls: own });
+  const [certificate, key] = [await copyPem('client', 'own'), await copyPem('client-key', 'own-key')];
+  const clientTls = { authorities: pem('authority'), certificate, key };
+  const meta = await open({ endpoints: [other.tlsEndpoint], tls: clientTls });
   await other.kill();
-  await Promise.all([copied('stranger-authority', 'ca'), copied('stranger', 'own'), copied('stranger-key', 'own-key')]);
+  await Promise.all([
+    copyPem('stranger-authority', 'ca'),
+    copyPem('stranger', 'own'),
+    copyPem('stranger-key', 'own-key'),
+  ]);
   await other.start();
   await expect.poll(() => meta.commit(put('a', 'k', '1')), { timeout: 20_000 }).toMatchObject({ ok: true });
 
-  async function copied(name, to) {
+  async function copyPem(name, to) {
     await copyFile(pem(name), join(folder, to));
     return join(folder, to);
   }

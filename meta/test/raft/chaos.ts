@@ -35,16 +35,17 @@ export async function chaos({ seconds, seed }) {
     const key = `log/${client}-${number}`;
     const { client: meta } = local.members.get(id);
     const before = newest;
-    const row = await known(() => meta.get('shared'));
+    const row = await retryUntilAnswered(() => meta.get('shared'));
     const revision = row?.revision ?? 0;
-    if (revision < before) wrong.push(`member ${id} read revision ${revision}, and ${before} was acknowledged before`);
+    if (revision < before)
+      wrong.push(`member ${id} read stale revision ${revision} after revision ${before} was acknowledged`);
     const mutation = put(key, key, 'v', 0);
     if (number % 2 === 0) {
       mutation.puts.push({ key: 'shared', value: Buffer.from(key) });
       mutation.guards.push({ key: 'shared', revision });
     }
     unknown.add(key);
-    const result = await known(() => meta.commit(mutation));
+    const result = await retryUntilAnswered(() => meta.commit(mutation));
     unknown.delete(key);
     if (!result.ok) refused.add(key);
     else acknowledged.set(key, result.revision);
@@ -85,25 +86,29 @@ export async function chaos({ seconds, seed }) {
     if (failure !== undefined) wrong.push(`member ${id} failed: ${failure}`);
     const rows = new Map();
     for (let after: string | undefined, more = true; more; ) {
-      const page = await known(() => client.list({ prefix: 'log/', ...(after !== undefined && { after }) }));
+      const page = await retryUntilAnswered(() =>
+        client.list({ prefix: 'log/', ...(after !== undefined && { after }) }),
+      );
       for (const { key, revision } of page.entries) rows.set(key, revision);
       after = page.entries.at(-1)?.key;
       more = page.more;
     }
     for (const [key, revision] of acknowledged)
-      if (rows.get(key) !== revision) wrong.push(`${key} of revision ${revision} is ${rows.get(key)} at member ${id}`);
+      if (rows.get(key) !== revision)
+        wrong.push(`${key} was acknowledged at revision ${revision}, but member ${id} has revision ${rows.get(key)}`);
     for (const key of rows.keys())
-      if (refused.has(key) || !(acknowledged.has(key) || unknown.has(key))) wrong.push(`${key} is at member ${id}`);
+      if (refused.has(key) || !(acknowledged.has(key) || unknown.has(key)))
+        wrong.push(`member ${id} has ${key}, which was refused or never written`);
   }
   await local.close();
   return { wrong, acknowledged: acknowledged.size, refused: refused.size, unknown: unknown.size };
 }
 
 /** Retries while Meta is unavailable, so that a mutation's outcome is always known. */
-async function known(ask) {
+async function retryUntilAnswered(request) {
   for (;;)
     try {
-      return await ask();
+      return await request();
     } catch (error) {
       if (error.code !== 'META_UNAVAILABLE') throw error;
     }
@@ -112,6 +117,6 @@ async function known(ask) {
 if (import.meta.main) {
   const [seconds = '30', seed = '1'] = process.argv.slice(2);
   const { wrong, ...counts } = await chaos({ seconds: Number(seconds), seed: Number(seed) });
-  console.log(counts, wrong.length === 0 ? 'all is well' : wrong.slice(0, 20).join('\n'));
+  console.log(counts, wrong.length === 0 ? 'no violations' : wrong.slice(0, 20).join('\n'));
   process.exitCode = wrong.length === 0 ? 0 : 1;
 }

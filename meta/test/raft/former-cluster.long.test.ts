@@ -4,7 +4,7 @@ import { realNodes } from './real-nodes.ts';
 
 const { node, open, found, three } = realNodes();
 
-it('a first node with an empty disk founds no cluster while other members contact it, and its hint works', async () => {
+it('a first node with an empty disk does not create a new cluster while other members contact it, and its hint works', async () => {
   const { nodes, metas, begin } = await three();
   await metas[0].close();
   const wiped = await node({ port: nodes[0].port });
@@ -20,7 +20,7 @@ it('a first node with an empty disk founds no cluster while other members contac
   expect(joined.member.nodeId).toBe(4);
 });
 
-it('a node at a new address founds no cluster while a seed answers', async () => {
+it('a node at a new address does not create a new cluster while a seed answers', async () => {
   const { begin } = await found();
   for (const tokenFile of [begin.tokenFile, undefined])
     await expect(open(await node({ begin: { kind: 'init', tokenFile }, seeds: [begin.at] }))).rejects.toMatchObject({
@@ -29,7 +29,7 @@ it('a node at a new address founds no cluster while a seed answers', async () =>
     });
 });
 
-it('a node whose seeds name only itself founds a cluster', async () => {
+it('a node whose only seed is itself creates a new cluster', async () => {
   const first = await node({ begin: { kind: 'init' } });
   expect((await open({ ...first, seeds: [`127.0.0.1:${first.port}`] })).member.isFounder).toBe(true);
 });

@@ -5,20 +5,20 @@ import { chaos } from './chaos.ts';
 import { LocalMembers } from './local-members.ts';
 
 /** Elections can be slow on a busy machine. */
-const LIMIT = 300_000;
+const TEST_TIMEOUT_MS = 300_000;
 
 let local: LocalMembers | undefined;
 afterEach(() => local?.close());
 
 const voters = (status) => status.members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
 
-const until = (client, isSo) => eventually(() => client.status(), isSo);
+const waitForStatus = (client, predicate) => eventually(() => client.status(), predicate);
 
-/** Waits for a leader other than `but` and returns its id. */
-async function leader(but) {
+/** Waits for a leader other than `except` and returns its id. */
+async function leader(except) {
   for (;;) {
     for (const { id, member } of local.members.values())
-      if (id !== but && member?.status().role === 'leader') return id;
+      if (id !== except && member?.status().role === 'leader') return id;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
 }
@@ -36,14 +36,14 @@ it(
 
     const three = await local.start(3);
     await local.admit(two, 3);
-    await until(three, (status) => voters(status).length === 3);
+    await waitForStatus(three, (status) => voters(status).length === 3);
     await local.stop(1);
     expect(await three.commit(put('last', 'k/last', 'v', 0))).toMatchObject({ ok: true });
     expect((await two.get('k/last')).value).toHaveLength(1);
 
     // a member that is behind the start of the log also gets a snapshot
-    const leads = await leader();
-    const { log, member } = local.members.get(leads);
+    const leaderId = await leader();
+    const { log, member } = local.members.get(leaderId);
     log.cut(member.status().applied);
     const again = await local.restart(1);
     expect((await again.list({ prefix: 'k/' })).entries).toHaveLength(6);
@@ -51,7 +51,7 @@ it(
     await local.stop(1);
     expect((await (await local.restart(1)).list({ prefix: 'k/' })).entries).toHaveLength(7);
   },
-  LIMIT,
+  TEST_TIMEOUT_MS,
 );
 
 it(
@@ -66,14 +66,14 @@ it(
     const row = await client.get(key);
     const value = Buffer.from(Buffer.from(row.value).toString('latin1').replace('}', ',"isRemoved":true}'), 'latin1');
     await client.commit({ id: 'remove', guards: [{ key, revision: row.revision }], puts: [{ key, value }] });
-    const status = await until(
+    const status = await waitForStatus(
       client,
       ({ members, leader }) => members.length === 2 && leader !== gone && leader !== 0,
     );
     expect(voters(status)).not.toContain(gone);
     expect(await client.commit(put('on', 'k', 'v', 0))).toMatchObject({ ok: true });
   },
-  LIMIT,
+  TEST_TIMEOUT_MS,
 );
 
 it(
@@ -84,5 +84,5 @@ it(
     expect(wrong).toEqual([]);
     expect(acknowledged).toBeGreaterThan(0);
   },
-  LIMIT,
+  TEST_TIMEOUT_MS,
 );

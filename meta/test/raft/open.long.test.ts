@@ -8,7 +8,7 @@ import { realNodes, tlsOf } from './real-nodes.ts';
 
 const { node, open, token } = realNodes();
 
-it('a standalone node founds a cluster with its data, two nodes join, and the cluster continues without the first', async () => {
+it('a standalone node creates a cluster with its data, two nodes join, and the cluster continues without the first', async () => {
   const first = await node();
   const before = await openLevelMeta({ dir: first.alone });
   const { revision } = await before.commit(put('a', 'topics/a', 'old'));
@@ -125,21 +125,21 @@ it('a member with damaged rows gets them from another; one with a truncated log 
   const two = await open(await node({ begin }));
   await one.commit(put('a', 'topics/QZXJWK', 'kept'));
   await two.list({ prefix: '' });
-  const spoil = async (folder, names, change) => {
+  const damageFiles = async (folder, names, change) => {
     await one.list({ prefix: '' });
     await one.close();
     const dir = join(first.dir, folder);
     for (const name of (await readdir(dir)).filter((each) => names.test(each)))
       await writeFile(join(dir, name), change(await readFile(join(dir, name))));
   };
-  const harms = [
+  const damages = [
     [/^MANIFEST/, (bytes) => bytes.subarray(0, 10)],
     [/\.ldb$/, (bytes) => bytes.subarray(0, bytes.length / 2)],
     // flip one bit of a key, so that LevelDB reports the row as missing
     [/\.ldb$/, (bytes) => Buffer.from(bytes.toString('latin1').replace('QZXJWK', 'QZXJWJ'), 'latin1')],
   ];
-  for (const [names, change] of harms) {
-    await spoil('rows', names, change);
+  for (const [names, change] of damages) {
+    await damageFiles('rows', names, change);
     one = await open(first);
     expect(await one.get('topics/QZXJWK')).toBeDefined();
     expect(await one.commit(put('b', 'topics/QZXJWK', 'again', 0))).toMatchObject({ ok: false });

@@ -3,7 +3,7 @@ import { RecordedDisk, SparseBytes } from '@robustmq/core/testing';
 
 const ZEROS = Buffer.alloc(1024 * 1024);
 const isZero = (bytes) => bytes[0] === 0 && ZEROS.compare(bytes, 0, bytes.length, 0, bytes.length) === 0;
-const coded = (code) => Object.assign(new Error(code), { code });
+const errorWithCode = (code) => Object.assign(new Error(code), { code });
 
 /**
  * An in-memory disk on which a power cut can undo unsynced changes. `left` returns the image that the next start finds.
@@ -39,14 +39,14 @@ export class PowerDisk {
 
   /** Applies the changes made by one call. */
   #change(calls, work = () => {}) {
-    if (this.isCut) throw coded('EIO');
+    if (this.isCut) throw errorWithCode('EIO');
     const ops = calls.map(({ bytes, ...call }) => {
       const op = this.#nextOp++;
       this.#model.apply({ kind: 'begin', op, call, bytes });
       return op;
     });
     this.isCut = ++this.#changes >= this.cutAt;
-    if (this.isCut) throw coded('EIO');
+    if (this.isCut) throw errorWithCode('EIO');
     work();
     for (const op of ops) this.#model.apply({ kind: 'end', op, failed: false });
     return ops[0];
@@ -55,17 +55,17 @@ export class PowerDisk {
 
   sync = {
     open: (path, flags) => {
-      if (this.isCut) throw coded('EIO');
+      if (this.isCut) throw errorWithCode('EIO');
       const isNew = flags.startsWith('w');
-      if (flags.startsWith('wx') && this.files.has(path)) throw coded('EEXIST');
-      if (!isNew && !this.files.has(path)) throw coded('ENOENT');
+      if (flags.startsWith('wx') && this.files.has(path)) throw errorWithCode('EEXIST');
+      if (!isNew && !this.files.has(path)) throw errorWithCode('ENOENT');
       const make = () => isNew && this.files.set(path, new SparseBytes());
       const file = this.#change([{ does: 'open', path, flags }], make);
       this.#fds.set(file, { file, path, synced: flags.endsWith('ds') });
       return file;
     },
     read: (fd, into, position) => {
-      if (this.isCut) throw coded('EIO');
+      if (this.isCut) throw errorWithCode('EIO');
       return this.files.get(this.#fds.get(fd).path).read(position, into.length).copy(into);
     },
     writev: (fd, buffers, position) => {
@@ -84,7 +84,7 @@ export class PowerDisk {
     datasync: (fd) => this.#change([{ does: 'datasync', file: this.#fds.get(fd).file }]),
     close: (fd) => this.#fds.delete(fd),
     rename: () => {
-      throw new Error('nobody asks for it');
+      throw new Error('PowerDisk does not implement rename');
     },
     unlink: (path) => this.#change([{ does: 'unlink', path }], () => this.files.delete(path)),
     syncDirectory: (path) => this.#change([{ does: 'syncDirectory', path }]),

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest';
 import { Quarantine } from '../../src/raft/quarantine.ts';
 import { MESSAGE_TYPES } from '../../src/raft/raft-message.ts';
 
-const THREE = [1, 2, 3];
-const FIVE = [1, 2, 3, 4, 5];
+const THREE_VOTERS = [1, 2, 3];
+const FIVE_VOTERS = [1, 2, 3, 4, 5];
 
 const report = (voters, term, index, more = {}) => ({
   term,
@@ -19,16 +19,19 @@ const quarantineWith = (reports) =>
   new Quarantine(1, new Map(Object.entries(reports).map(([id, one]) => [Number(id), one])));
 
 it('waits for the third voter, and admits no message meanwhile', () => {
-  const quarantine = quarantineWith({ 2: report(THREE, 2, 10) });
-  const own = report(THREE, 2, 10);
+  const quarantine = quarantineWith({ 2: report(THREE_VOTERS, 2, 10) });
+  const own = report(THREE_VOTERS, 2, 10);
   expect(quarantine.compare(own)).toBeUndefined();
   expect(quarantine.waitingFor(own)).toEqual([3]);
   expect(quarantine.admits(2, message(MESSAGE_TYPES.append))).toBe(false);
 });
 
 it('votes only for the longest log of all voters, copies included, and is released when it has that log', () => {
-  const quarantine = quarantineWith({ 2: report(THREE, 2, 30), 3: report(THREE, 3, 20, { isCopy: true }) });
-  const comparison = quarantine.compare(report(THREE, 2, 10));
+  const quarantine = quarantineWith({
+    2: report(THREE_VOTERS, 2, 30),
+    3: report(THREE_VOTERS, 3, 20, { isCopy: true }),
+  });
+  const comparison = quarantine.compare(report(THREE_VOTERS, 2, 10));
   expect(comparison).toEqual({ term: 4, target: { term: 3, index: 20 }, sources: [3] });
   quarantine.startCatchingUp(comparison);
   expect(quarantine.admits(2, message(MESSAGE_TYPES.vote, 2, 30))).toBe(false);
@@ -38,22 +41,22 @@ it('votes only for the longest log of all voters, copies included, and is releas
 });
 
 it('proceeds without a dead voter only if a majority of the voters are not copies', () => {
-  const reports = { 2: report(FIVE, 2, 20), 3: report(FIVE, 2, 20), 4: report(FIVE, 2, 20) };
-  const own = report(FIVE, 2, 10);
+  const reports = { 2: report(FIVE_VOTERS, 2, 20), 3: report(FIVE_VOTERS, 2, 20), 4: report(FIVE_VOTERS, 2, 20) };
+  const own = report(FIVE_VOTERS, 2, 10);
   expect(quarantineWith(reports).compare(own)).toMatchObject({ term: 3, target: { term: 3, index: 0 } });
-  expect(quarantineWith({ ...reports, 4: report(FIVE, 2, 20, { isCopy: true }) }).compare(own)).toBeUndefined();
+  expect(quarantineWith({ ...reports, 4: report(FIVE_VOTERS, 2, 20, { isCopy: true }) }).compare(own)).toBeUndefined();
 });
 
 it('uses the newest voter list, even if it was the only voter at the time of the backup', () => {
   const own = report([1], 2, 10, { members: { voters: [1], learners: [2] } });
   expect(quarantineWith({}).waitingFor(own)).toEqual([2]);
-  expect(quarantineWith({ 2: report(THREE, 2, 20) }).waitingFor(own)).toEqual([3]);
+  expect(quarantineWith({ 2: report(THREE_VOTERS, 2, 20) }).waitingFor(own)).toEqual([3]);
 });
 
 it('learns the log end of a voter on release 015ad3f6 from its vote request', () => {
-  const old = report(THREE, 3, 20, { logEnd: undefined });
-  const quarantine = quarantineWith({ 2: report(THREE, 2, 10, { isCopy: true }), 3: old });
-  const own = report(THREE, 2, 10);
+  const old = report(THREE_VOTERS, 3, 20, { logEnd: undefined });
+  const quarantine = quarantineWith({ 2: report(THREE_VOTERS, 2, 10, { isCopy: true }), 3: old });
+  const own = report(THREE_VOTERS, 2, 10);
   expect(quarantine.compare(own)).toBeUndefined();
   quarantine.admits(3, message(MESSAGE_TYPES.preVote, 3, 22));
   expect(quarantine.compare(own)).toEqual({ term: 4, target: { term: 3, index: 22 }, sources: [3] });

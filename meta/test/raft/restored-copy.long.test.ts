@@ -25,7 +25,7 @@ it('a restored member catches up with a leader that remembers its longer log, an
   const restored = await open(nodes[2]);
   expect(await restored.get('late')).toBeDefined();
 
-  // it is trusted from now on, so it restarts without the first node
+  // The restored member is trusted from now on, so it can restart while the first node is down.
   await closeAll([restored, metas[0]]);
   expect(await (await open(nodes[2])).commit(put('b', 'next', 'v'))).toMatchObject({ ok: true });
 });

@@ -47,7 +47,7 @@ it('a leader whose log writes have become slow hands over to another voter', asy
     return (await metas[1].member.status()).leader;
   };
   try {
-    // by then the other members have measured enough of their own writes
+    // Commit ten times, so that the other members have measured enough of their own writes.
     while (count < 10) await leaderAfterCommit();
     await client.get('k');
     await metas[1].member.transfer(1);

@@ -16,7 +16,7 @@ type Wait = Parameters<StorageAdapter['wait']>;
 
 /** Extra time allowed for the response after `maxWaitMs`. */
 const GRACE_MS = 10_000;
-const NEVER_MOVES: OwnerRoute = { epoch: -1, moved: new AbortController().signal };
+const FIXED_ROUTE: OwnerRoute = { epoch: -1, moved: new AbortController().signal };
 
 /** Another node, as seen by this node's storage layer. */
 export class RemotePeer implements Peer {
@@ -28,8 +28,8 @@ export class RemotePeer implements Peer {
     this.#node = node;
   }
 
-  ownShard(topic: Topic, index: number, way: OwnerRoute = NEVER_MOVES): Shard {
-    return new RemoteShard(this.#links, this.#node, topic, index, way);
+  ownShard(topic: Topic, index: number, route: OwnerRoute = FIXED_ROUTE): Shard {
+    return new RemoteShard(this.#links, this.#node, topic, index, route);
   }
 
   openSegment(instance: string, id: string): Promise<SegmentReader> {

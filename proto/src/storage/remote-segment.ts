@@ -7,7 +7,7 @@ import {
 } from '@robustmq/core';
 import type { NodeLinks } from '../node-links.ts';
 import { decodeMessage, type Json, numberIn } from './message.ts';
-import { SEGMENT_ASK, SEGMENT_READ } from './services.ts';
+import { SEGMENT_QUERY, SEGMENT_READ } from './services.ts';
 
 /** Opens a sealed segment on another node's disk. @throws the same errors as `openReader` */
 export async function openRemoteSegment(
@@ -16,7 +16,7 @@ export async function openRemoteSegment(
   segment: { readonly instance: string; readonly id: string },
 ): Promise<SegmentReader> {
   const query = async (json: Json): Promise<ReturnType<typeof decodeMessage>> =>
-    decodeMessage(await links.call(node, SEGMENT_ASK, encodeNodeMessage({ ...segment, ...json })));
+    decodeMessage(await links.call(node, SEGMENT_QUERY, encodeNodeMessage({ ...segment, ...json })));
   // the segment is sealed, so its offsets never change
   const offsets = (await query({ what: 'offsets' })).json.answer as SegmentOffsets;
   return {

@@ -14,7 +14,7 @@ import {
 import type { Body } from '../frame.ts';
 import type { LinkCallOptions, NodeLinks } from '../node-links.ts';
 import { decodeMessage, type Json } from './message.ts';
-import { APPEND, ASK, READ } from './services.ts';
+import { APPEND, QUERY, READ } from './services.ts';
 
 const TIMEOUT_MS = 30_000;
 /** Timeout for calls in which the owner reads every segment of the shard. */
@@ -30,19 +30,19 @@ export class RemoteShard implements Shard {
   readonly owner: number;
   readonly unavailable: undefined;
   readonly #links: NodeLinks;
-  readonly #way: OwnerRoute;
+  readonly #route: OwnerRoute;
 
-  constructor(links: NodeLinks, owner: number, topic: Topic, index: number, way: OwnerRoute) {
+  constructor(links: NodeLinks, owner: number, topic: Topic, index: number, route: OwnerRoute) {
     this.#links = links;
     this.owner = owner;
     this.topic = topic;
     this.index = index;
-    this.#way = way;
+    this.#route = route;
   }
 
   /** The fields that identify the shard in requests. */
   get name(): Json {
-    return { topic: this.topic.id, shard: this.index, epoch: this.#way.epoch };
+    return { topic: this.topic.id, shard: this.index, epoch: this.#route.epoch };
   }
 
   async append(batches: readonly Uint8Array[], options: { readonly signal?: AbortSignal } = {}): Promise<AppendResult> {
@@ -68,7 +68,7 @@ export class RemoteShard implements Shard {
     return { chunks: data.length === 0 ? [] : [data], bytes: data.length, next, offsets, aborted };
   }
 
-  /** The owner decides whether the read yields to others. */
+  /** Always true, because the owner decides whether a read must yield to other reads. */
   isNear(): boolean {
     return true;
   }
@@ -114,8 +114,8 @@ export class RemoteShard implements Shard {
     return `${this.topic.name}/${this.index}`;
   }
 
-  async #query(what: string, with_?: unknown, options: LinkCallOptions = {}): Promise<unknown> {
-    const { json } = await this.#call(ASK, encodeNodeMessage({ ...this.name, what, with: with_ }), options);
+  async #query(what: string, argument?: unknown, options: LinkCallOptions = {}): Promise<unknown> {
+    const { json } = await this.#call(QUERY, encodeNodeMessage({ ...this.name, what, with: argument }), options);
     return json.answer;
   }
 
@@ -128,7 +128,7 @@ export class RemoteShard implements Shard {
     request: Body,
     { timeoutMs = TIMEOUT_MS, signal, ...options }: LinkCallOptions,
   ): Promise<ReturnType<typeof decodeMessage>> {
-    const { moved } = this.#way;
+    const { moved } = this.#route;
     const end = new AbortController();
     const abort = (): void => end.abort();
     signal?.addEventListener('abort', abort);

@@ -11,7 +11,7 @@ import type { Body } from '../frame.ts';
 import type { NodeLinks } from '../node-links.ts';
 import type { Call } from '../services.ts';
 import { decodeMessage, type Json, numberIn, textIn } from './message.ts';
-import { APPEND, ASK, READ, SEGMENT_ASK, SEGMENT_READ, WAIT } from './services.ts';
+import { APPEND, QUERY, READ, SEGMENT_QUERY, SEGMENT_READ, WAIT } from './services.ts';
 
 /** Maximum size of one response. A single batch may exceed it. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
@@ -33,7 +33,7 @@ export function serveStorage(links: Pick<NodeLinks, 'serve'>, storage: Storage):
     return read(storage, await shardIn(json), json, call);
   });
 
-  links.serve(ASK, async (request) => {
+  links.serve(QUERY, async (request) => {
     const { json } = decodeMessage(request);
     const shard = await shardIn(json);
     return encodeNodeMessage({ answer: await handleQuery(shard, textIn(json, 'what'), json.with) });
@@ -66,22 +66,22 @@ async function read(storage: Storage, shard: Shard, json: Json, { signal, room }
 }
 
 /** Handles the shard calls whose request and response are both small. */
-function handleQuery(shard: Shard, what: string, with_: unknown): Promise<unknown> | undefined {
+function handleQuery(shard: Shard, what: string, argument: unknown): Promise<unknown> | undefined {
   switch (what) {
     case 'offsets':
       return shard.offsets();
     case 'segments':
       return shard.segments();
     case 'offsetForTimestamp':
-      return shard.offsetForTimestamp(Number(with_));
+      return shard.offsetForTimestamp(Number(argument));
     case 'endOffsetForEpoch':
-      return shard.endOffsetForEpoch(Number(with_));
+      return shard.endOffsetForEpoch(Number(argument));
     case 'acceptLosses':
       return shard.acceptLosses?.();
     case 'trim':
-      return shard.trim(Number(with_));
+      return shard.trim(Number(argument));
     case 'endTransaction':
-      return shard.endTransaction(with_ as TransactionEnd); // core validates it
+      return shard.endTransaction(argument as TransactionEnd); // core validates it
     default:
       throw new StorageError('NOT_SUPPORTED', `this node does not support the shard operation ${what}`);
   }
@@ -107,7 +107,7 @@ function serveSegments(links: Pick<NodeLinks, 'serve'>, storage: Storage): void 
     });
   });
 
-  links.serve(SEGMENT_ASK, async (request) => {
+  links.serve(SEGMENT_QUERY, async (request) => {
     const { json } = decodeMessage(request);
     return withReader(json, async (reader) => {
       if (json.what === 'offsets') return encodeNodeMessage({ answer: reader.offsets() });

@@ -1,7 +1,7 @@
 /** Service names for shards and segments. See {@link serveStorage} for their payloads. */
 export const APPEND = 'shard.append';
 export const READ = 'shard.read';
-export const ASK = 'shard.ask';
+export const QUERY = 'shard.ask';
 export const WAIT = 'shard.wait';
 export const SEGMENT_READ = 'segment.read';
-export const SEGMENT_ASK = 'segment.ask';
+export const SEGMENT_QUERY = 'segment.ask';

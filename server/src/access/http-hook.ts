@@ -12,9 +12,9 @@ const MAX_RESPONSE_BYTES = 65_536;
 /** How long admin logins bypass the hook after it has failed. */
 const BYPASS_MS = 30_000;
 
-type Answer = Awaited<ReturnType<ExternalAuthenticator['authenticate']>>;
+type AuthResult = Awaited<ReturnType<ExternalAuthenticator['authenticate']>>;
 
-export interface HookWorld {
+export interface HookDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Whether this is a user of the cluster with the role admin. */
@@ -28,16 +28,16 @@ export interface HookWorld {
  */
 export class HttpHook implements ExternalAuthenticator {
   readonly #settings: HookValues;
-  readonly #world: HookWorld;
+  readonly #dependencies: HookDependencies;
   /** Cached results, oldest first. */
-  readonly #cache = new Map<string, { readonly answer: Answer; readonly until: number }>();
+  readonly #cache = new Map<string, { readonly answer: AuthResult; readonly until: number }>();
   /** Set if the last request failed. */
   #failure: { readonly why: string; readonly at: number } | undefined;
   #probe: Promise<unknown> | undefined;
 
-  constructor(settings: HookValues, world: HookWorld) {
+  constructor(settings: HookValues, world: HookDependencies) {
     this.#settings = settings;
-    this.#world = world;
+    this.#dependencies = world;
   }
 
   /** For `/readyz`. */
@@ -47,38 +47,38 @@ export class HttpHook implements ExternalAuthenticator {
     return [{ code: 'LOGIN_HOOK_DOWN', where: 'access.hook', detail }];
   }
 
-  async authenticate(login: Login): Promise<Answer> {
+  async authenticate(login: Login): Promise<AuthResult> {
     if (login.user === undefined) return undefined;
     const { protocol, host, clientId, user, certificate } = login;
     const password = login.password === undefined ? undefined : Buffer.from(login.password as Uint8Array).toString();
     const payload = JSON.stringify({ protocol, host, clientId, user, password, certificate });
     const key = createHash('sha256').update(payload).digest('base64');
-    const now = this.#world.clock.monotonic();
+    const now = this.#dependencies.clock.monotonic();
     const known = this.#cache.get(key);
     if (known !== undefined && known.until > now) return known.answer;
     // without a password the login could fall back to the client's certificate
-    const mayBypass = Boolean(password) && this.#world.isAdmin?.(user) === true;
-    const ask = async (): Promise<Answer> => {
+    const mayBypass = Boolean(password) && this.#dependencies.isAdmin?.(user) === true;
+    const callAndCache = async (): Promise<AuthResult> => {
       const answer = await this.#callHook(payload, user);
       if (answer === 'failed') return mayBypass ? undefined : 'refused';
       lruSet(this.#cache, key, { answer, until: now + this.#settings.cacheMs }, MAX_CACHED);
       return answer;
     };
-    if (!mayBypass || this.#failure === undefined || now - this.#failure.at >= BYPASS_MS) return ask();
+    if (!mayBypass || this.#failure === undefined || now - this.#failure.at >= BYPASS_MS) return callAndCache();
     // call the hook in the background, to detect when it recovers
-    this.#probe ??= ask().finally(() => {
+    this.#probe ??= callAndCache().finally(() => {
       this.#probe = undefined;
     });
     return undefined;
   }
 
-  async #callHook(payload: string, user: string): Promise<Answer | 'failed'> {
+  async #callHook(payload: string, user: string): Promise<AuthResult | 'failed'> {
     const { timeoutMs } = this.#settings;
-    const { clock, logger } = this.#world;
-    const late = new AbortController();
-    const timer = clock.timer(timeoutMs, () => late.abort(new Error(`no response in ${timeoutMs} ms`)));
+    const { clock, logger } = this.#dependencies;
+    const timeout = new AbortController();
+    const timer = clock.timer(timeoutMs, () => timeout.abort(new Error(`no response in ${timeoutMs} ms`)));
     try {
-      const answer = await post(this.#settings.url, payload, user, late.signal);
+      const answer = await post(this.#settings.url, payload, user, timeout.signal);
       if (this.#failure !== undefined) logger.info({}, 'access.hook is responding again');
       this.#failure = undefined;
       return answer;
@@ -94,7 +94,7 @@ export class HttpHook implements ExternalAuthenticator {
   }
 }
 
-async function post(to: string, payload: string, user: string, signal: AbortSignal): Promise<Answer> {
+async function post(to: string, payload: string, user: string, signal: AbortSignal): Promise<AuthResult> {
   const { url, headers } = requestTo(to);
   const response = await fetch(url, { method: 'POST', headers, body: payload, signal });
   // fetch follows 301 to 303 with a GET and no body, so an empty 200 says nothing about this login
@@ -126,7 +126,7 @@ function parse(text: string): object {
 }
 
 /** Parses `{"result": "allow" | "deny" | "ignore", "role": ...}`. "ignore" falls back to the cluster's users. */
-function parseResult(answer: { readonly result?: unknown; readonly role?: unknown }, name: string): Answer {
+function parseResult(answer: { readonly result?: unknown; readonly role?: unknown }, name: string): AuthResult {
   const { result, role } = answer;
   if (result === 'deny') return 'refused';
   if (result === 'ignore') return undefined;

@@ -19,7 +19,7 @@ import { whyFailed } from './why-failed.ts';
 type Jose = typeof import('jose');
 
 /** Allowed clock skew between machines, in seconds. */
-const TOLERANCE = 30;
+const CLOCK_TOLERANCE_SECONDS = 30;
 
 /**
  * JSON Web Tokens, as OAuth servers issue them. Programs send them as a bearer token; over MQTT as the password.
@@ -33,7 +33,11 @@ export async function openTokens(
   const jose = await import('jose');
   const keys = await keysOf(settings.keys, jose, clock, logger);
   const { issuer, audience } = settings;
-  const expected = { clockTolerance: TOLERANCE, ...(issuer && { issuer }), ...(audience && { audience }) };
+  const expected = {
+    clockTolerance: CLOCK_TOLERANCE_SECONDS,
+    ...(issuer && { issuer }),
+    ...(audience && { audience }),
+  };
   const verify = async (token: string, key: JWTVerifyGetKey): Promise<JWTPayload> => {
     try {
       return (await jose.jwtVerify(token, key, { ...expected, requiredClaims: ['exp'] })).payload;
@@ -77,7 +81,7 @@ function principalOf(payload: JWTPayload, { userClaim, roleClaim }: TokenValues)
   const claim = roleClaim === undefined ? undefined : claimIn(payload, roleClaim);
   const role = strongestRole([claim].flat());
   if (claim !== undefined && role === undefined) throw new Error(`its claim ${roleClaim} contains no known role`);
-  return { name, ...(role !== undefined && { role }), until: ((payload.exp ?? 0) + TOLERANCE) * 1000 };
+  return { name, ...(role !== undefined && { role }), until: ((payload.exp ?? 0) + CLOCK_TOLERANCE_SECONDS) * 1000 };
 }
 
 /**

@@ -27,7 +27,7 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
   app.decorate('access', access);
   app.decorateRequest('client', undefined);
   app.decorateRequest('granted');
-  // not decided by the Authorization header: a node without users ignores it
+  // anonymity is decided by the principal, not by the Authorization header, which a node without users ignores
   const refusalOf = (request: FastifyRequest, { name, role }: Principal): RobustError | undefined =>
     name === 'anonymous' && role === undefined ? guard.anonymousRefusal(request) : undefined;
   app.addHook('onRequest', async (request, reply) => {
@@ -45,7 +45,7 @@ export function authenticateClients(app: FastifyInstance, access: Access, guard:
       return;
     }
     const client = await access.login(login);
-    if (client === undefined) throw notIdentified(request, reply);
+    if (client === undefined) throw authenticationError(request, reply);
     const refusal = refusalOf(request, client);
     if (refusal !== undefined) throw refusal;
     request.client = client;
@@ -66,16 +66,16 @@ function certificateOf({ socket }: FastifyRequest): { certificate?: string } {
   return name === undefined ? {} : { certificate: name };
 }
 
-function notIdentified(request: FastifyRequest, reply: FastifyReply): RobustError {
+function authenticationError(request: FastifyRequest, reply: FastifyReply): RobustError {
   reply.header('www-authenticate', 'Basic realm="RobustMQ", charset="UTF-8"');
   if (credentialsIn(request.headers.authorization).token !== undefined)
     return new RobustError('NOT_AUTHENTICATED', 'the token was rejected', {
       hint: 'It may have expired. If access.tokens is configured, the node logs the reason',
     });
-  const isWrong = request.headers.authorization !== undefined;
+  const hasCredentials = request.headers.authorization !== undefined;
   return new RobustError(
     'NOT_AUTHENTICATED',
-    isWrong ? 'wrong user name or password' : 'this node requires authentication',
+    hasCredentials ? 'wrong user name or password' : 'this node requires authentication',
     {
       hint: 'Send a user name and password; robust-server reads them from ROBUST_USER and ROBUST_PASSWORD',
     },

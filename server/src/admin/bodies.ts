@@ -17,10 +17,10 @@ export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Cl
   app.addHook('preParsing', async (request, reply) => {
     const bytes = expectedBytes(request);
     if (bytes === 0 || request.client === undefined || reply.raw.destroyed) return;
-    const room = new PacketReservation(memory, clock);
-    request.raw.once('end', () => room.close());
-    reply.raw.once('close', () => room.close());
-    await room.enter(bytes);
+    const reservation = new PacketReservation(memory, clock);
+    request.raw.once('end', () => reservation.close());
+    reply.raw.once('close', () => reservation.close());
+    await reservation.enter(bytes);
   });
   const parse = app.getDefaultJsonParser('error', 'error');
   app.addContentTypeParser<string>('application/json', { parseAs: 'string' }, (request, text, done) => {
@@ -30,7 +30,10 @@ export function limitBodies(app: FastifyInstance, memory: MemoryShare, clock: Cl
   });
 }
 
-/** Call before parsing JSON. An empty array or object counts twice. */
+/**
+ * Returns an error if the text has more than `limit` JSON values. Call it before parsing. An empty array or object
+ * counts twice.
+ */
 export function tooManyValues(json: string, limit: number = MAX_JSON_VALUES): Error | undefined {
   if (json.length <= limit) return undefined;
   let values = 1;
@@ -53,7 +56,7 @@ function stringEnd(json: string, start: number): number {
   return json.length;
 }
 
-/** Also 0 for a body that will be rejected because of its declared length. */
+/** The expected size of the body. Returns 0 for a body that will be rejected because of its declared length. */
 function expectedBytes({ headers, routeOptions: { bodyLimit } }: FastifyRequest): number {
   if (headers['transfer-encoding'] !== undefined) return bodyLimit;
   const declared = Number(headers['content-length'] ?? 0);

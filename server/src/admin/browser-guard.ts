@@ -35,7 +35,7 @@ export class BrowserGuard {
     this.#allowed = ['localhost', ...allowed].map(canonical);
   }
 
-  /** For every request, before its login is checked. */
+  /** The error for a request that must be rejected, if any. Called for every request, before its login is checked. */
   refusal(request: Request): RobustError | undefined {
     if (this.#isLoopback && !this.#isKnownHost(request)) return hostNotAllowed(request);
     // a browser also attaches a stored password to requests from other pages
@@ -43,7 +43,7 @@ export class BrowserGuard {
     return isRead ? undefined : originRefusal(request);
   }
 
-  /** For a request that would get the rights of `access.anonymous`. */
+  /** The error for a request that would get the rights of `access.anonymous` and must be rejected, if any. */
   anonymousRefusal(request: Request): RobustError | undefined {
     if (isFromBrowser(request.headers) && !this.#isKnownHost(request)) return hostNotAllowed(request);
     return originRefusal(request);

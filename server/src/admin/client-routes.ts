@@ -41,10 +41,10 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
     async (request): Promise<ClientsJson> => {
       allow(request, 'describe');
       const { limit = '1000', user, search = '' } = request.query;
-      const most = parseLimit(limit, MAX_CLIENTS);
-      const { answers, ...silent } = await reports.all('clients', { most: most + 1, user, search });
+      const maxResults = parseLimit(limit, MAX_CLIENTS);
+      const { answers, ...silent } = await reports.all('clients', { most: maxResults + 1, user, search });
       const all = answers.flatMap(({ answer, ...node }) => answer.map((client) => ({ ...client, ...node })));
-      return { clients: all.slice(0, most), more: all.length > most, ...silent };
+      return { clients: all.slice(0, maxResults), more: all.length > maxResults, ...silent };
     },
   );
 
@@ -71,10 +71,10 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
     async (request): Promise<SessionsJson> => {
       allow(request, 'describe');
       const { limit = '100', search = '' } = request.query;
-      const most = parseLimit(limit, MAX_SESSIONS);
-      const { answers, ...silent } = await reports.all('sessions', { most: most + 1, search });
+      const maxResults = parseLimit(limit, MAX_SESSIONS);
+      const { answers, ...silent } = await reports.all('sessions', { most: maxResults + 1, search });
       const all = answers.flatMap(({ answer }) => answer);
-      return { sessions: all.slice(0, most), more: all.length > most, ...silent };
+      return { sessions: all.slice(0, maxResults), more: all.length > maxResults, ...silent };
     },
   );
 }

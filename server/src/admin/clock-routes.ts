@@ -19,7 +19,7 @@ export function clockRoutes(app: FastifyInstance, context: AdminContext): void {
     documented({ summary: 'The time used to delete old data', responses: { 200: 'the time' } }),
     async (request) => {
       allow(request, 'describe');
-      return shown(context);
+      return clockJson(context);
     },
   );
 
@@ -32,12 +32,12 @@ export function clockRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request) => {
       allow(request, 'alter');
       await context.deletion.accept();
-      return shown(context);
+      return clockJson(context);
     },
   );
 }
 
-function shown(context: AdminContext): ClockJson {
+function clockJson(context: AdminContext): ClockJson {
   const { clock } = context.deletion;
   return {
     wall: new Date(clock.wall()).toISOString(),

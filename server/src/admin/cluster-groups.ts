@@ -26,7 +26,7 @@ export interface ClusterGroupsOptions {
   groups(): ConsumerGroups | undefined;
 }
 
-type Committed = { readonly group: string; readonly positions: readonly GroupPosition[] };
+type CommittedOffsets = { readonly group: string; readonly positions: readonly GroupPosition[] };
 
 type GroupRequest =
   | { readonly what: 'list' }
@@ -46,8 +46,8 @@ export class ClusterGroups implements ConsumerGroups {
   constructor(options: ClusterGroupsOptions) {
     this.#options = options;
     this.#service = new Service(options.nodes, SERVICE, { request: JSON_CODEC, response: JSON_CODEC });
-    this.#service.serve((question) =>
-      this.#handleLocally(question).then(
+    this.#service.serve((request) =>
+      this.#handleLocally(request).then(
         (value) => ({ value }),
         (error: unknown) => {
           if (error instanceof RobustError) return { refused: packError(error as RobustError) };
@@ -73,42 +73,42 @@ export class ClusterGroups implements ConsumerGroups {
     return this.#callCoordinator({ what: 'delete', group });
   }
 
-  async *committed(): AsyncGenerator<Committed> {
-    for (const found of await this.#callAll<Committed[]>({ what: 'committed' })) yield* found;
+  async *committed(): AsyncGenerator<CommittedOffsets> {
+    for (const found of await this.#callAll<CommittedOffsets[]>({ what: 'committed' })) yield* found;
   }
 
-  async #handleLocally(question: GroupRequest): Promise<unknown> {
+  async #handleLocally(request: GroupRequest): Promise<unknown> {
     const groups = this.#options.groups();
     if (groups === undefined) throw notCoordinator('this node has no consumer groups');
-    switch (question.what) {
+    switch (request.what) {
       case 'list':
         return groups.list();
       case 'committed': {
-        const all: Committed[] = [];
+        const all: CommittedOffsets[] = [];
         for await (const one of groups.committed()) all.push(one);
         return all;
       }
       case 'describe':
-        return groups.describe(question.group);
+        return groups.describe(request.group);
       case 'reset':
-        return groups.reset(question.group, question.positions);
+        return groups.reset(request.group, request.positions);
       case 'delete':
-        return groups.delete(question.group);
+        return groups.delete(request.group);
     }
   }
 
   /** Nodes that do not respond are omitted. */
-  async #callAll<Answer>(question: GroupRequest): Promise<Answer[]> {
-    const answers = this.#ids().map((node) => this.#callNode<Answer>(node, question).catch(() => undefined));
+  async #callAll<Answer>(request: GroupRequest): Promise<Answer[]> {
+    const answers = this.#ids().map((node) => this.#callNode<Answer>(node, request).catch(() => undefined));
     return (await Promise.all(answers)).filter((answer) => answer !== undefined);
   }
 
   /** @throws the error returned by the group's coordinator */
-  async #callCoordinator<Answer>(question: GroupRequest): Promise<Answer> {
+  async #callCoordinator<Answer>(request: GroupRequest): Promise<Answer> {
     let refusal: unknown = notCoordinator('no node is up');
     for (const node of this.#ids())
       try {
-        return await this.#callNode<Answer>(node, question);
+        return await this.#callNode<Answer>(node, request);
       } catch (error) {
         refusal = error;
         if (!(error instanceof RobustError) || !TRY_NEXT_NODE.includes((error as RobustError).code)) throw error;
@@ -116,16 +116,16 @@ export class ClusterGroups implements ConsumerGroups {
     throw refusal;
   }
 
-  /** This node first. */
+  /** Ids of the nodes that are up, starting with this one. */
   #ids(): number[] {
     const { node, up } = this.#options;
     return [...new Set([node, ...up().map(({ id }) => id)])];
   }
 
-  async #callNode<Answer>(node: number, question: GroupRequest): Promise<Answer> {
-    // the request determines the type
-    if (node === this.#options.node) return (await this.#handleLocally(question)) as Answer;
-    const answer = await this.#service.call(node, question, { timeoutMs: TIMEOUT_MS });
+  async #callNode<Answer>(node: number, request: GroupRequest): Promise<Answer> {
+    // the kind of request determines the response type
+    if (node === this.#options.node) return (await this.#handleLocally(request)) as Answer;
+    const answer = await this.#service.call(node, request, { timeoutMs: TIMEOUT_MS });
     if ('refused' in answer) throw unpackError({ retryable: false, ...answer.refused });
     return answer.value as Answer;
   }

@@ -48,7 +48,7 @@ const APPLY_RULES: JsonSchema = {
   properties: { acceptDataLoss: { type: 'boolean' } },
 };
 
-const LEAD_META: JsonSchema = {
+const TRANSFER_LEADER: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   properties: { to: { type: 'integer', minimum: 1 } },
@@ -190,12 +190,12 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     `${CLUSTER}/leader`,
     documented({
       summary: 'Transfers metadata leadership to another node',
-      body: LEAD_META,
+      body: TRANSFER_LEADER,
       responses: { 204: 'done', 400: 'error' },
     }),
     async (request, reply) => {
       allow(request, 'alter');
-      const { to } = checkBody<{ to?: number }>(request.body, LEAD_META);
+      const { to } = checkBody<{ to?: number }>(request.body, TRANSFER_LEADER);
       const member = context.member();
       if (member === undefined)
         throw new RobustError('NOT_SUPPORTED', 'the metadata leader is not a member of this cluster', {

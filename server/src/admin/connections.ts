@@ -13,14 +13,14 @@ const MAX_CONNECTIONS = 1024;
 export async function listenAt(app: FastifyInstance, host: string, port: number): Promise<number> {
   const { server } = app;
   const sockets = new Set<Socket>();
-  const further: Server[] = [];
+  const extraServers: Server[] = [];
   server.maxConnections = MAX_CONNECTIONS;
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
   });
   app.addHook('preClose', (done) => {
-    for (const other of further) other.close();
+    for (const other of extraServers) other.close();
     // Node closes only connections that already speak HTTP, and would wait for one that is still in its TLS handshake
     for (const socket of sockets) socket.destroy();
     done();
@@ -35,7 +35,7 @@ export async function listenAt(app: FastifyInstance, host: string, port: number)
   for (const other of others) {
     const plain = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => server.emit('connection', socket));
     plain.maxConnections = MAX_CONNECTIONS;
-    further.push(plain.on('error', () => {}));
+    extraServers.push(plain.on('error', () => {}));
     // a machine without IPv6 may still resolve localhost to ::1
     await once(plain.listen(bound, other), 'listening').catch(() => {});
   }

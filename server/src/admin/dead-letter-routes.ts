@@ -10,7 +10,7 @@ import { type RecordJson, toJson } from './record-json.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 export const DEAD_LETTERS: string = '/api/v1/dead-letters';
-export const MAX_LETTERS = 1000;
+export const MAX_DEAD_LETTERS = 1000;
 
 /** If the next wanted dead letter is further away than this, seek to it instead of reading on. */
 const MAX_SCAN_GAP = 1000;
@@ -18,11 +18,13 @@ const MAX_SCAN_GAP = 1000;
 const MAX_CONCURRENT = 16;
 const MAX_CONCURRENT_BYTES = 1024 * 1024;
 
-const LETTER_IDS: JsonSchema = {
+const DEAD_LETTER_IDS: JsonSchema = {
   type: 'object',
   additionalProperties: false,
   required: ['ids'],
-  properties: { ids: { type: 'array', minItems: 1, maxItems: MAX_LETTERS, items: { type: 'string', maxLength: 40 } } },
+  properties: {
+    ids: { type: 'array', minItems: 1, maxItems: MAX_DEAD_LETTERS, items: { type: 'string', maxLength: 40 } },
+  },
 };
 
 export interface DeadLetterJson {
@@ -75,7 +77,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     async (request): Promise<DeadLettersJson> => {
       allow(request, 'read', request.params.name);
       const from = parseId(request.query.from ?? '0:0');
-      const limit = parseLimit(request.query.limit ?? '100', MAX_LETTERS);
+      const limit = parseLimit(request.query.limit ?? '100', MAX_DEAD_LETTERS);
       const now = context.clock.wall();
       const letters: DeadLetterJson[] = [];
       for (const shard of shardsOf(context, request.params.name).slice(from.shard))
@@ -107,7 +109,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     `${DEAD_LETTERS}/:name/retry`,
     documented({
       summary: 'Republishes dead letters to their source topics, each once',
-      body: LETTER_IDS,
+      body: DEAD_LETTER_IDS,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
     (request) =>
@@ -126,7 +128,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
     `${DEAD_LETTERS}/:name/drop`,
     documented({
       summary: 'Drops dead letters from the list',
-      body: LETTER_IDS,
+      body: DEAD_LETTER_IDS,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
     (request) => handle(context, request, (letters, letter) => letters.drop(letter)),
@@ -136,24 +138,24 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
 async function handle(
   context: AdminContext,
   request: FastifyRequest<ByTopic>,
-  how: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,
+  action: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,
 ): Promise<HandledJson> {
-  const { ids } = checkBody<{ ids: readonly string[] }>(request.body, LETTER_IDS);
+  const { ids } = checkBody<{ ids: readonly string[] }>(request.body, DEAD_LETTER_IDS);
   allow(request, 'read', request.params.name);
   allow(request, 'write', request.params.name);
   const done = new Set<string>();
-  const some: DeadLetter[] = [];
+  const batch: DeadLetter[] = [];
   const flush = (): Promise<unknown> =>
     Promise.all(
-      some.splice(0).map(async (letter) => {
-        if (await how(context.queues().deadLetters, letter)) done.add(idOf(letter));
+      batch.splice(0).map(async (letter) => {
+        if (await action(context.queues().deadLetters, letter)) done.add(idOf(letter));
       }),
     );
   for await (const letter of find(context, findTopic(context, request.params.name), ids)) {
-    some.push(letter);
-    const bytes = some.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0);
+    batch.push(letter);
+    const bytes = batch.reduce((sum, { record }) => sum + (record.value?.length ?? 0), 0);
     // a message that was omitted from its dead letter can be of any size
-    if (some.length === MAX_CONCURRENT || bytes >= MAX_CONCURRENT_BYTES || letter.history.omitted === true)
+    if (batch.length === MAX_CONCURRENT || bytes >= MAX_CONCURRENT_BYTES || letter.history.omitted === true)
       await flush();
   }
   await flush();
@@ -162,10 +164,10 @@ async function handle(
 
 /** Yields the dead letters with these ids that are still pending, in log order. */
 async function* find(context: AdminContext, topic: Topic, ids: readonly string[]): AsyncGenerator<DeadLetter> {
-  const places = ids.map(parseId).sort((a, b) => a.shard - b.shard || a.offset - b.offset);
-  for (const index of new Set(places.map(({ shard }) => shard))) {
+  const positions = ids.map(parseId).sort((a, b) => a.shard - b.shard || a.offset - b.offset);
+  for (const index of new Set(positions.map(({ shard }) => shard))) {
     const shard = context.storage().shard(topic, index);
-    const wanted = places.filter((place) => place.shard === index).map(({ offset }) => offset);
+    const wanted = positions.filter((place) => place.shard === index).map(({ offset }) => offset);
     while (wanted.length > 0) {
       let isAtEnd = true;
       for await (const letter of context.queues().deadLetters.list(shard, wanted[0])) {
@@ -183,9 +185,9 @@ async function* find(context: AdminContext, topic: Topic, ids: readonly string[]
 /** A configured dead-letter topic is created only when its first dead letter arrives. */
 function shardsOf(context: AdminContext, name: string): readonly Shard[] {
   const storage = context.storage();
-  const isToCome =
+  const isNotCreatedYet =
     storage.topic(name) === undefined && [...storage.topics()].some((one) => deadLetterTopicOf(one) === name);
-  return isToCome ? [] : storage.shards(findTopic(context, name));
+  return isNotCreatedYet ? [] : storage.shards(findTopic(context, name));
 }
 
 function parseId(id: string): { readonly shard: number; readonly offset: number } {

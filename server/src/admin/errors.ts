@@ -9,7 +9,7 @@ export interface ErrorBody {
 }
 
 /** HTTP status for each error code. Other errors are 500, or 400 if the caller is at fault. */
-const STATUS: Readonly<Record<string, number>> = {
+const STATUS_BY_CODE: Readonly<Record<string, number>> = {
   NOT_FOUND: 404,
   TOPIC_UNKNOWN: 404,
   SHARD_UNKNOWN: 404,
@@ -107,7 +107,7 @@ export function invalidRequest(message: string, hint?: string): RobustError {
 function describe(error: unknown): { readonly status: number; readonly body: ErrorBody } {
   if (error instanceof RobustError) {
     const { code, message, hint } = error as RobustError;
-    return { status: STATUS[code] ?? 500, body: { code, message, ...(hint === undefined ? {} : { hint }) } };
+    return { status: STATUS_BY_CODE[code] ?? 500, body: { code, message, ...(hint === undefined ? {} : { hint }) } };
   }
   if (error instanceof Error) {
     // Fastify's own errors carry a status: invalid JSON, body too large, unsupported media type

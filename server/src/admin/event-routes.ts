@@ -13,7 +13,7 @@ export const EVENTS: string = '/api/v1/events';
 const INTERVAL_MS = 2000;
 const MAX_STREAMS = 64;
 const MAX_TOPICS = 50;
-/** Applies to problems and to warnings separately: each of ten thousand shards may have one. */
+/** Maximum number of problems per event, and separately of warnings: each of ten thousand shards may have one. */
 const MAX_PROBLEMS = 100;
 
 /** Payloads by event name. */

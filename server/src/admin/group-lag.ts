@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { NodeReports } from './node-reports.ts';
-import type { Ends } from './own-reports.ts';
+import type { ShardEnds } from './own-reports.ts';
 
 /** A group's lag: the offsets between its committed offset and the log end, excluding deleted and skipped ones. */
 export interface Lag {
@@ -32,7 +32,7 @@ export class LagReader {
   readonly #storage: Storage;
   readonly #clock: Clock;
   readonly #reports: NodeReports;
-  readonly #closed = new Map<string, { readonly topic: Topic; readonly index: number }>();
+  readonly #closedShards = new Map<string, { readonly topic: Topic; readonly index: number }>();
 
   constructor(
     groups: ConsumerGroups,
@@ -47,9 +47,9 @@ export class LagReader {
 
   /** Yields one group at a time, with its lag by topic name. */
   async *read(): AsyncIterable<{ readonly group: string; readonly topics: ReadonlyMap<string, Lag> }> {
-    this.#closed.clear();
+    this.#closedShards.clear();
     const pace = new Pace(this.#clock, TIME_SLICE_MS);
-    let others: Ends[] | undefined;
+    let others: ShardEnds[] | undefined;
     for await (const { group, positions } of this.#groups.committed()) {
       others ??= (await this.#reports.others('ends', 'offsets')).answers.map(({ answer }) => answer);
       const topics = new Map<string, Lag>();
@@ -64,14 +64,14 @@ export class LagReader {
 
   /** Number of closed shards that the last read found and {@link open} would open. */
   get closed(): number {
-    return this.#closed.size;
+    return this.#closedShards.size;
   }
 
   /** Opens the closed shards that the last read found, one at a time: at most `count`, and for at most `withinMs`. */
   async open(count: number, withinMs: number): Promise<void> {
     let left = count;
     const opening = async (): Promise<void> => {
-      for (const { topic, index } of this.#closed.values()) {
+      for (const { topic, index } of this.#closedShards.values()) {
         if (left <= 0) return;
         const shard = this.#storage.shard(topic, index);
         if (shard.unavailable !== undefined) continue;
@@ -84,12 +84,12 @@ export class LagReader {
     if (!(await settlesWithin(this.#clock, withinMs, ended))) left = 0;
   }
 
-  #lag({ topic: name, shard: index, offset }: GroupPosition, others: readonly Ends[]): Lag {
+  #lag({ topic: name, shard: index, offset }: GroupPosition, others: readonly ShardEnds[]): Lag {
     const topic = topicReadAs(this.#storage, name);
     if (topic === undefined || index >= topic.shards) return NO_LAG;
     const key = `${topic.id}/${index}`;
     const end = this.#storage.offsetsInMemory(topic, index) ?? others.find((ends) => key in ends)?.[key];
-    if (end === undefined && this.#closed.size < MAX_CLOSED_SHARDS) this.#closed.set(key, { topic, index });
+    if (end === undefined && this.#closedShards.size < MAX_CLOSED_SHARDS) this.#closedShards.set(key, { topic, index });
     return typeof end === 'object' ? { records: lagFrom(offset, end), unknownShards: 0 } : lagBetween(offset, end);
   }
 }

@@ -18,7 +18,7 @@ import { checkBody, findTopic } from './topic-routes.ts';
 export const GROUPS: string = '/api/v1/groups';
 
 /** How long a listing waits to open shards that have not been used since startup. */
-const OPEN_MS = 2000;
+const OPEN_TIMEOUT_MS = 2000;
 
 const RESET_GROUP: JsonSchema = {
   type: 'object',
@@ -32,7 +32,7 @@ const RESET_GROUP: JsonSchema = {
   },
 };
 
-/** A row of the listing. */
+/** One group in the list of consumer groups. */
 export interface GroupJson {
   readonly group: string;
   readonly state: string;
@@ -78,9 +78,14 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
     documented({ summary: 'Consumer groups: state, member count, lag', responses: { 200: 'the groups' } }),
     async (request) => {
       const groups = await context.groups().list();
-      const seen = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
+      const visible = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
       const lags = await lagOfAll(context);
-      const rows = seen.map(({ group, state, members }) => ({ group, state, members, lag: lags.get(group) ?? NO_LAG }));
+      const rows = visible.map(({ group, state, members }) => ({
+        group,
+        state,
+        members,
+        lag: lags.get(group) ?? NO_LAG,
+      }));
       return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[] };
     },
   );
@@ -110,7 +115,7 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
       const body = checkBody<ResetBody>(request.body, RESET_GROUP);
       allow(request, 'alter', groupOf(name));
       allow(request, 'describe', topicReadAs(context.storage(), body.topic)?.name ?? body.topic);
-      const positions = await plan(context, name, body);
+      const positions = await planReset(context, name, body);
       if (body.validateOnly !== true)
         await context.groups().reset(
           name,
@@ -141,13 +146,13 @@ function groupOf(name: string): Resource {
 /** Lag by group. Opens shards that have not been used since startup, within a time limit. */
 async function lagOfAll(context: AdminContext): Promise<ReadonlyMap<string, Lag>> {
   const reader = new LagReader(context.groups(), context.storage(), context);
-  const lags = await sums(reader);
+  const lags = await lagByGroup(reader);
   if (reader.closed === 0) return lags;
-  await reader.open(Number.POSITIVE_INFINITY, OPEN_MS);
-  return sums(reader);
+  await reader.open(Number.POSITIVE_INFINITY, OPEN_TIMEOUT_MS);
+  return lagByGroup(reader);
 }
 
-async function sums(reader: LagReader): Promise<Map<string, Lag>> {
+async function lagByGroup(reader: LagReader): Promise<Map<string, Lag>> {
   const lags = new Map<string, Lag>();
   for await (const { group, topics } of reader.read()) lags.set(group, [...topics.values()].reduce(addLag, NO_LAG));
   return lags;
@@ -188,7 +193,7 @@ function describeGroup({ positions, ...group }: ConsumerGroupDetails, storage: S
  * Returns the group's current and new offsets.
  * @throws GROUP_UNKNOWN, GROUP_ACTIVE, TOPIC_UNKNOWN, SHARD_UNKNOWN, REQUEST_INVALID
  */
-async function plan(context: AdminContext, name: string, { topic, shard, to }: ResetBody): Promise<ResetJson[]> {
+async function planReset(context: AdminContext, name: string, { topic, shard, to }: ResetBody): Promise<ResetJson[]> {
   const target = resetTarget(to, context.clock.wall());
   const { members, positions } = await context.groups().describe(name);
   if (members > 0)

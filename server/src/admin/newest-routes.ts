@@ -21,7 +21,7 @@ const IDLE_MS = 60_000;
 
 /** Looks up the latest record for a key. The first lookup in a topic reads the topic from the beginning. */
 export function newestRoutes(app: FastifyInstance, context: AdminContext): void {
-  const indexes = new Indexes(context);
+  const indexes = new KeyIndexCache(context);
   app.get<{ Params: { name: string }; Querystring: KeyQuery }>(
     `${TOPICS}/:name/newest`,
     documented({
@@ -66,7 +66,7 @@ interface TopicIndex {
   idle: Timer | undefined;
 }
 
-class Indexes {
+class KeyIndexCache {
   readonly #context: AdminContext;
   /** By topic id. */
   readonly #topics = new Map<string, TopicIndex>();
@@ -79,13 +79,13 @@ class Indexes {
   }
 
   async newest(topic: Topic, key: Uint8Array): Promise<RecordJson | undefined> {
-    const index = this.#of(topic);
+    const index = this.#indexFor(topic);
     const { keys } = index;
     index.idle?.cancel();
     index.activeLookups++;
     try {
       await keys.caughtUp();
-      if (keys.isFull) throw tooMany(topic);
+      if (keys.isFull) throw tooManyKeysError(topic);
       const record = await keys.get(key);
       return record && toJson(record, record.shard);
     } finally {
@@ -94,7 +94,7 @@ class Indexes {
     }
   }
 
-  #of(topic: Topic): TopicIndex {
+  #indexFor(topic: Topic): TopicIndex {
     const shards = this.#context.storage().shards(topic);
     let index = this.#topics.get(topic.id);
     if (index === undefined) {
@@ -127,7 +127,7 @@ class Indexes {
   }
 }
 
-function tooMany({ name }: Topic): RobustError {
+function tooManyKeysError({ name }: Topic): RobustError {
   return new RobustError('KEYS_TOO_MANY', `topic ${name} has more than ${MAX_KEYS} keys, too many for lookup by key`, {
     hint: readHint(name),
   });

@@ -10,7 +10,7 @@ type Name = keyof OwnReports;
 type ReportRequest<N extends Name> = Parameters<OwnReports[N]>[0];
 type ReportResult<N extends Name> = Awaited<ReturnType<OwnReports[N]>>;
 
-export interface Gathered<T> {
+export interface NodeResponses<T> {
   /** This node's response comes first. `node` is set only in a cluster. */
   readonly answers: readonly { readonly node?: number; readonly answer: T }[];
   /** Nodes that did not respond, if any. */
@@ -43,13 +43,13 @@ export class NodeReports {
   }
 
   /** @throws if this node's own report fails */
-  async all<N extends Name>(name: N, question: ReportRequest<N>): Promise<Gathered<ReportResult<N>>> {
+  async all<N extends Name>(name: N, question: ReportRequest<N>): Promise<NodeResponses<ReportResult<N>>> {
     const [answer, others] = await Promise.all([this.#runLocally(name, question), this.others(name, question)]);
     const own = { ...(this.#others && { node: this.#others.node }), answer };
     return { ...others, answers: [own, ...others.answers] };
   }
 
-  async others<N extends Name>(name: N, question: ReportRequest<N>): Promise<Gathered<ReportResult<N>>> {
+  async others<N extends Name>(name: N, question: ReportRequest<N>): Promise<NodeResponses<ReportResult<N>>> {
     if (this.#others === undefined) return { answers: [] };
     const { service, node: own, up } = this.#others;
     const nodes = up()
@@ -70,7 +70,11 @@ export class NodeReports {
  * Marks the report as incomplete if an owner of these topics' shards did not respond. A node that is down is never
  * called, but its shards are still missing.
  */
-export function withAbsentOwners<T>(gathered: Gathered<T>, storage: Storage, topics: Iterable<Topic>): Gathered<T> {
+export function withAbsentOwners<T>(
+  gathered: NodeResponses<T>,
+  storage: Storage,
+  topics: Iterable<Topic>,
+): NodeResponses<T> {
   if (storage.cluster === undefined) return gathered;
   const answered = new Set(gathered.answers.map(({ node }) => node));
   const silent = new Set(gathered.silent);

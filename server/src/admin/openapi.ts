@@ -25,7 +25,7 @@ export interface RouteDescription {
   readonly config?: FastifyContextConfig;
 }
 
-const ERROR = {
+const ERROR_SCHEMA = {
   type: 'object',
   required: ['code', 'message'],
   properties: { code: { type: 'string' }, message: { type: 'string' }, hint: { type: 'string' } },
@@ -66,7 +66,7 @@ export function openApi(version: string, paths: object): object {
     openapi: '3.0.3',
     info: { title: 'RobustMQ Admin', version, license: { name: 'Apache-2.0' } },
     paths,
-    components: { schemas: { Error: ERROR } },
+    components: { schemas: { Error: ERROR_SCHEMA } },
   };
 }
 

@@ -22,13 +22,13 @@ export interface ReportParts {
   clients(): readonly ConnectedClients[];
 }
 
-export type Ends = Record<string, ShardOffsets | number | undefined>;
+export type ShardEnds = Record<string, ShardOffsets | number | undefined>;
 
 export interface ClientQuery extends SessionQuery {
   readonly user?: string | undefined;
 }
 
-export interface TopicUse {
+export interface TopicUsageReport {
   /** By engine instance. */
   readonly bytes: Record<string, number>;
   /** Cost of requests to stores since startup. */
@@ -73,10 +73,10 @@ export class OwnReports {
    * Offsets of the shards in memory, by `topic id/shard`. Nodes of earlier versions request and return only the end
    * offset.
    */
-  async ends(wanted: 'offsets' | undefined): Promise<Ends> {
+  async ends(wanted: 'offsets' | undefined): Promise<ShardEnds> {
     const storage = this.#storage();
     const pace = new Pace(this.#parts.clock);
-    const ends: Ends = {};
+    const ends: ShardEnds = {};
     for (const topic of [...storage.topics()])
       for (let index = 0; index < topic.shards; index++) {
         const offsets = storage.offsetsInMemory(topic, index);
@@ -86,16 +86,16 @@ export class OwnReports {
     return ends;
   }
 
-  /** By topic id. */
+  /** The records and bytes appended to these topics, by topic id. */
   appended(ids: readonly string[]): Record<string, Appended> {
     return Object.fromEntries(this.#topics(ids).map((topic) => [topic.id, this.#storage().appended(topic)]));
   }
 
-  /** By topic id. */
-  async topics(ids: readonly string[]): Promise<Record<string, TopicUse>> {
+  /** The stored bytes and request cost of these topics, by topic id. */
+  async topics(ids: readonly string[]): Promise<Record<string, TopicUsageReport>> {
     const topics = this.#topics(ids);
     const costs = this.#parts.metrics.sums('robust_topic_store_cost_total', 'topic');
-    const uses: Record<string, TopicUse> = Object.fromEntries(
+    const uses: Record<string, TopicUsageReport> = Object.fromEntries(
       topics.map(({ id, name }) => [id, { bytes: {}, requestCost: costs.get(name) ?? 0 }]),
     );
     await this.#addStored(topics, ({ id }) => uses[id]?.bytes ?? {});

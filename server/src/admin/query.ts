@@ -8,7 +8,7 @@ export function keepLastParameters({ query }: FastifyRequest): void {
 }
 
 /** @throws REQUEST_INVALID */
-export function count(name: string, text: string): number {
+export function parseCount(name: string, text: string): number {
   const value = /^[0-9]{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(value)) return value;
   throw invalidRequest(`${name} must be a whole number, not ${JSON.stringify(text.slice(0, 40))}`);

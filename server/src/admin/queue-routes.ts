@@ -17,7 +17,7 @@ import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
-import { whenGone } from './response-stream.ts';
+import { clientGoneSignal } from './response-stream.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 
 export const QUEUES: string = '/api/v1/queues';
@@ -177,7 +177,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
       const body = checkBody<ReceiveBody>(request.body, RECEIVE);
       allow(request, 'read', { type: 'group', name });
       allow(request, 'read', body.topic);
-      const signal = AbortSignal.any([whenGone(reply, context.clock), context.signal]);
+      const signal = AbortSignal.any([clientGoneSignal(reply, context.clock), context.signal]);
       const consumer = systemRandom.uuid();
       const shards = context.storage().shards(findTopic(context, body.topic));
       const { received, failed, visibilityMs } = await context.queues().receive(name, shards, {
@@ -239,7 +239,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
         parts.set(key, part);
         part.receipts.set(Number(offset), receipt);
       }
-      const late = await new Pace(context.clock).map(
+      const notHeldReceipts = await new Pace(context.clock).map(
         [...parts.values()],
         async ({ shard, consumer, receipts: own }) => {
           const settlements = [...own.keys()].map((offset): Settlement => ({ offset, outcome, delayMs }));
@@ -249,7 +249,7 @@ export function queueRoutes(app: FastifyInstance, context: AdminContext): void {
         },
         SETTLE_CONCURRENCY,
       );
-      return { notHeld: late.flat() };
+      return { notHeld: notHeldReceipts.flat() };
     },
   );
 }

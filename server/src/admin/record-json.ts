@@ -61,14 +61,14 @@ const publishOf = (more: JsonSchema): JsonSchema => ({
 
 /** Body of a publish request. */
 export const PUBLISH: JsonSchema = publishOf({ items: RECORD });
-const PUBLISH_ANY = publishOf({});
+const PUBLISH_ENVELOPE = publishOf({});
 
 /**
  * Like `checkBody` with {@link PUBLISH}, but validates one record at a time and stops at the first invalid one.
  * @throws REQUEST_INVALID
  */
 export async function checkPublish(body: unknown, pace: Pace): Promise<readonly RecordJson[]> {
-  const { records } = checkBody<{ records: readonly Json[] }>(body, PUBLISH_ANY);
+  const { records } = checkBody<{ records: readonly Json[] }>(body, PUBLISH_ENVELOPE);
   for (const [at, record] of records.entries()) {
     await pace.turn();
     const problems = validateData(record, RECORD);

@@ -6,7 +6,7 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationError } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
-import { count } from './query.ts';
+import { parseCount } from './query.ts';
 import { checkPublish, fromJson, PUBLISH, type RecordJson } from './record-json.ts';
 import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
@@ -68,12 +68,12 @@ export function recordRoutes(app: FastifyInstance, context: AdminContext): void 
       allow(request, 'read', request.params.name);
       const topic = findTopic(context, request.params.name);
       const { shard: index = '0', from = 'start', limit, follow } = request.query;
-      const shard = context.storage().shard(topic, count('shard', index));
+      const shard = context.storage().shard(topic, parseCount('shard', index));
       // an explicit offset is not clamped, so one that is out of range is rejected
       const start = /^\d+$/.test(from)
-        ? count('from', from)
+        ? parseCount('from', from)
         : await offsetOf(resetTarget(from, context.clock.wall()), shard);
-      const most = limit === undefined ? Number.POSITIVE_INFINITY : count('limit', limit);
+      const most = limit === undefined ? Number.POSITIVE_INFINITY : parseCount('limit', limit);
       // report an out-of-range offset before the stream starts
       await shard.read(start, { maxBytes: 1 });
       await stream(reply, context, shard, { start, most, follow: follow !== undefined });
@@ -84,14 +84,14 @@ export function recordRoutes(app: FastifyInstance, context: AdminContext): void 
 
 let turn = 0;
 
-interface Written {
+interface WrittenBatch {
   readonly shard: number;
   readonly base: number;
   readonly next: number;
 }
 
 /** Appends one batch per shard. Each batch is atomic, but the request as a whole is not. */
-async function append(context: AdminContext, topic: Topic, records: readonly RecordJson[]): Promise<Written[]> {
+async function append(context: AdminContext, topic: Topic, records: readonly RecordJson[]): Promise<WrittenBatch[]> {
   const now = context.clock.wall();
   turn = (turn + 1) % 0x7fffffff;
   const byShard = new Map<number, RecordToWrite[]>();
@@ -113,7 +113,7 @@ async function append(context: AdminContext, topic: Topic, records: readonly Rec
   return Promise.all(
     shards.map(async ({ shard, batch }) => {
       const bytes = await encodeBatchPaced(batch, pace);
-      for (let room = shard.ready(bytes.length); room !== undefined; room = shard.ready(bytes.length)) await room;
+      for (let ready = shard.ready(bytes.length); ready !== undefined; ready = shard.ready(bytes.length)) await ready;
       const { base, next } = await shard.append([bytes]);
       return { shard: shard.index, base, next };
     }),

@@ -3,7 +3,7 @@ import { type RecordJson, toJson } from './record-json.ts';
 import { recordsIn } from './record-lines.ts';
 
 /** A search stops after this long, or at this response size, and returns a cursor to continue from. */
-const SEARCH_MS = 1000;
+const SEARCH_TIMEOUT_MS = 1000;
 const MAX_RESPONSE_BYTES = 2 * 1024 * 1024;
 const READ_BYTES = 256 * 1024;
 /** Values are truncated to this size. */
@@ -36,17 +36,17 @@ export interface SearchJson {
 
 /** Scans one shard at a time, since there is no key index. */
 export async function searchRecords(search: Search, clock: Clock): Promise<SearchJson> {
-  const until = clock.monotonic() + SEARCH_MS;
+  const until = clock.monotonic() + SEARCH_TIMEOUT_MS;
   const pace = new Pace(clock, 2);
   const records: FoundRecord[] = [];
   let [scanned, bytes, steps] = [0, 0, 0];
   const skipped: SearchJson['skipped'][number][] = [];
-  const isLate = (): boolean => clock.monotonic() > until;
+  const isPastDeadline = (): boolean => clock.monotonic() > until;
   /** @returns the offset to continue from, or undefined at the end of the shard */
   const scan = async (shard: Shard): Promise<number | undefined> => {
     const { lastStable } = await shard.offsets();
     for (let at = await search.startOf(shard); ; ) {
-      if (steps++ > 0 && isLate()) return at;
+      if (steps++ > 0 && isPastDeadline()) return at;
       if (at >= lastStable) return undefined;
       const read = await shard.read(at, { maxBytes: READ_BYTES, isolation: 'stable', signal: search.signal });
       const readAt = clock.monotonic();
@@ -62,7 +62,7 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
           if (turn === undefined) continue;
           await turn;
           // one read of compressed batches can hold millions of records
-          if (clock.monotonic() > readAt + SEARCH_MS) return record.offset + 1;
+          if (clock.monotonic() > readAt + SEARCH_TIMEOUT_MS) return record.offset + 1;
         }
       if (read.next <= at) return undefined;
       at = read.next;
@@ -76,7 +76,8 @@ export async function searchRecords(search: Search, clock: Clock): Promise<Searc
       // one shard that can't be read must not hide the others
       if (!isStorageError(error) || search.signal.aborted) throw error;
       skipped.push({ shard: shard.index, code: error.code, message: error.message });
-      if (isLate() && shard !== search.shards.at(-1)) return { records, scanned, skipped, next: `${shard.index + 1}` };
+      if (isPastDeadline() && shard !== search.shards.at(-1))
+        return { records, scanned, skipped, next: `${shard.index + 1}` };
     }
   return { records, scanned, skipped };
 }

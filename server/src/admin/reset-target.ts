@@ -17,7 +17,7 @@ export function resetTarget(text: string, nowMs: number): ResetTarget {
   const [, age] = /^(.+) ago$/.exec(text) ?? [];
   const ageMs = age === undefined ? undefined : parseUnit('ms', age);
   const timestamp = ageMs === undefined ? parseIsoTime(text) : nowMs - ageMs;
-  // a negative age is `never`
+  // `never` parses as a negative age, which is not valid here
   if (timestamp !== undefined && (ageMs ?? 0) >= 0) return { timestamp };
   throw invalidRequest(
     `${JSON.stringify(text.slice(0, 100))} is not a valid log position`,

@@ -7,7 +7,7 @@ import { revocationError } from './allow.ts';
 const RECHECK_MS = 500;
 
 export interface ResponseStream {
-  /** Aborted when either side closes, or for the same reasons as {@link whenGone}. */
+  /** Aborted when either side closes, or for the same reasons as {@link clientGoneSignal}. */
   readonly signal: AbortSignal;
   /** Waits for a slow client to drain. @throws if the stream is aborted while waiting */
   write(text: string): Promise<void>;
@@ -25,7 +25,7 @@ export function responseStream(
   // without x-accel-buffering, nginx holds the response until its buffer is full
   out.writeHead(200, { 'content-type': type, 'cache-control': 'no-store', 'x-accel-buffering': 'no' });
   out.flushHeaders();
-  const signal = AbortSignal.any([whenGone(reply, clock), closing]);
+  const signal = AbortSignal.any([clientGoneSignal(reply, clock), closing]);
   return {
     signal,
     write: async (text) => void (out.write(text) || (await once(out, 'drain', { signal }))),
@@ -37,7 +37,7 @@ export function responseStream(
  * Aborted when the client has hung up, or with NOT_AUTHORIZED as the reason when it has lost a permission that the
  * request needed.
  */
-export function whenGone({ raw, request }: FastifyReply, clock: Clock): AbortSignal {
+export function clientGoneSignal({ raw, request }: FastifyReply, clock: Clock): AbortSignal {
   if (raw.destroyed) return AbortSignal.abort();
   const gone = new AbortController();
   const recheck = (): void => {

@@ -5,11 +5,11 @@ import type { FastifyInstance } from 'fastify';
 import type { AdminContext } from './context.ts';
 import { allowAny, maySeeAny, visibleAmong } from './schema-access.ts';
 import type { SchemaJson } from './schema-json.ts';
-import { PAGED, registryRoute } from './schema-openapi.ts';
-import { type Open, page, type Request, type Route, scopeOf } from './schema-request.ts';
+import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
+import { type OpenRegistry, page, type Request, type Route, scopeOf } from './schema-request.ts';
 import { schemaJson, sendList } from './schema-response.ts';
 
-export function idRoutes(app: FastifyInstance, open: Open, { clock }: AdminContext): void {
+export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: AdminContext): void {
   const find = async (request: Request): Promise<{ registry: SchemaRegistry; stored: StoredSchema }> => {
     const id = /^\d{1,10}$/.test(request.params.id) ? Number(request.params.id) : request.params.id;
     const registry = await open();
@@ -43,7 +43,7 @@ export function idRoutes(app: FastifyInstance, open: Open, { clock }: AdminConte
   );
   app.get<Route>(
     '/schemas/ids/:id/versions',
-    registryRoute({ summary: 'Subject versions that use this schema', query: PAGED }),
+    registryRoute({ summary: 'Subject versions that use this schema', query: PAGING_PARAMETERS }),
     async (request, reply) => {
       const pace = new Pace(clock);
       return sendList(reply, page(request, (await uses(request, pace)).flat()), pace);
@@ -51,7 +51,7 @@ export function idRoutes(app: FastifyInstance, open: Open, { clock }: AdminConte
   );
   app.get<Route>(
     '/schemas/ids/:id/subjects',
-    registryRoute({ summary: 'Subjects that contain this schema', query: PAGED }),
+    registryRoute({ summary: 'Subjects that contain this schema', query: PAGING_PARAMETERS }),
     async (request, reply) => {
       const pace = new Pace(clock);
       const subjects = (await uses(request, pace)).flatMap(([first]) => first?.subject ?? []);

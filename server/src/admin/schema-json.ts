@@ -83,8 +83,8 @@ const ERROR_CODES: Readonly<Record<string, readonly [number, number?]>> = {
 
 export function sendSchemaError(error: unknown, request: FastifyRequest, reply: FastifyReply, logger: Logger): void {
   // these codes have an HTTP status only here, so they must not be logged as internal errors
-  const isOwn = error instanceof RobustError && Object.hasOwn(ERROR_CODES, (error as RobustError).code);
-  const { status, body } = describeFailure(error, request, isOwn ? silentLogger : logger);
+  const isRegistryError = error instanceof RobustError && Object.hasOwn(ERROR_CODES, (error as RobustError).code);
+  const { status, body } = describeFailure(error, request, isRegistryError ? silentLogger : logger);
   const [general = status, ofVersion = general] = ERROR_CODES[body.code] ?? [];
   const code = request.routeOptions.url?.endsWith(':version') ? ofVersion : general;
   // Confluent's clients show only the message, and some fail on unknown fields

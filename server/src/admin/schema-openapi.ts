@@ -14,7 +14,7 @@ const PARAMETERS = {
   limit: 'Maximum number of items',
 };
 
-const ERROR = {
+const ERROR_SCHEMA = {
   type: 'object',
   required: ['error_code', 'message'],
   properties: { error_code: { type: 'integer' }, message: { type: 'string' } },
@@ -27,7 +27,7 @@ interface RegistryRouteDescription extends Pick<RouteDescription, 'summary' | 'b
 }
 
 /** The query parameters of a listing. */
-export const PAGED: readonly Parameter[] = ['deleted', 'offset', 'limit'];
+export const PAGING_PARAMETERS: readonly Parameter[] = ['deleted', 'offset', 'limit'];
 
 /** Like `documented`, for the schema registry, whose parameters, responses and errors are Confluent's. */
 export function registryRoute({ summary, query = [], body, config }: RegistryRouteDescription): RouteOptions {
@@ -38,7 +38,7 @@ export function registryRoute({ summary, query = [], body, config }: RegistryRou
     ...(body && { requestBody: { required: true, content: jsonContent(body) } }),
     responses: {
       200: { description: "same response as Confluent's Schema Registry" },
-      default: { description: 'error', content: jsonContent(ERROR) },
+      default: { description: 'error', content: jsonContent(ERROR_SCHEMA) },
     },
   };
   return { config: { ...config, operation } };

@@ -3,7 +3,7 @@ import type { Schema, SchemaRegistry } from '@robustmq/broker-common';
 import { Pace } from '@robustmq/core';
 import type { FastifyRequest } from 'fastify';
 import type { AdminContext } from './context.ts';
-import { count } from './query.ts';
+import { parseCount } from './query.ts';
 import { allowChangeOfTopics, allowSubject } from './schema-access.ts';
 import { schemaIn } from './schema-json.ts';
 
@@ -12,18 +12,22 @@ export type Route = {
   Querystring: Readonly<Record<string, string | undefined>>;
 };
 export type Request = FastifyRequest<Route>;
-export type Open = () => Promise<SchemaRegistry>;
+export type OpenRegistry = () => Promise<SchemaRegistry>;
 
-/** A topic also uses the subjects that its schemas refer to. @throws NOT_AUTHORIZED */
+/**
+ * Requires permission to alter each topic that uses the subject, directly or through a schema reference.
+ * @throws NOT_AUTHORIZED
+ */
 export async function allowChange(request: Request, registry: SchemaRegistry, context: AdminContext): Promise<void> {
   const subjects = (await registry.catalog()).withDependents(request.params.subject);
   await allowChangeOfTopics(request, context.storage(), subjects, new Pace(context.clock));
 }
 
 /**
- * Requires permission on the referenced subjects too, since a response about a schema reveals information about them.
+ * Parses the schema in the request body. Requires permission on the referenced subjects too, since a response about a
+ * schema reveals information about them.
  */
-export function sentSchema(request: Request, operation: 'write' | 'describe'): Schema {
+export function schemaFromRequest(request: Request, operation: 'write' | 'describe'): Schema {
   allowSubject(request, operation, request.params.subject);
   const schema = schemaIn(request);
   for (const { subject } of schema.references) allowSubject(request, 'describe', subject);
@@ -37,8 +41,8 @@ export function page<Item>(request: Request, items: readonly Item[]): Item[] {
 
 export function rangeOf({ query: { offset = '0', limit = '-1' } }: Request): { offset: number; limit: number } {
   return {
-    offset: count('offset', offset),
-    limit: limit.startsWith('-') ? Number.POSITIVE_INFINITY : count('limit', limit),
+    offset: parseCount('offset', offset),
+    limit: limit.startsWith('-') ? Number.POSITIVE_INFINITY : parseCount('limit', limit),
   };
 }
 
@@ -48,14 +52,14 @@ export function prefixOf({ query }: Request): string {
 }
 
 export function scopeOf(request: Request): { readonly deleted: boolean } {
-  return { deleted: isOn(request, 'deleted') };
+  return { deleted: isFlagSet(request, 'deleted') };
 }
 
 export function listingScopeOf(request: Request): { readonly deleted: boolean } {
-  return { deleted: isOn(request, 'deleted') || isOn(request, 'deletedOnly') };
+  return { deleted: isFlagSet(request, 'deleted') || isFlagSet(request, 'deletedOnly') };
 }
 
 /** Python's clients write `True`. */
-export function isOn({ query }: Request, name: string): boolean {
+export function isFlagSet({ query }: Request, name: string): boolean {
   return query[name]?.toLowerCase() === 'true';
 }

@@ -25,7 +25,7 @@ export async function schemaJson(
 ): Promise<SchemaJson> {
   const { type, references, guid } = stored;
   return {
-    ...(takesNewFields(request) && { guid }),
+    ...(acceptsUnknownFields(request) && { guid }),
     ...(type !== 'AVRO' && { schemaType: type }),
     ...(references.length > 0 && { references }),
     schema: await registry.render(
@@ -36,8 +36,11 @@ export async function schemaJson(
   };
 }
 
-/** Older clients fail on unknown fields. Python's client sends the first header only with a body. */
-export function takesNewFields({ headers }: Request): boolean {
+/**
+ * Whether the client accepts response fields that older clients fail on. Python's client sends
+ * `confluent-accept-unknown-properties` only with a body, so the version header counts too.
+ */
+export function acceptsUnknownFields({ headers }: Request): boolean {
   return (headers['confluent-accept-unknown-properties'] ?? headers['confluent-client-version']) !== undefined;
 }
 

@@ -7,13 +7,13 @@ import { invalidRequest, notReady } from './errors.ts';
 import { idRoutes } from './schema-id-routes.ts';
 import { sendSchemaError } from './schema-json.ts';
 import { registryRoute } from './schema-openapi.ts';
-import type { Open } from './schema-request.ts';
+import type { OpenRegistry } from './schema-request.ts';
 import { configRoutes, modeRoutes } from './schema-setting-routes.ts';
 import { changeRoutes, lookupRoutes, subjectRoutes } from './schema-subject-routes.ts';
 
 /** The API of Confluent's Schema Registry, at the paths that its clients expect. */
 export function schemaRoutes(server: FastifyInstance, context: AdminContext): void {
-  const open: Open = () => context.schemas?.()?.registry() ?? Promise.reject(notReady());
+  const open: OpenRegistry = () => context.schemas?.()?.registry() ?? Promise.reject(notReady());
   server.register((app, _options, done) => {
     // clients send JSON under four different content types
     app.removeAllContentTypeParsers();

@@ -7,12 +7,12 @@ import type { AdminContext } from './context.ts';
 import { allowSubject } from './schema-access.ts';
 import { CONFIG_BODY, configIn, MODE_BODY, modeIn } from './schema-json.ts';
 import { registryRoute } from './schema-openapi.ts';
-import { allowChange, isOn, type Open, type Request, type Route } from './schema-request.ts';
+import { allowChange, isFlagSet, type OpenRegistry, type Request, type Route } from './schema-request.ts';
 
 const NOT_SET = { hint: 'Add ?defaultToGlobal=true to get the effective setting' };
 
 /** Applies to a subject, or to the defaults if the path has none. */
-export function configRoutes(app: FastifyInstance, open: Open, context: AdminContext): void {
+export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const configOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const own = catalog.ownSettings(subject);
     if (subject !== undefined && !orGlobal && (own.compatibility ?? own.normalize) === undefined)
@@ -23,7 +23,7 @@ export function configRoutes(app: FastifyInstance, open: Open, context: AdminCon
     const subject: string | undefined = request.params.subject;
     if (subject === undefined) allow(request, 'describe-configs');
     else allowSubject(request, 'describe', subject);
-    return configOf(await (await open()).catalog(), subject, isOn(request, 'defaultToGlobal'));
+    return configOf(await (await open()).catalog(), subject, isFlagSet(request, 'defaultToGlobal'));
   };
   const set = async (request: Request): Promise<object> => {
     const registry = await openToConfigure(request, open, context);
@@ -58,7 +58,7 @@ export function configRoutes(app: FastifyInstance, open: Open, context: AdminCon
 }
 
 /** Applies to a subject, or to the default if the path has none. */
-export function modeRoutes(app: FastifyInstance, open: Open, context: AdminContext): void {
+export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const modeOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const mode = subject === undefined || orGlobal ? catalog.mode(subject) : catalog.ownSettings(subject).mode;
     if (mode === undefined) throw new RobustError('MODE_NOT_SET', `subject ${subject} has no mode of its own`, NOT_SET);
@@ -68,7 +68,7 @@ export function modeRoutes(app: FastifyInstance, open: Open, context: AdminConte
     const subject: string | undefined = request.params.subject;
     if (subject === undefined) allow(request, 'connect');
     else allowSubject(request, 'describe', subject);
-    return modeOf(await (await open()).catalog(), subject, isOn(request, 'defaultToGlobal'));
+    return modeOf(await (await open()).catalog(), subject, isFlagSet(request, 'defaultToGlobal'));
   };
   const set = async (request: Request): Promise<object> => {
     const registry = await openToConfigure(request, open, context);
@@ -98,7 +98,7 @@ export function modeRoutes(app: FastifyInstance, open: Open, context: AdminConte
  * The registry, if the client may change the settings of the path's subject, or the defaults.
  * @throws NOT_AUTHORIZED
  */
-async function openToConfigure(request: Request, open: Open, context: AdminContext): Promise<SchemaRegistry> {
+async function openToConfigure(request: Request, open: OpenRegistry, context: AdminContext): Promise<SchemaRegistry> {
   const subject: string | undefined = request.params.subject;
   if (subject === undefined) allow(request, 'alter-configs');
   else allowSubject(request, 'alter-configs', subject);

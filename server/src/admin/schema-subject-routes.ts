@@ -7,28 +7,32 @@ import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { allowSubject, visibleAmong } from './schema-access.ts';
 import { SCHEMA_BODY, type VersionJson, versionIn } from './schema-json.ts';
-import { PAGED, registryRoute } from './schema-openapi.ts';
+import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
 import {
   allowChange,
-  isOn,
+  isFlagSet,
   listingScopeOf,
-  type Open,
+  type OpenRegistry,
   page,
   prefixOf,
   type Request,
   type Route,
   rangeOf,
+  schemaFromRequest,
   scopeOf,
-  sentSchema,
 } from './schema-request.ts';
-import { sendList, takesNewFields, versionJson } from './schema-response.ts';
+import { acceptsUnknownFields, sendList, versionJson } from './schema-response.ts';
 
 /** Limit on the total size of the schemas in one listing. */
-const LISTED_BYTES = 33_554_432;
+const MAX_LISTING_BYTES = 33_554_432;
 
-export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: AdminContext): void {
+export function subjectRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: AdminContext): void {
   const visible = (request: Request, catalog: SchemaCatalog, pace: Pace): Promise<string[]> => {
-    const [prefix, scope, isDeletedOnly] = [prefixOf(request), listingScopeOf(request), isOn(request, 'deletedOnly')];
+    const [prefix, scope, isDeletedOnly] = [
+      prefixOf(request),
+      listingScopeOf(request),
+      isFlagSet(request, 'deletedOnly'),
+    ];
     const isWanted = (subject: string): boolean =>
       subject.startsWith(prefix) && catalog.has(subject, scope) && !(isDeletedOnly && catalog.has(subject));
     return visibleAmong(request, catalog.names(), pace, isWanted);
@@ -47,7 +51,7 @@ export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: Admin
 
   app.get<Route>(
     '/subjects',
-    registryRoute({ summary: 'Subject names', query: ['subjectPrefix', 'deletedOnly', ...PAGED] }),
+    registryRoute({ summary: 'Subject names', query: ['subjectPrefix', 'deletedOnly', ...PAGING_PARAMETERS] }),
     async (request, reply) => {
       const catalog = await (await open()).catalog();
       const pace = new Pace(clock);
@@ -57,7 +61,10 @@ export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: Admin
 
   app.get<Route>(
     '/schemas',
-    registryRoute({ summary: 'Versions of all subjects', query: ['subjectPrefix', 'latestOnly', ...PAGED] }),
+    registryRoute({
+      summary: 'Versions of all subjects',
+      query: ['subjectPrefix', 'latestOnly', ...PAGING_PARAMETERS],
+    }),
     async (request, reply) => {
       const registry = await open();
       const catalog = await registry.catalog();
@@ -65,16 +72,19 @@ export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: Admin
       const listed: VersionJson[] = [];
       let [seen, bytes] = [0, 0];
       for (const subject of await visible(request, catalog, pace)) {
-        // it may have been deleted during this listing
+        // the subject may have been deleted during this listing
         const versions = catalog.has(subject, scope) ? catalog.versions(subject, scope) : [];
-        for (const version of versions.slice(isOn(request, 'latestOnly') ? -1 : 0)) {
+        for (const version of versions.slice(isFlagSet(request, 'latestOnly') ? -1 : 0)) {
           await pace.step();
           if (listed.length === limit) return sendList(reply, listed, pace);
           const stored = catalog.find(version.id);
           if (stored === undefined || seen++ < offset) continue;
           bytes += stored.references.reduce((sum, one) => sum + one.name.length, stored.schema.length + 100);
-          if (bytes > LISTED_BYTES)
-            throw invalidRequest(`the listing exceeds ${LISTED_BYTES} bytes`, 'Page through it with offset and limit');
+          if (bytes > MAX_LISTING_BYTES)
+            throw invalidRequest(
+              `the listing exceeds ${MAX_LISTING_BYTES} bytes`,
+              'Page through it with offset and limit',
+            );
           listed.push(await versionJson(request, registry, subject, version));
         }
       }
@@ -84,11 +94,11 @@ export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: Admin
 
   app.get<Route>(
     '/subjects/:subject/versions',
-    registryRoute({ summary: 'Version numbers', query: ['deletedOnly', ...PAGED] }),
+    registryRoute({ summary: 'Version numbers', query: ['deletedOnly', ...PAGING_PARAMETERS] }),
     async (request) => {
       allowSubject(request, 'describe', request.params.subject);
       const all = (await (await open()).catalog()).versions(request.params.subject, listingScopeOf(request));
-      const versions = isOn(request, 'deletedOnly') ? all.filter(({ deleted }) => deleted) : all;
+      const versions = isFlagSet(request, 'deletedOnly') ? all.filter(({ deleted }) => deleted) : all;
       return page(request, versions).map(({ version }) => version);
     },
   );
@@ -114,7 +124,7 @@ export function subjectRoutes(app: FastifyInstance, open: Open, { clock }: Admin
 }
 
 /** Requests that send a schema but change nothing. */
-export function lookupRoutes(app: FastifyInstance, open: Open): void {
+export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
   app.post<Route>(
     '/subjects/:subject',
     registryRoute({
@@ -125,7 +135,7 @@ export function lookupRoutes(app: FastifyInstance, open: Open): void {
     }),
     async (request) => {
       const { subject } = request.params;
-      const schema = sentSchema(request, 'describe');
+      const schema = schemaFromRequest(request, 'describe');
       const registry = await open();
       return await versionJson(
         request,
@@ -138,16 +148,16 @@ export function lookupRoutes(app: FastifyInstance, open: Open): void {
 
   const test = async (request: FastifyRequest<Route & { Params: { version?: string } }>) => {
     const { subject, version } = request.params;
-    const schema = sentSchema(request, 'describe');
+    const schema = schemaFromRequest(request, 'describe');
     const registry = await open();
     const messages = await registry
       .conflicts(subject, schema, version === undefined ? undefined : versionIn(version), request.client)
       .catch((error: unknown) => {
         const isInvalid = error instanceof RobustError && error.code === 'SCHEMA_INVALID';
-        if (isInvalid && isOn(request, 'verbose')) return [error.message];
+        if (isInvalid && isFlagSet(request, 'verbose')) return [error.message];
         throw error;
       });
-    return { is_compatible: messages.length === 0, ...(isOn(request, 'verbose') && { messages }) };
+    return { is_compatible: messages.length === 0, ...(isFlagSet(request, 'verbose') && { messages }) };
   };
   app.post<Route>(
     '/compatibility/subjects/:subject/versions',
@@ -171,7 +181,7 @@ export function lookupRoutes(app: FastifyInstance, open: Open): void {
   );
 }
 
-export function changeRoutes(app: FastifyInstance, open: Open, context: AdminContext): void {
+export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   // serializers register their schema at every start, which changes nothing
   app.post<Route>(
     '/subjects/:subject/versions',
@@ -183,11 +193,11 @@ export function changeRoutes(app: FastifyInstance, open: Open, context: AdminCon
     }),
     async (request) => {
       const { subject } = request.params;
-      const schema = sentSchema(request, 'write');
+      const schema = schemaFromRequest(request, 'write');
       const registry = await open();
       let isNew = false;
       const { id, version } = await registry.register(subject, schema, {
-        normalize: isOn(request, 'normalize'),
+        normalize: isFlagSet(request, 'normalize'),
         client: request.client,
         beforeAdding: () => {
           isNew = true;
@@ -195,7 +205,9 @@ export function changeRoutes(app: FastifyInstance, open: Open, context: AdminCon
         },
       });
       if (isNew) reportChange(request, `version ${version}, id ${id}: `);
-      return takesNewFields(request) ? { id, version, guid: (await registry.catalog(id)).schema(id).guid } : { id };
+      return acceptsUnknownFields(request)
+        ? { id, version, guid: (await registry.catalog(id)).schema(id).guid }
+        : { id };
     },
   );
 
@@ -204,7 +216,7 @@ export function changeRoutes(app: FastifyInstance, open: Open, context: AdminCon
     allowSubject(request, 'delete', subject);
     const registry = await open();
     await allowChange(request, registry, context);
-    return await registry.delete(subject, which(), isOn(request, 'permanent'));
+    return await registry.delete(subject, which(), isFlagSet(request, 'permanent'));
   };
   app.delete<Route>(
     '/subjects/:subject',

@@ -4,11 +4,11 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
-import { count, parseLimit } from './query.ts';
+import { parseCount, parseLimit } from './query.ts';
 import { recordsIn } from './record-lines.ts';
 import { type SearchJson, searchRecords } from './record-search.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
-import { whenGone } from './response-stream.ts';
+import { clientGoneSignal } from './response-stream.ts';
 import { findTopic, TOPICS } from './topic-routes.ts';
 
 const MAX_RECORDS = 500;
@@ -42,18 +42,18 @@ export function searchRoutes(app: FastifyInstance, context: AdminContext): void 
       const { shard: only, from = 'start', key, contains, limit = '50', next } = request.query;
       const storage = context.storage();
       const start = startFrom(from, context.clock.wall());
-      const place = next === undefined ? undefined : parseCursor(next);
-      const shards = only === undefined ? storage.shards(topic) : [storage.shard(topic, count('shard', only))];
+      const cursor = next === undefined ? undefined : parseCursor(next);
+      const shards = only === undefined ? storage.shards(topic) : [storage.shard(topic, parseCount('shard', only))];
       const search = {
-        shards: shards.filter(({ index }) => index >= (place?.shard ?? 0)),
+        shards: shards.filter(({ index }) => index >= (cursor?.shard ?? 0)),
         startOf: (shard: Shard) =>
-          shard.index === place?.shard && place.offset !== undefined
-            ? offsetOf({ offset: place.offset }, shard)
+          shard.index === cursor?.shard && cursor.offset !== undefined
+            ? offsetOf({ offset: cursor.offset }, shard)
             : start(shard),
         key: key === undefined ? undefined : Buffer.from(key),
         contains: contains === undefined ? undefined : Buffer.from(contains),
         most: parseLimit(limit, MAX_RECORDS),
-        signal: whenGone(reply, context.clock),
+        signal: clientGoneSignal(reply, context.clock),
       };
       return await searchRecords(search, context.clock);
     },
@@ -69,11 +69,14 @@ export function searchRoutes(app: FastifyInstance, context: AdminContext): void 
     async (request, reply) => {
       allow(request, 'read', request.params.name);
       const topic = findTopic(context, request.params.name);
-      const [index, offset] = [count('shard', request.query.shard ?? '0'), count('offset', request.query.offset ?? '')];
+      const [index, offset] = [
+        parseCount('shard', request.query.shard ?? '0'),
+        parseCount('offset', request.query.offset ?? ''),
+      ];
       const read = await context
         .storage()
         .shard(topic, index)
-        .read(offset, { maxBytes: 1, isolation: 'stable', signal: whenGone(reply, context.clock) });
+        .read(offset, { maxBytes: 1, isolation: 'stable', signal: clientGoneSignal(reply, context.clock) });
       for await (const [record] of recordsIn(read, offset, new Pace(context.clock)))
         if (record?.offset === offset)
           return reply

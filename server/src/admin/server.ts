@@ -17,11 +17,11 @@ import { listenAt } from './connections.ts';
 import type { AdminContext, AdminParts } from './context.ts';
 import { dashboardRoutes } from './dashboard-routes.ts';
 import { deadLetterRoutes } from './dead-letter-routes.ts';
+import { delayedMessageRoutes } from './delayed-message-routes.ts';
 import { notFound, notReady, sendError } from './errors.ts';
 import { eventRoutes } from './event-routes.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
-import { laterRoutes } from './later-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
 import { collectPaths, openApi } from './openapi.ts';
 import { keepLastParameters } from './query.ts';
@@ -36,8 +36,11 @@ import { usageRoutes } from './usage-routes.ts';
 /** Maximum request body size, in bytes. */
 export const ADMIN_BODY_LIMIT: number = 4 * 1024 * 1024;
 
-/** Node's default is two minutes, during which a silent peer would count towards the connection limit. */
-const HANDSHAKE_MS = 10_000;
+/**
+ * TLS handshake timeout. Node's default is two minutes, during which a silent peer would count towards the connection
+ * limit.
+ */
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /**
  * The Admin API server. It is the first part of a node to listen and the last to close, so that health checks always
@@ -78,7 +81,7 @@ export class AdminServer {
     this.#tls = tls;
     this.#app = Fastify({
       ...(tls && {
-        https: { ...readTlsFiles(tls, setting), ...needsCertificate(tls), handshakeTimeout: HANDSHAKE_MS },
+        https: { ...readTlsFiles(tls, setting), ...needsCertificate(tls), handshakeTimeout: HANDSHAKE_TIMEOUT_MS },
       }),
       bodyLimit: ADMIN_BODY_LIMIT,
       forceCloseConnections: true,
@@ -109,7 +112,7 @@ export class AdminServer {
     deadLetterRoutes(this.#app, context);
     recordRoutes(this.#app, context);
     newestRoutes(this.#app, context);
-    laterRoutes(this.#app, context);
+    delayedMessageRoutes(this.#app, context);
     archiveRoutes(this.#app, context);
     snapshotRoutes(this.#app, context);
     clockRoutes(this.#app, context);

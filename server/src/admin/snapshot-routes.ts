@@ -7,7 +7,7 @@ import { reportChange } from './audit-changes.ts';
 import type { AdminContext } from './context.ts';
 import { type ErrorBody, notReady } from './errors.ts';
 import { documented } from './openapi.ts';
-import { type ResponseStream, responseStream, whenGone } from './response-stream.ts';
+import { clientGoneSignal, type ResponseStream, responseStream } from './response-stream.ts';
 import { checkBody } from './topic-routes.ts';
 
 export const SNAPSHOTS: string = '/api/v1/snapshots';
@@ -49,12 +49,12 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
       );
       const snapshots = context.snapshots?.();
       if (snapshots === undefined) throw notReady();
-      const asked = {
+      const takeOptions = {
         name: body.name,
         full: body.full,
-        signal: AbortSignal.any([whenGone(reply, context.clock), context.signal]),
+        signal: AbortSignal.any([clientGoneSignal(reply, context.clock), context.signal]),
       };
-      if (body.progress !== true) return reply.code(201).send(snapshotJson(await snapshots.take(asked)));
+      if (body.progress !== true) return reply.code(201).send(snapshotJson(await snapshots.take(takeOptions)));
       // the stream opens lazily, so that errors before copying starts get their own HTTP status
       let stream: ResponseStream | undefined;
       const opened = (): ResponseStream => {
@@ -70,7 +70,7 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
           .catch(() => {}); // the client has disconnected, which also aborts the signal
       };
       try {
-        const snapshot = snapshotJson(await snapshots.take({ ...asked, progress }));
+        const snapshot = snapshotJson(await snapshots.take({ ...takeOptions, progress }));
         // a streamed response bypasses the audit hook
         reportChange(request);
         opened().end(lineOf({ snapshot }));

@@ -16,7 +16,7 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
-import { count } from './query.ts';
+import { parseCount } from './query.ts';
 
 export const TOPICS: string = '/api/v1/topics';
 export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
@@ -138,7 +138,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const storage = context.storage();
       const topic = findTopic(context, request.params.name);
       const { skip = '0', limit = `${topic.shards}` } = request.query;
-      const shards = storage.shards(topic).slice(count('skip', skip)).slice(0, count('limit', limit));
+      const shards = storage.shards(topic).slice(parseCount('skip', skip)).slice(0, parseCount('limit', limit));
       return { ...describeTopic(topic), shards: await Promise.all(shards.map(describeShard)) };
     },
   );
@@ -214,10 +214,10 @@ function withDeadLetterAuthor(
 export function findTopic(context: AdminContext, name: string): Topic {
   const topic = context.storage().topic(name);
   if (topic !== undefined) return topic;
-  throw invalidTopic(name);
+  throw unknownTopicError(name);
 }
 
-function invalidTopic(name: string): Error {
+function unknownTopicError(name: string): Error {
   return new StorageError('TOPIC_UNKNOWN', `there is no topic ${JSON.stringify(name)}`, {
     hint: 'List the topics with: robust-server topic ls',
   });

@@ -5,8 +5,8 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
-import type { TopicUse } from './own-reports.ts';
-import { count, parseLimit } from './query.ts';
+import type { TopicUsageReport } from './own-reports.ts';
+import { parseCount, parseLimit } from './query.ts';
 
 export const USAGE: string = '/api/v1/usage';
 export const ENGINES: string = '/api/v1/engines';
@@ -81,7 +81,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request): Promise<UsageJson> => {
       allow(request, 'describe');
       const { topic: only, search = '', internal, skip = '0', limit = '50' } = request.query;
-      const [from, most, part] = [count('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
+      const [from, most, part] = [parseCount('skip', skip), parseLimit(limit, MAX_TOPICS), search.toLowerCase()];
       const isWanted = (topic: Topic): boolean =>
         only === undefined
           ? (!topic.internal || internal !== undefined) && topic.name.toLowerCase().includes(part)
@@ -93,7 +93,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       const ids = page.map(({ id }) => id);
       const { answers, ...silent } = withAbsentOwners(await reports.all('topics', ids), context.storage(), page);
       const perGb = prices();
-      const usesOf = ({ id }: Topic): TopicUse[] => answers.flatMap(({ answer }) => answer[id] ?? []);
+      const usesOf = ({ id }: Topic): TopicUsageReport[] => answers.flatMap(({ answer }) => answer[id] ?? []);
       return { total: found.length, topics: page.map((topic) => usageOf(topic, usesOf(topic), perGb)), ...silent };
     },
   );
@@ -138,7 +138,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
 
 function usageOf(
   topic: Topic,
-  uses: readonly TopicUse[],
+  uses: readonly TopicUsageReport[],
   prices: ReadonlyMap<string, number | undefined>,
 ): TopicUsageJson {
   const stored = [...prices].flatMap(([instance, price]) => {

@@ -73,12 +73,12 @@ export function integerFlag({ flags }: Call, command: Command, name: string): nu
 }
 
 function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEngine {
-  const able = engines.filter(({ definition }) => definition.openArchive !== undefined);
-  const [only] = able;
-  if (name === undefined && only !== undefined && able.length === 1) return only;
+  const candidates = engines.filter(({ definition }) => definition.openArchive !== undefined);
+  const [only] = candidates;
+  if (name === undefined && only !== undefined && candidates.length === 1) return only;
   const found = engines.find((engine) => engine.name === name);
   if (found !== undefined) return found;
-  const names = able.map((engine) => engine.name).join(', ');
+  const names = candidates.map((engine) => engine.name).join(', ');
   throw new StorageError(
     'ENGINE_UNKNOWN',
     name === undefined

@@ -21,13 +21,13 @@ export function statusText(cluster: ClusterJson): string {
       const clock = Math.abs(aheadMs) < CLOCK_SKEW_MS ? '' : `${aheadMs > 0 ? '+' : ''}${Math.round(aheadMs / 1000)} s`;
       const kafka = listeners['brokers.kafka.port'];
       const at = kafka === undefined ? '' : `${kafka.host}:${kafka.port}`;
-      const isThere = state === 'up' || state === 'draining';
+      const isRunning = state === 'up' || state === 'draining';
       return [
         id === asked ? `${id} *` : id,
         impaired === undefined ? state : `${state}, ${impaired} impaired`,
         version,
         shards,
-        clock || (isThere ? 'ok' : ''),
+        clock || (isRunning ? 'ok' : ''),
         at,
         zone,
         state === 'removed' ? '' : roles.join(','),
@@ -39,7 +39,7 @@ export function statusText(cluster: ClusterJson): string {
     table(['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', 'ZONE', 'ROLES', 'DUTIES'], rows),
     '* the node that responded\n',
   ];
-  if (meta !== undefined) lines.push(leaderless(meta));
+  if (meta !== undefined) lines.push(noLeaderText(meta));
   for (const { id, drain } of nodes)
     if (drain !== undefined)
       lines.push(
@@ -102,10 +102,10 @@ export function membersText(meta: MetaJson): string {
     member.address ?? '',
     member.id === meta.leader ? 'leader' : memberText(member),
   ]);
-  return table(['NODE', 'ADDRESS', 'STATE'], rows) + leaderless(meta);
+  return table(['NODE', 'ADDRESS', 'STATE'], rows) + noLeaderText(meta);
 }
 
-function leaderless({ leader, silentMs }: MetaJson): string {
+function noLeaderText({ leader, silentMs }: MetaJson): string {
   if (leader !== 0) return '';
   return `\nNO METADATA LEADER for ${Math.round(silentMs / 1000)} s: start members until a majority is running.\n`;
 }

@@ -39,7 +39,7 @@ export class Flags {
     return this.#given.has(name);
   }
 
-  /** The last one wins. */
+  /** If the flag was given several times, returns the last value. */
   get(name: string): string | undefined {
     return this.#given.get(name)?.at(-1);
   }

@@ -135,7 +135,7 @@ function flagsOf(command: Command): readonly (readonly [string, Flag])[] {
   return [...Object.entries(command.flags), HELP];
 }
 
-/** The values of an operand that lists them, such as `bash|zsh|fish`. */
+/** The allowed values of an operand that is written as a list of choices, such as `bash|zsh|fish`. */
 function choicesOf({ operands = '' }: Command): readonly string[] {
   return /^[a-z]+(\|[a-z]+)+$/.test(operands) ? operands.split('|') : [];
 }

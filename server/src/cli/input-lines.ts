@@ -11,7 +11,7 @@ interface LineEnd {
 
 const SINGLE_BYTE: LineEnd = { lf: Buffer.of(10), cr: Buffer.of(13) };
 /** UTF-16 line ends, by byte-order mark. In UTF-16 the byte 10 can be half of any character. */
-const BY_MARK: Readonly<Record<string, LineEnd>> = {
+const LINE_END_BY_BOM: Readonly<Record<string, LineEnd>> = {
   fffe: { lf: Buffer.of(10, 0), cr: Buffer.of(13, 0) },
   feff: { lf: Buffer.of(0, 10), cr: Buffer.of(0, 13) },
 };
@@ -24,7 +24,7 @@ export async function* lineGroups(input: AsyncIterable<Uint8Array>): AsyncIterab
     rest = Buffer.concat([rest, chunk]);
     // the first byte of a mark may arrive alone
     if (lineEnd === undefined && rest.length < 2 && rest[0] !== 10) continue;
-    lineEnd ??= BY_MARK[rest.toString('hex', 0, 2)] ?? SINGLE_BYTE;
+    lineEnd ??= LINE_END_BY_BOM[rest.toString('hex', 0, 2)] ?? SINGLE_BYTE;
     let group: Buffer[] = [];
     let bytes = 0;
     for (let end = indexOfUnit(rest, lineEnd.lf); end >= 0; end = indexOfUnit(rest, lineEnd.lf)) {

@@ -44,7 +44,7 @@ function inQuotes(text: string): string {
   return `"${escaped(text).replaceAll('"', '""')}"`;
 }
 
-/** A line that begins with a dot or an apostrophe would be a roff request. */
+/** Escapes text for roff, where a line that begins with a dot or an apostrophe would be a request. */
 function escaped(text: string): string {
   return text
     .replaceAll('\\', '\\e')

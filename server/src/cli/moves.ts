@@ -21,10 +21,10 @@ export function fetchArchiveStatus(call: Call): Promise<ArchiveJson> {
 }
 
 /** @throws ABORTED */
-export function untilMoved(call: Call): Promise<void> {
+export function waitForMoves(call: Call): Promise<void> {
   const { signal } = call.io;
   return withProgress(call.io, async (showProgress) => {
-    for (let quiet = 0; quiet < IDLE_POLLS; ) {
+    for (let idlePolls = 0; idlePolls < IDLE_POLLS; ) {
       await keepAlive(() => sleep({ clock: systemClock, signal }, POLL_INTERVAL_MS));
       if (signal.aborted)
         throw new RobustError('ABORTED', 'the wait was interrupted; the node continues moving segments');
@@ -32,7 +32,7 @@ export function untilMoved(call: Call): Promise<void> {
       const { segments, bytes } = sumOf(shards.map(({ waiting }) => waiting));
       const left = roughSize(shards.reduce((sum, { moving }) => sum - (moving?.bytes ?? 0), bytes));
       const failed = shards.find((shard) => shard.failed)?.failed;
-      quiet = segments === 0 && silent === undefined ? quiet + 1 : 0;
+      idlePolls = segments === 0 && silent === undefined ? idlePolls + 1 : 0;
       if (silent !== undefined) showProgress(`Waiting for node ${silent.join(', ')}, which is not responding`);
       else if (segments > 0)
         showProgress(`Segments remaining: ${segments}, ${left}${failed ? `; ${failed.code}, retrying` : ''}`);

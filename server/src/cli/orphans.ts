@@ -6,29 +6,29 @@ import { formatUnit } from '@robustmq/core/config';
  * scan the whole store.
  */
 export class Orphans {
-  static readonly SHOWN = 100;
+  static readonly MAX_SHOWN = 100;
   #count = 0;
-  #later = 0;
+  #newerCount = 0;
   #bytes = 0;
-  readonly #some: OrphanObject[] = [];
+  readonly #sample: OrphanObject[] = [];
 
   add(object: OrphanObject): void {
     this.#count++;
-    if (object.isLater) this.#later++;
+    if (object.isLater) this.#newerCount++;
     this.#bytes += object.bytes;
-    if (this.#some.length < Orphans.SHOWN) this.#some.push(object);
+    if (this.#sample.length < Orphans.MAX_SHOWN) this.#sample.push(object);
   }
 
   summary(): object {
-    return { objects: this.#count, later: this.#later, bytes: this.#bytes, some: this.#some };
+    return { objects: this.#count, later: this.#newerCount, bytes: this.#bytes, some: this.#sample };
   }
 
   text(): string {
     if (this.#count === 0) return 'No other objects are in the store.\n';
-    const names = this.#some.map(
+    const names = this.#sample.map(
       ({ name, isLater }) => `  ${name}${isLater ? '  (may be newer than the manifest)' : ''}\n`,
     );
-    const more = this.#count > this.#some.length ? `  and ${this.#count - this.#some.length} more\n` : '';
-    return `${this.#count} objects (${formatUnit('bytes', this.#bytes)}) are not in the manifest; ${this.#later} of them may be newer than it, allowing for 15 minutes of clock skew:\n${names.join('')}${more}`;
+    const more = this.#count > this.#sample.length ? `  and ${this.#count - this.#sample.length} more\n` : '';
+    return `${this.#count} objects (${formatUnit('bytes', this.#bytes)}) are not in the manifest; ${this.#newerCount} of them may be newer than it, allowing for 15 minutes of clock skew:\n${names.join('')}${more}`;
   }
 }

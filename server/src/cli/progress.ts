@@ -2,9 +2,9 @@ import { type Clock, systemClock } from '@robustmq/core';
 import type { Io } from './command.ts';
 
 /** Operations that finish sooner than this print no progress. */
-const QUIET_MS = 1000;
-const TERMINAL_MS = 200;
-const LOG_MS = 10_000;
+const INITIAL_DELAY_MS = 1000;
+const TERMINAL_INTERVAL_MS = 200;
+const LOG_INTERVAL_MS = 10_000;
 const CLEAR_LINE = '\r\x1b[K';
 
 /**
@@ -16,11 +16,11 @@ export async function withProgress<T>(
   run: (showProgress: (text: string) => void) => Promise<T>,
   clock: Pick<Clock, 'monotonic'> = systemClock,
 ): Promise<T> {
-  let nextAt = clock.monotonic() + QUIET_MS;
+  let nextAt = clock.monotonic() + INITIAL_DELAY_MS;
   try {
     return await run((text) => {
       if (clock.monotonic() < nextAt) return;
-      nextAt = clock.monotonic() + (io.isTerminal ? TERMINAL_MS : LOG_MS);
+      nextAt = clock.monotonic() + (io.isTerminal ? TERMINAL_INTERVAL_MS : LOG_INTERVAL_MS);
       io.error(io.isTerminal ? CLEAR_LINE + text : `${text}\n`);
     });
   } finally {

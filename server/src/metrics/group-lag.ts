@@ -10,9 +10,9 @@ import type { PrometheusMetrics, Sample } from './prometheus.ts';
 const MAX_SERIES = 1000;
 /** How many shards, unused since startup, one scrape may open. */
 const MAX_OPENED_PER_SCRAPE = 10;
-/** How many such shards all scrapes together may open. */
+/** Maximum number of shards that scrapes may open over the lifetime of the process. */
 const MAX_OPENED = 1000;
-const OPEN_MS = 10_000;
+const OPEN_TIMEOUT_MS = 10_000;
 
 export interface GroupLagParts {
   readonly groups: () => ConsumerGroups | undefined;
@@ -26,7 +26,7 @@ export interface GroupLagParts {
 export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): void {
   let opened = 0;
   let reading: Promise<Reading> | undefined;
-  let last: Promise<Reading> = Promise.resolve(NOTHING);
+  let last: Promise<Reading> = Promise.resolve(EMPTY_READING);
 
   /** Concurrent scrapes share one read. */
   const read = (): Promise<Reading> => {
@@ -39,19 +39,19 @@ export function addGroupLag(metrics: PrometheusMetrics, parts: GroupLagParts): v
 
   async function readNow(): Promise<Reading> {
     const [groups, storage] = [parts.groups(), parts.storage()];
-    if (groups === undefined || storage === undefined) return NOTHING;
+    if (groups === undefined || storage === undefined) return EMPTY_READING;
     try {
       const reader = new LagReader(groups, storage, parts);
       const found = await furthestBehind(reader);
       const toOpen = Math.min(MAX_OPENED_PER_SCRAPE, MAX_OPENED - opened, reader.closed);
       opened += toOpen;
       // this scrape does not wait; the next one sees the opened shards
-      if (toOpen > 0) reader.open(toOpen, OPEN_MS).catch(() => {});
+      if (toOpen > 0) reader.open(toOpen, OPEN_TIMEOUT_MS).catch(() => {});
       return found;
     } catch (err) {
       // the other metrics are needed most when something is wrong
       parts.logger.warn({ err }, 'the lag of consumer groups cannot be read');
-      return NOTHING;
+      return EMPTY_READING;
     }
   }
 
@@ -73,13 +73,13 @@ interface Reading {
   readonly unknownShards: number;
 }
 
-const NOTHING: Reading = { series: [], unknownShards: 0 };
+const EMPTY_READING: Reading = { series: [], unknownShards: 0 };
 
 async function furthestBehind(reader: LagReader): Promise<Reading> {
   const series: Sample[] = [];
   let total = NO_LAG;
   let others = 0;
-  const cut = (): void => {
+  const trimSeries = (): void => {
     series.sort((a, b) => b.value - a.value);
     for (const { value } of series.splice(MAX_SERIES)) others += value;
   };
@@ -88,9 +88,9 @@ async function furthestBehind(reader: LagReader): Promise<Reading> {
       total = addLag(total, lag);
       series.push({ value: lag.records, labels: { group, topic } });
       // sort and trim periodically, so that a scrape's memory is bounded for any number of groups
-      if (series.length === 2 * MAX_SERIES) cut();
+      if (series.length === 2 * MAX_SERIES) trimSeries();
     }
-  cut();
+  trimSeries();
   if (others > 0) series.push({ value: others, labels: { group: '', topic: '' } });
   return { series, unknownShards: total.unknownShards };
 }

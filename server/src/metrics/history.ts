@@ -2,7 +2,7 @@ import { type Clock, loopUtilization, type Timer } from '@robustmq/core';
 import type { PrometheusMetrics } from './prometheus.ts';
 
 const STEP_MS = 5000;
-const POINTS = 3_600_000 / STEP_MS;
+const MAX_POINTS = 3_600_000 / STEP_MS;
 
 /** A sample of one node's metrics. Rates are per second since the previous point. */
 export interface Point {
@@ -45,9 +45,9 @@ export class History {
     const seconds = Math.max(1, now - this.#at) / 1000;
     const total = (name: string): number => this.#metrics.sums(name).get('') ?? 0;
     const rate = (name: string): number => {
-      const grown = total(name) - (this.#totals.get(name) ?? 0);
+      const increase = total(name) - (this.#totals.get(name) ?? 0);
       this.#totals.set(name, total(name));
-      return Math.round((10 * grown) / seconds) / 10;
+      return Math.round((10 * increase) / seconds) / 10;
     };
     const time = this.#clock.wall();
     // the clock was set back
@@ -63,7 +63,7 @@ export class History {
       residentBytes: process.memoryUsage.rss(),
       busy: Math.round(1000 * this.#busy()) / 1000,
     });
-    if (this.points.length > POINTS) this.points.shift();
+    if (this.points.length > MAX_POINTS) this.points.shift();
     this.#at = now;
     this.#timer = this.#clock.timer(STEP_MS, () => this.#sample());
   }

@@ -18,12 +18,12 @@ export function addMetaMetrics(
 
   /** Scrapes share a request while it is pending. */
   const read = (): Promise<Status | undefined> | undefined => {
-    const asked = member();
-    if (asked === undefined) return undefined;
+    const current = member();
+    if (current === undefined) return undefined;
     reading ??= new Promise((resolve) => {
       const giveUp = (): void => resolve(last && { ...last, leader: 0, votersUp: 0 });
       const timer = clock.timer(TIMEOUT_MS, giveUp);
-      asked
+      current
         .status()
         .then((status) => {
           last = status;

@@ -40,7 +40,7 @@ export class PrometheusMetrics implements Metrics {
 
   /** Registers a gauge whose series come and go. `read` returns all current series on each scrape. */
   gauges(name: string, help: string, read: () => Promise<readonly Sample[]>): void {
-    // as in #series
+    // prom-client uses only name, help, type and get() of a registered metric
     const family = {
       name,
       help,
@@ -91,7 +91,7 @@ export class PrometheusMetrics implements Metrics {
       // prom-client uses only name, help, type and get() of a registered metric
       this.#registry.registerMetric(family as unknown as Metric<string>);
     }
-    if (family.type !== type) throw new Error(`metric ${name} is a ${family.type} and a ${type}`);
+    if (family.type !== type) throw new Error(`metric ${name} is registered as both a ${family.type} and a ${type}`);
     const key = JSON.stringify(Object.entries(labels).toSorted());
     const known = family.series.get(key);
     // each name has one type, so an existing series has the class that `make` creates

@@ -11,17 +11,17 @@ const FILE = 'CLOCK';
 export async function readClockMark(dataDir: string): Promise<number | undefined> {
   const text = await readFile(join(dataDir, FILE), 'utf8').catch(() => '');
   const marked = /^robustmq clock (\d{1,15})\n$/.exec(text)?.[1];
-  return marked === undefined ? newestFile(join(dataDir, 'meta')) : Number(marked);
+  return marked === undefined ? newestFileTime(join(dataDir, 'meta')) : Number(marked);
 }
 
 /** Does not fsync: after a power loss the mark may be older than it could be, which is harmless. */
 export async function writeClockMark(dataDir: string, wallMs: number): Promise<void> {
-  const draft = join(dataDir, `${FILE}.new`);
-  await writeFile(draft, `robustmq clock ${Math.floor(wallMs)}\n`, { mode: 0o600 });
-  await rename(draft, join(dataDir, FILE));
+  const tempFile = join(dataDir, `${FILE}.new`);
+  await writeFile(tempFile, `robustmq clock ${Math.floor(wallMs)}\n`, { mode: 0o600 });
+  await rename(tempFile, join(dataDir, FILE));
 }
 
-async function newestFile(folder: string): Promise<number | undefined> {
+async function newestFileTime(folder: string): Promise<number | undefined> {
   const names = await readdir(folder).catch(() => []);
   const times = await Promise.all(
     names.map((name) =>

@@ -22,5 +22,5 @@ async function getOrCreate(meta: Meta, random: Random, key: string): Promise<str
     });
     if (result.ok) return value.toString();
   }
-  throw new StorageError('META_UNAVAILABLE', 'it could neither be read nor written', { where: key });
+  throw new StorageError('META_UNAVAILABLE', 'the metadata row could be neither read nor created', { where: key });
 }

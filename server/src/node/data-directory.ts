@@ -157,11 +157,11 @@ export async function hasFiles(dir: string): Promise<boolean> {
 
 /** Writes the file atomically, even if the power fails. */
 async function writeAtomically(path: string, file: string, text: string): Promise<void> {
-  const draft = `${file}.new`;
-  await using handle = await open(draft, 'w', 0o600);
+  const tempFile = `${file}.new`;
+  await using handle = await open(tempFile, 'w', 0o600);
   await handle.writeFile(text);
   await handle.datasync();
-  await rename(draft, file);
+  await rename(tempFile, file);
   await nodeFileSystem.syncDirectory(path);
 }
 

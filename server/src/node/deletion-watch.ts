@@ -18,7 +18,7 @@ export class DeletionWatch {
   readonly #options: DeletionWatchOptions;
   #timer: Timer | undefined;
   #isLogged = false;
-  #marking: Promise<void> = Promise.resolve();
+  #pendingWrite: Promise<void> = Promise.resolve();
 
   /** Call before opening Meta: the times of its files may be the only record of when this data was last in use. */
   static async open(options: DeletionWatchOptions): Promise<DeletionWatch> {
@@ -48,12 +48,12 @@ export class DeletionWatch {
 
   async accept(): Promise<void> {
     this.clock.accept();
-    await this.#mark();
+    await this.#writeMark();
   }
 
   async close(): Promise<void> {
     this.#timer?.cancel();
-    await this.#mark();
+    await this.#writeMark();
   }
 
   #poll(): void {
@@ -61,15 +61,17 @@ export class DeletionWatch {
     if (warning !== undefined && !this.#isLogged) this.#options.logger.warn({ code: warning.code }, warning.detail);
     this.#isLogged = warning !== undefined;
     this.#timer = this.#options.clock.timer(MARK_INTERVAL_MS, () => {
-      this.#mark().catch((err: unknown) => this.#options.logger.warn({ err }, 'the clock mark could not be written'));
+      this.#writeMark().catch((err: unknown) =>
+        this.#options.logger.warn({ err }, 'the clock mark could not be written'),
+      );
       this.#poll();
     });
   }
 
-  /** One write at a time: they share a temporary file. */
-  #mark(): Promise<void> {
+  /** Writes the clock mark. Writes are serialized, because they share a temporary file. */
+  #writeMark(): Promise<void> {
     const write = (): Promise<void> => writeClockMark(this.#options.dataDir, trustedTime(this.clock));
-    this.#marking = this.#marking.then(write, write);
-    return this.#marking;
+    this.#pendingWrite = this.#pendingWrite.then(write, write);
+    return this.#pendingWrite;
   }
 }

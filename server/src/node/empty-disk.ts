@@ -4,14 +4,14 @@ import type { Config } from '@robustmq/core/config';
 import { isRaftMember } from '@robustmq/meta';
 import { refuseFormerCluster } from '@robustmq/meta/internal';
 import { clusterDataIn, hasFiles } from './data-directory.ts';
-import type { MetaWorld } from './open-meta.ts';
+import type { MetaDependencies } from './open-meta.ts';
 
 /**
  * A node without metadata may be a member that has lost its disk. If it created a cluster or ran alone, it would
  * acknowledge records that its cluster never sees. `cluster init` also looks for running members, in `openRaftMeta`.
  * @throws CLUSTER_EXISTS, DATA_FOREIGN, NOT_A_MEMBER
  */
-export async function refuseSecondCluster(config: Config, world: MetaWorld): Promise<void> {
+export async function refuseSecondCluster(config: Config, world: MetaDependencies): Promise<void> {
   const { meta, cluster, draft } = config;
   const { data, begin, clock, random, signal } = world;
   if (meta.use === 'etcd' || begin?.kind === 'join') return;

@@ -3,7 +3,7 @@ import { errorMessage } from '@robustmq/core/internal';
 import type { RunningNode } from './running-node.ts';
 
 export interface ProcessGuard {
-  /** The node to mark as failed. */
+  /** Sets the node to mark as failed after an uncaught error. */
   watch(node: RunningNode): void;
   /** Resolves on an uncaught exception or unhandled rejection. */
   readonly failed: Promise<void>;

@@ -18,10 +18,10 @@ export async function journalOf({ engines }: Pick<Config, 'engines'>): Promise<C
  */
 export function withJournal(config: Config, journal: ConfiguredEngine): Config {
   const { engines, policy, draft } = config;
-  const isChosen = draft.exactOrigin(['defaults', 'engine']).kind !== 'default';
+  const isExplicit = draft.exactOrigin(['defaults', 'engine']).kind !== 'default';
   return {
     ...config,
     engines: engines.some(({ name }) => name === journal.name) ? engines : [...engines, journal],
-    policy: isChosen ? policy : { ...policy, defaults: { ...policy.defaults, engine: journal.name } },
+    policy: isExplicit ? policy : { ...policy, defaults: { ...policy.defaults, engine: journal.name } },
   };
 }

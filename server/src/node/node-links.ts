@@ -16,7 +16,7 @@ export interface ClusterLinks {
   close(): Promise<void>;
 }
 
-export interface LinksWorld {
+export interface OpenLinksOptions {
   readonly node: { readonly id: number; readonly clusterId: string };
   /** The secret shared by all nodes of the cluster. */
   readonly secret: string;
@@ -26,7 +26,7 @@ export interface LinksWorld {
 }
 
 /** Opens the inbound and outbound links to the other nodes. @throws PORT_IN_USE, BIND_FAILED, TLS_INVALID */
-export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: LinksWorld): Promise<ClusterLinks> {
+export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: OpenLinksOptions): Promise<ClusterLinks> {
   const { host, port, advertised, tls } = cluster;
   const { node, secret, clock, random, logger } = world;
   let storage: Storage | undefined;

@@ -25,6 +25,7 @@ import { type NodeStatus, Readiness } from './readiness.ts';
 import { Shutdown } from './shutdown.ts';
 import { StartSteps } from './start-steps.ts';
 
+/** A node's external dependencies, which tests and embedding programs can replace. */
 export interface NodeWorld {
   readonly logger: Logger;
   readonly clock?: Clock;

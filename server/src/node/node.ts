@@ -13,27 +13,27 @@ import { type StartedMeta, startMeta, startSchemas, startUsers } from './start-m
 import { type StartedStorage, serveStorage, startEngines, startLinks, startStorage } from './start-storage.ts';
 
 /**
- * Assembles a node in this order: data directory, Generic Server (Admin API), Meta, engines (including the journal),
- * storage, brokers. If a step fails, everything opened so far is closed. Without a `world` it logs to standard error.
+ * Assembles a node in this order: data directory, Admin API, Meta, engines (including the journal), storage, brokers.
+ * If a step fails, everything opened so far is closed. Without `world`, the node logs to standard error.
  */
 export async function startNode(
   config: Config,
   world: NodeWorld = { logger: createLogger(config.log) },
 ): Promise<RunningNode> {
-  const [unbridged] = bridgeIssues(config);
-  if (unbridged !== undefined) throw new ConfigError([unbridged]);
+  const [bridgeIssue] = bridgeIssues(config);
+  if (bridgeIssue !== undefined) throw new ConfigError([bridgeIssue]);
   const parts = new NodeParts(config, world);
   const { signal, expedite, shutdown } = parts;
-  const giveUp = (): void => expedite.abort();
-  signal.addEventListener('abort', giveUp, { once: true });
+  const abortPendingWork = (): void => expedite.abort();
+  signal.addEventListener('abort', abortPendingWork, { once: true });
   try {
     const node = await start(parts);
-    signal.removeEventListener('abort', giveUp);
+    signal.removeEventListener('abort', abortPendingWork);
     parts.readiness.phase = 'running';
     return node;
   } catch (error) {
     expedite.abort();
-    // closing another plug-in may hang, just as this open did
+    // limit the wait, because closing another plug-in may hang too
     await shutdown.drain(shutdown.closeAll());
     throw error;
   }
@@ -48,30 +48,34 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const firstPassword = await startUsers(parts, local, meta);
   const schemas = startSchemas(parts, meta);
 
-  // without a cluster this Meta belongs to one node, so any earlier node id in it is gone
-  const isAlone = (await steps.take('the cluster in meta', () => founderOf(meta))) === undefined;
-  // no journal with etcd: such a cluster may have only two nodes, and a majority of two is both
+  // without a cluster, this Meta belongs to one node, so any other node id in it is a former node that no longer exists
+  const isStandalone = (await steps.run('the cluster in meta', () => founderOf(meta))) === undefined;
+  // a cluster on etcd gets no default journal: it may have only two nodes, and a majority of two tolerates no failure
   const journal = parts.member === undefined ? undefined : await journalOf(config);
-  const asInCluster = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
-  const inForce = asInCluster(config);
+  const withClusterDefaults = (given: Config): Config => (journal === undefined ? given : withJournal(given, journal));
+  const effectiveConfig = withClusterDefaults(config);
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
-  if (!isAlone) await startLinks(parts, context);
-  const engines = await startEngines(parts, context, { inForce, data: local.data, isAlone });
-  const startedStorage = await startStorage(parts, context, { policy: inForce.policy, engines });
+  if (!isStandalone) await startLinks(parts, context);
+  const engines = await startEngines(parts, context, {
+    inForce: effectiveConfig,
+    data: local.data,
+    isAlone: isStandalone,
+  });
+  const startedStorage = await startStorage(parts, context, { policy: effectiveConfig.policy, engines });
   const { storage } = startedStorage;
   await serveStorage(parts, storage, admin);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   return {
-    config: inForce,
+    config: effectiveConfig,
     clusterId,
     ...(firstPassword !== undefined && { firstPassword }),
     storage,
     metrics,
     status: () => parts.status(),
     listeners: () => parts.listeners(),
-    reload: (now) => reload(config, asInCluster(now), storage),
+    reload: (now) => reload(config, withClusterDefaults(now), storage),
     fail: (detail) => readiness.fail(detail),
     stop: once(() => stop(parts, startedMeta, startedStorage)),
   };

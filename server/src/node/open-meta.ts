@@ -14,7 +14,7 @@ import type { DataDirectory } from './data-directory.ts';
 
 const TLS = 'cluster.tls';
 
-export interface MetaWorld {
+export interface MetaDependencies {
   readonly data: Pick<DataDirectory, 'metaDir' | 'raftDir'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -30,7 +30,7 @@ export interface MetaWorld {
  * Opens the metadata store configured in `meta`, including the node's cluster membership if it has one.
  * @throws as `openLevelMeta`, `openRaftMeta`, `openEtcdMeta`
  */
-export async function openMeta(config: Config, world: MetaWorld): Promise<LevelMeta> {
+export async function openMeta(config: Config, world: MetaDependencies): Promise<LevelMeta> {
   const { meta, node, cluster, draft, roles = NODE_ROLES } = config;
   const { data, begin, ...rest } = world;
   if (meta.use === 'etcd') {
@@ -45,7 +45,7 @@ export async function openMeta(config: Config, world: MetaWorld): Promise<LevelM
       hint: 'Omit roles, or make the node part of a cluster: robust-server cluster init, or cluster join HOST:PORT',
     });
   }
-  const isChosen = draft.exactOrigin(['node', 'id']).kind !== 'default';
+  const isNodeIdExplicit = draft.exactOrigin(['node', 'id']).kind !== 'default';
   const { host, port, advertised, seeds } = meta;
   const { tls } = cluster;
   let unwatch = (): void => {};
@@ -63,7 +63,7 @@ export async function openMeta(config: Config, world: MetaWorld): Promise<LevelM
     renewable,
     dir: data.raftDir,
     alone: data.metaDir,
-    nodeId: isChosen ? node.id : undefined,
+    nodeId: isNodeIdExplicit ? node.id : undefined,
     restoreCheck: node.restoreCheck,
     ...(tls && { tls: readTlsFiles(tls, TLS) }),
   }).catch((error: unknown) => {

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 const GROUP_AND_OTHERS = 0o077;
 /** Marks a directory that is shared on purpose, such as /tmp. */
 const STICKY = 0o1000;
-const FILES_AT_ONCE = 64;
+const MAX_CONCURRENT_FILES = 64;
 
 /** What `local-file` and `journal` keep in their directory. */
 const ENGINE_FILES = /^(LOCK\.level|wal|segments|(INSTANCE|MARKER|PROBE|checkpoint)(\.new|\.tmp)?)$/;
@@ -23,7 +23,7 @@ export async function makePrivate(dir: string): Promise<void> {
   const found = await stat(dir).catch(() => undefined);
   if (found === undefined) return;
   // on a file system without modes, every start would visit every file
-  if ((await restrict(dir, found)) && isOpen(await stat(dir))) return;
+  if ((await restrict(dir, found)) && isAccessibleToOthers(await stat(dir))) return;
   await restrictEntries(dir, await namesIn(dir));
 }
 
@@ -35,25 +35,25 @@ export async function makeEngineFilesPrivate(dir: string): Promise<void> {
 }
 
 async function restrictEntries(dir: string, names: readonly string[]): Promise<void> {
-  for (let at = 0; at < names.length; at += FILES_AT_ONCE)
-    await Promise.all(names.slice(at, at + FILES_AT_ONCE).map((name) => restrictTree(join(dir, name))));
+  for (let at = 0; at < names.length; at += MAX_CONCURRENT_FILES)
+    await Promise.all(names.slice(at, at + MAX_CONCURRENT_FILES).map((name) => restrictTree(join(dir, name))));
 }
 
 async function restrictTree(path: string): Promise<void> {
   const found = await lstat(path).catch(() => undefined);
-  if (found === undefined || found.isSymbolicLink() || !isOpen(found)) return;
+  if (found === undefined || found.isSymbolicLink() || !isAccessibleToOthers(found)) return;
   if (found.isDirectory()) await restrictEntries(path, await namesIn(path));
   await restrict(path, found);
 }
 
 /** @returns whether it tried to change the mode */
 async function restrict(path: string, found: Stats): Promise<boolean> {
-  if (!isOpen(found) || (found.mode & STICKY) !== 0 || found.uid !== process.getuid?.()) return false;
+  if (!isAccessibleToOthers(found) || (found.mode & STICKY) !== 0 || found.uid !== process.getuid?.()) return false;
   await chmod(path, found.mode & 0o7700).catch(() => {});
   return true;
 }
 
-function isOpen({ mode }: Stats): boolean {
+function isAccessibleToOthers({ mode }: Stats): boolean {
   return (mode & GROUP_AND_OTHERS) !== 0;
 }
 

@@ -17,7 +17,7 @@ export interface OpenPorts {
   readonly ofPlugIns: ReadonlyMap<string, readonly Listener[]>;
 }
 
-const ANONYMOUS_MAY: Partial<Record<Config['access']['anonymous'], string>> = {
+const ANONYMOUS_PERMISSIONS: Partial<Record<Config['access']['anonymous'], string>> = {
   admin: 'read, write and delete everything',
   write: 'read and write all topics',
   read: 'read all topics',
@@ -41,7 +41,7 @@ function plugInPorts({ brokers }: Config, open: OpenPorts | undefined): ClientPo
 }
 
 function anonymousAccess({ access }: Config, ports: readonly ClientPort[]): Problem[] {
-  const may = ANONYMOUS_MAY[access.anonymous];
+  const may = ANONYMOUS_PERMISSIONS[access.anonymous];
   if (may === undefined) return [];
   // a browser lets any page open a WebSocket, also to loopback
   const exposed = ports.filter(

@@ -39,7 +39,7 @@ export class Shutdown {
   readonly #options: ShutdownOptions;
   /** In start order. A part stays here until it has closed. */
   readonly #open: Part[] = [];
-  /** Resolves one check after storage was abandoned. */
+  /** Resolves one check interval after storage was abandoned. */
   readonly #storageGone = latch();
 
   constructor(options: ShutdownOptions) {
@@ -105,7 +105,7 @@ export class Shutdown {
     onTimeout();
   }
 
-  /** A part that fails to close does not keep the others open. */
+  /** Closes all parts in reverse order. A part that fails to close does not keep the others open. */
   async closeAll(): Promise<void> {
     const { clock, logger } = this.#options;
     for (let part = this.#open.at(-1); part !== undefined; part = this.#open.at(-1)) {

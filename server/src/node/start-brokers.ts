@@ -37,12 +37,12 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
       schemas,
       later,
     };
-    const running = await steps.take(`broker ${broker.name}`, () => openBroker(broker, ctx));
+    const running = await steps.run(`broker ${broker.name}`, () => openBroker(broker, ctx));
     brokers.push(running);
     if (broker.source !== 'first-party') ofPlugIns.set(broker.name, running.listeners());
     shutdown.addStorageClient(`broker ${broker.name}`, () => running.close());
   }
-  await steps.take('the other nodes', () =>
+  await steps.run('the other nodes', () =>
     storage.announce(parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port')),
   );
   const exposures = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });

@@ -32,7 +32,7 @@ export interface LocalParts {
 /** Opens the data directory, the audit log and access control. */
 export async function startLocal(parts: NodeParts): Promise<LocalParts> {
   const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
-  const data = await steps.take(`data directory ${config.data}`, () => openDataDirectory(config.data));
+  const data = await steps.run(`data directory ${config.data}`, () => openDataDirectory(config.data));
   shutdown.add('data directory', () => data.release());
   const deletion = await DeletionWatch.open({
     dataDir: config.data,

@@ -23,10 +23,10 @@ export interface StartedMeta {
 
 export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): Promise<StartedMeta> {
   const { config, world, random, logger, expedite, signal, readiness, steps, shutdown } = parts;
-  await steps.take('meta', () =>
+  await steps.run('meta', () =>
     refuseSecondCluster(config, { data, clock, random, logger, signal, begin: world.begin }),
   );
-  const opened = await steps.take('meta', () =>
+  const opened = await steps.run('meta', () =>
     openMeta(config, {
       data,
       clock,
@@ -47,16 +47,16 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   shutdown.add('meta', closeMeta);
   const meta = world.wrapMeta?.(opened) ?? opened;
   // must run before an engine can find its part of Meta empty
-  await steps.take('meta', () => refuseHalfRestored(meta));
-  const clusterId = await steps.take('the cluster id in meta', () => clusterIdOf(meta, random));
+  await steps.run('meta', () => refuseHalfRestored(meta));
+  const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));
   parts.clusterId = clusterId;
   await refuseOtherCluster(config.data, clusterId);
   // must run before any offset is assigned
   if (member?.isRecovered === true) {
-    const shards = await steps.take('shards of a recovered cluster', () => skipLostCommits(meta, random));
+    const shards = await steps.run('shards of a recovered cluster', () => skipLostCommits(meta, random));
     logger.warn(
       { shards },
-      'the other members are lost: shards continue beyond any offsets that those may have assigned',
+      'the other members are lost: shards continue beyond any offsets that those members may have assigned',
     );
     await member.passed();
   }
@@ -70,7 +70,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
 /** Loads the users and rules. @returns the password of the user `admin`, if this start generated it */
 export async function startUsers(parts: NodeParts, { access }: LocalParts, meta: Meta): Promise<string | undefined> {
   const { config, logger, readiness, steps, shutdown } = parts;
-  await steps.take('users', () => access.open(meta));
+  await steps.run('users', () => access.open(meta));
   shutdown.add('users', () => access.close());
   readiness.warningSources.push(watchStoredRules(access, logger));
   const firstPassword = await makeFirstAdmin(access, config);

@@ -1,7 +1,7 @@
 import { type Clock, isDiskFull, isStorageError, type Logger, RobustError, StorageError } from '@robustmq/core';
 
 /** A step that takes longer than this is logged. */
-const SLOW_MS = 10_000;
+const SLOW_STEP_MS = 10_000;
 /** How long a step may keep running after the node is told to stop: enough for one that honors its signal. */
 const GRACE_MS = 1000;
 
@@ -23,20 +23,22 @@ export class StartSteps {
   }
 
   /** @throws START_INTERRUPTED; DISK_FULL if a full disk is the cause; otherwise what `run` throws */
-  async take<T>(what: string, run: () => Promise<T>): Promise<T> {
+  async run<T>(what: string, run: () => Promise<T>): Promise<T> {
     const { clock, logger, signal, onStep } = this.#options;
     if (signal.aborted) throw interrupted(`before ${what} was opened`);
     onStep(what);
-    const slow = clock.timer(SLOW_MS, () => logger.warn({}, `opening ${what} has taken more than ${SLOW_MS / 1000} s`));
-    let leave = (): void => {};
-    const left = new Promise<never>((_, reject) => {
-      leave = () => {
+    const slow = clock.timer(SLOW_STEP_MS, () =>
+      logger.warn({}, `opening ${what} has taken more than ${SLOW_STEP_MS / 1000} s`),
+    );
+    let startGraceTimer = (): void => {};
+    const graceExpired = new Promise<never>((_, reject) => {
+      startGraceTimer = () => {
         clock.timer(GRACE_MS, () => reject(new Error(`opening ${what} did not finish`)));
       };
-      signal.addEventListener('abort', leave, { once: true });
+      signal.addEventListener('abort', startGraceTimer, { once: true });
     });
     try {
-      return await Promise.race([run(), left]);
+      return await Promise.race([run(), graceExpired]);
     } catch (error) {
       // any failure at this point is caused by the stop request
       if (signal.aborted) throw interrupted(`while ${what} was being opened`, error);
@@ -48,7 +50,7 @@ export class StartSteps {
       });
     } finally {
       slow.cancel();
-      signal.removeEventListener('abort', leave);
+      signal.removeEventListener('abort', startGraceTimer);
     }
   }
 }

@@ -42,7 +42,7 @@ export interface NodeContext {
 
 export async function startLinks(parts: NodeParts, { node, common: { meta } }: NodeContext): Promise<void> {
   const { config, machineClock, random, logger, steps, shutdown } = parts;
-  const opened = await steps.take('links to other nodes', async () => {
+  const opened = await steps.run('links to other nodes', async () => {
     const { openLinks } = await import('./node-links.ts'); // imported lazily so that a single node starts faster
     const secret = await clusterSecretOf(meta, random);
     return await openLinks(config, { node, secret, clock: machineClock, random, logger });
@@ -68,7 +68,7 @@ export async function startEngines(
     ...(links !== undefined && { nodes: links.nodes }),
   };
   for (const engine of inForce.engines) {
-    const instance = await steps.take(`engine ${engine.name}`, () =>
+    const instance = await steps.run(`engine ${engine.name}`, () =>
       openEngine(engine, data, { ...common, ...identity }, usage),
     );
     engines.set(engine.name, instance);
@@ -92,7 +92,7 @@ export async function startStorage(
   const { meta, clock } = common;
   const { config, random, logger, traits, expedite, metrics, readiness, steps, shutdown, nodeId, links, member } =
     parts;
-  const storage = await steps.take('storage', () =>
+  const storage = await steps.run('storage', () =>
     openStorage({
       nodeId,
       version: VERSION,
@@ -136,6 +136,6 @@ export async function serveStorage(
     reports.join(others);
     parts.clusterGroups = new ClusterGroups({ ...others, groups: () => parts.groups() });
     // brokers call each other while they open
-    await steps.take('the other nodes', () => storage.announce([listener]));
+    await steps.run('the other nodes', () => storage.announce([listener]));
   }
 }

@@ -60,17 +60,17 @@ async function writeAtomically(path: string, bytes: Uint8Array, random: Random):
   if (first !== undefined)
     for (let made = folder; made.length >= first.length; made = dirname(made))
       await nodeFileSystem.syncDirectory(dirname(made));
-  // no snapshot can have the temporary name; an empty file is created atomically, so it needs none
-  const draft = bytes.length === 0 ? path : join(folder, `.${basename(path)}.${random.uuid()}`);
+  // the temporary name is not a valid snapshot name; an empty file is created atomically, so it needs no temporary file
+  const tempFile = bytes.length === 0 ? path : join(folder, `.${basename(path)}.${random.uuid()}`);
   try {
     {
-      await using handle = await open(draft, 'w', 0o600);
+      await using handle = await open(tempFile, 'w', 0o600);
       await handle.writeFile(bytes);
       await handle.datasync();
     }
-    await rename(draft, path);
+    await rename(tempFile, path);
   } catch (error) {
-    await rm(draft, { force: true }).catch(() => {});
+    await rm(tempFile, { force: true }).catch(() => {});
     throw error;
   }
   await nodeFileSystem.syncDirectory(folder);

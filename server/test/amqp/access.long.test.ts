@@ -1,24 +1,25 @@
-/** Permissions on indirect routes, and over time. */
+/** Tests AMQP permissions on indirect routes to a queue, and when permissions change while clients are connected. */
 import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
-import { channelOn, http, PASSWORD, send, texts } from './clients.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0', 'brokers.amqp.virtualHosts=["shop"]'];
 const IN_MEMORY = { durable: false, autoDelete: true };
-const KINDS = [
+const QUEUE_KINDS = [
   ['on a topic', {}],
   ['in memory', IN_MEMORY],
 ];
 
-async function must(node, request, body) {
+async function expectSuccess(node, request, body) {
   expect((await http(node, request, body)).status).toBeLessThan(300);
 }
-const addUser = (node, name, role = 'write') => must(node, `PUT v1/users/${name}`, { role, password: PASSWORD });
-const rule = (node, effect, operation, name, user = 'app') =>
-  must(node, 'POST v1/rules', { effect, user, operations: [operation], resource: 'topic', name });
-const setRole = (node, role) => must(node, 'PUT v1/users/app', { role });
+const addUser = (node, name, role = 'write') =>
+  expectSuccess(node, `PUT v1/users/${name}`, { role, password: PASSWORD });
+const addRule = (node, effect, operation, name, user = 'app') =>
+  expectSuccess(node, 'POST v1/rules', { effect, user, operations: [operation], resource: 'topic', name });
+const setRole = (node, role) => expectSuccess(node, 'PUT v1/users/app', { role });
 
 async function metric(node, name) {
   const text = await (await fetch(`${urlOf(node)}/metrics`)).text();
@@ -29,7 +30,7 @@ async function metric(node, name) {
 function withApp(options, run) {
   return withNode({ sets }, async (node) => {
     await addUser(node, 'app');
-    await rule(node, 'deny', 'write', 'payments');
+    await addRule(node, 'deny', 'write', 'payments');
     const operator = await channelOn(node);
     await operator.assertQueue('payments', options);
     await operator.bindQueue('payments', 'amq.direct', 'payments');
@@ -37,7 +38,7 @@ function withApp(options, run) {
   });
 }
 
-test.each(KINDS)('no route delivers a message to a forbidden queue %s', (_, options) =>
+test.each(QUEUE_KINDS)('no route delivers a message to a forbidden queue %s', (_, options) =>
   withApp(options, async ({ node, operator, app }) => {
     await app.assertExchange('bound', 'fanout');
     await app.bindExchange('amq.direct', 'bound', '');
@@ -50,14 +51,14 @@ test.each(KINDS)('no route delivers a message to a forbidden queue %s', (_, opti
       channel.publish(exchange, 'other', Buffer.from(exchange), { BCC: 'payments', headers: { 'x-delay': 1 } });
       expect(await channel.failed).toContain("access to queue 'payments'");
     }
-    expect(await texts(operator, 'payments')).toEqual([]);
+    expect(await drainQueue(operator, 'payments')).toEqual([]);
   }),
 );
 
 test('an exclusive queue accepts messages from any user who may write to the exchange that it is bound to', () =>
   withNode({ sets }, async (node) => {
     await addUser(node, 'app', 'none');
-    for (const name of ['amq.fanout', 'front']) await rule(node, 'allow', 'write', name);
+    for (const name of ['amq.fanout', 'front']) await addRule(node, 'allow', 'write', name);
     const [operator, app] = [await channelOn(node), await channelOn(node, { user: 'app' })];
     const { queue } = await operator.assertQueue('', { exclusive: true });
     await operator.assertExchange('front', 'fanout');
@@ -66,10 +67,10 @@ test('an exclusive queue accepts messages from any user who may write to the exc
     await send(app, 'amq.fanout', '', 'invited');
     app.publish('front', '', Buffer.from('through a forbidden exchange'));
     expect(await app.failed).toContain('ACCESS_REFUSED');
-    expect(await texts(operator, queue)).toEqual(['invited']);
+    expect(await drainQueue(operator, queue)).toEqual(['invited']);
   }));
 
-test.each(KINDS)(
+test.each(QUEUE_KINDS)(
   'a forbidden dead letter of a queue %s is held and counted, and sent once it is allowed',
   (_, options) =>
     withApp({}, async ({ node, operator, app }) => {
@@ -81,9 +82,9 @@ test.each(KINDS)(
       });
       await send(app, '', 'own', 'held');
       await expect.poll(() => metric(node, 'dead_letters')).toBe(1);
-      expect(await texts(operator, 'payments')).toEqual([]);
+      expect(await drainQueue(operator, 'payments')).toEqual([]);
       await setRole(node, 'admin');
-      await expect.poll(() => texts(operator, 'payments')).toEqual(['held']);
+      await expect.poll(() => drainQueue(operator, 'payments')).toEqual(['held']);
       expect(await metric(node, 'dead_letters')).toBe(1);
     }),
 );
@@ -97,17 +98,17 @@ test("an imported policy's dead letters have the importer's current rights, also
       const definition = { 'message-ttl': 0, 'dead-letter-exchange': '', 'dead-letter-routing-key': 'dead' };
       const queues = ['jobs', 'dead'].map((name) => ({ name }));
       await http(node, 'POST definitions/%2F', { queues, policies: [{ pattern: 'jobs', definition }] }, 'importer');
-      await must(node, 'DELETE v1/users/importer', {});
+      await expectSuccess(node, 'DELETE v1/users/importer', {});
       await send(await channelOn(node), '', 'jobs', 'held');
       await expect.poll(() => metric(node, 'dead_letters')).toBe(1);
       await node.stop();
       node = await start();
       await expect.poll(() => metric(node, 'dead_letters')).toBe(1);
       const channel = await channelOn(node);
-      expect(await texts(channel, 'dead')).toEqual([]);
+      expect(await drainQueue(channel, 'dead')).toEqual([]);
       await channel.consume('jobs', () => {});
       await channel.assertQueue('jobs');
-      await expect.poll(() => texts(channel, 'dead')).toEqual(['held']);
+      await expect.poll(() => drainQueue(channel, 'dead')).toEqual(['held']);
       expect(await channel.checkQueue('jobs')).toMatchObject({ consumerCount: 1 });
     } finally {
       await node.stop();
@@ -122,9 +123,9 @@ test('a delayed message for a queue in memory is held while its sender may not w
     await send(app, 'delayed', '', 'held', { headers: { 'x-delay': 1000 } });
     await setRole(node, 'read');
     await expect.poll(() => metric(node, 'delayed_messages')).toBe(1);
-    expect(await texts(operator, 'later')).toEqual([]);
+    expect(await drainQueue(operator, 'later')).toEqual([]);
     await setRole(node, 'write');
-    await expect.poll(() => texts(operator, 'later')).toEqual(['held']);
+    await expect.poll(() => drainQueue(operator, 'later')).toEqual(['held']);
   }));
 
 test.each([
@@ -137,7 +138,7 @@ test.each([
 ])('a rule for %s grants access to the virtual hosts / and shop: %j', (name, expected) =>
   withNode({ sets }, async (node) => {
     await addUser(node, 'app', 'none');
-    await rule(node, 'allow', 'read', name);
+    await addRule(node, 'allow', 'read', name);
     const opened = await Promise.allSettled(['/', 'shop'].map((vhost) => channelOn(node, { user: 'app', vhost })));
     expect(opened.map(({ status }) => status === 'fulfilled')).toEqual(expected);
   }),
@@ -145,8 +146,13 @@ test.each([
 
 test('revoking a permission ends consumers, subscriptions and commits; revoking the last one closes the connection', () =>
   withApp({}, async ({ node, operator, app }) => {
-    const as = () => channelOn(node, { user: 'app' });
-    const [stream, subscriber, replies, inTransaction] = [await as(), await as(), await as(), await as()];
+    const openAppChannel = () => channelOn(node, { user: 'app' });
+    const [stream, subscriber, replies, inTransaction] = [
+      await openAppChannel(),
+      await openAppChannel(),
+      await openAppChannel(),
+      await openAppChannel(),
+    ];
     await operator.assertQueue('log', { arguments: { 'x-queue-type': 'stream' } });
     await stream.prefetch(1);
     await stream.consume('log', () => {});
@@ -163,11 +169,11 @@ test('revoking a permission ends consumers, subscriptions and commits; revoking 
     plain.sendToQueue('jobs', Buffer.from('uncommitted'));
     await plain.checkQueue('jobs');
 
-    for (const name of ['log', 'payments', 'amq.topic']) await rule(node, 'deny', 'read', name);
-    await rule(node, 'deny', 'write', 'jobs');
+    for (const name of ['log', 'payments', 'amq.topic']) await addRule(node, 'deny', 'read', name);
+    await addRule(node, 'deny', 'write', 'jobs');
     for (const channel of [stream, app, subscriber]) expect(await channel.failed).toContain('ACCESS_REFUSED');
     await expect(tx(20)).rejects.toThrow();
-    expect(await texts(operator, 'jobs')).toEqual([]);
+    expect(await drainQueue(operator, 'jobs')).toEqual([]);
     await setRole(node, 'none');
     expect(await replies.closed).toContain("access to vhost '/' refused for user 'app'");
   }));

@@ -10,10 +10,10 @@ import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
 import { freePorts } from '../../../test/support/free-port.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
 import { command, configIn, inFolder, portOf, urlOf, withNode } from '../node-fixture.ts';
-import { channelOn, http, PASSWORD, send, texts } from './clients.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from './clients.ts';
 
 const BRIDGE = 'brokers.mqtt.amqpVirtualHost=/';
-const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 const [NOT_AUTHORIZED, NAME_INVALID, QUOTA_EXCEEDED] = [0x87, 0x90, 0x97];
 const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
 /** Adapts a server process's ports to the helpers written for in-process nodes. */
@@ -38,7 +38,7 @@ async function publish(peer, topic, payload, more = {}) {
   return answer.cmd === undefined ? answer : (answer.reasonCode ?? 0);
 }
 
-async function bound(channel, queue, key, options = {}) {
+async function declareAndBind(channel, queue, key, options = {}) {
   await channel.assertQueue(queue, options);
   await channel.bindQueue(queue, 'amq.topic', key);
 }
@@ -50,13 +50,13 @@ async function counts(node, to) {
   return [Number(count('messages')), Number(count('refused'))];
 }
 
-test('nothing crosses by default, and the setting needs the AMQP broker', async () => {
+test('nothing is bridged by default, and the setting requires the AMQP broker', async () => {
   await withNode({ sets: ['brokers.amqp.port=0'] }, async (node) => {
     const [channel, peer] = [await channelOn(node), await mqttOn(node, 'p', { filter: 'a/+' })];
-    await bound(channel, 'q', '#');
+    await declareAndBind(channel, 'q', '#');
     await send(channel, 'amq.topic', 'a.b', 'amqp');
     await publish(await mqttOn(node, 'other'), 'a/b', 'mqtt');
-    expect([await peer.take(1), await texts(channel, 'q')]).toEqual([['mqtt'], ['amqp']]);
+    expect([await peer.take(1), await drainQueue(channel, 'q')]).toEqual([['mqtt'], ['amqp']]);
   });
   await expect(withNode({ sets: [BRIDGE] }, async () => {})).rejects.toThrow('needs the AMQP broker');
   const sets = ['brokers.amqp.port=0', BRIDGE, 'brokers.mqtt.amqpFilters=["a/#/b"]'];
@@ -64,24 +64,27 @@ test('nothing crosses by default, and the setting needs the AMQP broker', async 
   expect(checked.error + checked.out).toContain('amqpFilters[0]');
 });
 
-test('messages cross when the configuration lists AMQP before MQTT', () => {
+test('messages are bridged when the configuration lists AMQP before MQTT', () => {
   const change = (config) => ({
     ...config,
     brokers: config.brokers.toSorted((one, other) => one.name.localeCompare(other.name)),
   });
   return withNode({ sets: ['brokers.amqp.port=0', BRIDGE], change }, async (node) => {
     const [channel, peer] = [await channelOn(node), await mqttOn(node, 's', { filter: 'down/+' })];
-    await bound(channel, 'q', 'up.*');
+    await declareAndBind(channel, 'q', 'up.*');
     await send(channel, 'amq.topic', 'down.a', 'amqp');
     await publish(await mqttOn(node, 'p'), 'up/a', 'mqtt');
-    expect([await peer.take(1), await texts(channel, 'q')]).toEqual([['amqp'], ['mqtt']]);
+    expect([await peer.take(1), await drainQueue(channel, 'q')]).toEqual([['amqp'], ['mqtt']]);
   });
 });
 
-test('messages cross once and in order in both directions, and only where a binding matches', () =>
+test('messages are bridged once and in order in both directions, and only where a binding matches', () =>
   withBridge(async (node, channel) => {
-    await bound(channel, 'q', 'a.*');
-    const [subscriber, publisher] = [await mqttOn(node, 's', { filter: 'a/#' }), await mqttOn(node, 'p', KEPT)];
+    await declareAndBind(channel, 'q', 'a.*');
+    const [subscriber, publisher] = [
+      await mqttOn(node, 's', { filter: 'a/#' }),
+      await mqttOn(node, 'p', PERSISTENT_SESSION),
+    ];
     const up = times(600, (at) => `up ${at}`);
     for (const [at, payload] of up.entries())
       publisher.send({ cmd: 'publish', topic: 'a/b', payload, qos: at < 590 ? at % 2 : 2, messageId: at + 1 });
@@ -99,7 +102,7 @@ test('messages cross once and in order in both directions, and only where a bind
 
 test('names and properties are converted, so that a request gets its reply', () =>
   withBridge(async (node, channel) => {
-    await bound(channel, 'q', 'ask.#');
+    await declareAndBind(channel, 'q', 'ask.#');
     const device = await mqttOn(node, 'd', { filter: 'reply/d' });
     const properties = {
       contentType: 'text/plain',
@@ -178,18 +181,18 @@ test('AMQP 1.0 clients exchange requests and replies with MQTT clients', () =>
     connection.close();
   }));
 
-test('wills of both clean and persistent sessions cross', () =>
+test('wills of both clean and persistent sessions are bridged', () =>
   withBridge(async (node, channel) => {
-    await bound(channel, 'q', 'state.*');
-    for (const [at, options] of [{}, KEPT].entries()) {
+    await declareAndBind(channel, 'q', 'state.*');
+    for (const [at, options] of [{}, PERSISTENT_SESSION].entries()) {
       const will = { topic: `state/${at}`, payload: Buffer.from('offline'), qos: at };
       (await mqttOn(node, `d${at}`, { ...options, will })).drop();
       await publish(await mqttOn(node, `d${at}`, options), will.topic, 'online');
-      expect(await texts(channel, 'q')).toEqual(['offline', 'online']);
+      expect(await drainQueue(channel, 'q')).toEqual(['offline', 'online']);
     }
   }));
 
-test('only the chosen virtual host and names cross, also through other exchanges', () =>
+test('only the configured virtual host and topic names are bridged, also through other exchanges', () =>
   withBridge(
     async (node, outside) => {
       const [channel, device] = [await channelOn(node, { vhost: 'iot' }), await mqttOn(node, 'd', { filter: '#' })];
@@ -197,9 +200,9 @@ test('only the chosen virtual host and names cross, also through other exchanges
       channel.on('return', ({ fields }) => returned.push(fields.routingKey));
       await send(outside, 'amq.topic', 'down.a', 'other host');
       await send(channel, 'amq.direct', 'down.a', 'other exchange');
-      const staying = ['internal.a', 'down.#', 'down.\u0001', '', '$SYS.a'];
-      for (const key of [...staying, 'down.a']) await send(channel, 'amq.topic', key, key, { mandatory: true });
-      expect(returned).toEqual(staying);
+      const notBridged = ['internal.a', 'down.#', 'down.\u0001', '', '$SYS.a'];
+      for (const key of [...notBridged, 'down.a']) await send(channel, 'amq.topic', key, key, { mandatory: true });
+      expect(returned).toEqual(notBridged);
       await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'fanout' } });
       await channel.bindExchange('amq.topic', 'later', '');
       await send(channel, 'later', 'down.a', 'next hour', { headers: { 'x-delay': 3_600_000 } });
@@ -212,14 +215,14 @@ test('only the chosen virtual host and names cross, also through other exchanges
 test('a queue on the topic of an MQTT name gets each message once', () =>
   withBridge(
     async (node, channel) => {
-      await bound(channel, 'orders', 'orders');
-      await bound(channel, 'sensors', 'sensors.#');
+      await declareAndBind(channel, 'orders', 'orders');
+      await declareAndBind(channel, 'sensors', 'sensors.#');
       await channel.assertQueue('unbound');
       const [subscriber, publisher] = [await mqttOn(node, 's', { filter: '#' }), await mqttOn(node, 'p')];
       for (const name of ['orders', 'sensors/a']) await publish(publisher, name, 'mqtt');
       for (const key of ['orders', 'sensors.a', 'unbound']) await send(channel, 'amq.topic', key, 'amqp');
-      for (const queue of ['orders', 'sensors']) expect(await texts(channel, queue)).toEqual(['mqtt', 'amqp']);
-      expect(await texts(channel, 'unbound')).toEqual([]);
+      for (const queue of ['orders', 'sensors']) expect(await drainQueue(channel, queue)).toEqual(['mqtt', 'amqp']);
+      expect(await drainQueue(channel, 'unbound')).toEqual([]);
       expect((await subscriber.atLeast(4)).sort()).toEqual(['amqp', 'amqp', 'mqtt', 'mqtt']);
     },
     ['brokers.mqtt.mappings=[{"match":"sensors/#","topic":"sensors"}]'],
@@ -228,38 +231,46 @@ test('a queue on the topic of an MQTT name gets each message once', () =>
 test.each([
   ['q', ['3', '1', '2', 'will']],
   ['amq.topic', []],
-])('an MQTT message skips only the queues that need the lost permission for %s', (name, inOther) =>
-  withBridge(async (node, operator) => {
-    await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
-    for (const queue of ['q', 'other']) await bound(operator, queue, '#');
-    const subscriber = await mqttOn(node, 's', { filter: 'a/#' });
-    const will = { topic: 'a/b', payload: Buffer.from('will'), qos: 1 };
-    const device = await mqttOn(node, 'd', { user: 'app', ...KEPT, will });
-    const old = await mqttOn(node, 'old', { user: 'app', version: 4 });
-    await publish(device, 'a/b', 'before');
-    await http(node, 'POST v1/rules', { effect: 'deny', user: 'app', operations: ['write'], resource: 'topic', name });
-    expect(await publish(old, 'a/b', '3')).toBe(0);
-    for (const qos of [1, 2]) expect(await publish(device, 'a/b', `${qos}`, { qos })).toBe(0);
-    device.drop();
-    expect(await subscriber.take(5)).toEqual(['before', '3', '1', '2', 'will']);
-    expect(await counts(node, 'amqp')).toEqual([1 + inOther.length, 4]);
-    const channel = await channelOn(node, { user: 'app' });
-    channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
-    expect(await channel.failed).toContain('ACCESS_REFUSED');
-    await send(operator, 'amq.topic', 'a.b', 'after');
-    expect(await subscriber.take(1)).toEqual(['after']);
-    expect(await texts(operator, 'q')).toEqual(['before', 'after']);
-    expect(await texts(operator, 'other')).toEqual(['before', ...inOther, 'after']);
-  }),
+])(
+  'when its publisher loses permission for %s, an MQTT message skips only the queues that need that permission',
+  (name, inOther) =>
+    withBridge(async (node, operator) => {
+      await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
+      for (const queue of ['q', 'other']) await declareAndBind(operator, queue, '#');
+      const subscriber = await mqttOn(node, 's', { filter: 'a/#' });
+      const will = { topic: 'a/b', payload: Buffer.from('will'), qos: 1 };
+      const device = await mqttOn(node, 'd', { user: 'app', ...PERSISTENT_SESSION, will });
+      const old = await mqttOn(node, 'old', { user: 'app', version: 4 });
+      await publish(device, 'a/b', 'before');
+      await http(node, 'POST v1/rules', {
+        effect: 'deny',
+        user: 'app',
+        operations: ['write'],
+        resource: 'topic',
+        name,
+      });
+      expect(await publish(old, 'a/b', '3')).toBe(0);
+      for (const qos of [1, 2]) expect(await publish(device, 'a/b', `${qos}`, { qos })).toBe(0);
+      device.drop();
+      expect(await subscriber.take(5)).toEqual(['before', '3', '1', '2', 'will']);
+      expect(await counts(node, 'amqp')).toEqual([1 + inOther.length, 4]);
+      const channel = await channelOn(node, { user: 'app' });
+      channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
+      expect(await channel.failed).toContain('ACCESS_REFUSED');
+      await send(operator, 'amq.topic', 'a.b', 'after');
+      expect(await subscriber.take(1)).toEqual(['after']);
+      expect(await drainQueue(operator, 'q')).toEqual(['before', 'after']);
+      expect(await drainQueue(operator, 'other')).toEqual(['before', ...inOther, 'after']);
+    }),
 );
 
 test('a publisher that loses permission for the MQTT topic name stores nothing on either side', () =>
   withBridge(async (node, operator) => {
     await http(node, 'PUT v1/users/app', { role: 'write', password: PASSWORD });
-    await bound(operator, 'q', 'a.b');
+    await declareAndBind(operator, 'q', 'a.b');
     const subscriber = await mqttOn(node, 's', { filter: 'a/#' });
     const will = { topic: 'a/b', payload: Buffer.from('will') };
-    const device = await mqttOn(node, 'd', { user: 'app', ...KEPT, will });
+    const device = await mqttOn(node, 'd', { user: 'app', ...PERSISTENT_SESSION, will });
     const channel = await channelOn(node, { user: 'app' });
     await publish(device, 'a/b', 'up');
     await send(channel, 'amq.topic', 'a.b', 'down');
@@ -269,15 +280,17 @@ test('a publisher that loses permission for the MQTT topic name stores nothing o
     channel.publish('amq.topic', 'a.b', Buffer.from('denied'));
     expect(await channel.failed).toContain('ACCESS_REFUSED');
     device.drop();
-    expect(await publish(await mqttOn(node, 'd', { user: 'app', ...KEPT }), 'a/unbound', 'unbound')).toBe(0);
+    expect(await publish(await mqttOn(node, 'd', { user: 'app', ...PERSISTENT_SESSION }), 'a/unbound', 'unbound')).toBe(
+      0,
+    );
     expect(await subscriber.take(3)).toEqual(['up', 'down', 'unbound']);
-    expect(await texts(operator, 'q')).toEqual(['up', 'down']);
+    expect(await drainQueue(operator, 'q')).toEqual(['up', 'down']);
   }));
 
 test('a message beyond a limit of either side is stored on neither', () =>
   withBridge(
     async (node, channel) => {
-      await bound(channel, 'q', 'a.*');
+      await declareAndBind(channel, 'q', 'a.*');
       const [subscriber, device] = [await mqttOn(node, 's', { filter: 'a/#' }), await mqttOn(node, 'd')];
       const headers = (count, size) => ({
         properties: { userProperties: Object.fromEntries(times(count, (at) => [`h${at}`, 'x'.repeat(size)])) },
@@ -295,7 +308,7 @@ test('a message beyond a limit of either side is stored on neither', () =>
       channel.publish('amq.topic', 'small', Buffer.alloc(4096));
       expect(await channel.failed).toContain('406');
       expect(await counts(node, 'mqtt')).toEqual([0, 1]);
-      for (const got of [await subscriber.atLeast(1), await texts(await channelOn(node), 'q')])
+      for (const got of [await subscriber.atLeast(1), await drainQueue(await channelOn(node), 'q')])
         expect(got.map(({ length }) => length)).toEqual([1_000_000]);
     },
     ['brokers.amqp.maxMessageBytes=1000000'],
@@ -303,14 +316,14 @@ test('a message beyond a limit of either side is stored on neither', () =>
 
 test('a full queue with reject-publish refuses the message, and the other receivers get it', () =>
   withBridge(async (node, channel) => {
-    await bound(channel, 'full', 'a.*', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
-    await bound(channel, 'roomy', 'a.*');
+    await declareAndBind(channel, 'full', 'a.*', { maxLength: 1, arguments: { 'x-overflow': 'reject-publish' } });
+    await declareAndBind(channel, 'roomy', 'a.*');
     const [subscriber, device] = [await mqttOn(node, 's', { filter: 'a/#' }), await mqttOn(node, 'd')];
     expect([await publish(device, 'a/b', '1'), await publish(device, 'a/b', '2')]).toEqual([0, QUOTA_EXCEEDED]);
     expect(await publish(await mqttOn(node, 'old', { version: 4 }), 'a/b', '3')).toBe('closed');
     await expect(send(channel, 'amq.topic', 'a.b', '4')).rejects.toThrow('nacked');
-    expect(await texts(channel, 'full')).toEqual(['1']);
-    expect(await texts(channel, 'roomy')).toEqual(['1', '2', '3', '4']);
+    expect(await drainQueue(channel, 'full')).toEqual(['1']);
+    expect(await drainQueue(channel, 'roomy')).toEqual(['1', '2', '3', '4']);
     expect(await subscriber.take(4)).toEqual(['1', '2', '3', '4']);
     expect(await counts(node, 'amqp')).toEqual([1, 2]);
   }));
@@ -320,7 +333,7 @@ test('a message that arrives before the AMQP broker has started waits for it', (
     const [mqtt] = await freePorts(1);
     const config = await configIn(folder, ['brokers.amqp.port=0', `brokers.mqtt.port=${mqtt}`, BRIDGE]);
     let node = await startNode(config, { logger: silentLogger });
-    await bound(await channelOn(node), 'q', 'a.*');
+    await declareAndBind(await channelOn(node), 'q', 'a.*');
     await node.stop();
     let answer: Promise<unknown> | undefined;
     const startingLate = ({ definition, ...broker }) => {
@@ -337,7 +350,7 @@ test('a message that arrives before the AMQP broker has started waits for it', (
     node = await startNode({ ...config, brokers }, { logger: silentLogger });
     try {
       expect(await answer).toMatchObject({ cmd: 'puback', reasonCode: 0 });
-      expect(await texts(await channelOn(node), 'q')).toEqual(['early']);
+      expect(await drainQueue(await channelOn(node), 'q')).toEqual(['early']);
     } finally {
       await node.stop();
     }
@@ -345,7 +358,7 @@ test('a message that arrives before the AMQP broker has started waits for it', (
 
 /** Publishes continuously from both sides and calls `interrupt` partway through. @returns the acknowledged messages */
 async function publishUntil(node, round, interrupt) {
-  const [channel, device] = [await channelOn(node), await mqttOn(node, `p${round}`, KEPT)];
+  const [channel, device] = [await channelOn(node), await mqttOn(node, `p${round}`, PERSISTENT_SESSION)];
   const acknowledged = [];
   for (let at = 1; at <= 300; at++) {
     device.send({ cmd: 'publish', topic: 'a/b', payload: `up ${round} ${at}`, qos: at % 10 ? 1 : 2, messageId: at });
@@ -368,7 +381,7 @@ async function expectOnBothSides(node, acknowledged) {
   await (await channelOn(node)).consume('q', ({ content }) => inQueue.add(`${content}`), { noAck: true });
   let subscriber: Peer;
   const connect = async () => {
-    subscriber = await mqttOn(node, 's', KEPT);
+    subscriber = await mqttOn(node, 's', PERSISTENT_SESSION);
     return subscriber.connack.sessionPresent;
   };
   await expect.poll(connect).toBe(true);
@@ -389,8 +402,8 @@ test('acknowledged messages are on both sides after kill -9 and after a clean st
     };
     try {
       let node = await start();
-      await bound(await channelOn(node), 'q', 'a.*');
-      await (await mqttOn(node, 's', { ...KEPT, filter: 'a/#' })).leave();
+      await declareAndBind(await channelOn(node), 'q', 'a.*');
+      await (await mqttOn(node, 's', { ...PERSISTENT_SESSION, filter: 'a/#' })).leave();
       const killed = await publishUntil(node, 1, () => server.kill());
       node = await start();
       await mqttOn(node, 'w', { will: { topic: 'a/w', payload: Buffer.from('will'), qos: 1 } });
@@ -401,7 +414,7 @@ test('acknowledged messages are on both sides after kill -9 and after a clean st
     }
   }));
 
-test("messages cross between nodes and survive the loss of their publishers' node", { timeout: 180_000 }, () =>
+test("messages are bridged between nodes and survive the loss of their publishers' node", { timeout: 180_000 }, () =>
   inFolder(async (folder) => {
     const cluster = new ClusterNodes({ folder, amqp: true, sets: [BRIDGE] });
     try {
@@ -409,15 +422,15 @@ test("messages cross between nodes and survive the loss of their publishers' nod
       await cluster.allUp();
       const [first, second, third] = cluster.ids.map((id) => asNode(cluster.portsOf(id)));
       const channel = await channelOn(second);
-      await bound(channel, 'q', 'a.*');
-      await bound(channel, 'private', 'b.*', { exclusive: true });
+      await declareAndBind(channel, 'q', 'a.*');
+      await declareAndBind(channel, 'private', 'b.*', { exclusive: true });
       const live = await mqttOn(third, 'live', { filter: 'b/#' });
       expect(await publish(await mqttOn(first, 'd'), 'b/c', 'up')).toBe(0);
       await send(await channelOn(first), 'amq.topic', 'b.c', 'down', { persistent: true });
-      expect(await texts(channel, 'private')).toEqual(['up', 'down']);
+      expect(await drainQueue(channel, 'private')).toEqual(['up', 'down']);
       expect(await live.atLeast(2)).toEqual(['up', 'down']);
 
-      await (await mqttOn(third, 's', { ...KEPT, filter: 'a/#' })).leave();
+      await (await mqttOn(third, 's', { ...PERSISTENT_SESSION, filter: 'a/#' })).leave();
       const acknowledged = await publishUntil(first, 1, () => cluster.node(cluster.ids[0]).kill());
       await expectOnBothSides(third, acknowledged);
     } finally {

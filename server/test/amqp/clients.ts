@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest';
 import { portOf, urlOf } from '../node-fixture.ts';
 
 export const PASSWORD = 'a-secret-word';
-export const SOON = { timeout: 20_000 };
+export const POLL_OPTIONS = { timeout: 20_000 };
 
 /** Opens a confirm channel on its own connection, which is closed when the test ends. */
 export async function channelOn(node, { vhost = '/', user, ...options } = {}) {
@@ -25,9 +25,9 @@ export function send(channel, exchange, key, text, options = {}) {
 }
 
 /** Consumes all messages in the queue and returns their bodies. */
-export async function texts(channel, queue) {
+export async function drainQueue(channel, queue) {
   const got = await channel.get(queue, { noAck: true });
-  return got ? [`${got.content}`, ...(await texts(channel, queue))] : [];
+  return got ? [`${got.content}`, ...(await drainQueue(channel, queue))] : [];
 }
 
 export async function http(node, request, body, user) {

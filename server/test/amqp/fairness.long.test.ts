@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { withNode } from '../node-fixture.ts';
-import { channelOn, SOON, send } from './clients.ts';
+import { channelOn, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];
 
@@ -16,10 +16,10 @@ test('queues take turns under the prefetch limit of a channel', () =>
     const got = [];
     for (const queue of queues) await channel.consume(queue, (message) => got.push(message));
     for (let i = 0; i < 8; i++) {
-      await expect.poll(() => got.length, { ...SOON, interval: 2 }).toBe(i + 1);
+      await expect.poll(() => got.length, { ...POLL_OPTIONS, interval: 2 }).toBe(i + 1);
       channel.ack(got[i]);
     }
-    await expect.poll(() => got.map(({ content }) => content).join(''), SOON).toBe('abcabcabc');
+    await expect.poll(() => got.map(({ content }) => content).join(''), POLL_OPTIONS).toBe('abcabcabc');
   }));
 
 test('prefetch without global is per consumer, also for py-amqp', () =>
@@ -32,5 +32,5 @@ test('prefetch without global is per consumer, also for py-amqp', () =>
       await channel.consume(queue, ({ content }) => got.push(`${content}`));
       for (const n of [1, 2]) await send(channel, '', queue, queue + n);
     }
-    await expect.poll(() => got, SOON).toEqual(['a1', 'b1']);
+    await expect.poll(() => got, POLL_OPTIONS).toEqual(['a1', 'b1']);
   }));

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { withNode } from '../node-fixture.ts';
-import { channelOn, http, SOON, send, texts } from './clients.ts';
+import { channelOn, drainQueue, http, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];
 const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
@@ -11,7 +11,7 @@ test.each([
   ['CC keys', 1000, (count) => ({ CC: times(count, String) }), '406'],
   ['BCC keys', 1000, (count) => ({ BCC: times(count, String) }), '406'],
   ['values', 10_000, (count) => ({ list: times(count - 1, () => null) }), '501'],
-])('a message is limited in its %s to %i, over AMQP and HTTP', (_, most, headersOf, code) =>
+])("a message's %s are limited to %i, over AMQP and HTTP", (_, limit, headersOf, code) =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     await channel.assertQueue('q');
@@ -19,11 +19,11 @@ test.each([
       const body = { routing_key: 'q', payload: 'http', properties: { headers: headersOf(count) } };
       return (await http(node, 'POST exchanges/%2F/amq.default/publish', body)).status;
     };
-    await send(channel, '', 'q', 'amqp', { headers: headersOf(most) });
-    expect([await post(most), await post(most + 1)]).toEqual([200, 400]);
-    channel.sendToQueue('q', Buffer.from('too many'), { headers: headersOf(most + 1) });
+    await send(channel, '', 'q', 'amqp', { headers: headersOf(limit) });
+    expect([await post(limit), await post(limit + 1)]).toEqual([200, 400]);
+    channel.sendToQueue('q', Buffer.from('too many'), { headers: headersOf(limit + 1) });
     expect(await Promise.race([channel.failed, channel.closed])).toContain(code);
-    expect(await texts(await channelOn(node), 'q')).toEqual(['amqp', 'http']);
+    expect(await drainQueue(await channelOn(node), 'q')).toEqual(['amqp', 'http']);
   }),
 );
 
@@ -44,8 +44,8 @@ test('a fanout that pauses keeps the order in each queue and is visible to the n
     expect(await channel.checkQueue('q194')).toMatchObject({ messageCount: 20 });
     await channel.waitForConfirms();
     expect(await channel.purgeQueue('q197')).toEqual({ messageCount: 20 });
-    for (const queue of ['q0', 'q198']) expect(await texts(channel, queue)).toEqual(bodies);
-    expect(await texts(channel, 'q199')).toEqual(bodies.flatMap((body, at) => [body, `after ${at}`]));
+    for (const queue of ['q0', 'q198']) expect(await drainQueue(channel, queue)).toEqual(bodies);
+    expect(await drainQueue(channel, 'q199')).toEqual(bodies.flatMap((body, at) => [body, `after ${at}`]));
     const got = [];
     await channel.consume('q196', ({ content }) => got.push(`${content}`));
     await expect.poll(() => got.length).toBe(20);
@@ -60,7 +60,7 @@ test('a queue accepts a message of just under 16 MiB by default, including as a 
     const body = 'x'.repeat(16 * 2 ** 20 - 4096);
     await send(channel, '', 'q', body);
     channel.reject(await channel.get('q'), false);
-    await expect.poll(async () => (await texts(channel, 'dead'))[0]?.length, SOON).toBe(body.length);
+    await expect.poll(async () => (await drainQueue(channel, 'dead'))[0]?.length, POLL_OPTIONS).toBe(body.length);
     channel.sendToQueue('q', Buffer.alloc(16 * 2 ** 20));
     expect(await channel.failed).toContain('406');
   }));

@@ -3,7 +3,7 @@ import { silentLogger } from '@robustmq/core';
 import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { configIn, inFolder, urlOf, withNode } from '../node-fixture.ts';
-import { channelOn, http, PASSWORD, send, texts } from './clients.ts';
+import { channelOn, drainQueue, http, PASSWORD, send } from './clients.ts';
 
 /** Definitions exported by RabbitMQ 3.10. */
 const DEFINITIONS = JSON.parse(readFileSync(new URL('rabbitmq-definitions.json', import.meta.url), 'utf8'));
@@ -32,7 +32,10 @@ test("RabbitMQ's definitions are imported, survive a restart and are exported ag
 
       const channel = await channelOn(node, { vhost: 'shop' });
       await send(channel, 'orders', 'eu.de', 'order', { headers: { kind: 'invoice', version: 2 } });
-      expect([await texts(channel, 'orders.eu'), await texts(channel, 'invoices')]).toEqual([['order'], ['order']]);
+      expect([await drainQueue(channel, 'orders.eu'), await drainQueue(channel, 'invoices')]).toEqual([
+        ['order'],
+        ['order'],
+      ]);
       // the policy applies, but is not part of the queue's declaration
       for (let i = 0; i < 12; i++) await send(channel, '', 'left over', 'x');
       expect(await channel.assertQueue('left over')).toMatchObject({ messageCount: 10 });
@@ -47,19 +50,19 @@ test('imported permissions apply over AMQP and HTTP, and only in their virtual h
     await http(node, 'POST definitions', { ...DEFINITIONS, permissions: [...DEFINITIONS.permissions, bob] });
     for (const user of ['alice', 'bob', 'eve'])
       await http(node, `PUT v1/users/${user}`, { role: 'none', password: PASSWORD });
-    const as = (user, vhost = 'shop') => channelOn(node, { user, vhost });
-    await send(await as('alice'), 'orders', 'eu.fr', 'allowed', { userId: 'alice' });
-    await send(await as('bob', '/'), '', 'jobs', 'allowed');
-    await expect(as('bob')).rejects.toThrow('ConnectionClose');
-    await expect((await as('alice')).assertQueue('orders2')).rejects.toThrow('ACCESS_REFUSED');
-    await expect((await as('alice')).assertQueue('orders', { deadLetterExchange: 'rest' })).rejects.toThrow(
+    const channelAs = (user, vhost = 'shop') => channelOn(node, { user, vhost });
+    await send(await channelAs('alice'), 'orders', 'eu.fr', 'allowed', { userId: 'alice' });
+    await send(await channelAs('bob', '/'), '', 'jobs', 'allowed');
+    await expect(channelAs('bob')).rejects.toThrow('ConnectionClose');
+    await expect((await channelAs('alice')).assertQueue('orders2')).rejects.toThrow('ACCESS_REFUSED');
+    await expect((await channelAs('alice')).assertQueue('orders', { deadLetterExchange: 'rest' })).rejects.toThrow(
       "exchange 'rest'",
     );
     for (const [options, refusal] of [
       [{ headers: { kind: 'invoice', version: 2 } }, "access to queue 'invoices'"],
       [{ userId: 'bob' }, "user_id property set to 'bob' but authenticated user was 'alice'"],
     ]) {
-      const channel = await as('alice');
+      const channel = await channelAs('alice');
       channel.publish('orders', 'eu.fr', Buffer.from('refused'), options);
       expect(await channel.failed).toContain(refusal);
     }
@@ -84,7 +87,7 @@ test('imported permissions apply over AMQP and HTTP, and only in their virtual h
         expect([request, status === 200 ? json : [401, 404].includes(status) && []]).toEqual([request, []]);
       }
     expect((await http(node, 'GET definitions')).json).toEqual(before);
-    expect(await texts(await as('alice'), 'orders.eu')).toEqual(['allowed']);
+    expect(await drainQueue(await channelAs('alice'), 'orders.eu')).toEqual(['allowed']);
   }));
 
 test("queues, exchanges, bindings and messages are managed with RabbitMQ's requests and statuses", () =>

@@ -11,13 +11,13 @@ import { ClusterNodes } from '../../../test/support/cluster-nodes.ts';
 import { KafkaWire } from '../../../test/support/kafka-wire.ts';
 import { CODES, RemotingWire } from '../../../test/support/remoting-wire.ts';
 import { command, portOf, urlOf, withNode } from '../node-fixture.ts';
-import { channelOn, http, PASSWORD, SOON, send, texts } from './clients.ts';
+import { channelOn, drainQueue, http, PASSWORD, POLL_OPTIONS, send } from './clients.ts';
 
 const sets = ['brokers.amqp.port=0'];
 const POLICY_VIOLATION = 44;
 const INVALID_RECORD = 87;
 const QUOTA_EXCEEDED = 0x97;
-const limited = (maxLength, more = {}) => ({ maxLength, overflow: 'reject-publish', ...more });
+const rejectWhenFull = (maxLength, more = {}) => ({ maxLength, overflow: 'reject-publish', ...more });
 
 async function produce(port, topic, partition, value, priority) {
   const headers = priority === undefined ? [] : [{ key: 'robust.amqp.priority', value: Buffer.from(`${priority}`) }];
@@ -37,7 +37,7 @@ async function publish(node, topic, values) {
   return await Promise.all([...values].map(reasonOf)).finally(() => client.endAsync(true));
 }
 
-async function delay(channel, queue, values) {
+async function publishDelayed(channel, queue, values) {
   await channel.assertExchange('later', 'x-delayed-message', { arguments: { 'x-delayed-type': 'direct' } });
   await channel.bindQueue(queue, 'later', queue);
   await Promise.all([...values].map((value) => send(channel, 'later', queue, value, { headers: { 'x-delay': 50 } })));
@@ -50,7 +50,7 @@ async function metric(node, name) {
 
 async function takeAll(channel, queue, count) {
   const got = [];
-  await expect.poll(async () => got.push(...(await texts(channel, queue))), SOON).toBe(count);
+  await expect.poll(async () => got.push(...(await drainQueue(channel, queue))), POLL_OPTIONS).toBe(count);
   return got;
 }
 
@@ -65,7 +65,7 @@ test('a queue that would change how an existing topic treats its records needs a
       ['events', {}],
       ['events', { arguments: { 'x-queue-type': 'stream' } }],
       ['compacted', {}],
-      ['prepared', limited(1)],
+      ['prepared', rejectWhenFull(1)],
       ['prepared', { maxPriority: 1 }],
     ]) {
       const app = await channelOn(node, { user: 'app' });
@@ -104,7 +104,7 @@ test('a topic that was never used or configured takes the retention of a queue, 
 test('a full queue rejects each protocol with its own error, and priorities apply', () =>
   withNode({ sets: [...sets, 'brokers.rocketmq.port=0', 'brokers.rocketmq.remoting.port=0'] }, async (node) => {
     const channel = await channelOn(node);
-    await channel.assertQueue('q', limited(5, { maxPriority: 3 }));
+    await channel.assertQueue('q', rejectWhenFull(5, { maxPriority: 3 }));
     const kafka = portOf(node, 'kafka');
     const rocket = new RemotingWire(node.listeners().find(({ protocol }) => /remoting/.test(protocol)).port);
     onTestFinished(() => rocket.close());
@@ -117,16 +117,16 @@ test('a full queue rejects each protocol with its own error, and priorities appl
     expect(await rocket.ask(CODES.send, fields, 'full')).toMatchObject({ remark: expect.stringContaining('no room') });
     expect((await http(node, 'POST v1/topics/q/records', { records: [{ value: 'full' }] })).status).toBe(429);
     expect(await metric(node, 'robust_amqp_appends_refused_total')).toBeGreaterThanOrEqual(9);
-    expect(await texts(channel, 'q')).toEqual(['kafka', 'rocket', 'a', 'b', 'c']);
+    expect(await drainQueue(channel, 'q')).toEqual(['kafka', 'rocket', 'a', 'b', 'c']);
   }));
 
 test('delayed messages wait until a full queue has capacity', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
-    await channel.assertQueue('q', limited(3));
-    await delay(channel, 'q', 'abcdefg');
-    await expect.poll(() => metric(node, 'robust_later_postponed_total'), SOON).toBeGreaterThanOrEqual(4);
-    await expect.poll(async () => (await channel.checkQueue('q')).messageCount, SOON).toBe(3);
+    await channel.assertQueue('q', rejectWhenFull(3));
+    await publishDelayed(channel, 'q', 'abcdefg');
+    await expect.poll(() => metric(node, 'robust_later_postponed_total'), POLL_OPTIONS).toBeGreaterThanOrEqual(4);
+    await expect.poll(async () => (await channel.checkQueue('q')).messageCount, POLL_OPTIONS).toBe(3);
     expect((await takeAll(channel, 'q', 7)).sort().join('')).toBe('abcdefg');
   }));
 
@@ -140,34 +140,34 @@ test('limits, priorities, holds and fair prefetch survive a failover and kill -9
   });
   await nodes.begin();
   const connect = (id) => channelOn({ listeners: () => [{ protocol: 'amqp', port: nodes.portsOf(id).amqp }] });
-  const brief = { retention: { ms: 1 } };
-  for (const name of ['earlier', 'free']) await nodes.admin(1, 'POST', 'topics', { name, settings: brief });
+  const shortRetention = { retention: { ms: 1 } };
+  for (const name of ['earlier', 'free']) await nodes.admin(1, 'POST', 'topics', { name, settings: shortRetention });
   const setup = await connect(1);
-  const turns = ['earlier', 'altered'];
-  for (const queue of turns) await setup.assertQueue(queue);
-  await nodes.admin(1, 'PATCH', 'topics/altered', { settings: brief });
-  await setup.assertQueue('full', limited(2, { maxPriority: 1 }));
-  for (const topic of [...turns, 'full']) await nodes.move(topic, 0, 1);
+  const sharedPrefetchQueues = ['earlier', 'altered'];
+  for (const queue of sharedPrefetchQueues) await setup.assertQueue(queue);
+  await nodes.admin(1, 'PATCH', 'topics/altered', { settings: shortRetention });
+  await setup.assertQueue('full', rejectWhenFull(2, { maxPriority: 1 }));
+  for (const topic of [...sharedPrefetchQueues, 'full']) await nodes.move(topic, 0, 1);
   await nodes.move('full', 1, 2);
-  for (const queue of turns) for (const n of '123') await send(setup, '', queue, queue[0] + n);
+  for (const queue of sharedPrefetchQueues) for (const n of '123') await send(setup, '', queue, queue[0] + n);
   await send(setup, '', 'full', 'low');
   expect(await produce(await nodes.portOf('full', 1), 'full', 1, 'high', 1)).toBe(0);
-  await delay(setup, 'full', 'xy');
+  await publishDelayed(setup, 'full', 'xy');
 
   const check = async (id) => {
     const produceTo = async (topic, shard, priority) =>
       produce(await nodes.portOf(topic, shard), topic, shard, 'new', priority);
-    await expect.poll(() => produceTo('full', 0), SOON).toBe(POLICY_VIOLATION);
-    await expect.poll(() => produceTo('full', 1, 1), SOON).toBe(POLICY_VIOLATION);
+    await expect.poll(() => produceTo('full', 0), POLL_OPTIONS).toBe(POLICY_VIOLATION);
+    await expect.poll(() => produceTo('full', 1, 1), POLL_OPTIONS).toBe(POLICY_VIOLATION);
     expect(await produceTo('full', 1)).toBe(INVALID_RECORD);
-    // retention runs: it empties a topic without a queue
-    await expect.poll(() => produceTo('free', 0), SOON).toBe(0);
+    // Retention is running, as shown by its emptying a topic that has no queue.
+    await expect.poll(() => produceTo('free', 0), POLL_OPTIONS).toBe(0);
     const size = async (topic) => {
       const [{ offsets }] = JSON.parse(await nodes.admin(id, 'GET', `topics/${topic}`)).shards;
       return offsets.committed - offsets.logStart;
     };
-    await expect.poll(() => size('free'), SOON).toBe(0);
-    for (const topic of turns) await expect.poll(() => size(topic), SOON).toBe(3);
+    await expect.poll(() => size('free'), POLL_OPTIONS).toBe(0);
+    for (const topic of sharedPrefetchQueues) await expect.poll(() => size(topic), POLL_OPTIONS).toBe(3);
     const channel = await connect(id);
     expect((await channel.checkQueue('full')).messageCount).toBe(2);
     return channel;
@@ -177,11 +177,11 @@ test('limits, priorities, holds and fair prefetch survive a failover and kill -9
   const consumer = await check(3);
   await consumer.prefetch(1, true);
   const got = [];
-  for (const queue of turns) await consumer.consume(queue, (message) => got.push(message));
-  await expect.poll(() => got.length, SOON).toBe(1);
+  for (const queue of sharedPrefetchQueues) await consumer.consume(queue, (message) => got.push(message));
+  await expect.poll(() => got.length, POLL_OPTIONS).toBe(1);
   await nodes.node(1).kill();
   await check(2);
-  await expectTurns(consumer, got);
+  await expectQueuesAlternate(consumer, got);
 
   await nodes.kill();
   await Promise.all(nodes.ids.map((id) => nodes.start(id)));
@@ -192,12 +192,15 @@ test('limits, priorities, holds and fair prefetch survive a failover and kill -9
   await nodes.move('altered', 0, 2);
   await channel.prefetch(1, true);
   const again = [];
-  for (const queue of turns) await channel.consume(queue, (message) => again.push(message));
-  await expectTurns(channel, again);
+  for (const queue of sharedPrefetchQueues) await channel.consume(queue, (message) => again.push(message));
+  await expectQueuesAlternate(channel, again);
 }, 180_000);
 
-/** Requeues each delivery, so that both queues always have messages. A relayed queue may miss turns, but not starve. */
-async function expectTurns(channel, got) {
+/**
+ * Checks that deliveries alternate between the two queues. Each delivery is requeued, so that both always have
+ * messages. A queue served by another node may miss turns, but must not starve.
+ */
+async function expectQueuesAlternate(channel, got) {
   let done = 0;
   let changes = 0;
   const step = () => {
@@ -207,7 +210,7 @@ async function expectTurns(channel, got) {
     }
     return changes;
   };
-  await expect.poll(step, { ...SOON, interval: 5 }).toBeGreaterThanOrEqual(20);
+  await expect.poll(step, { ...POLL_OPTIONS, interval: 5 }).toBeGreaterThanOrEqual(20);
 }
 
 test('a dead letter that a full queue refuses is not delivered to it later', () =>
@@ -219,8 +222,8 @@ test('a dead letter that a full queue refuses is not delivered to it later', () 
     await channel.waitForConfirms();
     // a passive declaration waits for the queue's dead letters
     await channel.checkQueue('source');
-    expect(await texts(channel, 'target')).toEqual(['aaaa']);
-    // longer than the delay before a failed dead letter is retried
+    expect(await drainQueue(channel, 'target')).toEqual(['aaaa']);
+    // Wait longer than the delay after which a failed dead letter is retried.
     await sleep(1500);
-    expect(await texts(channel, 'target')).toEqual([]);
+    expect(await drainQueue(channel, 'target')).toEqual([]);
   }));

@@ -7,7 +7,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { startNode } from '@robustmq/server';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { command, configIn } from '../node-fixture.ts';
-import { channelOn, SOON, send, texts } from './clients.ts';
+import { channelOn, drainQueue, POLL_OPTIONS, send } from './clients.ts';
 
 /** Three nodes that share a Meta. Each step of a test uses a different node than the previous step, without waiting. */
 const meta = new MemoryMeta();
@@ -47,7 +47,7 @@ test('a cycle of exchanges, an alternate exchange and CC reach each queue once; 
   await send(a, 'one', 'k', 'bound');
   await send(b, 'one', 'other', 'not bound');
   await send(a, '', 'nobody', 'copied', { CC: ['stored'], BCC: [queue, 'stored'] });
-  expect(await texts(b, 'stored')).toEqual(['bound', 'copied']);
+  expect(await drainQueue(b, 'stored')).toEqual(['bound', 'copied']);
   expect(`${(await c.get(queue)).content}`).toBe('not bound');
   expect((await c.get(queue)).properties.headers).toEqual({ CC: ['stored'] });
 });
@@ -61,7 +61,7 @@ test("a redeclared queue has neither the deleted queue's messages nor its bindin
   await b.assertQueue('again');
   await send(c, 'amq.direct', 'again', 'unbound');
   await send(c, '', 'again', 'new');
-  expect(await texts(a, 'again')).toEqual(['new']);
+  expect(await drainQueue(a, 'again')).toEqual(['new']);
 });
 
 test.each([
@@ -72,16 +72,16 @@ test.each([
   await Promise.all(all.map((channel) => channel.assertQueue(name, options)));
   await Promise.all(all.map((channel, i) => channel.bindQueue(name, 'amq.direct', `${name}${i}`)));
   for (const [i, channel] of all.entries()) await send(channel, 'amq.direct', `${name}${(i + 1) % 3}`, `${i}`);
-  expect(await texts(all[1], name)).toEqual(['0', '1', '2']);
+  expect(await drainQueue(all[1], name)).toEqual(['0', '1', '2']);
   await all[2].deleteQueue(name);
   for (const channel of all) await expect(channel.checkQueue(name)).rejects.toThrow('NOT_FOUND');
 });
 
 test('only one of three connections that declare the same exclusive queue gets it', async () => {
-  const asked = await Promise.allSettled(
+  const results = await Promise.allSettled(
     (await channels()).map((each) => each.assertQueue('mine', { exclusive: true })),
   );
-  expect(asked.map(({ reason }) => reason?.code ?? 200).sort()).toEqual([200, 405, 405]);
+  expect(results.map(({ reason }) => reason?.code ?? 200).sort()).toEqual([200, 405, 405]);
 });
 
 test('an exclusive queue is deleted with its connection, which cascades to its auto-delete exchanges', async () => {
@@ -93,18 +93,18 @@ test('an exclusive queue is deleted with its connection, which cascades to its a
   await expect(a.deleteExchange('inner', { ifUnused: true })).rejects.toThrow("exchange 'inner' in vhost '/' in use");
   await b.hangUp();
   const check = async () => (await channelOn(nodes[2])).checkExchange('outer').catch(({ code }) => code);
-  await expect.poll(check, SOON).toBe(404);
+  await expect.poll(check, POLL_OPTIONS).toBe(404);
 });
 
 test('a direct reply finds its channel on another node', async () => {
-  const [asker, server] = await channels();
+  const [requester, server] = await channels();
   await server.assertQueue('rpc', IN_MEMORY);
   await server.consume('rpc', ({ properties }) => server.sendToQueue(properties.replyTo, Buffer.from('pong')), {
     noAck: true,
   });
   const reply = Promise.withResolvers();
-  await asker.consume('amq.rabbitmq.reply-to', reply.resolve, { noAck: true });
-  await send(asker, '', 'rpc', 'ping', { replyTo: 'amq.rabbitmq.reply-to' });
+  await requester.consume('amq.rabbitmq.reply-to', reply.resolve, { noAck: true });
+  await send(requester, '', 'rpc', 'ping', { replyTo: 'amq.rabbitmq.reply-to' });
   expect(`${(await reply.promise).content}`).toBe('pong');
 });
 
@@ -119,7 +119,7 @@ test('x-delay delays a message, both for a topic and for an in-memory queue', as
   }
   await send(a, 'slow', '', 'in an hour', { headers: { 'x-delay': 3_600_000 } });
   await send(a, 'slow', '', 'soon', { headers: { 'x-delay': 50 } });
-  await expect.poll(() => got, SOON).toEqual({ 'slow.stored': ['slow soon'], 'slow.memory': ['slow soon'] });
+  await expect.poll(() => got, POLL_OPTIONS).toEqual({ 'slow.stored': ['slow soon'], 'slow.memory': ['slow soon'] });
 });
 
 test("a message that violates a topic's schema closes the channel, and valid ones keep their order", async () => {
@@ -133,7 +133,7 @@ test("a message that violates a topic's schema closes the channel, and valid one
   await a.waitForConfirms();
   a.sendToQueue('any', Buffer.from('"five"'), { CC: ['numbers'] });
   expect(await a.failed).toMatch(/406.*topic numbers refuses/);
-  expect([await texts(b, 'any'), await texts(b, 'numbers')]).toEqual([
+  expect([await drainQueue(b, 'any'), await drainQueue(b, 'numbers')]).toEqual([
     ['1', '2', '3', '4'],
     ['1', '3'],
   ]);
@@ -147,6 +147,6 @@ test("a restarted node learns the other nodes' in-memory queues, and they forget
   await nodes[2].stop();
   await start(3);
   await send(await channelOn(nodes[2]), 'amq.fanout', '', 'hello');
-  expect(await texts(a, 'stays')).toEqual(['hello']);
+  expect(await drainQueue(a, 'stays')).toEqual(['hello']);
   await expect(a.checkQueue('goes')).rejects.toThrow('NOT_FOUND');
 });

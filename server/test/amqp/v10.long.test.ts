@@ -13,7 +13,7 @@ const OUTCOMES = ['accepted', 'released', 'rejected'];
 const SECRET = 'a-secret-word';
 const path = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
 
-/** Resolves with the connection, or rejects with the condition. */
+/** Resolves with the connection, or rejects with the AMQP error condition. */
 function connect(port, options = {}) {
   const container = rhea.create_container().on('error', () => {});
   const connection = container.connect({ host: '127.0.0.1', port, reconnect: false, ...options });
@@ -31,8 +31,8 @@ function connect(port, options = {}) {
 function withClients(run, sets = []) {
   return withNode({ sets: ['brokers.amqp.port=0', ...sets] }, async (node) => {
     const port = portOf(node, 'amqp');
-    const old = (await amqp.connect(`amqp://127.0.0.1:${port}`)).on('error', () => {});
-    await run({ node, port, connection: await connect(port), channel: await old.createConfirmChannel() });
+    const connection091 = (await amqp.connect(`amqp://127.0.0.1:${port}`)).on('error', () => {});
+    await run({ node, port, connection: await connect(port), channel: await connection091.createConfirmChannel() });
   });
 }
 
@@ -303,21 +303,21 @@ test('a receiver with a selector is rejected and consumes nothing; a filter that
   withClients(async ({ connection, channel }) => {
     await send(connection, 'orders', { body: 'a' });
     const source = (filter) => ({ source: { address: 'orders', filter } });
-    const one = (name, value) => ({ [name]: rhea.types.wrap_described(value, name) });
+    const filterOf = (name, value) => ({ [name]: rhea.types.wrap_described(value, name) });
     for (const [filter, condition] of [
       [rhea.filter.selector("region = 'eu'"), 'amqp:not-implemented'],
-      [one('no-local', 'NoLocalFilter{}'), 'amqp:not-implemented'],
-      [one('rabbitmq:stream-offset-spec', 'first'), 'amqp:precondition-failed'],
+      [filterOf('no-local', 'NoLocalFilter{}'), 'amqp:not-implemented'],
+      [filterOf('rabbitmq:stream-offset-spec', 'first'), 'amqp:precondition-failed'],
     ])
       expect(await refusalOf(connection.open_receiver(source(filter)))).toBe(condition);
     expect((await channel.checkQueue('orders')).messageCount).toBe(1);
-    const hints = { ...rhea.filter.selector(''), ...one('rabbitmq:stream-filter', 'eu') };
+    const hints = { ...rhea.filter.selector(''), ...filterOf('rabbitmq:stream-filter', 'eu') };
     const { link, first } = receive(connection, source(hints));
     await first(1);
     expect(link.source.filter ?? {}).toEqual({});
   }));
 
-test('a decimal of 0-9-1 keeps its sign', () =>
+test('an AMQP 0-9-1 decimal keeps its sign', () =>
   withClients(async ({ connection, channel }) => {
     await channel.assertQueue('prices');
     const price = { '!': 'decimal', value: { places: 1, digits: -15 >>> 0 } };
@@ -357,8 +357,11 @@ test('clients authenticate by password or certificate, rules apply to links, and
     for (const login of [{ username: 'anybody' }, { username: 'admin', password: 'wrong' }])
       await expect(connect(port, login)).rejects.toThrow('amqp:unauthorized-access');
     const admin = await connect(port, { username: 'admin', password: SECRET });
-    const as = (user) => ({ user_id: Buffer.from(user), body: 1 });
-    expect(await send(admin, 'q', as('admin'), as('ann'))).toEqual(['accepted', 'amqp:precondition-failed']);
+    const messageFrom = (user) => ({ user_id: Buffer.from(user), body: 1 });
+    expect(await send(admin, 'q', messageFrom('admin'), messageFrom('ann'))).toEqual([
+      'accepted',
+      'amqp:precondition-failed',
+    ]);
 
     const setAnn = (change) =>
       fetch(`${urlOf(node)}/api/v1/users/ann`, {

@@ -12,14 +12,14 @@ import { expect, test } from 'vitest';
 import { rawClient } from '../../../brokers/rocketmq/test/grpc/apache.ts';
 import { portOf, withNode } from '../node-fixture.ts';
 
-const ROCKET = {
+const ROCKETMQ_SETTINGS = {
   port: 0,
   remoting: { port: 0 },
   transactionCheckMs: 100,
   maxTransactionChecks: 1000,
   maxMessageBytes: 1000,
 };
-const setsOf = (more) => [`brokers.rocketmq=${JSON.stringify({ ...ROCKET, ...more })}`];
+const setsOf = (more) => [`brokers.rocketmq=${JSON.stringify({ ...ROCKETMQ_SETTINGS, ...more })}`];
 const COMMIT = 1;
 const logger = { info() {}, warn() {}, error() {} };
 const [topic, group] = [{ name: 't' }, { name: 'g' }];
@@ -136,12 +136,16 @@ test('over TLS, a client is accepted only with a valid password or certificate',
   return withNode({ sets }, async (node) => {
     const [plain, mutual] = node.listeners().filter(({ protocol }) => protocol === 'rocketmq-tls');
     const ssl = (...names) => credentials.createSsl(...['authority', ...names].map((name) => readFileSync(path(name))));
-    const as = (key) => ({
+    const authorizationOf = (key) => ({
       authorization: `MQv2-HMAC-SHA1 Credential=${key}, SignedHeaders=x-mq-date-time, Signature=00`,
     });
-    expect(await rawClient(plain.port, as('admin:a-long-secret'), ssl()).code('QueryRoute', { topic })).toBe('OK');
+    expect(
+      await rawClient(plain.port, authorizationOf('admin:a-long-secret'), ssl()).code('QueryRoute', { topic }),
+    ).toBe('OK');
     expect(await rawClient(mutual.port, {}, ssl('client-key', 'client')).code('Heartbeat')).toBe('OK');
-    expect(await rawClient(plain.port, as('admin:wrong'), ssl()).code('QueryRoute', { topic })).toBe('UNAUTHORIZED');
+    expect(await rawClient(plain.port, authorizationOf('admin:wrong'), ssl()).code('QueryRoute', { topic })).toBe(
+      'UNAUTHORIZED',
+    );
     const stranger = rawClient(plain.port, {}, ssl());
     expect((await stranger.receive(QUEUE)).code).toBe('UNAUTHORIZED');
     expect((await once(stranger.telemetry(), 'data'))[0].status.code).toBe('UNAUTHORIZED');

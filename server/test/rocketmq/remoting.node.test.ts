@@ -12,7 +12,7 @@ import { Request, Status } from '../../../brokers/rocketmq/src/remoting/codes.ts
 import { batch, messagesIn, properties, Wire } from '../../../brokers/rocketmq/test/remoting/wire.ts';
 import { configIn, portOf, urlOf } from '../node-fixture.ts';
 
-const SOON = { timeout: 30_000, interval: 10 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 10 };
 const folder = await mkdtemp(join(tmpdir(), 'robust-remoting-'));
 const nodes = [];
 const errors = [];
@@ -45,11 +45,11 @@ function connect(node = 0) {
 }
 
 /** Creates the topic and returns one client per node, once both nodes know it. */
-async function begin(topic) {
+async function setUpTopic(topic) {
   const both = [connect(0), connect(1)];
   both[1].isBinary = true;
   await both[0].json(Request.UPDATE_AND_CREATE_TOPIC, { topic, readQueueNums: 2, writeQueueNums: 2 });
-  await expect.poll(() => nodes[1].storage.topic(topic), SOON).toBeDefined();
+  await expect.poll(() => nodes[1].storage.topic(topic), POLL_OPTIONS).toBeDefined();
   return both;
 }
 
@@ -68,7 +68,7 @@ const heartbeat = (wire, clientID, groupName, ...subscriptionDataSet) =>
   wire.json(Request.HEART_BEAT, {}, { clientID, consumerDataSet: [{ groupName, subscriptionDataSet }] });
 
 test('messages from each kind of send are stored in request order, and can be pulled on the other node', async () => {
-  const [one, two] = await begin('sends');
+  const [one, two] = await setUpTopic('sends');
   const route = await two.json(Request.GET_ROUTEINFO_BY_TOPIC, { topic: 'sends' });
   expect(route.brokerDatas[0].brokerAddrs).toEqual({ 0: `127.0.0.1:${two.socket.remotePort}` });
   const waiting = pull(two, 'sends', 0);
@@ -104,7 +104,7 @@ test('messages from each kind of send are stored in request order, and can be pu
 });
 
 test('members, subscriptions, locks and offsets of a group are the same on both nodes', async () => {
-  const [one, two] = await begin('group');
+  const [one, two] = await setUpTopic('group');
   const members = async (wire) =>
     (await wire.json(Request.GET_CONSUMER_LIST_BY_GROUP, { consumerGroup: 'group' })).consumerIdList.sort();
   const lock = async (wire, clientId, code = Request.LOCK_BATCH_MQ) => {
@@ -115,9 +115,9 @@ test('members, subscriptions, locks and offsets of a group are the same on both 
   await heartbeat(one, 'a', 'group', sql);
   for (const n of [1, 2]) await send(one, 'group', `n${n}`, { n });
   expect((await pull(two, 'group', 0, { expressionType: 'SQL92', subVersion: 7 })).bodies).toEqual(['n2']);
-  one.told.length = 0;
+  one.brokerRequests.length = 0;
   await heartbeat(two, 'b', 'group', sql);
-  await expect.poll(() => one.told[0]?.code, SOON).toBe(Request.NOTIFY_CONSUMER_IDS_CHANGED);
+  await expect.poll(() => one.brokerRequests[0]?.code, POLL_OPTIONS).toBe(Request.NOTIFY_CONSUMER_IDS_CHANGED);
   expect([await members(one), await members(two)].join(' ')).toBe('a,b a,b');
 
   expect([await lock(one, 'a'), await lock(two, 'b'), await lock(two, 'a')]).toEqual([1, 0, 1]);
@@ -129,27 +129,27 @@ test('members, subscriptions, locks and offsets of a group are the same on both 
 
   await one.ask(Request.INVOKE_BROKER_TO_RESET_OFFSET, { group: 'group', topic: 'group', timestamp: 0 });
   expect(await two.json(Request.QUERY_CONSUMER_OFFSET, queue)).toEqual({ offset: '0' });
-  expect(two.told.map(({ code }) => code)).toContain(Request.RESET_CONSUMER_CLIENT_OFFSET);
+  expect(two.brokerRequests.map(({ code }) => code)).toContain(Request.RESET_CONSUMER_CLIENT_OFFSET);
   one.socket.destroy();
-  await expect.poll(() => members(two), SOON).toEqual(['b']);
+  await expect.poll(() => members(two), POLL_OPTIONS).toEqual(['b']);
 });
 
 test('a producer on another node gets the check for a half message, and its commit takes effect', async () => {
-  const [one, two] = await begin('half');
+  const [one, two] = await setUpTopic('half');
   await send(one, 'half', 'maybe', { TRAN_MSG: true, PGROUP: 'makers', UNIQ_KEY: 'C0FFEE' }, { f: 4 });
   one.socket.destroy();
   await two.json(Request.HEART_BEAT, {}, { clientID: 'p', producerDataSet: [{ groupName: 'makers' }] });
-  await expect.poll(() => two.told[0]?.code, SOON).toBe(Request.CHECK_TRANSACTION_STATE);
-  expect(messagesIn(two.told[0].body)).toMatchObject([{ body: 'maybe', properties: { PGROUP: 'makers' } }]);
+  await expect.poll(() => two.brokerRequests[0]?.code, POLL_OPTIONS).toBe(Request.CHECK_TRANSACTION_STATE);
+  expect(messagesIn(two.brokerRequests[0].body)).toMatchObject([{ body: 'maybe', properties: { PGROUP: 'makers' } }]);
   expect((await pull(two, 'half', 0, { sysFlag: 0 })).bodies).toEqual([]);
-  two.oneWay(Request.END_TRANSACTION, { ...two.told[0].fields, commitOrRollback: 8 });
+  two.oneWay(Request.END_TRANSACTION, { ...two.brokerRequests[0].fields, commitOrRollback: 8 });
   expect((await pull(two, 'half', 0)).messages).toMatchObject([
     { body: 'maybe', properties: { PGROUP: 'makers', REAL_TOPIC: 'half' } },
   ]);
 });
 
 test('a message that is sent back too often is dead-lettered', async () => {
-  const [one, two] = await begin('back');
+  const [one, two] = await setUpTopic('back');
   await send(one, 'back', 'poison');
   const [{ locator }] = (await pull(two, 'back', 0)).messages;
   await two.json(Request.CONSUMER_SEND_MSG_BACK, {
@@ -163,7 +163,7 @@ test('a message that is sent back too often is dead-lettered', async () => {
 });
 
 test('a delayed message and its retry carry their delay levels', async () => {
-  const [one, two] = await begin('level');
+  const [one, two] = await setUpTopic('level');
   await send(one, 'level', 'later', { DELAY: 1, UNIQ_KEY: 'AB' });
   const [{ locator, properties: first }] = (await pull(two, 'level', 0)).messages;
   expect(first).toMatchObject({ DELAY: '1', REAL_TOPIC: 'level', REAL_QID: '0' });
@@ -179,7 +179,7 @@ test("the cluster's name has a route, although it is not a topic", async () => {
 });
 
 test('a reply reaches the connection that has sent the request, on any node, and no other', async () => {
-  const [requester, replier] = await begin('asks');
+  const [requester, replier] = await setUpTopic('asks');
   const impostor = connect(1);
   await send(impostor, 'asks', 'other', { REPLY_TO_CLIENT: 'me', CORRELATION_ID: 'guess' });
   const address = { REPLY_TO_CLIENT: 'me', CORRELATION_ID: 'c1' };
@@ -195,16 +195,16 @@ test('a reply reaches the connection that has sent the request, on any node, and
   expect([await reply(address, largest), await reply(address)]).toEqual([Status.SUCCESS, Status.SUCCESS]);
   // a response arrives after everything that was pushed before it
   for (const wire of [requester, impostor]) await wire.json(Request.GET_BROKER_CLUSTER_INFO);
-  expect(requester.told.map(({ code, body }) => [code, body.equals(largest)])).toEqual([
+  expect(requester.brokerRequests.map(({ code, body }) => [code, body.equals(largest)])).toEqual([
     [Request.PUSH_REPLY_MESSAGE_TO_CLIENT, true],
   ]);
-  expect(impostor.told).toEqual([]);
+  expect(impostor.brokerRequests).toEqual([]);
   for (const wire of [requester, impostor]) wire.socket.destroy();
-  await expect.poll(() => reply(address), SOON).toBe(Status.SYSTEM_ERROR);
+  await expect.poll(() => reply(address), POLL_OPTIONS).toBe(Status.SYSTEM_ERROR);
 });
 
 test('messages are found by key and by id, also in the queues of another node', async () => {
-  const [one, two] = await begin('keys');
+  const [one, two] = await setUpTopic('keys');
   for (const e of [0, 1]) await send(one, 'keys', `in ${e}`, { KEYS: `order k${e}`, UNIQ_KEY: `ID${e}` }, { e });
   const find = async (key, more) => {
     const { code, body } = await two.ask(Request.QUERY_MESSAGE, { topic: 'keys', key, maxNum: 32, ...more });
@@ -227,7 +227,7 @@ test('a producer creates a topic by sending to any queue of the template', async
 });
 
 test('invalid requests get an explanation, and a malformed frame closes the connection', async () => {
-  const [wire] = await begin('wrong');
+  const [wire] = await setUpTopic('wrong');
   errors.length = 0;
   expect(await send(wire, 'wrong', 'x', { DELAY: 'soon' })).toMatchObject({ code: Status.MESSAGE_ILLEGAL });
   expect(await send(wire, 'wrong', 'x', {}, { f: 1 })).toMatchObject({ code: Status.MESSAGE_ILLEGAL });
@@ -237,12 +237,12 @@ test('invalid requests get an explanation, and a malformed frame closes the conn
   const numbers = 'queueId e queueOffset offset commitOffset timestamp maxMsgNums readQueueNums writeQueueNums'.split(
     ' ',
   );
-  const odd = { clientID: 'c', consumerDataSet: [null, { groupName: 5 }], mqSet: [{}], subscriptionData: {} };
+  const malformedBody = { clientID: 'c', consumerDataSet: [null, { groupName: 5 }], mqSet: [{}], subscriptionData: {} };
   for (const [name, number] of [[], ['wrong', -9], ['a b', 0]])
     for (const code of Object.values(Request)) {
       const fields = [...names.map((each) => [each, name]), ...numbers.map((each) => [each, number])];
       if (code === Request.DELETE_TOPIC_IN_BROKER) continue;
-      const { remark = '' } = await wire.ask(code, Object.fromEntries(fields), odd);
+      const { remark = '' } = await wire.ask(code, Object.fromEntries(fields), malformedBody);
       expect(remark, `request ${code}`).not.toContain('internal error in the broker');
     }
   expect(errors).toEqual([]);
@@ -251,7 +251,7 @@ test('invalid requests get an explanation, and a malformed frame closes the conn
 });
 
 test('each request is checked with the credentials that it carries', async () => {
-  const [wire] = await begin('secret');
+  const [wire] = await setUpTopic('secret');
   const user = (method, body) =>
     fetch(`${urlOf(nodes[0])}/api/v1/users/ann`, { method, headers: { 'content-type': 'application/json' }, body });
   expect((await user('PUT', JSON.stringify({ role: 'read', password: 'a long password' }))).ok).toBe(true);

@@ -101,6 +101,6 @@ export async function recordsOf(node: RunningNode, topic: string, index = 0): Pr
 }
 
 /** Generates values of about 200 bytes each. */
-export function numbered(prefix: string, count: number): string[] {
+export function numberedValues(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${i}=${'.'.repeat(200)}`);
 }

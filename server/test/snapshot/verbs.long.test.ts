@@ -6,22 +6,22 @@ import { expect, onTestFinished, test } from 'vitest';
 import { Bucket } from '../../../engines/objects/test/support/bucket.ts';
 import { HttpStore } from '../../../engines/s3/test/support/http-store.ts';
 import { command, portOf, urlOf } from '../node-fixture.ts';
-import { append, numbered, recordsOf, Site, shardOf } from './site.ts';
+import { append, numberedValues, recordsOf, Site, shardOf } from './site.ts';
 
-const SMALL = { overrides: { segment: { bytes: 1024 } } };
-const SOON = { timeout: 30_000 };
+const SMALL_SEGMENTS = { overrides: { segment: { bytes: 1024 } } };
+const POLL_OPTIONS = { timeout: 30_000 };
 
 test('a restored node has the topics, records, sessions, retained messages and users of the snapshot, and nothing later', async () => {
   const site = await Site.open();
   const old = await site.start('old', ['defaults.retention.ms=30d']);
   const url = (node) => `mqtt://127.0.0.1:${portOf(node, 'mqtt')}`;
-  await old.storage.createTopic('orders', { overrides: { ...SMALL.overrides, shards: 3 } });
+  await old.storage.createTopic('orders', { overrides: { ...SMALL_SEGMENTS.overrides, shards: 3 } });
   await old.storage.createTopic('cache', { overrides: { engine: 'memory' } });
-  await append(old, 'orders', numbered('o', 12), 1);
+  await append(old, 'orders', numberedValues('o', 12), 1);
   await shardOf(old, 'orders', 1).trim(7);
   await append(old, 'cache', ['a', 'b']);
   const producerId = await old.storage.allocateProducerId();
-  const sent = (sequence: number) => {
+  const transactionalBatch = (sequence: number) => {
     const producer = { id: producerId, epoch: 0, sequence };
     return encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(`t${sequence}`) }], {
       producer,
@@ -29,7 +29,7 @@ test('a restored node has the topics, records, sessions, retained messages and u
     });
   };
   for (const [sequence, outcome] of (['abort', 'commit'] as const).entries()) {
-    await shardOf(old, 'orders').append([sent(sequence)]);
+    await shardOf(old, 'orders').append([transactionalBatch(sequence)]);
     await shardOf(old, 'orders').endTransaction({ producerId, producerEpoch: 0, outcome });
   }
   const device = await mqtt.connectAsync(url(old), { clientId: 'device', clean: false });
@@ -44,8 +44,8 @@ test('a restored node has the topics, records, sessions, retained messages and u
     ['quota', 'set', '--user', 'ann', '--bytes-in', '1MiB'],
   ])
     expect(await command(words, { node: old })).toMatchObject({ code: 0 });
-  const unheardOf = { key: 'of-a-later-feature/1', value: Buffer.from([0, 255]) };
-  await old.meta.commit({ id: 'later', puts: [unheardOf] });
+  const unknownRow = { key: 'of-a-later-feature/1', value: Buffer.from([0, 255]) };
+  await old.meta.commit({ id: 'later', puts: [unknownRow] });
   const records = (node) =>
     Promise.all([recordsOf(node, 'orders'), recordsOf(node, 'orders', 1), recordsOf(node, 'cache')]);
   const before = await records(old);
@@ -68,9 +68,9 @@ test('a restored node has the topics, records, sessions, retained messages and u
   expect(node.storage.topic('orders').origins).toMatchObject({ 'retention.ms': 'topic', 'segment.ms': 'default' });
   for (const verb of ['user', 'acl', 'quota'])
     expect((await command([verb, 'ls'], { node })).out).toBe((await command([verb, 'ls'], { node: old })).out);
-  expect(Buffer.from((await node.meta.get(unheardOf.key)).value)).toEqual(unheardOf.value);
+  expect(Buffer.from((await node.meta.get(unknownRow.key)).value)).toEqual(unknownRow.value);
   expect(await node.storage.allocateProducerId()).toBeGreaterThan(lastOld + 1_000_000);
-  expect(await shardOf(node, 'orders').append([sent(1)])).toMatchObject({ base: 2, duplicate: true });
+  expect(await shardOf(node, 'orders').append([transactionalBatch(1)])).toMatchObject({ base: 2, duplicate: true });
   await append(node, 'orders', ['next'], 1);
   await append(node, 'cache', ['c']);
   expect((await recordsOf(node, 'orders', 1)).at(-1)).toBe('12 next');
@@ -80,48 +80,48 @@ test('a restored node has the topics, records, sessions, retained messages and u
   const back = mqtt.connect(url(node), { clientId: 'device', clean: false });
   onTestFinished(() => back.endAsync(true));
   back.on('message', (_, payload) => got.push(String(payload)));
-  await expect.poll(() => got, SOON).toEqual(['missed']);
+  await expect.poll(() => got, POLL_OPTIONS).toEqual(['missed']);
   await back.subscribeAsync('state/#', { qos: 1 });
-  await expect.poll(() => got, SOON).toEqual(['missed', 'retained']);
+  await expect.poll(() => got, POLL_OPTIONS).toEqual(['missed', 'retained']);
 });
 
 test('delayed messages, queues and schemas are restored too', async () => {
   const site = await Site.open();
   const old = await site.start();
-  const robust = async (node, ...words: string[]) => {
+  const runCli = async (node, ...words: string[]) => {
     const { out, error } = await command(words, { node, cwd: site.cwd });
     return out + error;
   };
-  const workers = async (node, action: string, body: object) => {
+  const postToQueue = async (node, action: string, body: object) => {
     const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
     return (await fetch(`${urlOf(node)}/api/v1/queues/workers/${action}`, request)).json();
   };
   const receive = async (node, max: number) =>
-    (await workers(node, 'receive', { topic: 'jobs', max, waitMs: 20_000 })).messages;
+    (await postToQueue(node, 'receive', { topic: 'jobs', max, waitMs: 20_000 })).messages;
   await writeFile(join(site.cwd, 'job.json'), '{"type":"number"}');
-  await robust(old, 'schema', 'add', 'job', 'job.json');
-  await robust(old, 'topic', 'create', 'jobs', '--value-schema', 'job');
-  await robust(old, 'queue', 'set', 'workers', '--from', 'earliest');
-  for (const job of ['1', '2']) await robust(old, 'pub', 'jobs', job);
-  await workers(old, 'settle', { receipts: (await receive(old, 1)).map(({ receipt }) => receipt) });
-  await robust(old, 'later', 'add', 'jobs', '4', '--delay', '100d');
-  await robust(old, 'later', 'add', 'jobs', '3', '--delay', '300');
+  await runCli(old, 'schema', 'add', 'job', 'job.json');
+  await runCli(old, 'topic', 'create', 'jobs', '--value-schema', 'job');
+  await runCli(old, 'queue', 'set', 'workers', '--from', 'earliest');
+  for (const job of ['1', '2']) await runCli(old, 'pub', 'jobs', job);
+  await postToQueue(old, 'settle', { receipts: (await receive(old, 1)).map(({ receipt }) => receipt) });
+  await runCli(old, 'later', 'add', 'jobs', '4', '--delay', '100d');
+  await runCli(old, 'later', 'add', 'jobs', '3', '--delay', '300');
   await site.create(old, 'one');
 
   const node = await site.restored('one');
-  // delivered whether it was due before or after the cut
-  await expect.poll(() => recordsOf(node, 'jobs'), SOON).toEqual(['0 1', '1 2', expect.stringMatching(/ 3$/)]);
-  expect((await robust(node, 'later', 'ls')).match(/ jobs /g)).toHaveLength(1);
+  // The delayed message is delivered whether it became due before or after the snapshot was taken.
+  await expect.poll(() => recordsOf(node, 'jobs'), POLL_OPTIONS).toEqual(['0 1', '1 2', expect.stringMatching(/ 3$/)]);
+  expect((await runCli(node, 'later', 'ls')).match(/ jobs /g)).toHaveLength(1);
   expect((await receive(node, 10)).map(({ value }) => value)).toEqual(['2', '3']);
-  expect(await robust(node, 'schema', 'get', 'job')).toContain('number');
-  expect(await robust(node, 'pub', 'jobs', '"text"')).toMatch(/^SCHEMA_MISMATCH/);
+  expect(await runCli(node, 'schema', 'get', 'job')).toContain('number');
+  expect(await runCli(node, 'pub', 'jobs', '"text"')).toMatch(/^SCHEMA_MISMATCH/);
 });
 
 test('a snapshot stores only new data, even after segments have moved, and deleting one leaves the others intact', async () => {
   const site = await Site.open(['snapshots.dir=./snapshots', 'engines.other.use=local-file']);
   const old = await site.start('old', ['storage.maintenanceIntervalMs=20']);
   await old.storage.createTopic('orders', { overrides: { segment: { bytes: 100_000 } } });
-  const large = (prefix: string) => numbered(prefix, 5).map((value) => value.repeat(200));
+  const large = (prefix: string) => numberedValues(prefix, 5).map((value) => value.repeat(200));
   await append(old, 'orders', large('a'));
   const first = await site.create(old, 'first');
   await append(old, 'orders', ['small']);
@@ -132,7 +132,7 @@ test('a snapshot stores only new data, even after segments have moved, and delet
   expect(Number(await read())).toBe(readBefore);
   await old.storage.alterTopic('orders', { engine: 'other' });
   const isMoved = ({ instance, state }) => instance === 'other' || state === 'DELETING';
-  await expect.poll(async () => (await shardOf(old, 'orders').segments()).every(isMoved), SOON).toBe(true);
+  await expect.poll(async () => (await shardOf(old, 'orders').segments()).every(isMoved), POLL_OPTIONS).toBe(true);
   expect((await site.create(old, 'third')).newBytes).toBeLessThan(first.bytes / 50);
 
   expect((await command(['snapshot', 'create', 'third'], { node: old })).error).toMatch(/^SNAPSHOT_EXISTS/);
@@ -165,8 +165,8 @@ test('damage to any file is detected; a node whose restore hit it does not start
   const site = await Site.open();
   const old = await site.start();
   for (const name of ['audit', 'orders']) {
-    await old.storage.createTopic(name, SMALL);
-    await append(old, name, numbered(name, 8));
+    await old.storage.createTopic(name, SMALL_SEGMENTS);
+    await append(old, name, numberedValues(name, 8));
   }
   await site.create(old, 'one');
   const manifest = join(site.cwd, 'snapshots', old.clusterId, 'manifests/one');
@@ -257,9 +257,11 @@ test("in a bucket: a failed snapshot is not listed, and a restored node leaves t
   ]);
   const old = await site.start();
   await old.storage.createTopic('orders', { overrides: { archive: { to: 'cold', after: 50, keepLocal: 0 } } });
-  await append(old, 'orders', numbered('o', 5));
-  const places = async (node) => [...new Set((await shardOf(node, 'orders').segments()).map((one) => one.instance))];
-  await expect.poll(() => places(old), SOON).toEqual(['cold']);
+  await append(old, 'orders', numberedValues('o', 5));
+  const instancesOf = async (node) => [
+    ...new Set((await shardOf(node, 'orders').segments()).map((one) => one.instance)),
+  ];
+  await expect.poll(() => instancesOf(old), POLL_OPTIONS).toEqual(['cold']);
   expect((await command(['snapshot', 'create', 'one'], { node: old })).code).toBe(1);
   expect(await site.names()).toEqual([]);
   isRefusing = false;
@@ -267,21 +269,21 @@ test("in a bucket: a failed snapshot is not listed, and a restored node leaves t
   const records = await recordsOf(old, 'orders');
   await old.stop();
 
-  const ofOld = new Set([...bucket.objects.keys()].map((key) => /^(snapshots\/)?[^/]+/.exec(key)[0]));
+  const oldPrefixes = new Set([...bucket.objects.keys()].map((key) => /^(snapshots\/)?[^/]+/.exec(key)[0]));
   http.requests.length = 0;
   const node = await site.restored('one');
   expect(await recordsOf(node, 'orders')).toEqual(records);
-  expect(await places(node)).toEqual(['cold']);
+  expect(await instancesOf(node)).toEqual(['cold']);
   await site.create(node, 'two');
   await node.storage.deleteTopic('orders');
   await expect
-    .poll(() => http.requests.some(({ method, key }) => method === 'DELETE' && /\/seg\//.test(key)), SOON)
+    .poll(() => http.requests.some(({ method, key }) => method === 'DELETE' && /\/seg\//.test(key)), POLL_OPTIONS)
     .toBe(true);
   expect((await site.run('prune', '--keep', '1', '--set', 'admin.port=0')).error).toMatch(/--cluster/);
   expect((await site.run('delete', 'two')).code).toBe(0);
   const changed = http.requests.filter(({ method }) => method !== 'GET' && method !== 'HEAD').map(({ key }) => key);
-  expect(changed.filter((key) => [...ofOld].some((prefix) => key.startsWith(prefix)))).toEqual([]);
-  expect(ofOld.size).toBe(2);
+  expect(changed.filter((key) => [...oldPrefixes].some((prefix) => key.startsWith(prefix)))).toEqual([]);
+  expect(oldPrefixes.size).toBe(2);
   expect((await site.run('verify', 'one')).code).toBe(0);
 });
 

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Row, shown } from '../asker.ts';
+import { bodyOf, type Row } from '../row-client.ts';
 
 const PROPERTIES = {
   contentType: 'text/plain',
@@ -29,7 +29,7 @@ const PROPERTIES = {
 
 // biome-ignore format: a table
 export const MESSAGES: readonly Row[] = [
-  ['properties come as they were sent', async (a) => {
+  ['properties arrive as they were sent', async (a) => {
     await a.queue();
     await a.send('', a.q, 'a', PROPERTIES);
     const { properties } = await a.get();
@@ -56,15 +56,15 @@ export const MESSAGES: readonly Row[] = [
     events.push(await a.send('', a.q, 'a', { mandatory: true }));
     return events;
   }, [312, 'NO_ROUTE', 'a', 'ack']],
-  ['an expiration that is no number', async (a) => {
+  ['an expiration that is not a number', async (a) => {
     await a.queue();
     await a.send('', a.q, 'a', { expiration: 'soon' });
   }, 'channel 406 PRECONDITION_FAILED at 60.40'],
-  ['the user id of somebody else', async (a) => {
+  ['the user id of another user', async (a) => {
     await a.queue();
     await a.send('', a.q, 'a', { userId: 'other' });
   }, 'channel 406 PRECONDITION_FAILED at 60.40'],
-  ['get tells what is left', async (a) => {
+  ['get reports the number of remaining messages', async (a) => {
     await a.queue({}, 'a', 'b', 'c');
     const { deliveryTag, messageCount, exchange, routingKey } = (await a.get()).fields;
     return [deliveryTag, messageCount, exchange, routingKey === a.q];
@@ -72,7 +72,7 @@ export const MESSAGES: readonly Row[] = [
   ['an acknowledgement of an unknown tag', async (a) => {
     a.ch.ack({ fields: { deliveryTag: 7 } });
   }, 'channel 406 PRECONDITION_FAILED at 60.80'],
-  ['an acknowledgement twice', async (a) => {
+  ['a message is acknowledged twice', async (a) => {
     await a.queue({}, 'a');
     const message = await a.get();
     for (const _ of [1, 2]) a.ch.ack(message);
@@ -81,19 +81,19 @@ export const MESSAGES: readonly Row[] = [
     await a.queue({}, 'a');
     a.ch.ack(await a.get(a.q, await a.channel()));
   }, 'channel 406 PRECONDITION_FAILED at 60.80'],
-  ['an acknowledgement of several', async (a) => {
+  ['an acknowledgement of multiple messages', async (a) => {
     await a.queue({}, 'a', 'b', 'c');
     const [, second] = [await a.get(), await a.get(), await a.get()];
     a.ch.ack(second, true);
     await a.ch.recover();
     return a.drain();
   }, ['c!']],
-  ['messages that are put back keep their places', async (a) => {
+  ['requeued messages keep their order', async (a) => {
     await a.queue({}, 'a', 'b', 'c');
     for (const message of [await a.get(), await a.get()].reverse()) a.ch.nack(message);
     return a.drain();
   }, ['a!', 'b!', 'c']],
-  ['a message is put back fifty times', async (a) => {
+  ['a message is requeued fifty times', async (a) => {
     await a.queue({}, 'a');
     for (let times = 0; times < 50; times++) a.ch.nack(await a.get());
     return a.drain();
@@ -103,58 +103,58 @@ export const MESSAGES: readonly Row[] = [
     a.ch.reject(await a.get(), false);
     return a.drain();
   }, ['b']],
-  ['what a closed channel held comes again', async (a) => {
+  ['the unacknowledged messages of a closed channel are redelivered', async (a) => {
     await a.queue({}, 'a');
     const channel = await a.channel();
     await a.get(a.q, channel);
     await channel.close();
-    return (await a.take()).map(shown);
+    return (await a.take()).map(bodyOf);
   }, ['a!']],
-  ['what a closed connection held comes again', async (a) => {
+  ['the unacknowledged messages of a closed connection are redelivered', async (a) => {
     await a.queue({}, 'a');
     const connection = await a.connect();
     await a.get(a.q, await a.channel(connection));
     await connection.close();
-    return (await a.take()).map(shown);
+    return (await a.take()).map(bodyOf);
   }, ['a!']],
-  ['a cancelled consumer keeps what it holds', async (a) => {
+  ['a cancelled consumer keeps its unacknowledged messages', async (a) => {
     await a.queue({}, 'a');
     const [held] = await a.take(a.q, 1, { consumerTag: 'c' });
     await a.ch.cancel('c');
-    const ready = await a.ready();
+    const ready = await a.readyCount();
     a.ch.ack(held);
     return ready;
   }, 0],
-  ['prefetch counts by consumer', async (a) => {
+  ['prefetch per consumer', async (a) => {
     await a.queue({}, ...'abcdef');
     await a.ch.prefetch(2);
     for (const _ of [1, 2]) await a.take(a.q, 2);
-    return a.ready();
+    return a.readyCount();
   }, 2],
-  ['prefetch counts by channel', async (a) => {
+  ['prefetch per channel', async (a) => {
     await a.queue({}, ...'abcdef');
     await a.ch.prefetch(2, true);
     await a.take(a.q, 2);
     await a.consume();
-    return a.ready();
+    return a.readyCount();
   }, 4],
-  ['a prefetch by consumer replaces the one by channel', async (a) => {
+  ['a per-consumer prefetch replaces the per-channel one', async (a) => {
     await a.queue({}, ...'abcdef');
     await a.ch.prefetch(1, true);
     await a.ch.prefetch(3);
-    return (await a.take(a.q, 3)).map(shown);
+    return (await a.take(a.q, 3)).map(bodyOf);
   }, ['a', 'b', 'c']],
   ['an acknowledgement makes room for one more', async (a) => {
     await a.queue({}, ...'abc');
     await a.ch.prefetch(1);
     const next = await a.consume();
     a.ch.ack((await next())[0]);
-    return [(await next()).map(shown), await a.ready()];
+    return [(await next()).map(bodyOf), await a.readyCount()];
   }, [['b'], 1]],
-  ['prefetch does not hold a consumer without acknowledgements', async (a) => {
+  ['prefetch does not limit a consumer without acknowledgements', async (a) => {
     await a.queue({}, ...'abc');
     await a.ch.prefetch(1);
-    return (await a.take(a.q, 3, { noAck: true })).map(shown);
+    return (await a.take(a.q, 3, { noAck: true })).map(bodyOf);
   }, ['a', 'b', 'c']],
   ['prefetch by size', async (a) => {
     await a.call(60, 10, { prefetchSize: 1000, prefetchCount: 0, global: false });
@@ -163,14 +163,14 @@ export const MESSAGES: readonly Row[] = [
     await a.queue();
     const consumers = [await a.consume(), await a.consume()];
     for (const body of 'abcd') await a.send('', a.q, body);
-    return Promise.all(consumers.map(async (next) => (await next(2)).map(shown)));
+    return Promise.all(consumers.map(async (next) => (await next(2)).map(bodyOf)));
   }, [['a', 'c'], ['b', 'd']]],
   ['a consumer of higher priority comes first', async (a) => {
     await a.queue();
     await a.ch.prefetch(2);
     const [low, high] = [await a.consume(), await a.consume(a.q, { priority: 5 })];
     for (const body of 'abc') await a.send('', a.q, body);
-    return [(await high(2)).map(shown), (await low()).map(shown)];
+    return [(await high(2)).map(bodyOf), (await low()).map(bodyOf)];
   }, [['a', 'b'], ['c']]],
   ['a single active consumer is followed by the next', async (a) => {
     await a.queue({ 'x-single-active-consumer': true });
@@ -179,7 +179,7 @@ export const MESSAGES: readonly Row[] = [
     const before = await first(2);
     await a.ch.cancel('c');
     await a.send('', a.q, 'c');
-    return [before.map(shown), (await second()).map(shown)];
+    return [before.map(bodyOf), (await second()).map(bodyOf)];
   }, [['a', 'b'], ['c']]],
   ['an exclusive consumer beside another', async (a) => {
     await a.queue();
@@ -191,12 +191,12 @@ export const MESSAGES: readonly Row[] = [
     await a.consume(a.q, { exclusive: true });
     await a.consume();
   }, 'channel 403 ACCESS_REFUSED at 60.20'],
-  ['a consumer tag twice', async (a) => {
+  ['a consumer tag is used twice', async (a) => {
     await a.queue();
     for (const _ of [1, 2]) await a.consume(a.q, { consumerTag: 'c' });
   }, 'connection 530 NOT_ALLOWED'],
   ['an unknown consumer is cancelled', async (a) => { await a.ch.cancel('c'); }, 'ok'],
-  ['a consumer hears that its queue is deleted', async (a) => {
+  ['a consumer is notified when its queue is deleted', async (a) => {
     await a.queue();
     const { promise, resolve } = Promise.withResolvers();
     await a.ch.consume(a.q, resolve);
@@ -209,7 +209,7 @@ export const MESSAGES: readonly Row[] = [
     await a.send('', a.q, 'a', { replyTo: 'amq.rabbitmq.reply-to' });
     const server = await a.other();
     server.sendToQueue((await a.get(a.q, server)).properties.replyTo, Buffer.from('reply'));
-    return (await replies()).map(shown);
+    return (await replies()).map(bodyOf);
   }, ['reply']],
   ['direct reply-to without its consumer', async (a) => {
     await a.send('', a.q, 'a', { replyTo: 'amq.rabbitmq.reply-to' });
@@ -223,7 +223,7 @@ export const MESSAGES: readonly Row[] = [
     tx.sendToQueue(a.q, Buffer.from('a'));
     await a.call(90, 30, {}, tx);
     tx.sendToQueue(a.q, Buffer.from('b'));
-    const before = await a.ready();
+    const before = await a.readyCount();
     await a.call(90, 20, {}, tx);
     return [before, await a.drain()];
   }, [0, ['b']]],
@@ -233,7 +233,7 @@ export const MESSAGES: readonly Row[] = [
     tx.ack(await a.get(a.q, tx));
     await a.call(90, 30, {}, tx);
     await tx.close();
-    return (await a.take()).map(shown);
+    return (await a.take()).map(bodyOf);
   }, ['a!']],
   ['a commit without a transaction', async (a) => { await a.call(90, 20); }, 'channel 406 PRECONDITION_FAILED at 90.20'],
   ['a transaction on a channel with confirms', async (a) => {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message } from 'amqplib';
-import { type Asker, type Row, shown } from '../asker.ts';
+import { bodyOf, type Row, type RowClient } from '../row-client.ts';
 
 // biome-ignore format: a table
 export const QUEUES: readonly Row[] = [
@@ -13,7 +13,7 @@ export const QUEUES: readonly Row[] = [
   ['the broker names a queue', async (a) => {
     return (await a.ch.assertQueue('', { exclusive: true })).queue.slice(0, 8);
   }, 'amq.gen-'],
-  ['an empty name means the queue declared last', async (a) => { await a.queue({}, 'a'); return shown(await a.get('')); }, 'a'],
+  ['an empty name means the queue declared last', async (a) => { await a.queue({}, 'a'); return bodyOf(await a.get('')); }, 'a'],
   ['an empty name before any declaration', async (a) => { await a.get(''); }, 'channel 404 NOT_FOUND at 60.70'],
   ['a queue with a name that no topic may have', async (a) => {
     const name = `${a.q} /ü*#+`.padEnd(250, '.');
@@ -29,15 +29,15 @@ export const QUEUES: readonly Row[] = [
   ['a queue whose name begins with amq.', async (a) => {
     await a.ch.assertQueue('amq.mine');
   }, 'channel 403 ACCESS_REFUSED at 50.10'],
-  ['a queue is declared again with another durable', async (a) => {
+  ['a queue is declared again with a different durable flag', async (a) => {
     await a.queue();
     await a.ch.assertQueue(a.q, { durable: false });
   }, 'channel 406 PRECONDITION_FAILED at 50.10'],
-  ['a queue is declared again with another autoDelete', async (a) => {
+  ['a queue is declared again with a different autoDelete flag', async (a) => {
     await a.queue();
     await a.ch.assertQueue(a.q, { autoDelete: true });
   }, 'channel 406 PRECONDITION_FAILED at 50.10'],
-  ['a queue is declared again with another exclusive', async (a) => {
+  ['a queue is declared again with a different exclusive flag', async (a) => {
     await a.queue();
     await a.ch.assertQueue(a.q, { exclusive: true });
   }, 'channel 405 RESOURCE_LOCKED at 50.10'],
@@ -96,7 +96,7 @@ export const QUEUES: readonly Row[] = [
   }, 'channel 406 PRECONDITION_FAILED at 50.10'],
   ['a missing queue is checked', async (a) => { await a.ch.checkQueue(a.q); }, 'channel 404 NOT_FOUND at 50.10'],
   ['a missing queue is purged', async (a) => { await a.ch.purgeQueue(a.q); }, 'channel 404 NOT_FOUND at 50.30'],
-  ['a missing queue is asked for a message', async (a) => { await a.ch.get(a.q); }, 'channel 404 NOT_FOUND at 60.70'],
+  ['a get from a missing queue', async (a) => { await a.ch.get(a.q); }, 'channel 404 NOT_FOUND at 60.70'],
   ['a missing queue is consumed', async (a) => { await a.ch.consume(a.q, () => {}); }, 'channel 404 NOT_FOUND at 60.20'],
   ['a missing queue is deleted', async (a) => { return a.ch.deleteQueue(a.q); }, { messageCount: 0 }],
   ['the exclusive queue of another connection is checked', async (a) => {
@@ -119,15 +119,15 @@ export const QUEUES: readonly Row[] = [
     await (await a.other()).assertQueue(a.q, { exclusive: true });
     await a.ch.consume(a.q, () => {});
   }, 'channel 405 RESOURCE_LOCKED at 60.20'],
-  ['an auto-delete queue ends with its last consumer', async (a) => {
+  ['an auto-delete queue is deleted with its last consumer', async (a) => {
     await a.ch.assertQueue(a.q, { autoDelete: true });
     await a.consume(a.q, { consumerTag: 'c' });
     await a.ch.cancel('c');
-    for (;;) await sleep(20, await a.ready());
+    for (;;) await sleep(20, await a.readyCount());
   }, 'channel 404 NOT_FOUND at 50.10'],
   ['a queue that nobody uses expires', async (a) => {
     await a.queue({ 'x-expires': 100 });
-    for (;;) await sleep(500, await a.ready());
+    for (;;) await sleep(500, await a.readyCount());
   }, 'channel 404 NOT_FOUND at 50.10'],
   ['a queue is deleted with its messages', async (a) => {
     await a.queue({}, 'a', 'b');
@@ -144,18 +144,18 @@ export const QUEUES: readonly Row[] = [
     await a.consume();
     await a.ch.deleteQueue(a.q, { ifUnused: true });
   }, 'channel 406 PRECONDITION_FAILED at 50.40'],
-  ['a purge leaves what is unacknowledged', async (a) => {
+  ['a purge keeps unacknowledged messages', async (a) => {
     await a.queue({}, 'a', 'b', 'c');
     const held = await a.get();
     const purged = await a.ch.purgeQueue(a.q);
     a.ch.nack(held);
     return [purged, await a.drain()];
   }, [{ messageCount: 2 }, ['a!']]],
-  ['a full queue drops its oldest', async (a) => {
+  ['a full queue drops its oldest message', async (a) => {
     await a.queue({ 'x-max-length': 2 }, 'a', 'b', 'c');
     return a.drain();
   }, ['b', 'c']],
-  ['a queue full of bytes drops its oldest', async (a) => {
+  ['a queue at its byte limit drops its oldest message', async (a) => {
     await a.queue({ 'x-max-length-bytes': 5 }, 'aa', 'bb', 'cc');
     return a.drain();
   }, ['bb', 'cc']],
@@ -184,28 +184,28 @@ export const QUEUES: readonly Row[] = [
     await a.queue({ 'x-message-ttl': 0 });
     const next = await a.consume();
     await a.send('', a.q, 'a');
-    return (await next()).map(shown);
+    return (await next()).map(bodyOf);
   }, ['a']],
   ['a rejected message is a dead letter', async (a) => {
-    await a.queueWithLetters({}, 'a');
+    await a.queueWithDeadLetters({}, 'a');
     a.ch.reject(await a.get(), false);
-    return death(a, await a.take(a.q2));
+    return summarizeDeadLetter(a, await a.take(a.q2));
   }, ['a', 'rejected', 'no expiration', 'rejected 1 q q timestamp']],
   ['an expired message is a dead letter', async (a) => {
-    await a.queueWithLetters();
+    await a.queueWithDeadLetters();
     await a.send('', a.q, 'a', { expiration: 20 });
-    return death(a, await a.take(a.q2));
+    return summarizeDeadLetter(a, await a.take(a.q2));
   }, ['a', 'expired', 'no expiration', 'expired 1 q q timestamp 20']],
   ['a dropped message is a dead letter', async (a) => {
-    await a.queueWithLetters({ 'x-max-length': 1 }, 'a', 'b');
-    return death(a, await a.take(a.q2));
+    await a.queueWithDeadLetters({ 'x-max-length': 1 }, 'a', 'b');
+    return summarizeDeadLetter(a, await a.take(a.q2));
   }, ['a', 'maxlen', 'no expiration', 'maxlen 1 q q timestamp']],
-  ['a message that comes back from a waiting queue counts its deaths', async (a) => {
+  ['a message that returns through a delay queue counts each dead-lettering in x-death', async (a) => {
     await a.ch.assertQueue(a.q2, { messageTtl: 10, deadLetterExchange: '', deadLetterRoutingKey: a.q });
     await a.queue({ 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': a.q2 }, 'a');
     const next = await a.consume();
     for (const _ of [1, 2]) a.ch.reject((await next())[0], false);
-    return death(a, await next());
+    return summarizeDeadLetter(a, await next());
   }, ['a', 'rejected', 'no expiration', 'expired 2 q2 q2 timestamp', 'rejected 2 q q timestamp']],
   ['a dead-letter exchange that is missing', async (a) => {
     await a.queue({ 'x-dead-letter-exchange': a.x }, 'a');
@@ -223,14 +223,14 @@ export const QUEUES: readonly Row[] = [
     await a.queue({ 'x-queue-type': 'stream' }, 'a', 'b', 'c');
     await a.consume();
   }, 'channel 406 PRECONDITION_FAILED at 60.20'],
-  ['a stream is asked for a message', async (a) => {
+  ['a get from a stream', async (a) => {
     await a.queue({ 'x-queue-type': 'stream' }, 'a', 'b', 'c');
     await a.get();
   }, 'connection 540 NOT_IMPLEMENTED'],
 ];
 
 /** Summarises a dead letter and its x-death history. */
-function death({ q, q2 }: Asker, [{ content, properties }]: [Message, ...Message[]]): unknown {
+function summarizeDeadLetter({ q, q2 }: RowClient, [{ content, properties }]: [Message, ...Message[]]): unknown {
   const { 'x-death': deaths = [], 'x-first-death-reason': first } = properties.headers ?? {};
   const lines = deaths.map((one) =>
     [one.reason, one.count, one.queue, one['routing-keys'], one.time['!'], one['original-expiration']].join(' '),

@@ -1,7 +1,7 @@
-import { type Asker, type Row, shown } from '../asker.ts';
+import { bodyOf, type Row, type RowClient } from '../row-client.ts';
 
 const QUORUM = { 'x-queue-type': 'quorum' };
-const locked = async (a: Asker) => (await a.other()).assertQueue(a.q, { exclusive: true });
+const declareExclusiveElsewhere = async (a: RowClient) => (await a.other()).assertQueue(a.q, { exclusive: true });
 
 /** Rules that no other row covers, from the specification, RabbitMQ's errata (by number) and its extensions. */
 // biome-ignore format: a table
@@ -25,7 +25,7 @@ export const RULES: readonly Row[] = [
     await channel.close();
     await a.ch.assertQueue(a.q);
   }, 'ok'],
-  ['an auto-delete queue sends no dead letters for what its last consumer gives back', async (a) => {
+  ['an auto-delete queue does not dead-letter the messages that its last consumer requeues', async (a) => {
     await a.ch.assertQueue(a.q2);
     await a.ch.assertQueue(a.q, { autoDelete: true, maxLength: 1, deadLetterExchange: '', deadLetterRoutingKey: a.q2 });
     const channel = await a.channel();
@@ -35,19 +35,19 @@ export const RULES: readonly Row[] = [
     await channel.close();
     return a.drain(a.q2);
   }, []],
-  ['errata 5: a get does not end an auto-delete queue', async (a) => {
+  ['errata 5: a get does not delete an auto-delete queue', async (a) => {
     await a.ch.assertQueue(a.q, { autoDelete: true });
     const channel = await a.channel();
     await channel.get(a.q);
     await channel.close();
-    return a.ready();
+    return a.readyCount();
   }, 0],
   ['errata 7: the exclusive queue of another connection is purged', async (a) => {
-    await locked(a);
+    await declareExclusiveElsewhere(a);
     await a.ch.purgeQueue(a.q);
   }, 'channel 405 RESOURCE_LOCKED at 50.30'],
-  ['errata 7: the exclusive queue of another connection is asked for a message', async (a) => {
-    await locked(a);
+  ['errata 7: a get from the exclusive queue of another connection', async (a) => {
+    await declareExclusiveElsewhere(a);
     await a.ch.get(a.q);
   }, 'channel 405 RESOURCE_LOCKED at 60.70'],
   ['errata 7: the exclusive queue of another connection is unbound', async (a) => {
@@ -57,11 +57,11 @@ export const RULES: readonly Row[] = [
     await a.ch.unbindQueue(a.q, 'amq.direct', a.q);
   }, 'channel 405 RESOURCE_LOCKED at 50.50'],
   ['a binding that the exclusive queue of another connection does not have is removed', async (a) => {
-    await locked(a);
+    await declareExclusiveElsewhere(a);
     await a.ch.unbindQueue(a.q, 'amq.direct', a.q);
   }, 'ok'],
-  ['errata 8: the lock counts before a difference', async (a) => {
-    await locked(a);
+  ['errata 8: the exclusive lock is checked before argument equivalence', async (a) => {
+    await declareExclusiveElsewhere(a);
     await a.ch.assertQueue(a.q, { exclusive: true, autoDelete: true });
   }, 'channel 405 RESOURCE_LOCKED at 50.10'],
   ['errata 9: a missing queue is checked without waiting', async (a) => {
@@ -77,15 +77,15 @@ export const RULES: readonly Row[] = [
   ['errata 21: a rejection of an unknown tag', async (a) => {
     a.ch.reject({ fields: { deliveryTag: 7 } });
   }, 'channel 406 PRECONDITION_FAILED at 60.90'],
-  ['a binding twice is one', async (a) => {
-    await a.bound('direct', 'k');
+  ['declaring a binding twice creates one binding', async (a) => {
+    await a.boundQueue('direct', 'k');
     await a.ch.bindQueue(a.q, a.x, 'k');
     await a.ch.unbindQueue(a.q, a.x, 'k');
     await a.send(a.x, 'k');
     return a.drain();
   }, []],
-  ['bindings that differ in their arguments are two', async (a) => {
-    await a.bound('direct', 'k', { mine: 1 });
+  ['bindings that differ in their arguments are distinct', async (a) => {
+    await a.boundQueue('direct', 'k', { mine: 1 });
     await a.ch.unbindQueue(a.q, a.x, 'k');
     await a.send(a.x, 'k');
     return a.drain();
@@ -95,7 +95,7 @@ export const RULES: readonly Row[] = [
     await a.queue();
     await a.ch.bindQueue(a.q, a.x, '');
   }, 'ok'],
-  ['a binding without queue and key has the last queue for both', async (a) => {
+  ['a binding without queue and key uses the last declared queue for both', async (a) => {
     await a.queue();
     await a.ch.bindQueue('', 'amq.direct', '');
     await a.send('amq.direct', a.q, 'a');
@@ -106,7 +106,7 @@ export const RULES: readonly Row[] = [
     const { queue } = await a.ch.assertQueue('', { exclusive: true });
     await a.ch.assertQueue(queue, { exclusive: true });
   }, 'channel 403 ACCESS_REFUSED at 50.10'],
-  ['an auto-delete exchange ends with its last queue', async (a) => {
+  ['an auto-delete exchange is deleted with its last queue', async (a) => {
     await a.ch.assertExchange(a.x, 'fanout', { autoDelete: true });
     await a.queue();
     await a.ch.bindQueue(a.q, a.x, '');
@@ -127,7 +127,7 @@ export const RULES: readonly Row[] = [
   }, { messageCount: 0 }],
   ['no-local is ignored', async (a) => {
     await a.queue({}, 'a');
-    return (await a.take(a.q, 1, { noLocal: true })).map(shown);
+    return (await a.take(a.q, 1, { noLocal: true })).map(bodyOf);
   }, ['a']],
   ['a consumer tag belongs to its channel', async (a) => {
     await a.queue();
@@ -138,11 +138,11 @@ export const RULES: readonly Row[] = [
     tx.ack({ fields: { deliveryTag: 7 } });
     await tx.checkExchange('amq.direct');
   }, 'channel 406 PRECONDITION_FAILED at 60.80'],
-  ['all are acknowledged where there is none', async (a) => { a.ch.ackAll(); }, 'ok'],
-  ['prefetch does not hold a get', async (a) => {
+  ['acknowledging all messages when none is outstanding', async (a) => { a.ch.ackAll(); }, 'ok'],
+  ['prefetch does not limit a get', async (a) => {
     await a.queue({}, 'a', 'b');
     await a.ch.prefetch(1, true);
-    return [await a.get(), await a.get()].map(shown);
+    return [await a.get(), await a.get()].map(bodyOf);
   }, ['a', 'b']],
   ['unacknowledged messages do not count towards the length', async (a) => {
     await a.queue({ 'x-max-length': 1, 'x-overflow': 'reject-publish' }, 'a');
@@ -154,15 +154,15 @@ export const RULES: readonly Row[] = [
     await a.queue();
     await a.send('', a.q, 'a', { expiration: '-1' });
   }, 'channel 406 PRECONDITION_FAILED at 60.40'],
-  ['a CC that is no list', async (a) => {
+  ['a CC that is not a list', async (a) => {
     await a.send('', a.q, 'a', { headers: { CC: 'k' } });
   }, 'channel 406 PRECONDITION_FAILED at 60.40'],
-  ['a consumer priority that is no number', async (a) => {
+  ['a consumer priority that is not a number', async (a) => {
     await a.queue();
     await a.consume(a.q, { arguments: { 'x-priority': 'high' } });
   }, 'channel 406 PRECONDITION_FAILED at 60.20'],
-  ['what an alternate exchange routes is not returned', async (a) => {
-    await a.bound('fanout');
+  ['a message that an alternate exchange routes is not returned', async (a) => {
+    await a.boundQueue('fanout');
     await a.ch.assertExchange(a.x2, 'direct', { alternateExchange: a.x });
     const events: unknown[] = [];
     a.ch.on('return', () => events.push('returned'));
@@ -173,8 +173,8 @@ export const RULES: readonly Row[] = [
     await a.queue({ 'x-single-active-consumer': true });
     await a.consume(a.q, { exclusive: true });
   }, 'channel 403 ACCESS_REFUSED at 60.20'],
-  ['a delivery limit counts returns', async (a) => {
-    await a.queueWithLetters({ ...QUORUM, 'x-delivery-limit': 1 }, 'a');
+  ['a delivery limit counts requeues', async (a) => {
+    await a.queueWithDeadLetters({ ...QUORUM, 'x-delivery-limit': 1 }, 'a');
     const next = await a.consume();
     const counts = [];
     for (const _ of [1, 2]) {
@@ -184,7 +184,7 @@ export const RULES: readonly Row[] = [
     }
     return [counts, (await a.take(a.q2))[0].properties.headers?.['x-first-death-reason']];
   }, [[0, 1], 'delivery_limit']],
-  ['a stream offset for a queue that is no stream', async (a) => {
+  ['a stream offset for a queue that is not a stream', async (a) => {
     await a.queue();
     await a.consume(a.q, { arguments: { 'x-stream-offset': 'first' } });
   }, 'channel 406 PRECONDITION_FAILED at 60.20'],

@@ -4,7 +4,13 @@ import { encodeBatch } from '@robustmq/core';
 import { KafkaWire } from '../../support/kafka-wire.ts';
 import { until } from '../../support/wait.ts';
 import { copyDirectory } from '../copy-directory.ts';
-import { othersKeepServing, RECOVERY_LIMIT_MS, type Scenarios, type Stage, withTopicOn } from '../scenario.ts';
+import {
+  expectOthersKeepServing,
+  RECOVERY_LIMIT_MS,
+  type ScenarioContext,
+  type Scenarios,
+  withTopicOn,
+} from '../scenario.ts';
 import { JOURNAL } from './wipe.ts';
 
 /** A write waits half of this on average, about a hundred times as long as a synced write normally takes. */
@@ -17,14 +23,15 @@ export const BAD_DISKS: Scenarios = {
     what: "a node's journal is on its own volume, and that volume hangs",
     needs: 'disks',
     maxOutageMs: RECOVERY_LIMIT_MS,
-    run: (stage) => withJournalVolume(stage, (volume) => stage.disks.whileHung(volume, () => othersKeepServing(stage))),
+    run: (stage) =>
+      withJournalVolume(stage, (volume) => stage.disks.whileHung(volume, () => expectOthersKeepServing(stage))),
   },
   'hung-disk-leader': {
     what: 'the whole disk of the leader of Meta hangs',
     needs: 'disks',
     maxOutageMs: RECOVERY_LIMIT_MS,
     run: async (stage) =>
-      stage.disks.whileHung(stage.nodes.diskOf(await stage.nodes.leader()), () => othersKeepServing(stage)),
+      stage.disks.whileHung(stage.nodes.diskOf(await stage.nodes.leader()), () => expectOthersKeepServing(stage)),
   },
   'slow-journal': {
     what: "a node's journal volume is a hundred times slower; appends to its shards must become fast again",
@@ -35,8 +42,8 @@ export const BAD_DISKS: Scenarios = {
         withTopicOn(stage, stage.victim, (topic) =>
           stage.disks.whileSlow(volume, SLOW_WRITE_MS, () =>
             Promise.all([
-              stage.recovers('getting fast appends again', fastAppends(stage, topic)),
-              othersKeepServing(stage),
+              stage.recovers('getting fast appends again', waitForFastAppends(stage, topic)),
+              expectOthersKeepServing(stage),
             ]),
           ),
         ),
@@ -48,12 +55,12 @@ export const BAD_DISKS: Scenarios = {
  * Moves the victim's journal to a volume of its own, and back afterwards. The restarts for that are not part of the
  * measured outage.
  */
-async function withJournalVolume(stage: Stage, meanwhile: (volume: string) => Promise<void>): Promise<void> {
+async function withJournalVolume(stage: ScenarioContext, meanwhile: (volume: string) => Promise<void>): Promise<void> {
   const { nodes, disks, workload, victim } = stage;
   const volume = `${nodes.diskOf(victim)}-journal`;
   const [usual, moved] = [join(nodes.dataOf(victim), JOURNAL), join(volume, 'journal')];
   const whileStopped = (change: () => Promise<void>): Promise<void> =>
-    workload.unmeasured(async () => {
+    workload.withoutMeasuring(async () => {
       await nodes.stop(victim);
       await change();
       await nodes.start(victim);
@@ -66,7 +73,7 @@ async function withJournalVolume(stage: Stage, meanwhile: (volume: string) => Pr
     await symlink(moved, usual);
   });
   await meanwhile(volume);
-  await workload.served();
+  await workload.waitUntilServed();
   await whileStopped(async () => {
     await rm(usual);
     await copyDirectory(moved, usual);
@@ -78,7 +85,7 @@ async function withJournalVolume(stage: Stage, meanwhile: (volume: string) => Pr
  * Waits until appends, sent one after the other, no longer wait for the slow disk. The load's producers pipeline, and
  * would hide that.
  */
-function fastAppends({ nodes }: Stage, topic: string): Promise<void> {
+function waitForFastAppends({ nodes }: ScenarioContext, topic: string): Promise<void> {
   return until('appends that do not wait for the slow disk', async () => {
     const wire = await KafkaWire.open(await nodes.portOf(topic, 0), PROBE_TIMEOUT_MS);
     try {

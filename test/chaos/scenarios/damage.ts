@@ -1,12 +1,12 @@
 import { readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { othersServe, pick, type Scenario, type Scenarios, type Stage } from '../scenario.ts';
-import { allCopies, JOURNAL, startWithEmptyJournal } from './wipe.ts';
+import { expectOthersServe, pick, type Scenario, type ScenarioContext, type Scenarios } from '../scenario.ts';
+import { JOURNAL, startWithEmptyJournal, waitForAllCopies } from './wipe.ts';
 
 /** The size of the marker, which is all that a prepared but unused log file contains. */
 const MARK_BYTES = 12;
 
-type Harm = 'flip' | 'cut';
+type DamageKind = 'flip' | 'cut';
 
 interface Target {
   readonly what: string;
@@ -16,7 +16,7 @@ interface Target {
   /** How many files are damaged. */
   readonly count: number;
   /** Set if the node may refuse to start: the message it must print, and the operator's response to it. */
-  readonly refusal?: { readonly says: RegExp; follow(stage: Stage, id: number): Promise<void> };
+  readonly refusal?: { readonly says: RegExp; follow(stage: ScenarioContext, id: number): Promise<void> };
 }
 
 const SEGMENTS: Target = { what: "the journal's segment files", dir: `${JOURNAL}/segments`, files: /./, count: 10 };
@@ -46,38 +46,38 @@ export const DAMAGES: Scenarios = {
     async run(stage) {
       const { nodes, victim, random } = stage;
       const dead = pick(random, nodes.others(victim));
-      await allCopies(stage);
+      await waitForAllCopies(stage);
       await nodes.node(dead).kill();
-      await othersServe(stage);
+      await expectOthersServe(stage);
       await nodes.kill();
-      await spoil(stage, 'cut', JOURNAL_LOG);
+      await damageFiles(stage, 'cut', JOURNAL_LOG);
       await Promise.all(nodes.ids.map((id) => (id === victim ? startDamaged(stage, JOURNAL_LOG) : nodes.start(id))));
     },
   },
   'nats-7556-flipped-state': damage('flip', META_STATE),
   'nats-7556-cut-state': damage('cut', META_STATE),
-  'flipped-raft-log': losingNode(damage('flip', RAFT_LOG)),
-  'cut-raft-log': losingNode(damage('cut', RAFT_LOG)),
+  'flipped-raft-log': withoutLocalTopic(damage('flip', RAFT_LOG)),
+  'cut-raft-log': withoutLocalTopic(damage('cut', RAFT_LOG)),
 };
 
-function damage(harm: Harm, target: Target): Scenario {
+function damage(kind: DamageKind, target: Target): Scenario {
   return {
-    what: `${harm === 'flip' ? 'a flipped bit' : 'a file cut short'} in ${target.what}, on one node`,
+    what: `${kind === 'flip' ? 'a flipped bit' : 'a file cut short'} in ${target.what}, on one node`,
     async run(stage) {
       const { nodes, workload, victim } = stage;
-      await allCopies(stage);
+      await waitForAllCopies(stage);
       await nodes.node(victim).kill();
-      await spoil(stage, harm, target);
+      await damageFiles(stage, kind, target);
       await startDamaged(stage, target);
       // a node's disk is read only for the shards that it owns
       if (nodes.ids.includes(victim)) await workload.moveTo('journal', victim);
-      await workload.served();
+      await workload.waitUntilServed();
       await workload.readAgain('journal');
     },
   };
 }
 
-function startDamaged(stage: Stage, { refusal }: Target): Promise<void> {
+function startDamaged(stage: ScenarioContext, { refusal }: Target): Promise<void> {
   return stage.nodes.start(stage.victim).catch((error: unknown) => {
     if (refusal?.says.test(`${error}`) !== true) throw error;
     console.log(`  node ${stage.victim} refuses to start, and says what to do`);
@@ -85,11 +85,15 @@ function startDamaged(stage: Stage, { refusal }: Target): Promise<void> {
   });
 }
 
-function losingNode({ what, run }: Scenario): Scenario {
+function withoutLocalTopic({ what, run }: Scenario): Scenario {
   return { what, run: (stage) => stage.workload.withoutLocal(() => run(stage)) };
 }
 
-async function spoil({ nodes, victim, random }: Stage, harm: Harm, { dir, files, count }: Target): Promise<void> {
+async function damageFiles(
+  { nodes, victim, random }: ScenarioContext,
+  kind: DamageKind,
+  { dir, files, count }: Target,
+): Promise<void> {
   const folder = join(nodes.dataOf(victim), dir);
   const names = new Set((await readdir(folder, { recursive: true })).filter((name) => files.test(name)).sort());
   for (let done = 0; done === 0 || (done < count && names.size > 0); ) {
@@ -101,12 +105,12 @@ async function spoil({ nodes, victim, random }: Stage, harm: Harm, { dir, files,
     let used = bytes.length;
     while (used > 0 && bytes[used - 1] === 0) used--;
     if (used <= MARK_BYTES) continue;
-    // biased toward the end, which is still needed
+    // The position is biased toward the end of the file, which holds the data that is still needed.
     let at = used - 1 - Math.floor(random.next() ** 3 * used);
     while (bytes[at] === 0) at++;
     bytes.writeUInt8(bytes.readUInt8(at) ^ (1 << Math.floor(random.next() * 8)), at);
-    await (harm === 'cut' ? truncate(path, at) : writeFile(path, bytes, { flush: true }));
-    console.log(`  ${harm} ${dir}/${name} at ${at} of ${used}`);
+    await (kind === 'cut' ? truncate(path, at) : writeFile(path, bytes, { flush: true }));
+    console.log(`  ${kind} ${dir}/${name} at ${at} of ${used}`);
     done++;
   }
 }

@@ -1,11 +1,11 @@
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { othersServe, RECOVERY_LIMIT_MS, type Scenarios, type Stage } from '../scenario.ts';
+import { expectOthersServe, RECOVERY_LIMIT_MS, type ScenarioContext, type Scenarios } from '../scenario.ts';
 
 const FAILURES = 3;
 /**
- * A node that has just started gets no shards for a minute anyway. This is longer, and shorter than the two minutes
- * after repeated failures.
+ * How long to check that the node gets no shards back. This is longer than the one minute that any freshly started node
+ * waits, and shorter than the two minutes that apply after repeated failures.
  */
 const WATCH_MS = 75_000;
 const BUSY_LOOPS = 8;
@@ -22,8 +22,8 @@ export const INSTABILITIES: Scenarios = {
       for (let failure = 0; failure < FAILURES; failure++) {
         await workload.moveTo('journal', ...nodes.ids);
         await nodes.node(victim).kill();
-        await othersServe(stage);
-        // the shards on its own disk stay with it
+        await expectOthersServe(stage);
+        // The count may be above zero, because shards stored on the node's own disk stay with it.
         fewest = await shardsOf(stage, victim);
         await nodes.start(victim);
       }
@@ -40,12 +40,12 @@ export const INSTABILITIES: Scenarios = {
     what: 'eight busy loops compete with the nodes for 30 s; shards must not keep changing owners',
     async run({ workload }) {
       const loops = Array.from({ length: BUSY_LOOPS }, () =>
-        // each ends by itself if this process is killed
+        // Each loop exits by itself if this process is killed.
         spawn('sh', ['-c', `while kill -0 ${process.pid}; do :; done`], { stdio: 'ignore' }),
       );
       const changesInHalf = async (): Promise<number> => {
         const before = workload.ownerChanges;
-        await Promise.all([sleep(OVERLOAD_MS / 2), workload.served()]);
+        await Promise.all([sleep(OVERLOAD_MS / 2), workload.waitUntilServed()]);
         return workload.ownerChanges - before;
       };
       try {
@@ -60,7 +60,7 @@ export const INSTABILITIES: Scenarios = {
   },
 };
 
-async function shardsOf({ nodes }: Stage, id: number): Promise<number> {
+async function shardsOf({ nodes }: ScenarioContext, id: number): Promise<number> {
   const [asked = 0] = nodes.others(id);
   const node = (await nodes.status(asked)).nodes.find((one) => one.id === id);
   if (node === undefined) throw new Error(`node ${asked} does not list node ${id}`);

@@ -1,8 +1,14 @@
 import { Clients } from '../../support/clients.ts';
 import { KafkaWire } from '../../support/kafka-wire.ts';
 import { inTime, until } from '../../support/wait.ts';
-import { othersKeepServing, RECOVERY_LIMIT_MS, type Scenarios, type Stage, withTopicOn } from '../scenario.ts';
-import { between } from './partition.ts';
+import {
+  expectOthersKeepServing,
+  RECOVERY_LIMIT_MS,
+  type ScenarioContext,
+  type Scenarios,
+  withTopicOn,
+} from '../scenario.ts';
+import { cutsBetween } from './partition.ts';
 
 const METADATA_TIMEOUT_MS = 3000;
 
@@ -13,14 +19,14 @@ export const ISOLATIONS: Scenarios = {
     maxOutageMs: RECOVERY_LIMIT_MS,
     run(stage) {
       const { nodes, network, victim } = stage;
-      const cuts = nodes.others(victim).flatMap((other) => between(stage, victim, other));
+      const cuts = nodes.others(victim).flatMap((other) => cutsBetween(stage, victim, other));
       return withTopicOn(stage, victim, (topic) =>
         network.during(cuts, () => {
           const written = new Clients(nodes.portsOf(victim)).kcatPublish(topic, ['bootstrapped at the isolated node']);
           return Promise.all([
-            stage.recovers('dropping the stale owner from Metadata', noStaleOwner(stage, topic)),
+            stage.recovers('dropping the stale owner from Metadata', waitForNoStaleOwner(stage, topic)),
             stage.recovers('a write by kcat, bootstrapped at the isolated node', inTime('kcat to write', written)),
-            othersKeepServing(stage),
+            expectOthersKeepServing(stage),
           ]);
         }),
       );
@@ -28,7 +34,7 @@ export const ISOLATIONS: Scenarios = {
   },
 };
 
-function noStaleOwner({ nodes, victim }: Stage, topic: string): Promise<void> {
+function waitForNoStaleOwner({ nodes, victim }: ScenarioContext, topic: string): Promise<void> {
   return until(`node ${victim} to stop naming itself as the owner`, async () => {
     const wire = await KafkaWire.open(nodes.portsOf(victim).kafka, METADATA_TIMEOUT_MS);
     // closing the connection also makes a client ask another node

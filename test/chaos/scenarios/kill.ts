@@ -1,4 +1,4 @@
-import { othersServe, type Scenarios, type Stage, upTo } from '../scenario.ts';
+import { expectOthersServe, type ScenarioContext, type Scenarios, sleepUpTo } from '../scenario.ts';
 
 export const KILLS: Scenarios = {
   kill: { what: 'kill -9 of a node', run: (stage) => kill(stage, stage.victim) },
@@ -12,15 +12,15 @@ export const KILLS: Scenarios = {
       const both = nodes.others(victim);
       for (const id of both) {
         await nodes.node(id).kill();
-        await upTo(random, 3500);
+        await sleepUpTo(random, 3500);
       }
       await Promise.all(both.map((id) => nodes.start(id)));
     },
   },
 };
 
-async function kill(stage: Stage, id: number): Promise<void> {
+async function kill(stage: ScenarioContext, id: number): Promise<void> {
   await stage.nodes.node(id).kill();
-  await othersServe(stage);
+  await expectOthersServe(stage);
   await stage.nodes.start(id);
 }

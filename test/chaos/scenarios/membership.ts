@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { until } from '../../support/wait.ts';
-import { othersServe, pick, type Scenarios, type Stage } from '../scenario.ts';
-import { allCopies } from './wipe.ts';
+import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
+import { waitForAllCopies } from './wipe.ts';
 
 export const MEMBERSHIP_CHANGES: Scenarios = {
   'new-machines': {
@@ -21,7 +21,7 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
         const { nodes, workload, victim, random } = stage;
         await nodes.grow(2);
         await workload.moveTo('journal', ...nodes.ids.toReversed());
-        await workload.served();
+        await workload.waitUntilServed();
         await retire(stage, [victim, pick(random, nodes.others(victim))]);
       }),
   },
@@ -33,10 +33,10 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
         const { nodes, victim, random } = stage;
         const dead = pick(random, nodes.others(victim));
         await nodes.node(dead).kill();
-        await othersServe(stage);
+        await expectOthersServe(stage);
         await assert.rejects(nodes.admin(victim, 'POST', `cluster/nodes/${victim}/drain`, {}), /409.*QUORUM_AT_RISK/);
         assert.equal((await nodes.status(victim)).nodes.find(({ id }) => id === victim)?.state, 'up');
-        await othersServe(stage);
+        await expectOthersServe(stage);
         await nodes.start(dead);
       }),
   },
@@ -46,11 +46,15 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
       stage.workload.withoutLocal(async () => {
         const { nodes } = stage;
         const [first = 0] = nodes.ids;
-        await allCopies(stage);
+        await waitForAllCopies(stage);
         await nodes.node(first).kill();
         await rm(nodes.dataOf(first), { recursive: true });
-        await othersServe(stage);
-        await assert.rejects(nodes.start(first, nodes.initFlags()), /cluster (remove|join)/, 'it did not refuse');
+        await expectOthersServe(stage);
+        await assert.rejects(
+          nodes.start(first, nodes.initFlags()),
+          /cluster (remove|join)/,
+          'the node did not refuse to start',
+        );
         assert.ok(!nodes.node(first).running, `node ${first} neither starts nor exits`);
         await nodes.replace(first);
       }),
@@ -69,13 +73,13 @@ export const MEMBERSHIP_CHANGES: Scenarios = {
 };
 
 /** Uses the commands in the manual, and none that accepts data loss. */
-async function retire({ nodes, workload }: Stage, ids: readonly number[]): Promise<void> {
+async function retire({ nodes, workload }: ScenarioContext, ids: readonly number[]): Promise<void> {
   for (const id of ids) {
     await nodes.command(id, 'cluster', 'drain', `${id}`, '--decommission');
     await nodes.stop(id);
     nodes.forget(id);
     await nodes.command(nodes.ids.at(-1) ?? 0, 'cluster', 'remove', `${id}`, '--machine-is-off');
-    await workload.served();
+    await workload.waitUntilServed();
   }
   await until('the three remaining nodes to vote', async () => {
     const members = (await nodes.meta(await nodes.leader()))?.members ?? [];

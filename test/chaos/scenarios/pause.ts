@@ -1,20 +1,20 @@
-import { othersServe, type Scenarios, upTo } from '../scenario.ts';
+import { expectOthersServe, type Scenarios, sleepUpTo } from '../scenario.ts';
 
 export const PAUSES: Scenarios = {
   pause: {
     what: 'SIGSTOP of a node, for about as long as the others take to notice',
     async run({ nodes, victim, random }) {
       await nodes.node(victim).pause();
-      await upTo(random, 4000);
+      await sleepUpTo(random, 4000);
       nodes.node(victim).resume();
     },
   },
   'pause-leader': {
-    what: 'SIGSTOP of the leader of Meta, which wakes when others have its shards',
+    what: 'SIGSTOP of the leader of Meta, which resumes after other nodes have taken over its shards',
     async run(stage) {
       const node = stage.nodes.node(await stage.nodes.leader());
       await node.pause();
-      await othersServe(stage);
+      await expectOthersServe(stage);
       node.resume();
     },
   },

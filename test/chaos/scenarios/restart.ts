@@ -1,5 +1,5 @@
 import { until } from '../../support/wait.ts';
-import { type Scenarios, type Stage, upTo } from '../scenario.ts';
+import { type ScenarioContext, type Scenarios, sleepUpTo } from '../scenario.ts';
 
 const MAX_STOP_MS = 30_000;
 
@@ -13,24 +13,24 @@ export const RESTARTS: Scenarios = {
         await nodes.command(id, 'cluster', 'drain', `${id}`, ...(workload.has('local') ? ['--force'] : []));
         await restart(stage, id);
         await nodes.allUp();
-        await workload.served();
+        await workload.waitUntilServed();
       }
     },
   },
   restart: { what: 'SIGTERM of a node that was not drained', run: (stage) => restart(stage, stage.victim) },
   drain: {
-    what: 'a node is stopped while its shards are on their way',
+    what: 'a node is stopped while a drain is still moving its shards',
     async run(stage) {
       await drain(stage, stage.victim);
-      await upTo(stage.random, 1000);
+      await sleepUpTo(stage.random, 1000);
       await restart(stage, stage.victim);
     },
   },
   'stop-alone': {
-    what: 'SIGTERM ends a node whose two others are dead',
+    what: 'SIGTERM stops a node while the other two are dead',
     async run({ nodes, victim, random }) {
       await Promise.all(nodes.others(victim).map((id) => nodes.node(id).kill()));
-      await upTo(random, 8000);
+      await sleepUpTo(random, 8000);
       await stopInTime(nodes, victim);
       await Promise.all(nodes.ids.map((id) => nodes.start(id)));
     },
@@ -40,21 +40,21 @@ export const RESTARTS: Scenarios = {
     async run({ nodes, workload }) {
       for (const id of nodes.ids) await stopInTime(nodes, id);
       await Promise.all(nodes.ids.map((id) => nodes.start(id)));
-      await workload.served();
+      await workload.waitUntilServed();
       await Promise.all(nodes.ids.map((id) => stopInTime(nodes, id)));
       await Promise.all(nodes.ids.map((id) => nodes.start(id)));
     },
   },
 };
 
-function drain({ nodes }: Stage, id: number): Promise<void> {
-  // refused while a busy machine makes the node look dead
+function drain({ nodes }: ScenarioContext, id: number): Promise<void> {
+  // Retry, because the drain is refused while a busy machine makes the node look dead.
   return until(`node ${id} to be drained`, () =>
     nodes.admin(id, 'POST', `cluster/nodes/${id}/drain`, { force: true }).then(() => true),
   );
 }
 
-async function stopInTime(nodes: Stage['nodes'], id: number): Promise<void> {
+async function stopInTime(nodes: ScenarioContext['nodes'], id: number): Promise<void> {
   const began = performance.now();
   await nodes.stop(id);
   const tookMs = Math.round(performance.now() - began);
@@ -62,7 +62,7 @@ async function stopInTime(nodes: Stage['nodes'], id: number): Promise<void> {
   if (tookMs > MAX_STOP_MS) throw new Error(`node ${id} took ${tookMs} ms to exit`);
 }
 
-async function restart({ nodes }: Stage, id: number): Promise<void> {
+async function restart({ nodes }: ScenarioContext, id: number): Promise<void> {
   await nodes.stop(id);
   await nodes.start(id);
 }

@@ -4,15 +4,18 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/wait.ts';
 import { copyDirectory } from '../copy-directory.ts';
-import { othersServe, type Scenarios, type Stage } from '../scenario.ts';
-import { allCopies, JOURNAL } from './wipe.ts';
+import { expectOthersServe, type ScenarioContext, type Scenarios } from '../scenario.ts';
+import { JOURNAL, waitForAllCopies } from './wipe.ts';
 
-/** Long enough for two nodes to elect a leader and take over the third node's shards, if they wrongly would. */
+/**
+ * How long the restored node and the node that was down run without the witness, the only node with the newest writes.
+ * It is long enough for them to elect a leader and take over the witness's shards, if they wrongly would.
+ */
 const WITHOUT_WITNESS_MS = 8000;
 
 export const RESTORES: Scenarios = {
   'restored-node': {
-    what: 'a node is restored from an older backup, and starts with a node that was away; they must wait for the third',
+    what: 'a node is restored from an older backup, and starts with a node that was down; they must wait for the third',
     run: (stage) =>
       restore(stage, '', async () => {
         const waiting = stage.workload.waitingWriters('replicated');
@@ -22,7 +25,7 @@ export const RESTORES: Scenarios = {
       }),
   },
   'restored-journal': {
-    what: "the same with only the journal's directory restored",
+    what: "like restored-node, but only the journal's directory is restored",
     // Meta is intact, so topics on other engines may be served. The history shows whether the journal has lost
     // anything.
     run: (stage) => restore(stage, JOURNAL, () => sleep(WITHOUT_WITNESS_MS)),
@@ -43,38 +46,38 @@ export const RESTORES: Scenarios = {
 };
 
 /** @param directory relative to the victim's data directory */
-function restore(stage: Stage, directory: string, withoutWitness: () => Promise<void>): Promise<void> {
+function restore(stage: ScenarioContext, directory: string, withoutWitness: () => Promise<void>): Promise<void> {
   const { nodes, workload, victim } = stage;
   const [away = 0, witness = 0] = nodes.others(victim);
   const path = join(nodes.dataOf(victim), directory);
   const startWitnessLast = async (): Promise<void> => {
     for (const id of [victim, away])
-      await until(`the Admin HTTP of node ${id}`, () => nodes.admin(id, 'GET', '/status.json').then(() => true));
+      await until(`the Admin API of node ${id}`, () => nodes.admin(id, 'GET', '/status.json').then(() => true));
     await withoutWitness();
     await nodes.start(witness);
   };
   return workload.withoutLocal(async () => {
-    await allCopies(stage);
+    await waitForAllCopies(stage);
     await nodes.node(away).kill();
-    await othersServe(stage);
+    await expectOthersServe(stage);
     await nodes.node(victim).pause();
     await copyDirectory(path, backupOf(stage, victim));
     nodes.node(victim).resume();
     // after the restore, only the witness has what is acknowledged now
-    await othersServe(stage);
+    await expectOthersServe(stage);
     await nodes.kill();
     await restoreBackup(stage, victim, path);
     await Promise.all([nodes.start(victim), nodes.start(away), startWitnessLast()]);
-    await workload.served();
+    await workload.waitUntilServed();
     await workload.readAgain('journal');
   });
 }
 
-async function restoreBackup(stage: Stage, id: number, path: string): Promise<void> {
+async function restoreBackup(stage: ScenarioContext, id: number, path: string): Promise<void> {
   await copyDirectory(backupOf(stage, id), path);
   await rm(backupOf(stage, id), { recursive: true });
 }
 
-function backupOf({ nodes }: Stage, id: number): string {
+function backupOf({ nodes }: ScenarioContext, id: number): string {
   return `${nodes.diskOf(id)}-backup`;
 }

@@ -2,14 +2,14 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../support/wait.ts';
-import { othersServe, pick, type Scenarios, type Stage } from '../scenario.ts';
-import { between } from './partition.ts';
+import { expectOthersServe, pick, type ScenarioContext, type Scenarios } from '../scenario.ts';
+import { cutsBetween } from './partition.ts';
 
 export const JOURNAL = 'engines/journal';
 /** Long enough for each node to check its copies again. */
-const LOOK_MS = 2000;
+const COPY_CHECK_MS = 2000;
 /** Clusters that have lost copies. */
-const harmed = new WeakSet<Stage['nodes']>();
+const clustersWithLostCopies = new WeakSet<ScenarioContext['nodes']>();
 
 export const WIPES: Scenarios = {
   'wiped-journal': {
@@ -17,13 +17,13 @@ export const WIPES: Scenarios = {
     async run(stage) {
       const { nodes, workload, victim } = stage;
       for (const id of nodes.others(victim)) {
-        await allCopies(stage);
+        await waitForAllCopies(stage);
         await nodes.node(id).kill();
         await startWithEmptyJournal(stage, id);
       }
-      await allCopies(stage);
+      await waitForAllCopies(stage);
       await nodes.node(victim).kill();
-      await othersServe(stage);
+      await expectOthersServe(stage);
       await workload.readAgain('journal');
       await nodes.start(victim);
     },
@@ -32,7 +32,7 @@ export const WIPES: Scenarios = {
     what: 'a node loses its whole disk, is removed, and a new one joins',
     run: (stage) =>
       stage.workload.withoutLocal(async () => {
-        await allCopies(stage);
+        await waitForAllCopies(stage);
         await stage.nodes.node(stage.victim).kill();
         await stage.nodes.replace(stage.victim);
       }),
@@ -44,11 +44,11 @@ export const WIPES: Scenarios = {
       stage.workload.withoutLocal(async () => {
         const { nodes, network, victim, random } = stage;
         const others = nodes.others(victim);
-        await allCopies(stage);
+        await waitForAllCopies(stage);
         await network.during(
-          others.flatMap((other) => between(stage, victim, other)),
+          others.flatMap((other) => cutsBetween(stage, victim, other)),
           async () => {
-            await othersServe(stage);
+            await expectOthersServe(stage);
             await Promise.all(others.map((id) => nodes.node(id).kill()));
           },
         );
@@ -59,7 +59,7 @@ export const WIPES: Scenarios = {
   },
 };
 
-export async function startWithEmptyJournal({ nodes }: Stage, id: number): Promise<void> {
+export async function startWithEmptyJournal({ nodes }: ScenarioContext, id: number): Promise<void> {
   await rm(join(nodes.dataOf(id), JOURNAL), { recursive: true });
   await nodes.start(id);
 }
@@ -68,25 +68,25 @@ export async function startWithEmptyJournal({ nodes }: Stage, id: number): Promi
  * Call this before destroying copies. It waits until the journal has repaired the previous loss, because an earlier
  * disk failure would be a double fault.
  */
-export async function allCopies({ nodes, workload }: Stage): Promise<void> {
-  await workload.served();
-  // on a busy machine replicas lag under load, so new segments always lack copies
-  if (harmed.has(nodes)) await workload.trickling(() => untilNoneLacks(nodes));
-  harmed.add(nodes);
-  await workload.served();
+export async function waitForAllCopies({ nodes, workload }: ScenarioContext): Promise<void> {
+  await workload.waitUntilServed();
+  // Reduce the load while waiting: on a busy machine replicas lag under load, so new segments would always lack copies.
+  if (clustersWithLostCopies.has(nodes)) await workload.withReducedLoad(() => waitUntilNoCopyIsMissing(nodes));
+  clustersWithLostCopies.add(nodes);
+  await workload.waitUntilServed();
 }
 
-async function untilNoneLacks(nodes: Stage['nodes']): Promise<void> {
-  await sleep(LOOK_MS);
-  const lacking = async (id: number): Promise<number> =>
+async function waitUntilNoCopyIsMissing(nodes: ScenarioContext['nodes']): Promise<void> {
+  await sleep(COPY_CHECK_MS);
+  const missingCopies = async (id: number): Promise<number> =>
     Number(/^robust_journal_lacking_segments\S* (\d+)/m.exec(await nodes.admin(id, 'GET', '/metrics'))?.[1]);
   // There is no deadline as long as the count keeps falling. The copying node recounts only at the end; the others
   // recount meanwhile.
-  for (let least = Infinity; least > 0; )
-    await until(`the nodes to miss fewer than ${least} copies`, async () => {
-      const count = (await Promise.all(nodes.ids.map(lacking))).reduce((sum, one) => sum + one);
-      const isFewer = count < least;
-      if (isFewer) least = count;
+  for (let lowest = Infinity; lowest > 0; )
+    await until(`the nodes to miss fewer than ${lowest} copies`, async () => {
+      const count = (await Promise.all(nodes.ids.map(missingCopies))).reduce((sum, one) => sum + one);
+      const isFewer = count < lowest;
+      if (isFewer) lowest = count;
       return isFewer;
     });
 }

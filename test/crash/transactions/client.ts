@@ -1,20 +1,20 @@
 import type { Message } from '../../../brokers/kafka/test/support/core-client.ts';
-import { nameOf } from '../../../brokers/kafka/test/transactions/producer.ts';
+import { errorNameOf } from '../../../brokers/kafka/test/transactions/producer.ts';
 
 /** Real nodes or simulated ones. */
 export interface Network {
   /** Connects to the node at index `turn`, modulo the number of nodes. */
-  connect(turn: number): Promise<Line>;
+  connect(turn: number): Promise<NodeConnection>;
   pause(ms: number): Promise<void>;
 }
 
-export interface Line {
+export interface NodeConnection {
   /** Rejects when the node is gone or silent. */
   call(apiKey: number, version: number, message: Message): Promise<Message>;
   close(): void;
 }
 
-/** Key and version. */
+/** The API key and version of each request. */
 const APIS = {
   Produce: [0, 7],
   Fetch: [1, 6],
@@ -27,8 +27,8 @@ const APIS = {
   TxnOffsetCommit: [28, 3],
   DescribeTransactions: [65, 0],
 } as const;
-const WAIT = ['CONCURRENT_TRANSACTIONS', 'UNSTABLE_OFFSET_COMMIT', 'COORDINATOR_LOAD_IN_PROGRESS'];
-const ELSEWHERE = [
+const RETRY_ON_SAME_NODE = ['CONCURRENT_TRANSACTIONS', 'UNSTABLE_OFFSET_COMMIT', 'COORDINATOR_LOAD_IN_PROGRESS'];
+const RETRY_ON_NEXT_NODE = [
   ...['no answer', 'NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE', 'NOT_LEADER_OR_FOLLOWER', 'LEADER_NOT_AVAILABLE'],
   ...['UNKNOWN_TOPIC_OR_PARTITION', 'REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'KAFKA_STORAGE_ERROR'],
   'OPERATION_NOT_ATTEMPTED',
@@ -53,8 +53,8 @@ export class Client {
   /** The number of unanswered requests, which may still take effect. */
   unanswered = 0;
   readonly #network: Network;
-  #line: Line | undefined;
-  #turn = 0;
+  #connection: NodeConnection | undefined;
+  #nodeIndex = 0;
 
   constructor(network: Network) {
     this.#network = network;
@@ -64,24 +64,24 @@ export class Client {
   async ask<Answer>(api: keyof typeof APIS, message: Message): Promise<Answer> {
     for (; ; await this.#network.pause(RETRY_MS)) {
       const answer = await this.#call(APIS[api], message).catch(() => undefined);
-      const error = answer === undefined ? 'no answer' : nameOf(errorIn(answer));
+      const error = answer === undefined ? 'no answer' : errorNameOf(errorIn(answer));
       if (error === 'NONE') return answer as Answer; // the caller knows the API
-      if (WAIT.includes(error)) continue;
-      if (!ELSEWHERE.includes(error)) throw new Refusal(api, error, answer);
+      if (RETRY_ON_SAME_NODE.includes(error)) continue;
+      if (!RETRY_ON_NEXT_NODE.includes(error)) throw new Refusal(api, error, answer);
       if (answer === undefined) this.unanswered++;
       this.close();
-      this.#turn++;
+      this.#nodeIndex++;
     }
   }
 
   close(): void {
-    this.#line?.close();
-    this.#line = undefined;
+    this.#connection?.close();
+    this.#connection = undefined;
   }
 
   async #call([key, version]: readonly [number, number], message: Message): Promise<Message> {
-    this.#line ??= await this.#network.connect(this.#turn);
-    return this.#line.call(key, version, message);
+    this.#connection ??= await this.#network.connect(this.#nodeIndex);
+    return this.#connection.call(key, version, message);
   }
 }
 

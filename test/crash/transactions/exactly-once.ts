@@ -11,7 +11,7 @@ const PROCESSORS = 3;
 /** Small, so that transactions span segments, which are merged, moved and compacted. */
 const SEGMENT_BYTES = '4096';
 
-/** Processors, and consumers of their results. A violated guarantee is thrown. */
+/** Runs the processors, and consumers of their results. Throws if a guarantee is violated. */
 export class ExactlyOnce {
   readonly processors: readonly Processor[];
   readonly #network: Network;
@@ -98,7 +98,7 @@ export class ExactlyOnce {
       const { records, next, highWatermark, lastStableOffset } = await output.consume(from);
       for (const { value } of records) this.expectCommitted(reader, value);
       values.push(...records.map(({ value }) => value));
-      if (hadEnded) assert.equal(lastStableOffset, highWatermark, `${reader} waits behind a hanging transaction`);
+      if (hadEnded) assert.equal(lastStableOffset, highWatermark, `${reader} is blocked by a hanging transaction`);
       if (hadEnded && next >= highWatermark) break;
       if (next >= lastStableOffset) await this.#network.pause(100);
       from = next;

@@ -29,17 +29,17 @@ export class OtherReaders {
     await this.#subscriber('tx-session', (name, value) => {
       this.#delivered.set(name, (this.#delivered.get(name) ?? new Set<string>()).add(value));
     });
-    // it resubscribes on each connection, and receives the retained messages
-    const visitor = await this.#subscriber('', () => {});
+    // this client has a clean session, so it resubscribes on each connection and receives the retained messages
+    const cleanClient = await this.#subscriber('', () => {});
     // a topic retains messages from its first retained PUBLISH on
-    await visitor.publishAsync(`${MQTT_PREFIX}/first`, PLAIN, { qos: 1, retain: true });
+    await cleanClient.publishAsync(`${MQTT_PREFIX}/first`, PLAIN, { qos: 1, retain: true });
   }
 
   /** Rejects when a reader receives an uncommitted value. */
   async watch(signal: AbortSignal): Promise<void> {
     for (let from = 0; !signal.aborted; await Promise.race([this.#failure.promise, sleep(300)]))
-      for (const { offset, value } of await this.#overHttp(0, from).catch(() => [])) {
-        this.#load.expectCommitted('Admin HTTP', value);
+      for (const { offset, value } of await this.#readOverHttp(0, from).catch(() => [])) {
+        this.#load.expectCommitted('the Admin API', value);
         from = offset + 1;
       }
   }
@@ -50,8 +50,8 @@ export class OtherReaders {
     const late = await this.#subscriber('', (name, value) => retained.set(name, value));
     for (const shard of SHARDS) {
       this.#load.expectAll(
-        'Admin HTTP',
-        (await this.#overHttp(shard, 0)).map(({ value }) => value),
+        'the Admin API',
+        (await this.#readOverHttp(shard, 0)).map(({ value }) => value),
       );
       for (const { name: processor, results } of this.#load.processors) {
         const name = `${MQTT_PREFIX}/${processor}/${shard}`;
@@ -67,7 +67,7 @@ export class OtherReaders {
   }
 
   /** With a client id, the session is persistent. */
-  async #subscriber(clientId: string, got: (name: string, value: string) => void): Promise<MqttClient> {
+  async #subscriber(clientId: string, onMessage: (name: string, value: string) => void): Promise<MqttClient> {
     const port = this.#ports.mqtt;
     const secure = trusted(port) && { protocol: 'mqtts' as const, ...trusted(port) };
     const clean = clientId === '';
@@ -77,7 +77,7 @@ export class OtherReaders {
     client.on('message', (name, payload) => {
       try {
         this.#load.expectCommitted('an MQTT subscriber', String(payload));
-        got(name, String(payload));
+        onMessage(name, String(payload));
       } catch (error) {
         this.#failure.reject(error);
       }
@@ -86,7 +86,7 @@ export class OtherReaders {
     return client;
   }
 
-  async #overHttp(shard: number, from: number): Promise<{ offset: number; value: string }[]> {
+  async #readOverHttp(shard: number, from: number): Promise<{ offset: number; value: string }[]> {
     const path = `topics/${TOPICS.output}/records?shard=${shard}&from=${from}`;
     const answer = await fetch(`http://127.0.0.1:${this.#ports.admin}/api/v1/${path}`);
     const lines = (await answer.text()).split('\n').slice(0, -1);

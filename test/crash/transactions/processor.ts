@@ -7,17 +7,17 @@ export const TOPICS = { input: 'tx-input', output: 'tx-output', table: 'tx-table
 /** Records have MQTT names under this prefix, and are retained. */
 export const MQTT_PREFIX = 'crash/tx';
 
-const FATES = [...Array(6).fill('committed'), 'aborted', 'aborted', 'fenced', 'abandoned'];
+const OUTCOMES = [...Array(6).fill('committed'), 'aborted', 'aborted', 'fenced', 'abandoned'];
 const FENCED = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH'];
 const TIMEOUT_MS = { usual: 900_000, abandoned: 500 };
 const RETAIN = [{ key: 'robust.mqtt.retain', value: Buffer.from('1') }];
 
-interface Instance {
+interface ProducerInstance {
   readonly transactionalId: string;
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly sequences: Map<Partition, number>;
-  /** It may be fenced by its timeout, or by a duplicate of its own InitProducerId. */
+  /** Whether the producer may be fenced by its transaction timeout, or by a duplicate of its own InitProducerId. */
   readonly mayBeFenced: boolean;
 }
 
@@ -47,7 +47,7 @@ export class Processor {
   readonly #coordinator: Client;
   readonly #group: Client;
   readonly #ids = new Set<string>();
-  #instance: Instance | undefined;
+  #instance: ProducerInstance | undefined;
   #attempts = 0;
 
   constructor(network: Network, random: Random, index: number) {
@@ -66,15 +66,17 @@ export class Processor {
 
   /** Runs one transaction. */
   async step(): Promise<void> {
-    const fate = FATES[Math.floor(this.#random.next() * FATES.length)];
+    const outcome = OUTCOMES[Math.floor(this.#random.next() * OUTCOMES.length)];
     const values = await this.#transform();
     this.#instance ??= await this.#init(this.name, TIMEOUT_MS.usual);
     const instance =
-      fate === 'abandoned' ? await this.#init(`${this.name}-${this.#attempts}`, TIMEOUT_MS.abandoned) : this.#instance;
+      outcome === 'abandoned'
+        ? await this.#init(`${this.name}-${this.#attempts}`, TIMEOUT_MS.abandoned)
+        : this.#instance;
     try {
       await this.#write(instance, values);
-      await this.#meet(fate, instance, values);
-      this.counts[fate] = (this.counts[fate] ?? 0) + 1;
+      await this.#endTransaction(outcome, instance, values);
+      this.counts[outcome] = (this.counts[outcome] ?? 0) + 1;
     } catch (error) {
       const expected = [...FENCED, 'INVALID_TXN_STATE'];
       if (!(instance.mayBeFenced && error instanceof Refusal && expected.includes(error.code))) throw error;
@@ -84,7 +86,7 @@ export class Processor {
     const position = await this.#position();
     if (position > this.results.length) this.results.push(...this.#committing);
     this.#committing = [];
-    assert.equal(position, this.results.length, `${this.name} is at ${position} after ${values} was ${fate}`);
+    assert.equal(position, this.results.length, `${this.name} is at ${position} after ${values} was ${outcome}`);
   }
 
   /** Whether a transaction is still open, according to its coordinators. */
@@ -109,15 +111,18 @@ export class Processor {
     }
   }
 
-  async #init(transactionalId: string, transactionTimeoutMs: number): Promise<Instance> {
+  async #init(transactionalId: string, transactionTimeoutMs: number): Promise<ProducerInstance> {
     const { unanswered } = this.#coordinator;
-    const who = await this.#coordinator.ask<Instance>('InitProducerId', { transactionalId, transactionTimeoutMs });
+    const identity = await this.#coordinator.ask<ProducerInstance>('InitProducerId', {
+      transactionalId,
+      transactionTimeoutMs,
+    });
     this.#ids.add(transactionalId);
     const mayBeFenced = transactionTimeoutMs === TIMEOUT_MS.abandoned || this.#coordinator.unanswered > unanswered;
-    return { ...who, transactionalId, mayBeFenced, sequences: new Map() };
+    return { ...identity, transactionalId, mayBeFenced, sequences: new Map() };
   }
 
-  async #write(instance: Instance, values: readonly string[]): Promise<void> {
+  async #write(instance: ProducerInstance, values: readonly string[]): Promise<void> {
     await this.#coordinator.ask('AddPartitionsToTxn', {
       v3AndBelowTransactionalId: instance.transactionalId,
       v3AndBelowProducerId: instance.producerId,
@@ -131,16 +136,16 @@ export class Processor {
     await this.#commitOffset(instance, this.results.length + values.length);
   }
 
-  async #meet(fate: string, instance: Instance, values: readonly string[]): Promise<void> {
+  async #endTransaction(outcome: string, instance: ProducerInstance, values: readonly string[]): Promise<void> {
     const end = (committed: boolean) => this.#coordinator.ask('EndTxn', { ...instance, committed });
-    if (fate === 'aborted') await end(false);
-    if (fate === 'committed') {
+    if (outcome === 'aborted') await end(false);
+    if (outcome === 'committed') {
       this.#committing = values;
       await end(true);
       this.results.push(...values);
       this.#committing = [];
     }
-    if (fate === 'fenced') {
+    if (outcome === 'fenced') {
       this.#instance = await this.#init(this.name, TIMEOUT_MS.usual);
       const isFenced = ({ code }: Refusal): boolean => FENCED.includes(code);
       for (const output of this.#outputs) await assert.rejects(this.#send(instance, output, 'of a zombie'), isFenced);
@@ -149,7 +154,7 @@ export class Processor {
     }
   }
 
-  async #send(instance: Instance, output: Partition, value: string): Promise<void> {
+  async #send(instance: ProducerInstance, output: Partition, value: string): Promise<void> {
     const { producerId: id, producerEpoch: epoch, sequences } = instance;
     const sequence = sequences.get(output) ?? 0;
     const key = Buffer.from(`${MQTT_PREFIX}/${this.name}/${output.index}`);
@@ -159,7 +164,7 @@ export class Processor {
     sequences.set(output, sequence + 1);
   }
 
-  async #commitOffset(instance: Instance, committedOffset: number): Promise<void> {
+  async #commitOffset(instance: ProducerInstance, committedOffset: number): Promise<void> {
     const partitions = [{ partitionIndex: this.#input.index, committedOffset, committedMetadata: '' }];
     const topics = [{ name: TOPICS.input, partitions }];
     await this.#group.ask('TxnOffsetCommit', { ...instance, groupId: this.groupId, memberId: '', topics });

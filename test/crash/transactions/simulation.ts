@@ -5,21 +5,24 @@ import memoryEngine from '@robustmq/engine-memory';
 import { Coordinators } from '../../../brokers/kafka/src/coordinator/coordinators.ts';
 import { DEFAULT_SETTINGS } from '../../../brokers/kafka/src/settings.ts';
 import { CoreClient } from '../../../brokers/kafka/test/support/core-client.ts';
-import { lastingEngine } from '../../../core/test/sim/disks.ts';
-import { MetaWeather } from '../../../core/test/sim/faulty-meta.ts';
+import { persistentEngine } from '../../../core/test/sim/disks.ts';
+import { MetaFaults } from '../../../core/test/sim/faulty-meta.ts';
 import { Process } from '../../../core/test/sim/process.ts';
 import { DEFAULTS } from '../../../core/test/storage/harness.ts';
-import type { Line, Network } from './client.ts';
+import type { Network, NodeConnection } from './client.ts';
 import { ExactlyOnce } from './exactly-once.ts';
 
 const NODES = [1, 2, 3];
 const CHAOS_MS = 60_000;
 /** Everything must finish within this time after the last fault. */
-const CALM_MS = 120_000;
+const RECOVERY_TIMEOUT_MS = 120_000;
 const TIMEOUT_MS = { client: 2500, node: 1000 };
-/** The share of messages between nodes that are lost. The same share each are late, duplicated or unanswered. */
+/**
+ * The share of messages between nodes that are lost. Messages are delayed, duplicated and left unanswered at the same
+ * rate.
+ */
 const FAULT_SHARE = 0.02;
-const LATE_MS = 6000;
+const MAX_DELAY_MS = 6000;
 
 interface SimulatedNode {
   readonly process: Process;
@@ -37,14 +40,14 @@ export class Simulation implements Network {
   readonly #clock = new VirtualClock();
   readonly #meta = new MemoryMeta();
   readonly #random: SeededRandom;
-  readonly #weather: MetaWeather;
+  readonly #weather: MetaFaults;
   readonly #bucket: Promise<unknown>;
   readonly #nodes = new Map<number, SimulatedNode>();
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
     this.#random = random;
-    this.#weather = new MetaWeather(random, this.#clock);
+    this.#weather = new MetaFaults(random, this.#clock);
     const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: core.noopMetrics };
     this.#bucket = memoryEngine.open({ ...context, health: () => {} });
   }
@@ -57,8 +60,9 @@ export class Simulation implements Network {
     void Promise.allSettled([done]).then(() => {
       isOver = true;
     });
-    while (!isOver && this.#clock.monotonic() < CHAOS_MS + CALM_MS) await this.#clock.advance(100);
-    if (!isOver) throw new Error(`it has not ended, after ${JSON.stringify(load.counts)}`);
+    while (!isOver && this.#clock.monotonic() < CHAOS_MS + RECOVERY_TIMEOUT_MS) await this.#clock.advance(100);
+    if (!isOver)
+      throw new Error(`the simulation did not finish in time; transactions so far: ${JSON.stringify(load.counts)}`);
     await done;
     return load.counts;
   }
@@ -67,13 +71,13 @@ export class Simulation implements Network {
     return core.sleep({ clock: this.#clock }, ms);
   }
 
-  async connect(turn: number): Promise<Line> {
+  async connect(turn: number): Promise<NodeConnection> {
     const id = NODES[turn % NODES.length] ?? 1;
-    const node = this.#reach(id);
+    const node = this.#liveNode(id);
     const client = new CoreClient({}, { ...node, id });
     return {
       call: (...request) =>
-        this.#within(
+        this.#withTimeout(
           TIMEOUT_MS.client,
           this.#runOn(node, () => client.call(...request)),
         ),
@@ -92,9 +96,9 @@ export class Simulation implements Network {
 
   async #chaos(): Promise<void> {
     this.#weather.calm = false;
-    for (; this.#clock.monotonic() < CHAOS_MS; await this.#upTo(3000)) {
+    for (; this.#clock.monotonic() < CHAOS_MS; await this.#sleepUpTo(3000)) {
       const id = this.#pick(NODES);
-      const { process, storage } = this.#reach(id);
+      const { process, storage } = this.#liveNode(id);
       const fault = this.#pick(['kill', 'pause', 'move', 'move', 'move']);
       if (fault === 'move') {
         const topic = this.#pick([...storage.topics()]);
@@ -104,12 +108,12 @@ export class Simulation implements Network {
       }
       if (fault === 'kill') process.kill();
       else process.pause();
-      await this.#upTo(6000);
+      await this.#sleepUpTo(6000);
       if (fault === 'kill') await this.#start(id);
       else process.resume();
     }
     this.#weather.calm = true;
-    await this.pause(LATE_MS);
+    await this.pause(MAX_DELAY_MS);
   }
 
   async #start(id: number): Promise<void> {
@@ -136,7 +140,7 @@ export class Simulation implements Network {
   }
 
   async #openStorage(node: number, world: object, process: Process): Promise<core.Storage> {
-    const definition = lastingEngine('bucket', 'cluster', { ...world, engine: await this.#bucket, process });
+    const definition = persistentEngine('bucket', 'cluster', { ...world, engine: await this.#bucket, process });
     const { signal } = new AbortController();
     const instance = { ...world, instance: 'bucket', node, dir: '/nowhere', config: {}, signal };
     return core.openStorage({
@@ -148,8 +152,8 @@ export class Simulation implements Network {
         ownShard: (topic, index) => {
           const remote =
             (method: string) =>
-            (...words: unknown[]) =>
-              this.#send(process, to, ({ storage }) => storage.ownShard(topic, index)[method](...words));
+            (...args: unknown[]) =>
+              this.#send(process, to, ({ storage }) => storage.ownShard(topic, index)[method](...args));
           const methods = ['endTransaction', 'offsets', 'read', 'append'].map((name) => [name, remote(name)]);
           return { ...Object.fromEntries(methods), ready: () => undefined, isNear: () => true };
         },
@@ -162,16 +166,18 @@ export class Simulation implements Network {
   /** Sends a request between nodes. */
   async #send<T>(from: Process, to: number, handle: (node: SimulatedNode) => Promise<T>): Promise<T> {
     await from.pass();
-    const node = this.#reach(to);
-    const happens = (): boolean => !this.#weather.calm && this.#random.next() < FAULT_SHARE;
+    const node = this.#liveNode(to);
+    const injectsFault = (): boolean => !this.#weather.calm && this.#random.next() < FAULT_SHARE;
     const never = new Promise<T>(() => {});
-    const deliver = (ms: number): Promise<T> => this.#upTo(ms).then(() => this.#runOn(node, () => handle(node)));
-    if (happens()) deliver(LATE_MS).catch(() => {});
-    const answer = happens() ? never : deliver(happens() ? LATE_MS : 3).then((told) => (happens() ? never : told));
-    const heard = this.#within(TIMEOUT_MS.node, answer);
-    await Promise.allSettled([heard]);
+    const deliver = (ms: number): Promise<T> => this.#sleepUpTo(ms).then(() => this.#runOn(node, () => handle(node)));
+    if (injectsFault()) deliver(MAX_DELAY_MS).catch(() => {});
+    const answer = injectsFault()
+      ? never
+      : deliver(injectsFault() ? MAX_DELAY_MS : 3).then((result) => (injectsFault() ? never : result));
+    const response = this.#withTimeout(TIMEOUT_MS.node, answer);
+    await Promise.allSettled([response]);
     await from.pass();
-    return heard;
+    return response;
   }
 
   async #runOn<T>({ process }: SimulatedNode, work: () => Promise<T>): Promise<T> {
@@ -183,18 +189,18 @@ export class Simulation implements Network {
     }
   }
 
-  async #within<T>(ms: number, answer: Promise<T>): Promise<T> {
+  async #withTimeout<T>(ms: number, answer: Promise<T>): Promise<T> {
     if (await inTime(this.#clock, ms, answer)) return answer;
     throw new core.StorageError('TIMEOUT', 'no answer');
   }
 
-  #reach(id: number): SimulatedNode {
+  #liveNode(id: number): SimulatedNode {
     const node = this.#nodes.get(id);
     if (node === undefined || node.process.isDead) throw new core.StorageError('NODE_DOWN', 'connection refused');
     return node;
   }
 
-  #upTo(ms: number): Promise<void> {
+  #sleepUpTo(ms: number): Promise<void> {
     return this.pause(this.#random.next() * ms);
   }
 

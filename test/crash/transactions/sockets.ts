@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { decodeAnswer } from '../../../brokers/kafka/test/support/core-client.ts';
+import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
 import { dial } from '../../support/dial.ts';
 import type { Network } from './client.ts';
@@ -22,7 +22,7 @@ export function socketsTo(ports: () => readonly number[]): Network {
       return {
         async call(apiKey, version, message) {
           client.send(apiKey, version, message);
-          return decodeAnswer(await client.frame(), apiKey, version);
+          return decodeResponse(await client.frame(), apiKey, version);
         },
         close: () => client.close(),
       };

@@ -24,28 +24,29 @@ await inTime('the topics', load.createTopics());
 const others = new OtherReaders(load, nodes.portsOf(1));
 await others.subscribe();
 const running = load.run(50);
-await Promise.race([running, others.watch(new AbortController().signal), play()]);
+await Promise.race([running, others.watch(new AbortController().signal), injectFaults()]);
 load.stop();
 await inTime('all transactions to end', running);
 await inTime('a read from the beginning', load.consume());
 await others.expectAll();
 await runner.finish(load.counts);
 
-async function play(): Promise<void> {
+async function injectFaults(): Promise<void> {
   await until('the first commits', load.progress());
   await runner.run({
     faults: ['kill', 'pause'],
     counts: () => load.counts,
-    before: spread,
+    before: spreadShards,
     during: (id) => until(`commits without node ${id}`, load.progress()),
   });
-  await spread();
+  await spreadShards();
 }
 
 /**
- * A node that was down owns nothing. Each node gets a partition, one processor's coordinator and another one's group.
+ * Spreads the shards again, because a node that was down owns none. Each node gets a partition, one processor's
+ * transaction coordinator and another processor's group.
  */
-async function spread(): Promise<void> {
+async function spreadShards(): Promise<void> {
   const move = (topic: string, shard: number, turn: number): Promise<void> =>
     runner.move(topic, shard, nodes.ids[turn % nodes.ids.length]);
   for (const [turn, { topic, index }] of outputsOn(network).entries()) await move(topic, index, turn);

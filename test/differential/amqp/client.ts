@@ -1,4 +1,4 @@
-/** One client by amqplib: it sends a step, and keeps what arrives. */
+/** An amqplib client that sends the steps of a scenario and records what it receives. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import amqp, { type Channel, type ChannelModel, type Message } from 'amqplib';
 import type { Broker } from '../protocol.ts';
@@ -6,7 +6,9 @@ import { type Prediction, priorityOf } from './model.ts';
 import { type Binding, type ChannelOptions, isQueue, type Publish, type QueueOptions, type Step } from './steps.ts';
 
 const IDLE_MS = 150;
-/** amqplib has no calls for transactions. A method's reply has the next id. */
+/**
+ * The ids of the transaction methods, for which amqplib has no API. The id of each reply is the method's id plus one.
+ */
 const TX = { select: 0x5a000a, commit: 0x5a0014, rollback: 0x5a001e };
 
 /** What the clients of a scenario have received. */
@@ -31,7 +33,7 @@ export class Client {
 
   async connect(options: ChannelOptions = {}): Promise<void> {
     this.#connection = await amqp.connect(`amqp://127.0.0.1:${this.#broker.port()}?heartbeat=0`, { noDelay: true });
-    // the next call fails, too
+    // errors can be ignored here, because the next call fails too
     this.#connection.on('error', () => {});
     await this.#open(options);
   }
@@ -58,7 +60,9 @@ export class Client {
     return `${messageCount} ready, ${consumerCount} consumers`;
   }
 
-  /** Of a queue or an exchange. It asks on a channel of its own, which the answer closes. */
+  /**
+   * Whether a queue or exchange does not exist. The check uses a separate channel, because a 404 closes the channel.
+   */
   async isMissing(name: string): Promise<boolean> {
     const channel = (await this.#connection.createChannel()).on('error', () => {});
     try {
@@ -81,7 +85,7 @@ export class Client {
       case 'deleteExchange':
         return await channel.deleteExchange(name, step);
       case 'declareQueue':
-        // an existing queue is declared as it is
+        // an existing queue is redeclared with its current options
         return await channel.assertQueue(name, this.#queueOptions(flow.state.queues.get(step.queue) ?? step));
       case 'deleteQueue':
         return await channel.deleteQueue(name, step);
@@ -146,12 +150,12 @@ export class Client {
   async #publish({ exchange, key, mandatory, priority, expires }: Publish, body: string): Promise<string> {
     const options = { mandatory, priority, expiration: expires ? 0 : undefined, headers: { key } };
     const confirm = Promise.withResolvers<string>();
-    const channel = this.#channel as amqp.ConfirmChannel; // any other ignores the callback
+    const channel = this.#channel as amqp.ConfirmChannel; // a channel without confirms ignores the callback
     channel.publish(this.#name(exchange), this.#name(key), Buffer.from(body), options, (error) =>
       confirm.resolve(error?.message ?? 'confirmed'),
     );
     if (!this.#options.transactional) return await confirm.promise;
-    // RabbitMQ must have routed it before another client changes the bindings
+    // make sure that RabbitMQ has routed the message before another client changes the bindings
     await channel.checkExchange('amq.direct');
     return 'sent';
   }

@@ -1,6 +1,6 @@
 /** The model's queues: how messages move during one step, and whether timing could change the result. */
 import { removeBindings, route } from './routing.ts';
-import { type Consumer, type Delivery, type Message, need, type Queue, type State } from './state.ts';
+import { type Consumer, type Delivery, type Message, type Queue, requirePlayable, type State } from './state.ts';
 import type { Outcome } from './steps.ts';
 
 /** What changes a queue: a client's action, followed by the queues that a dead letter has passed. */
@@ -15,7 +15,7 @@ export class Flow {
   readonly state: State;
   readonly step: number;
   readonly #inputs = new Map<Queue, string[]>();
-  readonly #letters: { readonly from: Queue; readonly message: Message; readonly cause: Cause }[] = [];
+  readonly #deadLetters: { readonly from: Queue; readonly message: Message; readonly cause: Cause }[] = [];
   readonly #arrivals = new Set<Queue>();
   #hasDeleted = false;
 
@@ -26,18 +26,20 @@ export class Flow {
 
   /** @returns false if the queue refuses the message */
   enqueue(queue: Queue, message: Message, cause: Cause): boolean {
-    this.#input(queue, cause);
+    this.#recordInput(queue, cause);
     const hasConsumer = this.#nextConsumer(queue) !== undefined;
-    need(!(message.expires && (hasConsumer || (queue.maxPriority && queue.ready.length > 0))));
+    requirePlayable(!(message.expires && (hasConsumer || (queue.maxPriority && queue.ready.length > 0))));
     // a broker may sort messages that arrive together before it delivers or drops the first
-    need(!(queue.maxPriority && this.#arrivals.has(queue) && (queue.consumers.length > 0 || isLimited(queue))));
+    requirePlayable(
+      !(queue.maxPriority && this.#arrivals.has(queue) && (queue.consumers.length > 0 || isLimited(queue))),
+    );
     this.#arrivals.add(queue);
     if (!dropsHead(queue) && exceeds(queue, [...queue.ready, message])) {
-      if (queue.overflow === 'reject-publish-dlx') this.#die(queue, message, 'maxlen', cause);
+      if (queue.overflow === 'reject-publish-dlx') this.#deadLetter(queue, message, 'maxlen', cause);
       return false;
     }
     queue.ready.push({ ...message, serial: ++this.state.serial });
-    this.#run(queue, cause);
+    this.#dispatch(queue, cause);
     return true;
   }
 
@@ -48,8 +50,8 @@ export class Flow {
   }
 
   change(queue: Queue, action: string): void {
-    this.#input(queue, [action]);
-    this.#run(queue, [action]);
+    this.#recordInput(queue, [action]);
+    this.#dispatch(queue, [action]);
   }
 
   settle(client: number, deliveries: readonly Delivery[], outcome: Outcome, action: string): void {
@@ -58,29 +60,31 @@ export class Flow {
     // RabbitMQ may use the channel's new credit for a waiting message before the requeued or rejected one has moved
     const isMoving = ({ queue }: Delivery): boolean => outcome === 'requeue' || queue.deadLetterExchange !== undefined;
     if (wasFull && outcome !== 'ack' && deliveries.some(isMoving))
-      need(queuesOf(this.state, client).every(({ ready }) => ready.length === 0));
+      requirePlayable(queuesOf(this.state, client).every(({ ready }) => ready.length === 0));
     channel.held = channel.held.filter((each) => !deliveries.includes(each));
     const queues = new Set(deliveries.map(({ queue }) => queue).filter((queue) => this.#exists(queue)));
     for (const { queue, message } of deliveries.filter(({ queue }) => queues.has(queue)))
-      if (outcome === 'reject') this.#die(queue, message, 'rejected', [action]);
+      if (outcome === 'reject') this.#deadLetter(queue, message, 'rejected', [action]);
       else if (outcome === 'requeue') queue.ready.push({ ...message, isRedelivered: true });
     for (const queue of action === 'close' ? [] : queues) {
       // RabbitMQ settles the deliveries of each consumer, and of each get, separately and in any order
       const parts = new Set(deliveries.filter((each) => each.queue === queue).map((each) => each.consumer ?? each));
-      const hasLetters = queue.deadLetterExchange !== undefined && (outcome === 'reject' || overflows(queue));
-      need(parts.size === 1 || (!hasLetters && queue.consumers.length <= (outcome === 'requeue' ? 0 : 1)));
-      // it sorts the dead letters of one nack by priority
-      need(!(hasLetters && queue.maxPriority && outcome === 'reject' && deliveries.length > 1));
+      const hasDeadLetters = queue.deadLetterExchange !== undefined && (outcome === 'reject' || overflows(queue));
+      requirePlayable(
+        parts.size === 1 || (!hasDeadLetters && queue.consumers.length <= (outcome === 'requeue' ? 0 : 1)),
+      );
+      // RabbitMQ sorts the dead letters of one nack by priority
+      requirePlayable(!(hasDeadLetters && queue.maxPriority && outcome === 'reject' && deliveries.length > 1));
       // a dead letter that returns to its priority queue may or may not overtake the next delivery
-      need(!(hasLetters && queue.maxPriority && queue.consumers.length > 0 && queue.ready.length > 0));
+      requirePlayable(!(hasDeadLetters && queue.maxPriority && queue.consumers.length > 0 && queue.ready.length > 0));
     }
     // RabbitMQ drops the head before it offers requeued messages to consumers
-    for (const queue of queues) need(!(overflows(queue) && this.#nextConsumer(queue)));
+    for (const queue of queues) requirePlayable(!(overflows(queue) && this.#nextConsumer(queue)));
     if (channel.sharedPrefetch)
       for (const queue of queuesOf(this.state, client)) {
-        // RabbitMQ hears of the channel's new credit and of a requeued or dead-lettered message separately
-        need(!(outcome === 'reject' && wasFull && isLimited(queue) && queue.ready.length > 0));
-        need(!(outcome === 'requeue' && queues.has(queue) && queue.consumers.length > 1));
+        // RabbitMQ handles the channel's new credit and a requeued or dead-lettered message as separate events
+        requirePlayable(!(outcome === 'reject' && wasFull && isLimited(queue) && queue.ready.length > 0));
+        requirePlayable(!(outcome === 'requeue' && queues.has(queue) && queue.consumers.length > 1));
         queues.add(queue);
       }
     for (const queue of queues) this.change(queue, action);
@@ -102,8 +106,8 @@ export class Flow {
 
   /** Routes the dead letters, after the client's action. */
   finish(): void {
-    need(!(this.#hasDeleted && this.#letters.length > 0));
-    for (const { from, message, cause } of this.#letters)
+    requirePlayable(!(this.#hasDeleted && this.#deadLetters.length > 0));
+    for (const { from, message, cause } of this.#deadLetters)
       for (const queue of route(this.state, from.deadLetterExchange ?? '', message))
         if (!isCycle(message, queue)) this.enqueue(queue, message, [...cause, from.name]);
     // consumers compete for the last credit of a channel
@@ -112,30 +116,30 @@ export class Flow {
       const isCompeting = (queue: Queue): boolean =>
         queue.ready.length > 0 || this.#arrivals.has(queue) || this.deliveries.some((each) => each.queue === queue);
       const rivals = queuesOf(this.state, client).flatMap((queue) => (isCompeting(queue) ? queue.consumers : []));
-      need(rivals.filter((consumer) => consumer.client === client).length <= 1);
+      requirePlayable(rivals.filter((consumer) => consumer.client === client).length <= 1);
     }
   }
 
   /** Inputs from different sources race, unless the second follows from the first. */
-  #input(queue: Queue, cause: Cause): void {
+  #recordInput(queue: Queue, cause: Cause): void {
     const [source, earlier] = [cause.join(), this.#inputs.get(queue) ?? []];
-    need(earlier.every((each) => each === source) || (earlier.length === 1 && cause.includes(queue.name)));
+    requirePlayable(earlier.every((each) => each === source) || (earlier.length === 1 && cause.includes(queue.name)));
     this.#inputs.set(queue, [...earlier, source]);
     if (this.touched.at(-1) !== queue) this.touched.push(queue);
   }
 
-  #run(queue: Queue, cause: Cause): void {
+  #dispatch(queue: Queue, cause: Cause): void {
     const rank = ({ priority }: Message): number => Math.min(priority, queue.maxPriority ?? 0);
     queue.ready.sort((a, b) => rank(b) - rank(a) || a.serial - b.serial);
     for (let [message] = queue.ready; message !== undefined; [message] = queue.ready) {
       const consumer = this.#nextConsumer(queue);
       if (message.expires) {
-        need(!overflows(queue));
-        this.#die(queue, message, 'expired', cause);
+        requirePlayable(!overflows(queue));
+        this.#deadLetter(queue, message, 'expired', cause);
       } else if (consumer !== undefined) {
         const id = `${consumer.tag}/${consumer.delivered++}`;
         this.#deliver({ id, step: this.step, queue, message, consumer }, consumer.client, consumer.noAck);
-      } else if (overflows(queue)) this.#die(queue, message, 'maxlen', cause);
+      } else if (overflows(queue)) this.#deadLetter(queue, message, 'maxlen', cause);
       else break;
       queue.ready.shift();
     }
@@ -146,14 +150,14 @@ export class Flow {
     if (!noAck) this.state.channels[client].held.push(delivery);
   }
 
-  #die(from: Queue, message: Message, reason: string, cause: Cause): void {
+  #deadLetter(from: Queue, message: Message, reason: string, cause: Cause): void {
     if (from.deadLetterExchange === undefined) return;
     const deaths = [{ queue: from.name, reason }, ...message.deaths];
     const key = from.deadLetterKey ?? message.key;
-    this.#letters.push({ from, cause, message: { ...message, key, deaths, expires: false, isRedelivered: false } });
+    this.#deadLetters.push({ from, cause, message: { ...message, key, deaths, expires: false, isRedelivered: false } });
   }
 
-  /** No two consumers have the same priority, since the order of their turns is open. */
+  /** No two consumers have the same priority, because the round-robin order among equal consumers is unspecified. */
   #nextConsumer({ consumers, singleActiveConsumer }: Queue): Consumer | undefined {
     const active = singleActiveConsumer ? consumers.slice(0, 1) : consumers.toSorted((a, b) => b.priority - a.priority);
     return active.find((consumer) => {
@@ -193,12 +197,14 @@ function exceeds({ maxLength = Infinity, maxBytes = Infinity }: Queue, messages:
   return messages.length > maxLength || messages.reduce((sum, { bytes }) => sum + bytes, 0) > maxBytes;
 }
 
-/** The message has died in that queue, and has not been rejected since. */
+/** Whether the message was already dead-lettered from this queue, and has not been rejected since. */
 function isCycle({ deaths }: Message, { name }: Queue): boolean {
   const entries = new Set(deaths.map(({ queue, reason }) => `${queue} ${reason}`));
   const isRejected = deaths.map(({ reason }) => reason === 'rejected');
   // RabbitMQ 3.10 reorders the older entries, so it may overlook a rejection or a cycle
-  need(entries.size <= 2 || isRejected[0] || !isRejected.includes(true) || deaths.every(({ queue }) => queue !== name));
+  requirePlayable(
+    entries.size <= 2 || isRejected[0] || !isRejected.includes(true) || deaths.every(({ queue }) => queue !== name),
+  );
   const last = deaths.find(({ queue, reason }) => reason === 'rejected' || queue === name);
   return last !== undefined && last.reason !== 'rejected';
 }

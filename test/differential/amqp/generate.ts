@@ -1,4 +1,7 @@
-/** Few names and many steps, so that features meet. Only steps that the model can predict are kept. */
+/**
+ * Generates scenarios with few names and many steps, so that features interact. Only steps that the model can predict
+ * are kept.
+ */
 import type { SeededRandom } from '@robustmq/core/testing';
 import { initialState, predict } from './model.ts';
 import type { State } from './state.ts';
@@ -10,7 +13,17 @@ const QUEUES = ['q0', 'q1', 'q2'];
 const KEYS = ['a', 'a', 'a.b'];
 const PATTERNS = [...KEYS, '#', '*'];
 /** Every scenario begins with these. */
-const OPENING: readonly Kind[] = ['exchange', 'exchange', 'queue', 'queue', 'queue', 'bind', 'bind', 'bind', 'reopen'];
+const OPENING_STEPS: readonly Kind[] = [
+  'exchange',
+  'exchange',
+  'queue',
+  'queue',
+  'queue',
+  'bind',
+  'bind',
+  'bind',
+  'reopen',
+];
 // biome-ignore format: a table
 const WEIGHTS = {
   exchange: 3, deleteExchange: 1, queue: 5, deleteQueue: 1, bind: 6, unbind: 2, publish: 22, get: 9, consume: 6,
@@ -21,10 +34,10 @@ const KINDS = Object.entries(WEIGHTS).flatMap(([kind, weight]) => Array<Kind>(we
 type Kind = keyof typeof WEIGHTS;
 
 export function generate(random: SeededRandom): Step[] {
-  const draw = new Draw(random);
+  const draw = new RandomChoices(random);
   const steps: Step[] = [];
   for (let state = initialState(), tries = 0; steps.length < STEPS; tries++) {
-    const action = draw.action(OPENING[tries] ?? draw.among(KINDS), state, steps.length);
+    const action = draw.action(OPENING_STEPS[tries] ?? draw.among(KINDS), state, steps.length);
     const owner = 'queue' in action && draw.chance(0.9) ? state.queues.get(action.queue)?.owner : undefined;
     const step = { ...action, client: owner ?? draw.among(CLIENTS) };
     const prediction = predict(state, step);
@@ -35,7 +48,7 @@ export function generate(random: SeededRandom): Step[] {
   return steps;
 }
 
-class Draw {
+class RandomChoices {
   readonly #random: SeededRandom;
 
   constructor(random: SeededRandom) {

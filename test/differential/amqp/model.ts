@@ -1,19 +1,19 @@
 /**
- * A model of a broker. It tells which steps have only one lawful result, and what the player must wait for after each.
- * The transcript comes from the real broker. Mode `self` checks the model against RabbitMQ.
+ * A model of a broker. It determines which steps have only one valid result, and what the player must wait for after
+ * each. The transcript comes from the real broker. Mode `self` checks the model against RabbitMQ.
  */
 import { Flow, overflows } from './flow.ts';
 import { deleteExchange, isBound, removeBindings, route } from './routing.ts';
-import { type Channel, type Delivery, need, type Queue, type State, Unplayable } from './state.ts';
+import { type Channel, type Delivery, type Queue, requirePlayable, type State, UnplayableStepError } from './state.ts';
 import { type Binding, type ChannelOptions, CLIENTS, isQueue, type Publish, type Step } from './steps.ts';
 
 export type Move = Step | { readonly do: 'interrupt'; readonly client: number };
 type StepOf<Name> = Step & { readonly do: Name };
 
 export interface Prediction {
-  /** With the state after the step. */
+  /** The effects of the step, including the resulting state. */
   readonly flow: Flow;
-  /** What the step settles, or the tag of the consumer that it starts or cancels. */
+  /** The ids of the deliveries that the step settles, or the tag of the consumer that it starts or cancels. */
   readonly subjects: readonly string[];
 }
 
@@ -21,7 +21,7 @@ export function initialState(): State {
   return { exchanges: new Map(), queues: new Map(), channels: CLIENTS.map(() => channel({})), bindings: [], serial: 0 };
 }
 
-/** @returns undefined if the step is {@link Unplayable} */
+/** @returns undefined if the step is {@link UnplayableStepError} */
 export function predict(before: State, move: Move): Prediction | undefined {
   const flow = new Flow(structuredClone(before));
   try {
@@ -29,10 +29,10 @@ export function predict(before: State, move: Move): Prediction | undefined {
     flow.finish();
     // nothing confirms that the broker has noticed a lost connection, so the counts have to show it
     if (['dropLink', 'closeConnection', 'interrupt'].includes(move.do))
-      for (const queue of flow.touched) need(countsOf(queue) !== countsOf(before.queues.get(queue.name)));
+      for (const queue of flow.touched) requirePlayable(countsOf(queue) !== countsOf(before.queues.get(queue.name)));
     return { flow, subjects };
   } catch (error) {
-    if (error instanceof Unplayable) return undefined;
+    if (error instanceof UnplayableStepError) return undefined;
     throw error;
   }
 }
@@ -55,19 +55,19 @@ function apply(flow: Flow, step: Move): string[] | undefined {
   if (step.do === 'interrupt') interrupt(flow);
   else if ('source' in step) bind(flow, step);
   else if (step.do === 'declareExchange') {
-    need(!state.exchanges.has(step.exchange));
+    requirePlayable(!state.exchanges.has(step.exchange));
     state.exchanges.set(step.exchange, step);
   } else if (step.do === 'deleteExchange') {
-    need(state.exchanges.has(step.exchange));
+    requirePlayable(state.exchanges.has(step.exchange));
     if (step.ifUnused && isBound(state, step.exchange)) refuse(flow, step);
     else deleteExchange(state, step.exchange);
   } else if (step.do === 'publish') {
-    need(step.exchange === '' || state.exchanges.has(step.exchange));
+    requirePlayable(step.exchange === '' || state.exchanges.has(step.exchange));
     if (own.transactional) own.publishes.push({ publish: step, route: routeOf(state, step) });
     else publish(flow, step);
   } else if (step.do === 'recover') flow.settle(step.client, unsettled(own), 'requeue', 'recover');
   else if (step.do === 'commit' || step.do === 'rollback') {
-    need(own.publishes.length + own.settlements.length > 0);
+    requirePlayable(own.publishes.length + own.settlements.length > 0);
     if (step.do === 'commit') commit(flow, step.client);
     [own.publishes, own.settlements] = [[], []];
   } else if (step.do === 'closeChannel') close(flow, [step.client], step);
@@ -78,7 +78,7 @@ function onQueue(flow: Flow, step: Extract<Step, { queue: string }>): string[] |
   const { client } = step;
   const queue = flow.state.queues.get(step.queue);
   if (queue === undefined) {
-    need(step.do === 'declareQueue');
+    requirePlayable(step.do === 'declareQueue');
     const owner = step.exclusive ? client : undefined;
     flow.state.queues.set(step.queue, { ...step, name: step.queue, owner, ready: [], consumers: [] });
   } else if (isLocked(queue, client)) refuse(flow, step);
@@ -96,7 +96,9 @@ function onQueue(flow: Flow, step: Extract<Step, { queue: string }>): string[] |
 function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
   const { state } = flow;
   const { source, destination, key } = step;
-  need(state.exchanges.has(source) && (isQueue(destination) ? state.queues : state.exchanges).has(destination));
+  requirePlayable(
+    state.exchanges.has(source) && (isQueue(destination) ? state.queues : state.exchanges).has(destination),
+  );
   const isSame = (other: Binding): boolean =>
     other.source === source && other.destination === destination && other.key === key;
   const exists = state.bindings.some(isSame);
@@ -105,11 +107,11 @@ function bind(flow: Flow, step: StepOf<'bind' | 'unbind'>): void {
   else if (!exists) state.bindings.push({ source, destination, key });
 }
 
-/** @returns whether no queue has refused a message */
+/** @returns true if no queue refused a message */
 function publish(flow: Flow, { exchange, key, bodies, priority = 0, expires = false }: Publish): boolean {
   const common = { key, header: key, priority, expires, serial: 0, isRedelivered: false, deaths: [] };
   const queues = route(flow.state, exchange, common);
-  need(!expires || bodies.length === 1);
+  requirePlayable(!expires || bodies.length === 1);
   return bodies
     .flatMap((body) => queues.map((queue) => flow.enqueue(queue, { ...common, bytes: body.length }, ['publish'])))
     .every(Boolean);
@@ -120,7 +122,7 @@ function consume(flow: Flow, queue: Queue, step: StepOf<'consume'>): string[] {
   const prefetch = flow.state.channels[client].sharedPrefetch ? 0 : (step.prefetch ?? 0);
   const tag = `c${flow.step}`;
   // RabbitMQ may hold back a no-ack consumer together with the other consumers of its channel
-  need(!(noAck && flow.state.channels[client].sharedPrefetch));
+  requirePlayable(!(noAck && flow.state.channels[client].sharedPrefetch));
   const isShared = queue.consumers.length > 0 || queue.singleActiveConsumer;
   if ((exclusive && isShared) || queue.consumers[0]?.exclusive) refuse(flow, step);
   else {
@@ -134,19 +136,19 @@ function cancel(flow: Flow, { client, pick }: StepOf<'cancel'>): string[] {
   const own = [...flow.state.queues.values()].flatMap((queue) =>
     queue.consumers.filter((consumer) => consumer.client === client).map(({ tag }) => ({ queue, tag })),
   );
-  need(own.length > 0);
+  requirePlayable(own.length > 0);
   const { queue, tag } = own[pick % own.length];
   flow.cancel(queue, (consumer) => consumer.tag === tag);
   if (flow.state.queues.has(queue.name)) flow.change(queue, 'cancel');
   // RabbitMQ leaves the next single active consumer waiting until something else happens in the queue
-  need(flow.deliveries.length === 0);
+  requirePlayable(flow.deliveries.length === 0);
   return [tag];
 }
 
 function settle(flow: Flow, { client, outcome, pick, multiple }: StepOf<'settle'>): string[] {
   const own = flow.state.channels[client];
   const held = unsettled(own);
-  need(held.length > 0);
+  requirePlayable(held.length > 0);
   const last = held[pick % held.length];
   const deliveries = multiple ? held.filter(({ step }) => step <= last.step) : [last];
   if (own.transactional) own.settlements.push({ deliveries, outcome });
@@ -156,9 +158,9 @@ function settle(flow: Flow, { client, outcome, pick, multiple }: StepOf<'settle'
 
 function commit(flow: Flow, client: number): void {
   const { publishes, settlements } = flow.state.channels[client];
-  for (const each of publishes) need(routeOf(flow.state, each.publish) === each.route);
+  for (const each of publishes) requirePlayable(routeOf(flow.state, each.publish) === each.route);
   if (!publishes.map((each) => publish(flow, each.publish)).every(Boolean)) {
-    need(flow.state.channels[client].held.length === 0 && flow.deliveries.length === 0);
+    requirePlayable(flow.state.channels[client].held.length === 0 && flow.deliveries.length === 0);
     refuse(flow, { client });
   }
   for (const [at, { deliveries, outcome }] of settlements.entries()) {
@@ -174,7 +176,7 @@ function interrupt(flow: Flow): void {
     const requeued = held.filter((each) => each.queue === queue);
     const clients = new Set([...requeued, ...queue.consumers].map(({ client }) => client));
     const messages = requeued.map(({ message }) => message);
-    need(clients.size <= 1 || !(overflows(queue, messages) || queue.ready.some(({ expires }) => expires)));
+    requirePlayable(clients.size <= 1 || !(overflows(queue, messages) || queue.ready.some(({ expires }) => expires)));
   }
   disconnect(flow, CLIENTS, {});
 }
@@ -182,14 +184,16 @@ function interrupt(flow: Flow): void {
 function disconnect(flow: Flow, clients: readonly number[], options: ChannelOptions): void {
   for (const queue of flow.state.queues.values()) {
     if (queue.owner === undefined || !clients.includes(queue.owner)) continue;
-    need(queue.deadLetterExchange === undefined || !overflows(queue, heldOf(flow.state.channels[queue.owner], queue)));
+    requirePlayable(
+      queue.deadLetterExchange === undefined || !overflows(queue, heldOf(flow.state.channels[queue.owner], queue)),
+    );
     queue.consumers = [];
     flow.delete(queue);
   }
   close(flow, clients, options);
 }
 
-/** A channel error. The player opens a channel with the default options. */
+/** Models a channel error. The player then opens a new channel with the default options. */
 function refuse(flow: Flow, { client }: { readonly client: number }): void {
   close(flow, [client], {});
 }
@@ -221,7 +225,7 @@ function isLocked(queue: Queue | undefined, client: number): boolean {
   return queue?.owner !== undefined && queue.owner !== client;
 }
 
-/** RabbitMQ routes a transaction's message when it is published, and we at the commit. */
+/** RabbitMQ routes a transaction's message when it is published, whereas this broker routes it at the commit. */
 function routeOf(state: State, { exchange, key }: Publish): string {
   const queues = route(state, exchange, { key, header: key });
   return `${exchange === '' || state.exchanges.has(exchange)} ${queues.map(({ name }) => name)}`;

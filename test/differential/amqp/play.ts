@@ -27,7 +27,7 @@ export async function play(steps: readonly (Step | Interrupt)[], broker: Broker)
 }
 
 class Player {
-  /** A key for each step. */
+  /** The recorded lines, keyed by step. */
   readonly transcript: Record<string, string[]> = {};
   readonly clients: readonly Client[];
   readonly #broker: Broker;
@@ -47,7 +47,7 @@ class Player {
     if (prediction === undefined) return;
     this.#begin(step, prediction);
     this.#record(JSON.stringify(await this.clients[step.client].send(step, prediction)) ?? 'done');
-    await this.#reach(prediction, step.client);
+    await this.#waitForPrediction(prediction, step.client);
     for (const message of this.#inbox.returned.splice(0)) this.#record(`returned ${describe(message)}`);
     const unexpected = this.#inbox.deliveries.size - this.#deliveries;
     if (unexpected > 0) throw new Error(`${unexpected} unexpected deliveries`);
@@ -64,11 +64,11 @@ class Player {
     await this.#broker.interrupt();
     for (const client of this.clients) client.drop();
     await Promise.all(this.clients.map((client) => client.connect()));
-    // a client may have got what another had held, just before it lost its own connection
+    // just before losing its own connection, a client may have received messages requeued from another client
     this.#deliveries = this.#inbox.deliveries.size;
     this.#wasInterrupted = true;
     prediction.flow.touched.push(...prediction.flow.state.queues.values());
-    await this.#reach(prediction, 0);
+    await this.#waitForPrediction(prediction, 0);
   }
 
   /** Reads what is left in the queues, and deletes everything. */
@@ -81,7 +81,10 @@ class Player {
     for (const exchange of this.#state.exchanges.keys()) await this.step({ do: 'deleteExchange', exchange, client: 0 });
   }
 
-  /** A crash neither triggers auto-delete nor keeps queues in memory, and a no-ack consumer may swallow messages. */
+  /**
+   * Whether the queue's state would depend on the kind of fault. A crash does not trigger auto-delete and loses
+   * in-memory queues, and a no-ack consumer may lose messages.
+   */
   #dependsOnFault({ name, exclusive, autoDelete, durable, consumers }: Queue): boolean {
     const { bindings, exchanges } = this.#state;
     if (exclusive) return bindings.some((each) => each.destination === name && exchanges.get(each.source)?.autoDelete);
@@ -93,8 +96,8 @@ class Player {
       await this.step({ do: 'deleteQueue', queue: name, client: owner });
   }
 
-  /** The queues are asked in causal order, so each has sent its dead letters before their target is asked. */
-  async #reach({ flow }: Prediction, actor: number): Promise<void> {
+  /** The queues are polled in causal order, so each has sent its dead letters before their target queue is polled. */
+  async #waitForPrediction({ flow }: Prediction, actor: number): Promise<void> {
     const { deliveries, cancelled } = this.#inbox;
     const { queues, exchanges } = flow.state;
     for (const name of [...this.#state.queues.keys(), ...this.#state.exchanges.keys()])
@@ -111,7 +114,7 @@ class Player {
       const flag = this.#wasInterrupted && !message.isRedelivered ? AFTER_FAULT : ' (redelivered)';
       this.#record(`${id}: ${describe(actual)}${actual.fields.redelivered ? flag : ''}`);
     }
-    // in a cluster, the other queues of a channel hear a moment later that its shared credit is used
+    // in a cluster, a channel's other queues learn slightly later that its shared credit is used up
     for (const [client, { sharedPrefetch }] of flow.state.channels.entries())
       if (sharedPrefetch && flow.deliveries.some(({ consumer }) => consumer?.client === client))
         for (const { name } of queuesOf(flow.state, client)) await this.clients[client].counts(name);
@@ -129,8 +132,8 @@ class Player {
   }
 }
 
-async function wait<T>(what: string, ask: () => T | Promise<T>, expected: T): Promise<void> {
-  await eventually(ask, (answer) => answer === expected, TIMEOUT_MS, what);
+async function wait<T>(what: string, poll: () => T | Promise<T>, expected: T): Promise<void> {
+  await eventually(poll, (answer) => answer === expected, TIMEOUT_MS, what);
 }
 
 function describe({ content, fields, properties: { priority, expiration, headers = {} } }: Message): string {

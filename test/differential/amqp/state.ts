@@ -46,7 +46,7 @@ export interface Consumer {
 export interface Channel extends ChannelOptions {
   /** Unacknowledged, oldest first. It includes what an open transaction has settled. */
   held: Delivery[];
-  /** Of the open transaction: each publish with the queues that it was routed to at the time. */
+  /** The publishes of the open transaction, each with the queues that it was routed to at the time. */
   publishes: { readonly publish: Publish; readonly route: string }[];
   settlements: { readonly deliveries: readonly Delivery[]; readonly outcome: Outcome }[];
 }
@@ -61,11 +61,11 @@ export interface Delivery {
   readonly consumer?: Consumer;
 }
 
-/** The step does not apply, its result depends on timing, or it meets a difference that the manual lists. */
-export class Unplayable extends Error {}
+/** The step does not apply, its result depends on timing, or it hits a documented difference from RabbitMQ. */
+export class UnplayableStepError extends Error {}
 
-export function need(condition: unknown): asserts condition {
+export function requirePlayable(condition: unknown): asserts condition {
   if (!condition) throw UNPLAYABLE;
 }
 
-const UNPLAYABLE = new Unplayable();
+const UNPLAYABLE = new UnplayableStepError();

@@ -19,7 +19,7 @@ export type Action =
   | { readonly do: 'settle'; readonly outcome: Outcome; readonly pick: number; readonly multiple?: boolean }
   | { readonly do: 'purge'; readonly queue: string }
   | { readonly do: 'recover' | 'commit' | 'rollback' | 'idle' }
-  /** Each of them opens a new channel at once. */
+  /** Each of these steps immediately opens a new channel. */
   | ({ readonly do: 'closeChannel' | 'closeConnection' | 'dropLink' } & ChannelOptions);
 
 export type Outcome = 'ack' | 'requeue' | 'reject';

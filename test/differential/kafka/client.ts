@@ -1,7 +1,7 @@
 /** A wire-level client that follows leaders and coordinators, and retries what real clients retry. */
 import { ERRORS } from '../../../brokers/kafka/src/error-codes.ts';
 import type { Decoded, Encodable, MessageTable } from '../../../brokers/kafka/src/schema/table.ts';
-import { decodeAnswer } from '../../../brokers/kafka/test/support/core-client.ts';
+import { decodeResponse } from '../../../brokers/kafka/test/support/core-client.ts';
 import { RawClient } from '../../../brokers/kafka/test/support/raw-client.ts';
 import { eventually } from '../../support/wait.ts';
 import type { Broker } from '../protocol.ts';
@@ -40,12 +40,12 @@ export class Client {
   }
 
   /** The name on the broker. */
-  full(name: string): string {
+  fullName(name: string): string {
     return `${this.broker.prefix}-${name}`;
   }
 
-  short(name: string): string {
-    return name.replace(this.full(''), '');
+  shortName(name: string): string {
+    return name.replace(this.fullName(''), '');
   }
 
   async call<Q extends MessageTable, R extends MessageTable>(
@@ -78,7 +78,7 @@ export class Client {
     return (await eventually(() => attempt().catch(String), Array.isArray, TIMEOUT_MS, 'every node')) as T[];
   }
 
-  /** One attempt. */
+  /** Sends the request once, without retries. */
   async send<Q extends MessageTable, R extends MessageTable>(
     port: number,
     api: Api<Q, R>,
@@ -90,12 +90,12 @@ export class Client {
     link.send(api.key, api.version, request);
     const frame = await link.frame().finally(() => this.#busy.delete(link));
     this.#idle.set(port, [...(this.#idle.get(port) ?? []), link]);
-    return decodeAnswer(frame, api.key, api.version) as Decoded<R>; // decoded with the table of this key
+    return decodeResponse(frame, api.key, api.version) as Decoded<R>; // decoded with the table of this key
   }
 
   /** 0 for a topic that does not exist. */
   async partitionCount(topic: string): Promise<number> {
-    const { topics } = await this.call('any', Metadata, metadataOf([this.full(topic)]));
+    const { topics } = await this.call('any', Metadata, metadataOf([this.fullName(topic)]));
     return topics[0].partitions.length;
   }
 
@@ -115,13 +115,13 @@ export class Client {
     const port = this.broker.port();
     if (route === 'any') return port;
     if ('topic' in route) {
-      const { brokers, topics } = await this.send(port, Metadata, metadataOf([this.full(route.topic)]));
+      const { brokers, topics } = await this.send(port, Metadata, metadataOf([this.fullName(route.topic)]));
       const partition = topics[0].partitions.find(({ partitionIndex }) => partitionIndex === route.partition);
       // any node can say that a partition does not exist, or that it is not the leader
       return brokers.find(({ nodeId }) => nodeId === partition?.leaderId)?.port ?? port;
     }
     const [name, keyType] = 'group' in route ? [route.group, 0] : [route.transaction, 1];
-    const found = await this.send(port, FindCoordinator, { key: this.full(name), keyType, coordinatorKeys: [] });
+    const found = await this.send(port, FindCoordinator, { key: this.fullName(name), keyType, coordinatorKeys: [] });
     if (found.errorCode !== 0) throw new Error(`FindCoordinator: ${errorName(found.errorCode)}`);
     return found.port;
   }

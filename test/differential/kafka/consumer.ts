@@ -19,7 +19,7 @@ interface Aborted {
 
 interface Position {
   readonly offset: number;
-  /** Of the batch before the offset. */
+  /** The leader epoch of the batch before the offset. */
   readonly leaderEpoch: number;
 }
 
@@ -33,7 +33,7 @@ export class Consumer {
     this.#client = client;
   }
 
-  /** Reads from an offset to the end. How the broker divides that among responses is left open. */
+  /** Reads from an offset to the end. How the broker divides the records among responses is not compared. */
   async fetch(step: StepOf<'fetch'>): Promise<string> {
     const { key, error } = await eventually(
       () => this.#validate(step),
@@ -61,7 +61,7 @@ export class Consumer {
     const { error, offset } = await findOffset(this.#client, step, TIME.latest, step.isolation);
     if (error !== 'NONE') return error;
     const client = new Client(this.#client.broker);
-    const outcome = pollUntilNews(client, { ...step, offset, maxBytes: 1 }).catch(String);
+    const outcome = pollUntilRecordsOrError(client, { ...step, offset, maxBytes: 1 }).catch(String);
     this.#poll = { step, offset, client, outcome };
     return `at ${offset}`;
   }
@@ -83,7 +83,7 @@ export class Consumer {
    * KIP-320: the leader that Metadata names must have the log up to the last position, in an epoch no older than that.
    */
   async #validate({ topic, partition }: Partition): Promise<{ key: string; error: string }> {
-    const name = this.#client.full(topic);
+    const name = this.#client.fullName(topic);
     const [{ topicId, partitions }] = (await this.#client.call('any', Metadata, metadataOf([name]))).topics;
     const key = `${topicId}/${partition}`;
     const position = this.#positions.get(key);
@@ -100,7 +100,7 @@ export class Consumer {
 }
 
 /** A broker may answer early with nothing. The consumer then fetches again. */
-async function pollUntilNews(client: Client, request: Omit<StepOf<'fetch'>, 'do'>): Promise<string> {
+async function pollUntilRecordsOrError(client: Client, request: Omit<StepOf<'fetch'>, 'do'>): Promise<string> {
   for (;;) {
     const response = await fetchOnce(client, request, POLL_MS);
     if (errorIn(response) !== 'NONE') return errorIn(response);
@@ -114,7 +114,7 @@ function fetchOnce(
   maxWaitMs: number,
 ) {
   const partitions = [{ partition, fetchOffset: offset, partitionMaxBytes: maxBytes }];
-  const topics = [{ topic: client.full(topic), topicId: NO_ID, partitions }];
+  const topics = [{ topic: client.fullName(topic), topicId: NO_ID, partitions }];
   const request = { maxWaitMs, minBytes: 1, isolationLevel: isolation, topics, forgottenTopicsData: [] };
   return client.call({ topic, partition }, Fetch, request);
 }

@@ -1,4 +1,4 @@
-/** Random steps over very few names, so that features keep meeting each other. */
+/** Generates random steps over very few names, so that features often interact. */
 import type { SeededRandom } from '@robustmq/core/testing';
 
 export const TOPICS = ['a', 'b'];
@@ -41,7 +41,7 @@ const WEIGHTS: Partial<Record<Step['do'], number>> = {
 
 export function generate(random: SeededRandom): Step[] {
   const kinds = kindsOfSteps(random);
-  // each scenario leaves out some kinds, so that the others meet more often
+  // each scenario omits some kinds of step, so that the others interact more often
   const chosen = Object.values(kinds).filter(() => random.next() < 0.6);
   const weighted = chosen.flatMap((kind) => Array.from({ length: WEIGHTS[kind().do] ?? 1 }, () => kind));
   const steps: Step[] = [{ ...kinds.createTopic(), topic: 'a' }];

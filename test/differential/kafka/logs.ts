@@ -3,28 +3,32 @@ import { DeleteRecords, ListOffsets } from './apis.ts';
 import { type Client, errorIn, TIMEOUT_MS } from './client.ts';
 import type { Partition, StepOf } from './generator.ts';
 
-/** Records are stamped an hour ago plus their step's `times`, so they sort before any time of an append. */
+/** Record timestamps are an hour ago plus their step's `times`, so they sort before any log append time. */
 export const BASE_TIME = Date.now() - 3_600_000;
 
 export const TIME = { latest: -1, earliest: -2, max: -3 };
 
 export async function findOffset(client: Client, partition: Partition, time: number, isolation: number) {
-  const found = await ask(client, partition, time, isolation);
+  const found = await requestOffset(client, partition, time, isolation);
   if (time !== TIME.latest || isolation === 0) return found;
   // after DeleteRecords, Kafka's last stable offset can lag behind the start of the log
-  return { ...found, offset: Math.max(found.offset, (await ask(client, partition, TIME.earliest, 0)).offset) };
+  return {
+    ...found,
+    offset: Math.max(found.offset, (await requestOffset(client, partition, TIME.earliest, 0)).offset),
+  };
 }
 
 export async function listOffsets(client: Client, step: Omit<StepOf<'listOffsets'>, 'do'>): Promise<string> {
   const { error, offset, timestamp } = await findOffset(client, step, step.time, step.isolation);
-  // which of two appends has the later time, or whether they have the same, is up to the clock
+  // which of two appends has the later timestamp, if either, depends on the clock
   if (step.time === TIME.max && timeOf(timestamp) === 'append') return `${error} @append`;
   return `${error} ${offset}@${timeOf(timestamp)}`;
 }
 
 /** Whether DeleteRecords or an open transaction hides a part of the log. */
 export async function isPartlyHidden(client: Client, step: StepOf<'listOffsets'>): Promise<boolean> {
-  const offsetAt = async (time: number, isolation: number) => (await ask(client, step, time, isolation)).offset;
+  const offsetAt = async (time: number, isolation: number) =>
+    (await requestOffset(client, step, time, isolation)).offset;
   return (
     (await offsetAt(TIME.earliest, 0)) > 0 ||
     (await offsetAt(TIME.latest, step.isolation)) < (await offsetAt(TIME.latest, 0))
@@ -35,7 +39,7 @@ export async function deleteRecords(
   client: Client,
   { topic, partition, offset }: StepOf<'deleteRecords'>,
 ): Promise<string> {
-  const topics = [{ name: client.full(topic), partitions: [{ partitionIndex: partition, offset }] }];
+  const topics = [{ name: client.fullName(topic), partitions: [{ partitionIndex: partition, offset }] }];
   const response = await client.call({ topic, partition }, DeleteRecords, { topics, timeoutMs: TIMEOUT_MS });
   return `${errorIn(response)} ${response.topics[0].partitions[0].lowWatermark}`;
 }
@@ -45,12 +49,12 @@ export function timeOf(timestamp: number): string {
   return timestamp - BASE_TIME < 1000 ? String(timestamp - BASE_TIME) : 'append';
 }
 
-async function ask(client: Client, { topic, partition }: Partition, time: number, isolationLevel: number) {
+async function requestOffset(client: Client, { topic, partition }: Partition, time: number, isolationLevel: number) {
   const partitions = [{ partitionIndex: partition, timestamp: time < 0 ? time : BASE_TIME + time }];
   const request = {
     replicaId: -1,
     isolationLevel,
-    topics: [{ name: client.full(topic), partitions }],
+    topics: [{ name: client.fullName(topic), partitions }],
     timeoutMs: TIMEOUT_MS,
   };
   const response = await client.call({ topic, partition }, ListOffsets, request);

@@ -31,7 +31,7 @@ export class Members {
   readonly #client: Client;
   readonly #route: { group: string };
   readonly #members = new Map<string, Member>();
-  /** What each member was before its last rebalance, restart or leave. */
+  /** Each member's identity before its last rebalance, restart or leave. */
   readonly #former = new Map<string, Identity>();
   #mustRebalance = false;
   #joins = 0;
@@ -44,7 +44,7 @@ export class Members {
   /** A name that is not a member gets the identity of a consumer that assigns itself partitions. */
   identity(name: string, isStale = false): Identity {
     const outsider = {
-      groupId: this.#client.full(this.#route.group),
+      groupId: this.#client.fullName(this.#route.group),
       generationId: -1,
       memberId: '',
       groupInstanceId: null,
@@ -140,15 +140,15 @@ export class Members {
   }
 
   async #describe() {
-    const request = { groups: [this.#client.full(this.#route.group)], includeAuthorizedOperations: false };
+    const request = { groups: [this.#client.fullName(this.#route.group)], includeAuthorizedOperations: false };
     return (await this.#client.call(this.#route, DescribeGroups, request)).groups[0];
   }
 
   /** The user data differs each time. With the same metadata, only the leader's join would start a rebalance. */
   #subscription(topics: readonly string[]): Buffer {
     const fields = new Fields().int16(0).int32(topics.length);
-    for (const topic of topics) fields.string(this.#client.full(topic));
-    return fields.bytes(Buffer.of(this.#joins++)).whole();
+    for (const topic of topics) fields.string(this.#client.fullName(topic));
+    return fields.bytes(Buffer.of(this.#joins++)).toBuffer();
   }
 
   #nameOf(memberId: string): string {

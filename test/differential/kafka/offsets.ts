@@ -32,7 +32,10 @@ export class Offsets {
     else if (transaction !== undefined) this.#writers.set(key, { first: transaction, isOverwritten: false });
   }
 
-  /** An intended difference: an offset that has overwritten a transaction's is stable here before that one ends. */
+  /**
+   * An intended difference from Kafka: an offset that has overwritten a transaction's pending offset is stable here
+   * before that transaction ends.
+   */
   async fetch({ group, isAll, requireStable }: StepOf<'fetchOffsets'>): Promise<string> {
     const offsets = await this.#fetch(group, isAll, requireStable);
     const overwritten = [...offsets.keys()].filter((key) => this.#writers.get(`${group} ${key}`)?.isOverwritten);
@@ -46,15 +49,15 @@ export class Offsets {
   }
 
   async delete({ group, topic, partition }: StepOf<'deleteOffset'>): Promise<string> {
-    const topics = [{ name: this.#client.full(topic), partitions: [{ partitionIndex: partition }] }];
-    return errorIn(await this.#client.call({ group }, OffsetDelete, { groupId: this.#client.full(group), topics }));
+    const topics = [{ name: this.#client.fullName(topic), partitions: [{ partitionIndex: partition }] }];
+    return errorIn(await this.#client.call({ group }, OffsetDelete, { groupId: this.#client.fullName(group), topics }));
   }
 
   async #fetch(group: string, isAll: boolean, requireStable: boolean): Promise<Map<string, string>> {
     const client = this.#client;
-    const topics = isAll ? null : TOPICS.map((topic) => ({ name: client.full(topic), partitionIndexes: [0, 1] }));
+    const topics = isAll ? null : TOPICS.map((topic) => ({ name: client.fullName(topic), partitionIndexes: [0, 1] }));
     const response = await client.call({ group }, OffsetFetch, {
-      groupId: client.full(group),
+      groupId: client.fullName(group),
       topics,
       groups: [],
       requireStable,
@@ -63,7 +66,7 @@ export class Offsets {
     for (const { name, partitions } of response.topics)
       for (const { partitionIndex, errorCode, committedOffset, metadata } of partitions)
         offsets.set(
-          `${client.short(name)}/${partitionIndex}`,
+          `${client.shortName(name)}/${partitionIndex}`,
           errorCode === 0 ? `${committedOffset}${metadata}` : errorName(errorCode),
         );
     return offsets;
@@ -72,5 +75,5 @@ export class Offsets {
 
 export function offsetsOf(client: Client, { topic, partition, offset }: Partition & { offset: number }) {
   const partitions = [{ partitionIndex: partition, committedOffset: offset, committedMetadata: `m${offset}` }];
-  return [{ name: client.full(topic), partitions }];
+  return [{ name: client.fullName(topic), partitions }];
 }

@@ -13,8 +13,8 @@ import { Topics } from './topics.ts';
 
 /** Gives background work a chance to run. No outcome depends on it. */
 const IDLE_MS = 50;
-/** Steps after which a waiting fetch may be due. */
-const WAKING = new Set(['produce', 'produceInTransaction', 'endTransaction', 'deleteTopic']);
+/** Steps that may wake a waiting fetch. */
+const FETCH_WAKING_STEPS = new Set(['produce', 'produceInTransaction', 'endTransaction', 'deleteTopic']);
 
 export async function play(steps: readonly (Step | Interrupt)[], broker: Broker): Promise<Transcript> {
   const client = new Client(broker);
@@ -24,8 +24,8 @@ export async function play(steps: readonly (Step | Interrupt)[], broker: Broker)
   );
   const transcript: Record<string, string[]> = {};
   try {
-    for (const [at, step] of steps.entries()) transcript[`${at} ${JSON.stringify(step)}`] = await player.take(step);
-    for await (const step of player.audit()) transcript[`finally ${JSON.stringify(step)}`] = await player.take(step);
+    for (const [at, step] of steps.entries()) transcript[`${at} ${JSON.stringify(step)}`] = await player.runStep(step);
+    for await (const step of player.audit()) transcript[`finally ${JSON.stringify(step)}`] = await player.runStep(step);
     await player.cleanUp();
     return transcript;
   } finally {
@@ -52,9 +52,9 @@ class Player {
     this.#groups = Object.fromEntries(GROUPS.map((group) => [group, new Members(client, group)]));
   }
 
-  async take(step: Step | Interrupt): Promise<string[]> {
-    const outcome = await this.#take(step);
-    return WAKING.has(step.do) ? [outcome, ...(await this.#consumer.awaitPoll())] : [outcome];
+  async runStep(step: Step | Interrupt): Promise<string[]> {
+    const outcome = await this.#execute(step);
+    return FETCH_WAKING_STEPS.has(step.do) ? [outcome, ...(await this.#consumer.awaitPoll())] : [outcome];
   }
 
   close(): void {
@@ -62,8 +62,8 @@ class Player {
     this.#client.close();
   }
 
-  async #take(step: Step | Interrupt): Promise<string> {
-    if ('group' in step) return this.#takeInGroup(step, this.#groups[step.group]);
+  async #execute(step: Step | Interrupt): Promise<string> {
+    if ('group' in step) return this.#executeGroupStep(step, this.#groups[step.group]);
     const [client, topics, producers] = [this.#client, this.#topics, this.#producers];
     switch (step.do) {
       case 'createTopic':
@@ -142,7 +142,7 @@ class Player {
     await this.#topics.discard(TOPICS);
   }
 
-  async #takeInGroup(step: Extract<Step, { group: string }>, members: Members): Promise<string> {
+  async #executeGroupStep(step: Extract<Step, { group: string }>, members: Members): Promise<string> {
     switch (step.do) {
       case 'join':
         return members.join(step);

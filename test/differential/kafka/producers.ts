@@ -29,7 +29,7 @@ interface Producer {
   readonly sent: (Partition & { batch: Uint8Array })[];
 }
 
-/** After one of these a real producer is closed, and the application makes a new one. */
+/** After one of these errors a real producer is closed, and the application creates a new one. */
 const FATAL = /PRODUCER_FENCED|INVALID_PRODUCER_EPOCH|INVALID_TXN_STATE/;
 
 export class Producers {
@@ -48,7 +48,7 @@ export class Producers {
     // an intended difference: Kafka can let a fenced producer take its transactional id back
     const known = keepsId && current !== undefined && !this.#isFenced(current) ? current : undefined;
     const transaction = transactionOf(name);
-    // an idempotent producer raises its epoch without asking
+    // an idempotent producer bumps its epoch locally, without a request
     if (known !== undefined && transaction === undefined)
       return this.#begin(name, known.producerId, known.producerEpoch + 1);
     const response = await this.#client.call(transaction === undefined ? 'any' : { transaction }, InitProducerId, {
@@ -68,10 +68,10 @@ export class Producers {
     const key = `${topic}/${partition}`;
     if (step.do === 'produceInTransaction' && !producer.added.has(key)) {
       const response = await this.#client.call({ transaction: name[0] }, AddPartitionsToTxn, {
-        v3AndBelowTransactionalId: this.#client.full(name[0]),
+        v3AndBelowTransactionalId: this.#client.fullName(name[0]),
         v3AndBelowProducerId: producer.producerId,
         v3AndBelowProducerEpoch: producer.producerEpoch,
-        v3AndBelowTopics: [{ name: this.#client.full(topic), partitions: [partition] }],
+        v3AndBelowTopics: [{ name: this.#client.fullName(topic), partitions: [partition] }],
       });
       if (errorIn(response) !== 'NONE') return `not added: ${this.#outcome(name, response)}`;
       producer.added.add(key);
@@ -87,13 +87,13 @@ export class Producers {
     return outcome;
   }
 
-  /** As after a lost acknowledgement. */
+  /** Resends a batch, as a producer does after a lost acknowledgement. */
   async resend({ producer: name, back }: StepOf<'resend'>): Promise<string> {
     const sent = this.#producers.get(name)?.sent ?? [];
     if (sent.length === 0) return 'skipped';
     const again = sent[back % sent.length];
     this.#client.disconnect();
-    // Kafka reports a time of append for every duplicate, also on a topic that uses the producer's times
+    // Kafka reports a log append time for every duplicate, even on a topic that uses CreateTime
     return (await this.#send(name, again, again.batch)).replace(/@\w+/, '');
   }
 
@@ -102,7 +102,7 @@ export class Producers {
     const producer = await this.#producer(name);
     if (this.#isFenced(producer) && step.partition >= (await this.#client.partitionCount(step.topic))) return 'skipped';
     const { producerId, producerEpoch, added } = producer;
-    const request = { transactionalId: this.#client.full(name[0]), producerId, producerEpoch, ...identity };
+    const request = { transactionalId: this.#client.fullName(name[0]), producerId, producerEpoch, ...identity };
     if (!added.has(group)) {
       const response = await this.#client.call({ transaction: name[0] }, AddOffsetsToTxn, request);
       if (response.errorCode !== 0) return `not added: ${this.#outcome(name, response)}`;
@@ -117,10 +117,10 @@ export class Producers {
     await this.init(name, false, 1);
     const { producerId, producerEpoch, added } = await this.#producer(name);
     const request = {
-      transactionalId: this.#client.full(name[0]),
+      transactionalId: this.#client.fullName(name[0]),
       producerId,
       producerEpoch,
-      groupId: this.#client.full('g'),
+      groupId: this.#client.fullName('g'),
     };
     await this.#client.call({ transaction: name[0] }, AddOffsetsToTxn, request);
     added.add('g');
@@ -139,7 +139,7 @@ export class Producers {
     const producer = this.#producers.get(name);
     if (producer === undefined || producer.added.size === 0) return 'skipped';
     const { producerId, producerEpoch } = producer;
-    const request = { transactionalId: this.#client.full(name[0]), producerId, producerEpoch, committed: isCommit };
+    const request = { transactionalId: this.#client.fullName(name[0]), producerId, producerEpoch, committed: isCommit };
     if (isRepeated) await this.#client.call({ transaction: name[0] }, EndTxn, request);
     const response = await this.#client.call({ transaction: name[0] }, EndTxn, request);
     producer.added.clear();
@@ -149,21 +149,23 @@ export class Producers {
   }
 
   async describeTransaction(transaction: string): Promise<string> {
-    const transactionalIds = [this.#client.full(transaction)];
+    const transactionalIds = [this.#client.fullName(transaction)];
     const response = await this.#client.call({ transaction }, DescribeTransactions, { transactionalIds });
     if (errorIn(response) !== 'NONE') return errorIn(response);
     const { transactionState, producerId, producerEpoch, topics } = response.transactionStates[0];
     // Kafka also lists `__consumer_offsets`, and topics that have been deleted
-    const counts = await Promise.all(topics.map(({ topic }) => this.#client.partitionCount(this.#client.short(topic))));
+    const counts = await Promise.all(
+      topics.map(({ topic }) => this.#client.partitionCount(this.#client.shortName(topic))),
+    );
     const own = topics.filter((_, at) => counts[at] > 0);
     const partitions = own.flatMap(({ topic, partitions }) =>
-      partitions.map((index) => `${this.#client.short(topic)}/${index}`),
+      partitions.map((index) => `${this.#client.shortName(topic)}/${index}`),
     );
     return `${transactionState} ${this.#label(producerId, producerEpoch)} ${partitions.toSorted()}`;
   }
 
   async describe({ topic, partition }: Partition): Promise<string> {
-    const topics = [{ name: this.#client.full(topic), partitionIndexes: [partition] }];
+    const topics = [{ name: this.#client.fullName(topic), partitionIndexes: [partition] }];
     const response = await this.#client.call({ topic, partition }, DescribeProducers, { topics });
     const producers = response.topics[0].partitions[0].activeProducers.map(
       (each) =>
@@ -215,7 +217,7 @@ export class Producers {
 
   async #send(name: string, { topic, partition }: Partition, batch: Uint8Array): Promise<string> {
     const topicData = [
-      { name: this.#client.full(topic), topicId: NO_ID, partitionData: [{ index: partition, records: [batch] }] },
+      { name: this.#client.fullName(topic), topicId: NO_ID, partitionData: [{ index: partition, records: [batch] }] },
     ];
     const request = { transactionalId: this.#transactionalId(name), acks: -1, timeoutMs: TIMEOUT_MS, topicData };
     const response = await this.#client.call({ topic, partition }, Produce, request);
@@ -232,7 +234,7 @@ export class Producers {
 
   #transactionalId(name: string): string | null {
     const transaction = transactionOf(name);
-    return transaction === undefined ? null : this.#client.full(transaction);
+    return transaction === undefined ? null : this.#client.fullName(transaction);
   }
 
   #label(producerId: number, epoch: number): string {
@@ -240,7 +242,10 @@ export class Producers {
     return `producer ${[...this.#epochs.keys()].indexOf(producerId)} epoch ${earlier?.length}`;
   }
 
-  /** Which of two errors a request gets is left open, so a fenced producer sends nothing that is wrong otherwise. */
+  /**
+   * It is unspecified which of two applicable errors a request gets, so a fenced producer sends only requests that are
+   * otherwise valid.
+   */
   #isFenced({ producerId, producerEpoch }: Producer): boolean {
     return this.#epochs.get(producerId)?.at(-1) !== producerEpoch;
   }

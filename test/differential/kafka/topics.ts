@@ -14,7 +14,7 @@ import { CONFIGS, type StepOf } from './generator.ts';
 const RESOURCE = { topic: 2, group: 32 };
 const OPERATION = { set: 0, delete: 1 };
 const SET_ON_TOPIC = 1;
-/** Compaction removes aborted records at a time of its own choosing. */
+/** Delays compaction, which would remove aborted records at an unpredictable time. */
 const NO_COMPACTION_YET = { name: 'min.compaction.lag.ms', value: '86400000' };
 
 export class Topics {
@@ -26,7 +26,7 @@ export class Topics {
   }
 
   async create({ topic, partitions, configs }: StepOf<'createTopic'>): Promise<string> {
-    const name = this.#client.full(topic);
+    const name = this.#client.fullName(topic);
     const topics = [
       {
         name,
@@ -45,12 +45,12 @@ export class Topics {
 
   /** Deletes without waiting for the effect. */
   discard(topics: readonly string[]): Promise<unknown> {
-    const topicNames = topics.map((topic) => this.#client.full(topic));
+    const topicNames = topics.map((topic) => this.#client.fullName(topic));
     return this.#client.call('any', DeleteTopics, { topics: [], topicNames, timeoutMs: TIMEOUT_MS });
   }
 
   async addPartitions({ topic, count }: StepOf<'addPartitions'>): Promise<string> {
-    const topics = [{ name: this.#client.full(topic), count, assignments: null }];
+    const topics = [{ name: this.#client.fullName(topic), count, assignments: null }];
     const request = { topics, timeoutMs: TIMEOUT_MS, validateOnly: false };
     return await this.#settle(topic, await this.#client.call('any', CreatePartitions, request));
   }
@@ -74,7 +74,8 @@ export class Topics {
     const error = errorIn(response);
     if (error !== 'NONE') return error;
     if (this.#client.broker.isOriginal) {
-      // Kafka shows a batch of changes before it has applied them, but applies it before it shows the next batch
+      // Kafka reports a batch of metadata changes before applying it, but applies it before reporting the next batch,
+      // hence two barriers
       await this.#barrier();
       await this.#barrier();
     } else {
@@ -94,7 +95,7 @@ export class Topics {
   }
 
   async #viewOf(port: number, topic: string): Promise<string> {
-    const { topics } = await this.#client.send(port, Metadata, metadataOf([this.#client.full(topic)]));
+    const { topics } = await this.#client.send(port, Metadata, metadataOf([this.#client.fullName(topic)]));
     const { results } = await this.#client.send(
       port,
       DescribeConfigs,
@@ -105,11 +106,11 @@ export class Topics {
 
   #alter(resourceType: number, resource: string, name: string, value: string | null): Promise<unknown> {
     const configs = [{ name, value, configOperation: value === null ? OPERATION.delete : OPERATION.set }];
-    const resources = [{ resourceType, resourceName: this.#client.full(resource), configs }];
+    const resources = [{ resourceType, resourceName: this.#client.fullName(resource), configs }];
     return this.#client.call('any', IncrementalAlterConfigs, { resources, validateOnly: false });
   }
 
   #configsOf(resourceType: number, resource: string, configurationKeys: string[]) {
-    return { resources: [{ resourceType, resourceName: this.#client.full(resource), configurationKeys }] };
+    return { resources: [{ resourceType, resourceName: this.#client.fullName(resource), configurationKeys }] };
   }
 }

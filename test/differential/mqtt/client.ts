@@ -1,12 +1,15 @@
-/** A lawful client: its connection, its half of the session, and the acknowledgements that it withholds. */
+/**
+ * A client that follows the specification: its connection, its session state, and the acknowledgements that it
+ * withholds.
+ */
 import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet';
 import type { Broker } from '../protocol.ts';
 import { type Events, Link } from './link.ts';
-import { type Moment, Observations } from './observations.ts';
+import { type ArrivalContext, Observations } from './observations.ts';
 import { type Connect, type Hold, isWorker } from './steps.ts';
 
 /** What the clients of a scenario share. */
-export interface Stage {
+export interface ScenarioContext {
   readonly broker: Broker;
   readonly events: Events;
   step: number;
@@ -15,7 +18,7 @@ export interface Stage {
 }
 
 /** A delivery that the client has not answered yet. */
-interface Withheld {
+interface WithheldAck {
   readonly payload?: string;
   answer(): void;
 }
@@ -30,24 +33,24 @@ export class Client {
   readonly accepted: string[] = [];
   link: Link | undefined;
   options: Omit<Connect, 'client'> | undefined;
-  doing: Moment['doing'];
+  doing: ArrivalContext['doing'];
   holds: Hold['answersTo'] | undefined;
-  withheld: Withheld[] = [];
-  readonly #stage: Stage;
+  withheld: WithheldAck[] = [];
+  readonly #context: ScenarioContext;
   /** Packet ids of QoS 2 that the broker has not released, and those of them with a PUBREC on this connection. */
   readonly #received = new Set<number>();
   readonly #awaitedReleases = new Set<number>();
-  /** Those of messages that are not recorded. Their PUBCOMP is never withheld. */
+  /** The packet ids of messages that are not recorded. Their PUBCOMP is never withheld. */
   readonly #ignored = new Set<number>();
   readonly #aliases = new Map<number, string>();
   #lastMarker = 0;
   #lastId = 0;
   #hasAnswered = false;
 
-  constructor(name: string, stage: Stage) {
+  constructor(name: string, context: ScenarioContext) {
     this.name = name;
-    this.#stage = stage;
-    this.observations = new Observations(stage.broker.isOriginal);
+    this.#context = context;
+    this.observations = new Observations(context.broker.isOriginal);
   }
 
   get isStalled(): boolean {
@@ -60,7 +63,7 @@ export class Client {
 
   /** @returns whether the session was present */
   async connect(packet: IConnectPacket): Promise<boolean> {
-    const { broker, events } = this.#stage;
+    const { broker, events } = this.#context;
     this.detach();
     const link: Link = new Link(broker.port(), packet.protocolVersion ?? 4, events, (delivery) => {
       if (this.link === link) this.#onDelivery(link, delivery);
@@ -77,7 +80,7 @@ export class Client {
     return false;
   }
 
-  /** It no longer reads its connection. */
+  /** Stops reading from the current connection. */
   detach(): void {
     this.link = undefined;
     this.withheld = [];
@@ -90,7 +93,10 @@ export class Client {
     for (const { answer } of this.withheld.splice(0)) answer();
   }
 
-  /** Resolves when it has all that the broker can send before the marker, and the broker has read its answers. */
+  /**
+   * Resolves when the client has received everything that the broker can send before the marker, and the broker has
+   * read its acknowledgements.
+   */
   async settle(marker: number): Promise<void> {
     const { link, name } = this;
     if (link === undefined) return;
@@ -108,7 +114,7 @@ export class Client {
   }
 
   #onPublish(link: Link, packet: IPublishPacket): void {
-    const { broker, step, optional } = this.#stage;
+    const { broker, step, optional } = this.#context;
     const { qos, messageId = 0 } = packet;
     const name = this.#nameOf(packet);
     if (name === markerName(broker)) {
@@ -119,11 +125,11 @@ export class Client {
     const payload = packet.payload.toString();
     const isKnownId = qos === 2 && this.#received.has(messageId);
     // mosquitto 2.0.11 sends retained messages to a shared subscription, against section 4.8.2
-    const isStray = broker.isOriginal && packet.retain && isWorker(this.name);
-    // a session may or may not keep QoS 0 from the moment between two connections
+    const isSharedRetained = broker.isOriginal && packet.retain && isWorker(this.name);
+    // a session may or may not keep a QoS 0 message published between two connections
     const isOwnWill = qos === 0 && this.doing === 'connect' && payload.startsWith(`will-${this.name}`);
     // empty messages cannot be told apart; their effect on retained messages is what counts
-    const isIgnored = isStray || isOwnWill || payload === '' || optional.has(payload);
+    const isIgnored = isSharedRetained || isOwnWill || payload === '' || optional.has(payload);
     const moment = { step, doing: this.doing, qosLevels: [...this.filters.values()] };
     const delivery = isIgnored ? undefined : this.observations.received({ ...packet, topic }, moment, isKnownId);
     this.seen.add(payload);
@@ -137,13 +143,13 @@ export class Client {
       this.#answer(link, { cmd: qos === 1 ? 'puback' : 'pubrec', messageId });
     };
     if (this.isStalled) this.observations.event(step, `${payload} exceeds the receive maximum`);
-    // what only one of two runs gets must not fill the window
+    // a message that only one of the two runs receives must not fill the receive window
     if (this.holds === 'publish' && delivery?.isAcknowledged === false) this.withheld.push({ payload, answer });
     else answer();
   }
 
   #onRelease(link: Link, messageId: number): void {
-    if (!this.#awaitedReleases.delete(messageId)) this.observations.redelivered(this.#stage.step, 'PUBREL');
+    if (!this.#awaitedReleases.delete(messageId)) this.observations.redelivered(this.#context.step, 'PUBREL');
     this.#received.delete(messageId);
     const answer = (): void => this.#answer(link, { cmd: 'pubcomp', messageId });
     if (!this.#ignored.delete(messageId) && this.holds === 'pubrel') this.withheld.push({ answer });
@@ -163,7 +169,7 @@ export class Client {
   }
 }
 
-/** No filter of a scenario matches it. It is in the same shard as the scenario's names. */
+/** The marker topic. No filter of a scenario matches it, and it is in the same shard as the scenario's topics. */
 export function markerName({ prefix }: Broker): string {
   return `${prefix}marker/all`;
 }

@@ -1,10 +1,10 @@
-/** Writes a scenario: few clients and three names, so that features meet. */
+/** Generates a scenario with few clients and three topics, so that features interact. */
 import type { SeededRandom } from '@robustmq/core/testing';
 import { type ClientName, type Connect, isWorker, type Message, type QoS, SHARED_FILTER, type Step } from './steps.ts';
 
 const NAMES = ['a', 'b/1', 'b/1', 'b/2'];
 const FILTERS = ['a', 'b/1', 'b/+', 'b/#', '+/1', '#'];
-const CASTS: ClientName[][] = [
+const CLIENT_SETS: ClientName[][] = [
   ['ann', 'bob'],
   ['ann', 'bob'],
   ['ann', 'narrow'],
@@ -20,23 +20,26 @@ export function generate(random: SeededRandom): Step[] {
 class Generator {
   readonly #random: SeededRandom;
   readonly #connected = new Set<ClientName>();
-  /** mosquitto assigns shared messages to absent members and loses them with the session, so these never end theirs. */
-  readonly #keptWorkers: ClientName[];
+  /**
+   * Workers that never end their session: mosquitto assigns shared messages to offline members, and loses them with the
+   * session.
+   */
+  readonly #persistentWorkers: ClientName[];
   readonly #receiveMaximum: number;
   readonly #sharedQos: QoS;
 
   constructor(random: SeededRandom) {
     this.#random = random;
-    this.#keptWorkers = (['worker1', 'worker2'] as const).filter(() => this.#chance(0.6));
+    this.#persistentWorkers = (['worker1', 'worker2'] as const).filter(() => this.#chance(0.6));
     this.#receiveMaximum = this.#pick([1, 2, 3]);
     this.#sharedQos = this.#pick([1, 1, 2]);
   }
 
   steps(): Step[] {
-    const cast = this.#pick(CASTS);
-    const steps = cast.flatMap((client) => [this.#connect(client), this.#subscribe(client)]);
+    const clients = this.#pick(CLIENT_SETS);
+    const steps = clients.flatMap((client) => [this.#connect(client), this.#subscribe(client)]);
     while (steps.length < 32) {
-      const client = this.#pick(cast);
+      const client = this.#pick(clients);
       if (this.#chance(0.01)) steps.push({ do: 'idle' });
       else if (this.#connected.has(client)) steps.push(this.#act(client));
       else if (this.#chance(0.4)) steps.push(this.#connect(client));
@@ -51,7 +54,7 @@ class Generator {
     if (action === 'connect') return this.#connect(client);
     if (action === 'leave') return this.#leave(client);
     if (action === 'release') return { do: action, client };
-    const mayHold = !isWorker(client) || (this.#keptWorkers.includes(client) && this.#sharedQos === 1);
+    const mayHold = !isWorker(client) || (this.#persistentWorkers.includes(client) && this.#sharedQos === 1);
     if (action === 'hold' && mayHold)
       return { do: action, client, answersTo: client !== 'narrow' && this.#chance(0.3) ? 'pubrel' : 'publish' };
     const message = this.#message();
@@ -63,10 +66,10 @@ class Generator {
   #connect(client: ClientName): Connect {
     this.#connected.add(client);
     const version = client === 'narrow' || this.#chance(0.7) ? 5 : 4;
-    const kept = isWorker(client) ? this.#keptWorkers.includes(client) : this.#chance(0.8);
+    const kept = isWorker(client) ? this.#persistentWorkers.includes(client) : this.#chance(0.8);
     const clean = version === 4 || isWorker(client) ? !kept : this.#chance(0.15);
     const isDelayed = this.#flag(version === 5 && kept ? 0.3 : 0);
-    // mosquitto may give a will to the member that it comes from, and loses it with that session
+    // mosquitto may assign a will to the shared subscriber that published it, and then loses it with that session
     const unshared = isWorker(client) && !kept ? { topic: 'a' } : undefined;
     return {
       do: 'connect',
@@ -103,7 +106,10 @@ class Generator {
     };
   }
 
-  /** With wildcards, the protocol would leave open which messages fill a small window. */
+  /**
+   * The client with a small receive maximum gets no wildcards, because the protocol would not specify which messages
+   * fill its window.
+   */
   #filter(client: ClientName): string {
     return isWorker(client) ? SHARED_FILTER : this.#pick(client === 'narrow' ? NAMES : FILTERS);
   }

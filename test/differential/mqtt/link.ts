@@ -1,4 +1,4 @@
-/** One TCP connection that speaks MQTT packets, and waits for conditions that packets bring about. */
+/** A TCP connection that sends and parses MQTT packets, and can wait until received packets satisfy a condition. */
 import { connect, type Socket } from 'node:net';
 import mqttPacket, { type Packet } from 'mqtt-packet';
 
@@ -17,7 +17,7 @@ export class Events {
     if (holds()) return;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const check = (): void => void (holds() && resolve());
-    const timer = setTimeout(() => reject(new Error(`waited in vain for ${what}`)), TIMEOUT_MS);
+    const timer = setTimeout(() => reject(new Error(`timed out waiting for ${what}`)), TIMEOUT_MS);
     this.#checks.add(check);
     await promise.finally(() => {
       clearTimeout(timer);

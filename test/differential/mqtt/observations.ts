@@ -1,7 +1,7 @@
-/** What one client has received, in a form that does not depend on what the protocol leaves open. */
+/** What one client has received, normalised so that behaviour the protocol leaves unspecified does not affect it. */
 import type { IPublishPacket } from 'mqtt-packet';
 
-/** Ends the keys of a transcript that a fault may change. */
+/** The suffix of the transcript keys whose lines a fault may change. */
 export const REDELIVERED = 'redelivered';
 
 export interface Delivery {
@@ -17,10 +17,10 @@ export interface Delivery {
 }
 
 /** What the client is doing when a message arrives. */
-export interface Moment {
+export interface ArrivalContext {
   readonly step: number;
   readonly doing: 'connect' | 'subscribe' | undefined;
-  /** Of its subscriptions. */
+  /** The QoS levels of the client's subscriptions. */
   readonly qosLevels: readonly number[];
 }
 
@@ -49,7 +49,7 @@ export class Observations {
   }
 
   /** `isKnownId`: the client still has the packet id of this QoS 2 message, so it recognises the repetition. */
-  received(packet: IPublishPacket, { step, doing, qosLevels }: Moment, isKnownId: boolean): Delivery {
+  received(packet: IPublishPacket, { step, doing, qosLevels }: ArrivalContext, isKnownId: boolean): Delivery {
     const { topic, qos, retain, dup } = packet;
     const payload = packet.payload.toString();
     const { subscriptionIdentifier = [], topicAlias: _, messageExpiryInterval, ...rest } = packet.properties ?? {};
@@ -85,7 +85,7 @@ export class Observations {
     return known;
   }
 
-  /** Order counts within a name. */
+  /** Order is compared only within a topic. */
   transcript(client: string, withQos0: boolean): Record<string, string[]> {
     const lines = { [client]: this.#events, [`${client} ${REDELIVERED}`]: [...this.#redelivered].sort() };
     for (const delivery of this.#deliveries) {

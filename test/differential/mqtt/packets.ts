@@ -1,4 +1,4 @@
-/** The packets that steps stand for. */
+/** Builds the MQTT packets for the steps of a scenario. */
 import type { IConnectPacket, IPublishPacket, ISubscribePacket, IUnsubscribePacket } from 'mqtt-packet';
 import type { Connect, Message, Subscribe } from './steps.ts';
 

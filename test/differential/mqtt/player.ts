@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { IPublishPacket } from 'mqtt-packet';
 import { until } from '../../support/wait.ts';
 import type { Broker, Interrupt, Transcript } from '../protocol.ts';
-import { Client, markerName, type Stage } from './client.ts';
+import { Client, markerName, type ScenarioContext } from './client.ts';
 import { Events, type Link } from './link.ts';
 import { connectPacket, publishPacket, subscribePacket, unsubscribePacket } from './packets.ts';
 import { SharedGroup } from './shared-group.ts';
@@ -21,7 +21,7 @@ import {
   type Unsubscribe,
 } from './steps.ts';
 
-/** After this, an interval of one second has passed also for mosquitto, which counts whole seconds. */
+/** Long enough for a one-second interval to expire even in mosquitto, which counts whole seconds. */
 const EXPIRED_MS = 3100;
 /** Longer than the interval at which a node stores the positions of sessions. */
 const IDLE_MS = 1200;
@@ -39,9 +39,9 @@ export async function play(steps: readonly (Step | Interrupt)[], broker: Broker)
 }
 
 class Player {
-  readonly #stage: Stage;
+  readonly #stage: ScenarioContext;
   readonly #clients = new Map<string, Client>();
-  /** It subscribes to every name of the scenario. */
+  /** A client that subscribes to every topic of the scenario. */
   readonly #watcher: Client;
   readonly #group: SharedGroup;
   /** Wills that the broker has, and has not published. */
@@ -59,17 +59,18 @@ class Player {
     await this.#connect(this.#watcher, RESUME);
     await this.#subscribe(this.#watcher, { filter: '#', qos: 1, options: { nl: false, rap: true, rh: 0 } });
     for (const [at, step] of steps.entries()) {
-      if (step.do === 'interrupt' && this.#wasInterrupted) continue; // in the middle of the last step
+      // the interrupt already happened in the middle of the previous step
+      if (step.do === 'interrupt' && this.#wasInterrupted) continue;
       this.#stage.step = at;
       await this.#step(step, steps[at + 1]?.do === 'interrupt').catch((cause: Error) => {
         throw new Error(`step ${at}, ${JSON.stringify(step)}: ${cause.message}`);
       });
     }
-    await this.#collectRest();
+    await this.#collectRemaining();
     const transcript = this.#group.transcript();
     for (const client of this.#clients.values())
       if (!isWorker(client.name))
-        // we keep QoS 0 in order behind a full window, and mosquitto lets it pass
+        // when the receive window is full, our broker keeps QoS 0 messages in order, while mosquitto lets them overtake
         Object.assign(transcript, client.observations.transcript(client.name, client.name !== 'narrow'));
     return transcript;
   }
@@ -90,24 +91,24 @@ class Player {
     else if (step.do === 'publish') await this.#publish(client, step, isInterruptNext);
     else if (step.do === 'hold') client.holds ??= step.answersTo;
     else client.release();
-    await this.#fence(client);
+    await this.#syncOnMarker(client);
   }
 
-  /** Every client comes back for what it is owed, and the watcher reads the retained messages. */
-  async #collectRest(): Promise<void> {
+  /** Every client reconnects to receive its pending messages, and the watcher reads the retained messages. */
+  async #collectRemaining(): Promise<void> {
     this.#stage.step++;
     for (const client of this.#clients.values()) {
       client.release();
       if (client.link === undefined && client.options !== undefined) await this.#connect(client, RESUME);
     }
-    await this.#fence(this.#watcher);
+    await this.#syncOnMarker(this.#watcher);
     this.#stage.step++;
     await this.#subscribe(this.#watcher, { filter: '#', qos: 1 });
-    await this.#fence(this.#watcher);
+    await this.#syncOnMarker(this.#watcher);
   }
 
-  /** The marker follows what `actor` has sent. */
-  async #fence(actor: Client): Promise<void> {
+  /** Publishes a marker after everything that `actor` has sent, and waits until the clients have received it. */
+  async #syncOnMarker(actor: Client): Promise<void> {
     const sender = actor.link === undefined ? this.#watcher : actor;
     const marker = ++this.#markers;
     const packet = publishPacket('', { topic: '', qos: 1 }, String(marker), sender.nextId());
@@ -135,7 +136,8 @@ class Player {
       this.#group.published(will, `back${step}`);
       await send(linkOf(client), publishPacket(broker.prefix, will, `back${step}`, client.nextId()));
     }
-    // we answer this once a resumed session gets QoS 0 again, and so markers
+    // our broker answers this ping only once the resumed session receives QoS 0 messages again, which include the
+    // markers
     if (isPresent) await linkOf(client).request({ cmd: 'pingreq' }, 'pingresp');
     await earlier?.closed();
     if (isWillDue) await this.#awaitWill(will, will.isDelayed);
@@ -170,7 +172,8 @@ class Player {
   }
 
   /**
-   * `isCutShort`: its session ended during its delay. mosquitto 2.0.11 does not publish it then, against MQTT-3.1.2-8.
+   * `isCutShort`: the session ended during the will delay. mosquitto 2.0.11 then does not publish the will, in
+   * violation of MQTT-3.1.2-8.
    */
   async #awaitWill(will: Will, isCutShort = false): Promise<void> {
     const { broker, events } = this.#stage;
@@ -209,11 +212,14 @@ class Player {
     client.observations.event(this.#stage.step, `UNSUBACK ${granted}`);
   }
 
-  /** The protocol leaves open what becomes of queued messages when their subscription changes. */
+  /**
+   * Receives all queued messages first, because the protocol does not specify what happens to them when their
+   * subscription changes.
+   */
   async #drain(client: Client): Promise<void> {
     this.#stage.step -= 0.5;
     client.release();
-    await this.#fence(client);
+    await this.#syncOnMarker(client);
     this.#stage.step += 0.5;
   }
 
@@ -228,9 +234,9 @@ class Player {
     if (step.kind === 'expiring' && client.options?.version === 5) {
       optional.add(id); // on a slow machine it expires before anybody gets it
       await send(linkOf(client), { ...packets[0], properties: { messageExpiryInterval: 1 } });
-      await this.#fence(client);
+      await this.#syncOnMarker(client);
       await sleep(EXPIRED_MS);
-      await this.#fence(client);
+      await this.#syncOnMarker(client);
       optional.delete(id);
       return;
     }
@@ -238,7 +244,7 @@ class Player {
     if (step.isRepeated && step.kind === undefined) {
       await linkOf(client).request(packets[0], 'pubrec');
       if (isInterruptNext && client.options?.kept) {
-        await this.#fence(client);
+        await this.#syncOnMarker(client);
         await this.#interrupt();
       }
       packets[0].dup = true;
@@ -269,7 +275,7 @@ class Player {
     }
     for (const [, will] of wills.filter(([, { retain }]) => retain))
       await send(linkOf(this.#watcher), publishPacket(broker.prefix, will, '', this.#watcher.nextId()));
-    for (const client of connected) await this.#fence(client);
+    for (const client of connected) await this.#syncOnMarker(client);
   }
 
   #filterOf(client: Client, filter: string): string {
@@ -289,7 +295,7 @@ function linkOf({ link, name }: Client): Link {
   return link;
 }
 
-/** Resolves when the exchange that its QoS asks for is complete. */
+/** Publishes, and resolves when the acknowledgement flow for the packet's QoS is complete. */
 async function send(link: Link, packet: IPublishPacket): Promise<void> {
   if (packet.qos === 0) return link.send(packet);
   const { reasonCode = 0 } = await link.request(packet, packet.qos === 1 ? 'puback' : 'pubrec');

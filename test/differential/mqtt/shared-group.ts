@@ -1,20 +1,21 @@
-/** The workers' shared subscription. Which member gets a message is open, so only their sum is recorded. */
-import type { Client, Stage } from './client.ts';
+/** The workers' shared subscription. Any member may get a message, so only their combined deliveries are recorded. */
+import type { Client, ScenarioContext } from './client.ts';
 import { REDELIVERED } from './observations.ts';
 import { type Message, SHARED_FILTER } from './steps.ts';
 
 export class SharedGroup {
   readonly #workers: readonly Client[];
-  readonly #stage: Stage;
+  readonly #stage: ScenarioContext;
   /** Payloads of QoS 1 and 2 that were published while the group had a member. */
-  readonly #owed: string[] = [];
+  readonly #expected: string[] = [];
   /**
-   * Members that have been away since before a fault. Only their sessions know of what was published for them alone.
+   * Members that have been offline since before a fault. Messages published while no other member was connected are
+   * known only to their sessions.
    */
   #absent: Client[] = [];
   readonly #forAbsent = new Set<string>();
 
-  constructor(workers: readonly Client[], stage: Stage) {
+  constructor(workers: readonly Client[], stage: ScenarioContext) {
     this.#workers = workers;
     this.#stage = stage;
   }
@@ -22,16 +23,19 @@ export class SharedGroup {
   published({ topic, qos }: Message, payload: string): void {
     const matches = topic.startsWith(SHARED_FILTER.slice(0, -1));
     if (!matches || qos === 0 || payload === '' || this.#members().length === 0) return;
-    this.#owed.push(payload);
+    this.#expected.push(payload);
     if (!this.#members().some(({ link }) => link !== undefined)) this.#forAbsent.add(payload);
   }
 
   interrupted(): void {
     this.#absent = this.#members().filter(({ link }) => link === undefined);
-    for (const payload of this.#owed) this.#forAbsent.add(payload);
+    for (const payload of this.#expected) this.#forAbsent.add(payload);
   }
 
-  /** We give every message to a connected member. mosquitto also queues for absent ones, and orders by markers. */
+  /**
+   * Waits until the group has received its messages. Our broker gives every message to a connected member. mosquitto
+   * also queues for offline members, and its deliveries are ordered with the markers.
+   */
   async delivered(): Promise<void> {
     this.#absent = this.#absent.filter(({ link }) => link === undefined);
     if (this.#stage.broker.isOriginal || !this.#members().some(({ link }) => link !== undefined)) return;
@@ -40,7 +44,7 @@ export class SharedGroup {
         ({ accepted, withheld }) => accepted.includes(payload) || withheld.some((each) => each.payload === payload),
       );
     const mayWait = (payload: string): boolean => this.#absent.length > 0 && this.#forAbsent.has(payload);
-    const missing = this.#owed.filter((payload) => !isTaken(payload) && !mayWait(payload));
+    const missing = this.#expected.filter((payload) => !isTaken(payload) && !mayWait(payload));
     await this.#stage.events.until(`the group to get ${missing}`, () => missing.every(isTaken));
   }
 

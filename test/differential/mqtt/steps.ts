@@ -26,13 +26,13 @@ export interface Connect {
   readonly clean: boolean;
   /** Whether the session outlives the connection. In MQTT 3.1.1 this is the opposite of `clean`. */
   readonly kept: boolean;
-  /** The delay is longer than any scenario. */
+  /** The will delay, if any, is longer than any scenario. */
   readonly will?: Message & { readonly isDelayed?: boolean };
   readonly receiveMaximum?: number;
   readonly usesAliases?: boolean;
   /** An open connection of this client is taken over, unless it is reset just before. */
   readonly resets?: boolean;
-  /** If its earlier connection leaves a will, it publishes to the same name at once. */
+  /** If the client's previous connection leaves a will, the client immediately publishes to the same topic. */
   readonly announces?: boolean;
 }
 

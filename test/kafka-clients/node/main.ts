@@ -27,7 +27,7 @@ export interface Login {
 }
 
 /** The arguments of all steps; no step uses all of them. */
-interface Words {
+interface StepParams {
   readonly topic: string;
   readonly partitions: number;
   readonly values: readonly string[];
@@ -41,7 +41,7 @@ interface Words {
   readonly before: number;
 }
 
-const steps: Record<string, (words: Words) => unknown> = {
+const steps: Record<string, (params: StepParams) => unknown> = {
   create: ({ topic, partitions }) => client.create(topic, partitions),
   topics: () => client.topics(),
   produce: ({ topic, values, codec, idempotent }) => client.produce(topic, values, codec, idempotent),
@@ -59,10 +59,10 @@ const steps: Record<string, (words: Words) => unknown> = {
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { step, ...words } = JSON.parse(line);
+  const { step, ...params } = JSON.parse(line);
   let answer: unknown;
   try {
-    answer = { ok: (await steps[step]?.(words)) ?? null };
+    answer = { ok: (await steps[step]?.(params)) ?? null };
   } catch (error) {
     // some clients report the reason in a nested cause
     answer = { error: inspect(error, { depth: null }) };

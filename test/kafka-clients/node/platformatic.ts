@@ -13,13 +13,13 @@ const SET = 0;
 
 export class Platformatic {
   readonly got: string[] = [];
-  readonly #to: BaseOptions;
+  readonly #options: BaseOptions;
   readonly #admin: Admin;
   #consumer: Consumer | undefined;
 
   constructor(broker: string, login?: Login) {
-    this.#to = { clientId: 'platformatic', bootstrapBrokers: [broker], ...(login && securityOf(login)) };
-    this.#admin = new Admin(this.#to);
+    this.#options = { clientId: 'platformatic', bootstrapBrokers: [broker], ...(login && securityOf(login)) };
+    this.#admin = new Admin(this.#options);
   }
 
   async create(topic: string, partitions: number): Promise<void> {
@@ -32,7 +32,7 @@ export class Platformatic {
 
   async produce(topic: string, values: readonly string[], codec: string, idempotent: boolean): Promise<void> {
     const compression = codec as CompressionAlgorithmValue;
-    const producer = new Producer({ ...this.#to, acks: -1, compression, idempotent });
+    const producer = new Producer({ ...this.#options, acks: -1, compression, idempotent });
     try {
       await producer.send({ messages: values.map((value) => ({ topic, value: Buffer.from(value) })) });
     } finally {
@@ -41,7 +41,7 @@ export class Platformatic {
   }
 
   async transact(topic: string, values: readonly string[]): Promise<void> {
-    const producer = new Producer({ ...this.#to, transactionalId: topic, idempotent: true });
+    const producer = new Producer({ ...this.#options, transactionalId: topic, idempotent: true });
     for (const value of values) {
       const transaction = await producer.beginTransaction();
       await transaction.send({ messages: [{ topic, value: Buffer.from(value) }] });
@@ -51,7 +51,7 @@ export class Platformatic {
   }
 
   async join(groupId: string, topic: string): Promise<void> {
-    const consumer = new Consumer({ ...this.#to, groupId, heartbeatInterval: 500 });
+    const consumer = new Consumer({ ...this.#options, groupId, heartbeatInterval: 500 });
     this.#consumer = consumer;
     const stream = await consumer.consume({ topics: [topic], mode: 'committed', fallbackMode: 'earliest' });
     stream.on('data', ({ value }) => this.got.push(String(value)));

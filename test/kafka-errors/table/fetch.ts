@@ -1,6 +1,6 @@
 import { type Message, rowsOf, UNKNOWN_ID, type WrongRequest, ZERO_ID } from '../wrong-request.ts';
 
-interface Wanted {
+interface FetchTarget {
   readonly topic?: string;
   readonly topicId?: string;
   readonly partition?: number;
@@ -9,7 +9,7 @@ interface Wanted {
   readonly lastFetchedEpoch?: number;
 }
 
-function read(wanted: Wanted = {}, rest: Message = {}): Message {
+function read(wanted: FetchTarget = {}, rest: Message = {}): Message {
   const { topic = 'known', topicId = ZERO_ID, partition = 0, offset = 0, ...epochs } = wanted;
   const partitions = [{ partition, fetchOffset: offset, partitionMaxBytes: 1_000_000, ...epochs }];
   const common = { maxWaitMs: 0, minBytes: 1, maxBytes: 1_000_000, forgottenTopicsData: [] };
@@ -19,39 +19,39 @@ function read(wanted: Wanted = {}, rest: Message = {}): Message {
 const fetchRow = rowsOf('Fetch');
 
 export const fetch: readonly WrongRequest[] = [
-  fetchRow(11, 'nothing wrong', read()),
-  fetchRow(4, 'nothing wrong, the oldest version', read()),
+  fetchRow(11, 'a valid request', read()),
+  fetchRow(4, 'a valid request in the oldest version', read()),
   fetchRow(11, 'an unknown topic', read({ topic: 'unknown' })),
   fetchRow(11, 'a topic without a name', read({ topic: '' })),
   fetchRow(11, 'a forbidden character in the name', read({ topic: 'a/b' })),
   fetchRow(11, 'a partition that the topic does not have', read({ partition: 99 })),
   fetchRow(11, 'a negative partition', read({ partition: -1 })),
-  fetchRow(13, 'nothing wrong, by id', (at) => read({ topicId: at.topicId })),
+  fetchRow(13, 'a valid request by topic id', (at) => read({ topicId: at.topicId })),
   fetchRow(13, 'an unknown topic id', read({ topicId: UNKNOWN_ID })),
-  fetchRow(13, 'a topic id of zeros', read(), 'that is no id, so the name is looked for, and there is none either'),
+  fetchRow(13, 'a topic id of zeros', read(), 'a zero id means no id, so the topic is looked up by its name'),
   fetchRow(17, 'a partition that the topic does not have, by id', (at) => read({ topicId: at.topicId, partition: 99 })),
   fetchRow(11, 'an offset beyond the end', read({ offset: 1_000_000 })),
   fetchRow(11, 'a negative offset', read({ offset: -5 })),
   fetchRow(11, 'an offset that was deleted', read({ topic: 'trimmed' })),
-  fetchRow(11, 'a leader epoch that is to come', read({ currentLeaderEpoch: 1000 })),
+  fetchRow(11, 'a future leader epoch', read({ currentLeaderEpoch: 1000 })),
   fetchRow(
     12,
-    'a last epoch that is to come',
+    'a future last fetched epoch',
     read({ lastFetchedEpoch: 1000 }),
-    'the answer says where the log parts from what the client has',
+    'our response says where the log diverges from that of the client',
   ),
   fetchRow(11, 'an unknown session', read({}, { sessionId: 12_345, sessionEpoch: 3 })),
   fetchRow(11, 'an epoch without a session', read({}, { sessionId: 0, sessionEpoch: 3 })),
-  fetchRow(11, 'an unknown session that shall end', read({}, { sessionId: 12_345, sessionEpoch: -1 })),
-  fetchRow(11, 'no bytes wanted', read({}, { maxBytes: 0 })),
+  fetchRow(11, 'closing an unknown session', read({}, { sessionId: 12_345, sessionEpoch: -1 })),
+  fetchRow(11, 'a maxBytes of 0', read({}, { maxBytes: 0 })),
   fetchRow(11, 'no partition', read({}, { topics: [] })),
   fetchRow(
     11,
     'an isolation level that does not exist',
     read({}, { isolationLevel: 7 }),
-    'that is no error of the server',
+    'the request is at fault, so we do not report a server error',
   ),
-  fetchRow(11, 'a follower that is none', read({}, { replicaId: 77 }), 'there are no followers: all read as consumers'),
+  fetchRow(11, 'an unknown replica id', read({}, { replicaId: 77 }), 'there are no followers: all read as consumers'),
 ];
 
 const offsetsRow = rowsOf('ListOffsets');
@@ -66,29 +66,29 @@ function offsetOf(wanted: Message = {}, rest: Message = {}): Message {
 }
 
 export const listOffsets: readonly WrongRequest[] = [
-  offsetsRow(5, 'nothing wrong', offsetOf()),
-  offsetsRow(1, 'nothing wrong, the oldest version', offsetOf()),
+  offsetsRow(5, 'a valid request', offsetOf()),
+  offsetsRow(1, 'a valid request in the oldest version', offsetOf()),
   offsetsRow(5, 'an unknown topic', offsetOf({ name: 'unknown' })),
   offsetsRow(5, 'a topic without a name', offsetOf({ name: '' })),
   offsetsRow(5, 'a partition that the topic does not have', offsetOf({ partitionIndex: 99 })),
   offsetsRow(5, 'a negative partition', offsetOf({ partitionIndex: -1 })),
-  offsetsRow(5, 'a leader epoch that is to come', offsetOf({ currentLeaderEpoch: 1000 })),
+  offsetsRow(5, 'a future leader epoch', offsetOf({ currentLeaderEpoch: 1000 })),
   offsetsRow(5, 'the newest timestamp, in a version that does not have it', offsetOf({ timestamp: -3 })),
   offsetsRow(7, 'the newest timestamp', offsetOf({ timestamp: -3 })),
-  offsetsRow(7, 'the start of what is local, in a version that does not have it', offsetOf({ timestamp: -4 })),
-  offsetsRow(8, 'the start of what is local', offsetOf({ timestamp: -4 })),
-  offsetsRow(9, 'the end of what is in a tier', offsetOf({ timestamp: -5 })),
-  offsetsRow(10, 'a timestamp that means nothing yet', offsetOf({ timestamp: -6 })),
-  offsetsRow(10, 'a timestamp that means nothing', offsetOf({ timestamp: -100 })),
+  offsetsRow(7, 'the earliest local offset, in a version that does not have it', offsetOf({ timestamp: -4 })),
+  offsetsRow(8, 'the earliest local offset', offsetOf({ timestamp: -4 })),
+  offsetsRow(9, 'the latest tiered offset', offsetOf({ timestamp: -5 })),
+  offsetsRow(10, 'the next unassigned special timestamp', offsetOf({ timestamp: -6 })),
+  offsetsRow(10, 'an undefined negative timestamp', offsetOf({ timestamp: -100 })),
   offsetsRow(5, 'a time after all records', offsetOf({ timestamp: 9_000_000_000_000 })),
-  offsetsRow(5, 'the latest time there is', offsetOf({ timestamp: Number.MAX_SAFE_INTEGER })),
+  offsetsRow(5, 'the largest safe timestamp', offsetOf({ timestamp: Number.MAX_SAFE_INTEGER })),
   offsetsRow(
     5,
     'an isolation level that does not exist',
     offsetOf({}, { isolationLevel: 7 }),
-    'that is no error of the server',
+    'the request is at fault, so we do not report a server error',
   ),
-  offsetsRow(5, 'a follower that is none', offsetOf({}, { replicaId: 77 })),
+  offsetsRow(5, 'an unknown replica id', offsetOf({}, { replicaId: 77 })),
   offsetsRow(
     5,
     'a partition twice',
@@ -96,7 +96,7 @@ export const listOffsets: readonly WrongRequest[] = [
       replicaId: -1,
       topics: [{ name: 'known', partitions: [0, 0].map((partitionIndex) => ({ partitionIndex, timestamp: -1 })) }],
     },
-    'each is answered',
+    'we answer each occurrence',
   ),
 ];
 
@@ -108,10 +108,10 @@ function endOf(wanted: Message = {}): Message {
 }
 
 export const offsetForLeaderEpoch: readonly WrongRequest[] = [
-  epochRow(4, 'nothing wrong', endOf()),
+  epochRow(4, 'a valid request', endOf()),
   epochRow(2, 'an unknown topic', endOf({ topic: 'unknown' })),
   epochRow(4, 'a partition that the topic does not have', endOf({ partition: 99 })),
-  epochRow(4, 'a current epoch that is to come', endOf({ currentLeaderEpoch: 1000 })),
-  epochRow(4, 'an epoch that is to come', endOf({ leaderEpoch: 1000 })),
+  epochRow(4, 'a future current epoch', endOf({ currentLeaderEpoch: 1000 })),
+  epochRow(4, 'a future epoch', endOf({ leaderEpoch: 1000 })),
   epochRow(4, 'a negative epoch', endOf({ leaderEpoch: -5 })),
 ];

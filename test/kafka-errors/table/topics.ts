@@ -14,10 +14,10 @@ const assigned = (...brokers: number[][]): Message => ({
 });
 
 export const createTopics: readonly WrongRequest[] = [
-  createRow(7, 'nothing wrong', create('create-1')),
-  createRow(2, 'nothing wrong, the oldest version', create('create-2')),
+  createRow(7, 'a valid request', create('create-1')),
+  createRow(2, 'a valid request in the oldest version', create('create-2')),
   createRow(7, 'a topic that exists', create('known')),
-  createRow(7, 'a topic that exists, to be checked alone', create('known', {}, { validateOnly: true })),
+  createRow(7, 'a topic that exists, with validateOnly', create('known', {}, { validateOnly: true })),
   createRow(7, 'no name', create('')),
   createRow(7, 'a forbidden character in the name', create('a/b')),
   createRow(7, 'a space in the name', create('a b')),
@@ -35,10 +35,10 @@ export const createTopics: readonly WrongRequest[] = [
   }),
   createRow(7, 'no topics', create('', {}, { topics: [] })),
   createRow(7, 'no partitions', create('create-p0', { numPartitions: 0 })),
-  createRow(7, 'as many partitions as the broker likes', create('create-p1', { numPartitions: -1 })),
+  createRow(7, 'the default number of partitions', create('create-p1', { numPartitions: -1 })),
   createRow(7, 'a negative number of partitions', create('create-p2', { numPartitions: -2 })),
   createRow(7, 'no replicas', create('create-r0', { replicationFactor: 0 })),
-  createRow(7, 'as many replicas as the broker likes', create('create-r1', { replicationFactor: -1 })),
+  createRow(7, 'the default replication factor', create('create-r1', { replicationFactor: -1 })),
   createRow(7, 'a negative number of replicas', create('create-r2', { replicationFactor: -2 })),
   createRow(7, 'more replicas than brokers', create('create-r3', { replicationFactor: 3 })),
   createRow(7, 'an assignment to this broker', create('create-a1', assigned([1]))),
@@ -47,12 +47,12 @@ export const createTopics: readonly WrongRequest[] = [
   createRow(7, 'an assignment to no broker', create('create-a4', assigned([]))),
   createRow(
     7,
-    'an assignment beside a number of partitions',
+    'an assignment together with a number of partitions',
     create('create-a5', { ...assigned([1]), numPartitions: 1 }),
   ),
   createRow(
     7,
-    'an assignment beside a number of replicas',
+    'an assignment together with a number of replicas',
     create('create-a6', { ...assigned([1]), replicationFactor: 1 }),
   ),
   createRow(
@@ -69,23 +69,23 @@ export const createTopics: readonly WrongRequest[] = [
     }),
   ),
   createRow(7, 'an unknown config', create('create-c1', config('unheard.of', '1'))),
-  createRow(7, 'a config that is no number', create('create-c2', config('retention.ms', 'long'))),
+  createRow(7, 'a non-numeric config value', create('create-c2', config('retention.ms', 'long'))),
   createRow(7, 'a config that is out of range', create('create-c3', config('retention.ms', '-2'))),
   createRow(7, 'a config with an unknown choice', create('create-c4', config('cleanup.policy', 'shred'))),
   createRow(
     7,
     'a config without a value',
     create('create-c5', config('retention.ms', null)),
-    'it asks for the default',
+    'we treat a null value as the default',
   ),
   createRow(7, 'an empty config', create('create-c6', config('retention.ms', ''))),
   createRow(7, 'a config without a name', create('create-c7', config('', '1'))),
   createRow(
     7,
-    'an unknown config, to be checked alone',
+    'an unknown config, with validateOnly',
     create('create-c8', config('unheard.of', '1'), { validateOnly: true }),
   ),
-  createRow(7, 'more in-sync replicas than there are', create('create-c9', config('min.insync.replicas', '0'))),
+  createRow(7, 'a min.insync.replicas of 0', create('create-c9', config('min.insync.replicas', '0'))),
 ];
 
 const deleteRow = rowsOf('DeleteTopics');
@@ -99,7 +99,7 @@ export const deleteTopics: readonly WrongRequest[] = [
   deleteRow(6, 'an unknown topic id', { topics: [{ name: null, topicId: UNKNOWN_ID }], timeoutMs: 10_000 }),
   deleteRow(6, 'neither name nor id', { topics: [{ name: null, topicId: ZERO_ID }], timeoutMs: 10_000 }),
   deleteRow(6, 'name and id', (at) => ({ topics: [{ name: 'known', topicId: at.topicId }], timeoutMs: 10_000 })),
-  deleteRow(1, 'nothing wrong, the oldest version', { topicNames: ['create-2'], timeoutMs: 10_000 }),
+  deleteRow(1, 'a valid request in the oldest version', { topicNames: ['create-2'], timeoutMs: 10_000 }),
   deleteRow(
     6,
     'an internal topic',
@@ -107,7 +107,7 @@ export const deleteTopics: readonly WrongRequest[] = [
       topics: [{ name: at.internalTopic, topicId: ZERO_ID }],
       timeoutMs: 10_000,
     }),
-    'the broker cannot do without it',
+    'the broker needs its internal topics',
   ),
 ];
 
@@ -126,8 +126,8 @@ function grow(
 export const createPartitions: readonly WrongRequest[] = [
   partitionsRow(3, 'an unknown topic', grow('unknown', 3)),
   partitionsRow(3, 'no name', grow('', 3)),
-  partitionsRow(3, 'as many as there are', grow('known', 2)),
-  partitionsRow(3, 'fewer than there are', grow('known', 1)),
+  partitionsRow(3, 'the current partition count', grow('known', 2)),
+  partitionsRow(3, 'fewer than the current partitions', grow('known', 1)),
   partitionsRow(3, 'none', grow('known', 0)),
   partitionsRow(3, 'a negative number', grow('known', -1)),
   partitionsRow(3, 'a topic twice', {
@@ -141,14 +141,14 @@ export const createPartitions: readonly WrongRequest[] = [
   partitionsRow(3, 'no assignments', grow('grown', 2, [])),
   partitionsRow(3, 'an assignment to more brokers than the others have', grow('grown', 2, [[1, 2]])),
   partitionsRow(3, 'an assignment to one broker twice', grow('grown', 2, [[1, 1]])),
-  partitionsRow(3, 'to be checked alone', grow('grown', 5, null, { validateOnly: true })),
+  partitionsRow(3, 'with validateOnly', grow('grown', 5, null, { validateOnly: true })),
   partitionsRow(
     3,
     'an internal topic',
     (at) => grow(at.internalTopic, 100),
     'internal topics stay as they are: the hash of an id picks the partition',
   ),
-  partitionsRow(0, 'nothing wrong, the oldest version', grow('grown', 3)),
+  partitionsRow(0, 'a valid request in the oldest version', grow('grown', 3)),
 ];
 
 const recordsRow = rowsOf('DeleteRecords');
@@ -166,6 +166,6 @@ export const deleteRecords: readonly WrongRequest[] = [
   recordsRow(2, 'a negative offset', trim(-2)),
   recordsRow(2, 'a compacted topic', trim(0, 'compacted')),
   recordsRow(2, 'an internal topic', (at) => trim(0, at.internalTopic)),
-  recordsRow(0, 'nothing wrong, the oldest version', trim(0)),
+  recordsRow(0, 'a valid request in the oldest version', trim(0)),
   recordsRow(2, 'an offset that was deleted', trim(0, 'trimmed')),
 ];

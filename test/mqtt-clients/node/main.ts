@@ -12,7 +12,7 @@ interface Connection {
 }
 
 /** The parameters of all steps. No single step uses all of them. */
-interface Words extends Message {
+interface StepParams extends Message {
   readonly id: string;
   readonly version: 4 | 5;
   readonly clean: boolean;
@@ -27,13 +27,13 @@ const POLL_MS = 10;
 const [, , , broker] = process.argv;
 const connections = new Map<string, Connection>();
 
-function at(id: string): Connection {
+function connectionOf(id: string): Connection {
   const connection = connections.get(id);
   if (connection === undefined) throw new Error(`${id} is not connected`);
   return connection;
 }
 
-const steps: Record<string, (words: Words) => unknown> = {
+const steps: Record<string, (params: StepParams) => unknown> = {
   connect: async ({ id, version, clean, will }) => {
     const client = mqtt.connect(`mqtt://${broker}`, {
       clientId: id,
@@ -51,26 +51,26 @@ const steps: Record<string, (words: Words) => unknown> = {
     const [{ sessionPresent }] = await once(client, 'connect');
     return sessionPresent;
   },
-  subscribe: async ({ id, filter }) => (await at(id).client.subscribeAsync(filter, { qos: 2 }))[0]?.qos,
+  subscribe: async ({ id, filter }) => (await connectionOf(id).client.subscribeAsync(filter, { qos: 2 }))[0]?.qos,
   publish: async ({ id, topic, payload, qos, retain }) => {
-    await at(id).client.publishAsync(topic, payload, { qos, retain });
+    await connectionOf(id).client.publishAsync(topic, payload, { qos, retain });
   },
   read: async ({ id, count, ms }) => {
-    const { got } = at(id);
+    const { got } = connectionOf(id);
     for (let waited = 0; got.length < count && waited < ms; waited += POLL_MS) await sleep(POLL_MS);
     return got.splice(0);
   },
-  leave: ({ id }) => at(id).client.endAsync(),
+  leave: ({ id }) => connectionOf(id).client.endAsync(),
   drop: ({ id }) => {
-    at(id).client.stream.destroy();
+    connectionOf(id).client.stream.destroy();
   },
 };
 
 for await (const line of createInterface({ input: process.stdin })) {
-  const { step, ...words } = JSON.parse(line);
+  const { step, ...params } = JSON.parse(line);
   let answer: unknown;
   try {
-    answer = { ok: (await steps[step]?.(words)) ?? null };
+    answer = { ok: (await steps[step]?.(params)) ?? null };
   } catch (error) {
     answer = { error: String(error) };
   }

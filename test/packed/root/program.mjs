@@ -7,7 +7,7 @@ import { encodeBatch } from '@robustmq/core';
 import { nodeConfig, startNode } from 'robustmq';
 import * as core from 'robustmq/core';
 
-assert.equal(core.encodeBatch, encodeBatch, 'there are two cores');
+assert.equal(core.encodeBatch, encodeBatch, 'two copies of core are installed');
 const sets = ['admin.port=0', 'brokers.mqtt.port=0', 'brokers.kafka.port=0'];
 const node = await startNode(await nodeConfig({ data: 'as-a-library', sets }));
 assert.equal(node.listeners().length, 3);

@@ -12,7 +12,7 @@ admin: { port: 0 }
 brokers: { mqtt: { port: 0 }, kafka: { port: 0 } }
 `;
 
-assert.ok(existsSync('node_modules/robust-engine-third/engine.js'), 'the engine in TypeScript is not there');
+assert.ok(existsSync('node_modules/robust-engine-third/engine.js'), 'the TypeScript engine was not built');
 writeFileSync('robust.yaml', CONFIG);
 const bin = 'node_modules/.bin/robust-server';
 const server = spawn(bin, ['start', '-c', 'robust.yaml', '--json'], { stdio: ['ignore', 'pipe', 'inherit'] });

@@ -30,7 +30,7 @@ export interface ApacheKafkaOptions {
 }
 
 const run = promisify(execFile);
-const READY_MS = 90_000;
+const READY_TIMEOUT_MS = 90_000;
 const LOG_LINES = 40;
 /** Uses only the C1 compiler, because a test ends before the optimizing compiler pays off. */
 const JAVA_OPTIONS = ['-Xmx512m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1'];
@@ -125,7 +125,7 @@ export function kafkaJars(profile = ''): string {
     profile ? `${version}-${profile}` : version,
   );
   if (!existsSync(jars))
-    throw new Error(`Apache Kafka is not there (${jars}). Fetch it once: tools/install/kafka.sh ${profile}`);
+    throw new Error(`Apache Kafka was not found in ${jars}. Install it once: tools/install/kafka.sh ${profile}`);
   return jars;
 }
 
@@ -173,7 +173,7 @@ async function untilReady(output: Readable): Promise<void> {
     lines.once('close', () => resolve(false));
   });
   const limit = new AbortController();
-  const late = sleep(READY_MS, false, { signal: limit.signal }).catch(() => false);
+  const late = sleep(READY_TIMEOUT_MS, false, { signal: limit.signal }).catch(() => false);
   const isReady = await Promise.race([ready, late]);
   limit.abort();
   if (!isReady) throw new Error(`Apache Kafka did not start:\n${last.join('\n')}`);

@@ -26,9 +26,9 @@ interface Options {
 }
 
 /** Installed by tools/install/rocketmq-apache.sh. */
-const BUILT = join(import.meta.dirname, '../../../.cache/apache-rocketmq');
-const OPENED = ['java.nio', 'sun.nio.ch', 'jdk.internal.ref', 'jdk.internal.misc'];
-const START_MS = 300_000;
+const BUILD_DIR = join(import.meta.dirname, '../../../.cache/apache-rocketmq');
+const OPENED_PACKAGES = ['java.nio', 'sun.nio.ch', 'jdk.internal.ref', 'jdk.internal.misc'];
+const START_TIMEOUT_MS = 300_000;
 
 /** Starts a real Apache RocketMQ that flushes to disk before it acknowledges. */
 export async function startApacheRocketMq({ settings, flags }: Options): Promise<ApacheRocketMq> {
@@ -65,14 +65,14 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
     grpcClientConsumerMinLongPollingTimeoutMillis: 500,
   };
   await writeFile(join(home, 'proxy.json'), JSON.stringify(proxy));
-  const words = [
+  const args = [
     ...flags,
-    ...OPENED.map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`),
+    ...OPENED_PACKAGES.map((name) => `--add-opens=java.base/${name}=ALL-UNNAMED`),
     ...[`-Duser.home=${home}`, `-Djava.io.tmpdir=${home}`, `-Drocketmq.home.dir=${home}`],
     `-Dcom.rocketmq.proxy.configPath=${join(home, 'proxy.json')}`,
-    ...['-cp', `${BUILT}/classes:${BUILT}/lib/*`, 'ApacheRocketMq'],
+    ...['-cp', `${BUILD_DIR}/classes:${BUILD_DIR}/lib/*`, 'ApacheRocketMq'],
   ];
-  const child = spawn('java', words, { cwd: home, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn('java', args, { cwd: home, stdio: ['ignore', 'pipe', 'pipe'] });
   const ended = once(child, 'exit');
   let log = '';
   let isUp = false;
@@ -88,7 +88,11 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
     await ended;
     await rm(home, { recursive: true, maxRetries: 3 });
   };
-  for (const end = performance.now() + START_MS; child.exitCode === null && performance.now() < end; await sleep(50)) {
+  for (
+    const end = performance.now() + START_TIMEOUT_MS;
+    child.exitCode === null && performance.now() < end;
+    await sleep(50)
+  ) {
     if (isUp) return { grpc, remoting, pid: child.pid ?? -1, stop };
     // other threads keep the JVM alive after the main thread fails
     if (log.includes('Exception in thread "main"')) break;

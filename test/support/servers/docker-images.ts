@@ -3,17 +3,18 @@ import { promisify } from 'node:util';
 
 /** The container that testcontainers 12.2 starts to clean up if this process is killed. */
 const REAPER = 'testcontainers/ryuk:0.14.0';
-const PULL_MS = 90_000;
+const PULL_TIMEOUT_MS = 90_000;
 
 /**
  * Disables the reaper if its image is unavailable. Containers are then removed when a test ends, but not when it is
  * killed.
  */
-export async function withoutReaper(): Promise<void> {
-  if (!(await canHave(process.env.RYUK_CONTAINER_IMAGE ?? REAPER))) process.env.TESTCONTAINERS_RYUK_DISABLED ??= 'true';
+export async function disableReaperIfUnavailable(): Promise<void> {
+  if (!(await isImageAvailable(process.env.RYUK_CONTAINER_IMAGE ?? REAPER)))
+    process.env.TESTCONTAINERS_RYUK_DISABLED ??= 'true';
 }
 
-export async function isHere(image: string): Promise<boolean> {
+export async function hasLocalImage(image: string): Promise<boolean> {
   try {
     await docker('image', 'inspect', image);
     return true;
@@ -22,15 +23,15 @@ export async function isHere(image: string): Promise<boolean> {
   }
 }
 
-const asked = new Map<string, Promise<boolean>>();
+const availability = new Map<string, Promise<boolean>>();
 
 /**
  * Whether the image is present or can be pulled. The result is cached, because an unreachable registry can take long to
  * fail.
  */
-export function canHave(image: string): Promise<boolean> {
-  const known = asked.get(image) ?? (async () => (await isHere(image)) || (await pull(image)))();
-  asked.set(image, known);
+export function isImageAvailable(image: string): Promise<boolean> {
+  const known = availability.get(image) ?? (async () => (await hasLocalImage(image)) || (await pull(image)))();
+  availability.set(image, known);
   return known;
 }
 
@@ -43,4 +44,5 @@ async function pull(image: string): Promise<boolean> {
   }
 }
 
-const docker = (...words: string[]): Promise<unknown> => promisify(execFile)('docker', words, { timeout: PULL_MS });
+const docker = (...args: string[]): Promise<unknown> =>
+  promisify(execFile)('docker', args, { timeout: PULL_TIMEOUT_MS });

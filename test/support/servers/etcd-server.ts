@@ -38,7 +38,7 @@ export async function startEtcd({ tls }: EtcdOptions = {}): Promise<EtcdServer> 
   const tlsEndpoint = `https://localhost:${await freePort()}`;
   const peer = `http://127.0.0.1:${await freePort()}`;
   const clients = tls === undefined ? endpoint : `${endpoint},${tlsEndpoint.replace('localhost', '127.0.0.1')}`;
-  const words = [
+  const args = [
     ...['--name', 'one', '--data-dir', join(dir, 'data'), '--logger', 'zap', '--log-level', 'error'],
     ...['--listen-client-urls', clients, '--advertise-client-urls', endpoint],
     ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', `one=${peer}`],
@@ -48,19 +48,19 @@ export async function startEtcd({ tls }: EtcdOptions = {}): Promise<EtcdServer> 
   let running: ChildProcess | undefined;
 
   async function start(): Promise<void> {
-    const child = spawn('etcd', words, { stdio: ['ignore', 'ignore', 'pipe'] });
-    let said = '';
-    child.stderr.on('data', (chunk) => (said = (said + chunk).slice(-4000)));
+    const child = spawn('etcd', args, { stdio: ['ignore', 'ignore', 'pipe'] });
+    let stderrTail = '';
+    child.stderr.on('data', (chunk) => (stderrTail = (stderrTail + chunk).slice(-4000)));
     const failed = new Promise<never>((_, reject) => {
       child.on('error', reject);
-      child.on('exit', (code) => reject(new Error(`etcd ended with ${code}: ${said}`)));
+      child.on('exit', (code) => reject(new Error(`etcd ended with ${code}: ${stderrTail}`)));
     });
     failed.catch(() => {});
     running = child;
     for (const until = performance.now() + READY_MS; ; await Promise.race([sleep(50), failed])) {
       const answer = await fetch(`${endpoint}/health`).catch(() => undefined);
       if (answer?.ok === true) return;
-      if (performance.now() > until) throw new Error(`etcd was not ready after ${READY_MS} ms: ${said}`);
+      if (performance.now() > until) throw new Error(`etcd was not ready after ${READY_MS} ms: ${stderrTail}`);
     }
   }
 

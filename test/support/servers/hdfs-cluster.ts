@@ -38,7 +38,7 @@ export type HdfsPorts = Readonly<Record<string, number>>;
 
 /** With Hadoop's defaults, a NameNode stays in safe mode for 30 s after the last block is reported. */
 const READY_MS = 90_000;
-const ASK_MS = 2000;
+const REQUEST_TIMEOUT_MS = 2000;
 const POLL_MS = 100;
 
 export async function freePorts(): Promise<HdfsPorts> {
@@ -228,13 +228,13 @@ class Cluster implements HdfsServer {
   /** The bean's properties, or none if it is not registered yet. */
   async jmx(httpAddress: string, service: string, name: string): Promise<Record<string, unknown>> {
     const url = `${httpAddress}/jmx?qry=Hadoop:service=${service},name=${name}`;
-    const options = { signal: AbortSignal.timeout(ASK_MS), agent: false };
-    const asked =
+    const options = { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS), agent: false };
+    const request =
       this.#https === undefined
         ? httpGet(url, options)
         : httpsGet(url, { ...options, ca: this.#https.ca, headers: await this.#https.headers(url) });
     // `once` returns an untyped tuple; this event's only argument is the response
-    const [reply] = (await once(asked, 'response')) as [IncomingMessage];
+    const [reply] = (await once(request, 'response')) as [IncomingMessage];
     // the format of Hadoop's JMXJsonServlet
     const { beans } = (await json(reply)) as { readonly beans: readonly Record<string, unknown>[] };
     return beans[0] ?? {};
@@ -333,7 +333,7 @@ class PairCluster extends Cluster implements HdfsPair {
     const candidates = this.failoverControllers.filter(({ state }) => state === 'running').length;
     if (candidates === 0) return true;
     // each failover controller watches the lock
-    const watches = await ask(portOf(this.#ports, 'ZK'), 'wchs');
+    const watches = await sendCommand(portOf(this.#ports, 'ZK'), 'wchs');
     return watches.startsWith(`${candidates} connections watching`) && (await this.active()) !== undefined;
   }
 }
@@ -347,16 +347,16 @@ function portOf(ports: HdfsPorts, name: (typeof PORT_NAMES)[number]): number {
 async function accepts(port: number): Promise<boolean> {
   const socket = connect(port, HOST);
   try {
-    await once(socket, 'connect', { signal: AbortSignal.timeout(ASK_MS) });
+    await once(socket, 'connect', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
     return true;
   } finally {
     socket.destroy();
   }
 }
 
-async function ask(port: number, words: string): Promise<string> {
+async function sendCommand(port: number, words: string): Promise<string> {
   const socket = connect(port, HOST);
-  socket.setTimeout(ASK_MS, () => socket.destroy(new Error(`port ${port} is silent`)));
+  socket.setTimeout(REQUEST_TIMEOUT_MS, () => socket.destroy(new Error(`port ${port} is silent`)));
   socket.write(`${words}\n`);
   return text(socket);
 }

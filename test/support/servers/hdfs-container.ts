@@ -1,5 +1,5 @@
 import { GenericContainer, type StartedTestContainer, Wait } from 'testcontainers';
-import { isHere, withoutReaper } from './docker-images.ts';
+import { disableReaperIfUnavailable, hasLocalImage } from './docker-images.ts';
 import {
   type DaemonName,
   environment,
@@ -16,7 +16,7 @@ const IMAGE = 'robustmq/hdfs:dev';
 const SCRIPT = '/hdfs/hdfs.sh';
 const READY_MS = 120_000;
 /** The ports that tests connect to. The others are used only between daemons inside the container. */
-const ASKED = ['NN1_HTTP', 'NN1_RPC', 'NN2_HTTP', 'NN2_RPC', 'DN_HTTP', 'ZK'];
+const EXPOSED_PORTS = ['NN1_HTTP', 'NN1_RPC', 'NN2_HTTP', 'NN2_RPC', 'DN_HTTP', 'ZK'];
 
 /** Like startHdfs, with all daemons in one container. */
 export async function startHdfsContainer(options: HdfsOptions = {}): Promise<HdfsServer> {
@@ -32,21 +32,21 @@ export async function startHdfsPairContainer(options: HdfsPairOptions = {}): Pro
 }
 
 async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOptions): Promise<HdfsHost> {
-  if (!(await isHere(IMAGE)))
+  if (!(await hasLocalImage(IMAGE)))
     throw new Error(
-      `The image ${IMAGE} is not there. Build it once: tools/install/start-docker.sh && docker/build-hdfs-images.sh`,
+      `The image ${IMAGE} was not found. Build it once: tools/install/start-docker.sh && docker/build-hdfs-images.sh`,
     );
-  await withoutReaper();
+  await disableReaperIfUnavailable();
   // use the same ports inside and outside, because the NameNode redirects to the DataNode's own port
-  const mapped = ASKED.flatMap((name) => ports[name] ?? []).map((port) => ({ container: port, host: port }));
+  const mapped = EXPOSED_PORTS.flatMap((name) => ports[name] ?? []).map((port) => ({ container: port, host: port }));
   const capacity = options.capacityBytes === undefined ? {} : { HDFS_CAPACITY_BYTES: String(options.capacityBytes) };
-  let said = '';
+  let logTail = '';
   const starting = new GenericContainer(IMAGE)
     .withEnvironment({ ...environment(ports, kind, options), ...capacity })
     .withExposedPorts(...mapped)
     .withLogConsumer((stream) => {
       stream.setEncoding('utf8').on('data', (text: string) => {
-        said = (said + text).slice(-8192);
+        logTail = (logTail + text).slice(-8192);
       });
     })
     .withWaitStrategy(Wait.forLogMessage('ready'))
@@ -55,7 +55,7 @@ async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOpti
   try {
     return new ContainerHost(await starting);
   } catch (cause) {
-    throw new Error(`HDFS did not start in a container. It said:\n${said}`, { cause });
+    throw new Error(`HDFS did not start in a container. It said:\n${logTail}`, { cause });
   }
 }
 
@@ -82,8 +82,8 @@ class ContainerHost implements HdfsHost {
     return (await this.#container.exec([SCRIPT, 'runs', daemon])).exitCode !== 0;
   }
 
-  async run(...words: string[]): Promise<void> {
-    await this.#exec(['run', ...words]);
+  async run(...args: string[]): Promise<void> {
+    await this.#exec(['run', ...args]);
   }
 
   async log(daemon: DaemonName): Promise<string> {
@@ -94,8 +94,8 @@ class ContainerHost implements HdfsHost {
     await this.#container.stop({ timeout: 0, remove: true, removeVolumes: true });
   }
 
-  async #exec(words: string[], env: Readonly<Record<string, string>> = {}): Promise<void> {
-    const { exitCode, output } = await this.#container.exec([SCRIPT, ...words], { env });
-    if (exitCode !== 0) throw new Error(`hdfs.sh ${words.join(' ')} ended with ${exitCode}: ${output}`);
+  async #exec(args: string[], env: Readonly<Record<string, string>> = {}): Promise<void> {
+    const { exitCode, output } = await this.#container.exec([SCRIPT, ...args], { env });
+    if (exitCode !== 0) throw new Error(`hdfs.sh ${args.join(' ')} ended with ${exitCode}: ${output}`);
   }
 }

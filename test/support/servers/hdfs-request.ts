@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 
-const PATIENT_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 /** A NameNode's WebHDFS address. */
-export interface At {
+export interface NameNodeAddress {
   readonly httpAddress: string;
 }
 
@@ -17,13 +17,13 @@ export interface Reply {
 }
 
 /** Does not use fetch, which fails on a DataNode's unsolicited `100 Continue`. */
-export async function ask(
+export async function httpRequest(
   method: string,
   url: string,
   body: string | Uint8Array = '',
-  patientMs = PATIENT_MS,
+  timeoutMs = TIMEOUT_MS,
 ): Promise<Reply> {
-  const out = request(url, { method, agent: false, signal: AbortSignal.timeout(patientMs) });
+  const out = request(url, { method, agent: false, signal: AbortSignal.timeout(timeoutMs) });
   try {
     out.end(body);
     // `once` returns an untyped tuple; this event's only argument is the response
@@ -41,48 +41,58 @@ export async function ask(
 }
 
 /** Sends a request without a body to the NameNode and does not follow redirects. */
-export function at(nameNode: At, method: string, pathAndQuery: string, patientMs?: number): Promise<Reply> {
-  return ask(method, `${nameNode.httpAddress}/webhdfs/v1${pathAndQuery}`, '', patientMs);
+export function callNameNode(
+  nameNode: NameNodeAddress,
+  method: string,
+  pathAndQuery: string,
+  timeoutMs?: number,
+): Promise<Reply> {
+  return httpRequest(method, `${nameNode.httpAddress}/webhdfs/v1${pathAndQuery}`, '', timeoutMs);
 }
 
 /**
  * Involves only the NameNode. Creating a file goes through a DataNode, which may send its request to a paused NameNode
  * that then executes it on resuming.
  */
-export async function makeDirectory(nameNode: At, path: string, user: string): Promise<string> {
-  const { said } = await at(nameNode, 'PUT', `${path}?op=MKDIRS&user.name=${user}`);
+export async function makeDirectory(nameNode: NameNodeAddress, path: string, user: string): Promise<string> {
+  const { said } = await callNameNode(nameNode, 'PUT', `${path}?op=MKDIRS&user.name=${user}`);
   return said;
 }
 
 /** @returns `created`, or the error response */
 export async function put(
-  nameNode: At,
+  nameNode: NameNodeAddress,
   path: string,
   body: string | Uint8Array,
   { overwrite = false, user }: { readonly overwrite?: boolean; readonly user?: string } = {},
 ): Promise<string> {
   const as = user === undefined ? '' : `&user.name=${user}`;
-  const asked = await at(nameNode, 'PUT', `${path}?op=CREATE&overwrite=${overwrite}${as}`);
-  if (asked.location === undefined) return asked.said;
-  const { said } = await ask('PUT', asked.location, body);
+  const redirect = await callNameNode(nameNode, 'PUT', `${path}?op=CREATE&overwrite=${overwrite}${as}`);
+  if (redirect.location === undefined) return redirect.said;
+  const { said } = await httpRequest('PUT', redirect.location, body);
   return said === '201' ? 'created' : said;
 }
 
-export async function get(nameNode: At, path: string, range = '', patientMs?: number): Promise<string> {
-  return (await bytesOf(nameNode, path, range, patientMs)).toString();
+export async function get(nameNode: NameNodeAddress, path: string, range = '', timeoutMs?: number): Promise<string> {
+  return (await bytesOf(nameNode, path, range, timeoutMs)).toString();
 }
 
-export async function bytesOf(nameNode: At, path: string, range = '', patientMs?: number): Promise<Buffer> {
-  const asked = await at(nameNode, 'GET', `${path}?op=OPEN${range}`, patientMs);
-  if (asked.location === undefined) throw new Error(asked.said);
-  const { said, body } = await ask('GET', asked.location, '', patientMs);
+export async function bytesOf(
+  nameNode: NameNodeAddress,
+  path: string,
+  range = '',
+  timeoutMs?: number,
+): Promise<Buffer> {
+  const redirect = await callNameNode(nameNode, 'GET', `${path}?op=OPEN${range}`, timeoutMs);
+  if (redirect.location === undefined) throw new Error(redirect.said);
+  const { said, body } = await httpRequest('GET', redirect.location, '', timeoutMs);
   if (said !== '200') throw new Error(said);
   return body;
 }
 
 /** Lists all files and empty directories by their path relative to `directory`. Directories end with a slash. */
-export async function namesBelow(nameNode: At, directory: string, above = ''): Promise<string[]> {
-  const { body } = await at(nameNode, 'GET', `${directory}?op=LISTSTATUS`);
+export async function namesBelow(nameNode: NameNodeAddress, directory: string, above = ''): Promise<string[]> {
+  const { body } = await callNameNode(nameNode, 'GET', `${directory}?op=LISTSTATUS`);
   // the format that WebHDFS documents
   const { FileStatuses } = JSON.parse(body.toString()) as {
     FileStatuses?: { FileStatus: readonly { readonly pathSuffix: string; readonly type: string }[] };

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { at, get, put } from './hdfs-request.ts';
+import { callNameNode, get, put } from './hdfs-request.ts';
 import type { HdfsOptions, HdfsPair, HdfsPairOptions, HdfsServer } from './hdfs-server.ts';
 
 const BLOCK = 1 << 20;
@@ -18,7 +18,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
     afterAll(() => server?.stop());
 
     test('creates by a redirect to the DataNode, and reads a range', async () => {
-      const { location } = await at(server.nameNode, 'PUT', '/made?op=CREATE');
+      const { location } = await callNameNode(server.nameNode, 'PUT', '/made?op=CREATE');
       expect(location).toContain(`${server.dataNode.httpAddress}/webhdfs/v1/made`);
       expect(await put(server.nameNode, '/made', 'hello, world')).toBe('created');
       expect(await get(server.nameNode, '/made')).toBe('hello, world');
@@ -44,7 +44,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
       expect(await put(server.nameNode, '/kept/more', 'more')).toBe('created');
     });
 
-    test('answers nothing while one of its daemons is paused, and goes on as before', async () => {
+    test('does not respond while one of its daemons is paused, and continues afterwards', async () => {
       await put(server.nameNode, '/paused', 'before');
       for (const daemon of [server.nameNode, server.dataNode]) {
         await daemon.pause();
@@ -54,7 +54,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
       }
     });
 
-    test('starts each daemon again by itself', async () => {
+    test('can restart each daemon separately', async () => {
       await put(server.nameNode, '/again', 'here');
       for (const daemon of [server.dataNode, server.nameNode]) {
         await daemon.kill();
@@ -66,14 +66,14 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
       }
     });
 
-    test('refuses a create in safe mode, and takes it afterwards', async () => {
+    test('refuses a create in safe mode, and accepts it afterwards', async () => {
       await server.nameNode.safeMode('enter');
       expect(await put(server.nameNode, '/safe', 'no')).toBe('403 SafeModeException');
       await server.nameNode.safeMode('leave');
       expect(await put(server.nameNode, '/safe', 'yes')).toBe('created');
     });
 
-    test('is full when its capacity says so, and has room again', async () => {
+    test('refuses writes when its configured capacity is reached, and accepts them when it is raised', async () => {
       await server.dataNode.kill();
       await server.dataNode.start({ capacityBytes: 0 });
       expect(await put(server.nameNode, '/full/at-once', 'x')).toMatch(/^403 /);
@@ -101,11 +101,11 @@ export function hdfsPairContract(name: string, start: (options: HdfsPairOptions)
     });
     afterAll(() => pair?.stop());
 
-    test('the standby says that it is one, takes over, and the other one comes back as standby', async () => {
+    test('the standby reports its state and takes over, and the other NameNode returns as standby', async () => {
       const [first, second] = pair.nameNodes;
       expect([await first.haState(), await second.haState()]).toEqual(['active', 'standby']);
       expect(await put(first, '/kept', 'yes')).toBe('created');
-      expect((await at(second, 'GET', '/kept?op=GETFILESTATUS')).said).toBe('403 StandbyException');
+      expect((await callNameNode(second, 'GET', '/kept?op=GETFILESTATUS')).said).toBe('403 StandbyException');
       await first.kill();
       await second.transition('active');
       expect(await get(second, '/kept')).toBe('yes');
@@ -117,7 +117,7 @@ export function hdfsPairContract(name: string, start: (options: HdfsPairOptions)
       expect(await get(first, '/later')).toBe('yes');
     });
 
-    test('one that was paused while the other took over writes nothing any more', async () => {
+    test('a NameNode that was paused while the other took over can no longer write', async () => {
       const [first, second] = pair.nameNodes;
       await first.pause();
       await second.transition('active');
@@ -125,9 +125,9 @@ export function hdfsPairContract(name: string, start: (options: HdfsPairOptions)
       await first.resume();
       // it still thinks it is active, and exits when the journal rejects its write
       expect(await first.haState()).toBe('active');
-      const made = at(first, 'PUT', '/stale?op=MKDIRS').then(({ said }) => said, String);
+      const made = callNameNode(first, 'PUT', '/stale?op=MKDIRS').then(({ said }) => said, String);
       expect(await made).not.toBe('200');
-      expect((await at(second, 'GET', '/stale?op=GETFILESTATUS')).said).toBe('404 FileNotFoundException');
+      expect((await callNameNode(second, 'GET', '/stale?op=GETFILESTATUS')).said).toBe('404 FileNotFoundException');
       expect(await get(second, '/fenced')).toBe('by the second');
       await first.kill();
       await first.start();
@@ -142,7 +142,7 @@ export function hdfsPairContract(name: string, start: (options: HdfsPairOptions)
     });
     afterAll(() => pair?.stop());
 
-    test('takes a create again soon after a kill of the active one, twice, and keeps what was acknowledged', async () => {
+    test('accepts a create soon after the active NameNode is killed, twice, and keeps acknowledged data', async () => {
       for (const round of [1, 2]) {
         const old = await pair.active();
         const other = pair.nameNodes.find((nameNode) => nameNode !== old);

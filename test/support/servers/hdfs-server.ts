@@ -131,7 +131,7 @@ async function nativeHost(ports: HdfsPorts, kind: PairKind, options: HdfsOptions
     /<hadoop.version>(.*)<\/hadoop.version>/.exec(readFileSync(join(RECIPE, 'pom.xml'), 'utf8'))?.[1] ?? '';
   const home = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'hdfs', version);
   if (!existsSync(join(home, 'hdfs.jsa')))
-    throw new Error(`HDFS is not there (${home}). Fetch it once: tools/install/hdfs.sh`);
+    throw new Error(`HDFS was not found in ${home}. Install it once: tools/install/hdfs.sh`);
   const dir = await mkdtemp(join(tmpdir(), 'robust-hdfs-'));
   const env = { ...process.env, ...environment(ports, kind, options), HDFS_HOME: home, HDFS_DIR: dir };
   const host = new NativeHost(dir, env);

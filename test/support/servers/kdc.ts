@@ -30,7 +30,7 @@ export async function startKdc(port: number): Promise<Kdc> {
   // Debian installs the programs in /usr/sbin, which is not on a user's PATH
   const PATH = `${process.env.PATH}:/usr/sbin`;
   const env = { ...process.env, PATH, KRB5_CONFIG: config, KRB5_KDC_PROFILE: profile };
-  const run = (command: string, ...words: string[]) => promisify(execFile)(command, words, { env });
+  const run = (command: string, ...args: string[]) => promisify(execFile)(command, args, { env });
   await writeFile(config, clientConfig(port));
   await writeFile(profile, serverConfig(dir, port));
   let child: ChildProcess | undefined;
@@ -49,7 +49,7 @@ export async function startKdc(port: number): Promise<Kdc> {
   };
   try {
     await run('kdb5_util', 'create', '-s', '-r', REALM, '-P', 'of-a-test').catch((cause: unknown) => {
-      throw new Error('Kerberos is not there. Fetch it once: tools/install/kerberos.sh', { cause });
+      throw new Error('Kerberos is not installed. Install it once: tools/install/kerberos.sh', { cause });
     });
     // kill the KDC when this process exits, for whatever reason
     child = spawn('setpriv', ['--pdeathsig', 'KILL', 'krb5kdc', '-n', '-P', join(dir, 'pid')], {
@@ -57,7 +57,7 @@ export async function startKdc(port: number): Promise<Kdc> {
       stdio: 'ignore',
     });
     await once(child, 'spawn');
-    await answers(port);
+    await untilListening(port);
   } catch (error) {
     await stop();
     throw error;
@@ -110,7 +110,7 @@ const serverConfig = (dir: string, port: number): string => `
   kdc = FILE:${dir}/kdc.log
 `;
 
-async function answers(port: number): Promise<void> {
+async function untilListening(port: number): Promise<void> {
   const until = performance.now() + READY_MS;
   for (;;) {
     const socket = connect(port, '127.0.0.1');

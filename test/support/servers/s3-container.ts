@@ -1,6 +1,6 @@
 import { GenericContainer, getContainerRuntimeClient, type StartedTestContainer, Wait } from 'testcontainers';
 import { freePort } from '../free-port.ts';
-import { canHave, isHere, withoutReaper } from './docker-images.ts';
+import { disableReaperIfUnavailable, hasLocalImage, isImageAvailable } from './docker-images.ts';
 import {
   createBucketAt,
   isReady,
@@ -25,7 +25,7 @@ const DIR = '/data';
 
 /** The published image if it is present or can be pulled, otherwise the locally built one. */
 export async function minioImage(): Promise<string> {
-  return (await canHave(PUBLISHED_MINIO)) ? PUBLISHED_MINIO : 'robustmq/minio:dev';
+  return (await isImageAvailable(PUBLISHED_MINIO)) ? PUBLISHED_MINIO : 'robustmq/minio:dev';
 }
 
 export async function startMinioContainer(): Promise<S3Server> {
@@ -37,11 +37,11 @@ export function startVersitygwContainer(): Promise<S3Server> {
 }
 
 async function startContainer(recipe: S3Recipe, image: string): Promise<S3Server> {
-  if (!(await isHere(image)))
+  if (!(await hasLocalImage(image)))
     throw new Error(
-      `The image ${image} is not there. Build it once: tools/install/start-docker.sh && docker/build-s3-images.sh`,
+      `The image ${image} was not found. Build it once: tools/install/start-docker.sh && docker/build-s3-images.sh`,
     );
-  await withoutReaper();
+  await disableReaperIfUnavailable();
   // choose the port here, because a port that Docker chooses changes on each start
   const port = await freePort();
   const container = await new GenericContainer(image)

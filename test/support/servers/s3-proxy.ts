@@ -108,9 +108,9 @@ class RecordingProxy implements S3Proxy {
   constructor(target: { readonly host: string; readonly port: number }, options: S3ProxyOptions) {
     this.#target = target;
     this.#options = options;
-    this.#server = createServer((asked, answer) => {
+    this.#server = createServer((incoming, response) => {
       // the client disconnected or the server is down: close the connection, as would happen without a proxy
-      this.#serve(asked, answer).catch(() => void answer.socket?.resetAndDestroy());
+      this.#serve(incoming, response).catch(() => void response.socket?.resetAndDestroy());
     });
   }
 
@@ -143,7 +143,7 @@ class RecordingProxy implements S3Proxy {
 
   heal(): void {
     this.#rules = [];
-    for (const goOn of this.#held) goOn();
+    for (const release of this.#held) release();
     this.#held.clear();
   }
 
@@ -156,30 +156,31 @@ class RecordingProxy implements S3Proxy {
     await closed;
   }
 
-  async #serve(asked: IncomingMessage, answer: ServerResponse): Promise<void> {
-    const what = s3Request(asked);
+  async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
+    const what = s3Request(incoming);
     this.requests.push(what);
     const fault = this.#faultOf(what);
-    if (fault?.how === 'refuse') return refuse(asked, answer, fault);
-    const body = await buffer(asked);
+    if (fault?.how === 'refuse') return refuse(incoming, response, fault);
+    const body = await buffer(incoming);
     if (fault?.how === 'stale-list') {
-      const stale = this.#firstLists.get(asked.url ?? '');
-      if (stale !== undefined) return send(answer, stale);
+      const stale = this.#firstLists.get(incoming.url ?? '');
+      if (stale !== undefined) return send(response, stale);
     }
     await this.#options.pause?.(what, 'asked');
-    if (asked.socket.destroyed) return;
-    const reply = await this.#forward(what, asked, answer, body);
+    if (incoming.socket.destroyed) return;
+    const reply = await this.#forward(what, incoming, response, body);
     await this.#options.pause?.(what, 'done');
-    if (what.kind === 'LIST' && !this.#firstLists.has(asked.url ?? '')) this.#firstLists.set(asked.url ?? '', reply);
+    if (what.kind === 'LIST' && !this.#firstLists.has(incoming.url ?? ''))
+      this.#firstLists.set(incoming.url ?? '', reply);
     if (fault?.how === 'hold-reply')
       await new Promise<void>((resolve) => {
         this.#held.add(resolve);
       });
-    if (fault?.how === 'lose-reply') answer.socket?.resetAndDestroy();
-    else if (fault?.how === 'truncate') truncate(answer, reply);
-    else if (fault?.how === 'shift-range' && reply.status === 206) send(answer, shifted(reply));
-    else if (fault?.how === 'ignore-range' && reply.status === 206) send(answer, fromTheStart(reply));
-    else send(answer, reply);
+    if (fault?.how === 'lose-reply') response.socket?.resetAndDestroy();
+    else if (fault?.how === 'truncate') truncate(response, reply);
+    else if (fault?.how === 'shift-range' && reply.status === 206) send(response, shifted(reply));
+    else if (fault?.how === 'ignore-range' && reply.status === 206) send(response, asWholeObject(reply));
+    else send(response, reply);
     await this.#options.pause?.(what, 'answered');
   }
 
@@ -197,16 +198,23 @@ class RecordingProxy implements S3Proxy {
     return found;
   }
 
-  async #forward(what: S3Request, asked: IncomingMessage, answer: ServerResponse, body: Buffer): Promise<Reply> {
-    const headers = [...pairs(asked.rawHeaders)]
+  async #forward(what: S3Request, incoming: IncomingMessage, response: ServerResponse, body: Buffer): Promise<Reply> {
+    const headers = [...pairs(incoming.rawHeaders)]
       .filter(([name]) => !/^(connection|expect|transfer-encoding|content-length)$/i.test(name))
-      .concat(body.length > 0 || asked.method === 'PUT' ? [['Content-Length', String(body.length)]] : []);
+      .concat(body.length > 0 || incoming.method === 'PUT' ? [['Content-Length', String(body.length)]] : []);
     const { host, port } = this.#target;
-    const out = request({ host, port, method: asked.method, path: asked.url, agent: this.#agent, setHost: false });
+    const out = request({
+      host,
+      port,
+      method: incoming.method,
+      path: incoming.url,
+      agent: this.#agent,
+      setHost: false,
+    });
     for (const [name, value] of headers) out.setHeader(name, value);
     const answered = once(out, 'response') as Promise<[IncomingMessage]>;
-    if (what.kind === 'PART') await this.#halfway(what, out, body, [answered, closed(answer)]);
-    if (asked.socket.destroyed) out.destroy();
+    if (what.kind === 'PART') await this.#halfway(what, out, body, [answered, closed(response)]);
+    if (incoming.socket.destroyed) out.destroy();
     else out.end(what.kind === 'PART' ? body.subarray(body.length >> 1) : body);
     const [reply] = await answered;
     return { status: reply.statusCode ?? 0, headers: reply.rawHeaders, body: await buffer(reply) };
@@ -219,9 +227,9 @@ class RecordingProxy implements S3Proxy {
   }
 }
 
-function closed(answer: ServerResponse): Promise<void> {
+function closed(response: ServerResponse): Promise<void> {
   return new Promise((resolve) => {
-    answer.once('close', resolve);
+    response.once('close', resolve);
   });
 }
 
@@ -229,22 +237,22 @@ function* pairs(raw: readonly string[]): Generator<[string, string]> {
   for (let i = 0; i + 1 < raw.length; i += 2) yield [raw[i] ?? '', raw[i + 1] ?? ''];
 }
 
-function send(answer: ServerResponse, reply: Reply): void {
-  head(answer, reply);
-  answer.end(reply.body);
+function send(response: ServerResponse, reply: Reply): void {
+  writeHead(response, reply);
+  response.end(reply.body);
 }
 
-function truncate(answer: ServerResponse, reply: Reply): void {
-  head(answer, reply);
-  answer.write(reply.body.subarray(0, reply.body.length >> 1), () => void answer.socket?.destroySoon());
+function truncate(response: ServerResponse, reply: Reply): void {
+  writeHead(response, reply);
+  response.write(reply.body.subarray(0, reply.body.length >> 1), () => void response.socket?.destroySoon());
 }
 
-function head(answer: ServerResponse, { status, headers }: Reply): void {
-  const ofConnection = /^(connection|transfer-encoding|keep-alive)$/i;
-  answer.writeHead(status, [...pairs(headers)].filter(([name]) => !ofConnection.test(name)).flat());
+function writeHead(response: ServerResponse, { status, headers }: Reply): void {
+  const hopByHop = /^(connection|transfer-encoding|keep-alive)$/i;
+  response.writeHead(status, [...pairs(headers)].filter(([name]) => !hopByHop.test(name)).flat());
 }
 
-function fromTheStart(reply: Reply): Reply {
+function asWholeObject(reply: Reply): Reply {
   const kept = [...pairs(reply.headers)];
   const range = kept.find(([name]) => name.toLowerCase() === 'content-range')?.[1] ?? '';
   const [, at = '0', bytes = '0'] = /^bytes (\d+)-\d+\/(\d+)$/.exec(range) ?? [];
@@ -261,12 +269,12 @@ function shifted(reply: Reply): Reply {
 
 /** Reads the whole request first, because a client that is cut off while sending may never see the response. */
 async function refuse(
-  asked: IncomingMessage,
-  answer: ServerResponse,
+  incoming: IncomingMessage,
+  response: ServerResponse,
   { status, code }: { readonly status: number; readonly code: string },
 ): Promise<void> {
-  await buffer(asked);
+  await buffer(incoming);
   const body = `<?xml version="1.0" encoding="UTF-8"?><Error><Code>${code}</Code><Message>${code}</Message></Error>`;
-  answer.writeHead(status, { 'content-type': 'application/xml' });
-  answer.end(body);
+  response.writeHead(status, { 'content-type': 'application/xml' });
+  response.end(body);
 }

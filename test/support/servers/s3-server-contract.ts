@@ -54,7 +54,7 @@ export function serverContract(name: string, start: () => Promise<S3Server>): vo
       }
     });
 
-    test('answers nothing while it is paused, and goes on as before', async () => {
+    test('does not respond while it is paused, and continues afterwards', async () => {
       await put('paused', 'before');
       await server.pause();
       const asked = get('paused').then(
@@ -69,7 +69,7 @@ export function serverContract(name: string, start: () => Promise<S3Server>): vo
       expect(await get('paused')).toBe('before');
     });
 
-    test('has what it had after a kill and a start, on the same port', async () => {
+    test('keeps its data and port across a kill and restart', async () => {
       await put('kept', 'yes');
       await server.kill();
       await expect(get('kept')).rejects.toThrow();

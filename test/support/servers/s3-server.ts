@@ -88,7 +88,7 @@ export function startVersitygw(options: NativeOptions = {}): Promise<NativeS3Ser
 async function startNative(options: NativeOptions, recipe: S3Recipe): Promise<NativeS3Server> {
   const binary = join(BINARIES, recipe.name);
   if (!existsSync(binary))
-    throw new Error(`${recipe.name} is not there (${binary}). Build it once: tools/install/s3-servers.sh`);
+    throw new Error(`${recipe.name} was not found at ${binary}. Build it once: tools/install/s3-servers.sh`);
   const dir = options.dir ?? (await mkdtemp(join(tmpdir(), `robust-${recipe.name}-`)));
   const server = new NativeServer(recipe, binary, dir, await freePort(), options.dir === undefined);
   await server.start();
@@ -108,7 +108,7 @@ class NativeServer implements NativeS3Server {
   readonly #dir: string;
   readonly #isOwnDir: boolean;
   #child: ChildProcess | undefined;
-  #said = '';
+  #output = '';
 
   constructor(recipe: S3Recipe, binary: string, dir: string, port: number, isOwnDir: boolean) {
     this.name = recipe.name;
@@ -128,12 +128,12 @@ class NativeServer implements NativeS3Server {
     this.#child = child;
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding('utf8').on('data', (text: string) => {
-        this.#said = (this.#said + text).slice(-8192);
+        this.#output = (this.#output + text).slice(-8192);
       });
     const hasEnded = (): boolean => child.exitCode !== null || child.signalCode !== null;
     if (await isReady(this.endpoint + this.#recipe.readyPath, hasEnded)) return;
     await this.kill();
-    throw new Error(`${this.name} did not start on port ${this.port}. It said: ${this.#said}`);
+    throw new Error(`${this.name} did not start on port ${this.port}. It said: ${this.#output}`);
   }
 
   createBucket(name: string): Promise<void> {
@@ -162,10 +162,10 @@ class NativeServer implements NativeS3Server {
   }
 }
 
-/** Waits until `url` responds with 200. @returns false on a timeout or when `isVain` returns true */
-export async function isReady(url: string, isVain: () => boolean = () => false): Promise<boolean> {
+/** Waits until `url` responds with 200. @returns false on a timeout or when `shouldGiveUp` returns true */
+export async function isReady(url: string, shouldGiveUp: () => boolean = () => false): Promise<boolean> {
   const until = performance.now() + READY_MS;
-  while (!isVain() && performance.now() < until) {
+  while (!shouldGiveUp() && performance.now() < until) {
     try {
       if ((await fetch(url)).ok) return true;
     } catch {

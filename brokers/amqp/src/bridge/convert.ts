@@ -50,7 +50,7 @@ export function toAmqp({ topic, payload, qos, properties: given }: MqttMessage):
   }
   if (headers.size > 0) properties.headers = headers;
   const routingKey = swapSeparators(topic);
-  // a client of direct reply-to cannot bind its queue
+  // A direct reply-to queue cannot be bound, so replies go through the default exchange.
   return { exchange: isReplyQueue(routingKey) ? '' : TOPIC_EXCHANGE, routingKey, properties, body: payload };
 }
 
@@ -68,7 +68,7 @@ export function toMqtt(message: Message, topic: string, timestamp: number): Mqtt
   }
   const properties = {
     ...(isText && { payloadFormat: 1 as const }),
-    // 0 would expire before any subscriber gets it
+    // at least 1 second: with 0 the message would expire before any subscriber gets it
     ...(ttl !== undefined && { expiry: Math.min(Math.max(Math.ceil(ttl / 1000), 1), MAX_EXPIRY_SECONDS) }),
     ...(contentType !== undefined && isMqttString(contentType) && { contentType }),
     ...(responseTopic !== undefined && { responseTopic }),
@@ -78,7 +78,10 @@ export function toMqtt(message: Message, topic: string, timestamp: number): Mqtt
   return { topic, payload, qos: deliveryMode === 2 ? 1 : 0, retain: false, timestamp, properties };
 }
 
-/** Excludes headers that would route, delay or key the copy, and those that represent a property. */
+/**
+ * Whether a header is copied between the protocols. Headers that would route, delay or key the copy are not, nor are
+ * those that represent a property.
+ */
 function isCopied(name: string): boolean {
   if (name === REPLY_TOPIC_HEADER || name === CORRELATION_HEADER) return false;
   return !name.startsWith(RESERVED_PREFIX) && !KEY_HEADERS.some((header) => header === name);

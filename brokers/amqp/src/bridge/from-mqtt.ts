@@ -25,8 +25,9 @@ import { toAmqp } from './convert.ts';
 const PROPERTY_BYTES = 1024;
 
 /**
- * Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. Forbidden queues
- * are skipped. Refusing the message would let any binding discard it, since MQTT 3 acknowledges a forbidden message.
+ * Routes the messages of one MQTT publisher through `amq.topic`, with that publisher's permissions. Queues that the
+ * publisher may not write to are skipped. The message itself is not refused: MQTT 3 acknowledges and drops a refused
+ * message, so any binding to such a queue would silently discard it.
  */
 export class FromMqtt implements AmqpSender {
   readonly #settings: AmqpSettings;
@@ -113,15 +114,15 @@ function checkSize({ routingKey, properties: { headers = NO_FIELDS }, body }: Me
   if (!isShortString(routingKey)) throw new StorageError('TOPIC_INVALID', 'a routing key may have at most 255 bytes');
   if (body.length > settings.maxMessageBytes)
     throw new StorageError('BATCH_TOO_LARGE', `an AMQP message may have at most ${settings.maxMessageBytes} bytes`);
-  const room = settings.maxFrameBytes - PROPERTY_BYTES;
-  if (headers.size > MAX_HEADERS || (headers.size > 0 && encodeTable(headers).length > room))
+  const maxHeaderBytes = settings.maxFrameBytes - PROPERTY_BYTES;
+  if (headers.size > MAX_HEADERS || (headers.size > 0 && encodeTable(headers).length > maxHeaderBytes))
     throw new StorageError(
       'BATCH_TOO_LARGE',
-      `an AMQP message may have at most ${MAX_HEADERS} headers totalling ${room} bytes`,
+      `an AMQP message may have at most ${MAX_HEADERS} headers totalling ${maxHeaderBytes} bytes`,
     );
 }
 
-/** The error from which the MQTT broker takes its reason code. */
+/** Converts a failure to a `StorageError`, from which the MQTT broker derives its reason code. */
 function toStorageError(error: unknown): StorageError {
   if (isStorageError(error)) return error;
   if (error === 'refused') return new StorageError('BACKPRESSURE', 'an AMQP queue is full or cannot store the message');

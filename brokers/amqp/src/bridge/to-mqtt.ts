@@ -5,7 +5,7 @@ import { isStorageError, RobustError } from '@robustmq/core';
 import { AmqpError } from '../errors.ts';
 import { type Catalog, DEFAULT_HOST, type KnownExchange } from '../topology/catalog.ts';
 import { asAmqpError } from '../topology/refusals.ts';
-import type { PublishingClient, Routed } from '../topology/routed.ts';
+import type { PublishingClient, RoutedMessage } from '../topology/routed.ts';
 import { swapSeparators, toMqtt } from './convert.ts';
 import { withoutQueueOn } from './from-mqtt.ts';
 import { TOPIC_EXCHANGE } from './names.ts';
@@ -15,23 +15,23 @@ export function addMqtt(
   bridge: Bridge,
   catalog: Catalog,
   client: PublishingClient,
-  routed: Routed,
+  routed: RoutedMessage,
   passed: ReadonlySet<KnownExchange>,
-): Routed {
+): RoutedMessage {
   const exchange = client.vhost === bridge.virtualHost ? client.host.exchanges.get(TOPIC_EXCHANGE) : undefined;
   if (exchange === undefined || !passed.has(exchange)) return routed;
   const name = swapSeparators(routed.message.routingKey);
   if (/\p{Surrogate}/u.test(name) || !bridge.mqtt.accepts(name)) return routed;
   const topic = bridge.mqtt.topicOf(name);
-  // this MQTT name is a queue's topic: a copy would enter the queue, bound or not
+  // The MQTT topic is also a queue's backing topic, so a copy would enter that queue even without a binding.
   const queue = topic === name ? catalog.host(DEFAULT_HOST)?.queues.get(name) : undefined;
   if (queue !== undefined && queue.identity.node === undefined) return routed;
 
-  const message = delayed(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delayMs);
+  const message = withDelay(toMqtt(routed.message, name, client.ctx.clock.wall()), routed.delayMs);
   let copy: BridgeCopy | undefined;
   const prepared = bridge.mqtt.prepare(message, client.principal).then(
     (checked) => (copy = checked),
-    (error: unknown) => Promise.reject(refusalOf(error, name, client)),
+    (error: unknown) => Promise.reject(toPublishError(error, name, client)),
   );
   const checks = Promise.all([routed.checks, prepared]);
   checks.catch(() => {}); // the error is reported when the message reaches the head of the publish queue
@@ -44,14 +44,14 @@ export function addMqtt(
   };
 }
 
-function delayed(message: MqttMessage, delayMs: number): MqttMessage {
+function withDelay(message: MqttMessage, delayMs: number): MqttMessage {
   if (delayMs <= 0) return message;
   const { user = [] } = message.properties;
   return { ...message, properties: { ...message.properties, user: [...user, [DELAY_HEADERS.delay, String(delayMs)]] } };
 }
 
 /** A permanent error closes the channel; a retryable error becomes a nack. */
-function refusalOf(error: unknown, name: string, { user }: PublishingClient): Error {
+function toPublishError(error: unknown, name: string, { user }: PublishingClient): Error {
   if (!isStorageError(error)) return asAmqpError(error);
   if (error.cause instanceof RobustError && error.cause.code === 'NOT_AUTHORIZED')
     return new AmqpError('ACCESS_REFUSED', `access to MQTT topic '${name}' refused for user '${user}'`);

@@ -3,15 +3,15 @@ import type { Binding } from '../model/port.ts';
 import type { KnownBinding, KnownQueue } from '../topology/catalog.ts';
 import { digestOf } from '../topology/entries.ts';
 import { comparableTable } from '../topology/fields.ts';
-import { type Call, DONE, type Endpoint, endpoint, found, ok } from './call.ts';
+import { type Call, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
 import { exchangeNameOf, exchangeOf } from './exchanges.ts';
-import { type Json, nameIn, objectIn, tableIn, tableOut } from './json.ts';
+import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
 import { queueOf, visibleQueues } from './queues.ts';
 
 type HostBinding = Binding & { readonly vhost: string };
 
 const list: Endpoint['handle'] = async (call) =>
-  answer(call, [
+  bindingsResponse(call, [
     ...visibleQueues(call).map(defaultBinding),
     ...(await visibleBindings(call, call.topology.catalog.bindings())),
   ]);
@@ -21,16 +21,16 @@ export const bindingEndpoints: readonly Endpoint[] = [
   endpoint('GET bindings/{vhost}', 'Bindings of a virtual host', list),
   endpoint('GET queues/{vhost}/{name}/bindings', 'Bindings of a queue', async (call) => {
     const queue = queueOf(call);
-    return answer(call, [
+    return bindingsResponse(call, [
       defaultBinding(queue),
       ...(await visibleBindings(call, call.topology.catalog.bindingsTo(queue.id))),
     ]);
   }),
   endpoint('GET exchanges/{vhost}/{name}/bindings/source', 'Bindings from an exchange', async (call) =>
-    answer(call, await visibleBindings(call, call.topology.catalog.bindingsFrom(exchangeOf(call).id))),
+    bindingsResponse(call, await visibleBindings(call, call.topology.catalog.bindingsFrom(exchangeOf(call).id))),
   ),
   endpoint('GET exchanges/{vhost}/{name}/bindings/destination', 'Bindings to an exchange', async (call) =>
-    answer(call, await visibleBindings(call, call.topology.catalog.bindingsTo(exchangeOf(call).id))),
+    bindingsResponse(call, await visibleBindings(call, call.topology.catalog.bindingsTo(exchangeOf(call).id))),
   ),
   ...endpointsTo('queue'),
   ...endpointsTo('exchange'),
@@ -56,7 +56,7 @@ export async function visibleBindings(call: Call, bindings: Iterable<KnownBindin
   return visible;
 }
 
-export function bindingOut({
+export function bindingToJson({
   source,
   vhost,
   destination,
@@ -70,15 +70,15 @@ export function bindingOut({
     destination,
     destination_type: destinationType,
     routing_key: routingKey,
-    arguments: tableOut(table),
+    arguments: tableToJson(table),
   };
 }
 
-export function bindingIn(ends: Omit<Binding, 'routingKey' | 'arguments'>, json: Json): Binding {
+export function parseBinding(ends: Omit<Binding, 'routingKey' | 'arguments'>, json: Json): Binding {
   return {
     ...ends,
-    routingKey: nameIn(json['routing_key'] ?? '', 'routing_key'),
-    arguments: tableIn(json['arguments']),
+    routingKey: parseName(json['routing_key'] ?? '', 'routing_key'),
+    arguments: parseTable(json['arguments']),
   };
 }
 
@@ -92,10 +92,10 @@ function endpointsTo(destinationType: Binding['destinationType']): Endpoint[] {
       [...call.topology.catalog.bindingsTo(id)].filter((each) => each.source === source.id),
     );
   };
-  const one = async (call: Call): Promise<HostBinding> => {
+  const findBinding = async (call: Call): Promise<HostBinding> => {
     const key = call.param('key');
     // some tools encode the key twice, as RabbitMQ's links do, and some do not
-    return found(
+    return requireFound(
       (await between(call)).find(
         (each) => propertiesKey(each) === key || (each.arguments.size === 0 && each.routingKey === key),
       ),
@@ -103,19 +103,21 @@ function endpointsTo(destinationType: Binding['destinationType']): Endpoint[] {
   };
   return [
     endpoint(`GET ${path}`, `Bindings from an exchange to one ${destinationType}`, async (call) =>
-      answer(call, await between(call)),
+      bindingsResponse(call, await between(call)),
     ),
     endpoint(`POST ${path}`, `Binds the ${destinationType}`, async (call) => {
       const ends = { source: exchangeNameOf(call, 'source'), destination: call.param('destination'), destinationType };
-      const binding = bindingIn(ends, objectIn(call.request.body));
+      const binding = parseBinding(ends, parseObject(call.request.body));
       await (await call.session()).bind(binding);
       const location = [ends.destination, propertiesKey(binding)].map(encodeURIComponent).join('/');
       return { status: 201, headers: { location } };
     }),
-    endpoint(`GET ${path}/{key}`, 'One binding, by its properties_key', async (call) => ok(listed(await one(call)))),
+    endpoint(`GET ${path}/{key}`, 'One binding, by its properties_key', async (call) =>
+      ok(bindingListEntry(await findBinding(call))),
+    ),
     endpoint(`DELETE ${path}/{key}`, 'Removes a binding', async (call) => {
-      await (await call.session()).unbind(await one(call));
-      return DONE;
+      await (await call.session()).unbind(await findBinding(call));
+      return NO_CONTENT;
     }),
   ];
 }
@@ -124,12 +126,12 @@ function defaultBinding({ name, identity: { vhost } }: KnownQueue): HostBinding 
   return { vhost, source: '', destination: name, destinationType: 'queue', routingKey: name, arguments: NO_FIELDS };
 }
 
-async function answer({ pace }: Call, bindings: readonly HostBinding[]): Promise<ReturnType<typeof ok>> {
-  return ok(await pace.map(bindings, listed));
+async function bindingsResponse({ pace }: Call, bindings: readonly HostBinding[]): Promise<ReturnType<typeof ok>> {
+  return ok(await pace.map(bindings, bindingListEntry));
 }
 
-function listed(binding: HostBinding): Json {
-  return { ...bindingOut(binding), properties_key: propertiesKey(binding) };
+function bindingListEntry(binding: HostBinding): Json {
+  return { ...bindingToJson(binding), properties_key: propertiesKey(binding) };
 }
 
 /** Distinguishes bindings that have the same source and destination. */

@@ -34,14 +34,14 @@ export function endpoint(
   return { method, path: `/api/${path}`, summary, handle };
 }
 
-export const DONE: HttpResponse = { status: 204 };
+export const NO_CONTENT: HttpResponse = { status: 204 };
 
 export function ok(body: object): HttpResponse {
   return { status: 200, body };
 }
 
-export function createdOrDone(isNew: boolean): HttpResponse {
-  return isNew ? { status: 201 } : DONE;
+export function createdOrNoContent(isNew: boolean): HttpResponse {
+  return isNew ? { status: 201 } : NO_CONTENT;
 }
 
 /** One management API request. Changes go through a session, as they would over AMQP, and are authorized there. */
@@ -65,7 +65,7 @@ export class Call {
 
   /** The virtual host named in the path. @throws NOT_FOUND */
   get host(): KnownHost {
-    return found(this.topology.catalog.host(this.param('vhost')));
+    return requireFound(this.topology.catalog.host(this.param('vhost')));
   }
 
   /** The virtual host named in the path, or all of them if the path names none. */
@@ -103,11 +103,11 @@ export class Call {
 
   /** A resource that the user may not describe is reported as missing. @throws NOT_FOUND */
   visible<T extends { readonly resource: Resource }>(known: T | undefined): T {
-    return found(known !== undefined && this.may('describe', known.resource) ? known : undefined);
+    return requireFound(known !== undefined && this.may('describe', known.resource) ? known : undefined);
   }
 }
 
-export function found<T>(value: T | undefined): T {
+export function requireFound<T>(value: T | undefined): T {
   if (value === undefined) throw new AmqpError('NOT_FOUND', 'Not Found');
   return value;
 }

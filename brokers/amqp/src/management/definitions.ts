@@ -1,12 +1,12 @@
 import { isPredeclared } from '../topology/catalog.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
-import { bindingOut, visibleBindings } from './bindings.ts';
+import { bindingToJson, visibleBindings } from './bindings.ts';
 import { type Endpoint, endpoint, ok } from './call.ts';
-import { exchangeOut, visibleExchanges } from './exchanges.ts';
+import { exchangeToJson, visibleExchanges } from './exchanges.ts';
 import { Import } from './import.ts';
-import { objectIn } from './json.ts';
-import { policiesOut } from './policies.ts';
-import { declaredQueueOut, visibleQueues } from './queues.ts';
+import { parseObject } from './json.ts';
+import { exportPolicies } from './policies.ts';
+import { queueDeclarationToJson, visibleQueues } from './queues.ts';
 
 const exportAll: Endpoint['handle'] = async (call) => {
   call.allow('describe-configs', 'export definitions');
@@ -20,26 +20,26 @@ const exportAll: Endpoint['handle'] = async (call) => {
     rabbitmq_version: RABBITMQ_VERSION,
     vhosts: call.hosts.map(({ name }) => ({ name })),
     policies: call.hosts.flatMap(({ name }) => [
-      ...policiesOut(
+      ...exportPolicies(
         name,
         'queues',
         queues.filter(({ identity }) => identity.vhost === name),
       ),
-      ...policiesOut(
+      ...exportPolicies(
         name,
         'exchanges',
         exchanges.filter(({ vhost }) => vhost === name),
       ),
     ]),
-    queues: await call.pace.map(queues, declaredQueueOut),
-    exchanges: await call.pace.map(exchanges, exchangeOut),
-    bindings: await call.pace.map(await visibleBindings(call, bindings), bindingOut),
+    queues: await call.pace.map(queues, queueDeclarationToJson),
+    exchanges: await call.pace.map(exchanges, exchangeToJson),
+    bindings: await call.pace.map(await visibleBindings(call, bindings), bindingToJson),
   });
 };
 
 const importAll: Endpoint['handle'] = async (call) => {
   call.allow('alter', 'import definitions');
-  return ok(await new Import(call, objectIn(call.request.body)).run());
+  return ok(await new Import(call, parseObject(call.request.body)).run());
 };
 
 export const definitionEndpoints: readonly Endpoint[] = [

@@ -1,24 +1,24 @@
 import type { KnownExchange } from '../topology/catalog.ts';
-import { type Call, createdOrDone, DONE, type Endpoint, endpoint, ok } from './call.ts';
-import { exchangeIn, type Json, objectIn, tableOut } from './json.ts';
-import { byName, listing } from './listing.ts';
+import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok } from './call.ts';
+import { type Json, parseExchange, parseObject, tableToJson } from './json.ts';
+import { listing, sortByName } from './listing.ts';
 
-const list: Endpoint['handle'] = (call) => listing(call, visibleExchanges(call), exchangeOut);
+const list: Endpoint['handle'] = (call) => listing(call, visibleExchanges(call), exchangeToJson);
 
 export const exchangeEndpoints: readonly Endpoint[] = [
   endpoint('GET exchanges', 'Exchanges', list),
   endpoint('GET exchanges/{vhost}', 'Exchanges of a virtual host', list),
-  endpoint('GET exchanges/{vhost}/{name}', 'One exchange', async (call) => ok(exchangeOut(exchangeOf(call)))),
+  endpoint('GET exchanges/{vhost}/{name}', 'One exchange', async (call) => ok(exchangeToJson(exchangeOf(call)))),
   endpoint('PUT exchanges/{vhost}/{name}', 'Declares an exchange', async (call) => {
-    const declared = exchangeIn(exchangeNameOf(call), objectIn(call.request.body));
+    const declared = parseExchange(exchangeNameOf(call), parseObject(call.request.body));
     const isNew = !call.host.exchanges.has(declared.name);
     await (await call.session()).declareExchange(declared);
-    return createdOrDone(isNew);
+    return createdOrNoContent(isNew);
   }),
   endpoint('DELETE exchanges/{vhost}/{name}', 'Deletes an exchange; takes if-unused', async (call) => {
     const ifUnused = call.request.query['if-unused'] === 'true';
     await (await call.session()).deleteExchange(exchangeOf(call).name, { ifUnused });
-    return DONE;
+    return NO_CONTENT;
   }),
 ];
 
@@ -33,11 +33,11 @@ export function exchangeOf(call: Call, param = 'name'): KnownExchange {
 
 export function visibleExchanges(call: Call): KnownExchange[] {
   return call.hosts
-    .flatMap(({ exchanges }) => byName(exchanges.values()))
+    .flatMap(({ exchanges }) => sortByName(exchanges.values()))
     .filter(({ resource }) => call.may('describe', resource));
 }
 
-export function exchangeOut({
+export function exchangeToJson({
   name,
   vhost,
   type,
@@ -46,5 +46,5 @@ export function exchangeOut({
   internal,
   arguments: table,
 }: KnownExchange): Json {
-  return { name, vhost, type, durable, auto_delete: autoDelete, internal, arguments: tableOut(table) };
+  return { name, vhost, type, durable, auto_delete: autoDelete, internal, arguments: tableToJson(table) };
 }

@@ -1,13 +1,13 @@
 import { isStorageError, RobustError } from '@robustmq/core';
 import type { FieldTable } from '../model/message.ts';
 import { comparableTable } from '../topology/fields.ts';
-import { bindingIn } from './bindings.ts';
+import { parseBinding } from './bindings.ts';
 import { badRequest, type Call } from './call.ts';
-import { exchangeIn, type Json, nameIn, objectIn, queueIn } from './json.ts';
+import { type Json, parseExchange, parseName, parseObject, parseQueue } from './json.ts';
 import { mapInBatches } from './listing.ts';
-import { hostNameIn } from './node.ts';
+import { parseHostName } from './node.ts';
 import { RIGHTS, rulesFor } from './permissions.ts';
-import { applyPolicy, type Subject } from './policies.ts';
+import { applyPolicy, type PolicyTarget } from './policies.ts';
 
 export interface ImportReport {
   /** Counts per section of the file, including items that already existed. */
@@ -21,9 +21,9 @@ export interface ImportReport {
 }
 
 const SECTIONS = ['vhosts', 'policies', 'exchanges', 'queues', 'bindings', 'users', 'permissions'];
-/** Concurrent bindings share commits. */
+/** Bindings are imported concurrently so that they share metadata commits. */
 const BINDING_CONCURRENCY = 400;
-/** Each policy is matched against all names in one synchronous step. */
+/** Policies are imported one at a time, because each is matched against all names in one synchronous step. */
 const POLICY_CONCURRENCY = 1;
 
 /**
@@ -44,7 +44,7 @@ export class Import {
       if (Array.isArray(items))
         this.#sections.set(
           section,
-          items.map((item) => objectIn(item, `each of ${section}`)),
+          items.map((item) => parseObject(item, `each entry of ${section}`)),
         );
       else if (SECTIONS.includes(section)) throw badRequest(`${section} must be a list`);
     if (!SECTIONS.some((section) => this.#sections.has(section)))
@@ -53,28 +53,28 @@ export class Import {
 
   async run(): Promise<ImportReport> {
     const call = this.#call;
-    if (this.#targetVhost === undefined) await this.#each('vhosts', (item) => this.#addHost(item));
+    if (this.#targetVhost === undefined) await this.#importSection('vhosts', (item) => this.#addHost(item));
     const policyOf = await this.#applyPolicies();
-    await this.#each('exchanges', async (item) => {
-      const [vhost, declared] = [this.#vhostOf(item), { ...exchangeIn(item['name'], item), ...policyOf(item) }];
+    await this.#importSection('exchanges', async (item) => {
+      const [vhost, declared] = [this.#vhostOf(item), { ...parseExchange(item['name'], item), ...policyOf(item) }];
       await (await call.session(vhost)).declareExchange(declared);
       this.#checkPolicy(item, declared.policy, call.topology.catalog.host(vhost)?.exchanges.get(declared.name)?.policy);
     });
-    await this.#each('queues', async (item) => {
-      const declared = { ...queueIn(item['name'], item), ...policyOf(item) };
+    await this.#importSection('queues', async (item) => {
+      const declared = { ...parseQueue(item['name'], item), ...policyOf(item) };
       const { policy } = await (await call.session(this.#vhostOf(item))).ensureQueue(declared, true);
       this.#checkPolicy(item, declared.policy, policy);
     });
-    await this.#each('bindings', async (item) => {
+    await this.#importSection('bindings', async (item) => {
       const { source, destination, destination_type: destinationType } = item;
       if (destinationType !== 'queue' && destinationType !== 'exchange')
         throw badRequest('destination_type must be queue or exchange');
       const ends = {
-        source: nameIn(source, 'source'),
-        destination: nameIn(destination, 'destination'),
+        source: parseName(source, 'source'),
+        destination: parseName(destination, 'destination'),
         destinationType,
       } as const;
-      await (await call.session(this.#vhostOf(item))).bind(bindingIn(ends, item));
+      await (await call.session(this.#vhostOf(item))).bind(parseBinding(ends, item));
     });
     await this.#addPermissions();
     for (const user of this.#items('users'))
@@ -90,14 +90,14 @@ export class Import {
   }
 
   async #addHost(item: Json): Promise<void> {
-    await this.#call.addHost(hostNameIn(item['name']));
-    const type = item['default_queue_type'] ?? objectIn(item['metadata'], 'metadata')['default_queue_type'];
+    await this.#call.addHost(parseHostName(item['name']));
+    const type = item['default_queue_type'] ?? parseObject(item['metadata'], 'metadata')['default_queue_type'];
     if (type === 'quorum' || type === 'stream')
       this.#skip('vhosts', item, 'created, but without its default_queue_type');
   }
 
   async #applyPolicies(): Promise<(item: Json) => { readonly policy?: FieldTable }> {
-    const subjects = new Map<Json, Subject>();
+    const subjects = new Map<Json, PolicyTarget>();
     const add = (item: Json, type: unknown): unknown =>
       subjects.set(item, {
         vhost: this.#targetVhost ?? String(item['vhost']),
@@ -106,13 +106,13 @@ export class Import {
       });
     for (const item of this.#items('exchanges')) add(item, 'exchange');
     for (const item of this.#items('queues')) add(item, Object(item['arguments'])['x-queue-type'] ?? 'classic');
-    const applied = new Map<Subject, FieldTable>();
+    const applied = new Map<PolicyTarget, FieldTable>();
     const priorityOf = (policy: Json): number => Number(policy['priority'] ?? 0);
     this.#sections.set(
       'policies',
       this.#items('policies').toSorted((a, b) => priorityOf(b) - priorityOf(a)),
     );
-    await this.#each('policies', async (policy) => {
+    await this.#importSection('policies', async (policy) => {
       const vhost = this.#vhostOf(policy);
       const unknown = applyPolicy(
         policy,
@@ -143,8 +143,8 @@ export class Import {
     const byUser = new Map(
       this.#items('permissions').map((item) => [JSON.stringify([item['user'], item['vhost']]), item]),
     );
-    await this.#each('permissions', async (item) => {
-      const [user, vhost] = [nameIn(item['user'], 'user'), nameIn(item['vhost'], 'vhost')];
+    await this.#importSection('permissions', async (item) => {
+      const [user, vhost] = [parseName(item['user'], 'user'), parseName(item['vhost'], 'vhost')];
       // in access rules, these two names match more than one user
       if (user === '*' || user === 'anonymous') throw badRequest('this user name is reserved');
       if (this.#targetVhost !== undefined || topology.catalog.host(vhost) === undefined)
@@ -154,7 +154,7 @@ export class Import {
       for (const right of RIGHTS) {
         const patternIn = (name: string): string => String(byUser.get(JSON.stringify([user, name]))?.[right] ?? '');
         const patterns = new Map(topology.catalog.hosts().map(({ name }) => [name, patternIn(name)]));
-        await this.#try(
+        await this.#tryImport(
           'permissions',
           item,
           async () => {
@@ -169,23 +169,23 @@ export class Import {
     });
   }
 
-  async #each(section: string, take: (item: Json) => Promise<void>): Promise<void> {
-    const atOnce = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
+  async #importSection(section: string, importItem: (item: Json) => Promise<void>): Promise<void> {
+    const concurrency = { bindings: BINDING_CONCURRENCY, policies: POLICY_CONCURRENCY }[section];
     const taken = await mapInBatches(
       this.#call,
       this.#items(section),
-      (item) => this.#try(section, item, () => take(item)),
-      atOnce,
+      (item) => this.#tryImport(section, item, () => importItem(item)),
+      concurrency,
     );
     this.#report.imported[section] = taken.filter(Boolean).length;
   }
 
   /** A rejected item is skipped; any other failure aborts the import. */
-  async #try(section: string, item: Json, take: () => Promise<void>, about = ''): Promise<boolean> {
+  async #tryImport(section: string, item: Json, importItem: () => Promise<void>, about = ''): Promise<boolean> {
     // abort a long import if the user loses the permission meanwhile
     if (!this.#call.may('alter')) this.#call.allow('alter', 'import definitions');
     try {
-      await take();
+      await importItem();
       return true;
     } catch (error) {
       if (!(error instanceof RobustError) || isStorageError(error)) throw error;
@@ -199,7 +199,7 @@ export class Import {
   }
 
   #vhostOf(item: Json): string {
-    return this.#targetVhost ?? nameIn(item['vhost'], 'vhost');
+    return this.#targetVhost ?? parseName(item['vhost'], 'vhost');
   }
 
   #skip(section: string, { vhost, name, user, source, destination }: Json, reason: string): void {

@@ -9,7 +9,7 @@ export type Json = Readonly<Record<string, unknown>>;
 const MAX_DEPTH = 32;
 const MAX_NAME_BYTES = 255;
 
-export function objectIn(value: unknown, what = 'the body'): Json {
+export function parseObject(value: unknown, what = 'the body'): Json {
   // Erlang writes an empty table as a list
   if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return {};
   if (typeof value !== 'object' || Array.isArray(value)) throw badRequest(`${what} must be an object`);
@@ -17,53 +17,53 @@ export function objectIn(value: unknown, what = 'the body'): Json {
 }
 
 /** Reads a value that must fit in an AMQP short string. */
-export function nameIn(value: unknown, what: string): string {
+export function parseName(value: unknown, what: string): string {
   if (typeof value === 'string' && Buffer.byteLength(value) <= MAX_NAME_BYTES) return value;
   throw badRequest(`${what} must be a string of up to ${MAX_NAME_BYTES} bytes`);
 }
 
-export function exchangeIn(name: unknown, json: Json): ExchangeDeclaration {
+export function parseExchange(name: unknown, json: Json): ExchangeDeclaration {
   return {
-    ...declaredIn(name, json),
-    type: nameIn(json['type'] ?? 'direct', 'type'),
-    internal: flagIn(json, 'internal', false),
+    ...parseDeclaration(name, json),
+    type: parseName(json['type'] ?? 'direct', 'type'),
+    internal: parseFlag(json, 'internal', false),
   };
 }
 
-export function queueIn(name: unknown, json: Json): QueueDeclaration {
+export function parseQueue(name: unknown, json: Json): QueueDeclaration {
   if (name === '') throw badRequest('a queue needs a name');
-  return { ...declaredIn(name, json), exclusive: false };
+  return { ...parseDeclaration(name, json), exclusive: false };
 }
 
-export function tableIn(value: unknown, depth = 0, count: { values: number } = { values: 0 }): FieldTable {
-  const fields = Object.entries(objectIn(value, 'a table'));
+export function parseTable(value: unknown, depth = 0, count: { values: number } = { values: 0 }): FieldTable {
+  const fields = Object.entries(parseObject(value, 'a table'));
   return new Map(
-    fields.map(([name, field]) => [nameIn(name, 'the name of a field'), fieldIn(field, depth + 1, count)]),
+    fields.map(([name, field]) => [parseName(name, 'the name of a field'), parseField(field, depth + 1, count)]),
   );
 }
 
-export function tableOut(table: FieldTable): Json {
-  return Object.fromEntries([...table].map(([name, field]) => [name, fieldOut(field)]));
+export function tableToJson(table: FieldTable): Json {
+  return Object.fromEntries([...table].map(([name, field]) => [name, fieldToJson(field)]));
 }
 
-function declaredIn(name: unknown, json: Json): Omit<QueueDeclaration, 'exclusive'> {
+function parseDeclaration(name: unknown, json: Json): Omit<QueueDeclaration, 'exclusive'> {
   return {
-    name: nameIn(name, 'name'),
-    durable: flagIn(json, 'durable', true),
-    autoDelete: flagIn(json, 'auto_delete', false),
-    arguments: tableIn(json['arguments']),
+    name: parseName(name, 'name'),
+    durable: parseFlag(json, 'durable', true),
+    autoDelete: parseFlag(json, 'auto_delete', false),
+    arguments: parseTable(json['arguments']),
   };
 }
 
 /** rabbitmqadmin sends booleans as strings. */
-function flagIn(json: Json, name: string, otherwise: boolean): boolean {
+function parseFlag(json: Json, name: string, otherwise: boolean): boolean {
   const value = json[name] ?? otherwise;
   if (value === true || value === 'true') return true;
   if (value === false || value === 'false') return false;
   throw badRequest(`${name} must be true or false`);
 }
 
-function fieldIn(value: unknown, depth: number, count: { values: number }): FieldValue {
+function parseField(value: unknown, depth: number, count: { values: number }): FieldValue {
   if (++count.values > MAX_VALUES) throw badRequest(`a table has more than ${MAX_VALUES} values`);
   if (depth > MAX_DEPTH) throw badRequest(`a table is nested more than ${MAX_DEPTH} deep`);
   if (value === null) return { type: 'V', value };
@@ -73,11 +73,11 @@ function fieldIn(value: unknown, depth: number, count: { values: number }): Fiel
     return Number.isInteger(value) && Math.abs(value) < 2 ** 63
       ? { type: 'l', value: BigInt(value) }
       : { type: 'd', value };
-  if (Array.isArray(value)) return { type: 'A', value: value.map((each) => fieldIn(each, depth + 1, count)) };
-  return { type: 'F', value: tableIn(value, depth, count) };
+  if (Array.isArray(value)) return { type: 'A', value: value.map((each) => parseField(each, depth + 1, count)) };
+  return { type: 'F', value: parseTable(value, depth, count) };
 }
 
-function fieldOut(field: FieldValue): unknown {
+function fieldToJson(field: FieldValue): unknown {
   switch (field.type) {
     case 'S':
     case 'x':
@@ -88,9 +88,9 @@ function fieldOut(field: FieldValue): unknown {
     case 'D':
       return (field.value.digits | 0) / 10 ** field.value.scale;
     case 'A':
-      return field.value.map(fieldOut);
+      return field.value.map(fieldToJson);
     case 'F':
-      return tableOut(field.value);
+      return tableToJson(field.value);
     default:
       return field.value;
   }

@@ -6,7 +6,7 @@ import { matches } from './patterns.ts';
 const MAX_PAGE_SIZE = 500;
 const DEFAULT_CONCURRENCY = 32;
 /** Kept short, because any user may send a pattern and matching blocks the event loop. */
-const MATCH_MS = 100;
+const MATCH_TIMEOUT_MS = 100;
 
 /**
  * Lists items with RabbitMQ's parameters `name`, `use_regex`, `page`, `page_size` and `columns`. Only the items on the
@@ -51,7 +51,7 @@ function filterByName<T extends { readonly name: string }>(
     wanted,
     'i',
     all.map(({ name }) => name),
-    MATCH_MS,
+    MATCH_TIMEOUT_MS,
   );
   return all.filter((_, at) => fits[at]);
 }
@@ -70,6 +70,6 @@ export async function mapInBatches<T, R>(
   return results;
 }
 
-export function byName<T extends { readonly name: string }>(items: Iterable<T>): T[] {
+export function sortByName<T extends { readonly name: string }>(items: Iterable<T>): T[] {
   return [...items].sort((a, b) => (a.name < b.name ? -1 : 1));
 }

@@ -4,7 +4,7 @@ import { type Properties, sizeInMemory } from '../model/message.ts';
 import type { Delivery, PublishSink } from '../model/port.ts';
 import { badRequest, type Endpoint, endpoint, ok } from './call.ts';
 import { exchangeNameOf } from './exchanges.ts';
-import { type Json, nameIn, objectIn, tableIn, tableOut } from './json.ts';
+import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
 
 /** A response ends with the message that reaches either limit. */
 const MAX_MESSAGES = 1000;
@@ -31,14 +31,14 @@ const STRING_PROPERTIES = [
 
 export const messageEndpoints: readonly Endpoint[] = [
   endpoint('POST exchanges/{vhost}/{name}/publish', 'Publishes one message', async (call) => {
-    const json = objectIn(call.request.body);
+    const json = parseObject(call.request.body);
     const { payload, payload_encoding: encoding = 'string' } = json;
     if (typeof payload !== 'string' || (encoding !== 'string' && encoding !== 'base64'))
       throw badRequest('payload must be a string, and payload_encoding must be string or base64');
     const message = {
       exchange: exchangeNameOf(call),
-      routingKey: nameIn(json['routing_key'] ?? '', 'routing_key'),
-      properties: propertiesIn(objectIn(json['properties'], 'properties')),
+      routingKey: parseName(json['routing_key'] ?? '', 'routing_key'),
+      properties: parseProperties(parseObject(json['properties'], 'properties')),
       body: Buffer.from(payload, encoding === 'base64' ? 'base64' : 'utf8'),
     };
     const session = await call.session();
@@ -53,7 +53,7 @@ export const messageEndpoints: readonly Endpoint[] = [
     'POST queues/{vhost}/{name}/get',
     'Gets messages, and requeues or removes them according to ackmode',
     async (call) => {
-      const { count = 1, ackmode, encoding, truncate = MAX_BYTES } = objectIn(call.request.body);
+      const { count = 1, ackmode, encoding, truncate = MAX_BYTES } = parseObject(call.request.body);
       const outcome = OUTCOMES.get(ackmode);
       if (outcome === undefined) throw badRequest(`ackmode must be one of ${[...OUTCOMES.keys()].join(', ')}`);
       if (!(Number(count) >= 0 && Number(truncate) >= 0)) throw badRequest('count and truncate must be numbers');
@@ -82,7 +82,7 @@ export const messageEndpoints: readonly Endpoint[] = [
           exchange: message.exchange,
           routing_key: message.routingKey,
           message_count: left,
-          properties: propertiesOut(message.properties),
+          properties: propertiesToJson(message.properties),
           payload: shown.toString(isText ? 'utf8' : 'base64'),
           payload_encoding: isText ? 'string' : 'base64',
         };
@@ -93,27 +93,27 @@ export const messageEndpoints: readonly Endpoint[] = [
   ),
 ];
 
-function propertiesIn(json: Json): Properties {
+function parseProperties(json: Json): Properties {
   const has = (name: string): boolean => json[name] !== undefined;
-  const whole = (name: string, max: number): number => {
+  const parseInteger = (name: string, max: number): number => {
     const value = Number(json[name]);
     if (Number.isInteger(value) && value >= 0 && value <= max) return value;
     throw badRequest(`${name} must be a whole number from 0 to ${max}`);
   };
   const texts = STRING_PROPERTIES.filter((name) => has(snakeCase(name)));
   return {
-    ...Object.fromEntries(texts.map((name) => [name, nameIn(json[snakeCase(name)], snakeCase(name))])),
-    ...(has('headers') && { headers: tableIn(json['headers']) }),
-    ...(has('delivery_mode') && { deliveryMode: whole('delivery_mode', 255) }),
-    ...(has('priority') && { priority: whole('priority', 255) }),
-    ...(has('timestamp') && { timestamp: BigInt(whole('timestamp', Number.MAX_SAFE_INTEGER)) }),
+    ...Object.fromEntries(texts.map((name) => [name, parseName(json[snakeCase(name)], snakeCase(name))])),
+    ...(has('headers') && { headers: parseTable(json['headers']) }),
+    ...(has('delivery_mode') && { deliveryMode: parseInteger('delivery_mode', 255) }),
+    ...(has('priority') && { priority: parseInteger('priority', 255) }),
+    ...(has('timestamp') && { timestamp: BigInt(parseInteger('timestamp', Number.MAX_SAFE_INTEGER)) }),
   };
 }
 
-function propertiesOut({ headers, timestamp, ...plain }: Properties): Json {
+function propertiesToJson({ headers, timestamp, ...plain }: Properties): Json {
   return {
     ...Object.fromEntries(Object.entries(plain).map(([name, value]) => [snakeCase(name), value])),
-    ...(headers && { headers: tableOut(headers) }),
+    ...(headers && { headers: tableToJson(headers) }),
     ...(timestamp !== undefined && { timestamp: Number(timestamp) }),
   };
 }

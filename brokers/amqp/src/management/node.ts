@@ -2,18 +2,27 @@
 import type { ClientConnection } from '../services.ts';
 import { DEFAULT_HOST } from '../topology/catalog.ts';
 import { RABBITMQ_VERSION } from '../version.ts';
-import { badRequest, type Call, createdOrDone, DONE, type Endpoint, endpoint, found, ok } from './call.ts';
+import {
+  badRequest,
+  type Call,
+  createdOrNoContent,
+  type Endpoint,
+  endpoint,
+  NO_CONTENT,
+  ok,
+  requireFound,
+} from './call.ts';
 import { visibleExchanges } from './exchanges.ts';
-import { type Json, nameIn } from './json.ts';
+import { type Json, parseName } from './json.ts';
 import { listing, mapInBatches } from './listing.ts';
-import { queueOut, visibleQueues } from './queues.ts';
+import { queueToJson, visibleQueues } from './queues.ts';
 
 /** RabbitMQ's names for features that this broker has. */
 const FEATURE_FLAGS = ['implicit_default_bindings', 'quorum_queue', 'stream_queue'];
 
 export const nodeEndpoints: readonly Endpoint[] = [
   endpoint('GET overview', 'Totals over the objects visible to the user', async (call) => {
-    const queues = await mapInBatches(call, visibleQueues(call), queueOut);
+    const queues = await mapInBatches(call, visibleQueues(call), queueToJson);
     const sum = (name: string): number => queues.reduce((total, queue) => total + Number(queue[name] ?? 0), 0);
     const counts = ['messages', 'messages_ready', 'messages_unacknowledged'];
     return ok({
@@ -62,16 +71,16 @@ export const nodeEndpoints: readonly Endpoint[] = [
   ),
   endpoint('GET vhosts/{vhost}', 'One virtual host', async (call) => ok({ name: visibleHost(call) })),
   endpoint('PUT vhosts/{vhost}', 'Creates a virtual host', async (call) => {
-    const name = hostNameIn(call.param('vhost'));
+    const name = parseHostName(call.param('vhost'));
     call.allow('alter', `make the vhost ${name}`);
-    return createdOrDone(await call.addHost(name));
+    return createdOrNoContent(await call.addHost(name));
   }),
   endpoint('DELETE vhosts/{vhost}', 'Deletes a virtual host with all its queues and their messages', async (call) => {
     call.allow('alter', `delete the vhost ${call.param('vhost')}`);
     if (call.host.name === DEFAULT_HOST) throw badRequest('the vhost / cannot be deleted');
     await call.topology.deleteHost(call.host.name);
     call.changed(`delete the vhost ${call.param('vhost')}`);
-    return DONE;
+    return NO_CONTENT;
   }),
   endpoint('GET connections', 'Connections to this node', (call) =>
     listing(call, connectionsOf(call), ({ json }) => json),
@@ -81,40 +90,40 @@ export const nodeEndpoints: readonly Endpoint[] = [
     call.allow('alter', `close the connection ${call.param('name')}`);
     connectionOf(call).connection.kick('Closed via management plugin');
     call.changed(`close the connection ${call.param('name')}`);
-    return DONE;
+    return NO_CONTENT;
   }),
 ];
 
-export function hostNameIn(value: unknown): string {
+export function parseHostName(value: unknown): string {
   if (value === '') throw badRequest('a vhost needs a name');
-  return nameIn(value, 'the name of a vhost');
+  return parseName(value, 'the name of a vhost');
 }
 
 function maySee(call: Call, vhost: string): boolean {
-  const { exchanges, queues } = found(call.topology.catalog.host(vhost));
+  const { exchanges, queues } = requireFound(call.topology.catalog.host(vhost));
   return [...exchanges.values(), ...queues.values()].some(({ resource }) => call.may('describe', resource));
 }
 
 function visibleHost(call: Call): string {
-  return found(maySee(call, call.host.name) ? call.host.name : undefined);
+  return requireFound(maySee(call, call.host.name) ? call.host.name : undefined);
 }
 
 function nodeName(call: Call): string {
   return `robustmq@${call.managed.ctx.node.id}`;
 }
 
-interface Listed {
+interface ListedConnection {
   readonly name: string;
   readonly json: Json;
   readonly connection: ClientConnection;
 }
 
-function connectionOf(call: Call): Listed {
-  return found(connectionsOf(call).find(({ name }) => name === call.param('name')));
+function connectionOf(call: Call): ListedConnection {
+  return requireFound(connectionsOf(call).find(({ name }) => name === call.param('name')));
 }
 
 /** Operators see all connections; other users see only their own. */
-function connectionsOf(call: Call): Listed[] {
+function connectionsOf(call: Call): ListedConnection[] {
   const [node, seesAll, now] = [nodeName(call), call.may('alter'), call.managed.ctx.clock.wall()];
   return [...call.managed.connections()].flatMap((connection) => {
     const client = connection.describe();

@@ -44,31 +44,31 @@ export function rulesFor(
   // a broad rule for / would also match the topics of other vhosts
   for (const [other, pattern] of vhost === DEFAULT_HOST ? patterns : []) {
     if (other === vhost) continue;
-    const theirs = topicPrefix(other, '');
+    const otherPrefix = topicPrefix(other, '');
     const reaches = (name: string): boolean =>
-      name.startsWith(theirs) || (name.endsWith('*') && theirs.startsWith(name.slice(0, -1)));
-    if (!allowed.some(reaches) || EVERYTHING.test(pattern)) continue;
-    if (!NOTHING.test(pattern)) throw badRequest(`as a rule it would allow more in the vhost ${other}, too`);
-    denied.push(`${theirs}*`);
+      name.startsWith(otherPrefix) || (name.endsWith('*') && otherPrefix.startsWith(name.slice(0, -1)));
+    if (!allowed.some(reaches) || MATCHES_EVERYTHING.test(pattern)) continue;
+    if (!MATCHES_NOTHING.test(pattern)) throw badRequest(`as a rule it would allow more in the vhost ${other}, too`);
+    denied.push(`${otherPrefix}*`);
   }
   return [...denied.flatMap((name) => rules('deny', name)), ...allowed.flatMap((name) => rules('allow', name))];
 }
 
-const NOTHING = /^(\^\$)?$/;
-const EVERYTHING = /^\^?\.[*+]\$?$/;
+const MATCHES_NOTHING = /^(\^\$)?$/;
+const MATCHES_EVERYTHING = /^\^?\.[*+]\$?$/;
 /**
  * Matches `^name$`, `^prefix` and `^prefix.*`. An unescaped dot is treated as a literal dot, which is what people
  * usually mean.
  */
-const SIMPLE = /^\^((?:[^\\^$*+?()[\]{}|]|\\[^\w*])+?)(\$|\.\*\$?|)$/;
+const NAME_OR_PREFIX_PATTERN = /^\^((?:[^\\^$*+?()[\]{}|]|\\[^\w*])+?)(\$|\.\*\$?|)$/;
 
 function namesIn(pattern: string): { readonly text: string; readonly isWhole: boolean }[] {
-  if (NOTHING.test(pattern)) return [];
-  if (EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
+  if (MATCHES_NOTHING.test(pattern)) return [];
+  if (MATCHES_EVERYTHING.test(pattern)) return [{ text: '', isWhole: false }];
   const [, inner, end = ''] = /^\^\(([^()]*)\)(\$|\.\*\$?|)$/.exec(pattern) ?? [];
   const choices = inner === undefined ? pattern.split('|') : inner.split('|').map((each) => `^${each}${end}`);
   return choices.map((choice) => {
-    const [, text, tail] = SIMPLE.exec(choice) ?? [];
+    const [, text, tail] = NAME_OR_PREFIX_PATTERN.exec(choice) ?? [];
     if (text === undefined) throw badRequest(`${pattern} cannot be expressed as names and prefixes: add rules by hand`);
     return { text: text.replaceAll(/\\(.)/g, '$1'), isWhole: tail === '$' };
   });

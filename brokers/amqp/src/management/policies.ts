@@ -5,7 +5,7 @@
 import type { FieldTable } from '../model/message.ts';
 import { comparableTable } from '../topology/fields.ts';
 import { badRequest } from './call.ts';
-import { type Json, objectIn, tableIn, tableOut } from './json.ts';
+import { type Json, parseObject, parseTable, tableToJson } from './json.ts';
 import { matches } from './patterns.ts';
 
 /** Policy keys that have an equivalent queue argument, which is the key prefixed with `x-`. */
@@ -22,18 +22,18 @@ const QUEUE_KEYS = [
   'queue-mode',
   'consumer-timeout',
 ];
-const ALTERNATE = 'alternate-exchange';
+const ALTERNATE_EXCHANGE_KEY = 'alternate-exchange';
 /** Timeout for matching one pattern against all names. */
-const MATCH_MS = 1000;
+const MATCH_TIMEOUT_MS = 1000;
 
-export interface Subject {
+export interface PolicyTarget {
   readonly vhost: string;
   readonly name: string;
   /** `exchange`, or the type of a queue. */
   readonly type: string;
 }
 
-const APPLIES: ReadonlyMap<unknown, (type: string) => boolean> = new Map<unknown, (type: string) => boolean>([
+const APPLY_TO_FILTERS: ReadonlyMap<unknown, (type: string) => boolean> = new Map<unknown, (type: string) => boolean>([
   ['all', () => true],
   ['exchanges', (type) => type === 'exchange'],
   ['queues', (type) => type !== 'exchange'],
@@ -43,15 +43,19 @@ const APPLIES: ReadonlyMap<unknown, (type: string) => boolean> = new Map<unknown
 ]);
 
 /**
- * Applies the policy's arguments to each matching subject that has no policy yet, so call it in descending order of
- * priority.
+ * Applies the policy's arguments to each matching queue or exchange that has no policy yet, so call it in descending
+ * order of priority.
  * @returns the policy's unsupported keys
  */
-export function applyPolicy(policy: Json, subjects: readonly Subject[], applied: Map<Subject, FieldTable>): string[] {
-  const applies = APPLIES.get(policy['apply-to'] ?? 'all');
+export function applyPolicy(
+  policy: Json,
+  subjects: readonly PolicyTarget[],
+  applied: Map<PolicyTarget, FieldTable>,
+): string[] {
+  const applies = APPLY_TO_FILTERS.get(policy['apply-to'] ?? 'all');
   if (applies === undefined) throw badRequest('its apply-to value is unknown');
-  const definition = tableIn(objectIn(policy['definition'], 'definition'));
-  const ofExchanges = new Map([...definition].filter(([key]) => key === ALTERNATE));
+  const definition = parseTable(parseObject(policy['definition'], 'definition'));
+  const ofExchanges = new Map([...definition].filter(([key]) => key === ALTERNATE_EXCHANGE_KEY));
   const ofQueues = new Map(
     [...definition].filter(([key]) => QUEUE_KEYS.includes(key)).map(([key, field]) => [`x-${key}`, field]),
   );
@@ -60,15 +64,15 @@ export function applyPolicy(policy: Json, subjects: readonly Subject[], applied:
     String(policy['pattern']),
     '',
     open.map(({ name }) => name),
-    MATCH_MS,
+    MATCH_TIMEOUT_MS,
   );
   for (const [i, subject] of open.entries())
     if (fits[i]) applied.set(subject, subject.type === 'exchange' ? ofExchanges : ofQueues);
-  return [...definition.keys()].filter((key) => key !== ALTERNATE && !QUEUE_KEYS.includes(key));
+  return [...definition.keys()].filter((key) => key !== ALTERNATE_EXCHANGE_KEY && !QUEUE_KEYS.includes(key));
 }
 
 /** Builds policies that, when imported, give the same arguments to the same names. */
-export function policiesOut(
+export function exportPolicies(
   vhost: string,
   kind: 'queues' | 'exchanges',
   all: Iterable<{ readonly name: string; readonly policy: FieldTable }>,
@@ -86,6 +90,6 @@ export function policiesOut(
     pattern: `^(${names.join('|')})$`,
     'apply-to': kind,
     priority: 0,
-    definition: tableOut(new Map([...policy].map(([name, field]) => [name.replace(/^x-/, ''), field]))),
+    definition: tableToJson(new Map([...policy].map(([name, field]) => [name.replace(/^x-/, ''), field]))),
   }));
 }

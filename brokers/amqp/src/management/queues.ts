@@ -2,9 +2,9 @@ import type { HttpResponse, Shard } from '@robustmq/core';
 import type { KnownQueue } from '../topology/catalog.ts';
 import { isReplyQueue } from '../topology/direct-replies.ts';
 import { textOf } from '../topology/fields.ts';
-import { type Call, createdOrDone, DONE, type Endpoint, endpoint, found, ok } from './call.ts';
-import { type Json, objectIn, queueIn, tableOut } from './json.ts';
-import { byName, listing } from './listing.ts';
+import { type Call, createdOrNoContent, type Endpoint, endpoint, NO_CONTENT, ok, requireFound } from './call.ts';
+import { type Json, parseObject, parseQueue, tableToJson } from './json.ts';
+import { listing, sortByName } from './listing.ts';
 
 /** RabbitMQ's default sample interval. */
 const RATE_WINDOW_MS = 5000;
@@ -14,44 +14,44 @@ export const queueEndpoints: readonly Endpoint[] = [
   endpoint('GET queues/{vhost}', 'Queues of a virtual host', listQueues),
   endpoint('GET queues/{vhost}/{name}', 'One queue', async (call) => ok(await queueWithRate(call, queueOf(call)))),
   endpoint('PUT queues/{vhost}/{name}', 'Declares a queue', async (call) => {
-    const declared = queueIn(call.param('name'), objectIn(call.request.body));
+    const declared = parseQueue(call.param('name'), parseObject(call.request.body));
     const isNew = !call.host.queues.has(declared.name);
     await (await call.session()).ensureQueue(declared);
-    return createdOrDone(isNew);
+    return createdOrNoContent(isNew);
   }),
   endpoint('DELETE queues/{vhost}/{name}', 'Deletes a queue; takes if-empty and if-unused', async (call) => {
     const { query } = call.request;
     const only = { ifEmpty: query['if-empty'] === 'true', ifUnused: query['if-unused'] === 'true' };
     await (await call.session()).deleteQueue(queueOf(call).name, only);
-    return DONE;
+    return NO_CONTENT;
   }),
   endpoint('DELETE queues/{vhost}/{name}/contents', 'Purges a queue', async (call) => {
     await (await (await call.session()).queue(call.param('name'), 'read')).purge();
-    return DONE;
+    return NO_CONTENT;
   }),
 ];
 
 export function queueOf(call: Call, param = 'name'): KnownQueue {
   const known = call.visible(call.host.queues.get(call.param(param)));
-  return found(isReplyQueue(known.name) ? undefined : known);
+  return requireFound(isReplyQueue(known.name) ? undefined : known);
 }
 
 export function visibleQueues(call: Call): KnownQueue[] {
   return call.hosts
-    .flatMap(({ queues }) => byName(queues.values()))
+    .flatMap(({ queues }) => sortByName(queues.values()))
     .filter(({ name, resource }) => !isReplyQueue(name) && call.may('describe', resource));
 }
 
-export function declaredQueueOut({ name, identity, arguments: table }: KnownQueue): Json {
+export function queueDeclarationToJson({ name, identity, arguments: table }: KnownQueue): Json {
   const { vhost, durable, autoDelete } = identity;
-  return { name, vhost, durable, auto_delete: autoDelete, arguments: tableOut(table) };
+  return { name, vhost, durable, auto_delete: autoDelete, arguments: tableToJson(table) };
 }
 
-export async function queueOut(known: KnownQueue): Promise<Json> {
+export async function queueToJson(known: KnownQueue): Promise<Json> {
   const { identity, queue, resource } = known;
   const counts = await queue.counts({ isUse: false }).catch(() => undefined);
   return {
-    ...declaredQueueOut(known),
+    ...queueDeclarationToJson(known),
     exclusive: identity.exclusive,
     type: textOf(identity.arguments.get('x-queue-type')) ?? 'classic',
     state: counts === undefined ? 'down' : 'running',
@@ -72,7 +72,7 @@ function listQueues(call: Call): Promise<HttpResponse> {
 /** The rate is read from the queue's topic, so it covers all nodes and protocols. */
 async function queueWithRate(call: Call, known: KnownQueue): Promise<Json> {
   const { storage, clock } = call.managed.ctx;
-  const json = await queueOut(known);
+  const json = await queueToJson(known);
   const topic = known.identity.node === undefined ? storage.topic(known.resource.name) : undefined;
   if (topic === undefined || json['state'] === 'down') return json;
   const since = clock.wall() - RATE_WINDOW_MS;

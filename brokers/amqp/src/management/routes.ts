@@ -26,14 +26,14 @@ export function managementRoutes(managed: ManagementContext): HttpRoute[] {
       try {
         return await handle(new Call(managed, request));
       } catch (error) {
-        if (error instanceof AmqpError) return refusal(error);
+        if (error instanceof AmqpError) return errorResponse(error);
         throw error;
       }
     },
   }));
 }
 
-function refusal({ reply, message: reason }: AmqpError): HttpResponse {
+function errorResponse({ reply, message: reason }: AmqpError): HttpResponse {
   if (reply === 'NOT_FOUND') return { status: 404, body: { error: 'Object Not Found', reason } };
   if (reply === 'ACCESS_REFUSED' || reply === 'NOT_ALLOWED')
     return { status: 401, body: { error: 'not_authorised', reason } };

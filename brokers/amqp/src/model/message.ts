@@ -53,7 +53,7 @@ export interface Message {
 /** Approximate heap overhead of a decoded value, regardless of its size on the wire. */
 const VALUE_BYTES = 128;
 
-/** An estimate, used for memory limits. */
+/** Estimates a message's size in memory, for memory limits. */
 export function sizeInMemory({ properties: { headers }, body, sections }: Message): number {
   return body.length + (sections?.length ?? 0) + tableSizeInMemory(headers);
 }

@@ -29,7 +29,7 @@ export interface HostSession {
   checkRead(queue: string): void;
   /** Checks that the user still has some permission in the virtual host. @throws NOT_ALLOWED */
   checkHost(): void;
-  /** The same user has logged in again, with a new token or password. */
+  /** Replaces the principal after the same user has logged in again with a new token or password. */
   renew(principal: Principal): void;
   /**
    * Routes the message and stores it in each destination queue, in call order. Never throws; `sink` is notified once,
@@ -67,7 +67,7 @@ export interface QueueDeclaration {
 }
 
 export interface Binding {
-  /** An exchange. */
+  /** The name of the source exchange. */
   readonly source: string;
   readonly destination: string;
   readonly destinationType: 'queue' | 'exchange';
@@ -76,7 +76,7 @@ export interface Binding {
 }
 
 export interface QueueCounts {
-  /** Ready for delivery. */
+  /** The number of messages that are ready for delivery. */
   readonly messages: number;
   /** Total body size of the ready messages, if the queue has a byte limit. */
   readonly bytes?: number;
@@ -86,7 +86,7 @@ export interface QueueCounts {
 
 /** A queue, whichever node serves it. Each call observes everything that this node published and settled earlier. */
 export interface Queue {
-  /** Its `x-consumer-timeout`. */
+  /** The queue's `x-consumer-timeout`. */
   readonly consumerTimeoutMs?: number | undefined;
   /**
    * Restarts the `x-expires` timer, unless `isUse` is false.
@@ -118,8 +118,8 @@ export interface Consumer {
   /** `x-priority`, `x-stream-offset`. */
   readonly arguments: FieldTable;
   /**
-   * How many more messages it accepts now, by prefetch or link credit; 0 while its socket is full. Called before each
-   * delivery.
+   * How many more messages the consumer accepts now, by prefetch or link credit; 0 while its socket is full. Called
+   * before each delivery.
    */
   credit(): number;
   deliver(delivery: Delivery): void;

@@ -14,8 +14,8 @@ export interface QueueIdentity extends QueueDeclaration {
   /** The node that holds an in-memory queue. Undefined if the messages are stored in a topic. */
   readonly node: number | undefined;
   /**
-   * The user whose permissions apply to its dead letters; another user may take over the route. Earlier releases stored
-   * none.
+   * The user whose permissions apply to the queue's dead letters; another user may take over the dead-letter route.
+   * Earlier releases did not store this field.
    */
   deadLetterUser?: StoredPrincipal | undefined;
 }
@@ -25,7 +25,10 @@ export interface QueueStore {
   check(queue: QueueDeclaration): void;
   /** The name of the topic that holds, or would hold, a queue's messages. Access rules refer to this name. */
   topicOf(vhost: string, queue: string): string;
-  /** Whether the queue's topic exists, and the queue would override its retention or refuse records of its writers. */
+  /**
+   * Whether the queue's topic already exists, and declaring the queue would override the topic's retention or reject
+   * records from the topic's producers.
+   */
   restrictsTopic(vhost: string, queue: QueueDeclaration): Promise<boolean>;
   /** Counts and logs a message that was routed to no queue. */
   unroutable(vhost: string, exchange: string): void;
@@ -36,7 +39,7 @@ export interface QueueStore {
    * without consumers.
    */
   open(queue: QueueIdentity): StoredQueue;
-  /** Removes its messages. Idempotent. */
+  /** Removes the queue's messages. Idempotent. */
   destroy(queue: QueueIdentity): Promise<void>;
   /**
    * Releases the topics that deleted queues still claim. `readQueueIds` must include every queue whose declaration
@@ -47,7 +50,7 @@ export interface QueueStore {
 }
 
 export interface StoredQueue extends Queue {
-  /** As `HostSession.publish`, for this queue alone. */
+  /** Like `HostSession.publish`, but for this queue alone. */
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
   /**
    * Topic-backed queues only: the record that `enqueue` would append after this delay, and its shard. Used for schemas
@@ -67,6 +70,6 @@ export interface DeadLetterTarget {
 export interface TopologyCallbacks {
   /** The queues that a dead letter goes to. @throws ACCESS_REFUSED */
   route(source: QueueIdentity, letter: Message): Steps<readonly DeadLetterTarget[]>;
-  /** An auto-delete queue has lost its last consumer, or `x-expires` has passed. */
+  /** Called when an auto-delete queue has lost its last consumer, or `x-expires` has passed. */
   unused(queue: QueueIdentity): Promise<void>;
 }

@@ -14,7 +14,7 @@ import type { Item, ReadyList } from './ready-list.ts';
 /** What all queues of a node share. */
 export interface QueueServices
   extends Pick<BrokerContext, 'storage' | 'node' | 'nodes' | 'clock' | 'random' | 'logger' | 'metrics'> {
-  readonly surroundings: TopologyCallbacks;
+  readonly topology: TopologyCallbacks;
   readonly queues: Queues;
   readonly publisher: Publisher;
   /** Memory budget for the messages of in-memory queues. */
@@ -30,7 +30,7 @@ export interface QueueServices
 
 export interface Backing {
   /** The ready lists, one per priority if the queue has priorities. */
-  readonly lines: readonly ReadyList[];
+  readonly readyLists: readonly ReadyList[];
   /** Dead letters that were sent to their target queues but are not stored there yet. */
   readonly letters: InFlight;
   /** Too many messages are unfinished, so no further message may be taken from a ready list for the first time. */

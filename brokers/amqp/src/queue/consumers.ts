@@ -35,25 +35,25 @@ export class Consumers {
     const isTaken = consumer.exclusive && (first !== undefined || rules.hasSingleActiveConsumer);
     if (isTaken || first?.consumer.exclusive === true)
       throw new AmqpError('ACCESS_REFUSED', `${where} in exclusive use`);
-    const seat = { consumer, priority, isStarted: false };
-    this.#entries.add(seat);
-    const rank = this.#priorityGroups.find((each) => each.priority === priority);
-    if (rank !== undefined) rank.seats.push(seat);
+    const entry = { consumer, priority, isStarted: false };
+    this.#entries.add(entry);
+    const group = this.#priorityGroups.find((each) => each.priority === priority);
+    if (group !== undefined) group.seats.push(entry);
     else {
-      this.#priorityGroups.push({ priority, seats: [seat], turn: 0 });
+      this.#priorityGroups.push({ priority, seats: [entry], turn: 0 });
       this.#priorityGroups.sort((a, b) => b.priority - a.priority);
     }
-    return seat;
+    return entry;
   }
 
   /** @returns false if the consumer was already removed */
-  delete(seat: ConsumerEntry): boolean {
-    const rank = this.#priorityGroups.find(({ priority }) => priority === seat.priority);
-    if (!this.#entries.delete(seat) || rank === undefined) return false;
-    const at = rank.seats.indexOf(seat);
-    rank.seats.splice(at, 1);
-    if (at < rank.turn) rank.turn--;
-    if (rank.seats.length === 0) this.#priorityGroups.splice(this.#priorityGroups.indexOf(rank), 1);
+  delete(entry: ConsumerEntry): boolean {
+    const group = this.#priorityGroups.find(({ priority }) => priority === entry.priority);
+    if (!this.#entries.delete(entry) || group === undefined) return false;
+    const at = group.seats.indexOf(entry);
+    group.seats.splice(at, 1);
+    if (at < group.turn) group.turn--;
+    if (group.seats.length === 0) this.#priorityGroups.splice(this.#priorityGroups.indexOf(group), 1);
     return true;
   }
 
@@ -63,14 +63,14 @@ export class Consumers {
       const [active] = this.#entries;
       return active !== undefined && isReady(active) ? active.consumer : undefined;
     }
-    for (const rank of this.#priorityGroups) {
-      const { seats } = rank;
+    for (const group of this.#priorityGroups) {
+      const { seats } = group;
       for (let tried = 0; tried < seats.length; tried++) {
-        const at = (rank.turn + tried) % seats.length;
-        const seat = seats[at];
-        if (seat === undefined || !isReady(seat)) continue;
-        if (isTaken) rank.turn = at + 1;
-        return seat.consumer;
+        const at = (group.turn + tried) % seats.length;
+        const entry = seats[at];
+        if (entry === undefined || !isReady(entry)) continue;
+        if (isTaken) group.turn = at + 1;
+        return entry.consumer;
       }
     }
     return undefined;

@@ -6,11 +6,14 @@ import type { DeadLetterTarget } from '../model/stored-queue.ts';
 import { NULL_SINK } from './backing.ts';
 import type { InFlight } from './in-flight.ts';
 
-/** Pending dead letters per queue at which expiry and overflow dropping pause. */
+/** When a queue has this many pending dead letters, it stops expiring messages and dropping them on overflow. */
 export const MAX_PENDING_DEAD_LETTERS = 2000;
 const RETRY_MS = 1000;
 
-/** The delay before a failed dead letter is retried. A queue with many pending retries at most one per ms. */
+/**
+ * The delay before a failed dead letter is retried. It grows with the backlog, so that a queue averages at most one
+ * retry per ms.
+ */
 export function retryDelayMs(waiting: number): number {
   return Math.max(RETRY_MS, waiting);
 }

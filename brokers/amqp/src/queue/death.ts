@@ -12,12 +12,15 @@ export interface DeadLetter {
   readonly targets: readonly DeadLetterTarget[];
 }
 
-/** Undefined when the queue has no dead-letter exchange. @throws ACCESS_REFUSED */
+/**
+ * Builds and routes the dead letter. Returns undefined if the queue has no dead-letter exchange.
+ * @throws ACCESS_REFUSED
+ */
 export function* deadLetterOf(
   message: Message,
   reason: DeathReason,
   { identity, rules }: { readonly identity: QueueIdentity; readonly rules: QueueRules },
-  surroundings: TopologyCallbacks,
+  topology: TopologyCallbacks,
   nowMs: number,
 ): Steps<DeadLetter | undefined> {
   const { deadLetterExchange: exchange, deadLetterRoutingKey } = rules;
@@ -26,11 +29,11 @@ export function* deadLetterOf(
   const headers = new Map(properties.headers);
   const before = headers.get('x-death');
   const deaths = before?.type === 'A' ? before.value.flatMap((each) => (each.type === 'F' ? [each.value] : [])) : [];
-  const same = deaths.find((each) => textIn(each.get('queue')) === identity.name && reasonOf(each) === reason);
+  const previousDeath = deaths.find((each) => textIn(each.get('queue')) === identity.name && reasonOf(each) === reason);
   const copies = headers.get('CC');
   const keys = [text(message.routingKey), ...(copies?.type === 'A' ? copies.value : [])];
   const death = new Map<string, FieldValue>(
-    same ?? [
+    previousDeath ?? [
       ['count', { type: 'l', value: 0n }],
       ['reason', text(reason)],
       ['queue', text(identity.name)],
@@ -41,7 +44,7 @@ export function* deadLetterOf(
     ],
   );
   death.set('count', { type: 'l', value: BigInt.asIntN(64, BigInt(integerIn(death.get('count')) ?? 0) + 1n) });
-  const history = [death, ...deaths.filter((each) => each !== same)];
+  const history = [death, ...deaths.filter((each) => each !== previousDeath)];
   headers.set('x-death', { type: 'A', value: history.map((value) => ({ type: 'F', value })) });
   for (const which of before === undefined ? ['first', 'last'] : ['last']) {
     headers.set(`x-${which}-death-exchange`, text(message.exchange));
@@ -51,9 +54,7 @@ export function* deadLetterOf(
   if (deadLetterRoutingKey !== undefined) headers.delete('CC');
   const routingKey = deadLetterRoutingKey ?? message.routingKey;
   const letter = { ...message, exchange, routingKey, properties: { ...properties, headers } };
-  const targets = (yield* surroundings.route(identity, letter)).filter(
-    ({ identity }) => !isCycle(history, identity.name),
-  );
+  const targets = (yield* topology.route(identity, letter)).filter(({ identity }) => !isCycle(history, identity.name));
   return { message: letter, targets };
 }
 

@@ -14,13 +14,16 @@ import type { QueueSpec } from './spec.ts';
 import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 
 /** Messages that all queues together handle in one event loop turn before they check their time budget. */
-const FREE_STEPS = 1024;
+const STEPS_PER_BUDGET_CHECK = 1024;
 /**
  * If a consumer is already waiting, a message that expired on its way through the log is still delivered, up to this
  * long after its expiry.
  */
-const GRACE_MS = 1000;
-/** How long a count waits for dropping to finish. Under load it may never finish. */
+const EXPIRY_GRACE_MS = 1000;
+/**
+ * How long a request for the queue's counts waits for expired and overflowing messages to be dropped. Under load,
+ * dropping may never finish.
+ */
 const DROP_TIMEOUT_MS = 250;
 /** Bounds how long a jump of the wall clock goes unnoticed. */
 const MAX_SLEEP_MS = 60_000;
@@ -55,7 +58,10 @@ export class QueueDispatcher {
   #paused: Promise<void> | undefined;
   #isScheduled = false;
   #isWorking = false;
-  /** What its last consumer gives back ends with the queue, and pushes out no dead letters. */
+  /**
+   * Set during auto-deletion. Messages requeued by the last consumer are deleted with the queue, and must not cause an
+   * overflow that dead-letters other messages.
+   */
   #isBeingDeleted = false;
   #isStopped = false;
 
@@ -76,7 +82,7 @@ export class QueueDispatcher {
   /** The ready messages known so far. */
   get ready(): { readonly count: number; readonly bytes: number } {
     const sum = { count: 0, bytes: 0 };
-    for (const { count, bytes } of this.backing.lines) {
+    for (const { count, bytes } of this.backing.readyLists) {
       sum.count += count;
       sum.bytes += bytes;
     }
@@ -118,22 +124,22 @@ export class QueueDispatcher {
     for (;;) {
       this.backing.demand();
       await this.settled();
-      const line = this.#nextReadyList();
+      const readyList = this.#nextReadyList();
       // other consumers took the messages that were in memory
-      if (line === undefined && this.backing.lines.some(({ isStarved }) => isStarved)) continue;
-      if (line !== undefined && this.backing.isFull && !line.hasReturned)
+      if (readyList === undefined && this.backing.readyLists.some(({ isStarved }) => isStarved)) continue;
+      if (readyList !== undefined && this.backing.isFull && !readyList.hasReturned)
         throw new AmqpError(
           'PRECONDITION_FAILED',
           `queue '${this.#spec.identity.name}' has too many unacknowledged messages`,
         );
       // the first message has expired and is waiting to be dead-lettered
-      if ((line?.first?.expiresAt ?? 0) <= this.#shared.clock.wall()) return undefined;
-      const item = line?.shift();
+      if ((readyList?.first?.expiresAt ?? 0) <= this.#shared.clock.wall()) return undefined;
+      const item = readyList?.shift();
       this.#schedule();
       if (item === undefined) return undefined;
       const delivery = this.#createDelivery(item, noAck);
       // exclude expired messages behind it from the count. A failed read must not lose the message already taken
-      if (line?.isStarved) await this.settled().catch(() => {});
+      if (readyList?.isStarved) await this.settled().catch(() => {});
       else this.work();
       return { delivery, left: this.ready.count };
     }
@@ -143,14 +149,14 @@ export class QueueDispatcher {
   async consume(consumer: Consumer): Promise<{ pump(): void; cancel(isReplaced?: boolean): Promise<void> }> {
     await this.backing.sync(false);
     if (this.#isStopped) throw queueMovedError(this.#spec);
-    const seat = this.#consumers.add(consumer);
+    const entry = this.#consumers.add(consumer);
     return {
       pump: () => {
-        seat.isStarted = true;
+        entry.isStarted = true;
         this.#schedule();
       },
       cancel: async (isReplaced) => {
-        if (!this.#consumers.delete(seat) || this.#isStopped) return;
+        if (!this.#consumers.delete(entry) || this.#isStopped) return;
         this.renew();
         this.#schedule();
         if (this.#consumers.size > 0 || !this.#spec.identity.autoDelete || isReplaced === true) return;
@@ -195,41 +201,43 @@ export class QueueDispatcher {
     for (let steps = 1; !this.#isStopped && this.#paused === undefined && this.#step(now); steps++)
       // a queue with a single message to deliver never waits for busy ones
       if (steps > 1)
-        this.#paused = this.#shared.budget.step(FREE_STEPS)?.then(() => {
+        this.#paused = this.#shared.budget.step(STEPS_PER_BUDGET_CHECK)?.then(() => {
           this.#paused = undefined;
           this.work();
         });
     if (this.#isStopped) return;
     let dueAt = NEVER;
     if (!backing.hasDeadLetterBacklog)
-      for (const { first } of backing.lines) dueAt = Math.min(dueAt, first?.expiresAt ?? NEVER);
+      for (const { first } of backing.readyLists) dueAt = Math.min(dueAt, first?.expiresAt ?? NEVER);
     const isWaiting = this.#consumers.next(false) !== undefined && !backing.isFull;
     this.#waitingSince = isWaiting ? Math.min(this.#waitingSince, now) : NEVER;
     backing.refill(this.#consumers.size > 0);
-    this.#wakeIn(Math.min(dueAt - now, this.#unusedIn()));
+    this.#wakeIn(Math.min(dueAt - now, this.#msUntilQueueExpiry()));
   }
 
   /** @returns false when there was nothing to do */
   #step(now: number): boolean {
     const { backing } = this;
-    const line = this.#nextReadyList();
-    const item = line?.first;
-    if (line !== undefined && item !== undefined) {
-      const isAwaited = item.timestamp >= this.#waitingSince && item.returns === 0 && now < item.expiresAt + GRACE_MS;
-      const mayLeave = (item.expiresAt > now || isAwaited) && (line.hasReturned || !backing.isFull);
-      const consumer = mayLeave ? this.#consumers.next(true) : undefined;
+    const readyList = this.#nextReadyList();
+    const item = readyList?.first;
+    if (readyList !== undefined && item !== undefined) {
+      const isAwaited =
+        item.timestamp >= this.#waitingSince && item.returns === 0 && now < item.expiresAt + EXPIRY_GRACE_MS;
+      const isDeliverable = (item.expiresAt > now || isAwaited) && (readyList.hasReturned || !backing.isFull);
+      const consumer = isDeliverable ? this.#consumers.next(true) : undefined;
       if (consumer !== undefined) {
-        line.shift();
+        readyList.shift();
         consumer.deliver(this.#createDelivery(item, consumer.noAck));
         return true;
       }
     }
     if (backing.hasDeadLetterBacklog) return false;
-    for (const each of backing.lines) if ((each.first?.expiresAt ?? NEVER) <= now) return this.#drop(each, 'expired');
+    for (const each of backing.readyLists)
+      if ((each.first?.expiresAt ?? NEVER) <= now) return this.#drop(each, 'expired');
     const { overflow, maxLength, maxBytes } = this.#spec.rules;
-    if (line === undefined || overflow !== 'drop-head' || this.#isBeingDeleted) return false;
+    if (readyList === undefined || overflow !== 'drop-head' || this.#isBeingDeleted) return false;
     const { count, bytes } = this.ready;
-    return (count > maxLength || bytes > maxBytes) && this.#drop(line, 'maxlen');
+    return (count > maxLength || bytes > maxBytes) && this.#drop(readyList, 'maxlen');
   }
 
   /**
@@ -237,21 +245,21 @@ export class QueueDispatcher {
    * the next message may not be in memory yet.
    */
   #nextReadyList(): ReadyList | undefined {
-    const { lines } = this.backing;
+    const { readyLists: lines } = this.backing;
     const hasPriorities = this.#spec.rules.maxPriority > 0;
     let oldest: ReadyList | undefined;
     for (let at = lines.length - 1; at >= 0; at--) {
-      const line = lines[at];
-      const first = line?.first;
-      if (hasPriorities && first !== undefined) return line;
-      if (hasPriorities && line?.isStarved) return undefined;
-      if (first !== undefined && first.timestamp <= (oldest?.first?.timestamp ?? NEVER)) oldest = line;
+      const readyList = lines[at];
+      const first = readyList?.first;
+      if (hasPriorities && first !== undefined) return readyList;
+      if (hasPriorities && readyList?.isStarved) return undefined;
+      if (first !== undefined && first.timestamp <= (oldest?.first?.timestamp ?? NEVER)) oldest = readyList;
     }
     return oldest;
   }
 
-  #drop(line: ReadyList, reason: 'expired' | 'maxlen'): true {
-    const item = line.shift();
+  #drop(readyList: ReadyList, reason: 'expired' | 'maxlen'): true {
+    const item = readyList.shift();
     if (item !== undefined) this.backing.deadLetter(item, reason);
     this.#dropped++;
     return true;
@@ -270,19 +278,19 @@ export class QueueDispatcher {
     this.#schedule();
     if (outcome === 'ack') backing.finished(item);
     else if (outcome === 'reject') backing.deadLetter(item, 'rejected');
-    else if (outcome === 'unsent') backing.lines[item.line]?.putBack(item);
+    else if (outcome === 'unsent') backing.readyLists[item.listIndex]?.requeue(item);
     else if (item.returns >= Math.min(this.#spec.rules.deliveryLimit, backing.returnLimit))
       backing.deadLetter(item, 'delivery_limit');
     else {
       item.isRedelivered = true;
       item.returns++;
       backing.returned(item);
-      backing.lines[item.line]?.putBack(item);
+      backing.readyLists[item.listIndex]?.requeue(item);
     }
   };
 
   /** Milliseconds until `x-expires` deletes the queue. */
-  #unusedIn(): number {
+  #msUntilQueueExpiry(): number {
     const { expiresMs } = this.#spec.rules;
     if (expiresMs === NEVER || this.#consumers.size > 0) return NEVER;
     return this.#usedAt + expiresMs - this.#shared.clock.monotonic();
@@ -297,7 +305,7 @@ export class QueueDispatcher {
     this.#wakeAt = clock.monotonic() + sleepMs;
     this.#timer = clock.timer(sleepMs, () => {
       this.#wakeAt = NEVER;
-      if (this.#unusedIn() <= 0) {
+      if (this.#msUntilQueueExpiry() <= 0) {
         // if the deletion fails, it is retried after another expiry period
         this.renew();
         void this.#deleteUnused();
@@ -307,7 +315,7 @@ export class QueueDispatcher {
   }
 
   async #deleteUnused(): Promise<void> {
-    const { surroundings, logger } = this.#shared;
+    const { topology: surroundings, logger } = this.#shared;
     const { identity } = this.#spec;
     await surroundings.unused(identity).catch((err: unknown) => {
       logger.warn({ err, queue: identity.name }, 'failed to delete an unused queue');

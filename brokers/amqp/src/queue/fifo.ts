@@ -1,27 +1,27 @@
 /** A FIFO queue with constant-time operations. `Array.shift` moves all remaining elements of a long array. */
 export class Fifo<T> {
-  #all: (T | undefined)[] = [];
-  #at = 0;
+  #items: (T | undefined)[] = [];
+  #head = 0;
 
   get size(): number {
-    return this.#all.length - this.#at;
+    return this.#items.length - this.#head;
   }
 
   get first(): T | undefined {
-    return this.#all[this.#at];
+    return this.#items[this.#head];
   }
 
-  push(one: T): void {
-    this.#all.push(one);
+  push(item: T): void {
+    this.#items.push(item);
   }
 
   shift(): T | undefined {
     if (this.size === 0) return undefined;
-    const first = this.#all[this.#at];
-    this.#all[this.#at++] = undefined;
-    if (this.#at >= 64 && this.#at >= this.size) {
-      this.#all = this.#all.slice(this.#at);
-      this.#at = 0;
+    const first = this.#items[this.#head];
+    this.#items[this.#head++] = undefined;
+    if (this.#head >= 64 && this.#head >= this.size) {
+      this.#items = this.#items.slice(this.#head);
+      this.#head = 0;
     }
     return first;
   }

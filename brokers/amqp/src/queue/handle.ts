@@ -33,10 +33,10 @@ const MAX_RETRY_MS = 500;
 /** How often a relay checks that its target node still owns the queue. */
 const POLL_INTERVAL_MS = 500;
 
-interface Attached {
+interface AttachedConsumer {
   readonly consumer: Consumer;
   isStarted: boolean;
-  /** Undefined while it waits for the next server. */
+  /** Undefined while the consumer waits to be reattached to the queue's next server. */
   subscription: Subscription | undefined;
 }
 
@@ -45,10 +45,10 @@ export class QueueHandle implements StoredQueue {
   readonly consumerTimeoutMs: number | undefined;
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  readonly #closed: (stopped: Promise<void>) => void;
+  readonly #onClosed: (stopped: Promise<void>) => void;
   readonly #writer: LogWriter | undefined;
   readonly #inFlight = new InFlight(() => this.#shared.losses.refused(this.#spec.identity));
-  readonly #attached = new Set<Attached>();
+  readonly #attached = new Set<AttachedConsumer>();
   #topic: Topic | undefined;
   #unfollow: (() => void) | undefined;
   #unguard: (() => void) | undefined;
@@ -62,7 +62,7 @@ export class QueueHandle implements StoredQueue {
     const { identity } = spec;
     this.#shared = shared;
     this.#spec = spec;
-    this.#closed = closed;
+    this.#onClosed = closed;
     this.consumerTimeoutMs = consumerTimeoutIn(identity.arguments);
     this.topicName = identity.node === undefined ? topicNameOf(identity.vhost, identity.name) : '';
     if (identity.node === undefined) this.#writer = new LogWriter(shared, spec);
@@ -109,9 +109,9 @@ export class QueueHandle implements StoredQueue {
       : refusesWhenFull(this.#spec.rules)
         ? this.#resolveServer()
         : (this.#writer ?? this.#resolveServer());
-    const own = this.#inFlight.add(sink, token);
-    if (target === undefined) return void this.#inFlight.published(own, 'refused');
-    return target.enqueue(message, this.#inFlight, own);
+    const inFlightToken = this.#inFlight.add(sink, token);
+    if (target === undefined) return void this.#inFlight.published(inFlightToken, 'refused');
+    return target.enqueue(message, this.#inFlight, inFlightToken);
   }
 
   recordOf(message: Message): { readonly shard: number; readonly record: RecordToWrite } {
@@ -143,7 +143,7 @@ export class QueueHandle implements StoredQueue {
         'PRECONDITION_FAILED',
         `invalid arg 'x-stream-offset' for queue '${this.#spec.identity.name}': only a stream has offsets`,
       );
-    const attached: Attached = { consumer, isStarted: false, subscription: undefined };
+    const attached: AttachedConsumer = { consumer, isStarted: false, subscription: undefined };
     await this.#call((server) => this.#attach(attached, server, true));
     return {
       pump: () => {
@@ -171,7 +171,7 @@ export class QueueHandle implements StoredQueue {
     this.#attached.clear();
     this.#unfollow?.();
     this.#setServer(undefined);
-    this.#closed(this.#stopping.then(() => {}));
+    this.#onClosed(this.#stopping.then(() => {}));
   }
 
   #guard(topic: Topic | undefined): void {
@@ -182,7 +182,10 @@ export class QueueHandle implements StoredQueue {
     this.#unguard = this.#shared.storage.guardAppends?.(topic, guard);
   }
 
-  /** Unlike {@link counts} it does not wait for messages in flight, which wait for the guard. */
+  /**
+   * Unlike {@link counts}, this does not wait for messages in flight, because they are themselves waiting for the
+   * guard.
+   */
   async #countsForGuard(): Promise<QueueCounts> {
     const { id, name } = this.#spec.identity;
     try {
@@ -262,7 +265,7 @@ export class QueueHandle implements StoredQueue {
     throw new AmqpError('NOT_FOUND', `no ${where}`);
   }
 
-  async #attach(attached: Attached, server: QueueServer, isNew = false): Promise<void> {
+  async #attach(attached: AttachedConsumer, server: QueueServer, isNew = false): Promise<void> {
     const subscription = await server.consume(attached.consumer);
     if (this.#server !== server) throw new QueueMovedError('it has moved');
     attached.subscription = subscription;
@@ -273,7 +276,8 @@ export class QueueHandle implements StoredQueue {
   async #reattach(): Promise<void> {
     if (this.#isAttaching) return;
     this.#isAttaching = true;
-    const next = (): Attached | undefined => [...this.#attached].find(({ subscription }) => subscription === undefined);
+    const next = (): AttachedConsumer | undefined =>
+      [...this.#attached].find(({ subscription }) => subscription === undefined);
     const backoff = new Backoff(RETRY_MS, MAX_RETRY_MS);
     while (next() !== undefined) {
       await sleep({ clock: this.#shared.clock }, backoff.next());
@@ -286,7 +290,7 @@ export class QueueHandle implements StoredQueue {
     this.#isAttaching = false;
   }
 
-  async #attachOne(attached: Attached, server: QueueServer): Promise<void> {
+  async #attachOne(attached: AttachedConsumer, server: QueueServer): Promise<void> {
     try {
       await this.#attach(attached, server);
       if (!this.#attached.has(attached)) await attached.subscription?.cancel();

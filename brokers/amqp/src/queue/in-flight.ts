@@ -3,7 +3,7 @@ import type { PublishSink } from '../model/port.ts';
 /** Messages that this node has published to a queue and whose outcome is not known yet. */
 export class InFlight implements PublishSink {
   /** Oldest first. */
-  readonly #open = new Map<number, { readonly sink: PublishSink; readonly token: number }>();
+  readonly #pending = new Map<number, { readonly sink: PublishSink; readonly token: number }>();
   #waiting: { readonly last: number; left: number; resolve(): void }[] = [];
   #last = 0;
   readonly #onRefused: () => void;
@@ -14,23 +14,23 @@ export class InFlight implements PublishSink {
 
   /** @returns the token with which to report the outcome to this sink */
   add(sink: PublishSink, token: number): number {
-    this.#open.set(++this.#last, { sink, token });
+    this.#pending.set(++this.#last, { sink, token });
     return this.#last;
   }
 
-  published(own: number, outcome: Parameters<PublishSink['published']>[1]): void {
-    const open = this.#open.get(own);
-    this.#open.delete(own);
+  published(inFlightToken: number, outcome: Parameters<PublishSink['published']>[1]): void {
+    const open = this.#pending.get(inFlightToken);
+    this.#pending.delete(inFlightToken);
     if (outcome === 'refused') this.#onRefused();
     open?.sink.published(open.token, outcome);
     if (this.#waiting.length === 0) return;
-    for (const waiter of this.#waiting) if (own <= waiter.last && --waiter.left === 0) waiter.resolve();
+    for (const waiter of this.#waiting) if (inFlightToken <= waiter.last && --waiter.left === 0) waiter.resolve();
     this.#waiting = this.#waiting.filter(({ left }) => left > 0);
   }
 
   /** Resolves when all messages currently in flight are settled. */
   settled(): Promise<void> | undefined {
-    if (this.#open.size === 0) return undefined;
-    return new Promise((resolve) => this.#waiting.push({ last: this.#last, left: this.#open.size, resolve }));
+    if (this.#pending.size === 0) return undefined;
+    return new Promise((resolve) => this.#waiting.push({ last: this.#last, left: this.#pending.size, resolve }));
   }
 }

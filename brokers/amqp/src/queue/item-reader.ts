@@ -2,7 +2,7 @@ import { recordOf } from '@robustmq/broker-common';
 import { expiresAt, type RecordCursor, type RecordHeader, type Shard, type StoredRecord } from '@robustmq/core';
 import { type Message, tableSizeInMemory } from '../model/message.ts';
 import { toMessage } from '../record/record.ts';
-import { ITEM_BYTES, type Item } from './ready-list.ts';
+import { ITEM_OVERHEAD_BYTES, type Item } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
@@ -32,7 +32,7 @@ export class ItemReader {
     if (value === null || cursor.hasKey) return this.ofRecord(recordOf(cursor));
     // the headers follow the value
     const from = value.byteOffset - bytes.byteOffset + value.length;
-    if (this.#last === undefined || !isSame(this.#last.stored, bytes, from, end))
+    if (this.#last === undefined || !equalsRange(this.#last.stored, bytes, from, end))
       this.#last = { stored: bytes.subarray(from, end), envelope: this.#envelopeOf(recordOf(cursor)) };
     return this.#itemOf(this.#last.envelope, cursor, value);
   }
@@ -46,7 +46,7 @@ export class ItemReader {
     const message = toMessage(record, this.#spec.identity.name);
     let bytes = record.key?.length ?? 0;
     for (const { key, value } of record.headers) bytes += key.length + (value?.length ?? 0);
-    const weight = ITEM_BYTES + Math.max(bytes, tableSizeInMemory(message.properties.headers));
+    const weight = ITEM_OVERHEAD_BYTES + Math.max(bytes, tableSizeInMemory(message.properties.headers));
     return { message, headers: record.headers, weight };
   }
 
@@ -55,22 +55,22 @@ export class ItemReader {
     { offset, timestamp }: Pick<StoredRecord, 'offset' | 'timestamp'>,
     body: Uint8Array,
   ): Item {
-    const byQueue = timestamp < 0 ? NEVER : timestamp + this.#spec.rules.messageTtlMs;
+    const queueExpiresAt = timestamp < 0 ? NEVER : timestamp + this.#spec.rules.messageTtlMs;
     return {
-      line: this.#shard.index,
+      listIndex: this.#shard.index,
       offset,
       message: { ...message, body },
       weight: weight + body.length,
       timestamp,
       // the topic's messageTtlMs applies only to its other readers
-      expiresAt: Math.min(expiresAt({ timestamp, headers }, undefined), byQueue),
+      expiresAt: Math.min(expiresAt({ timestamp, headers }, undefined), queueExpiresAt),
       returns: 0,
       isRedelivered: false,
     };
   }
 }
 
-function isSame(known: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
+function equalsRange(known: Uint8Array, bytes: Uint8Array, from: number, to: number): boolean {
   if (known.length !== to - from) return false;
   for (let at = 0; at < known.length; at++) if (known[at] !== bytes[from + at]) return false;
   return true;

@@ -5,8 +5,9 @@ import { claim, isClaimedBy } from './topic-claim.ts';
 const RETRY_MS = 1000;
 
 /**
- * Claims the topics of queues that an earlier release declared, and topics that were created again under a queue. One
- * at a time, since after an upgrade every queue needs a commit to Meta.
+ * Claims topics that were not claimed at declaration: those of queues declared by an earlier release, and those deleted
+ * and recreated while their queue existed. Claims run one at a time, because after an upgrade every queue needs a
+ * commit to Meta.
  */
 export class LateClaims {
   readonly #ctx: Pick<BrokerContext, 'storage' | 'clock' | 'logger'>;
@@ -16,7 +17,10 @@ export class LateClaims {
     this.#ctx = ctx;
   }
 
-  /** Retries while `isOpen`, which is false once the queue is deleted or the node stops. */
+  /**
+   * Claims the topic unless it is already claimed. Retries while `isOpen` returns true, that is, until the queue is
+   * deleted or the node stops.
+   */
   ensure(topic: Topic, spec: QueueSpec, isOpen: () => boolean): void {
     const { storage, clock, logger } = this.#ctx;
     if (isClaimedBy(topic, spec.identity)) return;

@@ -29,8 +29,8 @@ const MAX_UNFINISHED_WEIGHT = 256 * 1024 * 1024;
  */
 const MAX_NODE_WEIGHT = 1024 * 1024 * 1024;
 const MIN_QUEUE_WEIGHT = 256 * 1024;
-/** A message held for this long is copied out of the shared read buffer. */
-const COPY_MS = 1000;
+/** A message that stays unfinished for this long is copied out of the shared read buffer. */
+const COPY_AFTER_MS = 1000;
 /** Read-ahead is discarded when no message has left the queue for this long. */
 const IDLE_MS = 10_000;
 /** How often an idle queue checks whether its topic has gained shards. */
@@ -46,7 +46,7 @@ interface Task {
 }
 
 export class LogBacking implements Backing {
-  readonly lines: LogReadyList[] = [];
+  readonly readyLists: LogReadyList[] = [];
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
   readonly #firstShard: Shard;
@@ -59,14 +59,14 @@ export class LogBacking implements Backing {
   #tasks: Task[] = [];
   /** The dispatcher epoch, and for each shard the first offset that no earlier dispatcher can have delivered. */
   #epoch: { readonly number: number; untouched(shard: number): number } | undefined;
-  #isWanted = false;
-  #accounted = 0;
+  #hasConsumers = false;
+  #reportedWeight = 0;
   #copiedAt = 0;
   #activeAt = -NEVER;
   /** Ends the loop's wait. */
   #wake: (() => void) | undefined;
   #watching: AbortController | undefined;
-  /** When the last wait began, and the sum of its positions. */
+  /** When the last wait for new records began, and the sum of the offsets that it waited at. */
   #watched = { at: 0, tails: -1 };
   /** A shard may have records that its ready list does not know of. */
   #mayHaveNewRecords = false;
@@ -78,14 +78,14 @@ export class LogBacking implements Backing {
     this.#firstShard = shared.storage.shard(topic, 0);
     this.#ownership = new Ownership(this.#firstShard, shared.clock);
     this.#writer = writer;
-    this.#progressWriter = new ProgressWriter(shared, spec, this.lines, () => this.#changed());
+    this.#progressWriter = new ProgressWriter(shared, spec, this.readyLists, () => this.#changed());
     this.#isLimited = Math.min(spec.rules.maxLength, spec.rules.maxBytes) < NEVER;
   }
 
   get isFull(): boolean {
     let count = 0;
     let weight = 0;
-    for (const line of this.lines) {
+    for (const line of this.readyLists) {
       count += line.unfinished.size;
       weight += line.unfinishedWeight;
     }
@@ -117,17 +117,17 @@ export class LogBacking implements Backing {
   }
 
   refill(isWanted: boolean): void {
-    this.#isWanted = isWanted;
-    this.#account(this.lines.reduce((sum, line) => sum + line.unfinishedWeight, 0));
-    if (this.lines.some((line) => line.wantsMore(isWanted))) this.#wake?.();
-    if (!this.lines.some((line) => line.hasChanges)) return;
+    this.#hasConsumers = isWanted;
+    this.#updateNodeWeight(this.readyLists.reduce((sum, line) => sum + line.unfinishedWeight, 0));
+    if (this.readyLists.some((line) => line.wantsMore(isWanted))) this.#wake?.();
+    if (!this.readyLists.some((line) => line.hasChanges)) return;
     this.#activeAt = this.#shared.clock.monotonic();
     this.#progressWriter.soon();
   }
 
   demand(): void {
     this.#activeAt = this.#shared.clock.monotonic();
-    for (const line of this.lines) line.isHeadOnDisk = false;
+    for (const line of this.readyLists) line.isHeadOnDisk = false;
   }
 
   sync(isCounted: boolean): Promise<void> {
@@ -135,15 +135,15 @@ export class LogBacking implements Backing {
   }
 
   returned(item: Item): void {
-    this.lines[item.line]?.returned(item);
+    this.readyLists[item.listIndex]?.returned(item);
   }
 
   finished(item: Item): void {
-    this.lines[item.line]?.finish(item);
+    this.readyLists[item.listIndex]?.finish(item);
   }
 
   deadLetter(item: Item, reason: DeathReason): void {
-    const line = this.lines[item.line];
+    const line = this.readyLists[item.listIndex];
     const hasFailed = reason === 'rejected' || reason === 'delivery_limit';
     if (this.#spec.rules.deadLetterExchange !== undefined) this.#progressWriter.deadLetter(item, reason);
     else if (!hasFailed || deadLetterTopicOf(this.#firstShard.topic) === undefined) {
@@ -153,7 +153,7 @@ export class LogBacking implements Backing {
   }
 
   async purge(): Promise<number> {
-    const count = await this.#runTask(true, () => this.lines.reduce((sum, line) => sum + line.purge(), 0));
+    const count = await this.#runTask(true, () => this.readyLists.reduce((sum, line) => sum + line.purge(), 0));
     await this.#progressWriter.stored();
     return count;
   }
@@ -164,7 +164,7 @@ export class LogBacking implements Backing {
 
   stop(): Promise<void> {
     this.#isStopped = true;
-    this.#account(0);
+    this.#updateNodeWeight(0);
     this.#watching?.abort();
     this.#wake?.();
     for (const task of this.#tasks.splice(0)) task.failed(queueMovedError(this.#spec));
@@ -174,13 +174,13 @@ export class LogBacking implements Backing {
   /** Ends the dispatcher epoch, so that the next dispatcher does not flag the backlog as redelivered. */
   #endEpoch(): Promise<void> | undefined {
     if (this.#epoch === undefined) return undefined;
-    const turn = { number: this.#epoch.number, untouched: this.lines.map(({ untouched }) => untouched) };
+    const turn = { number: this.#epoch.number, untouched: this.readyLists.map(({ untouched }) => untouched) };
     return progressOf(this.#shared, this.#spec.identity).endEpoch(this.#firstShard.topic, turn);
   }
 
-  #account(weight: number): void {
-    this.#shared.unfinished.weight += weight - this.#accounted;
-    this.#accounted = weight;
+  #updateNodeWeight(weight: number): void {
+    this.#shared.unfinished.weight += weight - this.#reportedWeight;
+    this.#reportedWeight = weight;
   }
 
   #runTask<Result>(isCounted: boolean, run: () => Result): Promise<Result> {
@@ -191,7 +191,7 @@ export class LogBacking implements Backing {
     });
   }
 
-  /** Never rejects. */
+  /** The read loop. Never rejects. */
   async #run(): Promise<void> {
     const { clock, logger } = this.#shared;
     const pace = new Pace(clock);
@@ -216,25 +216,25 @@ export class LogBacking implements Backing {
 
   async #round(tasks: readonly Task[], pace: Pace): Promise<void> {
     const { clock } = this.#shared;
-    while (this.lines.length < this.#firstShard.topic.shards && !this.#isStopped) await this.#addReadyList();
-    if (clock.monotonic() - this.#copiedAt >= COPY_MS) {
+    while (this.readyLists.length < this.#firstShard.topic.shards && !this.#isStopped) await this.#addReadyList();
+    if (clock.monotonic() - this.#copiedAt >= COPY_AFTER_MS) {
       this.#copiedAt = clock.monotonic();
-      for (const line of this.lines) line.copyOld();
+      for (const line of this.readyLists) line.copyOld();
     }
     if (this.#mayHaveNewRecords || tasks.length > 0) {
       this.#mayHaveNewRecords = false;
-      const offsets = await Promise.all(this.lines.map(({ shard }) => shard.offsets()));
-      for (const [at, line] of this.lines.entries()) line.end = Math.max(line.end, offsets[at]?.lastStable ?? 0);
+      const offsets = await Promise.all(this.readyLists.map(({ shard }) => shard.offsets()));
+      for (const [at, line] of this.readyLists.entries()) line.end = Math.max(line.end, offsets[at]?.lastStable ?? 0);
     }
     const isCounted = this.#isLimited || tasks.some((task) => task.isCounted);
     // counting a long queue takes a while, so consumers are served meanwhile
-    const ends = this.lines.map(({ end }) => end);
+    const ends = this.readyLists.map(({ end }) => end);
     for (let isBehind = true; isBehind && !this.#isStopped; ) {
       isBehind = false;
-      const isBusy = this.#isWanted || clock.monotonic() - this.#activeAt < IDLE_MS;
-      for (const [at, line] of this.lines.entries()) {
+      const isBusy = this.#hasConsumers || clock.monotonic() - this.#activeAt < IDLE_MS;
+      for (const [at, line] of this.readyLists.entries()) {
         if (!isBusy) line.shrink();
-        if (line.wantsMore(this.#isWanted)) await line.fill(isBusy, this.#isLimited);
+        if (line.wantsMore(this.#hasConsumers)) await line.fill(isBusy, this.#isLimited);
         if (isCounted && !line.isCountedTo(ends[at] ?? 0)) await line.countMore();
         isBehind ||= isCounted && !line.isCountedTo(ends[at] ?? 0);
       }
@@ -250,7 +250,7 @@ export class LogBacking implements Backing {
     const { storage, clock } = this.#shared;
     const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    const line = new LogReadyList(storage.shard(topic, this.lines.length), this.#spec, this.#ownership);
+    const line = new LogReadyList(storage.shard(topic, this.readyLists.length), this.#spec, this.#ownership);
     this.#epoch ??= await this.#beginEpoch();
     let stored = await progress.resume(line.shard);
     if (stored === null) throw queueMovedError(this.#spec);
@@ -262,7 +262,7 @@ export class LogBacking implements Backing {
       stored = { floor, next: floor, unfinished: [] };
     }
     await line.resume(stored, this.#epoch.untouched(line.shard.index), clock);
-    this.lines.push(line);
+    this.readyLists.push(line);
     this.#watching?.abort();
   }
 
@@ -282,8 +282,8 @@ export class LogBacking implements Backing {
 
   #hasWork(): boolean {
     if (this.#isStopped || this.#mayHaveNewRecords || this.#tasks.length > 0) return true;
-    return this.lines.some(
-      (line) => line.wantsMore(this.#isWanted) || (this.#isLimited && !line.isCountedTo(line.end)),
+    return this.readyLists.some(
+      (line) => line.wantsMore(this.#hasConsumers) || (this.#isLimited && !line.isCountedTo(line.end)),
     );
   }
 
@@ -292,12 +292,12 @@ export class LogBacking implements Backing {
     if (this.#watching === undefined) {
       const watching = new AbortController();
       this.#watching = watching;
-      const over = (): void => {
+      const onWaitEnded = (): void => {
         this.#watching = undefined;
         this.#mayHaveNewRecords = true;
         this.#wake?.();
       };
-      this.#watch(watching.signal).then(over, over);
+      this.#watch(watching.signal).then(onWaitEnded, onWaitEnded);
     }
     return new Promise((resolve) => {
       this.#wake = () => {
@@ -309,7 +309,7 @@ export class LogBacking implements Backing {
 
   async #watch(signal: AbortSignal): Promise<void> {
     const { storage, clock } = this.#shared;
-    const positions = this.lines.map(({ shard, tail }) => ({ shard, from: tail, isolation: 'stable' as const }));
+    const positions = this.readyLists.map(({ shard, tail }) => ({ shard, from: tail, isolation: 'stable' as const }));
     const now = clock.monotonic();
     const before = this.#watched;
     this.#watched = { at: now, tails: positions.reduce((sum, { from }) => sum + from, 0) };

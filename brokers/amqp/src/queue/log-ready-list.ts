@@ -20,7 +20,7 @@ import type { QueueSpec } from './spec.ts';
 const READ_BYTES = 256 * 1024;
 const COUNT_BYTES = 1024 * 1024;
 /** The read-ahead target. One read may add as much again, and a compressed batch adds at most `MAX_READ_WEIGHT`. */
-const AHEAD_WEIGHT = 1024 * 1024;
+const READ_AHEAD_WEIGHT = 1024 * 1024;
 const MAX_READ_WEIGHT = 8 * 1024 * 1024;
 /** An idle queue does not keep a larger first message in memory, unless it may have to drop it. */
 const MAX_IDLE_WEIGHT = 64 * 1024;
@@ -34,7 +34,10 @@ export class LogReadyList extends ReadyList {
   /** Messages that were taken from the list and are not finished, by offset, and their total weight. */
   readonly unfinished: Map<number, Item> = new Map();
   unfinishedWeight = 0;
-  /** The first message is large, and is not read again until a client asks for it. */
+  /**
+   * Set when the first message is too large to keep in memory while the queue is idle. It is not read again until a
+   * client asks for it.
+   */
   isHeadOnDisk = false;
   readonly #spec: QueueSpec;
   readonly #ownership: Ownership;
@@ -52,9 +55,9 @@ export class LogReadyList extends ReadyList {
    */
   #copiedTo = 0;
   #agedTo = 0;
-  /** The highest `next` that the log may have. */
+  /** The highest value of `next` that may have been stored in the progress log. */
   #reportedNext = 0;
-  /** Changes not yet reported to the log, by offset. */
+  /** Changes not yet reported to the progress log, by offset. */
   #changes = new Map<number, QueueChange>();
   /**
    * Messages at or above `#reportedNext` that were taken from the list, oldest first. Most are finished before they
@@ -119,14 +122,14 @@ export class LogReadyList extends ReadyList {
         item.returns = returns.get(record.offset) ?? 0;
         item.isRedelivered = true;
         this.#trackUnfinished(item);
-        this.putBack(item);
+        this.requeue(item);
       }
   }
 
   /** Without consumers only the first message is needed, to see when it expires. */
   wantsMore(isWanted: boolean): boolean {
     if (this.isHeadOnDisk && !isWanted) return false;
-    return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && this.#freshWeight < AHEAD_WEIGHT));
+    return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && this.#freshWeight < READ_AHEAD_WEIGHT));
   }
 
   /**
@@ -149,7 +152,7 @@ export class LogReadyList extends ReadyList {
     if (this.isHeadOnDisk) return;
     if (this.shard.index > 0 && items.length > 0 && next > this.#confirmedTo) {
       if (await this.#ownership.confirm()) this.#confirmedTo = Math.max(next, end ?? 0);
-      // a successor may be delivering them
+      // ownership is unconfirmed, so a new owner may be delivering these messages too
       else for (const item of items) item.isRedelivered ||= item.offset >= this.#confirmedTo;
     }
     for (const item of items) {
@@ -157,7 +160,7 @@ export class LogReadyList extends ReadyList {
       this.push(item);
     }
     this.#freshWeight += weight;
-    this.#reached(next, end, this.#readTo);
+    this.#updateEnd(next, end, this.#readTo);
     this.#readTo = next;
     // retention or compaction may have removed some of the counted messages
     if (next >= this.#countedTo || end === undefined) this.#resetCount();
@@ -172,7 +175,7 @@ export class LogReadyList extends ReadyList {
       return true;
     });
     this.#addCounted(count, bytes);
-    this.#reached(next, end, this.#countedTo);
+    this.#updateEnd(next, end, this.#countedTo);
     this.#countedTo = next;
   }
 
@@ -191,7 +194,7 @@ export class LogReadyList extends ReadyList {
   /** Called periodically, so that a few long-held messages do not pin the whole buffers they were read in. */
   copyOld(): void {
     const old = [...this.unfinished.values()].filter(({ offset }) => offset >= this.#copiedTo && offset < this.#agedTo);
-    // while most are held, a copy saves little
+    // copy only if few messages of the range are still unfinished; otherwise copying frees little memory
     if (4 * old.length <= this.#agedTo - this.#copiedTo) {
       for (const item of old) item.message = copyOf(item.message);
       this.#copiedTo = this.#agedTo;
@@ -209,7 +212,10 @@ export class LogReadyList extends ReadyList {
     return count;
   }
 
-  /** Marks the message as finished. With a reason, that takes effect once the topic's dead letter for it is written. */
+  /**
+   * Marks the message as finished. If a reason is given, the message is only stored as finished once it has been
+   * written to the topic's dead-letter topic.
+   */
   finish({ offset, weight, returns }: Item, reason?: 'rejected' | 'released'): void {
     if (!this.unfinished.delete(offset)) return;
     this.unfinishedWeight -= weight;
@@ -221,7 +227,7 @@ export class LogReadyList extends ReadyList {
     if (offset < this.#reportedNext) this.#changes.set(offset, [offset, returns]);
   }
 
-  /** Returns the changes to report to the log. They must be stored before the next call. */
+  /** Returns the changes to report to the progress log. They must be stored before the next call. */
   takeChanges(): QueueAdvance {
     const from = this.#reportedNext;
     const changes = [...this.#changes.values()];
@@ -251,7 +257,7 @@ export class LogReadyList extends ReadyList {
     this.unfinishedWeight += item.weight;
   }
 
-  #reached(next: number, end: number | undefined, from: number): void {
+  #updateEnd(next: number, end: number | undefined, from: number): void {
     // an empty read marks the end, whatever end was known before
     this.end = next === from ? from : Math.max(this.end, next, end ?? 0);
   }

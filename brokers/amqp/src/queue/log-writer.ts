@@ -51,7 +51,9 @@ export class LogWriter {
     const topic = await waitForTopic(clock, TOPIC_WAIT, () => storage.topic(this.#topic));
     for (let pending = this.#waiting.shift(); pending !== undefined; pending = this.#waiting.shift()) {
       if (topic === undefined) pending.sink.published(pending.token, 'refused');
-      else for (let room = this.#write(topic, pending); room; room = this.#write(topic, pending)) await room;
+      else
+        for (let backpressure = this.#write(topic, pending); backpressure; backpressure = this.#write(topic, pending))
+          await backpressure;
     }
     this.#drained = undefined;
   }
@@ -62,8 +64,8 @@ export class LogWriter {
     const shard = shardFor(storage, topic, this.#spec, pending.message);
     const record = this.#recordOf(pending.message, clock.wall());
     const bytes = sizeOf(record);
-    const room = publisher.reserve(shard, bytes);
-    if (room !== undefined) return room;
+    const backpressure = publisher.reserve(shard, bytes);
+    if (backpressure !== undefined) return backpressure;
     let sink = this.#sinks.get(shard.index);
     if (sink?.shard !== shard) {
       sink = new ShardSink(shard);
@@ -90,7 +92,7 @@ export class LogWriter {
   }
 }
 
-/** Relies on a shard completing appends in order. */
+/** Reports append results to publishers. Relies on the shard completing appends in order. */
 class ShardSink {
   readonly shard: Shard;
   readonly pending: Fifo<Pending> = new Fifo<Pending>();

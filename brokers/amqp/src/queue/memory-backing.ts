@@ -8,14 +8,14 @@ import { enqueueDeadLetter, isAccessRefused, MAX_PENDING_DEAD_LETTERS, retryDela
 import { type DeadLetter, type DeathReason, deadLetterOf } from './death.ts';
 import { Fifo } from './fifo.ts';
 import { InFlight } from './in-flight.ts';
-import { ITEM_BYTES, type Item, ReadyList } from './ready-list.ts';
+import { ITEM_OVERHEAD_BYTES, type Item, ReadyList } from './ready-list.ts';
 import { NEVER } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
 /**
  * A queue may hold at most this multiple of the memory that remains free, so one backlog never starves other queues.
  */
-const HELD_PER_FREE_BYTE = 4;
+const MAX_USED_TO_FREE_RATIO = 4;
 
 interface PendingDeadLetter {
   readonly item: Item;
@@ -28,13 +28,16 @@ interface PendingDeadLetter {
  * memory share is refused.
  */
 export class MemoryBacking implements Backing {
-  readonly lines: readonly ReadyList[];
+  readonly readyLists: readonly ReadyList[];
   readonly letters: InFlight = new InFlight();
   readonly isFull = false;
   readonly returnLimit: number = NEVER;
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  /** Messages waiting to be dead-lettered, and those whose dead letters wait for a permission. */
+  /**
+   * Messages waiting to be dead-lettered. Those in `#awaitingRetry` could not be routed, usually for lack of a
+   * permission.
+   */
   readonly #pendingDeadLetters = new Fifo<PendingDeadLetter>();
   readonly #awaitingRetry: PendingDeadLetter[] = [];
   #retry: Timer | undefined;
@@ -49,7 +52,7 @@ export class MemoryBacking implements Backing {
   constructor(shared: QueueServices, spec: QueueSpec) {
     this.#shared = shared;
     this.#spec = spec;
-    this.lines = Array.from({ length: spec.rules.maxPriority + 1 }, () => new ReadyList());
+    this.readyLists = Array.from({ length: spec.rules.maxPriority + 1 }, () => new ReadyList());
   }
 
   get hasDeadLetterBacklog(): boolean {
@@ -63,18 +66,18 @@ export class MemoryBacking implements Backing {
   enqueue(message: Message, sink: PublishSink, token: number): undefined {
     const { clock, queueMemory, losses } = this.#shared;
     const { properties } = message;
-    const weight = ITEM_BYTES + sizeInMemory(message);
+    const weight = ITEM_OVERHEAD_BYTES + sizeInMemory(message);
     if (this.#isStopped) return void sink.published(token, 'refused');
     const freeBytes = queueMemory.limit - queueMemory.used - weight;
-    if (this.#weight > HELD_PER_FREE_BYTE * freeBytes || !queueMemory.tryTake(weight)) {
+    if (this.#weight > MAX_USED_TO_FREE_RATIO * freeBytes || !queueMemory.tryTake(weight)) {
       losses.outOfMemory(this.#spec.identity);
       return void sink.published(token, 'refused');
     }
     this.#weight += weight;
     const timestamp = clock.wall();
-    const line = Math.min(properties.priority ?? 0, this.lines.length - 1);
-    this.lines[line]?.push({
-      line,
+    const line = Math.min(properties.priority ?? 0, this.readyLists.length - 1);
+    this.readyLists[line]?.push({
+      listIndex: line,
       offset: this.#next++,
       message: detached(message),
       weight,
@@ -118,7 +121,7 @@ export class MemoryBacking implements Backing {
     const pace = new Pace(this.#shared.clock);
     const end = this.#next;
     let count = 0;
-    for (const line of this.lines)
+    for (const line of this.readyLists)
       for (let item = line.first; item !== undefined && item.offset < end; item = line.first) {
         line.shift();
         this.finished(item);
@@ -147,17 +150,21 @@ export class MemoryBacking implements Backing {
 
   /** Never throws. */
   *#sendAll(): Steps {
-    const { surroundings, clock, logger } = this.#shared;
+    const { topology: surroundings, clock, logger } = this.#shared;
     yield;
-    for (let dying = this.#pendingDeadLetters.shift(); dying !== undefined; dying = this.#pendingDeadLetters.shift()) {
-      const { item, reason } = dying;
+    for (
+      let pending = this.#pendingDeadLetters.shift();
+      pending !== undefined;
+      pending = this.#pendingDeadLetters.shift()
+    ) {
+      const { item, reason } = pending;
       let letter: DeadLetter | undefined;
       try {
         letter = yield* deadLetterOf(item.message, reason, this.#spec, surroundings, clock.wall());
       } catch (err) {
-        if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, !dying.wasRefused);
+        if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, !pending.wasRefused);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');
-        this.#retryLater(dying);
+        this.#retryLater(pending);
         yield;
         continue;
       }
@@ -170,9 +177,9 @@ export class MemoryBacking implements Backing {
     this.#isSending = false;
   }
 
-  #retryLater(dying: PendingDeadLetter): void {
+  #retryLater(pending: PendingDeadLetter): void {
     if (this.#isStopped) return;
-    this.#awaitingRetry.push({ ...dying, wasRefused: true });
+    this.#awaitingRetry.push({ ...pending, wasRefused: true });
     this.#retry ??= this.#shared.clock.timer(
       retryDelayMs(this.#awaitingRetry.length + this.#pendingDeadLetters.size),
       () => {
@@ -184,7 +191,7 @@ export class MemoryBacking implements Backing {
   }
 }
 
-/** The queues of a fanout share one copy. */
+/** Caches copies, so that all queues of a fanout share one copy of a message. */
 const copies = new WeakMap<Message, Message>();
 
 /** Copies a message whose body is a view, which would pin the socket's whole read buffer. */

@@ -12,7 +12,9 @@ const CONFIRM_TIMEOUT_MS = 2000;
 export class Ownership {
   readonly #first: Shard;
   readonly #clock: Clock;
-  /** A confirmation has timed out and is still pending: a queue waits only once for a Meta that is unavailable. */
+  /**
+   * Set while a confirmation that timed out is still pending, so that a queue waits only once when Meta is unavailable.
+   */
   #isOverdue = false;
 
   constructor(first: Shard, clock: Clock) {

@@ -20,7 +20,7 @@ import type { Item } from './ready-list.ts';
 import { rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 import { TargetCapacity } from './target-capacity.ts';
-import { isMadeFor, moveHold } from './topic-claim.ts';
+import { isCreatedFor, moveHold } from './topic-claim.ts';
 import { progressOf, shardFor, topicNameOf } from './topics.ts';
 
 /** The pause between two writes of a busy queue. */
@@ -36,21 +36,24 @@ const MAX_PENDING_DEAD_LETTER_BYTES = 16 * 1024 * 1024;
 const DEAD_LETTER_BATCH_BYTES = 1024 * 1024;
 /** Dead letters per write. A write is prepared in one event loop iteration. */
 const DEAD_LETTER_BATCH_COUNT = 500;
-/** How often the hold is advanced to the queue's position if acknowledged messages are kept forever. */
-const MOVE_HOLD_MS = 600_000;
+/**
+ * How often the queue's retention hold on its topic is advanced to the queue's position, if acknowledged messages are
+ * kept forever.
+ */
+const HOLD_ADVANCE_INTERVAL_MS = 600_000;
 const MAX_SLEEP_MS = 3_600_000;
 
 interface PendingDeadLetter {
   readonly reason: DeathReason;
-  /** Monotonic ms. */
+  /** The earliest time of the next attempt, in monotonic ms. */
   notBefore: number;
   wasRefused: boolean;
   foundTargetFull?: boolean;
 }
 
 /**
- * A message, its dead letter with the targets that get it after the write, and the records written atomically with
- * finishing it.
+ * A tuple of the message, its dead letter with the targets that receive it after the write, and the records that are
+ * written in the same atomic write that finishes the message.
  */
 type DueDeadLetter = readonly [Item, DeadLetter, Forwarded['letters']];
 
@@ -58,7 +61,7 @@ export class ProgressWriter {
   readonly letters: InFlight = new InFlight();
   readonly #shared: QueueServices;
   readonly #spec: QueueSpec;
-  readonly #lines: readonly LogReadyList[];
+  readonly #readyLists: readonly LogReadyList[];
   readonly #changed: () => void;
   readonly #progress: DispatchedQueue;
   readonly #pendingDeadLetters = new Map<Item, PendingDeadLetter>();
@@ -75,7 +78,7 @@ export class ProgressWriter {
   constructor(shared: QueueServices, spec: QueueSpec, lines: readonly LogReadyList[], changed: () => void) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#lines = lines;
+    this.#readyLists = lines;
     this.#changed = changed;
     this.#progress = progressOf(shared, spec.identity);
     this.#trimLater([], shared.clock.monotonic());
@@ -102,9 +105,9 @@ export class ProgressWriter {
   /** Waits for the changes and dead letters so far, except those that have already failed once. */
   async flush(): Promise<void> {
     if (this.#isFailing || (this.#running === undefined && !this.#hasWork())) return;
-    const dying = [...this.#pendingDeadLetters];
+    const pending = [...this.#pendingDeadLetters];
     do await this.stored();
-    while (dying.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item)));
+    while (pending.some(([item, { notBefore }]) => notBefore === 0 && this.#pendingDeadLetters.has(item)));
   }
 
   /** The message stays unfinished until its dead letters are written. */
@@ -138,7 +141,7 @@ export class ProgressWriter {
       try {
         await this.#write();
       } catch (error) {
-        this.#failed(error);
+        this.#logFailure(error);
         pauseMs = RETRY_MS;
       }
       this.#isFailing = pauseMs === RETRY_MS;
@@ -149,22 +152,22 @@ export class ProgressWriter {
 
   #hasWork(): boolean {
     const waits = this.#waiting.length + this.#pendingDeadLetters.size + this.#unconfirmed.size;
-    return waits > 0 || this.#lines.some((line) => line.hasChanges);
+    return waits > 0 || this.#readyLists.some((line) => line.hasChanges);
   }
 
   async #write(): Promise<void> {
-    // collect these first: a message must be stored as unfinished before the log can finish it
-    const dying = this.#pendingDeadLetters.size === 0 ? [] : await this.#shared.budget.run(this.#dueDeadLetters());
+    // collect dead letters first: a message must be stored as unfinished before the progress log can mark it finished
+    const pending = this.#pendingDeadLetters.size === 0 ? [] : await this.#shared.budget.run(this.#dueDeadLetters());
     const waiting = this.#waiting.splice(0);
-    const outcomes = await Promise.allSettled(this.#lines.map((line) => this.#advance(line)));
+    const outcomes = await Promise.allSettled(this.#readyLists.map((line) => this.#advance(line)));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failure !== undefined) {
       this.#waiting.push(...waiting);
       throw failure.reason;
     }
     for (const { resolve } of waiting) resolve();
-    if (dying.length === 0) return;
-    await Promise.all(this.#lines.map((line) => this.#forward(line, dying)));
+    if (pending.length === 0) return;
+    await Promise.all(this.#readyLists.map((line) => this.#forward(line, pending)));
     this.#changed();
   }
 
@@ -180,19 +183,19 @@ export class ProgressWriter {
 
   /** The dead letters to write now. A message without a dead-letter target is finished. */
   *#dueDeadLetters(): Steps<DueDeadLetter[]> {
-    const { clock, surroundings } = this.#shared;
+    const { clock, topology: surroundings } = this.#shared;
     const now = clock.monotonic();
     const due: DueDeadLetter[] = [];
-    const room = new TargetCapacity();
+    const capacity = new TargetCapacity();
     let bytes = 0;
-    // skip those added meanwhile, or acknowledgements might never be written
+    // skip dead letters added during this loop, or acknowledgements might never be written
     let left = this.#pendingDeadLetters.size;
-    for (const [item, dying] of this.#pendingDeadLetters) {
+    for (const [item, pending] of this.#pendingDeadLetters) {
       if (bytes >= DEAD_LETTER_BATCH_BYTES || due.length >= DEAD_LETTER_BATCH_COUNT || left-- === 0) break;
-      if (dying.notBefore > now) continue;
+      if (pending.notBefore > now) continue;
       try {
-        const letter = yield* deadLetterOf(item.message, dying.reason, this.#spec, surroundings, clock.wall());
-        const full = letter === undefined ? [] : yield* room.reserve(letter);
+        const letter = yield* deadLetterOf(item.message, pending.reason, this.#spec, surroundings, clock.wall());
+        const full = letter === undefined ? [] : yield* capacity.reserve(letter);
         if (full === undefined) break;
         const { message = item.message, targets = [] } = letter ?? {};
         if (targets.length === 0) this.#shared.losses.discarded(this.#spec.identity, 'no_dead_letter_route');
@@ -204,11 +207,11 @@ export class ProgressWriter {
         else due.push([item, rest, letters]);
         bytes += item.weight * letters.length;
       } catch (error) {
-        dying.notBefore = now + retryDelayMs(this.#pendingDeadLetters.size);
+        pending.notBefore = now + retryDelayMs(this.#pendingDeadLetters.size);
         if (isAccessRefused(error))
-          this.#shared.losses.deadLetterRefused(this.#spec.identity, error, !dying.wasRefused);
-        else this.#failed(error);
-        dying.wasRefused ||= isAccessRefused(error);
+          this.#shared.losses.deadLetterRefused(this.#spec.identity, error, !pending.wasRefused);
+        else this.#logFailure(error);
+        pending.wasRefused ||= isAccessRefused(error);
       }
       yield;
     }
@@ -235,19 +238,20 @@ export class ProgressWriter {
 
   async #forward(line: LogReadyList, all: readonly DueDeadLetter[]): Promise<void> {
     const { clock, budget } = this.#shared;
-    const own = all.filter(([item]) => item.line === line.shard.index);
-    if (own.length === 0) return;
-    const messages = own.map(([{ offset }, , letters]) => ({ offset, letters }));
+    const forShard = all.filter(([item]) => item.listIndex === line.shard.index);
+    if (forShard.length === 0) return;
+    const messages = forShard.map(([{ offset }, , letters]) => ({ offset, letters }));
     const { ended, error } = await this.#progress.forward(line.shard, messages);
     const isFull = error instanceof RobustError && error.code === 'QUEUE_FULL';
-    if (error !== undefined && !isFull) this.#failed(error);
+    if (error !== undefined && !isFull) this.#logFailure(error);
     const isEnded = new Set(ended);
-    for (const [item, letter] of own) {
-      const dying = this.#pendingDeadLetters.get(item);
+    for (const [item, letter] of forShard) {
+      const pending = this.#pendingDeadLetters.get(item);
       if (isEnded.has(item.offset)) await budget.run(this.#finishDeadLetter(item, letter));
       // the target filled up after it was counted: the next write counts it again, and applies its `x-overflow`
-      else if (dying !== undefined && isFull && !dying.foundTargetFull) dying.foundTargetFull = true;
-      else if (dying !== undefined) dying.notBefore = clock.monotonic() + retryDelayMs(this.#pendingDeadLetters.size);
+      else if (pending !== undefined && isFull && !pending.foundTargetFull) pending.foundTargetFull = true;
+      else if (pending !== undefined)
+        pending.notBefore = clock.monotonic() + retryDelayMs(this.#pendingDeadLetters.size);
     }
   }
 
@@ -258,7 +262,7 @@ export class ProgressWriter {
   *#finishDeadLetter(item: Item, { message, targets }: DeadLetter): Steps {
     this.#pendingDeadLetters.delete(item);
     this.#pendingWeight -= item.weight;
-    this.#lines[item.line]?.finish(item);
+    this.#readyLists[item.listIndex]?.finish(item);
     yield* enqueueDeadLetter(message, targets, this.letters);
   }
 
@@ -266,8 +270,8 @@ export class ProgressWriter {
   #trimLater(floors: readonly number[], since: number): void {
     const { clock, keepAcknowledgedMs } = this.#shared;
     if (this.#isStopped) return;
-    const keepMs = keepAcknowledgedMs < 0 ? MOVE_HOLD_MS : keepAcknowledgedMs;
-    // the first floors are those that the ready lists are loaded with
+    const keepMs = keepAcknowledgedMs < 0 ? HOLD_ADVANCE_INTERVAL_MS : keepAcknowledgedMs;
+    // no floors yet: wait briefly for the ready lists to load theirs
     const leftMs = floors.length === 0 ? RETRY_MS : since + keepMs - clock.monotonic();
     this.#trimTimer = clock.timer(Math.min(Math.max(leftMs, RETRY_MS), MAX_SLEEP_MS), () => {
       if (leftMs > MAX_SLEEP_MS) this.#trimLater(floors, since);
@@ -277,8 +281,8 @@ export class ProgressWriter {
 
   /** Never rejects. */
   async #trim(floors: readonly number[]): Promise<void> {
-    await this.#release(floors).catch((error: unknown) => this.#failed(error));
-    const reached = this.#lines.map(({ floor }) => floor);
+    await this.#release(floors).catch((error: unknown) => this.#logFailure(error));
+    const reached = this.#readyLists.map(({ floor }) => floor);
     this.#trimLater(reached, this.#shared.clock.monotonic());
   }
 
@@ -288,16 +292,16 @@ export class ProgressWriter {
    */
   async #release(floors: readonly number[]): Promise<void> {
     const { storage, keepAcknowledgedMs } = this.#shared;
-    const topic = storage.topicById(this.#lines[0]?.shard.topic.id ?? '');
+    const topic = storage.topicById(this.#readyLists[0]?.shard.topic.id ?? '');
     if (topic === undefined || this.#isStopped) return;
-    if (keepAcknowledgedMs < 0 || !isMadeFor(topic, this.#spec.identity))
+    if (keepAcknowledgedMs < 0 || !isCreatedFor(topic, this.#spec.identity))
       return await moveHold(storage, topic, this.#spec, floors);
     for (const [at, floor] of floors.entries())
       if (floor > 0 && !this.#isStopped)
-        await this.#lines[at]?.shard.trim(floor).catch((error: unknown) => this.#failed(error));
+        await this.#readyLists[at]?.shard.trim(floor).catch((error: unknown) => this.#logFailure(error));
   }
 
-  #failed(err: unknown): void {
+  #logFailure(err: unknown): void {
     const { clock, logger } = this.#shared;
     if (this.#isStopped || clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
     this.#warnedAt = clock.monotonic();

@@ -3,8 +3,8 @@ import { Fifo } from './fifo.ts';
 
 /** A queue message held in memory. */
 export interface Item {
-  /** The index of its ready list. */
-  readonly line: number;
+  /** The index of the message's ready list. */
+  readonly listIndex: number;
   readonly offset: number;
   message: Message;
   /** Approximate memory use in bytes. */
@@ -12,21 +12,21 @@ export interface Item {
   /** Wall times in ms. */
   readonly timestamp: number;
   readonly expiresAt: number;
-  /** How often a consumer has requeued it. */
+  /** How often consumers have requeued the message. */
   returns: number;
   isRedelivered: boolean;
 }
 
 /** Memory overhead of an item, in addition to its bytes. */
-export const ITEM_BYTES = 256;
+export const ITEM_OVERHEAD_BYTES = 256;
 
 /** The ready messages of one priority, oldest first: requeued messages, then those never delivered. */
 export class ReadyList {
-  /** Both include messages that are not in memory. `bytes` counts bodies only. */
+  /** `count` and `bytes` include messages that are not in memory. `bytes` counts bodies only. */
   count = 0;
   bytes = 0;
   protected readonly fresh: Fifo<Item> = new Fifo();
-  /** Oldest last. */
+  /** Requeued messages, oldest last. */
   readonly #returned: Item[] = [];
   #isSorted = true;
 
@@ -51,7 +51,7 @@ export class ReadyList {
   }
 
   /** Requeues the item at its original position. */
-  putBack(item: Item): void {
+  requeue(item: Item): void {
     if (item.offset > (this.#returned.at(-1)?.offset ?? item.offset)) this.#isSorted = false;
     this.#returned.push(item);
     this.#count(item, 1);

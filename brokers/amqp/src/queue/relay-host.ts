@@ -7,8 +7,8 @@ import { decodeTable } from '../v091/codec/field-table.ts';
 import type { QueueServices } from './backing.ts';
 import {
   bytesOf,
-  LISTEN_MS,
-  RELAY_BYTES,
+  LISTEN_TIMEOUT_MS,
+  MAX_RELAY_BYTES,
   type RelayCommand,
   type RelayEvent,
   type RelayedDelivery,
@@ -26,7 +26,7 @@ import type { UnackedDelivery } from './unacked-delivery.ts';
 export function serveRelays(shared: QueueServices, served: (queue: string) => ServedQueue | undefined): () => void {
   /** Each remote node has one session per queue. */
   const sessions = new Map<string, RelaySession>();
-  const answer = async (
+  const result = async (
     { queue, session: id, isFirst, orders }: RelayRequest,
     from: number,
   ): Promise<RelayResponse> => {
@@ -40,9 +40,9 @@ export function serveRelays(shared: QueueServices, served: (queue: string) => Se
     if (session?.id !== id) return null;
     return await (orders === undefined ? session.listen() : session.executeAll(orders));
   };
-  const unserve = relayService(shared.nodes).serve(answer);
+  const unregister = relayService(shared.nodes).serve(result);
   return () => {
-    unserve();
+    unregister();
     for (const session of sessions.values()) session.end(true);
   };
 }
@@ -57,7 +57,7 @@ class RelaySession {
   readonly id: string;
   readonly #shared: QueueServices;
   readonly #queue: ServedQueue;
-  readonly #ended: () => void;
+  readonly #onEnded: () => void;
   readonly #consumers = new Map<number, RemoteConsumer>();
   readonly #held = new Map<number, UnackedDelivery>();
   readonly #events: RelayEvent[] = [];
@@ -71,15 +71,15 @@ class RelaySession {
     this.id = id;
     this.#shared = shared;
     this.#queue = queue;
-    this.#ended = ended;
+    this.#onEnded = ended;
     this.#idleTimer = shared.clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
   }
 
   async executeAll(orders: readonly RelayCommand[]): Promise<RelayResponse> {
-    for (const order of orders) {
+    for (const command of orders) {
       if (this.#isOver()) return null;
-      const room = this.#execute(order);
-      if (room !== undefined) await room;
+      const backpressure = this.#execute(command);
+      if (backpressure !== undefined) await backpressure;
     }
     return [];
   }
@@ -89,7 +89,7 @@ class RelaySession {
     this.#idleTimer.cancel();
     this.#idleTimer = clock.timer(SESSION_TIMEOUT_MS, () => this.end(false));
     if (this.#events.length === 0 && !this.#isOver()) {
-      const timer = clock.timer(LISTEN_MS, () => this.#wake?.());
+      const timer = clock.timer(LISTEN_TIMEOUT_MS, () => this.#wake?.());
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -97,7 +97,7 @@ class RelaySession {
     }
     // if the last command ended the queue, its reply is still sent
     if (this.#events.length === 0 && this.#isOver()) return null;
-    const wasFull = this.#eventBytes >= RELAY_BYTES;
+    const wasFull = this.#eventBytes >= MAX_RELAY_BYTES;
     const events = takeBatch(this.#events);
     for (const event of events) this.#eventBytes -= bytesOf(event);
     if (wasFull) for (const { subscription } of this.#consumers.values()) subscription?.pump();
@@ -109,7 +109,7 @@ class RelaySession {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#idleTimer.cancel();
-    this.#ended();
+    this.#onEnded();
     for (const { subscription } of this.#consumers.values()) void subscription?.cancel(isReplaced);
     for (const delivery of this.#held.values()) delivery.settle('requeue');
     this.#wake?.();
@@ -120,31 +120,31 @@ class RelaySession {
   }
 
   /** @returns a promise that the next command must wait for */
-  #execute(order: RelayCommand): Promise<void> | undefined {
+  #execute(command: RelayCommand): Promise<void> | undefined {
     const queue = this.#queue;
-    switch (order.type) {
+    switch (command.type) {
       case 'enqueue':
-        return queue.enqueue(toMessage(order.record, ''), this.#sink, order.id);
+        return queue.enqueue(toMessage(command.record, ''), this.#sink, command.id);
       case 'settle':
-        this.#held.get(order.delivery)?.settle(order.outcome);
-        return void this.#held.delete(order.delivery);
+        this.#held.get(command.delivery)?.settle(command.outcome);
+        return void this.#held.delete(command.delivery);
       case 'credit': {
-        const remote = this.#consumers.get(order.consumer);
-        if (remote !== undefined) remote.limit = order.limit;
+        const remote = this.#consumers.get(command.consumer);
+        if (remote !== undefined) remote.limit = command.limit;
         return void remote?.subscription?.pump();
       }
       case 'counts':
-        return this.#reply(order.id, queue.counts(order.flush));
+        return this.#reply(command.id, queue.counts(command.flush));
       case 'purge':
-        return this.#reply(order.id, queue.purge());
+        return this.#reply(command.id, queue.purge());
       case 'get':
-        return this.#reply(order.id, this.#get());
+        return this.#reply(command.id, this.#get());
       case 'consume':
-        return this.#reply(order.id, this.#consume(order));
+        return this.#reply(command.id, this.#consume(command));
       case 'cancel': {
-        const cancelled = this.#consumers.get(order.consumer)?.subscription?.cancel();
-        this.#consumers.delete(order.consumer);
-        return this.#reply(order.id, Promise.resolve(cancelled));
+        const cancelled = this.#consumers.get(command.consumer)?.subscription?.cancel();
+        this.#consumers.delete(command.consumer);
+        return this.#reply(command.id, Promise.resolve(cancelled));
       }
       case 'renew':
         return void queue.renew();
@@ -160,7 +160,7 @@ class RelaySession {
 
   #reply(id: number, answered: Promise<unknown>): undefined {
     answered.then(
-      (answer) => this.#emit({ id, answer }),
+      (result) => this.#emit({ id, answer: result }),
       (error: unknown) => this.#emit({ id, refusal: toRelayError(error) }),
     );
     return undefined;
@@ -181,7 +181,7 @@ class RelaySession {
       exclusive,
       arguments: decodeTable(table),
       cancelled() {},
-      credit: () => (this.#eventBytes >= RELAY_BYTES ? 0 : remote.limit - remote.sent),
+      credit: () => (this.#eventBytes >= MAX_RELAY_BYTES ? 0 : remote.limit - remote.sent),
       deliver: (delivery) => {
         remote.sent++;
         this.#emit({ consumer: id, ...this.#hold(delivery as UnackedDelivery) }); // created by a dispatcher

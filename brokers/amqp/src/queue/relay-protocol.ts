@@ -11,10 +11,10 @@ import type { Service } from '@robustmq/core/internal';
 import { AmqpError, type ReplyName } from '../errors.ts';
 
 /** How long a `listen` waits for events, and how long a session survives without a `listen`. */
-export const LISTEN_MS = 2000;
+export const LISTEN_TIMEOUT_MS = 2000;
 export const SESSION_TIMEOUT_MS = 10_000;
 /** Size limit of one request or response. A single larger message may exceed it. */
-export const RELAY_BYTES: number = 1024 * 1024;
+export const MAX_RELAY_BYTES: number = 1024 * 1024;
 
 export interface RelayRequest {
   readonly queue: string;
@@ -67,14 +67,14 @@ export function toRelayError(error: unknown): RelayError {
 export function takeBatch<T extends RelayCommand | RelayEvent>(all: T[]): T[] {
   let bytes = 0;
   let count = 0;
-  for (const one of all) {
-    if (bytes >= RELAY_BYTES) break;
-    bytes += bytesOf(one);
+  for (const item of all) {
+    if (bytes >= MAX_RELAY_BYTES) break;
+    bytes += bytesOf(item);
     count++;
   }
   return all.splice(0, count);
 }
 
-export function bytesOf(one: RelayCommand | RelayEvent): number {
-  return 64 + ('record' in one ? sizeOf(one.record) : 0);
+export function bytesOf(item: RelayCommand | RelayEvent): number {
+  return 64 + ('record' in item ? sizeOf(item.record) : 0);
 }

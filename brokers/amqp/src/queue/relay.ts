@@ -11,7 +11,7 @@ import { QueueMovedError, type QueueServer } from './dispatcher.ts';
 import { Fifo } from './fifo.ts';
 import {
   bytesOf,
-  RELAY_BYTES,
+  MAX_RELAY_BYTES,
   type RelayCommand,
   type RelayEvent,
   type RelayedDelivery,
@@ -28,7 +28,8 @@ const STOP_TIMEOUT_MS = 2000;
 interface LocalConsumer {
   readonly consumer: Consumer;
   /**
-   * Deliveries that arrived after its credit had gone to another consumer of its channel, or while its socket was full.
+   * Deliveries that arrived after the consumer's credit had gone to another consumer of its channel, or while its
+   * socket was full.
    */
   readonly early: Fifo<RelayedDelivery>;
   delivered: number;
@@ -37,7 +38,10 @@ interface LocalConsumer {
 
 export class Relay implements QueueServer {
   readonly node: number;
-  /** The session then ends with the queue. Ending it earlier would hand what it holds to other consumers. */
+  /**
+   * If set, the session is left to end with the queue. Ending it earlier would requeue its unacknowledged messages for
+   * other consumers.
+   */
   isQueueDeleted = false;
   readonly #shared: QueueServices;
   readonly #address: Pick<RelayRequest, 'queue' | 'session'>;
@@ -46,11 +50,11 @@ export class Relay implements QueueServer {
   readonly #pendingRequests = new Map<number, { resolve(answer: unknown): void; reject(error: unknown): void }>();
   readonly #consumers = new Map<number, LocalConsumer>();
   /** Consumers whose credit may have changed. */
-  readonly #pumped = new Set<number>();
+  readonly #creditChanged = new Set<number>();
   readonly #commands: RelayCommand[] = [];
   #commandBytes = 0;
-  #ids = 0;
-  #held = 0;
+  #lastId = 0;
+  #unackedCount = 0;
   #isFirst = true;
   #isStopping = false;
   #sending: Promise<void> | undefined;
@@ -66,7 +70,7 @@ export class Relay implements QueueServer {
   }
 
   counts(flush?: boolean): Promise<QueueCounts> {
-    return this.#request({ type: 'counts', id: ++this.#ids, flush: flush === true });
+    return this.#request({ type: 'counts', id: ++this.#lastId, flush: flush === true });
   }
 
   renew(): void {
@@ -74,16 +78,19 @@ export class Relay implements QueueServer {
   }
 
   purge(): Promise<number> {
-    return this.#request({ type: 'purge', id: ++this.#ids });
+    return this.#request({ type: 'purge', id: ++this.#lastId });
   }
 
   async get({ noAck }: { readonly noAck: boolean }): Promise<{ delivery: Delivery; left: number } | undefined> {
-    const got = await this.#request<(RelayedDelivery & { left: number }) | undefined>({ type: 'get', id: ++this.#ids });
+    const got = await this.#request<(RelayedDelivery & { left: number }) | undefined>({
+      type: 'get',
+      id: ++this.#lastId,
+    });
     return got && { delivery: this.#deliveryOf(got, noAck), left: got.left };
   }
 
   async consume(consumer: Consumer): Promise<Subscription> {
-    const id = ++this.#ids;
+    const id = ++this.#lastId;
     await this.#request({
       type: 'consume',
       id,
@@ -97,8 +104,9 @@ export class Relay implements QueueServer {
       pump: () => this.#pump(id),
       cancel: async () => {
         if (!this.#consumers.delete(id)) return;
-        const cancelled = this.#request({ type: 'cancel', id: ++this.#ids, consumer: id });
-        for (let one = local.early.shift(); one !== undefined; one = local.early.shift()) this.#unsent(one);
+        const cancelled = this.#request({ type: 'cancel', id: ++this.#lastId, consumer: id });
+        for (let delivery = local.early.shift(); delivery !== undefined; delivery = local.early.shift())
+          this.#returnUnsent(delivery);
         // if the session has ended, the consumer is gone too
         await cancelled.catch(() => {});
       },
@@ -107,13 +115,13 @@ export class Relay implements QueueServer {
 
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
     if (this.#abort.signal.aborted) return void sink.published(token, 'refused');
-    const id = ++this.#ids;
+    const id = ++this.#lastId;
     this.#pendingRequests.set(id, {
       resolve: (outcome) => sink.published(token, outcome === 'stored' ? outcome : 'refused'),
       reject: (error) => sink.published(token, error instanceof AmqpError ? error : 'refused'),
     });
     this.#send({ type: 'enqueue', id, record: toRecord(message, '', 0) });
-    if (this.#commandBytes < 2 * RELAY_BYTES) return undefined;
+    if (this.#commandBytes < 2 * MAX_RELAY_BYTES) return undefined;
     this.#capacity ??= new Promise((resolve) => {
       this.#onCapacity = resolve;
     });
@@ -128,24 +136,24 @@ export class Relay implements QueueServer {
     this.#end();
   }
 
-  #request<Answer>(order: RelayCommand & { readonly id: number }): Promise<Answer> {
+  #request<Answer>(command: RelayCommand & { readonly id: number }): Promise<Answer> {
     if (this.#abort.signal.aborted) return Promise.reject(sessionEndedError());
-    this.#send(order);
+    this.#send(command);
     // the serving node replies to each command type with the matching result type
     return new Promise((resolve, reject) =>
-      this.#pendingRequests.set(order.id, { resolve: resolve as () => void, reject }),
+      this.#pendingRequests.set(command.id, { resolve: resolve as () => void, reject }),
     );
   }
 
-  #send(order: RelayCommand): void {
+  #send(command: RelayCommand): void {
     if (this.#abort.signal.aborted) return;
-    this.#commands.push(order);
-    this.#commandBytes += bytesOf(order);
+    this.#commands.push(command);
+    this.#commandBytes += bytesOf(command);
     this.#sending ??= this.#sendCommands();
   }
 
   #pump(id: number): void {
-    this.#pumped.add(id);
+    this.#creditChanged.add(id);
     if (!this.#abort.signal.aborted) this.#sending ??= this.#sendCommands();
   }
 
@@ -154,7 +162,7 @@ export class Relay implements QueueServer {
     await undefined; // batch the commands from one socket event into one request
     for (this.#grantCredit(); this.#commands.length > 0; this.#grantCredit()) {
       const orders = takeBatch(this.#commands);
-      for (const order of orders) this.#commandBytes -= bytesOf(order);
+      for (const command of orders) this.#commandBytes -= bytesOf(command);
       this.#signalCapacity();
       const isFirst = this.#isFirst;
       this.#isFirst = false;
@@ -168,7 +176,7 @@ export class Relay implements QueueServer {
   async #listen(): Promise<void> {
     for (let events = await this.#call(this.#address); events !== null; events = await this.#call(this.#address)) {
       for (const event of events) this.#receive(event);
-      const uses = this.#consumers.size + this.#pendingRequests.size + this.#held + events.length;
+      const uses = this.#consumers.size + this.#pendingRequests.size + this.#unackedCount + events.length;
       if (uses > 0 || this.#sending !== undefined || this.#isStopping) continue;
       // end an idle session, which would cost a call every few seconds
       this.#onLost();
@@ -191,16 +199,16 @@ export class Relay implements QueueServer {
 
   #receive(event: RelayEvent): void {
     if ('id' in event) {
-      const asked = this.#pendingRequests.get(event.id);
+      const pending = this.#pendingRequests.get(event.id);
       this.#pendingRequests.delete(event.id);
       const { refusal } = event;
-      if (refusal === undefined) asked?.resolve(event.answer);
+      if (refusal === undefined) pending?.resolve(event.answer);
       else
-        asked?.reject(refusal.reply ? new AmqpError(refusal.reply, refusal.text) : new QueueMovedError(refusal.text));
+        pending?.reject(refusal.reply ? new AmqpError(refusal.reply, refusal.text) : new QueueMovedError(refusal.text));
       return;
     }
     const local = this.#consumers.get(event.consumer);
-    if (local === undefined) this.#unsent(event);
+    if (local === undefined) this.#returnUnsent(event);
     else {
       local.early.push(event);
       this.#deliver(event.consumer, local);
@@ -209,8 +217,8 @@ export class Relay implements QueueServer {
   }
 
   #grantCredit(): void {
-    for (const id of this.#pumped) {
-      this.#pumped.delete(id);
+    for (const id of this.#creditChanged) {
+      this.#creditChanged.delete(id);
       const local = this.#consumers.get(id);
       if (local === undefined) continue;
       this.#deliver(id, local);
@@ -222,20 +230,24 @@ export class Relay implements QueueServer {
 
   #deliver(id: number, local: LocalConsumer): void {
     const { consumer, early } = local;
-    for (let one = early.first; one && this.#consumers.has(id) && consumer.credit() > 0; one = early.first) {
+    for (
+      let delivery = early.first;
+      delivery && this.#consumers.has(id) && consumer.credit() > 0;
+      delivery = early.first
+    ) {
       early.shift();
       local.delivered++;
-      consumer.deliver(this.#deliveryOf(one, consumer.noAck, id));
+      consumer.deliver(this.#deliveryOf(delivery, consumer.noAck, id));
     }
   }
 
   #deliveryOf({ delivery, record, redelivered }: RelayedDelivery, noAck: boolean, consumer?: number): Delivery {
     let isHeld = true;
-    this.#held++;
+    this.#unackedCount++;
     const settle: Delivery['settle'] = (outcome) => {
       if (!isHeld) return;
       isHeld = false;
-      this.#held--;
+      this.#unackedCount--;
       this.#send({ type: 'settle', delivery, outcome });
       // send the credit in the same request, or a requeued message would go to a lower-priority consumer
       if (consumer !== undefined && outcome === 'requeue') this.#pump(consumer);
@@ -244,7 +256,7 @@ export class Relay implements QueueServer {
     return { message: toMessage(record, ''), redelivered, settle };
   }
 
-  #unsent({ delivery }: RelayedDelivery): void {
+  #returnUnsent({ delivery }: RelayedDelivery): void {
     this.#send({ type: 'settle', delivery, outcome: 'unsent' });
   }
 
@@ -266,5 +278,5 @@ export class Relay implements QueueServer {
 }
 
 function sessionEndedError(): QueueMovedError {
-  return new QueueMovedError('the node that serves it does not answer');
+  return new QueueMovedError('the node that serves the queue does not respond');
 }

@@ -25,8 +25,15 @@ export interface QueueRules {
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 /** Ten years, as in RabbitMQ. */
-const MAX_MS = 315_360_000_000;
-const UNITS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3600, D: 86_400, M: 2_592_000, Y: 31_536_000 };
+const MAX_TTL_MS = 315_360_000_000;
+const SECONDS_PER_UNIT: Readonly<Record<string, number>> = {
+  s: 1,
+  m: 60,
+  h: 3600,
+  D: 86_400,
+  M: 2_592_000,
+  Y: 31_536_000,
+};
 const UNSUPPORTED_ARGUMENTS = {
   classic: ['x-delivery-limit', 'x-max-age', 'x-stream-max-segment-size-bytes'],
   quorum: ['x-max-priority', 'x-queue-mode', 'x-max-age', 'x-stream-max-segment-size-bytes'],
@@ -56,8 +63,8 @@ export function rulesOf(queue: QueueDeclaration & { readonly vhost?: string }): 
   const deliveryLimit = read.integer('x-delivery-limit', -1) ?? -1;
   return {
     type,
-    messageTtlMs: read.integer('x-message-ttl', 0, MAX_MS) ?? NEVER,
-    expiresMs: read.integer('x-expires', 1, MAX_MS) ?? NEVER,
+    messageTtlMs: read.integer('x-message-ttl', 0, MAX_TTL_MS) ?? NEVER,
+    expiresMs: read.integer('x-expires', 1, MAX_TTL_MS) ?? NEVER,
     maxLength: read.integer('x-max-length', 0) ?? NEVER,
     maxBytes: read.integer('x-max-length-bytes', 0) ?? NEVER,
     overflow: read.oneOf('x-overflow', ['drop-head', 'reject-publish', 'reject-publish-dlx']),
@@ -115,7 +122,7 @@ export class Arguments {
     return textIn(field);
   }
 
-  /** The first word is the default. */
+  /** Reads an argument that must be one of `words`. The first is the default. */
   oneOf<const Word extends string>(name: string, words: readonly [Word, ...Word[]]): Word {
     const text = this.text(name) ?? words[0];
     const word = words.find((each) => each === text);
@@ -145,5 +152,5 @@ export function textIn(field: FieldValue | undefined): string | undefined {
 /** Converts an age such as `7D` or `90s` to ms. */
 export function ageOf(text = ''): number | undefined {
   const [, count, unit = ''] = /^(\d{1,9})([smhDMY])$/.exec(text) ?? [];
-  return count === undefined ? undefined : Number(count) * (UNITS[unit] ?? 1) * 1000;
+  return count === undefined ? undefined : Number(count) * (SECONDS_PER_UNIT[unit] ?? 1) * 1000;
 }

@@ -6,7 +6,7 @@ import type { Backing, QueueServices } from './backing.ts';
 import { enqueueDeadLetter, isAccessRefused } from './dead-letters.ts';
 import { deadLetterOf } from './death.ts';
 import { QueueDispatcher, type QueueServer } from './dispatcher.ts';
-import { ITEM_BYTES } from './ready-list.ts';
+import { ITEM_OVERHEAD_BYTES } from './ready-list.ts';
 import { refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
@@ -46,7 +46,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined {
     if (!refusesWhenFull(this.#spec.rules)) return this.backing.enqueue(message, sink, token);
     this.#waiting.push({ message, sink, token });
-    this.#waitingBytes += ITEM_BYTES + message.body.length;
+    this.#waitingBytes += ITEM_OVERHEAD_BYTES + message.body.length;
     this.#admitting ??= this.#admit();
     return this.#waitingBytes > MAX_WAITING_BYTES ? this.#admitting : undefined;
   }
@@ -58,7 +58,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
 
   /** Never rejects. */
   async #admit(): Promise<void> {
-    const isKnown = await this.settled().then(
+    const isCountKnown = await this.settled().then(
       () => true,
       () => false,
     );
@@ -66,26 +66,26 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
     let { count, bytes } = this.ready;
     const stored: Promise<void>[] = [];
     const overflowed: Message[] = [];
-    const applicants = this.#waiting;
+    const candidates = this.#waiting;
     let at = 0;
-    for (const applicant of applicants) {
-      const { message, sink, token } = applicant;
+    for (const candidate of candidates) {
+      const { message, sink, token } = candidate;
       const fits = count < maxLength && bytes + message.body.length <= maxBytes;
       // end the round: consumers may immediately take what it admitted, which frees capacity
       if (!fits && stored.length > 0) break;
       at++;
-      this.#waitingBytes -= ITEM_BYTES + message.body.length;
-      if (!isKnown) sink.published(token, 'refused');
+      this.#waitingBytes -= ITEM_OVERHEAD_BYTES + message.body.length;
+      if (!isCountKnown) sink.published(token, 'refused');
       else if (!fits) {
         sink.published(token, 'refused');
         if (this.#spec.rules.overflow === 'reject-publish-dlx') overflowed.push(message);
       } else {
         count++;
         bytes += message.body.length;
-        stored.push(this.#store(applicant));
+        stored.push(this.#store(candidate));
       }
     }
-    this.#waiting = applicants.slice(at);
+    this.#waiting = candidates.slice(at);
     await Promise.all([...stored, this.#shared.budget.run(this.#deadLetter(overflowed))]);
     this.#admitting = this.#waiting.length > 0 ? this.#admit() : undefined;
   }
@@ -102,7 +102,7 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
 
   /** A refused dead letter is not retried, since its publisher got a nack. Never throws. */
   *#deadLetter(messages: readonly Message[]): Steps {
-    const { surroundings, clock, logger } = this.#shared;
+    const { topology: surroundings, clock, logger } = this.#shared;
     for (const message of messages) {
       try {
         const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, surroundings, clock.wall());

@@ -43,7 +43,7 @@ class Store implements QueueStore {
     const queueMemory = new MemoryShare('amqp-queues', config.maxQueueMemoryBytes);
     this.#shared = {
       ...ctx,
-      surroundings,
+      topology: surroundings,
       queues: Queues.acquire(ctx),
       publisher: new Publisher({
         ...ctx,

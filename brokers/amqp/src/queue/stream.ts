@@ -12,7 +12,7 @@ import { readLog } from './read-log.ts';
 import { Arguments, ageOf, integerIn, textIn } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
-const OFFSET = 'x-stream-offset';
+const OFFSET_ARGUMENT = 'x-stream-offset';
 const READ_BYTES = 256 * 1024;
 const MAX_READ_BYTES = 8 * 1024 * 1024;
 const WAIT_MS = 30_000;
@@ -55,9 +55,9 @@ export class Stream implements QueueServer {
     if (consumer.hasPrefetch === false)
       throw new AmqpError('PRECONDITION_FAILED', `consumer prefetch count is not set for stream ${this.#where}`);
     const from = await this.#startOf(consumer);
-    const over = new AbortController();
+    const abort = new AbortController();
     let wake: (() => void) | undefined;
-    const pumped = (): Promise<void> =>
+    const waitForCredit = (): Promise<void> =>
       new Promise((resolve) => {
         wake = resolve;
       });
@@ -65,12 +65,12 @@ export class Stream implements QueueServer {
       pump: () => wake?.(),
       cancel: async () => {
         this.#readers.delete(reader);
-        over.abort();
+        abort.abort();
         wake?.();
       },
     };
     this.#readers.add(reader);
-    void pumped().then(() => this.#read(consumer, from, over.signal, pumped));
+    void waitForCredit().then(() => this.#read(consumer, from, abort.signal, waitForCredit));
     return reader;
   }
 
@@ -85,7 +85,7 @@ export class Stream implements QueueServer {
 
   async #startOf(consumer: Consumer): Promise<number> {
     const { logStart, lastStable } = await this.#shard.offsets();
-    const field = consumer.arguments.get(OFFSET);
+    const field = consumer.arguments.get(OFFSET_ARGUMENT);
     const word = field === undefined ? 'next' : textIn(field);
     const offset = { first: logStart, last: lastStable - 1, next: lastStable }[`${word}`] ?? integerIn(field);
     if (typeof offset === 'number') return Math.min(Math.max(offset, logStart), lastStable);
@@ -93,14 +93,19 @@ export class Stream implements QueueServer {
       field?.type === 'T' ? Number(field.value) * 1000 : this.#shared.clock.wall() - (ageOf(word) ?? Number.NaN);
     if (Number.isNaN(since))
       throw new Arguments(consumer.arguments, this.#where).invalid(
-        OFFSET,
+        OFFSET_ARGUMENT,
         'it must be first, last, next, an offset, a timestamp or an age such as 1h',
       );
     return (await this.#shard.offsetForTimestamp(Math.max(0, since)))?.offset ?? lastStable;
   }
 
   /** Never rejects. */
-  async #read(consumer: Consumer, start: number, signal: AbortSignal, pumped: () => Promise<void>): Promise<void> {
+  async #read(
+    consumer: Consumer,
+    start: number,
+    signal: AbortSignal,
+    waitForCredit: () => Promise<void>,
+  ): Promise<void> {
     const { storage, clock, logger } = this.#shared;
     const shard = this.#shard;
     const pace = new Pace(clock);
@@ -115,7 +120,7 @@ export class Stream implements QueueServer {
           return true;
         });
         for (const record of records) {
-          while (!signal.aborted && consumer.credit() <= 0) await pumped();
+          while (!signal.aborted && consumer.credit() <= 0) await waitForCredit();
           if (signal.aborted) return;
           consumer.deliver({ message: this.#messageOf(record), redelivered: false, settle() {} });
           const turn = this.#shared.budget.turn();
@@ -133,7 +138,10 @@ export class Stream implements QueueServer {
 
   #messageOf(record: StoredRecord): Message {
     const message = toMessage(record, this.#spec.identity.name);
-    const headers = new Map(message.properties.headers).set(OFFSET, { type: 'l', value: BigInt(record.offset) });
+    const headers = new Map(message.properties.headers).set(OFFSET_ARGUMENT, {
+      type: 'l',
+      value: BigInt(record.offset),
+    });
     return { ...message, properties: { ...message.properties, headers } };
   }
 }

@@ -6,7 +6,7 @@ import { refusesWhenFull, rulesOf } from './rules.ts';
 interface Capacity {
   count: number;
   bytes: number;
-  /** Dead letters of the current write have reserved part of it. */
+  /** True once a dead letter of the current write has reserved part of this capacity. */
   isReserved: boolean;
 }
 
@@ -18,8 +18,8 @@ export class TargetCapacity {
   readonly #capacities = new Map<string, Capacity | { readonly error: unknown }>();
 
   /**
-   * @returns the targets that are full; undefined if earlier dead letters of this write would fill one, so that it has
-   * to be counted again
+   * @returns the targets that are full; undefined if earlier dead letters of this write would fill a target, which must
+   * then be counted again
    * @throws the error from counting a target
    */
   *reserve({ message, targets }: DeadLetter): Steps<DeadLetterTarget[] | undefined> {

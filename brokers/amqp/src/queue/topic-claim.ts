@@ -1,6 +1,6 @@
 /**
- * The annotations by which a queue claims its topic: a hold on the messages that it still needs, and a guard for the
- * rules that all writers must obey. The settings of a topic that is in use stay as they are.
+ * A queue claims its topic through topic annotations: a hold, which keeps the messages that the queue still needs, and
+ * a guard, which enforces the queue's limits on all writers. The settings of a topic that is in use are not changed.
  */
 import { MAX_PRIORITY_ANNOTATION } from '@robustmq/broker-common/internal';
 import type { StorageAdapter, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
@@ -10,28 +10,31 @@ import { NEVER, type QueueRules, refusesWhenFull } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
 
 /** Set on a topic that was created for a queue. The value is the queue's id. */
-export const MADE_FOR = 'amqp.queue';
-const GUARDED = 'robust.guarded';
-const LARGE_MESSAGES = 'robust.large-messages';
+export const CREATED_FOR_ANNOTATION = 'amqp.queue';
+const GUARDED_ANNOTATION = 'robust.guarded';
+const LARGE_MESSAGES_ANNOTATION = 'robust.large-messages';
 /** Set while the queue's retention replaces the topic's. The value holds the settings to restore. */
-const SUSPENDED = 'amqp.suspended-retention';
+const SUSPENDED_RETENTION_ANNOTATION = 'amqp.suspended-retention';
 /** Set on a claimed topic that outlives its queue. The value is {@link QueueSpec.broker}. */
-const BROKER = 'amqp.broker';
+const BROKER_ANNOTATION = 'amqp.broker';
 const LIMITS = ['ms', 'bytes'] as const;
 const UNLIMITED = { ms: -1, bytes: -1 } as const;
 
 type Annotations = NonNullable<TopicOverrides['annotations']>;
 type Retention = NonNullable<TopicOverrides['retention']>;
 
-/** The value of {@link SUSPENDED}. `own` holds the topic's overrides to restore; null means that it had none. */
+/**
+ * The value of {@link SUSPENDED_RETENTION_ANNOTATION}. `own` holds the topic's overrides to restore; null means that it
+ * had none.
+ */
 interface Suspension extends Readonly<TopicSettings['retention']> {
   readonly queue: string;
   readonly own: { readonly ms: number | null; readonly bytes: number | null };
 }
 
 /** Whether the topic was created for this queue. Otherwise it existed before, and outlives the queue. */
-export function isMadeFor(topic: Topic, { id }: QueueIdentity): boolean {
-  return topic.annotations?.[MADE_FOR] === id;
+export function isCreatedFor(topic: Topic, { id }: QueueIdentity): boolean {
+  return topic.annotations?.[CREATED_FOR_ANNOTATION] === id;
 }
 
 /** The retention that a queue needs from its topic. */
@@ -43,7 +46,7 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
   // another client is declaring the same queue
-  if (topic.annotations?.[MADE_FOR] !== undefined) return false;
+  if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined) return false;
   if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
   return !(await isUnused(storage, topic));
 }
@@ -55,9 +58,9 @@ export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, 
   const checksPriority = isNew && rules.maxPriority > 0;
   return {
     ...holdAnnotations({ id: identity.id, name, ...(isStream && { retention: retentionOf(rules) }) }),
-    [GUARDED]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
+    [GUARDED_ANNOTATION]: checksPriority || refusesWhenFull(rules) ? 'true' : null,
     [MAX_PRIORITY_ANNOTATION]: checksPriority ? String(rules.maxPriority) : null,
-    ...(isOwnTopic ? { [LARGE_MESSAGES]: 'true' } : { [BROKER]: broker ?? null }),
+    ...(isOwnTopic ? { [LARGE_MESSAGES_ANNOTATION]: 'true' } : { [BROKER_ANNOTATION]: broker ?? null }),
   };
 }
 
@@ -65,18 +68,18 @@ export function isClaimedBy(topic: Topic, { id }: QueueIdentity): boolean {
   return holdOn(topic)?.id === id;
 }
 
-/** Idempotent. */
+/** Claims the topic for the queue. Idempotent. */
 export async function claim(storage: StorageAdapter, topic: Topic, spec: QueueSpec, isNew: boolean): Promise<void> {
   if (isClaimedBy(topic, spec.identity)) return;
   const { retention, suspended } = await retentionChange(storage, topic, spec, isNew);
   const annotations = {
-    ...claimOf(spec, isNew, isMadeFor(topic, spec.identity)),
-    [SUSPENDED]: suspended === undefined ? null : JSON.stringify(suspended),
+    ...claimOf(spec, isNew, isCreatedFor(topic, spec.identity)),
+    [SUSPENDED_RETENTION_ANNOTATION]: suspended === undefined ? null : JSON.stringify(suspended),
   };
   await storage.alterTopic(topic.name, { retention, annotations });
 }
 
-/** Idempotent. */
+/** Removes the queue's claim and restores the topic's retention. Idempotent. */
 export async function release(storage: StorageAdapter, topic: Topic, spec: QueueSpec): Promise<void> {
   const retention = suspendedRetention(topic, spec);
   if (!isClaimedBy(topic, spec.identity) && Object.keys(retention).length === 0) return;
@@ -85,10 +88,13 @@ export async function release(storage: StorageAdapter, topic: Topic, spec: Queue
 
 /** The id of this broker's queue that claims the topic, unless the topic was created for that queue. */
 export function claimantOf(topic: Topic, broker: string): string | undefined {
-  return topic.annotations?.[BROKER] === broker ? holdOn(topic)?.id : undefined;
+  return topic.annotations?.[BROKER_ANNOTATION] === broker ? holdOn(topic)?.id : undefined;
 }
 
-/** For a queue whose declaration is no longer known. Does nothing if the queue has no claim on the topic. */
+/**
+ * Removes the claim of a queue whose declaration is no longer known. Does nothing if the queue has no claim on the
+ * topic.
+ */
 export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, queueId: string): Promise<void> {
   const hold = holdOn(topic);
   if (hold?.id !== queueId) return;
@@ -96,11 +102,19 @@ export async function releaseAbandoned(storage: StorageAdapter, topic: Topic, qu
 }
 
 async function removeClaim(storage: StorageAdapter, topic: Topic, retention: Retention): Promise<void> {
-  const annotations = { [GUARDED]: null, [MAX_PRIORITY_ANNOTATION]: null, [SUSPENDED]: null, [BROKER]: null };
+  const annotations = {
+    [GUARDED_ANNOTATION]: null,
+    [MAX_PRIORITY_ANNOTATION]: null,
+    [SUSPENDED_RETENTION_ANNOTATION]: null,
+    [BROKER_ANNOTATION]: null,
+  };
   await storage.alterTopic(topic.name, { retention, annotations: { ...holdAnnotations(undefined), ...annotations } });
 }
 
-/** Lets the topic's settings apply below `floors`. Writes to Meta only if they would remove something. */
+/**
+ * Advances the queue's hold, so that the topic's settings apply to offsets below `floors`. Writes to Meta only if those
+ * settings would remove something.
+ */
 export async function moveHold(
   storage: StorageAdapter,
   topic: Topic,
@@ -113,7 +127,10 @@ export async function moveHold(
   await storage.alterTopic(topic.name, { annotations: holdAnnotations({ ...hold, from: floors }) });
 }
 
-/** The retention that a new claim sets, and the value of {@link SUSPENDED} if the topic's own retention is replaced. */
+/**
+ * The retention that a new claim sets, and the value of {@link SUSPENDED_RETENTION_ANNOTATION} if the topic's own
+ * retention is replaced.
+ */
 async function retentionChange(
   storage: StorageAdapter,
   topic: Topic,
@@ -167,5 +184,5 @@ function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings
 }
 
 function suspensionOf(topic: Topic): Suspension | undefined {
-  return JSON.parse(topic.annotations?.[SUSPENDED] ?? 'null') ?? undefined;
+  return JSON.parse(topic.annotations?.[SUSPENDED_RETENTION_ANNOTATION] ?? 'null') ?? undefined;
 }

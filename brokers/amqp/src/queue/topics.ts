@@ -9,22 +9,22 @@ import { bytesOf } from '../v091/codec/text.ts';
 import type { QueueServices } from './backing.ts';
 import { NEVER, rulesOf } from './rules.ts';
 import type { QueueSpec } from './spec.ts';
-import { claim, claimOf, isMadeFor, MADE_FOR, release, retentionOf } from './topic-claim.ts';
+import { CREATED_FOR_ANNOTATION, claim, claimOf, isCreatedFor, release, retentionOf } from './topic-claim.ts';
 
 /** Prefix of derived topic names. No other queue's topic starts with it. */
-const DERIVED = 'amqp-';
+const DERIVED_PREFIX = 'amqp-';
 const MIN_SEGMENT_BYTES = 1024 * 1024;
 
 export function topicNameOf(vhost: string, queue: string): string {
   const isLegal = /^(?!__|\.\.?$)[\w.-]{1,249}$/.test(queue);
-  if (vhost === '/' && isLegal && !queue.startsWith(DERIVED)) return queue;
+  if (vhost === '/' && isLegal && !queue.startsWith(DERIVED_PREFIX)) return queue;
   const tag = (text: string, digits: number): string =>
     createHash('sha256').update(bytesOf(text)).digest('hex').slice(0, digits);
   const legal = (text: string): string => text.replace(/[^\w.-]/g, '_');
   // the first part has no dot, so that a rule for `amqp-NAME.*` matches exactly one virtual host
   const host = /^[\w-]{1,64}$/.test(vhost) && !vhost.includes('--') ? vhost : `--${tag(vhost, 24)}`;
   const isShort = /^[\w.-]{1,140}$/.test(queue) && !queue.includes('--');
-  return `${DERIVED}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue, 24)}`}`;
+  return `${DERIVED_PREFIX}${host}.${isShort ? queue : `${legal(queue).slice(0, 140)}--${tag(queue, 24)}`}`;
 }
 
 export function progressOf({ queues }: QueueServices, { name, id }: QueueIdentity): DispatchedQueue {
@@ -41,7 +41,7 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
   const { identity, rules } = spec;
   const name = topicNameOf(identity.vhost, identity.name);
   const topic = storage.topic(name) ?? (await makeTopic(storage, name, overridesOf(spec)));
-  if (isMadeFor(topic, identity)) return;
+  if (isCreatedFor(topic, identity)) return;
   if (intakeRefusal(topic) !== undefined || topic.shards <= rules.maxPriority)
     throw new AmqpError(
       'PRECONDITION_FAILED',
@@ -57,7 +57,7 @@ export async function createTopic(shared: QueueServices, spec: QueueSpec): Promi
  */
 export async function initProgress(shared: QueueServices, spec: QueueSpec, topic: Topic): Promise<void> {
   const { identity } = spec;
-  const shards = isMadeFor(topic, identity) ? [] : shared.storage.shards(topic);
+  const shards = isCreatedFor(topic, identity) ? [] : shared.storage.shards(topic);
   const ends = await Promise.all(shards.map(async (shard) => (await shard.offsets()).lastStable));
   if (!(await progressOf(shared, identity).begin(topic, ends)))
     throw new AmqpError('RESOURCE_ERROR', 'the limit on the number of queues is reached: delete some');
@@ -69,7 +69,7 @@ export async function destroyTopic(shared: QueueServices, identity: QueueIdentit
   const topic = storage.topic(topicNameOf(identity.vhost, identity.name));
   if (topic === undefined) return;
   try {
-    if (isMadeFor(topic, identity)) await storage.deleteTopic(topic.name);
+    if (isCreatedFor(topic, identity)) await storage.deleteTopic(topic.name);
     else await release(storage, topic, { identity, rules: rulesOf(identity) });
   } catch (error) {
     if (!isStorageError(error, 'TOPIC_UNKNOWN')) throw error;
@@ -84,7 +84,7 @@ function overridesOf(spec: QueueSpec): TopicOverrides {
     retention: retentionOf(rules),
     messageTtlMs: -1,
     ...(rules.segmentBytes < NEVER && { segment: { bytes: Math.max(rules.segmentBytes, MIN_SEGMENT_BYTES) } }),
-    annotations: { [MADE_FOR]: identity.id, ...claimOf(spec, true, true) },
+    annotations: { [CREATED_FOR_ANNOTATION]: identity.id, ...claimOf(spec, true, true) },
   };
 }
 

@@ -11,12 +11,12 @@ const ROUTING_KEY = `${AMQP_PREFIX}routing-key`;
 const SECTIONS = `${AMQP_PREFIX}sections`;
 const TIMESTAMP = `${AMQP_PREFIX}timestamp`;
 /**
- * Its value is a field table holding one header that is not a plain string. An empty table means that the message has
- * an empty headers table.
+ * The record header whose value is a field table holding one AMQP header that is not a plain string. An empty table
+ * means that the message has an empty headers table.
  */
-const FIELD = `${AMQP_PREFIX}field`;
+const FIELD_HEADER = `${AMQP_PREFIX}field`;
 /** The AMQP header that maps to the record's key. */
-const KEY = 'robust.key';
+const KEY_HEADER = 'robust.key';
 /** Maximum length of a field name. */
 const MAX_NAME_BYTES = 255;
 
@@ -37,12 +37,12 @@ const OCTET_PROPERTIES = [
 ] as const;
 /** The expiration exactly as published, if the shared TTL header cannot represent it. */
 const EXPIRATION = `${AMQP_PREFIX}expiration`;
-const TEXT_OF = new Map<string, (typeof STRING_PROPERTIES)[number][0] | 'expiration'>([
+const STRING_PROPERTY_BY_HEADER = new Map<string, (typeof STRING_PROPERTIES)[number][0] | 'expiration'>([
   ...STRING_PROPERTIES.map(([name, key]) => [key, name] as const),
   [EXPIRY_HEADERS.ttl, 'expiration'],
   [EXPIRATION, 'expiration'],
 ]);
-const OCTET_OF = new Map<string, (typeof OCTET_PROPERTIES)[number][0]>(
+const OCTET_PROPERTY_BY_HEADER = new Map<string, (typeof OCTET_PROPERTIES)[number][0]>(
   OCTET_PROPERTIES.map(([name, key]) => [key, name]),
 );
 const DECIMALS = Array.from({ length: 256 }, (_, octet) => Buffer.from(String(octet)));
@@ -71,11 +71,11 @@ export function toRecord(message: Message, queue: string, timestamp: number): Re
   if (properties.timestamp !== undefined) headers.push({ key: TIMESTAMP, value: bytesOf(`${properties.timestamp}`) });
   if (sections !== undefined) headers.push({ key: SECTIONS, value: sections });
   let key: Uint8Array | null = null;
-  if (properties.headers?.size === 0) headers.push({ key: FIELD, value: encodeTable(NO_FIELDS) });
+  if (properties.headers?.size === 0) headers.push({ key: FIELD_HEADER, value: encodeTable(NO_FIELDS) });
   for (const [name, field] of properties.headers ?? NO_FIELDS) {
-    if (field.type === 'S' && name === KEY) key = field.value;
+    if (field.type === 'S' && name === KEY_HEADER) key = field.value;
     else if (field.type === 'S' && isPlain(name)) headers.push({ key: name, value: field.value });
-    else headers.push({ key: FIELD, value: encodeTable(new Map([[name, field]])) });
+    else headers.push({ key: FIELD_HEADER, value: encodeTable(new Map([[name, field]])) });
   }
   return { timestamp, key, value: message.body, headers };
 }
@@ -102,7 +102,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
         message.sections = value;
         continue;
       }
-      const table = key === FIELD ? tableIn(value, budget) : undefined;
+      const table = key === FIELD_HEADER ? tableIn(value, budget) : undefined;
       if (budget.valuesLeft < 0) break;
       if (table !== undefined) {
         fields ??= new Map();
@@ -117,7 +117,7 @@ export function toMessage(record: RecordToWrite, queue: string): Message {
     fields.set(key, value === null ? { type: 'V', value } : { type: 'S', value });
   }
   if (record.key !== null)
-    fields = (fields ?? new Map<string, FieldValue>()).set(KEY, { type: 'S', value: record.key });
+    fields = (fields ?? new Map<string, FieldValue>()).set(KEY_HEADER, { type: 'S', value: record.key });
   if (fields !== undefined) properties.headers = fields;
   return message;
 }
@@ -130,7 +130,7 @@ export function copyOf(message: Message): Message {
   return toMessage({ timestamp: 0, key: copy(key), value: copy(value), headers: copies }, '');
 }
 
-/** In ms. */
+/** The message's time to live in ms. */
 export function ttlOf({ expiration }: Properties): number | undefined {
   return expiration !== undefined && /^\+?\d{1,15}$/.test(expiration) ? Number(expiration) : undefined;
 }
@@ -142,8 +142,8 @@ function applyReservedHeader(
   key: string,
   text: string,
 ): boolean {
-  const octet = OCTET_OF.get(key);
-  const name = TEXT_OF.get(key);
+  const octet = OCTET_PROPERTY_BY_HEADER.get(key);
+  const name = STRING_PROPERTY_BY_HEADER.get(key);
   if (octet !== undefined && /^\d{1,3}$/.test(text) && Number(text) < 256) properties[octet] = Number(text);
   else if (name !== undefined) properties[name] = text;
   else if (key === EXCHANGE) message.exchange = text;

@@ -138,7 +138,7 @@ export class Catalog {
     if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return;
     const known = entry?.kind === 'queue' ? this.#byId.get(entry.id) : undefined;
     // a queue whose dead-letter route is taken over keeps its consumers
-    if (known?.kind === 'queue' && entry?.kind === 'queue' && before !== undefined && isSameButForUser(before, entry)) {
+    if (known?.kind === 'queue' && entry?.kind === 'queue' && before !== undefined && isSameExceptUser(before, entry)) {
       known.identity.deadLetterUser = entry.deadLetterUser;
       this.#entries.set(key, entry);
       return;
@@ -264,7 +264,7 @@ export function effectiveArguments({
   return merged;
 }
 
-function isSameButForUser(a: Entry, b: Entry): boolean {
+function isSameExceptUser(a: Entry, b: Entry): boolean {
   return JSON.stringify({ ...a, deadLetterUser: undefined }) === JSON.stringify({ ...b, deadLetterUser: undefined });
 }
 

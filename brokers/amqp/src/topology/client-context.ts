@@ -2,7 +2,7 @@ import type { BrokerContext, Operation, Principal, Resource } from '@robustmq/co
 import { wouldAllow } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { KnownHost } from './catalog.ts';
-import { hostGone, type Kind, named } from './refusals.ts';
+import { describeResource, type Kind, vhostDeletedError } from './refusals.ts';
 import { hasRightsIn } from './rights.ts';
 import type { Topology } from './topology.ts';
 
@@ -14,7 +14,7 @@ export class ClientContext {
   readonly ctx: BrokerContext;
   readonly topology: Topology;
   readonly vhost: string;
-  /** The user name that the client knows itself by. */
+  /** The user name that the client logged in with, used in error messages. */
   readonly user: string;
   /** Replaced when the client sends a new token or password. */
   principal: Principal;
@@ -30,7 +30,7 @@ export class ClientContext {
   /** @throws CONNECTION_FORCED */
   get host(): KnownHost {
     const host = this.topology.catalog.host(this.vhost);
-    if (host === undefined) throw hostGone(this.vhost);
+    if (host === undefined) throw vhostDeletedError(this.vhost);
     return host;
   }
 
@@ -46,7 +46,10 @@ export class ClientContext {
     if (!this.ctx.authorizer.authorize(this.principal, operation, resource)) throw this.refusal(kind, name);
   }
 
-  /** For a new queue that changes how an existing topic treats its records. @throws ACCESS_REFUSED */
+  /**
+   * Authorizes a new queue that overrides an existing topic's retention or limits its writers.
+   * @throws ACCESS_REFUSED
+   */
   allowRestricting(name: string): void {
     const resource = this.#resourceOf(name);
     if (this.ctx.authorizer.authorize(this.principal, 'alter-configs', resource)) return;
@@ -59,14 +62,14 @@ export class ClientContext {
 
   /** Writes the audit log entry for a completed change. */
   changed(operation: Operation, kind: Kind, name: string, details = ''): void {
-    const about = `AMQP ${named(kind, name, this.vhost)}${details}`;
+    const about = `AMQP ${describeResource(kind, name, this.vhost)}${details}`;
     this.ctx.authorizer.changed?.(this.principal, operation, this.#resourceOf(name), about);
   }
 
   refusal(kind: Kind, name: string): AmqpError {
     return new AmqpError(
       'ACCESS_REFUSED',
-      `access to ${named(kind, name, this.vhost)} refused for user '${this.user}'`,
+      `access to ${describeResource(kind, name, this.vhost)} refused for user '${this.user}'`,
     );
   }
 

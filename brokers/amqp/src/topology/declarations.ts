@@ -4,12 +4,12 @@ import type { FieldTable, FieldValue } from '../model/message.ts';
 import type { ExchangeDeclaration, QueueDeclaration } from '../model/port.ts';
 import { ROUTINGS, type Routing } from './entries.ts';
 import { comparable, textOf } from './fields.ts';
-import { named } from './refusals.ts';
+import { describeResource } from './refusals.ts';
 import { MATCH_MODES } from './routers/headers.ts';
 
 export const DELAYED_EXCHANGE = 'x-delayed-message';
 
-/** Other arguments may differ from one declaration to the next. */
+/** The arguments that must match when an exchange or queue is declared again. Others may differ. */
 const EXCHANGE_ARGUMENTS = ['alternate-exchange', 'x-delayed-type'];
 const QUEUE_ARGUMENTS = [
   ...['x-expires', 'x-message-ttl', 'x-dead-letter-exchange', 'x-dead-letter-routing-key', 'x-max-length'],
@@ -48,28 +48,28 @@ export function routingOf({ type, arguments: table }: ExchangeDeclaration): Rout
   const routing = ROUTINGS.find((each) => each === wanted);
   if (routing !== undefined) return routing;
   if (!isDelayed) throw new AmqpError('COMMAND_INVALID', `unknown exchange type '${type}'`);
-  throw failed("Invalid argument, 'x-delayed-type' must be an existing exchange type");
+  throw preconditionFailed("Invalid argument, 'x-delayed-type' must be an existing exchange type");
 }
 
 export function checkAlternate(vhost: string, { name, arguments: table }: ExchangeDeclaration): void {
   const field = table.get('alternate-exchange');
   if (field === undefined || field.type === 'S') return;
-  const what = named('exchange', name, vhost);
-  throw failed(`invalid type '${typeNameOf(field)}' for arg 'alternate-exchange' in ${what}`);
+  const what = describeResource('exchange', name, vhost);
+  throw preconditionFailed(`invalid type '${typeNameOf(field)}' for arg 'alternate-exchange' in ${what}`);
 }
 
 export function checkBinding(routing: Routing, table: FieldTable): void {
   const field = table.get('x-match');
   if (routing !== 'headers' || field === undefined || MATCH_MODES.includes(textOf(field) ?? '')) return;
-  throw failed(
+  throw preconditionFailed(
     field.type === 'S'
-      ? `Invalid x-match field value <<"${shown(field)}">>; expected all, any, all-with-x, or any-with-x`
-      : `Invalid x-match field type ${typeNameOf(field)} (value ${shown(field)}); expected longstr`,
+      ? `Invalid x-match field value <<"${formatField(field)}">>; expected all, any, all-with-x, or any-with-x`
+      : `Invalid x-match field type ${typeNameOf(field)} (value ${formatField(field)}); expected longstr`,
   );
 }
 
 export function checkSameExchange(vhost: string, received: ExchangeDeclaration, current: ExchangeDeclaration): void {
-  const what = named('exchange', current.name, vhost);
+  const what = describeResource('exchange', current.name, vhost);
   checkSame(what, 'type', received.type, current.type);
   checkSame(what, 'durable', received.durable, current.durable);
   checkSame(what, 'auto_delete', received.autoDelete, current.autoDelete);
@@ -78,7 +78,7 @@ export function checkSameExchange(vhost: string, received: ExchangeDeclaration, 
 }
 
 export function checkSameQueue(vhost: string, received: QueueDeclaration, current: QueueDeclaration): void {
-  const what = named('queue', current.name, vhost);
+  const what = describeResource('queue', current.name, vhost);
   // an exclusive queue ends with its connection, whatever it was declared as
   if (!current.exclusive) checkSame(what, 'durable', received.durable, current.durable);
   checkSame(what, 'auto_delete', received.autoDelete, current.autoDelete);
@@ -91,31 +91,31 @@ function checkSame<T>(what: string, name: string, received: T, current: T): void
 
 function checkSameArguments(what: string, names: readonly string[], received: FieldTable, current: FieldTable): void {
   for (const name of names) {
-    const [ours, theirs] = [current.get(name), received.get(name)];
-    if (meaningOf(name, ours) === meaningOf(name, theirs)) continue;
+    const [currentField, receivedField] = [current.get(name), received.get(name)];
+    if (normalizedArgument(name, currentField) === normalizedArgument(name, receivedField)) continue;
     const describe = (field: FieldValue | undefined): string => {
       if (field === undefined) return 'none';
-      const value = `'${shown(field)}'`;
-      return ours?.type === theirs?.type ? value : `the value ${value} of type '${typeNameOf(field)}'`;
+      const value = `'${formatField(field)}'`;
+      return currentField?.type === receivedField?.type ? value : `the value ${value} of type '${typeNameOf(field)}'`;
     };
-    throw inequivalent(what, name, describe(theirs), describe(ours));
+    throw inequivalent(what, name, describe(receivedField), describe(currentField));
   }
 }
 
-function meaningOf(name: string, field: FieldValue | undefined): string | undefined {
+function normalizedArgument(name: string, field: FieldValue | undefined): string | undefined {
   return field === undefined || (name === 'x-queue-type' && textOf(field) === 'classic')
     ? undefined
     : comparable(field);
 }
 
-function shown(field: FieldValue): string {
+function formatField(field: FieldValue): string {
   return textOf(field) ?? comparable(field);
 }
 
 function inequivalent(what: string, name: string, received: string, current: string): AmqpError {
-  return failed(`inequivalent arg '${name}' for ${what}: received ${received} but current is ${current}`);
+  return preconditionFailed(`inequivalent arg '${name}' for ${what}: received ${received} but current is ${current}`);
 }
 
-function failed(why: string): AmqpError {
+function preconditionFailed(why: string): AmqpError {
   return new AmqpError('PRECONDITION_FAILED', why);
 }

@@ -27,7 +27,7 @@ export class Delays {
   readonly #timers = new Set<Timer>();
   readonly #refused: Counter;
   #bytes = 0;
-  #scheduling = 0;
+  #schedulingBytes = 0;
 
   constructor(ctx: BrokerContext, catalog: Catalog) {
     this.#ctx = ctx;
@@ -56,9 +56,9 @@ export class Delays {
       (error: unknown) => sink.published(token, refusalOf(error)),
     );
     const bytes = sizeInMemory(message) + MESSAGE_OVERHEAD_BYTES;
-    this.#scheduling += bytes;
-    const done = scheduled.finally(() => (this.#scheduling -= bytes));
-    return this.#scheduling > MAX_SCHEDULING_BYTES ? done : undefined;
+    this.#schedulingBytes += bytes;
+    const done = scheduled.finally(() => (this.#schedulingBytes -= bytes));
+    return this.#schedulingBytes > MAX_SCHEDULING_BYTES ? done : undefined;
   }
 
   close(): void {

@@ -19,10 +19,13 @@ export interface WithPolicy {
 export const ROUTINGS = ['direct', 'fanout', 'topic', 'headers'] as const;
 export type Routing = (typeof ROUTINGS)[number];
 
-interface Declared {
+interface DeclaredEntry {
   readonly vhost: string;
   readonly name: string;
-  /** Each new declaration gets a new id, so bindings of a deleted namesake do not apply to it. */
+  /**
+   * Each new declaration gets a new id, so the bindings of a deleted queue or exchange with the same name do not apply
+   * to it.
+   */
   readonly id: string;
   readonly durable: boolean;
   readonly autoDelete: boolean;
@@ -30,23 +33,23 @@ interface Declared {
   readonly policy?: SavedTable;
 }
 
-export interface ExchangeEntry extends Declared {
+export interface ExchangeEntry extends DeclaredEntry {
   readonly kind: 'exchange';
   readonly type: string;
   readonly routing: Routing;
   readonly internal: boolean;
 }
 
-export interface QueueEntry extends Declared {
+export interface QueueEntry extends DeclaredEntry {
   readonly kind: 'queue';
   readonly exclusive: boolean;
   /** The node that holds the queue in memory. */
   readonly node?: number;
-  /** The user who set up its dead-letter route. */
+  /** The user who set up the queue's dead-letter route. */
   readonly deadLetterUser?: StoredPrincipal;
   /**
-   * Its topic is being created or deleted. Clients do not see such a queue, and after a crash any node finishes the
-   * work.
+   * Set while the queue's topic is being created or deleted. Clients do not see such a queue, and after a crash any
+   * node finishes the work.
    */
   readonly unfinished?: 'creating' | 'deleting';
 }
@@ -54,7 +57,7 @@ export interface QueueEntry extends Declared {
 export interface BindingEntry {
   readonly kind: 'binding';
   readonly vhost: string;
-  /** Ids. */
+  /** `source` and `destination` are ids, not names. */
   readonly source: string;
   readonly destination: string;
   /** The routing type of the source, which a node may learn of after the binding. */

@@ -4,10 +4,10 @@ import type { Entry } from './entries.ts';
 import type { EntryUpdate, PeerRequests, Peers } from './peers.ts';
 
 /** Entries per message to another node. */
-const PAGE = 200;
+const ENTRIES_PER_MESSAGE = 200;
 
 /** The ordered stream of updates to one other node. After any failure a new stream starts with the full state. */
-interface Outgoing {
+interface OutgoingStream {
   readonly stream: string;
   index: number;
   readonly waiting: EntryUpdate[];
@@ -15,7 +15,7 @@ interface Outgoing {
   sent: Promise<void>;
 }
 
-interface Incoming {
+interface IncomingStream {
   stream: string;
   index: number;
   readonly keys: Set<string>;
@@ -28,9 +28,9 @@ export class MemoryEntries {
   readonly #catalog: Catalog;
   readonly #peers: Peers | undefined;
   readonly #random: Random;
-  readonly #own = new Map<string, Entry>();
-  readonly #outgoing = new Map<number, Outgoing>();
-  readonly #incoming = new Map<number, Incoming>();
+  readonly #localEntries = new Map<string, Entry>();
+  readonly #outgoing = new Map<number, OutgoingStream>();
+  readonly #incoming = new Map<number, IncomingStream>();
 
   constructor(catalog: Catalog, peers: Peers | undefined, random: Random) {
     this.#catalog = catalog;
@@ -39,13 +39,13 @@ export class MemoryEntries {
   }
 
   own(key: string): Entry | undefined {
-    return this.#own.get(key);
+    return this.#localEntries.get(key);
   }
 
   /** Takes effect locally at once; {@link broadcast} sends it to the other nodes. */
   set(key: string, entry: Entry | undefined): void {
-    if (entry !== undefined) this.#own.set(key, entry);
-    else if (!this.#own.delete(key)) return;
+    if (entry !== undefined) this.#localEntries.set(key, entry);
+    else if (!this.#localEntries.delete(key)) return;
     for (const { waiting } of this.#outgoing.values()) waiting.push([key, entry ?? null]);
     this.#catalog.set(key, entry);
   }
@@ -54,7 +54,7 @@ export class MemoryEntries {
   async broadcast(): Promise<void> {
     const peers = this.#peers;
     if (peers !== undefined)
-      await Promise.all(peers.up().map((node) => peers.isUnresponsive(node) || this.#send(node)));
+      await Promise.all(peers.reachable().map((node) => peers.isUnresponsive(node) || this.#send(node)));
   }
 
   /** Sends the full state to a node that has just started. */
@@ -65,7 +65,7 @@ export class MemoryEntries {
 
   /** Called periodically. Drops the queues of nodes that are down, and detects nodes that have dropped ours. */
   async check(): Promise<void> {
-    const up = this.#peers?.up() ?? [];
+    const up = this.#peers?.reachable() ?? [];
     for (const node of this.#outgoing.keys()) if (!up.includes(node)) this.#outgoing.delete(node);
     for (const [node, { keys }] of this.#incoming) {
       if (up.includes(node)) continue;
@@ -100,19 +100,23 @@ export class MemoryEntries {
     const isCurrent = (): boolean => this.#outgoing.get(node) === outgoing;
     const sendWaiting = async (): Promise<void> => {
       // exclude later changes, or under constant change this would never finish
-      let pages = Math.max(Math.ceil(outgoing.waiting.length / PAGE), evenIfEmpty ? 1 : 0);
+      let pages = Math.max(Math.ceil(outgoing.waiting.length / ENTRIES_PER_MESSAGE), evenIfEmpty ? 1 : 0);
       for (; pages > 0 && isCurrent(); pages--) {
-        const body = { stream: outgoing.stream, index: outgoing.index++, news: outgoing.waiting.splice(0, PAGE) };
-        const isTaken = await this.#peers?.call(node, 'news', body).catch(() => false);
-        if (!isTaken && isCurrent()) this.#outgoing.delete(node);
+        const body = {
+          stream: outgoing.stream,
+          index: outgoing.index++,
+          news: outgoing.waiting.splice(0, ENTRIES_PER_MESSAGE),
+        };
+        const isAccepted = await this.#peers?.call(node, 'news', body).catch(() => false);
+        if (!isAccepted && isCurrent()) this.#outgoing.delete(node);
       }
     };
     outgoing.sent = outgoing.sent.then(sendWaiting);
     return outgoing.sent.then(() => (isCurrent() || this.#peers?.isUnresponsive(node) ? undefined : this.#send(node)));
   }
 
-  #begin(node: number): Outgoing {
-    const waiting: EntryUpdate[] = ['begin', ...this.#own, 'end'];
+  #begin(node: number): OutgoingStream {
+    const waiting: EntryUpdate[] = ['begin', ...this.#localEntries, 'end'];
     const outgoing = { stream: this.#random.uuid(), index: 0, waiting, sent: Promise.resolve() };
     this.#outgoing.set(node, outgoing);
     return outgoing;

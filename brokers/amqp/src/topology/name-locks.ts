@@ -7,8 +7,8 @@ const TIMEOUT_MS = 30_000;
 const MAX_PAUSE_MS = 200;
 
 /**
- * Serializes declarations and deletions of a queue name among all nodes that can reach each other, since Meta cannot
- * arbitrate between queues that it never sees. Two nodes that try at once both back off for a random time.
+ * Serializes declarations and deletions of a queue name among all nodes that can reach each other. Meta cannot do this,
+ * because in-memory queues are not stored in it. Two nodes that try at once both back off for a random time.
  */
 export class NameLocks {
   readonly #ctx: BrokerContext;

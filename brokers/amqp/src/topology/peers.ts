@@ -37,14 +37,14 @@ export class Peers {
   }
 
   /** @returns a function that stops serving */
-  serve(answers: PeerRequests): () => void {
+  serve(handlers: PeerRequests): () => void {
     return this.#service.serve(async ([name, body], from) => {
       this.#unresponsive.delete(from);
-      return [(await answers[name](body as never, from)) ?? null]; // `call` pairs each name with its body
+      return [(await handlers[name](body as never, from)) ?? null]; // `call` pairs each name with its body
     });
   }
 
-  up(): number[] {
+  reachable(): number[] {
     return reachableNodes(this.#ctx.storage)
       .map(({ id }) => id)
       .filter((id) => id !== this.#ctx.node.id);
@@ -69,8 +69,8 @@ export class Peers {
 
   /** @returns the responses of the nodes that answered */
   async callAll<Name extends keyof PeerRequests>(name: Name, body: Body<Name>): Promise<PeerResponse<Name>[]> {
-    const asked = this.up().filter((node) => !this.#unresponsive.has(node));
-    const results = await Promise.allSettled(asked.map((node) => this.call(node, name, body)));
+    const targets = this.reachable().filter((node) => !this.#unresponsive.has(node));
+    const results = await Promise.allSettled(targets.map((node) => this.call(node, name, body)));
     return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   }
 }

@@ -12,9 +12,9 @@ import type { ClientContext } from './client-context.ts';
 import { DELAYED_EXCHANGE, typeNameOf } from './declarations.ts';
 import { type DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
 import { integerOf, textOf } from './fields.ts';
-import { asAmqpError, named, notFound } from './refusals.ts';
+import { asAmqpError, describeResource, notFound } from './refusals.ts';
 import { type Destinations, KEY_HEADERS, route } from './route.ts';
-import type { Routed } from './routed.ts';
+import type { RoutedMessage } from './routed.ts';
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
@@ -22,7 +22,7 @@ type Outcome = Parameters<PublishSink['published']>[1];
  * A message counts as unroutable only if the topology was synced with Meta at most this long ago. Nodes notify each
  * other of changes, so this matters only if a notification failed.
  */
-const FRESH_MS = 1000;
+const MAX_TOPOLOGY_AGE_MS = 1000;
 /** Limits on the messages waiting for a check, or queued behind one, before the connection is paused. */
 const MAX_WAITING = 512;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
@@ -49,7 +49,7 @@ export class Publishing {
   readonly #copiesStored = new Condition();
   #waiting = 0;
   #waitingBytes = 0;
-  #freshAt = Number.NEGATIVE_INFINITY;
+  #syncedAt = Number.NEGATIVE_INFINITY;
   #catchingUp: Promise<void> | undefined;
 
   constructor(client: ClientContext, replies?: DirectReplies) {
@@ -59,7 +59,7 @@ export class Publishing {
   }
 
   publish(given: Message, sink: PublishSink, token: number): Promise<void> | undefined {
-    let routed: Routed | Promise<Routed>;
+    let routed: RoutedMessage | Promise<RoutedMessage>;
     try {
       routed = this.#route(this.#validate(given, sink), false);
     } catch (error) {
@@ -121,25 +121,27 @@ export class Publishing {
     const { userId, replyTo, headers } = message.properties;
     const { user } = this.#client;
     if (userId !== undefined && userId !== user)
-      throw failed(`user_id property set to '${userId}' but authenticated user was '${user}'`);
+      throw preconditionFailed(`user_id property set to '${userId}' but authenticated user was '${user}'`);
     const { expiration } = message.properties;
     if (expiration !== undefined && ttlOf(message.properties) === undefined)
-      throw failed(`invalid expiration '${expiration}': no_integer`);
+      throw preconditionFailed(`invalid expiration '${expiration}': no_integer`);
     if (headers !== undefined && headers.size > MAX_HEADERS)
-      throw failed(`a message may have at most ${MAX_HEADERS} headers, not ${headers.size}`);
+      throw preconditionFailed(`a message may have at most ${MAX_HEADERS} headers, not ${headers.size}`);
     if (headers !== undefined)
       for (const name of KEY_HEADERS) {
         const field = headers.get(name);
         if (field !== undefined && field.type !== 'A')
-          throw failed(`invalid message: {unacceptable_type_in_header,"${name}",${typeNameOf(field)}}`);
+          throw preconditionFailed(`invalid message: {unacceptable_type_in_header,"${name}",${typeNameOf(field)}}`);
         if (field !== undefined && field.value.length > MAX_CC_KEYS)
-          throw failed(`the header ${name} may have at most ${MAX_CC_KEYS} routing keys, not ${field.value.length}`);
+          throw preconditionFailed(
+            `the header ${name} may have at most ${MAX_CC_KEYS} routing keys, not ${field.value.length}`,
+          );
       }
     if (replyTo !== REPLY_TO || this.#replies === undefined) return message;
     return { ...message, properties: { ...message.properties, replyTo: this.#replies.addressOf(channel) } };
   }
 
-  #route(message: Message, isFresh: boolean): Routed | Promise<Routed> {
+  #route(message: Message, isFresh: boolean): RoutedMessage | Promise<RoutedMessage> {
     const routed = this.#budget.run(this.#findQueues(message, isFresh));
     if (routed === undefined) return this.#catchUp().then(() => this.#route(message, true));
     if (!(routed instanceof Promise)) return routed;
@@ -150,7 +152,7 @@ export class Publishing {
   }
 
   /** @returns undefined if the message is unroutable but the topology may be out of date */
-  *#findQueues(message: Message, isFresh: boolean): Steps<Routed | undefined> {
+  *#findQueues(message: Message, isFresh: boolean): Steps<RoutedMessage | undefined> {
     const client = this.#client;
     const { host, ctx } = client;
     const exchange = host.exchanges.get(message.exchange);
@@ -158,7 +160,7 @@ export class Publishing {
     if (exchange?.internal === true)
       throw new AmqpError(
         'ACCESS_REFUSED',
-        `cannot publish to internal ${named('exchange', exchange.name, host.name)}`,
+        `cannot publish to internal ${describeResource('exchange', exchange.name, host.name)}`,
       );
     const { queues, forbidden, passed }: Destinations =
       exchange === undefined
@@ -170,7 +172,7 @@ export class Publishing {
       throw client.refusal('queue', forbidden.name);
     }
     if (queues.length === 0 && !isFresh && ctx.nodes !== undefined)
-      if (exchange === undefined || ctx.clock.monotonic() - this.#freshAt > FRESH_MS) return undefined;
+      if (exchange === undefined || ctx.clock.monotonic() - this.#syncedAt > MAX_TOPOLOGY_AGE_MS) return undefined;
     if (exchange === undefined) throw notFound('exchange', message.exchange, host.name);
     // a user who may not write to a queue must not learn whether it exists
     if (queues.length === 0 && exchange.name === '' && !isReplyQueue(message.routingKey))
@@ -199,17 +201,17 @@ export class Publishing {
     return topic && stored && schemas?.check(topic, [stored.record], this.#client.principal);
   }
 
-  /** If Meta does not answer, the known topology is used. */
+  /** Syncs the topology with Meta. If Meta does not answer, the known topology is used. */
   #catchUp(): Promise<void> {
     const done = (): void => {
       this.#catchingUp = undefined;
-      this.#freshAt = this.#client.ctx.clock.monotonic();
+      this.#syncedAt = this.#client.ctx.clock.monotonic();
     };
     this.#catchingUp ??= this.#client.topology.catchUp().then(done, done);
     return this.#catchingUp;
   }
 
-  #enqueue(routed: Routed, sink: PublishSink, token: number): Promise<void> | undefined {
+  #enqueue(routed: RoutedMessage, sink: PublishSink, token: number): Promise<void> | undefined {
     if (routed.toMqtt !== undefined) return this.#enqueueWithMqtt(routed, sink, token);
     const [first] = routed.queues;
     if (first === undefined) {
@@ -221,14 +223,14 @@ export class Publishing {
     return this.#budget.run(this.#fanOut(routed, sink, token)) ?? undefined;
   }
 
-  async #enqueueWithMqtt({ toMqtt, ...routed }: Routed, sink: PublishSink, token: number): Promise<void> {
+  async #enqueueWithMqtt({ toMqtt, ...routed }: RoutedMessage, sink: PublishSink, token: number): Promise<void> {
     if (routed.queues.length === 0) return toMqtt?.(sink, token);
     const both = new FanOutSink(sink, 2, () => {});
     await toMqtt?.(both, token);
     await this.#enqueue(routed, both, token);
   }
 
-  *#fanOut(routed: Routed, sink: PublishSink, token: number): Steps<undefined> {
+  *#fanOut(routed: RoutedMessage, sink: PublishSink, token: number): Steps<undefined> {
     const bytes = COPY_OVERHEAD_BYTES + sizeInMemory(routed.message);
     const each = new FanOutSink(sink, routed.queues.length, () => {
       this.#copyBytes -= bytes;
@@ -249,7 +251,7 @@ export class Publishing {
 
   #enqueueIn(
     known: KnownQueue,
-    { message, delayMs }: Routed,
+    { message, delayMs }: RoutedMessage,
     sink: PublishSink,
     token: number,
   ): Promise<void> | undefined {
@@ -286,7 +288,7 @@ function severityOf(outcome: Outcome): number {
 }
 
 function outcomeOf(error: unknown): Outcome {
-  if (error instanceof SchemaMismatch) return failed(error.message);
+  if (error instanceof SchemaMismatch) return preconditionFailed(error.message);
   return isStorageError(error) && error.retryable ? 'refused' : asAmqpError(error);
 }
 
@@ -304,6 +306,6 @@ function delayOf({ type }: KnownExchange, { properties }: Message): number {
   return Math.trunc(isFraction ? field.value : (integerOf(field) ?? Number(textOf(field)))) || 0;
 }
 
-function failed(why: string): AmqpError {
+function preconditionFailed(why: string): AmqpError {
   return new AmqpError('PRECONDITION_FAILED', why);
 }

@@ -1,26 +1,26 @@
-/** Clients and their users match on these texts, so they are RabbitMQ's. */
+/** Topology errors. They use RabbitMQ's texts, because clients and their users match on them. */
 
 import { errorMessage } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 
 export type Kind = 'exchange' | 'queue';
 
-export function named(kind: Kind, name: string, vhost: string): string {
+export function describeResource(kind: Kind, name: string, vhost: string): string {
   return `${kind} '${name}' in vhost '${vhost}'`;
 }
 
 export function notFound(kind: Kind, name: string, vhost: string): AmqpError {
-  return new AmqpError('NOT_FOUND', `no ${named(kind, name, vhost)}`);
+  return new AmqpError('NOT_FOUND', `no ${describeResource(kind, name, vhost)}`);
 }
 
 export function inUse(kind: Kind, name: string, vhost: string): AmqpError {
-  return new AmqpError('PRECONDITION_FAILED', `${named(kind, name, vhost)} in use`);
+  return new AmqpError('PRECONDITION_FAILED', `${describeResource(kind, name, vhost)} in use`);
 }
 
-export function locked(name: string, vhost: string): AmqpError {
+export function queueLockedError(name: string, vhost: string): AmqpError {
   return new AmqpError(
     'RESOURCE_LOCKED',
-    `cannot obtain exclusive access to locked ${named('queue', name, vhost)}. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.`,
+    `cannot obtain exclusive access to locked ${describeResource('queue', name, vhost)}. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration.`,
   );
 }
 
@@ -28,11 +28,11 @@ export function reservedName(kind: Kind, name: string): AmqpError {
   return new AmqpError('ACCESS_REFUSED', `${kind} name '${name}' contains reserved prefix 'amq.*'`);
 }
 
-export function defaultExchange(): AmqpError {
+export function defaultExchangeError(): AmqpError {
   return new AmqpError('ACCESS_REFUSED', 'operation not permitted on the default exchange');
 }
 
-export function hostGone(vhost: string): AmqpError {
+export function vhostDeletedError(vhost: string): AmqpError {
   return new AmqpError('CONNECTION_FORCED', `vhost '${vhost}' is deleted`);
 }
 

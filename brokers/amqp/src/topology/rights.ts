@@ -11,7 +11,7 @@ import type { Kind } from './refusals.ts';
 /** A placeholder for any name that no rule mentions. */
 const ANY_NAME = '_any_';
 /** Prefix of the topics of all queues, except those with a plain name in `/`. */
-const DERIVED = 'amqp-';
+const DERIVED_PREFIX = 'amqp-';
 /** `describe` is implied by other permissions even where they are denied, so it counts only if a rule names it. */
 const OPERATIONS: readonly Operation[] = ['read', 'write', 'create', 'delete'];
 
@@ -25,12 +25,12 @@ export function hasRightsIn(
   const mayUse = (name: string, operations = OPERATIONS): boolean =>
     operations.some((operation) => wouldAllow(ctx.authorizer, principal, operation, { type: 'topic', name }));
   if (mayUse(store.topicOf(vhost, ANY_NAME))) return true;
-  const prefix = store.topicOf(vhost, DERIVED).slice(0, -DERIVED.length);
+  const prefix = store.topicOf(vhost, DERIVED_PREFIX).slice(0, -DERIVED_PREFIX.length);
   for (const { effect, user, operation, resource, name } of ctx.accessControl?.rules() ?? []) {
     if (effect !== 'allow' || resource !== 'topic' || (user !== '*' && user !== principal.name)) continue;
     const start = name.endsWith('*') ? name.slice(0, -1) : undefined;
     const topic = start === undefined ? name : (prefix.startsWith(start) ? prefix : start) + ANY_NAME;
-    const isInside = topic.startsWith(prefix) || (vhost === DEFAULT_HOST && !topic.startsWith(DERIVED));
+    const isInside = topic.startsWith(prefix) || (vhost === DEFAULT_HOST && !topic.startsWith(DERIVED_PREFIX));
     if (isInside && mayUse(topic, operation === 'describe' ? [operation] : OPERATIONS)) return true;
   }
   return false;

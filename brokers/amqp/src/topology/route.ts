@@ -37,7 +37,7 @@ export function* route(
   if (first.name === '' && keys.length === 1) {
     const queue = host.queues.get(message.routingKey);
     if (queue === undefined) return { queues: [] };
-    if (mayEnter(queue, first, mayWrite)) return { queues: [queue] };
+    if (mayEnqueue(queue, first, mayWrite)) return { queues: [queue] };
     skipped?.add(queue);
     return skipped === undefined ? { queues: [], forbidden: queue } : { queues: [] };
   }
@@ -57,7 +57,7 @@ export function* route(
       if (destination === undefined) continue;
       isRouted = true;
       if (destination.kind === 'exchange') exchanges.add(destination);
-      else if (queues.has(destination) || mayEnter(destination, exchange, mayWrite)) queues.add(destination);
+      else if (queues.has(destination) || mayEnqueue(destination, exchange, mayWrite)) queues.add(destination);
       else if (skipped === undefined) return { queues: [], forbidden: destination };
       else skipped.add(destination);
     }
@@ -71,9 +71,10 @@ export function* route(
  * Only its own connection can bind an exclusive queue, so the queue accepts messages from any user who may write to the
  * bound exchange.
  */
-function mayEnter(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite): boolean {
-  const isInvited = from.name === '' ? isReplyQueue(queue.name) : queue.identity.exclusive && mayWrite(from.resource);
-  return isInvited || mayWrite(queue.resource);
+function mayEnqueue(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite): boolean {
+  const isImplicitlyAllowed =
+    from.name === '' ? isReplyQueue(queue.name) : queue.identity.exclusive && mayWrite(from.resource);
+  return isImplicitlyAllowed || mayWrite(queue.resource);
 }
 
 function keysOf(routingKey: string, headers: FieldTable): string[] {

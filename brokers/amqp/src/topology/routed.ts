@@ -4,7 +4,7 @@ import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';
 import type { KnownExchange, KnownHost, KnownQueue } from './catalog.ts';
 
-export interface Routed {
+export interface RoutedMessage {
   readonly message: Message;
   readonly queues: readonly KnownQueue[];
   readonly delayMs: number;
@@ -14,7 +14,11 @@ export interface Routed {
   readonly toMqtt?: (sink: PublishSink, token: number) => Promise<void> | undefined;
 }
 
-export type AddMqtt = (client: PublishingClient, routed: Routed, passed: ReadonlySet<KnownExchange>) => Routed;
+export type AddMqtt = (
+  client: PublishingClient,
+  routed: RoutedMessage,
+  passed: ReadonlySet<KnownExchange>,
+) => RoutedMessage;
 
 /** The client that published a message. */
 export interface PublishingClient {

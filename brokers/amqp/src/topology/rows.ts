@@ -20,10 +20,10 @@ export interface Change {
 }
 
 /**
- * Written by every change, so that its revision shows how far a node has caught up. It sorts first, so a listing
- * includes everything older than the head it saw.
+ * The key of the head row. Every change writes this row, so its revision shows how far a node has caught up. It sorts
+ * first, so a listing includes every change older than the head revision that it read.
  */
-export const HEAD = '0';
+export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
 const TIMEOUT_MS = 15_000;
 
@@ -33,29 +33,29 @@ const codec = rowCodec<Row>('a', 1, (json) => {
   if (typeof json['kind'] !== 'string') throw new Error('a field is missing');
   return json as unknown as Row; // written by `commit`
 });
-const HEAD_ROW = { key: HEAD, value: codec.encode({ kind: 'head' }) };
+const HEAD_ROW = { key: HEAD_KEY, value: codec.encode({ kind: 'head' }) };
 
-type World = Pick<BrokerContext, 'clock' | 'random' | 'logger'>;
+type Dependencies = Pick<BrokerContext, 'clock' | 'random' | 'logger'>;
 
 /**
  * The entries stored in Meta, which outlive connections. Every node applies them only from the watch, even its own
  * changes, so all nodes see the same order.
  */
 export class TopologyRows {
-  readonly #world: World;
+  readonly #deps: Dependencies;
   readonly #meta: RetryingMeta;
   readonly #head: HeadRow;
   #rows: FollowedRows<Row> | undefined;
 
-  constructor(meta: Meta, world: World) {
-    this.#world = world;
-    this.#meta = new RetryingMeta(meta, world.clock);
-    const read = () => this.#withTimeout(this.#meta.get(HEAD));
-    this.#head = new HeadRow({ key: HEAD, clock: world.clock, timeoutMs: TIMEOUT_MS, read });
+  constructor(meta: Meta, deps: Dependencies) {
+    this.#deps = deps;
+    this.#meta = new RetryingMeta(meta, deps.clock);
+    const read = () => this.#withTimeout(this.#meta.get(HEAD_KEY));
+    this.#head = new HeadRow({ key: HEAD_KEY, clock: deps.clock, timeoutMs: TIMEOUT_MS, read });
   }
 
   async follow(meta: Meta, took: (key: string, entry: Entry | undefined) => void): Promise<void> {
-    const { clock, random, logger } = this.#world;
+    const { clock, random, logger } = this.#deps;
     this.#rows = await this.#head.follow({
       meta,
       prefix: '',
@@ -69,7 +69,7 @@ export class TopologyRows {
     });
   }
 
-  get reached(): number {
+  get revision(): number {
     return this.#head.revision;
   }
 
@@ -91,7 +91,7 @@ export class TopologyRows {
   async readQueueIds(): Promise<ReadonlySet<string>> {
     if (!(await this.#head.catchUp())) throw timedOut();
     const ids = new Set<string>();
-    await new Pace(this.#world.clock).map(this.entries(), ([, row]) => row.kind === 'queue' && ids.add(row.id));
+    await new Pace(this.#deps.clock).map(this.entries(), ([, row]) => row.kind === 'queue' && ids.add(row.id));
     if (this.#head.isClosed) throw timedOut();
     return ids;
   }
@@ -104,7 +104,7 @@ export class TopologyRows {
   async commit({ unchanged = [], puts: entries = [], deletes = [] }: Change): Promise<boolean> {
     const guards = unchanged.map((key): MetaGuard => ({ key, revision: this.#rows?.revisionOf(key) ?? 0 }));
     const puts = [HEAD_ROW, ...entries.map(([key, entry]) => ({ key, value: codec.encode(entry) }))];
-    const result = await this.#withTimeout(this.#meta.commit({ id: this.#world.random.uuid(), guards, puts, deletes }));
+    const result = await this.#withTimeout(this.#meta.commit({ id: this.#deps.random.uuid(), guards, puts, deletes }));
     await (result.ok ? this.reach(result.revision) : this.catchUp());
     return result.ok;
   }
@@ -125,11 +125,11 @@ export class TopologyRows {
   }
 
   async #withTimeout<T>(work: Promise<T>): Promise<T> {
-    if (!(await settlesWithin(this.#world.clock, TIMEOUT_MS, work))) throw timedOut();
+    if (!(await settlesWithin(this.#deps.clock, TIMEOUT_MS, work))) throw timedOut();
     return work;
   }
 }
 
 function timedOut(): StorageError {
-  return new StorageError('META_UNAVAILABLE', 'the metadata of the cluster does not answer');
+  return new StorageError('META_UNAVAILABLE', 'the cluster metadata service did not respond in time');
 }

@@ -19,18 +19,18 @@ import { DirectReplies, isReplyQueue, REPLY_TO } from './direct-replies.ts';
 import { bindingKeyOf, digestOf, isInMemory, type WithPolicy } from './entries.ts';
 import { textOf } from './fields.ts';
 import { Publishing } from './publishing.ts';
-import { defaultExchange, inUse, locked, named, notFound, reservedName } from './refusals.ts';
+import { defaultExchangeError, describeResource, inUse, notFound, queueLockedError, reservedName } from './refusals.ts';
 import { deadLetterRights } from './rights.ts';
-import type { Link, NewQueue } from './topology.ts';
+import type { NewQueue, ResolvedBinding } from './topology.ts';
 
-const RESERVED = 'amq.';
+const RESERVED_PREFIX = 'amq.';
 /** How many exclusive queues are deleted concurrently when their connection closes. */
 const DELETE_CONCURRENCY = 64;
 
 /** One connection's operations on the topology, with their permission checks and error texts. */
 export class Session implements HostSession {
   readonly #client: ClientContext;
-  /** Its exclusive queues, by id. */
+  /** The connection's exclusive queues, by id. */
   readonly #exclusiveQueues = new Map<string, KnownQueue>();
   readonly #replies: DirectReplies;
   readonly #publishing: Publishing;
@@ -47,14 +47,14 @@ export class Session implements HostSession {
 
   async declareExchange(given: ExchangeDeclaration & WithPolicy): Promise<void> {
     const client = this.#client;
-    const declared = { ...given, name: oneLine(given.name) };
+    const declared = { ...given, name: stripLineBreaks(given.name) };
     const { name } = declared;
     const routing = routingOf(declared);
-    if (name === '') throw defaultExchange();
+    if (name === '') throw defaultExchangeError();
     let known = client.host.exchanges.get(name);
     client.allow(known === undefined ? 'create' : 'describe', 'exchange', name);
     if (known === undefined) {
-      if (name.startsWith(RESERVED)) throw reservedName('exchange', name);
+      if (name.startsWith(RESERVED_PREFIX)) throw reservedName('exchange', name);
       checkAlternate(client.vhost, declared);
       const alternate = textOf(effectiveArguments(declared).get('alternate-exchange'));
       if (alternate !== undefined) {
@@ -68,18 +68,21 @@ export class Session implements HostSession {
   }
 
   async checkExchange(given: string): Promise<void> {
-    const name = oneLine(given);
-    if (name === '') throw defaultExchange();
+    const name = stripLineBreaks(given);
+    if (name === '') throw defaultExchangeError();
     this.#client.allow('describe', 'exchange', name);
     if ((await this.#findExchange(name)) === undefined) throw notFound('exchange', name, this.#client.vhost);
   }
 
   async deleteExchange(given: string, { ifUnused }: { readonly ifUnused: boolean }): Promise<void> {
-    const name = oneLine(given);
+    const name = stripLineBreaks(given);
     const { vhost, topology } = this.#client;
-    if (name === '') throw defaultExchange();
-    if (name.startsWith(RESERVED))
-      throw new AmqpError('ACCESS_REFUSED', `deletion of system ${named('exchange', name, vhost)} not allowed`);
+    if (name === '') throw defaultExchangeError();
+    if (name.startsWith(RESERVED_PREFIX))
+      throw new AmqpError(
+        'ACCESS_REFUSED',
+        `deletion of system ${describeResource('exchange', name, vhost)} not allowed`,
+      );
     this.#client.allow('delete', 'exchange', name);
     const known = await this.#findExchange(name);
     if (known === undefined) return;
@@ -97,26 +100,26 @@ export class Session implements HostSession {
   /** {@link declareQueue} without the counts. `mayBeReserved` allows a reserved name that another broker generated. */
   async ensureQueue(given: QueueDeclaration & WithPolicy, mayBeReserved = false): Promise<KnownQueue> {
     const client = this.#client;
-    const isUnique = oneLine(given.name) === '';
-    const declared = { ...given, name: isUnique ? this.#uniqueName('amq.gen-') : oneLine(given.name) };
+    const isUnique = stripLineBreaks(given.name) === '';
+    const declared = { ...given, name: isUnique ? this.#uniqueName('amq.gen-') : stripLineBreaks(given.name) };
     const { name } = declared;
-    if (!isUnique && !mayBeReserved && name.startsWith(RESERVED)) throw reservedName('queue', name);
+    if (!isUnique && !mayBeReserved && name.startsWith(RESERVED_PREFIX)) throw reservedName('queue', name);
     await this.#publishing.settled;
     let known = client.host.queues.get(name);
     client.allow(known === undefined ? 'create' : 'describe', 'queue', name);
     if (known === undefined) {
-      const inForce = { ...declared, arguments: effectiveArguments(declared) };
-      client.topology.store.check(inForce);
-      if (!isInMemory(declared) && (await client.topology.store.restrictsTopic(client.vhost, inForce)))
+      const effective = { ...declared, arguments: effectiveArguments(declared) };
+      client.topology.store.check(effective);
+      if (!isInMemory(declared) && (await client.topology.store.restrictsTopic(client.vhost, effective)))
         client.allowRestricting(name);
-      const rights = deadLetterRights(inForce);
+      const rights = deadLetterRights(effective);
       for (const right of rights) client.allow(...right);
       const user = rights.length > 0 && { deadLetterUser: storedPrincipal(client.principal) };
       known = await this.#addQueue({ ...declared, ...user }, isUnique);
-      const exchange = textOf(inForce.arguments.get('x-dead-letter-exchange'));
+      const exchange = textOf(effective.arguments.get('x-dead-letter-exchange'));
       client.changed('create', 'queue', name, exchange === undefined ? '' : ` with dead letters to '${exchange}'`);
     }
-    if (known.identity.exclusive !== declared.exclusive) throw locked(name, client.vhost);
+    if (known.identity.exclusive !== declared.exclusive) throw queueLockedError(name, client.vhost);
     this.#checkOwner(known);
     checkSameQueue(client.vhost, declared, { ...known.identity, arguments: known.arguments });
     await this.#takeOverDeadLetters(known);
@@ -124,7 +127,7 @@ export class Session implements HostSession {
   }
 
   async deleteQueue(given: string, only: { readonly ifUnused: boolean; readonly ifEmpty: boolean }): Promise<number> {
-    const name = oneLine(given);
+    const name = stripLineBreaks(given);
     const { vhost } = this.#client;
     const known = await this.#findQueue(name);
     if (known === undefined || !this.#exclusiveQueues.has(known.id)) this.#client.allow('delete', 'queue', name);
@@ -136,7 +139,7 @@ export class Session implements HostSession {
       return { messages: 0, consumers: 0 };
     });
     if (only.ifEmpty && counts.messages > 0)
-      throw new AmqpError('PRECONDITION_FAILED', `${named('queue', name, vhost)} not empty`);
+      throw new AmqpError('PRECONDITION_FAILED', `${describeResource('queue', name, vhost)} not empty`);
     if (only.ifUnused && counts.consumers > 0) throw inUse('queue', name, vhost);
     await this.#deleteQueue(known);
     this.#client.changed('delete', 'queue', name, ` with ${counts.messages} messages`);
@@ -167,7 +170,7 @@ export class Session implements HostSession {
   }
 
   async queue(given: string, operation: 'describe' | 'read'): Promise<Queue> {
-    const name = oneLine(given);
+    const name = stripLineBreaks(given);
     if (name === REPLY_TO) return this.#replies;
     // a responder may check whether the requester's reply queue still exists
     const isOpenToAll = operation === 'describe' && isReplyQueue(name);
@@ -180,7 +183,7 @@ export class Session implements HostSession {
   }
 
   checkRead(given: string): void {
-    const name = oneLine(given);
+    const name = stripLineBreaks(given);
     if (name === REPLY_TO) return;
     const client = this.#client;
     client.allow('read', 'queue', name);
@@ -245,11 +248,11 @@ export class Session implements HostSession {
   }
 
   /** @returns NOT_FOUND if the source or destination is missing, which is not an error for an unbind */
-  async #linkOf(binding: Binding): Promise<Link | AmqpError> {
+  async #linkOf(binding: Binding): Promise<ResolvedBinding | AmqpError> {
     const { destinationType: kind, routingKey } = binding;
-    const [from, to] = [oneLine(binding.source), oneLine(binding.destination)];
+    const [from, to] = [stripLineBreaks(binding.source), stripLineBreaks(binding.destination)];
     const { vhost } = this.#client;
-    if (from === '' || (kind === 'exchange' && to === '')) throw defaultExchange();
+    if (from === '' || (kind === 'exchange' && to === '')) throw defaultExchangeError();
     this.#client.allow('write', kind, to);
     this.#client.allow('read', 'exchange', from);
     const source = await this.#findExchange(from);
@@ -270,7 +273,7 @@ export class Session implements HostSession {
   }
 
   #checkOwner({ id, name, identity }: KnownQueue): void {
-    if (identity.exclusive && !this.#exclusiveQueues.has(id)) throw locked(name, identity.vhost);
+    if (identity.exclusive && !this.#exclusiveQueues.has(id)) throw queueLockedError(name, identity.vhost);
   }
 
   #uniqueName(prefix: string): string {
@@ -279,6 +282,6 @@ export class Session implements HostSession {
 }
 
 /** RabbitMQ drops line breaks from names. */
-function oneLine(name: string): string {
+function stripLineBreaks(name: string): string {
   return name.replaceAll(/[\r\n]/g, '');
 }

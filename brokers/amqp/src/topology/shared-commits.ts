@@ -7,7 +7,7 @@ const MAX_ROWS_PER_COMMIT = 40;
 interface CommitBatch {
   readonly unchanged: Set<string>;
   readonly puts: Map<string, Entry>;
-  readonly isMade: Promise<boolean>;
+  readonly committed: Promise<boolean>;
 }
 
 /**
@@ -26,15 +26,15 @@ export class SharedCommits {
     if (this.#open === undefined || this.#open.puts.size >= MAX_ROWS_PER_COMMIT) this.#open = this.#newBatch();
     this.#open.puts.set(key, entry);
     for (const guarded of unchanged) this.#open.unchanged.add(guarded);
-    return this.#open.isMade;
+    return this.#open.committed;
   }
 
   #newBatch(): CommitBatch {
     const [unchanged, puts] = [new Set<string>(), new Map<string, Entry>()];
-    const isMade = Promise.resolve().then(() => {
+    const committed = Promise.resolve().then(() => {
       if (this.#open?.puts === puts) this.#open = undefined;
       return this.#commit({ unchanged: [...unchanged], puts: [...puts] });
     });
-    return { unchanged, puts, isMade };
+    return { unchanged, puts, committed };
   }
 }

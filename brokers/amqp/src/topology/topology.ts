@@ -29,21 +29,24 @@ import { saveTable } from './fields.ts';
 import { MemoryEntries } from './memory-entries.ts';
 import { NameLocks } from './name-locks.ts';
 import { Peers } from './peers.ts';
-import { hostGone, inUse } from './refusals.ts';
+import { inUse, vhostDeletedError } from './refusals.ts';
 import type { AddMqtt } from './routed.ts';
-import { type Change, HEAD, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
+import { type Change, HEAD_KEY, MAX_DELETES_PER_COMMIT, TopologyRows } from './rows.ts';
 import { SharedCommits } from './shared-commits.ts';
 import { UnfinishedQueues } from './unfinished-queues.ts';
 
 const COMMIT_CONCURRENCY = 10;
-const CHECK_PEERS_MS = 1000;
-const REPAIR_MS = 60_000;
-/** After this many attempts an unused exchange is deleted even if other rows keep changing. */
+const PEER_CHECK_INTERVAL_MS = 1000;
+const REPAIR_INTERVAL_MS = 60_000;
+/**
+ * Deleting an unused exchange is conditional on no other row having changed. After this many attempts it is deleted
+ * even if other rows keep changing.
+ */
 const MAX_STRICT_ATTEMPTS = 5;
 
 export type NewQueue = QueueDeclaration & WithPolicy & Pick<QueueEntry, 'deadLetterUser'>;
 
-export interface Link {
+export interface ResolvedBinding {
   readonly source: KnownExchange;
   readonly destination: KnownExchange | KnownQueue;
   readonly routingKey: string;
@@ -88,8 +91,8 @@ export class Topology {
       dropBindingsOf: (id) => this.#dropBindingsOf(id),
       isClosed: () => this.#isClosed,
     });
-    this.#peerCheck = this.#maintenance('amqp-peer-check', CHECK_PEERS_MS, () => this.#memory.check());
-    this.#repairs = this.#maintenance('amqp-repair', REPAIR_MS, () => this.repair());
+    this.#peerCheck = this.#maintenance('amqp-peer-check', PEER_CHECK_INTERVAL_MS, () => this.#memory.check());
+    this.#repairs = this.#maintenance('amqp-repair', REPAIR_INTERVAL_MS, () => this.repair());
   }
 
   async open(): Promise<void> {
@@ -140,16 +143,17 @@ export class Topology {
   async deleteHost(vhost: string): Promise<void> {
     const host = this.catalog.host(vhost);
     if (host === undefined) return;
-    const empty = async (): Promise<void> => {
+    const deleteContents = async (): Promise<void> => {
       await new Pace(this.#ctx.clock).map([...host.queues.values()], ({ identity }) => this.deleteQueue(identity));
       for (const exchange of [...host.exchanges.values()])
         if (isPredeclared(exchange.name)) await this.#dropBindingsOf(exchange.id);
         else await this.deleteExchange(exchange);
     };
-    // delete the row after the contents, so that a crash hides no queue; then delete what clients declared meanwhile
-    await empty();
+    // delete the vhost's row after its contents, so that a crash leaves no unreachable queue; then delete what clients
+    // declared meanwhile
+    await deleteContents();
     await this.#commit({ deletes: [keyOf('vhost', vhost)] });
-    await empty();
+    await deleteContents();
   }
 
   /** @returns the exchange of this name, which another client may have declared first */
@@ -163,7 +167,7 @@ export class Topology {
     const tables = savedTables(declared);
     for (;;) {
       const host = this.catalog.host(vhost);
-      if (host === undefined) throw hostGone(vhost);
+      if (host === undefined) throw vhostDeletedError(vhost);
       const known = host.exchanges.get(name);
       if (known !== undefined) return known;
       checkLimits(this.catalog, tables.arguments);
@@ -202,7 +206,7 @@ export class Topology {
     const add = async (): Promise<KnownQueue> => {
       for (;;) {
         const host = this.catalog.host(vhost);
-        if (host === undefined) throw hostGone(vhost);
+        if (host === undefined) throw vhostDeletedError(vhost);
         const known = host.queues.get(name);
         if (known !== undefined) return known;
         checkLimits(this.catalog, tables.arguments);
@@ -233,7 +237,7 @@ export class Topology {
   }
 
   /** @returns false if the source or destination was deleted meanwhile */
-  async bind(link: Link): Promise<boolean> {
+  async bind(link: ResolvedBinding): Promise<boolean> {
     const { source, destination, routingKey } = link;
     const { vhost, routing } = source;
     const key = bindingKeyOf(source.id, destination.id, routingKey, link.arguments);
@@ -263,7 +267,7 @@ export class Topology {
     return false;
   }
 
-  async unbind({ source, destination, routingKey, arguments: table }: Link): Promise<void> {
+  async unbind({ source, destination, routingKey, arguments: table }: ResolvedBinding): Promise<void> {
     const key = bindingKeyOf(source.id, destination.id, routingKey, table);
     const node = nodeOf(destination);
     if (node !== undefined) return await this.#changeAt(node, key, undefined);
@@ -292,7 +296,10 @@ export class Topology {
     const key = keyOf('exchange', vhost, name);
     for (let tries = 0; this.catalog.byId(id) !== undefined; tries++) {
       if (ifUnused && this.catalog.isBound(id)) return false;
-      await this.#commit({ unchanged: ifUnused && tries < MAX_STRICT_ATTEMPTS ? [key, HEAD] : [key], deletes: [key] });
+      await this.#commit({
+        unchanged: ifUnused && tries < MAX_STRICT_ATTEMPTS ? [key, HEAD_KEY] : [key],
+        deletes: [key],
+      });
     }
     await this.#dropBindingsOf(id);
     return true;
@@ -350,7 +357,7 @@ export class Topology {
 
   async #commit(change: Change): Promise<boolean> {
     if (!(await this.#rows.commit(change))) return false;
-    await this.#peers?.callAll('reach', this.#rows.reached);
+    await this.#peers?.callAll('reach', this.#rows.revision);
     return true;
   }
 

@@ -16,10 +16,7 @@ export interface OpenVirtualHosts extends VirtualHosts {
   close(): Promise<void>;
 }
 
-type OpenStore<Config> = (
-  ctx: BrokerContext<Config>,
-  surroundings: TopologyCallbacks,
-) => QueueStore | Promise<QueueStore>;
+type OpenStore<Config> = (ctx: BrokerContext<Config>, callbacks: TopologyCallbacks) => QueueStore | Promise<QueueStore>;
 
 export async function openVirtualHosts<Config extends object>(
   ctx: BrokerContext<Config & { readonly virtualHosts?: readonly string[] }>,
@@ -52,8 +49,8 @@ export async function openVirtualHosts<Config extends object>(
     topology,
     close,
     open: async (name, principal, user = 'guest') => {
-      const known = principal.name === ANONYMOUS.name ? user : principal.name;
-      const client = new ClientContext(ctx, topology, name, principal, known);
+      const userName = principal.name === ANONYMOUS.name ? user : principal.name;
+      const client = new ClientContext(ctx, topology, name, principal, userName);
       // check this first, so that a user without permissions does not learn whether the virtual host exists
       client.checkVhostAccess();
       if ((await topology.find(() => topology.catalog.host(name))) === undefined)

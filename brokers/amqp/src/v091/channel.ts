@@ -7,14 +7,14 @@ import { STEPS_PER_YIELD } from '../limits.ts';
 import type { Message } from '../model/message.ts';
 import type { Delivery } from '../model/port.ts';
 import type { ChannelPort } from './channel-port.ts';
-import { closeFields, endsOnlyChannel } from './closing.ts';
+import { closeFields, isChannelError } from './closing.ts';
 import type { Method, MethodName } from './codec/method.ts';
 import type { Command } from './commands.ts';
 import type { ChannelConsumer } from './consumer.ts';
-import { Publishes } from './publishes.ts';
+import { PublishTracker } from './publish-tracker.ts';
 import type { Transaction } from './transaction.ts';
 import type { Outcome } from './unacked.ts';
-import { Unacked, type UnackedEntry } from './unacked.ts';
+import { UnackedDeliveries, type UnackedEntry } from './unacked.ts';
 
 /** Runs one command. Returns a promise if the channel's later commands must wait for it. */
 type Dispatch = (channel: Channel, command: Command) => Promise<void> | undefined;
@@ -23,19 +23,19 @@ export class Channel {
   readonly id: number;
   readonly port: ChannelPort;
   readonly consumers: Map<string, ChannelConsumer> = new Map();
-  readonly unacked: Unacked;
-  readonly publishes: Publishes = new Publishes(this);
+  readonly unacked: UnackedDeliveries;
+  readonly publishes: PublishTracker = new PublishTracker(this);
   transaction: Transaction | undefined;
   /** The queue that an empty queue name refers to. */
   lastQueue: string | undefined;
   /** The prefetch limit of each consumer created from now on; 0: no limit. */
   consumerPrefetch = 0;
-  /** The prefetch limit shared by all consumers of the channel, and their unacknowledged deliveries. */
+  /** `prefetch` is the limit shared by all consumers of the channel; `held` counts their unacknowledged deliveries. */
   prefetch = 0;
   held = 0;
   /**
-   * `releasing`: it delivers nothing, but still confirms. `closing`: we have sent `channel.close`, or the connection
-   * ends.
+   * `releasing`: the channel delivers nothing, but still sends confirms. `closing`: the broker has sent
+   * `channel.close`, or the connection is ending.
    */
   #state: 'open' | 'releasing' | 'closing' = 'open';
   #waiting: Command[] = [];
@@ -51,7 +51,7 @@ export class Channel {
     this.#dispatch = dispatch;
     this.id = id;
     this.port = port;
-    this.unacked = new Unacked(port);
+    this.unacked = new UnackedDeliveries(port);
   }
 
   get isOpen(): boolean {
@@ -96,7 +96,7 @@ export class Channel {
     return tag;
   }
 
-  /** @returns a promise if there are too many for one event loop iteration */
+  /** Settles the deliveries. @returns a promise if there are too many for one event loop iteration */
   settle(settled: readonly UnackedEntry[], outcome: Outcome): Promise<void> | undefined {
     return this.port.budget.run(this.#settle(settled, outcome));
   }
@@ -137,7 +137,7 @@ export class Channel {
   fail(error: unknown, cause?: MethodName): void {
     if (this.isClosing) return;
     this.publishes.flush();
-    if (!endsOnlyChannel(error)) {
+    if (!isChannelError(error)) {
       this.port.fail(error, cause);
       return;
     }
@@ -213,7 +213,7 @@ export class Channel {
     if (name === 'channel.close' || name === 'channel.close-ok') this.port.ended(this, []);
   }
 
-  /** @returns false if it has to wait */
+  /** @returns false if the command must wait because of backpressure */
   #start(command: Command): boolean {
     const { backpressure } = this.port;
     const { name } = command.method;

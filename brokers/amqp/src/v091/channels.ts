@@ -136,7 +136,7 @@ export class Channels implements ChannelPort {
       .then(() => {
         this.backpressure = undefined;
       });
-    this.#transport.heldBack(this.backpressure);
+    this.#transport.onPublishingBlocked(this.backpressure);
   }
 
   newConsumerTag(): string {

@@ -3,7 +3,7 @@ import type { Method, MethodName } from './codec/method.ts';
 import { METHODS } from './codec/methods.ts';
 
 /** The specification's soft errors. All others close the connection. */
-export function endsOnlyChannel(error: unknown): error is AmqpError {
+export function isChannelError(error: unknown): error is AmqpError {
   if (!(error instanceof AmqpError)) return false;
   const code = REPLY[error.reply];
   return code < REPLY.CONNECTION_FORCED || (code >= REPLY.ACCESS_REFUSED && code <= REPLY.PRECONDITION_FAILED);

@@ -10,13 +10,13 @@ export interface Command {
   readonly method: Method;
   /** For `basic.publish`: the message, or the reason why it was not read. */
   readonly content: Message | AmqpError | undefined;
-  /** The memory charged for it while it is kept. */
+  /** The memory charged for the command while it is queued. */
   readonly bytes: number;
 }
 
 interface PartialMessage {
   readonly method: Method<'basic.publish'>;
-  /** Undefined before the header. */
+  /** Undefined until the content header has arrived. */
   properties: Properties | undefined;
   size: number;
   missing: number;
@@ -26,9 +26,9 @@ interface PartialMessage {
 }
 
 /** Approximate heap overhead of a command. */
-const COMMAND_BYTES = 256;
+const COMMAND_OVERHEAD_BYTES = 256;
 /** How many maximum-size messages one connection may send with interleaved frames. */
-const MAX_ARRIVING = 8;
+const MAX_PARTIAL_MESSAGES = 8;
 const MIN_ARRIVING_BYTES = 16_777_216;
 const EMPTY: Buffer = Buffer.alloc(0);
 
@@ -36,7 +36,10 @@ const EMPTY: Buffer = Buffer.alloc(0);
 export class CommandAssembler {
   /** Total size of partly received messages, as announced by their headers. */
   arrivingBytes = 0;
-  /** How often `arrivingBytes` has changed, since the same value may refer to different messages. */
+  /**
+   * Counts the changes of `arrivingBytes`. Comparing `arrivingBytes` itself is not enough, since different messages may
+   * have the same total size.
+   */
   changes = 0;
   readonly #maxMessageBytes: number;
   readonly #arriving = new Map<number, PartialMessage>();
@@ -52,7 +55,7 @@ export class CommandAssembler {
     const arriving = this.#arriving.get(channel);
     const expected = arriving === undefined ? 'method' : arriving.properties === undefined ? 'header' : 'body';
     if (type !== FRAME[expected]) throw unexpected(type, expected);
-    const bytes = payload.end - payload.at + COMMAND_BYTES;
+    const bytes = payload.end - payload.at + COMMAND_OVERHEAD_BYTES;
     if (arriving === undefined) {
       const method = readMethod(payload);
       if (method.name !== 'basic.publish') return { method, content: undefined, bytes };
@@ -93,15 +96,15 @@ export class CommandAssembler {
     arriving.missing = arriving.size;
     const { bytes, at, end } = payload;
     if (this.#last?.bytes.compare(bytes, at, end) !== 0) {
-      const own = Buffer.from(bytes.subarray(at, end));
-      const properties = decodeProperties(own);
-      this.#last = { bytes: own, properties, size: Math.max(own.length, tableSizeInMemory(properties.headers)) };
+      const copy = Buffer.from(bytes.subarray(at, end));
+      const properties = decodeProperties(copy);
+      this.#last = { bytes: copy, properties, size: Math.max(copy.length, tableSizeInMemory(properties.headers)) };
     }
     arriving.properties = this.#last.properties;
     if (arriving.size > this.#maxMessageBytes) return;
     arriving.bytes += this.#last.size;
     this.#count(arriving.size + arriving.bytes);
-    const max = Math.max(MAX_ARRIVING * this.#maxMessageBytes, MIN_ARRIVING_BYTES);
+    const max = Math.max(MAX_PARTIAL_MESSAGES * this.#maxMessageBytes, MIN_ARRIVING_BYTES);
     if (this.arrivingBytes > max)
       throw new AmqpError(
         'RESOURCE_ERROR',

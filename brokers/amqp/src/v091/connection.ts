@@ -12,7 +12,7 @@ import type { Method } from './codec/method.ts';
 import { Session } from './session.ts';
 import type { Transport } from './transport.ts';
 
-/** Deliveries stop while more than this waits for the socket. */
+/** Deliveries pause while more than this many bytes are waiting to be written to the socket. */
 const SOFT_BACKLOG_BYTES = 262_144;
 /**
  * Reading stops while more than this many bytes of replies, excluding deliveries, are queued for a peer that does not
@@ -22,7 +22,7 @@ const MAX_UNREAD_REPLY_BYTES = 4_194_304;
 /** How long a peer may take to answer our `connection.close`, and to disconnect after the closing handshake. */
 const LINGER_MS = 3000;
 /** How long the remaining frames of a disconnected peer may wait for storage. */
-const LAST_FRAMES_MS = 30_000;
+const FINAL_FRAMES_TIMEOUT_MS = 30_000;
 /** Publishers are sent `connection.blocked` after being held back for this long. */
 const BLOCKED_AFTER_MS = 1000;
 const HEADER_BYTES = 8;
@@ -38,7 +38,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
   readonly #socket: ClientSocket;
   readonly #framer: Framer;
   readonly #reservation: PacketReservation;
-  readonly #since: number;
+  readonly #connectedAt: number;
   /** The assembler's change count when memory was last reserved. */
   #reservedAtChange = 0;
   #meter: QuotaMeter | undefined;
@@ -66,9 +66,9 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#socket = new ClientSocket(stream);
     this.#framer = new Framer(settings.maxFrameBytes);
     this.#reservation = new PacketReservation(services.memory, clock);
-    this.#since = clock.monotonic();
-    this.#lastReceivedAt = this.#since;
-    this.#endsAt = this.#since + settings.connectTimeoutMs;
+    this.#connectedAt = clock.monotonic();
+    this.#lastReceivedAt = this.#connectedAt;
+    this.#endsAt = this.#connectedAt + settings.connectTimeoutMs;
     this.session = new Session(services, this);
     services.sweep.add(this);
     stream.read(HEADER_BYTES);
@@ -110,7 +110,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
       clientId: client.id,
       user: client.principal.name,
       peer: this.#address,
-      connectedMs: Math.round(this.#services.clock.monotonic() - this.#since),
+      connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
       subscriptions: { count: queues.length, filters: queues.slice(0, LISTED_QUEUES) },
     };
   }
@@ -177,7 +177,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
     if (waitMs > 0) this.#waitFor(sleep({ clock }, waitMs));
   }
 
-  heldBack(until: Promise<void>): void {
+  onPublishingBlocked(until: Promise<void>): void {
     const { session } = this;
     if (!session.client?.capabilities.has('connection.blocked')) return;
     const timer = this.#services.clock.timer(BLOCKED_AFTER_MS, () => {
@@ -193,13 +193,13 @@ export class Connection implements ClientConnection, Transport, Deadline {
     if (this.#isReading || this.#isDestroyed) return;
     const { session } = this;
     const framer = this.#framer;
-    let isUsedUp = false;
+    let isDrained = false;
     this.#isReading = true;
     try {
-      while (this.#takesFrames && !isUsedUp) {
+      while (this.#acceptsFrames && !isDrained) {
         framer.maxFrameBytes = session.maxFrameBytes;
         const payload = framer.next();
-        if (payload === undefined) isUsedUp = true;
+        if (payload === undefined) isDrained = true;
         else {
           session.frame(framer.type, framer.channel, payload);
           const turn = session.hasEnded ? undefined : session.budget.turn();
@@ -208,22 +208,22 @@ export class Connection implements ClientConnection, Transport, Deadline {
       }
     } catch (error) {
       session.fail(error);
-      void session.end(); // framing is lost, so its close-ok could not be read
+      void session.end(); // frame boundaries are lost, so the client's close-ok could not be read
     }
     this.#isReading = false;
     this.#reserveMemory();
-    this.#followState();
+    this.#syncWithSessionState();
     this.#setFlow();
-    if (this.#hasHungUp && (isUsedUp || session.state !== 'running')) void this.#finishAndClose();
+    if (this.#hasHungUp && (isDrained || session.state !== 'running')) void this.#finishAndClose();
   }
 
   get #address(): string {
     return `${this.peer.host}:${this.peer.port}`;
   }
 
-  get #takesFrames(): boolean {
+  get #acceptsFrames(): boolean {
     const { session } = this;
-    if (!session.takesFrames) return false;
+    if (!session.acceptsFrames) return false;
     return session.hasEnded || (this.#waits === 0 && !this.#isHeld && this.#unreadReplyBytes <= MAX_UNREAD_REPLY_BYTES);
   }
 
@@ -259,11 +259,11 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#reservedAtChange = changes;
     const waiting = this.#reservation.enter(arrivingBytes);
     if (waiting === undefined) return;
-    this.heldBack(waiting);
+    this.onPublishingBlocked(waiting);
     this.#waitFor(waiting);
   }
 
-  #followState(): void {
+  #syncWithSessionState(): void {
     const { state, client, tuning } = this.session;
     const { clock } = this.#services;
     if (state === 'running' && !this.#hasHungUp) {
@@ -311,7 +311,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
    * gets our last frames instead of a reset.
    */
   #setFlow(): void {
-    this.#socket.setPaused(this.session.state !== 'closed' && !this.#takesFrames);
+    this.#socket.setPaused(this.session.state !== 'closed' && !this.#acceptsFrames);
   }
 
   /** Messages and acknowledgements received before the disconnect are still processed. */
@@ -320,7 +320,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#hasHungUp = true;
     this.isWritable = false;
     this.#nextHeartbeatAt = NEVER;
-    this.#endsAt = this.#services.clock.monotonic() + LAST_FRAMES_MS;
+    this.#endsAt = this.#services.clock.monotonic() + FINAL_FRAMES_TIMEOUT_MS;
     this.progressed();
   }
 

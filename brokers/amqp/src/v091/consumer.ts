@@ -29,9 +29,9 @@ export class ChannelConsumer implements Consumer {
   readonly arguments: FieldTable;
   /** Set once the client has been sent `consume-ok`. */
   subscription: Subscription | undefined;
-  /** Its own `x-consumer-timeout`, or its queue's. */
+  /** The consumer's `x-consumer-timeout`, or else its queue's. */
   timeoutMs: number | undefined;
-  /** Deliveries that are not settled. */
+  /** The number of unsettled deliveries. */
   held = 0;
   lastDeliveryTag = 0;
   readonly #channel: ConsumerChannel;
@@ -63,8 +63,11 @@ export class ChannelConsumer implements Consumer {
     const channel = this.#channel;
     if (this.subscription === undefined || !channel.isOpen || !channel.port.isWritable) return 0;
     if (this.noAck) return UNLIMITED_CREDIT;
-    const own = this.#prefetch === 0 ? UNLIMITED_CREDIT : this.#prefetch - this.held;
-    return Math.max(0, channel.prefetch === 0 ? own : Math.min(own, channel.prefetch - channel.held));
+    const consumerCredit = this.#prefetch === 0 ? UNLIMITED_CREDIT : this.#prefetch - this.held;
+    return Math.max(
+      0,
+      channel.prefetch === 0 ? consumerCredit : Math.min(consumerCredit, channel.prefetch - channel.held),
+    );
   }
 
   deliver(delivery: Delivery): void {

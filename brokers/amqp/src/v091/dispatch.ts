@@ -13,17 +13,17 @@ import type { Command } from './commands.ts';
 /** Passes a command to the handler of its method's class. */
 export function dispatch(channel: Channel, { method, content, bytes }: Command): Promise<void> | undefined {
   if (method.name === 'basic.publish' && content !== undefined) return onPublish(channel, method, content, bytes);
-  if (isOf('basic.', method)) return onBasic(channel, method);
-  if (isOf('queue.', method)) return onQueue(channel, method);
-  if (isOf('exchange.', method)) return onExchange(channel, method);
-  if (isOf('tx.', method)) return onTx(channel, method);
-  if (isOf('confirm.', method)) return onConfirm(channel, method);
-  if (isOf('channel.', method) || isOf('access.', method)) return onChannel(channel, method);
+  if (isMethodOfClass('basic.', method)) return onBasic(channel, method);
+  if (isMethodOfClass('queue.', method)) return onQueue(channel, method);
+  if (isMethodOfClass('exchange.', method)) return onExchange(channel, method);
+  if (isMethodOfClass('tx.', method)) return onTx(channel, method);
+  if (isMethodOfClass('confirm.', method)) return onConfirm(channel, method);
+  if (isMethodOfClass('channel.', method) || isMethodOfClass('access.', method)) return onChannel(channel, method);
   throw method.name.startsWith('connection.')
     ? new AmqpError('COMMAND_INVALID', `'${method.name}' belongs on channel 0`)
     : unexpectedMethod(method);
 }
 
-function isOf<Class extends string>(prefix: `${Class}.`, method: Method): method is MethodOf<Class> {
+function isMethodOfClass<Class extends string>(prefix: `${Class}.`, method: Method): method is MethodOf<Class> {
   return method.name.startsWith(prefix);
 }

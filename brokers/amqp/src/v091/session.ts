@@ -6,7 +6,15 @@ import { MAX_LOGIN_FRAME_BYTES } from '../limits.ts';
 import type { HostSession } from '../model/port.ts';
 import type { AmqpServices } from '../services.ts';
 import { Channels } from './channels.ts';
-import { type Client, logIn, negotiate, offer, start, type Tuning, updateSecret } from './classes/connection.ts';
+import {
+  type Client,
+  logIn,
+  negotiate,
+  proposedTuning,
+  start,
+  type Tuning,
+  updateSecret,
+} from './classes/connection.ts';
 import { closeFields } from './closing.ts';
 import { FRAME } from './codec/frame.ts';
 import { type Method, type MethodName, readMethod } from './codec/method.ts';
@@ -49,11 +57,11 @@ export class Session {
     this.#services = services;
     this.#transport = transport;
     this.budget = new TimeBudget(services.clock);
-    this.tuning = { ...offer(services.settings), heartbeat: 0 };
+    this.tuning = { ...proposedTuning(services.settings), heartbeat: 0 };
     this.assembler = new CommandAssembler(services.settings.maxMessageBytes);
   }
 
-  get takesFrames(): boolean {
+  get acceptsFrames(): boolean {
     if (this.hasEnded) return this.state === 'closing';
     return this.#busy === undefined && (this.channels?.used.waitingBytes ?? 0) <= MAX_WAITING_BYTES;
   }
@@ -67,12 +75,12 @@ export class Session {
     return this.state === 'closing' || this.state === 'closed';
   }
 
-  /** After the protocol header. */
+  /** Sends `connection.start`. Call this after the protocol header has been read. */
   begin(): void {
     this.#transport.send(0, start(this.#services.clusterId, this.#transport.peer));
   }
 
-  /** Never throws. */
+  /** Handles one frame. Never throws. */
   frame(type: number, channel: number, payload: Reader): void {
     let method: Method | undefined;
     try {
@@ -167,7 +175,7 @@ export class Session {
     if (this.hasEnded) return;
     this.client = client;
     this.state = 'tune-ok';
-    this.#transport.send(0, { name: 'connection.tune', ...offer(this.#services.settings) });
+    this.#transport.send(0, { name: 'connection.tune', ...proposedTuning(this.#services.settings) });
   }
 
   async #open(vhost: string, client: Client): Promise<void> {

@@ -5,15 +5,15 @@
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { ChannelPort } from './channel-port.ts';
-import type { Publishes } from './publishes.ts';
-import type { Outcome, Unacked, UnackedEntry } from './unacked.ts';
+import type { PublishTracker } from './publish-tracker.ts';
+import type { Outcome, UnackedDeliveries, UnackedEntry } from './unacked.ts';
 
 /** What a transaction needs from its channel. */
 interface TransactionChannel {
   readonly port: ChannelPort;
   readonly isOpen: boolean;
-  readonly publishes: Publishes;
-  readonly unacked: Unacked;
+  readonly publishes: PublishTracker;
+  readonly unacked: UnackedDeliveries;
   settle(settled: readonly UnackedEntry[], outcome: Outcome): Promise<void> | undefined;
 }
 

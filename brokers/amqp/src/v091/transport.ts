@@ -12,7 +12,7 @@ export interface Transport {
   /** Called when a complete message has arrived. */
   received(bytes: number): void;
   /** Publishing is held back until the promise resolves. */
-  heldBack(until: Promise<void>): void;
+  onPublishingBlocked(until: Promise<void>): void;
   /** Called when something that the session waited for has completed, or its state has changed. */
   progressed(): void;
 }

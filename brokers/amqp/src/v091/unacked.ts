@@ -14,9 +14,9 @@ export interface UnackedEntry {
 }
 
 /** The deliveries of a channel that its client has not settled. */
-export class Unacked {
-  readonly #held = new Map<number, UnackedEntry>();
-  /** No tag below it is held. */
+export class UnackedDeliveries {
+  readonly #entries = new Map<number, UnackedEntry>();
+  /** The lowest tag that may still be unacknowledged. */
   #oldest = 1;
   #newest = 0;
   readonly #connection: { overdueAt: number };
@@ -31,17 +31,17 @@ export class Unacked {
   }
 
   add(held: UnackedEntry): void {
-    this.#held.set(held.tag, held);
+    this.#entries.set(held.tag, held);
     if (held.tag < this.#oldest) this.#oldest = held.tag;
-    if (held.timeout !== undefined) this.#dueBy(held.timeout.at);
+    if (held.timeout !== undefined) this.#lowerDeadline(held.timeout.at);
   }
 
   /** @returns the timeout of a delivery that has exceeded it */
   overdue(now: number): number | undefined {
-    for (const { timeout } of this.#held.values()) {
+    for (const { timeout } of this.#entries.values()) {
       if (timeout === undefined) continue;
       if (timeout.at <= now) return timeout.ms;
-      this.#dueBy(timeout.at);
+      this.#lowerDeadline(timeout.at);
     }
     return undefined;
   }
@@ -51,32 +51,32 @@ export class Unacked {
    * @throws PRECONDITION_FAILED
    */
   take(tag: number, multiple: boolean): UnackedEntry[] {
-    if (multiple && tag === 0) return this.#upTo(this.#newest);
-    const held = this.#held.get(tag);
+    if (multiple && tag === 0) return this.#takeUpTo(this.#newest);
+    const held = this.#entries.get(tag);
     if (held === undefined) throw new AmqpError('PRECONDITION_FAILED', `unknown delivery tag ${tag}`);
-    if (multiple) return this.#upTo(tag);
-    this.#held.delete(tag);
+    if (multiple) return this.#takeUpTo(tag);
+    this.#entries.delete(tag);
     if (tag === this.#oldest) this.#oldest++;
     return [held];
   }
 
-  #dueBy(at: number): void {
+  #lowerDeadline(at: number): void {
     this.#connection.overdueAt = Math.min(this.#connection.overdueAt, at);
   }
 
-  #upTo(last: number): UnackedEntry[] {
+  #takeUpTo(last: number): UnackedEntry[] {
     const taken: UnackedEntry[] = [];
     // iterating over the tag range is cheaper than scanning the map, unless one old delivery has made the range sparse
-    if (last - this.#oldest > this.#held.size) {
-      for (const held of this.#held.values()) if (held.tag <= last) taken.push(held);
+    if (last - this.#oldest > this.#entries.size) {
+      for (const held of this.#entries.values()) if (held.tag <= last) taken.push(held);
       taken.sort((a, b) => a.tag - b.tag);
     } else
       for (let tag = this.#oldest; tag <= last; tag++) {
-        const held = this.#held.get(tag);
+        const held = this.#entries.get(tag);
         if (held !== undefined) taken.push(held);
       }
-    if (taken.length === this.#held.size) this.#held.clear();
-    else for (const { tag } of taken) this.#held.delete(tag);
+    if (taken.length === this.#entries.size) this.#entries.clear();
+    else for (const { tag } of taken) this.#entries.delete(tag);
     this.#oldest = last + 1;
     return taken;
   }

@@ -1,11 +1,12 @@
 /**
- * rhea's reader trusts the counts in its input and ignores the sizes: ten bytes can make it build an array of four
- * billion values. So it is given only input that was validated here.
+ * Validates encoded AMQP 1.0 values before the rhea library decodes them. rhea's reader trusts the counts in its input
+ * and ignores the sizes: ten bytes can make it build an array of four billion values.
  *
  *     value       = constructor data
  *     constructor = code | %x00 value constructor
- *     data = by the code's upper four bits: 0, 1, 2, 4, 8 or 16 bytes | size bytes | size count *value | size count
- *     constructor *data
+ *     data        = 0, 1, 2, 4, 8 or 16 bytes | size bytes | size count *value | size count constructor *data
+ *
+ * The upper four bits of the code select the form of the data.
  */
 import { MAX_VALUES } from '../limits.ts';
 import { decodeError } from './condition.ts';
@@ -18,18 +19,18 @@ const FIXED_BYTES = [0, 1, 2, 4, 8, 16];
 /** Validates the value at `at` and everything nested in it. @returns where it ends. @throws amqp:decode-error */
 export function checkedEnd(bytes: Buffer, at: number): number {
   const end = endOf(bytes, at);
-  new Walk(bytes, at, Math.min(end - at + SPARE_VALUES, MAX_VALUES)).value(end, 0);
+  new ValueScanner(bytes, at, Math.min(end - at + SPARE_VALUES, MAX_VALUES)).value(end, 0);
   return end;
 }
 
 /** @returns the declared end of the value at `at`. @throws amqp:decode-error */
 export function endOf(bytes: Buffer, at: number): number {
-  const walk = new Walk(bytes, at, undefined);
-  walk.value(bytes.length, 0);
-  return walk.at;
+  const scanner = new ValueScanner(bytes, at, undefined);
+  scanner.value(bytes.length, 0);
+  return scanner.at;
 }
 
-class Walk {
+class ValueScanner {
   at: number;
   readonly #bytes: Buffer;
   /** If undefined, lists, maps and arrays are skipped without validation. */

@@ -13,7 +13,7 @@ import type { HostSession } from '../model/port.ts';
 import type { AmqpServices, ClientConnection } from '../services.ts';
 import { ConditionError } from './condition.ts';
 import { AMQP_FRAME, frameStart, HEADER_BYTES, readFrame, SASL_FRAME, takeFrame } from './frames.ts';
-import { Handshake, type Mechanism, written } from './handshake.ts';
+import { Handshake, type Mechanism, waitForRheaWrites } from './handshake.ts';
 import type { Transport } from './link.ts';
 import { loginOf } from './login.ts';
 import { readOpen } from './open.ts';
@@ -24,7 +24,7 @@ import { CODE, type Fields } from './values.ts';
 const AMQP_HEADER = Buffer.from('AMQP\x00\x01\x00\x00', 'latin1');
 const SASL_HEADER = Buffer.from('AMQP\x03\x01\x00\x00', 'latin1');
 /** No message is delivered while this many bytes are waiting for the socket. */
-const FULL_BYTES = 1_048_576;
+const MAX_BACKLOG_BYTES = 1_048_576;
 /** How long a client may take to disconnect after the broker has closed its side. */
 const LINGER_MS = 1000;
 
@@ -39,9 +39,9 @@ export class Connection implements ClientConnection, Deadline {
   readonly #received = new ChunkBuffer();
   readonly #sessions: Sessions;
   readonly #budget: TimeBudget;
-  readonly #since: number;
+  readonly #connectedAt: number;
   #dueAt: number;
-  /** When its token expires, in monotonic ms. */
+  /** When the client's token expires, in monotonic ms. */
   #loginEndsAt = Number.POSITIVE_INFINITY;
   #phase: Phase = 'first header';
   #handshake: Handshake | undefined;
@@ -58,7 +58,7 @@ export class Connection implements ClientConnection, Deadline {
   #isFull = false;
   #isHeld = false;
   #publishing = 0;
-  readonly #answered = new Condition();
+  readonly #publishesSettled = new Condition();
   #hostSessionClosed: Promise<void> | undefined;
 
   constructor(stream: Duplex, services: AmqpServices, log: ClientLog, peer: Peer) {
@@ -68,8 +68,8 @@ export class Connection implements ClientConnection, Deadline {
     this.#peer = peer;
     this.#sessions = new Sessions(services.settings.maxChannels);
     this.#budget = new TimeBudget(services.clock);
-    this.#since = services.clock.monotonic();
-    this.#dueAt = this.#since + services.settings.connectTimeoutMs;
+    this.#connectedAt = services.clock.monotonic();
+    this.#dueAt = this.#connectedAt + services.settings.connectTimeoutMs;
     services.sweep.add(this);
     stream.on('error', () => stream.destroy());
     stream.on('data', (chunk: Buffer) => this.#receive(chunk));
@@ -94,7 +94,7 @@ export class Connection implements ClientConnection, Deadline {
       clientId: this.#clientId,
       user: this.#principal.name,
       peer: `${this.#peer.host}:${this.#peer.port}`,
-      connectedMs: Math.round(this.#services.clock.monotonic() - this.#since),
+      connectedMs: Math.round(this.#services.clock.monotonic() - this.#connectedAt),
     };
   }
 
@@ -111,7 +111,7 @@ export class Connection implements ClientConnection, Deadline {
 
   async hold(): Promise<void> {
     this.#isHeld = true;
-    if (this.#publishing > 0 && this.#phase !== 'nothing') await this.#answered.wait();
+    if (this.#publishing > 0 && this.#phase !== 'nothing') await this.#publishesSettled.wait();
   }
 
   kick(why: string): void {
@@ -143,7 +143,7 @@ export class Connection implements ClientConnection, Deadline {
     if (this.#phase === 'frames') this.#handshake?.resetIdleTimer();
     this.#received.push(chunk);
     if (!this.#services.reading.run(() => this.#read(), chunk.length)) this.#socket.setPaused(true);
-    this.#slowDown(this.#meter?.take({ bytesIn: chunk.length }));
+    this.#applyThrottle(this.#meter?.take({ bytesIn: chunk.length }));
   }
 
   #read(): void {
@@ -151,7 +151,7 @@ export class Connection implements ClientConnection, Deadline {
     try {
       while (this.#phase !== 'nothing') {
         // stop answering a client that sends requests but does not read
-        const isStuck = this.#socket.backlog > settings.maxMessageBytes + 2 * FULL_BYTES && this.#awaitDrain();
+        const isStuck = this.#socket.backlog > settings.maxMessageBytes + 2 * MAX_BACKLOG_BYTES && this.#awaitDrain();
         if (this.#waiting !== undefined || this.#throttle !== undefined || this.#isHeld || isStuck) {
           this.#socket.setPaused(true);
           return;
@@ -187,14 +187,14 @@ export class Connection implements ClientConnection, Deadline {
   }
 
   #header(header: Buffer): Promise<void> | undefined {
-    if (this.#phase === 'first header') return this.#greet(header);
+    if (this.#phase === 'first header') return this.#onFirstHeader(header);
     if (!header.equals(AMQP_HEADER)) return this.#refuseHeader(AMQP_HEADER);
     this.#phase = 'open';
     this.#handshake?.receive(header);
     return undefined;
   }
 
-  async #greet(header: Buffer): Promise<void> {
+  async #onFirstHeader(header: Buffer): Promise<void> {
     const { settings, clusterId } = this.#services;
     const isSasl = header.equals(SASL_HEADER);
     const isAdmitted = header.equals(AMQP_HEADER) && (await this.#logIn('ANONYMOUS', undefined));
@@ -222,8 +222,8 @@ export class Connection implements ClientConnection, Deadline {
 
   async #logIn(mechanism: Mechanism, response: Buffer | undefined): Promise<boolean> {
     const { host, certificate } = this.#peer;
-    const unnamed: Login = { protocol: 'amqp', host, ...(certificate !== undefined && { certificate }) };
-    const login = loginOf(mechanism, response, unnamed);
+    const anonymousLogin: Login = { protocol: 'amqp', host, ...(certificate !== undefined && { certificate }) };
+    const login = loginOf(mechanism, response, anonymousLogin);
     try {
       this.#principal = login && (await this.#services.identify(login));
     } catch (error) {
@@ -267,15 +267,15 @@ export class Connection implements ClientConnection, Deadline {
     if (principal.until !== undefined) this.#loginEndsAt = clock.monotonic() + principal.until - clock.wall();
     const host = await hosts.open(vhost, principal, this.#user);
     if (this.#phase === 'nothing') return host.close();
-    this.#transport = this.#transportTo(host, maxFrameBytes);
+    this.#transport = this.#createTransport(host, maxFrameBytes);
     this.#meter = this.#services.meter(principal, clientId);
     this.#phase = 'frames';
     this.#dueAt = settings.heartbeatMs > 0 ? clock.monotonic() : Number.POSITIVE_INFINITY;
     this.#handshake?.receive(frame);
-    await written();
+    await waitForRheaWrites();
   }
 
-  #transportTo(host: HostSession, maxFrameBytes: number): Transport {
+  #createTransport(host: HostSession, maxFrameBytes: number): Transport {
     const { clock, settings, traffic } = this.#services;
     return {
       host,
@@ -292,20 +292,20 @@ export class Connection implements ClientConnection, Deadline {
         for (const piece of payload) this.#write(piece);
       },
       canSend: () => {
-        this.#isFull ||= this.#socket.backlog > FULL_BYTES && this.#awaitDrain();
+        this.#isFull ||= this.#socket.backlog > MAX_BACKLOG_BYTES && this.#awaitDrain();
         return !this.#isFull && this.#throttle === undefined && this.#phase === 'frames';
       },
       publishing: () => {
         this.#publishing++;
         traffic.messages.received.value++;
-        this.#slowDown(this.#meter?.take({ messagesIn: 1 }));
+        this.#applyThrottle(this.#meter?.take({ messagesIn: 1 }));
       },
       published: () => {
-        if (--this.#publishing === 0) this.#answered.notifyAll();
+        if (--this.#publishing === 0) this.#publishesSettled.notifyAll();
       },
       delivered: (bytesOut) => {
         traffic.messages.sent.value++;
-        this.#slowDown(this.#meter?.take({ messagesOut: 1, bytesOut }));
+        this.#applyThrottle(this.#meter?.take({ messagesOut: 1, bytesOut }));
       },
     };
   }
@@ -315,7 +315,7 @@ export class Connection implements ClientConnection, Deadline {
     await this.#closeHostSession();
     if (this.#phase === 'nothing') return;
     this.#handshake?.receive(frame);
-    await written();
+    await waitForRheaWrites();
     this.#hangUp();
   }
 
@@ -330,7 +330,7 @@ export class Connection implements ClientConnection, Deadline {
     return true;
   }
 
-  #slowDown(waitMs = 0): void {
+  #applyThrottle(waitMs = 0): void {
     if (waitMs <= 0 || this.#throttle !== undefined) return;
     this.#throttle = this.#services.clock.timer(waitMs, () => {
       this.#throttle = undefined;
@@ -366,7 +366,7 @@ export class Connection implements ClientConnection, Deadline {
     this.#phase = 'nothing';
     this.#throttle?.cancel();
     this.#transport?.partialBytes.close();
-    this.#answered.notifyAll();
+    this.#publishesSettled.notifyAll();
     await Promise.all([this.#closeHostSession(), this.#waiting]);
   }
 

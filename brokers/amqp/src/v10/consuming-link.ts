@@ -6,10 +6,10 @@ import type { Consumer, Delivery, Queue, Subscription } from '../model/port.ts';
 import { ConditionError } from './condition.ts';
 import { toFieldValue } from './field-values.ts';
 import type { LinkSession } from './link.ts';
-import { attachStart, type Link, SETTLED, type Transport, terminusStart } from './link.ts';
-import type { Outgoing } from './outgoing.ts';
+import { attachStart, type Link, SENDER_SETTLE_MODE_SETTLED, type Transport, terminusStart } from './link.ts';
+import type { OutgoingTransfers } from './outgoing.ts';
 import { Terminus } from './terminus.ts';
-import { CODE, composite, entriesOf, type Fields, type Typed, types } from './values.ts';
+import { CODE, composite, entriesOf, type Fields, type TypedValue, types } from './values.ts';
 import { writeMessage } from './write-message.ts';
 
 const STREAM_OFFSET = 'rabbitmq:stream-offset-spec';
@@ -23,10 +23,10 @@ const DRAIN_CHECK_MS = 20;
  * A drain ends after this many checks without a delivery. A queue may have messages and give this consumer none, as
  * with a single active consumer.
  */
-const DRAIN_CHECKS = 50;
+const MAX_IDLE_DRAIN_CHECKS = 50;
 
 interface ConsumingSession extends LinkSession {
-  readonly outgoing: Outgoing;
+  readonly outgoing: OutgoingTransfers;
 }
 
 export class ConsumingLink implements Link, Consumer {
@@ -42,13 +42,13 @@ export class ConsumingLink implements Link, Consumer {
   readonly #session: ConsumingSession;
   readonly #wantsCopies: boolean;
   readonly #transport: Transport;
-  readonly #start: readonly Typed[];
+  readonly #attachFields: readonly TypedValue[];
   readonly #target: string | undefined;
   readonly #maxMessageBytes: number;
   /** The source's filters that are in effect. A client treats the others as refused. */
-  #filter: Typed | undefined;
+  #filter: TypedValue | undefined;
   /** The name of an unsupported filter that would have withheld messages from the client. */
-  readonly #unserved: string | undefined;
+  readonly #unsupportedFilter: string | undefined;
   #queueName: string | undefined;
   #queue: Queue | undefined;
   #subscription: Subscription | undefined;
@@ -62,12 +62,12 @@ export class ConsumingLink implements Link, Consumer {
     const source = attach.fields(5);
     this.#session = session;
     this.#transport = transport;
-    this.#start = attachStart(attach);
+    this.#attachFields = attachStart(attach);
     this.#target = attach.fields(6).text(0);
     this.#terminus = new Terminus(transport.host, source);
     this.handle = attach.requiredUint(1);
     this.tag = attach.text(0) ?? '';
-    this.isPresettled = attach.uint(3) === SETTLED;
+    this.isPresettled = attach.uint(3) === SENDER_SETTLE_MODE_SETTLED;
     // JMS sets distribution-mode copy for a QueueBrowser, and together with a durable source for a subscription
     this.#wantsCopies = source.text(6) === 'copy' && !source.uint(1);
     const max = attach.any(10)?.value;
@@ -76,7 +76,7 @@ export class ConsumingLink implements Link, Consumer {
     const offset = this.#argument('x-stream-offset', source.any(7), STREAM_OFFSET);
     if (offset !== undefined && !Array.isArray(offset.value))
       this.#filter = types.Map32([types.wrap_symbol(STREAM_OFFSET), offset]);
-    this.#unserved = entriesOf(source.any(7)).find(
+    this.#unsupportedFilter = entriesOf(source.any(7)).find(
       ([name, { value }]) =>
         name !== STREAM_OFFSET && !IGNORED_FILTERS.includes(name) && value !== null && value !== '',
     )?.[0];
@@ -89,10 +89,10 @@ export class ConsumingLink implements Link, Consumer {
   async open(): Promise<void> {
     // the specification expects the client to check the reply for its filters. Qpid JMS does not, and would consume
     // messages meant for others
-    if (this.#unserved !== undefined)
+    if (this.#unsupportedFilter !== undefined)
       throw new ConditionError(
         'amqp:not-implemented',
-        `the filter '${this.#unserved}' is not supported: bind a queue to a headers or topic exchange instead`,
+        `the filter '${this.#unsupportedFilter}' is not supported: bind a queue to a headers or topic exchange instead`,
       );
     this.#queueName = await this.#terminus.source();
     this.#queue = await this.#transport.host.queue(this.#queueName, 'read');
@@ -101,12 +101,12 @@ export class ConsumingLink implements Link, Consumer {
     this.#transport.host.checkRead(this.#queueName);
   }
 
-  answer(isRefused: boolean): Typed {
+  answer(isRefused: boolean): TypedValue {
     const { address, isDynamic } = this.#terminus;
     const source = [...terminusStart(address, isDynamic), undefined, undefined, this.#filter, composite(CODE.released)];
     return composite(
       CODE.attach,
-      ...this.#start,
+      ...this.#attachFields,
       isRefused ? undefined : composite(CODE.source, ...source),
       composite(CODE.target, ...terminusStart(this.#target, false)),
       ...[undefined, undefined],
@@ -130,7 +130,7 @@ export class ConsumingLink implements Link, Consumer {
   }
 
   pump(): void {
-    // pump even without credit, since the queue's node may have been granted more
+    // pump even without credit: the node that serves the queue may still hold an earlier, larger grant
     if (!this.#isClosed) this.#subscription?.pump();
   }
 
@@ -176,7 +176,7 @@ export class ConsumingLink implements Link, Consumer {
     await this.#terminus.close();
   }
 
-  #argument(name: string, map: Typed | undefined, key: string): Typed | undefined {
+  #argument(name: string, map: TypedValue | undefined, key: string): TypedValue | undefined {
     const typed = entriesOf(map).find((entry) => entry[0] === key)?.[1];
     const value = typed && toFieldValue(typed);
     if (value !== undefined) this.arguments.set(name, value);
@@ -191,7 +191,7 @@ export class ConsumingLink implements Link, Consumer {
       const before = this.#deliveryCount;
       const isEmpty = this.#credit === 0 || (await this.#queue?.counts())?.messages === 0;
       if (this.#drain !== 'asked' || this.#isClosed) break;
-      if ((isEmpty || idle >= DRAIN_CHECKS) && !this.#session.outgoing.isSending(this)) {
+      if ((isEmpty || idle >= MAX_IDLE_DRAIN_CHECKS) && !this.#session.outgoing.isSending(this)) {
         this.#deliveryCount = (this.#deliveryCount + this.#credit) >>> 0;
         this.#credit = 0;
         this.#drain = 'done';

@@ -1,9 +1,9 @@
 /** Converts between AMQP 1.0 values and field table values, following RabbitMQ's conversion table. */
 import { isUtf8 } from 'node:buffer';
 import type { FieldValue } from '../model/message.ts';
-import { entriesOf, itemsOf, type Typed, types } from './values.ts';
+import { entriesOf, itemsOf, type TypedValue, types } from './values.ts';
 
-const NUMBERS: Readonly<Record<string, 'b' | 'B' | 's' | 'u' | 'I' | 'i' | 'f' | 'd'>> = {
+const NUMERIC_FIELD_TYPES: Readonly<Record<string, 'b' | 'B' | 's' | 'u' | 'I' | 'i' | 'f' | 'd'>> = {
   Byte: 'b',
   Ubyte: 'B',
   Short: 's',
@@ -18,10 +18,10 @@ const NUMBERS: Readonly<Record<string, 'b' | 'B' | 's' | 'u' | 'I' | 'i' | 'f' |
 };
 
 /** Undefined where 0-9-1 has no such type. */
-export function toFieldValue(typed: Typed): FieldValue | undefined {
+export function toFieldValue(typed: TypedValue): FieldValue | undefined {
   const { value } = typed;
   const { name } = typed.type;
-  const number = NUMBERS[name];
+  const number = NUMERIC_FIELD_TYPES[name];
   if (number !== undefined) return { type: number, value: Number(value) };
   if (value === null) return { type: 'V', value };
   if (typeof value === 'string') return { type: 'S', value: Buffer.from(value) };
@@ -40,7 +40,7 @@ export function toFieldValue(typed: Typed): FieldValue | undefined {
   return { type: 'A', value: itemsOf(typed).map((item) => toFieldValue(item) ?? { type: 'V', value: null }) };
 }
 
-export function toFieldTable(map: Typed | undefined): Map<string, FieldValue> {
+export function toFieldTable(map: TypedValue | undefined): Map<string, FieldValue> {
   const table = new Map<string, FieldValue>();
   for (const [key, typed] of entriesOf(map)) {
     const value = toFieldValue(typed);
@@ -49,7 +49,7 @@ export function toFieldTable(map: Typed | undefined): Map<string, FieldValue> {
   return table;
 }
 
-export function fromFieldValue(field: FieldValue): Typed {
+export function fromFieldValue(field: FieldValue): TypedValue {
   switch (field.type) {
     case 't':
       return types.wrap_boolean(field.value);
@@ -90,7 +90,7 @@ export function fromFieldValue(field: FieldValue): Typed {
   }
 }
 
-function keyOf(name: string): Typed {
+function keyOf(name: string): TypedValue {
   return name.startsWith('x-') && isSymbol(name) ? types.wrap_symbol(name) : types.wrap_string(name);
 }
 
@@ -103,17 +103,17 @@ export function isShortString(text: string): boolean {
 }
 
 /** Reads the value as unsigned. rhea returns raw bytes for values that do not fit in a number. */
-export function longOf({ value }: Typed): bigint {
+export function longOf({ value }: TypedValue): bigint {
   return Buffer.isBuffer(value) ? value.readBigUInt64BE() : BigInt(Number(value));
 }
 
 /** Undefined for a time that 0-9-1 cannot represent. */
-export function secondsOf(timestamp: Typed | undefined): bigint | undefined {
+export function secondsOf(timestamp: TypedValue | undefined): bigint | undefined {
   const ms = timestamp?.value instanceof Date ? timestamp.value.getTime() : -1;
   return ms >= 0 ? BigInt(Math.floor(ms / 1000)) : undefined;
 }
 
-export function timestampOf(seconds: bigint): Typed {
+export function timestampOf(seconds: bigint): TypedValue {
   return types.wrap_timestamp(longBytes(seconds * 1000n));
 }
 

@@ -3,7 +3,7 @@
  */
 import type { ChunkBuffer } from '@robustmq/broker-common/internal';
 import { ConditionError } from './condition.ts';
-import { decode, encode, Fields, type Typed } from './values.ts';
+import { decode, encode, Fields, type TypedValue } from './values.ts';
 
 /** Size of a frame header, and also of a protocol header. */
 export const HEADER_BYTES = 8;
@@ -43,7 +43,7 @@ export function readFrame(bytes: Buffer): Frame {
 /** Encodes the part of a frame that precedes its payload. */
 export function frameStart(
   channel: number,
-  performative: Typed,
+  performative: TypedValue,
   payloadBytes: number,
   type: number = AMQP_FRAME,
 ): Buffer {

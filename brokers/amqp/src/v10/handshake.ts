@@ -74,7 +74,7 @@ export class Handshake {
     this.receive(frame);
     const step = await (this.#step ?? 'failed');
     this.#step = undefined;
-    await written();
+    await waitForRheaWrites();
     return step;
   }
 
@@ -87,12 +87,12 @@ export class Handshake {
   close(error: unknown): Promise<void> {
     this.#connection.open();
     this.#connection.close(conditionOf(error));
-    return written();
+    return waitForRheaWrites();
   }
 
   /** Stops rhea's timers, after it can no longer start new ones. */
   async dispose(): Promise<void> {
-    await written();
+    await waitForRheaWrites();
     this.#socket.emit('end');
   }
 
@@ -116,7 +116,7 @@ export class Handshake {
   }
 }
 
-/** rhea writes in the next tick. */
-export function written(): Promise<void> {
+/** Resolves when rhea has written its pending frames, which it does in the next tick. */
+export function waitForRheaWrites(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -2,7 +2,7 @@ import type { Clock, Logger } from '@robustmq/core';
 import type { HostSession } from '../model/port.ts';
 import { conditionOf } from './condition.ts';
 import type { PartialBytes } from './partial-bytes.ts';
-import { CODE, composite, type Fields, optional, type Typed, types } from './values.ts';
+import { CODE, composite, type Fields, optional, type TypedValue, types } from './values.ts';
 
 /** What sessions and links need from their connection. */
 export interface Transport {
@@ -17,7 +17,7 @@ export interface Transport {
   /** The number of links in all sessions. */
   links: number;
   readonly partialBytes: PartialBytes;
-  write(channel: number, performative: Typed, payload?: readonly Uint8Array[]): void;
+  write(channel: number, performative: TypedValue, payload?: readonly Uint8Array[]): void;
   /** False while the socket is full or a quota is exhausted. Sessions are pumped when that ends. */
   canSend(): boolean;
   /** Called when a message is handed to its queues. */
@@ -30,7 +30,7 @@ export interface Link {
   /** Resolves the link's queue or exchange. @throws the error with which the link is refused */
   open(): Promise<void>;
   /** The broker's attach frame. A refusal omits the broker's terminus. */
-  answer(isRefused: boolean): Typed;
+  answer(isRefused: boolean): TypedValue;
   /** Called after the broker's attach is sent. */
   start(): void;
   flow(flow: Fields): void;
@@ -51,28 +51,28 @@ export interface LinkFlow {
   readonly drain?: boolean;
 }
 
-export const SETTLED = 1;
-export const MIXED = 2;
-/** The receiver waits for the sender to settle. */
-export const SECOND = 1;
+export const SENDER_SETTLE_MODE_SETTLED = 1;
+export const SENDER_SETTLE_MODE_MIXED = 2;
+/** The receiver settle mode `second`: the receiver waits for the sender to settle. */
+export const RECEIVER_SETTLE_MODE_SECOND = 1;
 
 /** The fields of an attach up to the settle modes, for which the broker accepts the client's choice. */
-export function attachStart(attach: Fields): Typed[] {
+export function attachStart(attach: Fields): TypedValue[] {
   return [
     types.wrap_string(attach.text(0) ?? ''),
     types.wrap_uint(attach.requiredUint(1)),
     types.wrap_boolean(!attach.flag(2)),
-    types.wrap_ubyte(Math.min(attach.uint(3) ?? MIXED, MIXED)),
-    types.wrap_ubyte(Math.min(attach.uint(4) ?? 0, SECOND)),
+    types.wrap_ubyte(Math.min(attach.uint(3) ?? SENDER_SETTLE_MODE_MIXED, SENDER_SETTLE_MODE_MIXED)),
+    types.wrap_ubyte(Math.min(attach.uint(4) ?? 0, RECEIVER_SETTLE_MODE_SECOND)),
   ];
 }
 
 /** The first five fields of a source or a target. */
-export function terminusStart(address: string | undefined, isDynamic: boolean): (Typed | undefined)[] {
+export function terminusStart(address: string | undefined, isDynamic: boolean): (TypedValue | undefined)[] {
   return [optional(address, types.wrap_string), undefined, undefined, undefined, types.wrap_boolean(isDynamic)];
 }
 
-export function errorOf(error: unknown): Typed {
+export function errorOf(error: unknown): TypedValue {
   const { condition, description } = conditionOf(error);
   return composite(CODE.error, types.wrap_symbol(condition), types.wrap_string(description));
 }

@@ -3,7 +3,7 @@ import type { Fields } from './values.ts';
 
 const MIN_FRAME_BYTES = 512;
 const MIN_IDLE_TIMEOUT_MS = 100;
-/** Half of it has to fit in a Node timer. */
+/** Heartbeats are sent at half this interval, which must fit in a Node.js timer. */
 const MAX_IDLE_TIMEOUT_MS = 2 ** 32 - 2;
 
 export interface Open {

@@ -6,8 +6,8 @@ import type { Transport } from './link.ts';
 import { CODE, composite, type Fields, types } from './values.ts';
 
 /** An upper bound for the frame header and transfer performative before a payload. */
-const TRANSFER_BYTES = 64;
-/** Needed because a stream has no limit of its own. */
+const TRANSFER_OVERHEAD_BYTES = 64;
+/** Limit on a session's unsettled deliveries. It is needed because a stream queue has no such limit of its own. */
 const MAX_UNSETTLED = 65_536;
 
 /** A link on which the broker sends deliveries. */
@@ -16,7 +16,7 @@ interface SendingLink {
   readonly isPresettled: boolean;
 }
 
-interface Sending {
+interface PendingTransfer {
   readonly link: SendingLink;
   /** Only the function is kept, so that a sent message can be garbage collected. */
   readonly settle: Delivery['settle'];
@@ -26,13 +26,13 @@ interface Sending {
   id: number | undefined;
 }
 
-export class Outgoing {
+export class OutgoingTransfers {
   nextTransferId = 0;
   readonly #transport: Transport;
   readonly #channel: number;
-  readonly #unsettled = new Map<number, Pick<Sending, 'link' | 'settle'>>();
+  readonly #unsettled = new Map<number, Pick<PendingTransfer, 'link' | 'settle'>>();
   /** No link has credit while a delivery waits here. */
-  #sending: Sending[] = [];
+  #sending: PendingTransfer[] = [];
   #nextDeliveryId = 0;
   /** How many more frames the client accepts. */
   #window: number;
@@ -53,7 +53,7 @@ export class Outgoing {
   }
 
   send(link: SendingLink, delivery: Delivery, payload: Uint8Array[], bytes: number): void {
-    const settle: Sending['settle'] = (outcome) => delivery.settle(outcome);
+    const settle: PendingTransfer['settle'] = (outcome) => delivery.settle(outcome);
     this.#sending.push({ link, settle, payload, bytesLeft: bytes, id: undefined });
     this.#transport.delivered(bytes);
     this.flush();
@@ -108,14 +108,14 @@ export class Outgoing {
     for (const { id, settle } of unsent) if (id === undefined || link.isPresettled) settle('requeue');
   }
 
-  #writeFrame(sending: Sending): void {
+  #writeFrame(sending: PendingTransfer): void {
     const { link, settle } = sending;
     if (sending.id === undefined) {
       sending.id = this.#nextDeliveryId;
       this.#nextDeliveryId = (sending.id + 1) >>> 0;
       if (!link.isPresettled) this.#unsettled.set(sending.id, { link, settle });
     }
-    const bytes = Math.min(sending.bytesLeft, this.#transport.maxFrameBytes - TRANSFER_BYTES);
+    const bytes = Math.min(sending.bytesLeft, this.#transport.maxFrameBytes - TRANSFER_OVERHEAD_BYTES);
     sending.bytesLeft -= bytes;
     const tag = Buffer.allocUnsafe(4);
     tag.writeUInt32BE(sending.id);

@@ -6,21 +6,24 @@ import { type Address, parseAddress } from './address.ts';
 import { ConditionError, decodeError } from './condition.ts';
 import { isShortString } from './field-values.ts';
 import type { LinkSession } from './link.ts';
-import { attachStart, errorOf, type Link, SECOND, type Transport, terminusStart } from './link.ts';
+import { attachStart, errorOf, type Link, RECEIVER_SETTLE_MODE_SECOND, type Transport, terminusStart } from './link.ts';
 import { readMessage } from './read-message.ts';
 import { Terminus } from './terminus.ts';
-import { CODE, composite, type Fields, type Typed, types } from './values.ts';
+import { CODE, composite, type Fields, type TypedValue, types } from './values.ts';
 
 /** Maximum in-flight messages per link. */
-const CREDIT = 1024;
+const MAX_CREDIT = 1024;
 /** A token is a delivery id, plus this value if the delivery is presettled. */
-const PRESETTLED = 2 ** 32;
+const PRESETTLED_FLAG = 2 ** 32;
 const ACCEPTED = composite(CODE.accepted);
 const RELEASED = composite(CODE.released);
-const REFUSED = new ConditionError('amqp:resource-limit-exceeded', 'a queue is full or unavailable; send again later');
+const QUEUE_REFUSED_ERROR = new ConditionError(
+  'amqp:resource-limit-exceeded',
+  'a queue is full or unavailable; send again later',
+);
 
 /** A delivery whose last frame has not arrived yet. */
-interface Incomplete {
+interface PartialDelivery {
   readonly id: number;
   readonly format: number;
   isSettled: boolean;
@@ -29,7 +32,7 @@ interface Incomplete {
 }
 
 interface PublishingSession extends LinkSession {
-  confirm(id: number, state: Typed, settles: boolean): void;
+  confirm(id: number, state: TypedValue, settles: boolean): void;
 }
 
 export class PublishingLink implements Link, PublishSink {
@@ -37,23 +40,23 @@ export class PublishingLink implements Link, PublishSink {
   readonly #session: PublishingSession;
   readonly #transport: Transport;
   readonly #handle: number;
-  readonly #start: readonly Typed[];
+  readonly #attachFields: readonly TypedValue[];
   readonly #source: string | undefined;
   readonly #settlesFirst: boolean;
   #target: Address | undefined;
   #deliveryCount: number;
   #credit = 0;
   #inFlight = 0;
-  #partial: Incomplete | undefined;
+  #partial: PartialDelivery | undefined;
   #isClosed = false;
 
   constructor(session: PublishingSession, transport: Transport, attach: Fields) {
     this.#session = session;
     this.#transport = transport;
     this.#handle = attach.requiredUint(1);
-    this.#start = attachStart(attach);
+    this.#attachFields = attachStart(attach);
     this.#source = attach.fields(5).text(0);
-    this.#settlesFirst = attach.uint(4) !== SECOND;
+    this.#settlesFirst = attach.uint(4) !== RECEIVER_SETTLE_MODE_SECOND;
     this.#deliveryCount = attach.uint(9) ?? 0;
     const target = attach.fields(6);
     this.#terminus = new Terminus(transport.host, target);
@@ -63,11 +66,11 @@ export class PublishingLink implements Link, PublishSink {
     this.#target = await this.#terminus.target();
   }
 
-  answer(isRefused: boolean): Typed {
+  answer(isRefused: boolean): TypedValue {
     const { address, isDynamic } = this.#terminus;
     return composite(
       CODE.attach,
-      ...this.#start,
+      ...this.#attachFields,
       composite(CODE.source, ...terminusStart(this.#source, false)),
       isRefused ? undefined : composite(CODE.target, ...terminusStart(address, isDynamic)),
       ...[undefined, undefined, undefined],
@@ -76,7 +79,7 @@ export class PublishingLink implements Link, PublishSink {
   }
 
   start(): void {
-    this.#grant();
+    this.#grantCredit();
   }
 
   flow(flow: Fields): void {
@@ -85,7 +88,7 @@ export class PublishingLink implements Link, PublishSink {
     if (advanced > 0 && this.#partial === undefined) {
       this.#deliveryCount = (this.#deliveryCount + advanced) >>> 0;
       this.#credit = Math.max(0, this.#credit - advanced);
-      this.#grant();
+      this.#grantCredit();
     }
     if (flow.flag(9)) this.#sendCredit();
   }
@@ -104,14 +107,14 @@ export class PublishingLink implements Link, PublishSink {
       this.#credit--;
       this.#deliveryCount = (this.#deliveryCount + 1) >>> 0;
       if (!hasMore && !isAborted && payload.length <= this.#transport.maxMessageBytes)
-        return this.#publish(isSettled ? id + PRESETTLED : id, format, payload);
+        return this.#publish(isSettled ? id + PRESETTLED_FLAG : id, format, payload);
       partial = { id, format, isSettled, bytes: Buffer.alloc(0), length: 0 };
       this.#partial = partial;
     } else if ((transfer.uint(1) ?? partial.id) !== partial.id)
       throw new ConditionError('amqp:illegal-state', `delivery ${partial.id} is not complete`);
     if (isAborted) {
       this.#dropPartial();
-      this.#grant();
+      this.#grantCredit();
       return undefined;
     }
     const refusal = this.#append(partial, payload);
@@ -119,16 +122,16 @@ export class PublishingLink implements Link, PublishSink {
     partial.isSettled ||= isSettled;
     if (hasMore) return undefined;
     this.#dropPartial();
-    const token = partial.isSettled ? partial.id + PRESETTLED : partial.id;
+    const token = partial.isSettled ? partial.id + PRESETTLED_FLAG : partial.id;
     return this.#publish(token, partial.format, partial.bytes.subarray(0, partial.length));
   }
 
   published(token: number, outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): void {
     this.#inFlight--;
-    if (token < PRESETTLED) this.#session.confirm(token, stateOf(outcome), this.#settlesFirst);
+    if (token < PRESETTLED_FLAG) this.#session.confirm(token, stateOf(outcome), this.#settlesFirst);
     // detaching is the only way to report an error to a sender that presettles
     else if (outcome instanceof AmqpError) this.#detach(outcome);
-    this.#grant();
+    this.#grantCredit();
     this.#transport.published();
   }
 
@@ -139,7 +142,7 @@ export class PublishingLink implements Link, PublishSink {
   }
 
   /** Copies the payload, so that a few bytes do not pin the whole read buffer. */
-  #append(partial: Incomplete, payload: Buffer): AmqpError | undefined {
+  #append(partial: PartialDelivery, payload: Buffer): AmqpError | undefined {
     const { partialBytes, maxMessageBytes } = this.#transport;
     const length = partial.length + payload.length;
     if (length > maxMessageBytes)
@@ -171,7 +174,7 @@ export class PublishingLink implements Link, PublishSink {
     let message: Message;
     try {
       if (format !== 0) throw decodeError(`the message format must be 0, not ${format}`);
-      message = this.#addressed(bytes);
+      message = this.#readAndAddress(bytes);
     } catch (error) {
       this.published(token, error instanceof AmqpError ? error : decodeError('the message cannot be read'));
       if (error instanceof AmqpError) return undefined;
@@ -180,7 +183,7 @@ export class PublishingLink implements Link, PublishSink {
     return this.#transport.host.publish(message, this, token);
   }
 
-  #addressed(bytes: Buffer): Message {
+  #readAndAddress(bytes: Buffer): Message {
     const { to, subject = '', ...content } = readMessage(bytes);
     const address = this.#target ?? (to === undefined ? undefined : parseAddress(to));
     if (address === undefined)
@@ -195,9 +198,9 @@ export class PublishingLink implements Link, PublishSink {
     return { exchange: address.exchange, routingKey, ...content };
   }
 
-  #grant(): void {
-    if (this.#isClosed || this.#partial !== undefined || this.#credit + this.#inFlight > CREDIT / 2) return;
-    this.#credit = CREDIT - this.#inFlight;
+  #grantCredit(): void {
+    if (this.#isClosed || this.#partial !== undefined || this.#credit + this.#inFlight > MAX_CREDIT / 2) return;
+    this.#credit = MAX_CREDIT - this.#inFlight;
     this.#sendCredit();
   }
 
@@ -210,8 +213,8 @@ export class PublishingLink implements Link, PublishSink {
   }
 }
 
-function stateOf(outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): Typed {
+function stateOf(outcome: 'stored' | 'unroutable' | 'refused' | AmqpError): TypedValue {
   if (outcome === 'stored') return ACCEPTED;
   if (outcome === 'unroutable') return RELEASED;
-  return composite(CODE.rejected, errorOf(outcome === 'refused' ? REFUSED : outcome));
+  return composite(CODE.rejected, errorOf(outcome === 'refused' ? QUEUE_REFUSED_ERROR : outcome));
 }

@@ -8,41 +8,41 @@ import type { FieldValue, Message, Properties } from '../model/message.ts';
 import { decodeError } from './condition.ts';
 import { isShortString, longOf, secondsOf, toFieldTable, toFieldValue, urnOf } from './field-values.ts';
 import { sectionOf, sectionsOf, withoutBody } from './sections.ts';
-import { CODE, Fields, type Typed } from './values.ts';
+import { CODE, Fields, type TypedValue } from './values.ts';
 
 /** The `type` of a message whose body consists of encoded AMQP 1.0 sections. */
 export const ENCODED_BODY = 'amqp-1.0';
 
-export interface Received extends Omit<Message, 'exchange' | 'routingKey'> {
+export interface ReceivedMessage extends Omit<Message, 'exchange' | 'routingKey'> {
   readonly to: string | undefined;
   readonly subject: string | undefined;
 }
 
 /** @throws amqp:decode-error, amqp:link:message-size-exceeded */
-export function readMessage(bytes: Buffer): Received {
+export function readMessage(bytes: Buffer): ReceivedMessage {
   const sections = sectionsOf(bytes, MAX_SECTIONS);
   const header = new Fields(sectionOf(bytes, sections, CODE.header));
   const fields = new Fields(sectionOf(bytes, sections, CODE.properties));
-  const headers = toFieldTable(mapOnly(sectionOf(bytes, sections, CODE['application-properties'])));
+  const headers = toFieldTable(requireMap(sectionOf(bytes, sections, CODE['application-properties'])));
   // as headers these would act as extra routing keys, for which 1.0 uses the annotation x-cc
   for (const name of ['CC', 'BCC']) headers.delete(name);
-  for (const [key, value] of toFieldTable(mapOnly(sectionOf(bytes, sections, CODE['message-annotations']))))
+  for (const [key, value] of toFieldTable(requireMap(sectionOf(bytes, sections, CODE['message-annotations']))))
     if (key.startsWith('x-')) headers.set(key === 'x-cc' ? 'CC' : key, value);
   const priority = header.uint(1);
   if (priority !== undefined && priority > 255) throw decodeError('a priority is at most 255');
   const user = fields.binary(1);
-  const properties = defined({
+  const properties = withoutUndefined({
     deliveryMode: header.flag(0) ? 2 : 1,
     priority,
     expiration: header.uint(2)?.toString(),
     messageId: idOf(fields.any(0), 'x-message-id', headers),
-    userId: user?.length && isUtf8(user) ? short(user.toString()) : undefined,
-    replyTo: short(fields.text(4)),
+    userId: user?.length && isUtf8(user) ? asShortString(user.toString()) : undefined,
+    replyTo: asShortString(fields.text(4)),
     correlationId: idOf(fields.any(5), 'x-correlation-id', headers),
-    contentType: short(fields.text(6)),
-    contentEncoding: short(fields.text(7)),
+    contentType: asShortString(fields.text(6)),
+    contentEncoding: asShortString(fields.text(7)),
     timestamp: secondsOf(fields.any(9)),
-    appId: short(fields.text(10)),
+    appId: asShortString(fields.text(10)),
     type: sections.isPlain ? typeOf(headers.get('x-basic-type')) : ENCODED_BODY,
     headers: headers.size > 0 ? headers : undefined,
   });
@@ -56,17 +56,17 @@ export function readMessage(bytes: Buffer): Received {
   };
 }
 
-function mapOnly(section: Typed | undefined): Typed | undefined {
+function requireMap(section: TypedValue | undefined): TypedValue | undefined {
   if (section === undefined || section.type.name.startsWith('Map')) return section;
   throw decodeError('annotations and application-properties must be maps');
 }
 
-function defined(all: { [Name in keyof Properties]: Properties[Name] | undefined }): Properties {
+function withoutUndefined(all: { [Name in keyof Properties]: Properties[Name] | undefined }): Properties {
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
 /** An id that is not a short string goes into a header. */
-function idOf(id: Typed | undefined, header: string, headers: Map<string, FieldValue>): string | undefined {
+function idOf(id: TypedValue | undefined, header: string, headers: Map<string, FieldValue>): string | undefined {
   if (id === undefined) return undefined;
   if (typeof id.value === 'string' && isShortString(id.value)) return id.value;
   if (id.type.name === 'Uuid' && Buffer.isBuffer(id.value)) return urnOf(id.value);
@@ -77,9 +77,9 @@ function idOf(id: Typed | undefined, header: string, headers: Map<string, FieldV
 }
 
 function typeOf(annotation: FieldValue | undefined): string | undefined {
-  return annotation?.type === 'S' ? short(Buffer.from(annotation.value).toString()) : undefined;
+  return annotation?.type === 'S' ? asShortString(Buffer.from(annotation.value).toString()) : undefined;
 }
 
-function short(text: string | undefined): string | undefined {
+function asShortString(text: string | undefined): string | undefined {
   return text !== undefined && isShortString(text) ? text : undefined;
 }

@@ -4,11 +4,11 @@
  */
 import { endOf } from './bounds.ts';
 import { ConditionError, decodeError } from './condition.ts';
-import { CODE, codeOf, decode, type Typed } from './values.ts';
+import { CODE, codeOf, decode, type TypedValue } from './values.ts';
 
 /** Limit for all sections before the body, which are decoded. A body is never decoded. */
 export const MAX_HEAD_BYTES = 65_536;
-/** As many as earlier releases accepted. */
+/** The section limit for stored messages: as many as earlier releases accepted. */
 const MAX_STORED_SECTIONS = 65_536;
 /** The sort position of a footer that precedes the body, as rhea writes it. */
 const EARLY_FOOTER = CODE.data - 0.5;
@@ -66,7 +66,7 @@ export function sectionsOf(bytes: Buffer, maxSections: number = MAX_STORED_SECTI
   return { head, bareAt, body, isPlain: dataAt !== undefined || bodyAt === bodyEnd };
 }
 
-export function sectionOf(bytes: Buffer, { head }: Sections, code: number): Typed | undefined {
+export function sectionOf(bytes: Buffer, { head }: Sections, code: number): TypedValue | undefined {
   const span = head.get(code);
   const value = span && decode(bytes, span.at).value;
   return value?.value === null ? undefined : value;

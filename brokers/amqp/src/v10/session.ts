@@ -4,15 +4,18 @@ import { ConditionError } from './condition.ts';
 import { ConsumingLink } from './consuming-link.ts';
 import type { LinkFlow } from './link.ts';
 import { errorOf, type Link, type Transport } from './link.ts';
-import { Outgoing } from './outgoing.ts';
+import { OutgoingTransfers } from './outgoing.ts';
 import { PublishingLink } from './publishing-link.ts';
-import { CODE, composite, type Fields, optional, type Typed, types } from './values.ts';
+import { CODE, composite, type Fields, optional, type TypedValue, types } from './values.ts';
 
-/** Link credit and the socket already limit a sender, so the window need not. Each flow renews it. */
+/**
+ * The session window is effectively unlimited, because link credit and the socket already limit a sender. Each flow
+ * frame renews it.
+ */
 const WINDOW = 0x7fff_ffff;
 
 export class Session {
-  readonly outgoing: Outgoing;
+  readonly outgoing: OutgoingTransfers;
   readonly #transport: Transport;
   readonly #channel: number;
   /**
@@ -23,14 +26,14 @@ export class Session {
   readonly #closing = new Set<Promise<void>>();
   #nextIncomingId: number;
   /** Consecutive deliveries with the same outcome share one disposition. */
-  #confirmed: { first: number; last: number; state: Typed; settles: boolean } | undefined;
+  #confirmed: { first: number; last: number; state: TypedValue; settles: boolean } | undefined;
   #hasEnded = false;
 
   constructor(transport: Transport, channel: number, begin: Fields) {
     this.#transport = transport;
     this.#channel = channel;
     this.#nextIncomingId = begin.requiredUint(1);
-    this.outgoing = new Outgoing(transport, channel, begin.requiredUint(2));
+    this.outgoing = new OutgoingTransfers(transport, channel, begin.requiredUint(2));
     const numbers = [0, WINDOW, WINDOW, transport.maxLinks - 1].map(types.wrap_uint);
     this.#write(composite(CODE.begin, types.wrap_ushort(channel), ...numbers));
   }
@@ -70,7 +73,7 @@ export class Session {
     for (const link of this.#links.values()) if (link instanceof ConsumingLink) link.checkRights();
   }
 
-  confirm(id: number, state: Typed, settles: boolean): void {
+  confirm(id: number, state: TypedValue, settles: boolean): void {
     const run = this.#confirmed;
     if (run?.state === state && run.settles === settles && id === run.last + 1) {
       run.last = id;
@@ -192,7 +195,7 @@ export class Session {
     this.#write(composite(CODE.disposition, types.wrap_boolean(true), ...range, types.wrap_boolean(settles), state));
   }
 
-  #write(performative: Typed): void {
+  #write(performative: TypedValue): void {
     if (!this.#hasEnded) this.#transport.write(this.#channel, performative);
   }
 }

@@ -13,7 +13,7 @@ export class Terminus {
   readonly #host: HostSession;
   readonly #code: number | undefined;
   /** A queue that was created for this link, and is deleted with it. */
-  #temporary: string | undefined;
+  #temporaryQueue: string | undefined;
 
   /** `fields`: a source or a target. */
   constructor(host: HostSession, fields: Fields) {
@@ -24,14 +24,14 @@ export class Terminus {
   }
 
   get isTemporary(): boolean {
-    return this.#temporary !== undefined;
+    return this.#temporaryQueue !== undefined;
   }
 
   /** @returns undefined for the anonymous terminus, where each message has its own address */
   async target(): Promise<Address | undefined> {
     if (this.#code === CODE.coordinator)
       throw new ConditionError('amqp:not-implemented', 'transactions are supported only with AMQP 0-9-1');
-    if (this.isDynamic) return { kind: 'queue', queue: await this.#dynamic(), declares: false };
+    if (this.isDynamic) return { kind: 'queue', queue: await this.#createDynamicQueue(), declares: false };
     if (!this.address) return undefined;
     const address = parseAddress(this.address);
     if (address.kind === 'queue') await this.#find(address.queue, address.declares);
@@ -41,7 +41,7 @@ export class Terminus {
 
   /** @returns the name of the queue to consume from */
   async source(): Promise<string> {
-    if (this.isDynamic) return this.#dynamic();
+    if (this.isDynamic) return this.#createDynamicQueue();
     const address = parseAddress(this.address ?? '');
     if (address.kind === 'queue') {
       await this.#find(address.queue, address.declares);
@@ -61,8 +61,8 @@ export class Terminus {
   }
 
   async close(): Promise<void> {
-    const queue = this.#temporary;
-    this.#temporary = undefined;
+    const queue = this.#temporaryQueue;
+    this.#temporaryQueue = undefined;
     if (queue !== undefined) await this.#host.deleteQueue(queue, { ifUnused: false, ifEmpty: false });
   }
 
@@ -78,7 +78,7 @@ export class Terminus {
     }
   }
 
-  async #dynamic(): Promise<string> {
+  async #createDynamicQueue(): Promise<string> {
     const queue = await this.#declareTemporary();
     this.address = queueAddress(queue);
     return queue;
@@ -86,7 +86,7 @@ export class Terminus {
 
   async #declareTemporary(): Promise<string> {
     const declaration = { name: '', durable: false, exclusive: true, autoDelete: false, arguments: NO_FIELDS };
-    this.#temporary = (await this.#host.declareQueue(declaration)).name;
-    return this.#temporary;
+    this.#temporaryQueue = (await this.#host.declareQueue(declaration)).name;
+    return this.#temporaryQueue;
   }
 }

@@ -4,32 +4,32 @@ import { checkedEnd } from './bounds.ts';
 import { decodeError } from './condition.ts';
 
 /** A typed value in rhea's representation. */
-export interface Typed {
+export interface TypedValue {
   readonly type: { readonly name: string };
   readonly value: unknown;
-  readonly descriptor?: Typed;
+  readonly descriptor?: TypedValue;
 }
 
-type Numbers = 'ubyte' | 'ushort' | 'uint' | 'ulong' | 'byte' | 'short' | 'int' | 'float' | 'double';
+type NumericTypeName = 'ubyte' | 'ushort' | 'uint' | 'ulong' | 'byte' | 'short' | 'int' | 'float' | 'double';
 
-interface Types extends Record<`wrap_${Numbers}`, (value: number) => Typed> {
-  readonly Reader: new (bytes: Buffer) => { position: number; read(): Typed };
-  readonly Writer: new (bytes: Buffer) => { write(value: Typed): void; toBuffer(): Buffer };
-  Null(): Typed;
-  List32(values: readonly (Typed | undefined)[]): Typed;
-  Map32(keysAndValues: readonly Typed[]): Typed;
-  described(descriptor: Typed, value: Typed): Typed;
-  wrap_boolean(value: boolean): Typed;
-  wrap_string(value: string): Typed;
-  wrap_symbol(value: string): Typed;
-  wrap_binary(value: Uint8Array): Typed;
-  wrap_uuid(value: Buffer): Typed;
-  wrap_long(value: Buffer): Typed;
-  wrap_timestamp(value: Buffer): Typed;
+interface RheaTypes extends Record<`wrap_${NumericTypeName}`, (value: number) => TypedValue> {
+  readonly Reader: new (bytes: Buffer) => { position: number; read(): TypedValue };
+  readonly Writer: new (bytes: Buffer) => { write(value: TypedValue): void; toBuffer(): Buffer };
+  Null(): TypedValue;
+  List32(values: readonly (TypedValue | undefined)[]): TypedValue;
+  Map32(keysAndValues: readonly TypedValue[]): TypedValue;
+  described(descriptor: TypedValue, value: TypedValue): TypedValue;
+  wrap_boolean(value: boolean): TypedValue;
+  wrap_string(value: string): TypedValue;
+  wrap_symbol(value: string): TypedValue;
+  wrap_binary(value: Uint8Array): TypedValue;
+  wrap_uuid(value: Buffer): TypedValue;
+  wrap_long(value: Buffer): TypedValue;
+  wrap_timestamp(value: Buffer): TypedValue;
 }
 
 // rhea's own declarations leave out its reader and writer
-export const types = rhea.types as unknown as Types;
+export const types = rhea.types as unknown as RheaTypes;
 
 /** Descriptors, by the name in their symbolic form (`amqp:open:list`). */
 export const CODE = {
@@ -67,7 +67,7 @@ export const CODE = {
 const BY_NAME: ReadonlyMap<string | undefined, number> = new Map(Object.entries(CODE));
 
 /** @throws amqp:decode-error */
-export function decode(bytes: Buffer, at: number): { readonly value: Typed; readonly end: number } {
+export function decode(bytes: Buffer, at: number): { readonly value: TypedValue; readonly end: number } {
   const end = checkedEnd(bytes, at);
   const reader = new types.Reader(bytes);
   reader.position = at;
@@ -81,39 +81,39 @@ export function decode(bytes: Buffer, at: number): { readonly value: Typed; read
 /** Saves rhea from allocating a kilobyte for each value. */
 const SCRATCH = Buffer.allocUnsafeSlow(4096);
 
-export function encode(...values: readonly Typed[]): Buffer {
+export function encode(...values: readonly TypedValue[]): Buffer {
   const writer = new types.Writer(SCRATCH);
   for (const value of values) writer.write(value);
   return Buffer.from(writer.toBuffer());
 }
 
-export function described(code: number, value: Typed): Typed {
+export function described(code: number, value: TypedValue): TypedValue {
   return types.described(types.wrap_ulong(code), value);
 }
 
-export function composite(code: number, ...fields: readonly (Typed | undefined)[]): Typed {
+export function composite(code: number, ...fields: readonly (TypedValue | undefined)[]): TypedValue {
   return described(code, types.List32(fields.slice(0, fields.findLastIndex((field) => field !== undefined) + 1)));
 }
 
-export function optional<Value>(value: Value | undefined, wrap: (value: Value) => Typed): Typed | undefined {
+export function optional<Value>(value: Value | undefined, wrap: (value: Value) => TypedValue): TypedValue | undefined {
   return value === undefined ? undefined : wrap(value);
 }
 
-export function codeOf(descriptor: Typed | undefined): number | undefined {
+export function codeOf(descriptor: TypedValue | undefined): number | undefined {
   const value = descriptor?.value;
   if (typeof value === 'string') return BY_NAME.get(/^amqp:([a-z-]+):/.exec(value)?.[1]);
   return typeof value === 'number' ? value : undefined;
 }
 
 /** The items of a list, a map or an array. */
-export function itemsOf(value: Typed | undefined): readonly Typed[] {
+export function itemsOf(value: TypedValue | undefined): readonly TypedValue[] {
   return Array.isArray(value?.value) ? value.value : [];
 }
 
 /** The entries of a map that have a string or a symbol as their key. */
-export function entriesOf(map: Typed | undefined): [string, Typed][] {
+export function entriesOf(map: TypedValue | undefined): [string, TypedValue][] {
   const items = itemsOf(map);
-  const entries: [string, Typed][] = [];
+  const entries: [string, TypedValue][] = [];
   for (let i = 0; i < items.length; i += 2) {
     const key = items[i]?.value;
     const value = items[i + 1];
@@ -128,15 +128,15 @@ export function entriesOf(map: Typed | undefined): [string, Typed][] {
  */
 export class Fields {
   readonly code: number | undefined;
-  readonly #items: readonly Typed[];
+  readonly #items: readonly TypedValue[];
 
-  constructor(value: Typed | undefined) {
+  constructor(value: TypedValue | undefined) {
     if (value !== undefined && !value.type.name.startsWith('List')) throw decodeError('expected a described list');
     this.code = codeOf(value?.descriptor);
     this.#items = itemsOf(value);
   }
 
-  any(index: number): Typed | undefined {
+  any(index: number): TypedValue | undefined {
     const item = this.#items[index];
     return item?.value === null ? undefined : item;
   }
@@ -144,38 +144,38 @@ export class Fields {
   uint(index: number): number | undefined {
     const value = this.any(index)?.value;
     if (value === undefined || (typeof value === 'number' && value === value >>> 0)) return value;
-    throw this.#wrong(index, 'an unsigned number');
+    throw this.#typeError(index, 'an unsigned number');
   }
 
   requiredUint(index: number): number {
     const value = this.uint(index);
-    if (value === undefined) throw this.#wrong(index, 'given');
+    if (value === undefined) throw this.#typeError(index, 'given');
     return value;
   }
 
   flag(index: number): boolean {
     const value = this.any(index)?.value ?? false;
     if (typeof value === 'boolean' || value === 0 || value === 1) return Boolean(value);
-    throw this.#wrong(index, 'a boolean');
+    throw this.#typeError(index, 'a boolean');
   }
 
   text(index: number): string | undefined {
     const value = this.any(index)?.value;
     if (value === undefined || typeof value === 'string') return value;
-    throw this.#wrong(index, 'a string');
+    throw this.#typeError(index, 'a string');
   }
 
   binary(index: number): Buffer | undefined {
     const value = this.any(index)?.value;
     if (value === undefined || Buffer.isBuffer(value)) return value;
-    throw this.#wrong(index, 'binary');
+    throw this.#typeError(index, 'binary');
   }
 
   fields(index: number): Fields {
     return new Fields(this.any(index));
   }
 
-  #wrong(index: number, expected: string): Error {
+  #typeError(index: number, expected: string): Error {
     const name = Object.entries(CODE).find(([, code]) => code === this.code)?.[0] ?? 'a list';
     return decodeError(`field ${index + 1} of ${name} must be ${expected}`);
   }

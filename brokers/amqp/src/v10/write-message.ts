@@ -10,7 +10,7 @@ import { endOf } from './bounds.ts';
 import { fromFieldValue, isSymbol, timestampOf } from './field-values.ts';
 import { ENCODED_BODY } from './read-message.ts';
 import { type Span, sectionOf, sectionsOf, withBody } from './sections.ts';
-import { CODE, composite, decode, described, encode, Fields, optional, type Typed, types } from './values.ts';
+import { CODE, composite, decode, described, encode, Fields, optional, type TypedValue, types } from './values.ts';
 
 /** Headers that queues add to a message. */
 const BROKER_HEADERS = /^x-(death$|first-death-|last-death-|stream-offset$|delivery-count$)/;
@@ -20,7 +20,7 @@ const VBIN32 = 0xb0;
 
 /** @returns the encoded message, in pieces */
 export function writeMessage({ message, redelivered }: Pick<Delivery, 'message' | 'redelivered'>): Uint8Array[] {
-  return fromOriginalSections(message, redelivered) ?? converted(message, redelivered);
+  return fromOriginalSections(message, redelivered) ?? convertFrom091(message, redelivered);
 }
 
 function fromOriginalSections(message: Message, redelivered: boolean): Uint8Array[] | undefined {
@@ -37,12 +37,13 @@ function fromOriginalSections(message: Message, redelivered: boolean): Uint8Arra
       bytes.subarray(sections.bareAt),
     ];
   } catch {
-    // a Kafka client may have copied a record's headers to a record with another value
+    // the stored sections may not match the body: a Kafka client may have copied a record's headers to a record with
+    // another value
     return undefined;
   }
 }
 
-function converted(message: Message, redelivered: boolean): Uint8Array[] {
+function convertFrom091(message: Message, redelivered: boolean): Uint8Array[] {
   const { properties, body } = message;
   const isAnnotation = (key: string): boolean => key.startsWith('x-') && isSymbol(key);
   const annotations = annotationsOf(message, isAnnotation);
@@ -61,7 +62,7 @@ function converted(message: Message, redelivered: boolean): Uint8Array[] {
   ];
 }
 
-function headerOf(properties: Properties, redelivered: boolean, deliveryCount: number | undefined): Typed {
+function headerOf(properties: Properties, redelivered: boolean, deliveryCount: number | undefined): TypedValue {
   const { deliveryMode, priority, expiration = '' } = properties;
   return composite(
     CODE.header,
@@ -73,17 +74,17 @@ function headerOf(properties: Properties, redelivered: boolean, deliveryCount: n
   );
 }
 
-function annotationsOf(message: Message, takes: (header: string) => boolean): Map<string, Typed> {
-  const annotations = new Map<string, Typed>();
+function annotationsOf(message: Message, includes: (header: string) => boolean): Map<string, TypedValue> {
+  const annotations = new Map<string, TypedValue>();
   for (const [key, value] of message.properties.headers ?? [])
-    if (takes(key)) annotations.set(key, fromFieldValue(value));
+    if (includes(key)) annotations.set(key, fromFieldValue(value));
   return annotations
     .set('x-exchange', types.wrap_string(message.exchange))
     .set('x-routing-key', types.wrap_string(message.routingKey));
 }
 
 /** The map's entries except the replaced keys, still encoded, because rhea cannot write everything that it reads. */
-function entriesExcept(replaced: ReadonlyMap<string, Typed>, bytes: Buffer, map: Span | undefined): Buffer[] {
+function entriesExcept(replaced: ReadonlyMap<string, TypedValue>, bytes: Buffer, map: Span | undefined): Buffer[] {
   if (map === undefined) return [];
   const entries: Buffer[] = [];
   for (let at = map.at + (bytes[map.at] === MAP32 ? 9 : 3); at < map.end; ) {
@@ -96,7 +97,7 @@ function entriesExcept(replaced: ReadonlyMap<string, Typed>, bytes: Buffer, map:
   return entries;
 }
 
-function annotationsSection(added: ReadonlyMap<string, Typed>, kept: readonly Buffer[]): Buffer {
+function annotationsSection(added: ReadonlyMap<string, TypedValue>, kept: readonly Buffer[]): Buffer {
   const values = [...added].flatMap(([key, value]) => [types.wrap_symbol(key), value]);
   const entries = Buffer.concat([...kept, ...values.map((value) => encode(value))]);
   const count = Buffer.allocUnsafe(4);
@@ -117,8 +118,8 @@ function replyAddressOf({ replyTo, headers }: Properties): string | undefined {
   return `/exchanges/${TOPIC_EXCHANGE}/${encodeURIComponent(replyTo)}`;
 }
 
-function propertiesOf(properties: Properties): Typed {
-  const symbol = (text: string | undefined): Typed | undefined =>
+function propertiesOf(properties: Properties): TypedValue {
+  const symbol = (text: string | undefined): TypedValue | undefined =>
     text !== undefined && isSymbol(text) ? types.wrap_symbol(text) : undefined;
   return composite(
     CODE.properties,
@@ -136,7 +137,7 @@ function propertiesOf(properties: Properties): Typed {
   );
 }
 
-function idOf(id: string): Typed {
+function idOf(id: string): TypedValue {
   if (/\p{Surrogate}/u.test(id)) return types.wrap_binary(bytesOf(id));
   const uuid = URN.exec(id)?.[1];
   return uuid === undefined ? types.wrap_string(id) : types.wrap_uuid(Buffer.from(uuid.replaceAll('-', ''), 'hex'));

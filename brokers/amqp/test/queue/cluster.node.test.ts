@@ -2,12 +2,12 @@ import { StorageError, systemClock } from '@robustmq/core';
 import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
-import { bodyOf, closeSites, deadTo, numbers, storeOn } from './site.ts';
+import { bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn } from './test-node.ts';
 
 let cluster: Nodes;
 
 afterEach(async () => {
-  await closeSites();
+  await closeTestNodes();
   await cluster.close();
 });
 
@@ -22,7 +22,7 @@ async function start(ids, fault = () => undefined) {
     const own = links.of(id);
     const call = async (...request) => {
       const lost = fault();
-      if (life.crashed || lost === 'request') throw new StorageError('NODE_DOWN', 'it is away');
+      if (life.crashed || lost === 'request') throw new StorageError('NODE_DOWN', 'the node is down');
       const answer = await own.call(...request);
       if (lost === 'answer') throw new StorageError('TIMEOUT', 'no answer', { outcome: 'unknown' });
       return answer;
@@ -32,7 +32,7 @@ async function start(ids, fault = () => undefined) {
       links.stop(id);
       await cluster.kill(id);
     };
-    all.push({ id, kill, ...storeOn({ storage, node: { id }, nodes: { ...own, call } }, {}, life) });
+    all.push({ id, kill, ...openStoreOn({ storage, node: { id }, nodes: { ...own, call } }, {}, life) });
   }
   const declare = async (...queue) => {
     const clients = [];
@@ -53,43 +53,43 @@ test.each([
   ['in memory', { node: 1 }],
 ])('a queue %s works the same from another node as from its owner', async (_, where) => {
   const { declare, move } = await start([1, 2]);
-  const [near, far] = await declare('q', { 'x-max-length': 5, 'x-overflow': 'reject-publish' }, where);
+  const [local, remote] = await declare('q', { 'x-max-length': 5, 'x-overflow': 'reject-publish' }, where);
   if (where.node === undefined) await move('q', 1);
-  expect(await far.ready()).toBe(0);
-  expect(await far.putAll('123456')).toEqual([...Array(5).fill('stored'), 'refused']);
-  (await far.get()).settle('requeue');
-  const consumer = await far.consume({ limit: 2, exclusive: true });
+  expect(await remote.ready()).toBe(0);
+  expect(await remote.putAll('123456')).toEqual([...Array(5).fill('stored'), 'refused']);
+  (await remote.get()).settle('requeue');
+  const consumer = await remote.consume({ limit: 2, exclusive: true });
   await expect.poll(consumer.bodies).toEqual(['1', '2']);
   expect(consumer.got.map(({ redelivered }) => redelivered)).toEqual([true, false]);
-  await expect(near.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
+  await expect(local.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
   for (const one of consumer.got) one.settle('ack');
   await consumer.cancel();
-  expect(await far.queue.counts()).toEqual({ messages: 3, unacknowledged: 0, consumers: 0 });
-  expect(await far.queue.purge()).toBe(3);
+  expect(await remote.queue.counts()).toEqual({ messages: 3, unacknowledged: 0, consumers: 0 });
+  expect(await remote.queue.purge()).toBe(3);
 });
 
 test('a message that a relayed consumer requeues does not pass to a consumer of a lower priority', async () => {
   const { declare } = await start([1, 2]);
-  const [near, far] = await declare('q', {}, { node: 1 });
-  const high = await far.consume({ limit: 1, args: { 'x-priority': 5 } });
-  await far.put('1');
+  const [local, remote] = await declare('q', {}, { node: 1 });
+  const high = await remote.consume({ limit: 1, args: { 'x-priority': 5 } });
+  await remote.put('1');
   await expect.poll(high.bodies).toEqual(['1']);
-  const low = await near.consume();
+  const low = await local.consume();
   high.limit++;
   high.got[0].settle('requeue');
-  await far.ready();
+  await remote.ready();
   expect([high.bodies(), low.bodies()]).toEqual([['1', '1'], []]);
 });
 
-test('a node that hears first that a queue is deleted does not requeue what it holds', async () => {
+test('a node that learns first that a queue is deleted does not requeue its unacknowledged messages', async () => {
   const { all, declare } = await start([1, 2]);
-  const [near, far] = await declare('q', {}, { node: 1 });
-  await far.put('1');
-  await far.get();
-  const other = await near.consume();
-  far.queue.close();
+  const [local, remote] = await declare('q', {}, { node: 1 });
+  await remote.put('1');
+  await remote.get();
+  const other = await local.consume();
+  remote.queue.close();
   await all[1].store.close();
-  expect([await near.ready(), other.bodies()]).toEqual([0, []]);
+  expect([await local.ready(), other.bodies()]).toEqual([0, []]);
 });
 
 test('when the owner dies, consumers continue and immediately receive its unacknowledged messages', async () => {
@@ -109,45 +109,47 @@ const SEEDS = numbers(Number(process.env.AMQP_SEEDS ?? 1)).map((seed) => Number(
 
 test.each(SEEDS)('seed %i: moves and lost calls neither lose messages nor duplicate dead letters', async (seed) => {
   let bits = seed;
-  const below = (limit) => {
+  const randomBelow = (limit) => {
     bits = (Math.imul(bits, 1664525) + 1013904223) >>> 0;
     return Math.floor((bits / 2 ** 32) * limit);
   };
-  let isCalm = true;
-  const { all, declare, move } = await start([1, 2, 3], () => (isCalm ? undefined : ['request', 'answer'][below(40)]));
+  let areFaultsOff = true;
+  const { all, declare, move } = await start([1, 2, 3], () =>
+    areFaultsOff ? undefined : ['request', 'answer'][randomBelow(40)],
+  );
   const [dead] = await declare('dead');
-  const clients = await declare('q', { ...deadTo('dead'), 'x-max-priority': 1 });
+  const clients = await declare('q', { ...deadLetterTo('dead'), 'x-max-priority': 1 });
   const acknowledged = new Set();
   const isBad = (body) => body % 5 === 0;
   for (const client of clients) {
     const settle = (one) => {
-      const outcome = below(4) === 0 ? 'requeue' : isBad(bodyOf(one)) ? 'reject' : 'ack';
+      const outcome = randomBelow(4) === 0 ? 'requeue' : isBad(bodyOf(one)) ? 'reject' : 'ack';
       if (outcome === 'ack') acknowledged.add(bodyOf(one));
       one.settle(outcome);
       consumer.limit++;
       consumer.pump();
     };
-    const consumer = await client.consume({ limit: 20, each: (one) => setTimeout(settle, below(30), one) });
+    const consumer = await client.consume({ limit: 20, each: (one) => setTimeout(settle, randomBelow(30), one) });
   }
-  isCalm = false;
+  areFaultsOff = false;
   const confirmed = [];
   for (let round = 0; round < 8; round++) {
     const put = async (body) => {
-      if ((await clients[below(3)].put(body, { priority: below(2) })) === 'stored') confirmed.push(body);
+      if ((await clients[randomBelow(3)].put(body, { priority: randomBelow(2) })) === 'stored') confirmed.push(body);
     };
     await Promise.all(numbers(60).map((at) => put(String(60 * round + Number(at)))));
-    await move('q', 1 + below(3));
+    await move('q', 1 + randomBelow(3));
   }
-  isCalm = true;
+  areFaultsOff = true;
   expect(confirmed.length).toBeGreaterThan(240);
   await expect.poll(() => confirmed.filter((body) => !isBad(body) && !acknowledged.has(body))).toEqual([]);
-  const letters = await dead.consume();
-  await expect.poll(() => confirmed.filter((body) => isBad(body) && !letters.bodies().includes(body))).toEqual([]);
+  const deadLetters = await dead.consume();
+  await expect.poll(() => confirmed.filter((body) => isBad(body) && !deadLetters.bodies().includes(body))).toEqual([]);
   await expect.poll(() => clients[0].queue.counts()).toEqual({ messages: 0, unacknowledged: 0, consumers: 3 });
   // a publish whose answer was lost may be in the log twice
   const { storage } = all[0];
   const ends = await Promise.all(storage.shards(storage.topic('q')).map((shard) => shard.offsets()));
   const doubled = ends.reduce((sum, { committed }) => sum + committed, 0) - confirmed.length;
   await dead.ready();
-  expect(letters.got.length - new Set(letters.bodies()).size).toBeLessThanOrEqual(doubled);
+  expect(deadLetters.got.length - new Set(deadLetters.bodies()).size).toBeLessThanOrEqual(doubled);
 });

@@ -1,14 +1,14 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
-import { closeSites, site } from './site.ts';
+import { closeTestNodes, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
 test.each([
   ['100,000 messages', { held: 100_000, bytes: 1, inBatch: 50_001 }],
   ['256 MiB', { held: 269, bytes: 1_000_000, inBatch: 1 }],
 ])('while %s are unacknowledged, a queue delivers only requeued messages', async (_, { held, bytes, inBatch }) => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const q = await declare('q');
   // compressed, because the uncompressed data exceeds the engine's capacity
   const batch = encodeBatch(Array(inBatch).fill({ key: null, value: Buffer.alloc(bytes), timestamp: 1 }), {

@@ -1,7 +1,7 @@
 /**
  * A node that resumes after a pause serves its queues until it learns that they have another owner. No check can
- * prevent that, since a pause may come between the check and the write to the socket. What holds instead: its successor
- * flags every message that the paused node could deliver.
+ * prevent that, since a pause may come between the check and the write to the socket. The guarantee is instead that the
+ * new owner sets the redelivered flag on every message that the paused node could deliver.
  */
 import { systemClock } from '@robustmq/core';
 import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
@@ -10,7 +10,7 @@ import { OWNERS, ownerCodec, shardName } from '../../../../core/src/cluster/rows
 import { heldWatch } from '../../../../core/test/cluster/held-watch.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { Ownership } from '../../src/queue/ownership.ts';
-import { bodyOf, closeSites, storeOn } from './site.ts';
+import { bodyOf, closeTestNodes, openStoreOn } from './test-node.ts';
 
 test.each([
   ['one shard', {}],
@@ -23,12 +23,12 @@ test.each([
     const watch = heldWatch(cluster.meta, OWNERS);
     onTestFinished(async () => {
       void watch.fail();
-      await closeSites();
+      await closeTestNodes();
       await cluster.close();
     });
     const start = async (id, options = {}) => {
       const { storage } = await cluster.start(id, options);
-      return storeOn({ storage, node: { id }, nodes: links.of(id) });
+      return openStoreOn({ storage, node: { id }, nodes: links.of(id) });
     };
     const one = await start(1, { meta: watch.meta, tuning: { maintenanceIntervalMs: 3_600_000 } });
     const former = await one.declare('q', args);

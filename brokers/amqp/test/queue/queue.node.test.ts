@@ -2,9 +2,9 @@ import { encodeBatch, noopMetrics, silentLogger } from '@robustmq/core';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Queues } from '../../../common/src/index.ts';
 import { topicNameOf } from '../../src/queue/topics.ts';
-import { bodyOf, closeSites, deadTo, numbers, site, storeOn } from './site.ts';
+import { bodyOf, closeTestNodes, deadLetterTo, numbers, openStoreOn, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
 const deathsOf = ({ message }) =>
   message.properties.headers
@@ -16,7 +16,7 @@ describe.each([
   ['in memory', { node: 1 }],
 ])('a queue %s', (_, where) => {
   const open = async (args, more) => {
-    const at = await site();
+    const at = await openTestNode();
     return { ...at, dead: await at.declare('dead'), q: await at.declare('q', args, { ...where, ...more }) };
   };
 
@@ -47,7 +47,7 @@ describe.each([
   });
 
   test('has stored earlier dead letters when a passive declaration is answered', async () => {
-    const { q, dead } = await open(deadTo('dead'));
+    const { q, dead } = await open(deadLetterTo('dead'));
     await q.putAll('12');
     for (const got of [await q.get(), await q.get()]) got.settle('reject');
     await q.queue.counts({ flush: true });
@@ -83,7 +83,7 @@ describe.each([
   });
 
   test('dead-letters expired messages without any client activity', async () => {
-    const { q, dead } = await open({ 'x-message-ttl': 40, ...deadTo('dead') });
+    const { q, dead } = await open({ 'x-message-ttl': 40, ...deadLetterTo('dead') });
     const { got } = await dead.consume();
     await q.put('a', { expiration: '1' });
     await q.put('b');
@@ -107,20 +107,20 @@ describe.each([
     [{ 'x-max-length': 2, 'x-overflow': 'reject-publish' }, 'ssrr', '12', ''],
     [{ 'x-max-length-bytes': 3, 'x-overflow': 'reject-publish-dlx' }, 'sssr', '123', '4'],
   ])('enforces %o', async (args, outcomes, kept, dropped) => {
-    const { q, dead } = await open({ ...args, ...deadTo('dead') });
+    const { q, dead } = await open({ ...args, ...deadLetterTo('dead') });
     expect((await q.putAll('1234')).map(([letter]) => letter).join('')).toBe(outcomes);
     await expect.poll(() => dead.ready()).toBe(dropped.length);
     expect([(await q.drain()).join(''), (await dead.drain()).join('')]).toEqual([kept, dropped]);
   });
 
   test('breaks a dead-letter cycle, unless it includes a rejection by a consumer', async () => {
-    const { q, declare, dead } = await open(deadTo('wait'));
-    await declare('wait', { 'x-message-ttl': 0, ...deadTo('q') }, where);
+    const { q, declare, dead } = await open(deadLetterTo('wait'));
+    await declare('wait', { 'x-message-ttl': 0, ...deadLetterTo('q') }, where);
     const { got } = await q.consume({ each: (one) => got.length < 3 && one.settle('reject') });
     await q.put('a');
     await expect.poll(() => got.length).toBe(3);
     expect(deathsOf(got[2])).toEqual(['wait expired 2', 'q rejected 2']);
-    const loop = await declare('loop', { 'x-message-ttl': 0, ...deadTo('loop,dead') }, where);
+    const loop = await declare('loop', { 'x-message-ttl': 0, ...deadLetterTo('loop,dead') }, where);
     await loop.put('b');
     await expect.poll(() => dead.ready()).toBe(1);
     expect(await loop.queue.counts()).toMatchObject({ messages: 0, unacknowledged: 0 });
@@ -142,7 +142,7 @@ describe.each([
 });
 
 test('a queue backs off when its waits return immediately, as they do for a shard that rejects requests', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const waits = [];
   storage.wait = async () => void waits.push(performance.now());
   await (await declare('q')).consume();
@@ -151,7 +151,7 @@ test('a queue backs off when its waits return immediately, as they do for a shar
 });
 
 test('in-memory queues refuse messages while the memory limit of the node is reached', async () => {
-  const { declare } = await site({ config: { maxQueueMemoryBytes: 3000 } });
+  const { declare } = await openTestNode({ config: { maxQueueMemoryBytes: 3000 } });
   const q = await declare('q', {}, { node: 1 });
   const large = 'x'.repeat(1000);
   expect(await q.putAll([large, large, large])).toEqual(['stored', 'stored', 'refused']);
@@ -160,7 +160,7 @@ test('in-memory queues refuse messages while the memory limit of the node is rea
 });
 
 test('a message is dead-lettered for too many deliveries only if a limit is set', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const dead = await declare('dead');
   const deliveries = async (q) => {
     await q.put('a');
@@ -169,7 +169,7 @@ test('a message is dead-lettered for too many deliveries only if a limit is set'
     return count;
   };
   expect(await deliveries(await declare('plain'))).toBe(50);
-  const limited = { 'x-queue-type': 'quorum', 'x-delivery-limit': 2, ...deadTo('dead') };
+  const limited = { 'x-queue-type': 'quorum', 'x-delivery-limit': 2, ...deadLetterTo('dead') };
   expect(await deliveries(await declare('quorum', limited))).toBe(3);
   await expect.poll(() => dead.ready()).toBe(1);
   expect(deathsOf(await dead.get())).toEqual(['quorum delivery_limit 1']);
@@ -182,12 +182,12 @@ test('a message is dead-lettered for too many deliveries only if a limit is set'
 });
 
 test('a clean shutdown flags only delivered messages as redelivered; a crash flags all that may have been delivered', async () => {
-  let at = await site();
+  let at = await openTestNode();
   const restart = async ({ isCrash }) => {
     if (isCrash) at.host.steps.crashed = true;
     else await at.store.close();
     await at.host.close();
-    at = await site({ world: at.world, nodeId: 1 });
+    at = await openTestNode({ world: at.world, nodeId: 1 });
     return await at.declare('q');
   };
   const flags = async (q, count) => {
@@ -206,7 +206,7 @@ test('a clean shutdown flags only delivered messages as redelivered; a crash fla
 });
 
 test('positions in a deleted topic are removed, and those in the recreated topic are kept', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const q = await declare('q');
   await q.ready();
   await storage.deleteTopic('q');
@@ -220,7 +220,7 @@ test('positions in a deleted topic are removed, and those in the recreated topic
 });
 
 test('a consumer may hold far more messages than a share group window, across a restart', async () => {
-  const first = await site();
+  const first = await openTestNode();
   const q = await first.declare('q');
   await q.putAll(numbers(40_000));
   const { got } = await q.consume();
@@ -228,7 +228,7 @@ test('a consumer may hold far more messages than a share group window, across a 
   for (const [at, one] of got.entries()) if (at % 2 === 0) one.settle('ack');
   await first.store.close();
   await first.host.close();
-  const { declare, store, storage } = await site({ world: first.world, nodeId: 1 });
+  const { declare, store, storage } = await openTestNode({ world: first.world, nodeId: 1 });
   const again = await declare('q');
   const consumer = await again.consume();
   await expect.poll(() => consumer.got.length).toBe(20_000);
@@ -242,7 +242,7 @@ test('a consumer may hold far more messages than a share group window, across a 
 });
 
 test('a topic is trimmed up to the oldest message that is not acknowledged', async () => {
-  const { declare, storage } = await site({ config: { keepAcknowledgedMs: 0 } });
+  const { declare, storage } = await openTestNode({ config: { keepAcknowledgedMs: 0 } });
   const q = await declare('q');
   await q.putAll('0123');
   const got = [await q.get(), await q.get(), await q.get(), await q.get()];
@@ -253,7 +253,7 @@ test('a topic is trimmed up to the oldest message that is not acknowledged', asy
 });
 
 test('a queue on an existing topic reads new records from all shards, and the topic outlives it', async () => {
-  const { declare, storage, store } = await site();
+  const { declare, storage, store } = await openTestNode();
   await storage.createTopic('orders', { overrides: { shards: 2 } });
   const write = (shard, text, timestamp) =>
     storage
@@ -271,8 +271,8 @@ test('a queue on an existing topic reads new records from all shards, and the to
 });
 
 test('a dead letter refused by its target queue is kept and does not block other messages', async () => {
-  const { declare, storage } = await site();
-  const [q, dead] = [await declare('q', deadTo('dead')), await declare('dead')];
+  const { declare, storage } = await openTestNode();
+  const [q, dead] = [await declare('q', deadLetterTo('dead')), await declare('dead')];
   await storage.alterTopic('dead', { maxMessageBytes: 2048 });
   await q.putAll(['x'.repeat(3000), 'small']);
   await q.consume({ each: (one) => one.settle('reject') });
@@ -282,7 +282,7 @@ test('a dead letter refused by its target queue is kept and does not block other
 });
 
 test('adjacent messages in the log keep their own properties and bodies', async () => {
-  const q = await (await site()).declare('q');
+  const q = await (await openTestNode()).declare('q');
   const [a, b] = [{ type: 'a' }, { type: 'b' }];
   const sent = [
     ['1', a],
@@ -298,7 +298,7 @@ test('adjacent messages in the log keep their own properties and bodies', async 
 });
 
 test('a queue whose state is ahead of its topic skips no messages', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   (await declare('q')).queue.close();
   const queues = Queues.acquire({ storage });
   const [state, shard] = [queues.dispatched('q/q'), storage.shard(storage.topic('q'), 0)];
@@ -311,7 +311,7 @@ test('a queue whose state is ahead of its topic skips no messages', async () => 
 });
 
 test('each stream consumer starts at its own x-stream-offset', async () => {
-  const q = await (await site()).declare('s', { 'x-queue-type': 'stream' });
+  const q = await (await openTestNode()).declare('s', { 'x-queue-type': 'stream' });
   await q.putAll('abc');
   const readers = [];
   for (const from of ['first', 1, 'next', '1h']) readers.push(await q.consume({ args: { 'x-stream-offset': from } }));
@@ -347,8 +347,8 @@ test('an in-memory backlog leaves capacity for other queues, and lost messages a
   const counters = {};
   const lines = [];
   const log = ({ queue, reason }, text) => lines.push(`${queue}: ${reason ?? text}`);
-  const { storage } = await site();
-  const { declare } = storeOn(
+  const { storage } = await openTestNode();
+  const { declare } = openStoreOn(
     {
       storage,
       node: { id: 1 },
@@ -377,10 +377,10 @@ test('an in-memory backlog leaves capacity for other queues, and lost messages a
 test.each([{ 'x-max-length': 2 }, { 'x-max-length-bytes': 2 }])(
   'a full queue refuses dead letters, too: %o',
   async (limit) => {
-    const { declare } = await site();
+    const { declare } = await openTestNode();
     const overflow = await declare('overflow');
-    const dead = await declare('dead', { ...limit, 'x-overflow': 'reject-publish-dlx', ...deadTo('overflow') });
-    const q = await declare('q', deadTo('dead'));
+    const dead = await declare('dead', { ...limit, 'x-overflow': 'reject-publish-dlx', ...deadLetterTo('overflow') });
+    const q = await declare('q', deadLetterTo('dead'));
     await q.putAll('abcde');
     const { got } = await q.consume();
     await expect.poll(() => got.length).toBe(5);

@@ -2,9 +2,9 @@
 import { DEFAULT_MESSAGE_BYTES, encodeBatch } from '@robustmq/core';
 import { holdOn } from '@robustmq/core/internal';
 import { afterEach, expect, test } from 'vitest';
-import { closeSites, site, storeOn } from './site.ts';
+import { closeTestNodes, openStoreOn, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
 const REJECT = { 'x-overflow': 'reject-publish' };
 const batchOf = (values, options = {}, headers = []) => [
@@ -20,7 +20,7 @@ const codeOf = (appended) =>
   );
 
 test("an existing topic's retention and expiry apply only to acknowledged messages until the queue is deleted", async () => {
-  const { declare, storage, store } = await site({
+  const { declare, storage, store } = await openTestNode({
     config: { keepAcknowledgedMs: 0 },
     tuning: { maintenanceIntervalMs: 10 },
   });
@@ -41,7 +41,7 @@ test("an existing topic's retention and expiry apply only to acknowledged messag
 });
 
 test("a stream delivers its messages regardless of an existing topic's settings", async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   await storage.createTopic('s', { overrides: { retention: { ms: 1000 }, messageTtlMs: 0 } });
   const stream = await declare('s', { 'x-queue-type': 'stream', 'x-max-age': '1h' });
   expect(holdOn(storage.topic('s')).retention).toEqual({ ms: 3_600_000, bytes: -1 });
@@ -50,7 +50,7 @@ test("a stream delivers its messages regardless of an existing topic's settings"
 });
 
 test('queues of earlier releases get a hold and the larger message limit, unless a limit was set', async () => {
-  const { storage, store } = await site({ defaults: { maxMessageBytes: DEFAULT_MESSAGE_BYTES } });
+  const { storage, store } = await openTestNode({ defaults: { maxMessageBytes: DEFAULT_MESSAGE_BYTES } });
   const open = async (name, overrides, args = new Map()) => {
     await storage.createTopic(name, { overrides });
     store.open({ name, id: name, vhost: '/', durable: true, arguments: args });
@@ -75,7 +75,7 @@ test.each([
   ['x-max-length', 3, ['a', 'b', 'c', 'd', 'e']],
   ['x-max-length-bytes', 7, ['aa', 'bb', 'cc', 'dd', 'ee']],
 ])('concurrent appends fill a queue exactly to its %s', async (limit, value, bodies) => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const q = await declare('q', { ...REJECT, [limit]: value });
   const shard = storage.shard(storage.topic('q'), 0);
   const codes = await Promise.all(bodies.map((body) => codeOf(shard.append(batchOf([body], { codec: 'gzip' })))));
@@ -84,7 +84,7 @@ test.each([
 });
 
 test('a full queue counts open transactions, and answers a repeated batch as before', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   await declare('q', { ...REJECT, 'x-max-length': 2 });
   const shard = storage.shard(storage.topic('q'), 0);
   const send = (values, sequence) =>
@@ -97,7 +97,7 @@ test('a full queue counts open transactions, and answers a repeated batch as bef
 });
 
 test('the topic of a length-limited queue rejects appends until AMQP has started, and has no limit once the queue is deleted', async () => {
-  const first = await site();
+  const first = await openTestNode();
   await first.storage.createTopic('q');
   const { identity } = await first.declare('q', { ...REJECT, 'x-max-length': 1 });
   await first.store.close();
@@ -105,13 +105,13 @@ test('the topic of a length-limited queue rejects appends until AMQP has started
   const { storage } = (await first.world.host({ nodeId: 1 })).node;
   const shard = storage.shard(storage.topic('q'), 0);
   await expect(shard.append(batchOf('a'))).rejects.toMatchObject({ code: 'NODE_DOWN', retryable: true });
-  await storeOn({ storage, node: { id: 1 } }).store.destroy(identity);
+  await openStoreOn({ storage, node: { id: 1 } }).store.destroy(identity);
   expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
 });
 
 test("the claim of a deleted queue is released, but not that of a new queue or another broker's queue", async () => {
-  const { storage } = await site();
-  const [own, other] = ['own', 'other'].map((instance) => storeOn({ storage, node: { id: 1 }, instance }));
+  const { storage } = await openTestNode();
+  const [own, other] = ['own', 'other'].map((instance) => openStoreOn({ storage, node: { id: 1 }, instance }));
   const before = await storage.createTopic('gone');
   for (const name of ['kept', 'foreign', 'new', 'again']) await storage.createTopic(name);
   const { queue } = await own.declare('gone', { ...REJECT, 'x-max-length': 1 });
@@ -134,7 +134,7 @@ test("the claim of a deleted queue is released, but not that of a new queue or a
 });
 
 test('a record is accepted only by the shard for its priority', async () => {
-  const { declare, storage } = await site();
+  const { declare, storage } = await openTestNode();
   const q = await declare('q', { 'x-max-priority': 2 });
   const send = (index, body, priority) => {
     const headers = priority === undefined ? [] : [{ key: 'robust.amqp.priority', value: Buffer.from(priority) }];
@@ -149,7 +149,7 @@ test.each([
   ['queue', {}, -1],
   ['stream', { 'x-queue-type': 'stream', 'x-max-age': '1h' }, 60_000],
 ])("a topic gets its retention back if a %s takes over a deleted queue's claim", async (_, args, retentionMs) => {
-  const { declare, storage, store } = await site({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
+  const { declare, storage, store } = await openTestNode({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
   const before = await storage.createTopic('q');
   // release 015ad3f6 deletes a queue without releasing its claim
   (await declare('q')).queue.close();
@@ -162,7 +162,7 @@ test.each([
 });
 
 test("a retention limit that an operator set stays when a queue takes over a deleted queue's claim", async () => {
-  const { declare, storage, store } = await site({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
+  const { declare, storage, store } = await openTestNode({ defaults: { retention: { ms: 60_000, bytes: 1 << 30 } } });
   await storage.createTopic('q');
   (await declare('q')).queue.close();
   await storage.alterTopic('q', { retention: { ms: 5000 } });

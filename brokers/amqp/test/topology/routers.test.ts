@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { tableIn } from '../../src/management/json.ts';
+import { parseTable } from '../../src/management/json.ts';
 import { NO_FIELDS } from '../../src/model/message.ts';
 import { comparableTable, loadTable, saveTable } from '../../src/topology/fields.ts';
 import { DirectRouter } from '../../src/topology/routers/direct.ts';
@@ -22,10 +22,11 @@ function fill(router, routes) {
 
 test('a topic exchange routes the same as brute-force pattern matching', () => {
   const words = (key) => (key === '' ? [] : key.split('.'));
-  const fits = ([first, ...rest], key) => {
+  const patternMatches = ([first, ...rest], key) => {
     if (first === undefined) return key.length === 0;
-    if (first === '#') return fits(rest, key) || (key.length > 0 && fits([first, ...rest], key.slice(1)));
-    return key.length > 0 && (first === '*' || first === key[0]) && fits(rest, key.slice(1));
+    if (first === '#')
+      return patternMatches(rest, key) || (key.length > 0 && patternMatches([first, ...rest], key.slice(1)));
+    return key.length > 0 && (first === '*' || first === key[0]) && patternMatches(rest, key.slice(1));
   };
   const keys = fc.array(fc.constantFrom('a', 'b', '', '*', '#'), { maxLength: 5 }).map((each) => each.join('.'));
   fc.assert(
@@ -35,7 +36,7 @@ test('a topic exchange routes the same as brute-force pattern matching', () => {
         router,
         patterns.map((routingKey, i) => ({ destination: `${i}`, routingKey })),
       );
-      const expected = left.filter(({ routingKey }) => fits(words(routingKey), words(key)));
+      const expected = left.filter(({ routingKey }) => patternMatches(words(routingKey), words(key)));
       expect(matched(router, key)).toEqual(expected.map(({ destination }) => destination).sort());
     }),
     { numRuns: 1000 },
@@ -59,7 +60,7 @@ test('a headers exchange routes the same as checking every binding', () => {
         destination: `${i}`,
         mode,
         table,
-        arguments: tableIn({ ...table, 'x-match': mode }),
+        arguments: parseTable({ ...table, 'x-match': mode }),
       }));
       const expected = fill(router, routes).filter(({ mode, table }) =>
         Object.entries(table)
@@ -68,7 +69,7 @@ test('a headers exchange routes the same as checking every binding', () => {
             ([name, value]) => name in headers && (value === null || value === headers[name]),
           ),
       );
-      expect(matched(router, '', tableIn(headers))).toEqual(expected.map(({ destination }) => destination).sort());
+      expect(matched(router, '', parseTable(headers))).toEqual(expected.map(({ destination }) => destination).sort());
     }),
     { numRuns: 1000 },
   );
@@ -81,11 +82,11 @@ test.each([
   ['headers', HeadersRouter, () => '', () => ''],
 ])('%s: a binding is found among 100,000', (type, Router, pattern, key) => {
   const router = new Router();
-  const table = (i) => (type === 'headers' ? tableIn({ app: 'shop', id: i }) : NO_FIELDS);
+  const table = (i) => (type === 'headers' ? parseTable({ app: 'shop', id: i }) : NO_FIELDS);
   for (let i = 0; i < 100_000; i++) router.add({ destination: i, routingKey: pattern(i), arguments: table(i) });
-  let right = 0;
-  for (let i = 0; i < 100_000; i += 5) if (`${matched(router, key(i), table(i))}` === `${i}`) right++;
-  expect(right).toBe(20_000);
+  let correctMatches = 0;
+  for (let i = 0; i < 100_000; i += 5) if (`${matched(router, key(i), table(i))}` === `${i}`) correctMatches++;
+  expect(correctMatches).toBe(20_000);
 });
 
 test('arguments keep their types when saved to and loaded from a row', () => {
@@ -104,5 +105,5 @@ test('arguments keep their types when saved to and loaded from a row', () => {
     ['c', { type: 'F', value: new Map([['d', { type: 'D', value: { scale: 2, digits: 5 } }]]) }],
   ]);
   expect(loadTable(JSON.parse(JSON.stringify(saveTable(table))))).toEqual(table);
-  expect(comparableTable(new Map([['n', { type: 'b', value: 1 }]]))).toBe(comparableTable(tableIn({ n: 1 })));
+  expect(comparableTable(new Map([['n', { type: 'b', value: 1 }]]))).toBe(comparableTable(parseTable({ n: 1 })));
 });

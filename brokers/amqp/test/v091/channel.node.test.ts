@@ -6,7 +6,9 @@ import { CLOSE, CONSUME, DECLARE, framesOf, Peer, PUBLISH, SETTINGS } from './pe
 const CONFIRM = { name: 'confirm.select', nowait: true } as const;
 const GET = { name: 'basic.get', queue: 'q', noAck: false } as const;
 
-async function publishing(messages: number): Promise<{ peer: Peer; answer: NonNullable<Peer['host']['unanswered']> }> {
+async function peerWithPendingPublishes(
+  messages: number,
+): Promise<{ peer: Peer; answer: NonNullable<Peer['host']['unanswered']> }> {
   const peer = await Peer.open();
   peer.host.unanswered = [];
   peer.send(1, CONFIRM);
@@ -16,13 +18,13 @@ async function publishing(messages: number): Promise<{ peer: Peer; answer: NonNu
 }
 
 test('messages that are stored together are confirmed by one frame', async () => {
-  const { peer, answer } = await publishing(4);
+  const { peer, answer } = await peerWithPendingPublishes(4);
   for (const at of [1, 0, 2]) answer[at]?.('stored');
   expect(await peer.answers()).toEqual(['basic.ack 3+']);
 });
 
 test('a multiple ack never covers an in-flight or nacked message', async () => {
-  const { peer, answer } = await publishing(7);
+  const { peer, answer } = await peerWithPendingPublishes(7);
   answer[1]?.('refused');
   answer[2]?.('stored');
   answer[3]?.('stored');
@@ -42,7 +44,7 @@ test('tags count from confirm.select, and a return comes before its confirm', as
 test.each(['channel', 'connection'] as const)(
   '%s.close is answered once published messages are stored',
   async (what) => {
-    const { peer, answer } = await publishing(1);
+    const { peer, answer } = await peerWithPendingPublishes(1);
     expect(await peer.send(what === 'channel' ? 1 : 0, { name: `${what}.close`, ...CLOSE }).answers()).toEqual([]);
     answer[0]?.('stored');
     expect(await peer.answers()).toEqual(['basic.ack 1', `${what}.close-ok`]);
@@ -50,7 +52,7 @@ test.each(['channel', 'connection'] as const)(
 );
 
 test('a channel that both sides close at once can be opened again', async () => {
-  const { peer, answer } = await publishing(1);
+  const { peer, answer } = await peerWithPendingPublishes(1);
   await peer.send(1, { name: 'channel.close', ...CLOSE }).answers();
   answer[0]?.(new AmqpError('NOT_FOUND', 'no such exchange'));
   expect(await peer.answers()).toEqual(['channel.close 404', 'channel.close-ok']);

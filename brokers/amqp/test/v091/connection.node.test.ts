@@ -4,11 +4,11 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { encodeTable } from '../../src/v091/codec/field-table.ts';
 import { HEARTBEAT } from '../../src/v091/codec/frame-writer.ts';
-import { CLOSE, CONSUME, DECLARE, framesOf, opening, Peer, PUBLISH, SETTINGS } from './peer.ts';
+import { CLOSE, CONSUME, DECLARE, framesOf, handshakeMethods, Peer, PUBLISH, SETTINGS } from './peer.ts';
 
-const [START_OK, TUNE_OK] = opening();
+const [START_OK, TUNE_OK] = handshakeMethods();
 
-async function after(peer: Peer, clock: VirtualClock, ms: number): Promise<string[]> {
+async function responsesDuring(peer: Peer, clock: VirtualClock, ms: number): Promise<string[]> {
   const answers = await peer.answers();
   for (let passed = 0; passed < ms; passed += 200) {
     await clock.advance(200);
@@ -53,7 +53,7 @@ test.each([
 test('a client that does not open a virtual host in time is disconnected', async () => {
   const clock = new VirtualClock();
   const peer = new Peer({ clock }).send(0, START_OK);
-  await after(peer, clock, 10_400);
+  await responsesDuring(peer, clock, 10_400);
   expect(peer.stream.destroyed).toBe(true);
 });
 
@@ -63,10 +63,10 @@ test('heartbeats keep a connection open, and two timeouts without traffic close 
   peer.publish('a').send(1, CONSUME);
   for (let beats = 0; beats < 3; beats++) {
     peer.stream.push(HEARTBEAT);
-    await after(peer, clock, 3000);
+    await responsesDuring(peer, clock, 3000);
   }
   expect([peer.stream.destroyed, peer.heartbeats]).toEqual([false, 9]);
-  await after(peer, clock, 2400);
+  await responsesDuring(peer, clock, 2400);
   expect([peer.stream.destroyed, peer.host.isClosed, peer.host.settled]).toEqual([true, true, ['requeue:a']]);
 });
 
@@ -74,32 +74,32 @@ test('a channel that exceeds the consumer timeout is closed and its deliveries a
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock, settings: { ...SETTINGS, consumerTimeoutMs: 5000 } });
   await peer.publish('a').send(1, CONSUME).answers();
-  await after(peer, clock, 4000);
+  await responsesDuring(peer, clock, 4000);
   await peer.publish('b').send(1, { name: 'basic.ack', deliveryTag: 1, multiple: false }).answers();
-  expect(await after(peer, clock, 4000)).toEqual([]);
+  expect(await responsesDuring(peer, clock, 4000)).toEqual([]);
   await peer.publish('c').answers();
-  expect(await after(peer, clock, 1400)).toEqual(['channel.close 406']);
+  expect(await responsesDuring(peer, clock, 1400)).toEqual(['channel.close 406']);
   expect(peer.host.settled).toEqual(['ack:a', 'requeue:b', 'requeue:c']);
-  const patient = new Map([['x-consumer-timeout', { type: 'I', value: 9000 } as const]]);
+  const longerTimeout = new Map([['x-consumer-timeout', { type: 'I', value: 9000 } as const]]);
   await peer
     .send(2, { name: 'channel.open' })
     .publish('d', {}, 2)
-    .send(2, { ...CONSUME, arguments: patient })
+    .send(2, { ...CONSUME, arguments: longerTimeout })
     .answers();
-  expect(await after(peer, clock, 8000)).toEqual([]);
-  expect(await after(peer, clock, 1400)).toEqual(['channel.close 406']);
+  expect(await responsesDuring(peer, clock, 8000)).toEqual([]);
+  expect(await responsesDuring(peer, clock, 1400)).toEqual(['channel.close 406']);
 });
 
 test('a blocked publisher is notified, is not read from, and does not time out', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock }, 1);
-  const room = Promise.withResolvers<void>();
-  peer.host.backpressure = room.promise;
+  const capacity = Promise.withResolvers<void>();
+  peer.host.backpressure = capacity.promise;
   for (let i = 0; i < 200; i++) peer.publish(Buffer.alloc(4000));
-  expect(await after(peer, clock, 5000)).toEqual(['connection.blocked']);
+  expect(await responsesDuring(peer, clock, 5000)).toEqual(['connection.blocked']);
   expect([peer.host.ready.length, peer.stream.isPaused()]).toEqual([1, true]);
   peer.host.backpressure = undefined;
-  room.resolve();
+  capacity.resolve();
   expect(await peer.answers()).toEqual(['connection.unblocked']);
   expect(peer.host.ready).toHaveLength(200);
 });
@@ -112,9 +112,9 @@ test('deliveries to a consumer that does not read are paused, and its acknowledg
   await peer.send(1, { name: 'basic.ack', deliveryTag: 1, multiple: false }).answers();
   expect(peer.host.held).toBeLessThan(100);
   expect(peer.host.settled).toHaveLength(1);
-  const [goOn] = peer.stalled;
+  const [resumeWrite] = peer.stalled;
   peer.stalled = undefined;
-  goOn?.();
+  resumeWrite?.();
   await expect.poll(() => peer.host.held, { timeout: 20_000 }).toBe(999);
 });
 
@@ -137,7 +137,7 @@ test('a partly received large message holds node memory only until a timeout', a
   other.stream.push(bytes.subarray(10_000));
   await other.answers();
   expect(other.host.ready).toHaveLength(0);
-  expect(await after(slow, clock, 14_000)).toEqual(['connection.close 506']);
+  expect(await responsesDuring(slow, clock, 14_000)).toEqual(['connection.close 506']);
   expect([other.host.ready.length, memory.used]).toEqual([1, 0]);
 });
 
@@ -146,25 +146,25 @@ test('a publisher that exceeds its quota is throttled', async () => {
   const peer = await Peer.open({ clock, meter: () => ({ take: () => 1000 }) });
   await peer.publish('a').publish('b').answers();
   expect(peer.host.ready).toHaveLength(1);
-  await after(peer, clock, 1000);
+  await responsesDuring(peer, clock, 1000);
   expect(peer.host.ready).toHaveLength(2);
 });
 
 test('a connection closes when its token expires, unless the token is renewed', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock, identify: async () => ({ ...ANONYMOUS, until: clock.wall() + 3000 }) });
-  await after(peer, clock, 2000);
+  await responsesDuring(peer, clock, 2000);
   peer.send(0, { name: 'connection.update-secret', newSecret: Buffer.from('token'), reason: '' });
-  expect(await after(peer, clock, 2000)).toEqual(['connection.update-secret-ok']);
-  expect(await after(peer, clock, 1400)).toEqual(['connection.close 320']);
+  expect(await responsesDuring(peer, clock, 2000)).toEqual(['connection.update-secret-ok']);
+  expect(await responsesDuring(peer, clock, 1400)).toEqual(['connection.close 320']);
 });
 
 test('after close-ok the socket stays open until the client closes it or a timeout expires', async () => {
   const clock = new VirtualClock();
   const peer = await Peer.open({ clock });
   peer.send(0, { name: 'connection.close', ...CLOSE });
-  expect(await after(peer, clock, 2000)).toEqual(['connection.close-ok']);
+  expect(await responsesDuring(peer, clock, 2000)).toEqual(['connection.close-ok']);
   expect(peer.stream.writable).toBe(true);
-  await after(peer, clock, 1400);
+  await responsesDuring(peer, clock, 1400);
   expect(peer.stream.destroyed).toBe(true);
 });

@@ -9,10 +9,10 @@ import { type FieldTable, NO_FIELDS } from '../../src/model/message.ts';
 import type { VirtualHosts } from '../../src/model/port.ts';
 import type { Method } from '../../src/v091/codec/method.ts';
 import { METHODS } from '../../src/v091/codec/methods.ts';
-import { CLOSE, CONSUME, DECLARE, framesOf, opening, Peer, PUBLISH } from './peer.ts';
+import { CLOSE, CONSUME, DECLARE, framesOf, handshakeMethods, Peer, PUBLISH } from './peer.ts';
 import { EVERY_PROPERTY, EVERY_TYPE } from './samples.ts';
 
-const EDGES = [0, 1, 0x7f, 0x80, 0xce, 0xff];
+const BOUNDARY_BYTES = [0, 1, 0x7f, 0x80, 0xce, 0xff];
 const ARGUMENTS: FieldTable = new Map([
   ['x-message-ttl', { type: 'I', value: 1000 }],
   ['x-max-length', { type: 'b', value: 5 }],
@@ -20,7 +20,7 @@ const ARGUMENTS: FieldTable = new Map([
   ['x-dead-letter-exchange', { type: 'S', value: Buffer.from('amq.fanout') }],
 ]);
 /** Common client commands, which create consumers and deliveries for the other commands to act on. */
-const USUAL: readonly Method[] = [
+const COMMON_METHODS: readonly Method[] = [
   ...[PUBLISH, PUBLISH, PUBLISH, CONSUME, DECLARE, { ...DECLARE, queue: '', exclusive: true, arguments: ARGUMENTS }],
   { name: 'basic.get', queue: 'q', noAck: false },
   { name: 'basic.nack', deliveryTag: 0, multiple: true, requeue: false },
@@ -37,22 +37,28 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
   for (let done = 0; done < frames; ) {
     const peer = new Peer(hosts && { hosts });
     const sent: Buffer[] = [];
-    const script = [...opening().map((method) => framesOf(0, method)), framesOf(1, { name: 'channel.open' })];
+    const script = [...handshakeMethods().map((method) => framesOf(0, method)), framesOf(1, { name: 'channel.open' })];
     const isEarly = random.next() < 0.1;
-    if (isEarly) script.length = 1 + below(random, script.length);
-    else script.push(framesOf(1, DECLARE), command(random, USUAL), command(random, USUAL), command(random, USUAL));
+    if (isEarly) script.length = 1 + randomBelow(random, script.length);
+    else
+      script.push(
+        framesOf(1, DECLARE),
+        command(random, COMMON_METHODS),
+        command(random, COMMON_METHODS),
+        command(random, COMMON_METHODS),
+      );
     let last = isEarly ? script.pop() : undefined;
     for (const bytes of script) peer.stream.push(bytes);
-    let answer = await answerOf(peer);
+    let answer = await responseOf(peer);
     while (done < frames && !answer.startsWith('connection')) {
       const { bytes, isFramed } = mutated(
         random,
-        last ?? command(random, random.next() < 0.5 ? USUAL : [anyMethod(random)]),
+        last ?? command(random, random.next() < 0.5 ? COMMON_METHODS : [anyMethod(random)]),
       );
       sent.push(bytes);
-      const cut = below(random, bytes.length);
+      const cut = randomBelow(random, bytes.length);
       for (const part of [bytes.subarray(0, cut), bytes.subarray(cut)]) peer.stream.push(part);
-      answer = await answerOf(peer);
+      answer = await responseOf(peer);
       answers[answer] = (answers[answer] ?? 0) + 1;
       done++;
       // otherwise the next frame would be parsed as the rest of this one
@@ -72,10 +78,10 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
 }
 
 /** Returns the broker's response, and reopens the channel if the broker closed it. */
-async function answerOf(peer: Peer): Promise<string> {
-  const heard = await peer.answers();
-  const end = heard.find((answer) => answer.startsWith('connection.close'));
-  const refusal = heard.find((answer) => answer.startsWith('channel.close'));
+async function responseOf(peer: Peer): Promise<string> {
+  const received = await peer.answers();
+  const end = received.find((answer) => answer.startsWith('connection.close'));
+  const refusal = received.find((answer) => answer.startsWith('channel.close'));
   if (end === undefined && refusal !== undefined)
     peer.send(1, { name: 'channel.close-ok' }).send(1, { name: 'channel.open' });
   return end ?? refusal ?? 'no error';
@@ -90,7 +96,7 @@ function command(random: Random, methods: readonly Method[]): Buffer {
 }
 
 function anyMethod(random: Random): Method {
-  const [name, [, , fields]] = pick(random, ALL);
+  const [name, [, , fields]] = pick(random, ALL_METHODS);
   const values = {
     bit: [false, true],
     shortstr: ['', 'q', 'c', 'missing', 'direct', 'amq.topic', '#.*'],
@@ -104,14 +110,14 @@ function anyMethod(random: Random): Method {
   return { ...CLOSE, name, ...Object.fromEntries(filled) };
 }
 
-const ALL = Object.entries(METHODS);
+const ALL_METHODS = Object.entries(METHODS);
 
 /** Mutates one of the frames. `isFramed` is true if its size field is still correct. */
 function mutated(random: Random, command: Buffer): { readonly bytes: Buffer; readonly isFramed: boolean } {
   const frames: Buffer[] = [];
   for (let at = 0; at < command.length; at += frames.at(-1)?.length ?? 0)
     frames.push(command.subarray(at, at + 8 + command.readUInt32BE(at + 3)));
-  const which = below(random, frames.length);
+  const which = randomBelow(random, frames.length);
   const frame = frames[which] as Buffer;
   const isFramed = random.next() < 0.9;
   let changed = frame;
@@ -126,9 +132,9 @@ function mutated(random: Random, command: Buffer): { readonly bytes: Buffer; rea
 
 function changeBytes(random: Random, given: Buffer): Buffer {
   const bytes = Buffer.from(given);
-  const at = below(random, bytes.length);
-  const some = 1 + below(random, 4);
-  switch (below(random, 8)) {
+  const at = randomBelow(random, bytes.length);
+  const some = 1 + randomBelow(random, 4);
+  switch (randomBelow(random, 8)) {
     case 0:
       return bytes.subarray(0, at);
     case 1:
@@ -136,18 +142,18 @@ function changeBytes(random: Random, given: Buffer): Buffer {
     case 2:
       return Buffer.concat([bytes.subarray(0, at + some), bytes.subarray(at)]);
     case 3:
-      return bytes.fill(pick(random, EDGES), at, Math.min(at + some, bytes.length));
+      return bytes.fill(pick(random, BOUNDARY_BYTES), at, Math.min(at + some, bytes.length));
     case 4:
-      return bytes.fill(below(random, 256), at, at + 1);
+      return bytes.fill(randomBelow(random, 256), at, at + 1);
     default:
-      return bytes.fill((bytes[at] ?? 0) ^ (1 << below(random, 8)), at, at + 1);
+      return bytes.fill((bytes[at] ?? 0) ^ (1 << randomBelow(random, 8)), at, at + 1);
   }
 }
 
-function below(random: Random, bound: number): number {
+function randomBelow(random: Random, bound: number): number {
   return Math.floor(random.next() * bound);
 }
 
 function pick<T>(random: Random, values: readonly T[]): T {
-  return values[below(random, values.length)] as T;
+  return values[randomBelow(random, values.length)] as T;
 }

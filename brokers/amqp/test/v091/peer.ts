@@ -28,7 +28,7 @@ export const SETTINGS = Object.fromEntries(
 export const HEADER: Buffer = Buffer.from('AMQP\0\0\x09\x01', 'latin1');
 const ADDRESS = { host: '127.0.0.1', port: 1 };
 
-export function opening(heartbeat = 0): [Method<'connection.start-ok'>, Method<'connection.tune-ok'>, Method] {
+export function handshakeMethods(heartbeat = 0): [Method<'connection.start-ok'>, Method<'connection.tune-ok'>, Method] {
   const yes = { type: 't', value: true } as const;
   const capabilities = new Map(['connection.blocked', 'consumer_cancel_notify'].map((name) => [name, yes]));
   return [
@@ -92,7 +92,7 @@ export class Peer {
   readonly services: AmqpServices;
   readonly connection: Connection;
   readonly stream: Duplex;
-  readonly heard: (Method & { readonly channel: number })[] = [];
+  readonly received: (Method & { readonly channel: number })[] = [];
   readonly bodies: Buffer[] = [];
   /** Internal errors that the broker has logged. */
   readonly errors: object[] = [];
@@ -130,7 +130,7 @@ export class Peer {
     this.stream = new Duplex({
       read: () => {},
       write: (chunk: Buffer, _, done) => {
-        this.#hear(chunk);
+        this.#receive(chunk);
         if (this.stalled === undefined) done();
         else this.stalled.push(done);
       },
@@ -144,7 +144,7 @@ export class Peer {
   /** Opens a connection and channel 1. */
   static async open(services: Partial<AmqpServices> = {}, heartbeat = 0): Promise<Peer> {
     const peer = new Peer(services);
-    for (const method of opening(heartbeat)) peer.send(0, method);
+    for (const method of handshakeMethods(heartbeat)) peer.send(0, method);
     await peer.send(1, { name: 'channel.open' }).answers();
     return peer;
   }
@@ -164,18 +164,18 @@ export class Peer {
    */
   async answers(): Promise<string[]> {
     await setImmediate();
-    return this.heard.splice(0).map((method) => {
+    return this.received.splice(0).map((method) => {
       if ('replyCode' in method) return `${method.name} ${method.replyCode}`;
       const more = 'multiple' in method && method.multiple ? '+' : '';
       return 'deliveryTag' in method ? `${method.name} ${method.deliveryTag}${more}` : method.name;
     });
   }
 
-  #hear(chunk: Buffer): void {
+  #receive(chunk: Buffer): void {
     const framer = this.#framer;
     framer.push(Buffer.from(chunk));
     for (let payload = framer.next(); payload !== undefined; payload = framer.next())
-      if (framer.type === FRAME.method) this.heard.push({ ...readMethod(payload), channel: framer.channel });
+      if (framer.type === FRAME.method) this.received.push({ ...readMethod(payload), channel: framer.channel });
       else if (framer.type === FRAME.heartbeat) this.heartbeats++;
       else if (framer.type === FRAME.body) this.bodies.push(payload.bytes.subarray(payload.at, payload.end));
       else {

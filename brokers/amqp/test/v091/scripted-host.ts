@@ -4,10 +4,13 @@ import type { Consumer, Delivery, HostSession, PublishSink, Queue } from '../../
 
 type Outcome = Parameters<PublishSink['published']>[1];
 
-/** A virtual host with a single queue, which has every name except `missing`. Tests can delay its responses. */
+/**
+ * A virtual host with a single queue, which every queue name except `missing` resolves to. Tests can delay its
+ * responses.
+ */
 export class ScriptedHost implements HostSession {
   readonly ready: Message[] = [];
-  /** `outcome:body` */
+  /** The settled deliveries, each as `outcome:body`. */
   readonly settled: string[] = [];
   readonly consumers: Set<Consumer> = new Set();
   /** Number of unsettled deliveries. */

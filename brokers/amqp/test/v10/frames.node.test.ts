@@ -28,7 +28,7 @@ test.each([
   ['a list that declares four billion values', 'd0 00000005 ffffffff 40'],
   ['arrays of many nulls in an array', `e0 f2 50 e0 ${'02ff40'.repeat(0x50)}`],
   ['a list that is shorter than its values', 'c0 02 02 40 40'],
-  ['descriptors without end', '00'.repeat(100_000)],
+  ['an endless chain of descriptors', '00'.repeat(100_000)],
   ['a value described 100 times', `${'005301'.repeat(100)} 40`],
   ['a list of 10,001 nulls', `d0 00002715 00002711 ${'40'.repeat(10_001)}`],
   ['a type that does not exist', '57 00'],
@@ -136,14 +136,14 @@ test('a receiver that does not read is sent a megabyte whatever its credit, and 
 
 test('the socket is not read while the queues apply backpressure', async () => {
   const wire = new Wire();
-  let goOn = (): void => {};
+  let releaseBackpressure = (): void => {};
   wire.backpressure = new Promise((resolve) => {
-    goOn = resolve;
+    releaseBackpressure = resolve;
   });
   wire.send(AMQP_HEADER, open(), begin(), attach(0, 'sender'), ...[0, 1].map((id) => transfer(0, id, data(hex('01')))));
   await wire.frame(CODE.disposition);
   expect([wire.stream.isPaused(), wire.ready.length]).toEqual([true, 1]);
-  goOn();
+  releaseBackpressure();
   await wire.frame(CODE.disposition, 2);
 });
 

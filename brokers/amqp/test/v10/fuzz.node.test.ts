@@ -1,4 +1,7 @@
-/** Longer, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/amqp/test/v10/fuzz.node.test.ts`. */
+/**
+ * Fuzzes AMQP 1.0 connections and messages. To run longer or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test --
+ * brokers/amqp/test/v10/fuzz.node.test.ts`.
+ */
 import { SeededRandom } from '@robustmq/core/testing';
 import rhea from 'rhea';
 import { expect, test, vi } from 'vitest';
@@ -25,9 +28,9 @@ import {
 
 const SEED = Number(process.env.SEED ?? 1);
 const FRAMES = Number(process.env.FUZZ_FRAMES ?? 800);
-const LIMIT_MS = 60_000 + 10 * FRAMES;
+const TIMEOUT_MS = 60_000 + 10 * FRAMES;
 /** Type codes and boundary values. */
-const TELLING = [
+const INTERESTING_BYTES = [
   0, 1, 0x40, 0x41, 0x45, 0x53, 0x70, 0x7f, 0x80, 0x83, 0xa1, 0xb0, 0xc0, 0xc1, 0xd0, 0xd1, 0xe0, 0xf0, 0xff,
 ];
 
@@ -70,34 +73,35 @@ const CONVERSATION = [
 ];
 
 function mutated(bytes: Buffer, random: SeededRandom): Buffer {
-  const below = (n: number): number => Math.floor(random.next() * n);
+  const randomBelow = (n: number): number => Math.floor(random.next() * n);
   const copy = Buffer.from(bytes);
-  for (let changes = 1 + below(3); changes > 0; changes--) {
-    const at = below(copy.length);
-    const how = below(10);
-    if (how < 4) copy[at] = TELLING[below(TELLING.length)] ?? 0;
-    else if (how < 8) copy[at] = (copy[at] ?? 0) ^ (1 << below(8));
+  for (let changes = 1 + randomBelow(3); changes > 0; changes--) {
+    const at = randomBelow(copy.length);
+    const how = randomBelow(10);
+    if (how < 4) copy[at] = INTERESTING_BYTES[randomBelow(INTERESTING_BYTES.length)] ?? 0;
+    else if (how < 8) copy[at] = (copy[at] ?? 0) ^ (1 << randomBelow(8));
     else if (how < 9) copy.fill(0xff, at, Math.min(at + 4, copy.length));
-    else copy.copyWithin(at, below(copy.length));
+    else copy.copyWithin(at, randomBelow(copy.length));
   }
-  return below(20) === 0 ? copy.subarray(0, below(copy.length)) : copy;
+  return randomBelow(20) === 0 ? copy.subarray(0, randomBelow(copy.length)) : copy;
 }
 
 test(`any client input ends in a closed connection, with no leak and no broker error (seed ${SEED})`, {
-  timeout: LIMIT_MS,
+  timeout: TIMEOUT_MS,
 }, async () => {
   const printed = [vi.spyOn(console, 'error'), vi.spyOn(console, 'warn')];
   const random = new SeededRandom(SEED);
-  const below = (n: number): number => Math.floor(random.next() * n);
+  const randomBelow = (n: number): number => Math.floor(random.next() * n);
   let delivering = 0;
   for (let round = 0; round < FRAMES; round++) {
     const frames = [...CONVERSATION];
-    const at = below(frames.length);
+    const at = randomBelow(frames.length);
     frames[at] = mutated(frames[at] ?? AMQP_HEADER, random);
-    if (below(4) === 0) frames.splice(below(frames.length), below(2), frames[below(frames.length)] ?? AMQP_HEADER);
+    if (randomBelow(4) === 0)
+      frames.splice(randomBelow(frames.length), randomBelow(2), frames[randomBelow(frames.length)] ?? AMQP_HEADER);
     const wire = new Wire();
     const bytes = Buffer.concat(frames);
-    const cut = 1 + below(bytes.length - 1);
+    const cut = 1 + randomBelow(bytes.length - 1);
     wire.send(bytes.subarray(0, cut));
     wire.send(bytes.subarray(cut));
     wire.stream.push(null);
@@ -116,11 +120,11 @@ test(`any client input ends in a closed connection, with no leak and no broker e
 });
 
 test(`a damaged message is refused, or comes back with its bare message unchanged (seed ${SEED})`, {
-  timeout: LIMIT_MS,
+  timeout: TIMEOUT_MS,
 }, () => {
   const random = new SeededRandom(SEED);
   const bare = (bytes: Buffer): string => bytes.toString('hex', sectionsOf(bytes).bareAt);
-  let taken = 0;
+  let accepted = 0;
   for (let round = 0; round < 5 * FRAMES; round++) {
     const bytes = mutated(MESSAGE, random);
     let read: ReturnType<typeof readMessage>;
@@ -135,7 +139,7 @@ test(`a damaged message is refused, or comes back with its bare message unchange
     // a Kafka client can write arbitrary bytes as the sections of a record
     const forged = { ...message, sections: mutated(Buffer.from(read.sections ?? []), random) };
     expect(writeMessage({ message: forged, redelivered: false }).length).toBeGreaterThan(0);
-    taken++;
+    accepted++;
   }
-  expect(taken).toBeGreaterThan(FRAMES / 2);
+  expect(accepted).toBeGreaterThan(FRAMES / 2);
 });

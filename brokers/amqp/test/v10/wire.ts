@@ -11,18 +11,18 @@ import type { AmqpServices } from '../../src/services.ts';
 import type { AmqpSettings } from '../../src/settings.ts';
 import { Connection } from '../../src/v10/connection.ts';
 import { type Frame, frameStart, readFrame, takeFrame } from '../../src/v10/frames.ts';
-import { CODE, composite, described, encode, type Typed, types } from '../../src/v10/values.ts';
+import { CODE, composite, described, encode, type TypedValue, types } from '../../src/v10/values.ts';
 
 export const { wrap_uint: uint, wrap_boolean: flag, wrap_string: text } = types;
 export const AMQP_HEADER = Buffer.from('AMQP\x00\x01\x00\x00', 'latin1');
 export const SASL_HEADER = Buffer.from('AMQP\x03\x01\x00\x00', 'latin1');
 
-export function frame(performative: Typed, payload: Uint8Array = Buffer.alloc(0), type = 0): Buffer {
+export function frame(performative: TypedValue, payload: Uint8Array = Buffer.alloc(0), type = 0): Buffer {
   return Buffer.concat([frameStart(0, performative, payload.length, type), payload]);
 }
 
 export const data = (body: Uint8Array): Buffer => encode(described(CODE.data, types.wrap_binary(body)));
-export const open = (...rest: (Typed | undefined)[]): Buffer => frame(composite(CODE.open, text('test'), ...rest));
+export const open = (...rest: (TypedValue | undefined)[]): Buffer => frame(composite(CODE.open, text('test'), ...rest));
 export const begin = (window = 1000): Buffer => frame(composite(CODE.begin, undefined, uint(0), uint(window), uint(9)));
 
 export function attach(handle: number, role: 'sender' | 'receiver', address = '/queues/q'): Buffer {
@@ -139,7 +139,7 @@ export class Wire {
       } catch {
         // a protocol header, read as a frame size, exceeds the limit
         if (this.#received.take(8)?.toString('latin1', 0, 4) === 'AMQP') continue;
-        this.faults.push('the broker has written what is no frame');
+        this.faults.push('the broker wrote bytes that are not a valid frame');
       }
       if (bytes === undefined) break;
       this.frames.push(readFrame(bytes));

@@ -11,16 +11,16 @@ import {
 import type { AccessOptions } from './access-options.ts';
 import { QuotaTracker, quotaKey } from './quotas.ts';
 import {
-  DELETED_USERS,
+  DELETED_USER_PREFIX,
   deletedUserCodec,
   deletedUserKey,
   digestOf,
-  QUOTAS,
+  QUOTA_PREFIX,
   quotaCodec,
-  RULES,
+  RULE_PREFIX,
   ruleCodec,
   ruleKey,
-  USERS,
+  USER_PREFIX,
   type UserRow,
   userCodec,
 } from './rows.ts';
@@ -71,26 +71,26 @@ export class AccessStore {
     const common = { meta, clock, random, logger };
     this.#users = await FollowedRows.open({
       ...common,
-      prefix: USERS,
+      prefix: USER_PREFIX,
       codec: userCodec,
       changed: () => this.#scheduleNotify(),
     });
     this.#deletedUsers = await FollowedRows.open({
       ...common,
-      prefix: DELETED_USERS,
+      prefix: DELETED_USER_PREFIX,
       codec: deletedUserCodec,
       changed: () => this.#scheduleNotify(),
     });
     this.#rules = await FollowedRows.open({
       ...common,
-      prefix: RULES,
+      prefix: RULE_PREFIX,
       codec: ruleCodec,
       changed: () => this.#readRules(),
     });
     this.#readRules();
     this.#quotas = await FollowedRows.open({
       ...common,
-      prefix: QUOTAS,
+      prefix: QUOTA_PREFIX,
       codec: quotaCodec,
       changed: () => this.#readQuotas(),
     });

@@ -14,7 +14,7 @@ export interface AuditEvent {
   readonly about?: string;
 }
 
-const MAX_ABOUT = 1000;
+const MAX_ABOUT_LENGTH = 1000;
 
 export function auditEventOf(
   { name: user, host, clientId }: Principal,
@@ -31,6 +31,6 @@ export function auditEventOf(
     ...(clientId !== undefined && { clientId }),
     resource: resource.type,
     ...(resource.type !== 'cluster' && { name: resource.name }),
-    ...(about && { about: about.slice(0, MAX_ABOUT) }),
+    ...(about && { about: about.slice(0, MAX_ABOUT_LENGTH) }),
   };
 }

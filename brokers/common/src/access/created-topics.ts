@@ -1,6 +1,6 @@
 import type { Authorizer, Principal, Topic } from '@robustmq/core';
 
-/** Clients that race to create a topic all get the same object. */
+/** Topics that were already reported. Clients that race to create a topic all get the same `Topic` object. */
 const reported: WeakSet<Topic> = new WeakSet();
 
 /** Writes one audit line for a topic that was created because a client used it. */

@@ -1,10 +1,10 @@
 import { type Clock, sleep } from '@robustmq/core';
 import { lruSet } from './lru-set.ts';
 
-/** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_MS`. */
-const STEP_MS = 100;
-const MAX_MS = 3000;
-const FORGET_MS = 60_000;
+/** Each failed login from an address is delayed by this much more than the previous one, up to `MAX_DELAY_MS`. */
+const DELAY_STEP_MS = 100;
+const MAX_DELAY_MS = 3000;
+const FAILURE_TTL_MS = 60_000;
 const MAX_HOSTS = 10_000;
 
 /** Slows down password guessing. Successful logins are never delayed. */
@@ -22,7 +22,7 @@ export class FailedLogins {
     const now = this.#clock.monotonic();
     const known = this.#byHost.get(host);
     const count = known !== undefined && known.until > now ? known.count + 1 : 1;
-    lruSet(this.#byHost, host, { count, until: now + FORGET_MS }, MAX_HOSTS);
-    return sleep({ clock: this.#clock }, Math.min(count * STEP_MS, MAX_MS));
+    lruSet(this.#byHost, host, { count, until: now + FAILURE_TTL_MS }, MAX_HOSTS);
+    return sleep({ clock: this.#clock }, Math.min(count * DELAY_STEP_MS, MAX_DELAY_MS));
   }
 }

@@ -5,7 +5,7 @@ import { lruSet } from './lru-set.ts';
 
 export type HostMatcher = (host: string | undefined) => boolean;
 
-/** Rules are evaluated for every request, and a `BlockList` parses the address each time. */
+/** Results are cached because rules are evaluated for every request, and a `BlockList` parses the address each time. */
 const MAX_CACHED_HOSTS = 256;
 /** The bits of `::ffff:` in front of an IPv4-mapped address. */
 const MAPPED_PREFIX_BITS = 96;

@@ -94,7 +94,7 @@ export class Logins {
       return unnamed === undefined ? this.#refuse(host) : this.#mayConnect(unnamed);
     }
     const keys = this.#store.user(user)?.keys;
-    const isRight = await this.#isPassword(user, password ?? '');
+    const isRight = await this.#verifyPassword(user, password ?? '');
     // the password may have changed while it was checked
     return this.#proved(login, isRight && hasAllKeys(this.#store.user(user)?.keys ?? {}, keys ?? {}));
   }
@@ -137,7 +137,7 @@ export class Logins {
     return keys !== undefined && !hasAllKeys(this.#store.user(principal.name)?.keys ?? {}, keys);
   }
 
-  async #isPassword(user: string, password: Uint8Array | string): Promise<boolean> {
+  async #verifyPassword(user: string, password: Uint8Array | string): Promise<boolean> {
     // Kafka's tools may have set only one of the mechanisms
     const has = this.#store.user(user)?.keys;
     const mechanism =

@@ -2,7 +2,7 @@ import type { Clock, Quota, QuotaMeter, QuotaUse } from '@robustmq/core';
 import { lruSet } from './lru-set.ts';
 
 /** Matches each user or client that has no quota of its own. */
-const EACH = '*';
+const WILDCARD = '*';
 /** The longest a client is throttled, however far it exceeds its quota. */
 const MAX_WAIT_MS = 30_000;
 const MAX_BUCKETS = 100_000;
@@ -52,8 +52,8 @@ export class QuotaTracker {
   #bucketOf({ user, clientId, protocol }: QuotaIdentity): TokenBucket | undefined {
     const quota = this.#find({ user, clientId, protocol });
     if (quota === undefined) return undefined;
-    const of = [quota.user && user, quota.clientId && clientId].map((part) => part ?? '');
-    const key = `${quotaKey(quota)}\n${of.join('\n')}`;
+    const scope = [quota.user && user, quota.clientId && clientId].map((part) => part ?? '');
+    const key = `${quotaKey(quota)}\n${scope.join('\n')}`;
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) {
       bucket = new TokenBucket(quota, this.#clock.monotonic());
@@ -64,13 +64,13 @@ export class QuotaTracker {
 
   /** The most specific quota, in Kafka's order: user quotas before client quotas. */
   #find({ user, clientId, protocol }: QuotaIdentity): Quota | undefined {
-    for (const of of [
-      ...[{ user, clientId }, { user, clientId: EACH }, { user }],
-      ...[{ user: EACH, clientId }, { user: EACH, clientId: EACH }, { user: EACH }],
-      ...[{ clientId }, { clientId: EACH }, {}],
+    for (const scope of [
+      ...[{ user, clientId }, { user, clientId: WILDCARD }, { user }],
+      ...[{ user: WILDCARD, clientId }, { user: WILDCARD, clientId: WILDCARD }, { user: WILDCARD }],
+      ...[{ clientId }, { clientId: WILDCARD }, {}],
     ])
-      for (const only of [{ protocol }, {}]) {
-        const quota = this.#quotas.get(quotaKey({ ...of, ...only }));
+      for (const protocolScope of [{ protocol }, {}]) {
+        const quota = this.#quotas.get(quotaKey({ ...scope, ...protocolScope }));
         if (quota !== undefined) return quota;
       }
     return undefined;
@@ -88,26 +88,26 @@ export function quotaKey({
 /** A token bucket that holds one second of quota and refills in one second. */
 class TokenBucket {
   readonly #limits: Quota;
-  readonly #left: { [L in (typeof LIMITS)[number]]: number };
-  #at: number;
+  readonly #tokens: { [L in (typeof LIMITS)[number]]: number };
+  #updatedAt: number;
 
   constructor(limits: Quota, now: number) {
     this.#limits = limits;
     const { bytesIn = 0, bytesOut = 0, messagesIn = 0, messagesOut = 0 } = limits;
-    this.#left = { bytesIn, bytesOut, messagesIn, messagesOut };
-    this.#at = now;
+    this.#tokens = { bytesIn, bytesOut, messagesIn, messagesOut };
+    this.#updatedAt = now;
   }
 
   /** @returns ms until the excess usage is paid back */
   take(use: QuotaUse, now: number): number {
-    const seconds = (now - this.#at) / 1000;
-    this.#at = now;
+    const seconds = (now - this.#updatedAt) / 1000;
+    this.#updatedAt = now;
     let waitMs = 0;
     for (const name of LIMITS) {
       const rate = this.#limits[name];
       if (rate === undefined) continue;
-      const left = Math.min(rate, this.#left[name] + rate * seconds) - (use[name] ?? 0);
-      this.#left[name] = left;
+      const left = Math.min(rate, this.#tokens[name] + rate * seconds) - (use[name] ?? 0);
+      this.#tokens[name] = left;
       if (left < 0 && use[name] !== undefined) waitMs = Math.max(waitMs, (-left / rate) * 1000);
     }
     return Math.min(Math.ceil(waitMs), MAX_WAIT_MS);

@@ -16,10 +16,10 @@ import {
 } from '@robustmq/core';
 import type { Rule } from './rules.ts';
 
-export const USERS = 'user/';
-export const DELETED_USERS = 'deleted-user/';
-export const RULES = 'acl/';
-export const QUOTAS = 'quota/';
+export const USER_PREFIX = 'user/';
+export const DELETED_USER_PREFIX = 'deleted-user/';
+export const RULE_PREFIX = 'acl/';
+export const QUOTA_PREFIX = 'quota/';
 
 export interface UserRow {
   readonly role: Role;

@@ -57,7 +57,7 @@ export interface Verdict {
 const ALLOWED: Verdict = { allowed: true };
 
 /** What each role may do without a rule. */
-const BY_ROLE: { readonly [R in Exclude<Role, 'admin'>]: ReadonlySet<Operation> } = {
+const OPERATIONS_BY_ROLE: { readonly [R in Exclude<Role, 'admin'>]: ReadonlySet<Operation> } = {
   none: new Set<Operation>(['connect']),
   read: new Set<Operation>(['connect', 'read', 'describe', 'describe-configs']),
   write: new Set<Operation>(['connect', 'read', 'describe', 'describe-configs', 'write', 'create']),
@@ -95,7 +95,7 @@ export class RuleBook {
         else if (allowing === undefined && isAllowed(rule, principal, operation, resource)) allowing = rule;
       }
     if (allowing !== undefined) return { allowed: true, rule: allowing };
-    return { allowed: !needsExactRule && BY_ROLE[role].has(operation) };
+    return { allowed: !needsExactRule && OPERATIONS_BY_ROLE[role].has(operation) };
   }
 }
 
@@ -113,7 +113,7 @@ function isDenied(rule: Rule, principal: Principal, operation: Operation, resour
 }
 
 function isAllowed(rule: Rule, principal: Principal, operation: Operation, resource: Resource): boolean {
-  const fits =
+  const coversOperation =
     rule.operation === 'all' ||
     rule.operation === operation ||
     (operation === 'describe' && IMPLIES_DESCRIBE.has(rule.operation)) ||
@@ -122,7 +122,7 @@ function isAllowed(rule: Rule, principal: Principal, operation: Operation, resou
     // message create that topic
     (operation === 'create' && rule.resource === 'mqtt-topic' && rule.operation === 'write') ||
     (operation === 'write' && resource.type === 'cluster' && rule.operation === 'idempotent-write');
-  if (!fits) return false;
+  if (!coversOperation) return false;
   if (resource.type === 'cluster')
     // write permission on any topic implies idempotent writes
     return rule.resource === 'cluster' || (operation === 'write' && rule.resource === 'topic');
@@ -148,20 +148,20 @@ function matchesName(pattern: string, name: string): boolean {
 
 /**
  * Expands `%u` and `%c`. A value that is empty or contains a wildcard or `/` could widen the filter beyond what its
- * author meant, so `instead` is used for it.
+ * author meant, so `fallback` is used for it.
  */
-function expandFilter<Instead extends string | undefined>(
+function expandFilter<Fallback extends string | undefined>(
   filter: string,
   { name, clientId }: Principal,
-  instead: Instead,
-): string | Instead {
+  fallback: Fallback,
+): string | Fallback {
   if (!filter.includes('%')) return filter;
   let isPlain = true;
-  const whole = filter.replaceAll(/%[uc]/g, (which) => {
+  const expanded = filter.replaceAll(/%[uc]/g, (which) => {
     const value = which === '%u' ? name : clientId;
     if (value !== undefined && value !== '' && !/[+#/]/.test(value)) return value;
     isPlain = false;
-    return instead ?? '';
+    return fallback ?? '';
   });
-  return isPlain || instead !== undefined ? whole : instead;
+  return isPlain || fallback !== undefined ? expanded : fallback;
 }

@@ -111,9 +111,9 @@ export class ScramExchange {
       throw new ScramError('the authorization identity must match the user name');
     const { mechanism: _, nonce, keysOf } = this.#options;
     const keys = keysOf(user);
-    const whole = clientNonce + nonce;
-    const answer = `r=${whole},s=${base64(keys.salt)},i=${keys.iterations}`;
-    this.#started = { user, keys, nonce: whole, said: `${bare},${answer}` };
+    const combinedNonce = clientNonce + nonce;
+    const answer = `r=${combinedNonce},s=${base64(keys.salt)},i=${keys.iterations}`;
+    this.#started = { user, keys, nonce: combinedNonce, said: `${bare},${answer}` };
     return answer;
   }
 

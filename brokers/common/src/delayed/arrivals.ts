@@ -9,7 +9,7 @@ const POLL_INTERVAL_MS = 5;
 /** How long to wait for the records hidden behind an open transaction. */
 const TRANSACTION_WAIT_MS = 2000;
 
-/** Notifies the machine of the messages that any node appends to its shard. */
+/** Notifies the state machine of a `__later` shard about the delayed messages that any node appends to that shard. */
 export class Arrivals {
   readonly #port: ShardPort;
   #position: number;
@@ -20,7 +20,7 @@ export class Arrivals {
     void followShard(port.shard, from, port, (read, at) => this.#take(read, at));
   }
 
-  /** Resolves when the machine has received everything now in the log. @throws if the shard cannot be read */
+  /** Resolves when the state machine has received everything now in the log. @throws if the shard cannot be read */
   async caughtUp(): Promise<void> {
     const { shard, clock, signal } = this.#port;
     const { committed, lastStable } = await shard.offsets();

@@ -8,8 +8,8 @@ const MAX_REFUSALS = 10_000;
 const OVERFLOW_RECHECK_MS = 60_000;
 
 /**
- * Checks the authors of due messages, and releases held messages when a refusal no longer applies. Until then they cost
- * no reads.
+ * Checks that the author of a due message may still write to its topic, and releases held messages when the author
+ * regains the permission. Held messages are not read again until then.
  */
 export class AuthorCheck {
   readonly #port: ShardPort;
@@ -27,7 +27,7 @@ export class AuthorCheck {
     );
   }
 
-  /** To be called once the machine holds the message. */
+  /** Call this once the state machine has marked the message as held. */
   held(address: Address): void {
     const { author, topic, topicId, mqttName } = address;
     if (this.#refused.size < MAX_REFUSALS)
@@ -41,14 +41,18 @@ export class AuthorCheck {
     const overflowAt = clock.monotonic() + OVERFLOW_RECHECK_MS;
     const isOverdue = (): boolean => this.#refused.size >= MAX_REFUSALS && clock.monotonic() >= overflowAt;
     do await sleep({ clock, signal }, RECHECK_MS);
-    while (!signal.aborted && !isOverdue() && [...this.#refused.values()].every((one) => this.#stillStands(one)));
+    while (
+      !signal.aborted &&
+      !isOverdue() &&
+      [...this.#refused.values()].every((address) => this.#isStillRefused(address))
+    );
     this.#refused.clear();
     this.#isWatching = false;
     await run({ type: 'release' });
   }
 
   /** Messages for a deleted topic are released, to be dropped. */
-  #stillStands(address: Address): boolean {
+  #isStillRefused(address: Address): boolean {
     const { storage, authorizer } = this.#port;
     const { author, topic, topicId } = address;
     if ((topicId === undefined ? storage.topic(topic) : storage.topicById(topicId)) === undefined) return false;

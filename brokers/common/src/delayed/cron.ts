@@ -4,7 +4,10 @@ import { lruSet } from '../access/lru-set.ts';
 import { type CronFields, DAY_MS, nextLocalTime } from './cron-calendar.ts';
 import { TimeZone } from './time-zone.ts';
 
-/** croner only parses: its own search has no limit on its steps, and differs from cron(8) when the clocks change. */
+/**
+ * The croner library is used only for parsing: its own search has no limit on its steps, and differs from cron(8) when
+ * the clocks change.
+ */
 interface Croner {
   readonly CronPattern: new (pattern: string, zone: undefined, options: object) => CronFields;
 }
@@ -40,7 +43,7 @@ function parse(cron: string): CronFields {
   croner ??= createRequire(import.meta.url)('croner') as Croner;
   if (cron.length > MAX_LENGTH || !FIELDS.test(cron)) throw invalid(cron, `up to ${MAX_LENGTH} characters of fields`);
   try {
-    // its table of 10,000 years would take 80 KB for each expression
+    // drop croner's table of 10,000 years, which would take 80 KB for each expression
     return Object.assign(new croner.CronPattern(cron, undefined, { mode: '5-or-6-parts' }), { year: [] });
   } catch (cause) {
     const fields = cron.trim().split(/\s+/).length;

@@ -18,13 +18,13 @@ import { valueService } from '../state/values.ts';
 import { followTopics } from '../topics/follow-topics.ts';
 import { Arrivals } from './arrivals.ts';
 import {
-  type Cancelled,
+  type CancelResult,
   type DelayedCommand,
   type DelayedOut,
   type DelayedState,
   delayedMachine,
-  type Listed,
-  type Page,
+  type ListedMessage,
+  type PageQuery,
 } from './delayed-machine.ts';
 import type { DelayedMessagesOptions } from './delayed-options.ts';
 import { DueMessageLoader } from './due-message-loader.ts';
@@ -39,13 +39,13 @@ const RETRY_MS = 10;
 const WATCH_RETRY_MS = 100;
 /** Maximum age of the message counts of other nodes. */
 const COUNT_TTL_MS = 1000;
-const WARNING_MS = 60_000;
+const WARNING_INTERVAL_MS = 60_000;
 const LATENESS_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 10, 60, 600];
 
 type HostRequest =
   | { readonly type: 'count' }
   | { readonly type: 'cancel'; readonly shard: number; readonly offset: number; readonly key: string }
-  | ({ readonly type: 'list'; readonly shard: number } & Page);
+  | ({ readonly type: 'list'; readonly shard: number } & PageQuery);
 
 /** A shard whose state is loaded on this node. */
 interface ServedShard {
@@ -58,7 +58,10 @@ interface ServedShard {
   readonly stop: AbortController;
 }
 
-/** Runs the machines of `__later` and their background jobs on this node, and calls those of other nodes. */
+/**
+ * Runs the state machines of the `__later` shards that this node owns, with their background jobs, and forwards
+ * requests for other shards to their owners.
+ */
 export class DelayedHost {
   readonly topic: Topic;
   readonly #options: DelayedMessagesOptions;
@@ -114,13 +117,14 @@ export class DelayedHost {
    * background.
    */
   get waiting(): number {
-    if (this.#options.nodes !== undefined && this.#options.clock.monotonic() >= this.#remote.askAt) void this.#count();
-    return this.#waitingHere + this.#remote.count;
+    if (this.#options.nodes !== undefined && this.#options.clock.monotonic() >= this.#remote.askAt)
+      void this.#refreshRemoteCount();
+    return this.#localWaitingCount + this.#remote.count;
   }
 
   /** @throws NOT_COORDINATOR, COORDINATOR_LOADING, NODE_DOWN */
-  async list(shard: number, page: Page): Promise<readonly Listed[]> {
-    return (await this.#call({ type: 'list', shard, ...page })) as readonly Listed[]; // see #handleRequest
+  async list(shard: number, page: PageQuery): Promise<readonly ListedMessage[]> {
+    return (await this.#call({ type: 'list', shard, ...page })) as readonly ListedMessage[]; // see #handleRequest
   }
 
   /** @returns false if the message is no longer waiting. @throws as {@link list}, TIMEOUT */
@@ -141,7 +145,7 @@ export class DelayedHost {
     metrics.gauge(
       'robust_later_waiting',
       'Delayed messages waiting in the shards of this node',
-      () => this.#waitingHere,
+      () => this.#localWaitingCount,
     );
     metrics.gauge(
       'robust_later_held',
@@ -152,7 +156,7 @@ export class DelayedHost {
     void this.#followTopics();
   }
 
-  get #waitingHere(): number {
+  get #localWaitingCount(): number {
     let count = 0;
     for (const { state } of this.#served.values()) count += state.size;
     return count;
@@ -187,7 +191,7 @@ export class DelayedHost {
   #warn(fields: object, message: string): void {
     const { clock, logger } = this.#options;
     if (clock.monotonic() < this.#warnAt) return;
-    this.#warnAt = clock.monotonic() + WARNING_MS;
+    this.#warnAt = clock.monotonic() + WARNING_INTERVAL_MS;
     logger.warn(fields, message);
   }
 
@@ -271,24 +275,24 @@ export class DelayedHost {
 
   /** Throws storage errors, because only those keep their meaning when sent to another node. */
   async #handleRequest(request: HostRequest): Promise<unknown> {
-    if (request.type === 'count') return this.#waitingHere;
+    if (request.type === 'count') return this.#localWaitingCount;
     const where = `__later/${request.shard}`;
-    const notNow = (cause?: unknown): StorageError =>
+    const notLoadedError = (cause?: unknown): StorageError =>
       new StorageError('NOT_OWNER', 'the delayed messages of the shard are not loaded here yet', { where, cause });
     const served = this.#served.get(request.shard);
-    if (served === undefined) throw notNow();
+    if (served === undefined) throw notLoadedError();
     await served.arrivals.caughtUp();
-    if (served.stop.signal.aborted) throw notNow();
+    if (served.stop.signal.aborted) throw notLoadedError();
     const answer = await this.#host
-      .request<Cancelled | readonly Listed[]>({ shard: request.shard }, (to) => ({ ...request, to }))
+      .request<CancelResult | readonly ListedMessage[]>({ shard: request.shard }, (to) => ({ ...request, to }))
       .catch((error: unknown) => {
-        throw error instanceof RobustError && !isStorageError(error) ? notNow(error) : error;
+        throw error instanceof RobustError && !isStorageError(error) ? notLoadedError(error) : error;
       });
     if (answer === 'busy') throw new StorageError('TIMEOUT', 'the message is being delivered', { where });
     return answer;
   }
 
-  async #count(): Promise<void> {
+  async #refreshRemoteCount(): Promise<void> {
     const { storage, node, clock } = this.#options;
     this.#remote.askAt = Number.POSITIVE_INFINITY;
     const others = reachableNodes(storage)

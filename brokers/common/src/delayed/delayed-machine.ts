@@ -1,20 +1,28 @@
 /**
- * The messages waiting in one shard of `__later`. The machine knows only their due times and offsets; its host reads
- * the rest when they are due.
+ * The state machine for the messages waiting in one shard of `__later`. It knows only their due times and offsets; its
+ * host reads the rest when they are due. A message moves through these states:
  *
- *     arrived -> waiting -> (when it is due) -> taken -> publishing -> deleted, in the step that commits it to its
- *     target
- *                   ^ | | a repeating message waits again, for its next time
- *                   +-------- postponed ----------+-----------+
- *                   +--- released <--- held <-----+  its author may not write to the target
+ * - arrived -> waiting -> taken (when it is due) -> publishing -> deleted, in the step that commits it target
+ * - taken or publishing -> waiting, if its delivery is postponed
+ * - publishing -> waiting, if it repeats and has a next due time
+ * - taken -> held, if its author may not write to the target; held -> waiting, when it is released
  *
  * Only deletions and next due times are stored. For the next owner, every other message is waiting.
  */
 import type { RecordToWrite, RobustError, Shard } from '@robustmq/core';
 import type { Machine, StateRecord, Step } from '../state/machine.ts';
 import { type Answer, answerTo, type Reply } from '../state/reply.ts';
-import { COPIED, deletedOffset, deletion, MESSAGE, NEXT, numberIn, numberRecord, timeOf } from './delayed-records.ts';
-import { compareDue, type Due, DueHeap } from './due-heap.ts';
+import {
+  COPIED_KEY_PREFIX,
+  deletedOffset,
+  deletion,
+  MESSAGE_KEY_PREFIX,
+  NEXT_DUE_KEY_PREFIX,
+  numberIn,
+  numberRecord,
+  timeOf,
+} from './delayed-records.ts';
+import { compareDue, type DueEntry, DueHeap } from './due-heap.ts';
 
 /** Limits on the messages taken in one tick, and on all messages being read or published. */
 const MAX_TAKEN_PER_TICK = 512;
@@ -54,7 +62,7 @@ interface Taken extends Arrival {
   isPublishing: boolean;
 }
 
-export interface Arrival extends Due {
+export interface Arrival extends DueEntry {
   readonly repeats: boolean;
 }
 
@@ -69,24 +77,24 @@ export interface DueMessage {
   readonly nextAfter?: ((ms: number) => number | undefined) | undefined;
 }
 
-export interface Page {
+export interface PageQuery {
   readonly limit: number;
   /** List only entries after this one, ordered by time, shard and offset. */
-  readonly after?: (Due & { readonly shard: number }) | undefined;
+  readonly after?: (DueEntry & { readonly shard: number }) | undefined;
   readonly onlyRepeating: boolean;
 }
 
-export interface Listed extends Due {
+export interface ListedMessage extends DueEntry {
   readonly held?: true;
 }
 
 /** `busy`: the message is being delivered; retry shortly. */
-export type Cancelled = 'cancelled' | 'unknown' | 'busy';
+export type CancelResult = 'cancelled' | 'unknown' | 'busy';
 
 export type DelayedCommand =
   | { readonly type: 'arrived'; readonly arrivals: readonly Arrival[] }
   | { readonly type: 'deliver'; readonly shard: Shard; readonly parcels: readonly DueMessage[] }
-  | { readonly type: 'postpone'; readonly message: Due; readonly error: unknown }
+  | { readonly type: 'postpone'; readonly message: DueEntry; readonly error: unknown }
   | { readonly type: 'hold'; readonly offset: number; readonly user: string | undefined; readonly topic: string }
   /** Returns all held messages to waiting. */
   | { readonly type: 'release' }
@@ -94,29 +102,30 @@ export type DelayedCommand =
   | { readonly type: 'drop'; readonly offset: number; readonly key?: string }
   /** Messages from the intake topic, together with how far that has been copied. */
   | { readonly type: 'copy'; readonly records: readonly StateRecord[] }
-  | { readonly type: 'cancel'; readonly offset: number; readonly key: string; readonly to: Reply<Cancelled> }
-  | ({ readonly type: 'list'; readonly to: Reply<readonly Listed[]> } & Page);
+  | { readonly type: 'cancel'; readonly offset: number; readonly key: string; readonly to: Reply<CancelResult> }
+  | ({ readonly type: 'list'; readonly to: Reply<readonly ListedMessage[]> } & PageQuery);
 
 export type DelayedOut =
   /** Delivered with a failure when the state is discarded. */
   | { readonly type: 'serving'; readonly shard: number; readonly end: number; readonly state: DelayedState }
-  | { readonly type: 'due'; readonly shard: number; readonly due: readonly Due[] }
+  | { readonly type: 'due'; readonly shard: number; readonly due: readonly DueEntry[] }
   | { readonly type: 'delivered'; readonly lateMs: readonly number[] }
   | { readonly type: 'postponed'; readonly count: number; readonly error: unknown }
   | { readonly type: 'dropped' }
   | { readonly type: 'held'; readonly user: string | undefined; readonly topic: string }
   | ({ readonly type: 'answer' } & Answer);
 
-const NOTHING: Step<DelayedOut> = { records: [], out: [] };
+const EMPTY_STEP: Step<DelayedOut> = { records: [], out: [] };
 
 export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> = {
   isShared: true,
   create: () => new DelayedState(),
   apply(state, record) {
     const { key, value } = record;
-    if (key.startsWith(MESSAGE)) applyMessage(state, record);
-    else if (key.startsWith(NEXT) && value !== null) applyNext(state, Number(key.slice(NEXT.length)), numberIn(value));
-    else if (key.startsWith(COPIED) && value !== null) state.copied.set(key, numberIn(value));
+    if (key.startsWith(MESSAGE_KEY_PREFIX)) applyMessage(state, record);
+    else if (key.startsWith(NEXT_DUE_KEY_PREFIX) && value !== null)
+      applyNext(state, Number(key.slice(NEXT_DUE_KEY_PREFIX.length)), numberIn(value));
+    else if (key.startsWith(COPIED_KEY_PREFIX) && value !== null) state.copied.set(key, numberIn(value));
     else state.copied.delete(key);
   },
   loaded(state, _, log) {
@@ -128,7 +137,7 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
     switch (command.type) {
       case 'arrived':
         for (const { dueAt, offset, repeats } of command.arrivals) heapOf(state, repeats).push(dueAt, offset);
-        return NOTHING;
+        return EMPTY_STEP;
       case 'deliver':
         return deliver(state, command.shard, command.parcels, nowMs);
       case 'postpone':
@@ -137,7 +146,7 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
         return hold(state, command);
       case 'release':
         state.toRelease = state.held;
-        return NOTHING;
+        return EMPTY_STEP;
       case 'drop':
         return drop(state, command.offset, command.key);
       case 'copy':
@@ -156,13 +165,13 @@ export const delayedMachine: Machine<DelayedState, DelayedCommand, DelayedOut> =
     const out = state.isAnnounced ? [] : serving(state);
     state.isAnnounced = true;
     releaseSome(state);
-    const due: Due[] = [];
+    const due: DueEntry[] = [];
     while (due.length < MAX_TAKEN_PER_TICK && state.toRelease === 0) {
       const repeats = state.repeating.next < state.once.next;
-      const one = heapOf(state, repeats).take(nowMs);
-      if (one === undefined) break;
-      state.taken.set(one.offset, { ...one, repeats, isPublishing: false });
-      due.push(one);
+      const entry = heapOf(state, repeats).take(nowMs);
+      if (entry === undefined) break;
+      state.taken.set(entry.offset, { ...entry, repeats, isPublishing: false });
+      due.push(entry);
     }
     if (due.length > 0) out.push({ type: 'due', shard: state.log?.shard ?? 0, due });
     return { records: [], out };
@@ -203,33 +212,33 @@ function applyNext(state: DelayedState, offset: number, dueAt: number): void {
 
 function deliver(state: DelayedState, shard: Shard, read: readonly DueMessage[], nowMs: number): Step<DelayedOut> {
   // some may have been cancelled while they were read
-  const parcels = read.filter(({ offset }) => {
+  const messages = read.filter(({ offset }) => {
     const taken = state.taken.get(offset);
     if (taken === undefined || taken.isPublishing) return false;
     taken.isPublishing = true;
     return true;
   });
-  if (parcels.length === 0) return NOTHING;
+  if (messages.length === 0) return EMPTY_STEP;
   const done = ({ offset, key, dueAt, nextAfter }: DueMessage): StateRecord[] => {
     // missed occurrences are skipped
     const nextAt = nextAfter?.(Math.max(dueAt, nowMs));
-    return nextAt === undefined ? deletions(state, offset, key) : [numberRecord(NEXT + offset, nextAt)];
+    return nextAt === undefined ? deletions(state, offset, key) : [numberRecord(NEXT_DUE_KEY_PREFIX + offset, nextAt)];
   };
   return {
-    ...NOTHING,
+    ...EMPTY_STEP,
     publish: {
       // expiry counts from this timestamp
-      messages: parcels.map(({ record }) => ({ shard, record: { ...record, timestamp: nowMs } })),
+      messages: messages.map(({ record }) => ({ shard, record: { ...record, timestamp: nowMs } })),
       published: (atMs) => ({
-        records: parcels.flatMap(done),
-        out: [{ type: 'delivered', lateMs: parcels.map(({ dueAt }) => atMs - dueAt) }],
+        records: messages.flatMap(done),
+        out: [{ type: 'delivered', lateMs: messages.map(({ dueAt }) => atMs - dueAt) }],
       }),
-      refused: (error: RobustError, atMs) => postpone(state, parcels, error, atMs),
+      refused: (error: RobustError, atMs) => postpone(state, messages, error, atMs),
     },
   };
 }
 
-function postpone(state: DelayedState, messages: readonly Due[], error: unknown, nowMs: number): Step<DelayedOut> {
+function postpone(state: DelayedState, messages: readonly DueEntry[], error: unknown, nowMs: number): Step<DelayedOut> {
   // the same retry time for all keeps them in order
   const lateMs = nowMs - (messages[0]?.dueAt ?? nowMs);
   const retryAt = nowMs + Math.ceil(Math.min(Math.max(lateMs / 4, MIN_RETRY_MS), MAX_RETRY_MS));
@@ -246,7 +255,7 @@ function hold(
   { offset, user, topic }: Extract<DelayedCommand, { type: 'hold' }>,
 ): Step<DelayedOut> {
   const taken = state.taken.get(offset);
-  if (taken === undefined) return NOTHING;
+  if (taken === undefined) return EMPTY_STEP;
   state.taken.delete(offset);
   heldHeapOf(state, taken.repeats).push(taken.dueAt, offset);
   return { records: [], out: [{ type: 'held', user, topic }] };
@@ -255,19 +264,19 @@ function hold(
 function releaseSome(state: DelayedState): void {
   for (let count = 0; count < MAX_RELEASED_PER_TICK && state.toRelease > 0; count++, state.toRelease--) {
     const repeats = state.heldRepeating.size > 0;
-    const one = heldHeapOf(state, repeats).take(Number.MAX_SAFE_INTEGER);
-    if (one !== undefined) heapOf(state, repeats).push(one.dueAt, one.offset);
+    const entry = heldHeapOf(state, repeats).take(Number.MAX_SAFE_INTEGER);
+    if (entry !== undefined) heapOf(state, repeats).push(entry.dueAt, entry.offset);
   }
 }
 
 function drop(state: DelayedState, offset: number, key: string | undefined): Step<DelayedOut> {
-  if (!state.taken.has(offset)) return NOTHING;
+  if (!state.taken.has(offset)) return EMPTY_STEP;
   if (key !== undefined) return { records: deletions(state, offset, key), out: [{ type: 'dropped' }] };
   state.taken.delete(offset);
-  return NOTHING;
+  return EMPTY_STEP;
 }
 
-function cancel(state: DelayedState, offset: number, key: string, to: Reply<Cancelled>): Step<DelayedOut> {
+function cancel(state: DelayedState, offset: number, key: string, to: Reply<CancelResult>): Step<DelayedOut> {
   for (const repeats of [true, false]) {
     if (state.taken.has(offset)) break;
     const found = heapOf(state, repeats).remove(offset) ?? heldHeapOf(state, repeats).remove(offset);
@@ -279,24 +288,26 @@ function cancel(state: DelayedState, offset: number, key: string, to: Reply<Canc
 }
 
 function deletions(state: DelayedState, offset: number, key: string): StateRecord[] {
-  const own = deletion(key, offset);
-  return state.taken.get(offset)?.repeats === true ? [own, numberRecord(NEXT + offset, undefined)] : [own];
+  const tombstone = deletion(key, offset);
+  return state.taken.get(offset)?.repeats === true
+    ? [tombstone, numberRecord(NEXT_DUE_KEY_PREFIX + offset, undefined)]
+    : [tombstone];
 }
 
-function list(state: DelayedState, { limit, after, onlyRepeating }: Page): Listed[] {
+function list(state: DelayedState, { limit, after, onlyRepeating }: PageQuery): ListedMessage[] {
   const shard = state.log?.shard ?? 0;
-  const isBehind = ({ dueAt, offset }: Due): boolean =>
+  const isAfterCursor = ({ dueAt, offset }: DueEntry): boolean =>
     after === undefined || (dueAt - after.dueAt || shard - after.shard || offset - after.offset) > 0;
-  const taken = [...state.taken.values()].filter((one) => (one.repeats || !onlyRepeating) && isBehind(one));
+  const taken = [...state.taken.values()].filter((entry) => (entry.repeats || !onlyRepeating) && isAfterCursor(entry));
   const held = [
-    ...state.heldRepeating.first(limit, isBehind),
-    ...(onlyRepeating ? [] : state.heldOnce.first(limit, isBehind)),
+    ...state.heldRepeating.first(limit, isAfterCursor),
+    ...(onlyRepeating ? [] : state.heldOnce.first(limit, isAfterCursor)),
   ];
   return [
-    ...held.map((one): Listed => ({ ...one, held: true })),
+    ...held.map((entry): ListedMessage => ({ ...entry, held: true })),
     ...taken.map(({ dueAt, offset }) => ({ dueAt, offset })),
-    ...state.repeating.first(limit, isBehind),
-    ...(onlyRepeating ? [] : state.once.first(limit, isBehind)),
+    ...state.repeating.first(limit, isAfterCursor),
+    ...(onlyRepeating ? [] : state.once.first(limit, isAfterCursor)),
   ]
     .sort(compareDue)
     .slice(0, limit);

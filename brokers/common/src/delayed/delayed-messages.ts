@@ -20,7 +20,7 @@ import { sizeOf, validateRecord } from '../state/target.ts';
 import { shardOf } from '../topics/partitioner.ts';
 import type { DelayedHost } from './delayed-host.ts';
 import type { DelayedMessagesOptions } from './delayed-options.ts';
-import { encodeMessage, MESSAGE } from './delayed-records.ts';
+import { encodeMessage, MESSAGE_KEY_PREFIX } from './delayed-records.ts';
 import { INTAKE_ANNOTATION, openIntake } from './intake-topic.ts';
 import { findMessage, idOf, type ListQuery, listMessages, type WaitingMessage, type WaitingPage } from './listing.ts';
 import { firstDue } from './when.ts';
@@ -28,7 +28,7 @@ import { firstDue } from './when.ts';
 const TOPIC = '__later';
 const MAX_MESSAGES = 10_000_000;
 /** Upper bound for a message's overhead in `__later`: address, key and batch headers. */
-const WRAPPING_BYTES = 4096;
+const MESSAGE_OVERHEAD_BYTES = 4096;
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 512 * 1024;
 const APPEND_TIMEOUT_MS = 10_000;
@@ -64,7 +64,7 @@ export class DelayedMessages implements DelayedDelivery {
 
   prepare(message: DelayedMessage): HeldMessage | Promise<HeldMessage> {
     const host = this.#host.value;
-    if (host !== undefined) return this.#held(host, message, this.#dueAt(message, 1), this.#roundRobin++);
+    if (host !== undefined) return this.#toHeldMessage(host, message, this.#dueAt(message, 1), this.#roundRobin++);
     this.check(message);
     return this.#host.get().then(() => this.prepare(message));
   }
@@ -80,17 +80,17 @@ export class DelayedMessages implements DelayedDelivery {
     const byShard = new Map<Shard, Entry[]>();
     for (const [index, message] of messages.entries()) {
       const dueAt = this.#dueAt(message, messages.length);
-      const { shard, record } = this.#held(host, message, dueAt, turn);
-      const own = byShard.get(shard) ?? [];
-      own.push({ index, dueAt, record });
-      byShard.set(shard, own);
+      const { shard, record } = this.#toHeldMessage(host, message, dueAt, turn);
+      const shardEntries = byShard.get(shard) ?? [];
+      shardEntries.push({ index, dueAt, record });
+      byShard.set(shard, shardEntries);
       await pace.step();
     }
     const scheduled = new Array<ScheduledMessage>(messages.length);
     const store = async ([shard, all]: [Shard, Entry[]]): Promise<void> => {
-      for (const some of inAppends(all)) {
-        const base = await this.#append(shard, some, pace);
-        for (const [at, { index, dueAt }] of some.entries())
+      for (const chunk of splitIntoAppends(all)) {
+        const base = await this.#append(shard, chunk, pace);
+        for (const [at, { index, dueAt }] of chunk.entries())
           scheduled[index] = { id: idOf(shard.index, base + at), dueAt };
       }
     };
@@ -109,7 +109,7 @@ export class DelayedMessages implements DelayedDelivery {
   }
 
   /**
-   * `isMeant` inspects the message first, and may throw to refuse.
+   * `isMeant` inspects the message first, and may throw to refuse the cancellation.
    * @returns false if no such message is waiting.
    * @throws as {@link list}
    */
@@ -177,16 +177,19 @@ export class DelayedMessages implements DelayedDelivery {
     const dueAt = firstDue(when, clock.wall());
     if (topic.internal || topic.name === this.intake)
       throw new StorageError('TOPIC_INVALID', `delayed messages cannot be delivered to ${topic.name}`);
-    const whole = { ...record, timestamp: dueAt };
-    const refusal = validateRecord({ shard: storage.shard(topic, shard), record: whole });
+    const fullRecord = { ...record, timestamp: dueAt };
+    const refusal = validateRecord({ shard: storage.shard(topic, shard), record: fullRecord });
     if (refusal !== undefined) throw refusal;
     const host = this.#host.value;
     if (host === undefined) return dueAt;
     // JSON takes up to six bytes for a character
     const namesBytes = 6 * (mqttName.length + (author?.clientId?.length ?? 0));
-    const limit = host.topic.settings.maxMessageBytes - WRAPPING_BYTES - namesBytes;
-    if (sizeOf(whole) > limit)
-      throw new StorageError('BATCH_TOO_LARGE', `a delayed message of ${sizeOf(whole)} bytes, the limit is ${limit}`);
+    const limit = host.topic.settings.maxMessageBytes - MESSAGE_OVERHEAD_BYTES - namesBytes;
+    if (sizeOf(fullRecord) > limit)
+      throw new StorageError(
+        'BATCH_TOO_LARGE',
+        `a delayed message of ${sizeOf(fullRecord)} bytes, the limit is ${limit}`,
+      );
     if (host.waiting + count <= maxMessages) return dueAt;
     if (this.#refused !== undefined) this.#refused.value += count;
     throw new StorageError('BACKPRESSURE', `no more than ${maxMessages} delayed messages can wait`, {
@@ -195,7 +198,7 @@ export class DelayedMessages implements DelayedDelivery {
   }
 
   /** Messages with the same key wait in the same shard, so those with the same due time stay in order. */
-  #held(host: DelayedHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
+  #toHeldMessage(host: DelayedHost, message: DelayedMessage, dueAt: number, turn: number): HeldMessage {
     const { storage, clock, random } = this.#options;
     const { topic, record, when, by, author, mqttName } = message;
     const shard = message.shard ?? (record.key === null ? turn % topic.shards : undefined);
@@ -208,11 +211,11 @@ export class DelayedMessages implements DelayedDelivery {
       ...(author !== undefined && { author: storedPrincipal(author) }),
       ...(mqttName !== undefined && { mqttName }),
     };
-    const home = shardOf(record.key ?? Buffer.from(`${topic.id}/${shard}`), host.topic.shards);
+    const laterShard = shardOf(record.key ?? Buffer.from(`${topic.id}/${shard}`), host.topic.shards);
     const value = encodeMessage({ dueAt, address, record });
     return {
-      shard: storage.shard(host.topic, home),
-      record: { timestamp: clock.wall(), key: Buffer.from(MESSAGE + random.uuid()), value },
+      shard: storage.shard(host.topic, laterShard),
+      record: { timestamp: clock.wall(), key: Buffer.from(MESSAGE_KEY_PREFIX + random.uuid()), value },
     };
   }
 
@@ -236,17 +239,17 @@ export class DelayedMessages implements DelayedDelivery {
   }
 }
 
-function* inAppends(entries: readonly Entry[]): Generator<Entry[]> {
-  let some: Entry[] = [];
+function* splitIntoAppends(entries: readonly Entry[]): Generator<Entry[]> {
+  let chunk: Entry[] = [];
   let bytes = 0;
   for (const entry of entries) {
-    if (some.length > 0 && bytes + sizeOf(entry.record) > APPEND_BYTES) {
-      yield some;
-      some = [];
+    if (chunk.length > 0 && bytes + sizeOf(entry.record) > APPEND_BYTES) {
+      yield chunk;
+      chunk = [];
       bytes = 0;
     }
-    some.push(entry);
+    chunk.push(entry);
     bytes += sizeOf(entry.record);
   }
-  yield some;
+  yield chunk;
 }

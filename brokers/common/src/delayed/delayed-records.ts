@@ -2,8 +2,8 @@
  * Records of `__later`. Messages are appended by the node that accepts them, and all other records by the shard's
  * owner. In memory a message is identified by its offset.
  *
- *     l uuid a message: version u8 | repeats u8 | due f64 | length u32 | address as JSON | a batch with its record
- *                          its tombstone has the message's offset in the header `o`
+ *     l uuid               a message: version u8 | repeats u8 | due f64 | length u32 | address as JSON | a batch with
+ *                          its record. Its tombstone has the message's offset in the header `o`
  *     n offset             the next due time of the repeating message at that offset: f64
  *     r topic id, shard    how far a shard of the intake topic has been copied: f64
  */
@@ -11,9 +11,9 @@ import { decodeRecords, encodeBatch, type RecordToWrite, StorageError } from '@r
 import type { StoredPrincipal } from '../access/stored-principal.ts';
 import type { StateRecord } from '../state/machine.ts';
 
-export const MESSAGE = 'l\u0000';
-export const NEXT = 'n\u0000';
-export const COPIED = 'r\u0000';
+export const MESSAGE_KEY_PREFIX = 'l\u0000';
+export const NEXT_DUE_KEY_PREFIX = 'n\u0000';
+export const COPIED_KEY_PREFIX = 'r\u0000';
 
 const VERSION = 1;
 const HEAD_BYTES = 14;
@@ -79,7 +79,7 @@ export function decodeMessage(value: Uint8Array): StoredMessage {
 }
 
 export function isMessageKey(key: Uint8Array | null): key is Uint8Array {
-  return key?.[0] === MESSAGE.charCodeAt(0);
+  return key?.[0] === MESSAGE_KEY_PREFIX.charCodeAt(0);
 }
 
 export function deletion(key: string, offset: number): StateRecord {
@@ -91,7 +91,7 @@ export function deletedOffset({ headers }: StateRecord): number {
   return value == null ? -1 : Number(bufferOf(value).toString());
 }
 
-/** `undefined` deletes. */
+/** Encodes a record whose value is a number, or a tombstone if the number is `undefined`. */
 export function numberRecord(key: string, number: number | undefined): StateRecord {
   if (number === undefined) return { key, value: null };
   const value = Buffer.allocUnsafe(8);

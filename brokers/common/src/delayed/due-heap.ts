@@ -1,14 +1,14 @@
 import { countWhile } from '@robustmq/core';
 
 /** A waiting message: its due time, and its offset in its shard of `__later`. */
-export interface Due {
+export interface DueEntry {
   readonly dueAt: number;
   readonly offset: number;
 }
 
 /** The heap is paged, because a single doubling array could leave half of its memory unused. */
 const PAGE_BITS = 10;
-const PAGE = 1 << PAGE_BITS;
+const PAGE_SIZE = 1 << PAGE_BITS;
 
 /** A min-heap ordered by due time, then offset. Each entry takes 16 bytes outside the garbage-collected heap. */
 export class DueHeap {
@@ -26,26 +26,29 @@ export class DueHeap {
 
   push(dueAt: number, offset: number): void {
     this.restore(dueAt, offset);
-    this.#up(this.#size - 1, dueAt, offset);
+    this.#siftUp(this.#size - 1, dueAt, offset);
   }
 
   /** Removes and returns the first entry, if it is due by `nowMs`. */
-  take(nowMs: number): Due | undefined {
+  take(nowMs: number): DueEntry | undefined {
     return this.next <= nowMs ? this.#removeAt(0) : undefined;
   }
 
   /** A linear scan: about a millisecond per million entries. */
-  remove(offset: number): Due | undefined {
+  remove(offset: number): DueEntry | undefined {
     for (const [index, page] of this.#pages.entries()) {
-      const count = Math.min(PAGE, this.#size - index * PAGE);
-      for (let at = 0; at < count; at++) if (page[2 * at + 1] === offset) return this.#removeAt(index * PAGE + at);
+      const count = Math.min(PAGE_SIZE, this.#size - index * PAGE_SIZE);
+      for (let at = 0; at < count; at++) if (page[2 * at + 1] === offset) return this.#removeAt(index * PAGE_SIZE + at);
     }
     return undefined;
   }
 
-  /** The first `limit` entries that satisfy `isBehind`, in order. If an entry satisfies it, all later ones must too. */
-  first(limit: number, isBehind: (due: Due) => boolean): Due[] {
-    const found: Due[] = [];
+  /**
+   * The first `limit` entries that satisfy `isAfterCursor`, in order. If an entry satisfies it, all later ones must
+   * too.
+   */
+  first(limit: number, isAfterCursor: (due: DueEntry) => boolean): DueEntry[] {
+    const found: DueEntry[] = [];
     const open = [0];
     for (let at = open.pop(); at !== undefined; at = open.pop()) {
       if (at >= this.#size) continue;
@@ -53,7 +56,7 @@ export class DueHeap {
       const last = found[limit - 1];
       if (last !== undefined && compareDue(last, due) < 0) continue;
       open.push(2 * at + 2, 2 * at + 1);
-      if (!isBehind(due)) continue;
+      if (!isAfterCursor(due)) continue;
       const before = countWhile(found.length, (index) => compareDue(found[index] ?? due, due) < 0);
       found.splice(before, 0, due);
       found.length = Math.min(found.length, limit);
@@ -61,9 +64,9 @@ export class DueHeap {
     return found;
   }
 
-  /** Appends an entry during replay. Entries stay in offset order until {@link order} is called. */
+  /** Appends an entry during replay. Entries stay in offset order until {@link heapify} is called. */
   restore(dueAt: number, offset: number): void {
-    if (this.#size === this.#pages.length * PAGE) this.#pages.push(new Float64Array(2 * PAGE));
+    if (this.#size === this.#pages.length * PAGE_SIZE) this.#pages.push(new Float64Array(2 * PAGE_SIZE));
     this.#put(this.#size++, dueAt, offset);
   }
 
@@ -79,42 +82,42 @@ export class DueHeap {
     for (let at = 0; at < this.#size && this.#offset(at) < end; at++)
       if (this.#dueAt(at) !== Number.POSITIVE_INFINITY) this.#put(kept++, this.#dueAt(at), this.#offset(at));
     this.#shrinkTo(kept);
-    for (let at = (kept >> 1) - 1; at >= 0; at--) this.#down(at, this.#dueAt(at), this.#offset(at));
+    for (let at = (kept >> 1) - 1; at >= 0; at--) this.#siftDown(at, this.#dueAt(at), this.#offset(at));
   }
 
-  #removeAt(at: number): Due {
+  #removeAt(at: number): DueEntry {
     const removed = { dueAt: this.#dueAt(at), offset: this.#offset(at) };
     const last = this.#size - 1;
     const [dueAt, offset] = [this.#dueAt(last), this.#offset(last)];
     this.#shrinkTo(last);
     if (at === last) return removed;
-    if (at > 0 && !this.#isBefore((at - 1) >> 1, dueAt, offset)) this.#up(at, dueAt, offset);
-    else this.#down(at, dueAt, offset);
+    if (at > 0 && !this.#isBefore((at - 1) >> 1, dueAt, offset)) this.#siftUp(at, dueAt, offset);
+    else this.#siftDown(at, dueAt, offset);
     return removed;
   }
 
   /** Keeps one spare page, because the size may oscillate around a page boundary. */
   #shrinkTo(size: number): void {
     this.#size = size;
-    this.#pages.length = Math.min(this.#pages.length, Math.ceil(size / PAGE) + 1);
+    this.#pages.length = Math.min(this.#pages.length, Math.ceil(size / PAGE_SIZE) + 1);
   }
 
-  #up(from: number, dueAt: number, offset: number): void {
+  #siftUp(from: number, dueAt: number, offset: number): void {
     let at = from;
-    for (let above = (at - 1) >> 1; at > 0 && !this.#isBefore(above, dueAt, offset); above = (at - 1) >> 1) {
-      this.#put(at, this.#dueAt(above), this.#offset(above));
-      at = above;
+    for (let parent = (at - 1) >> 1; at > 0 && !this.#isBefore(parent, dueAt, offset); parent = (at - 1) >> 1) {
+      this.#put(at, this.#dueAt(parent), this.#offset(parent));
+      at = parent;
     }
     this.#put(at, dueAt, offset);
   }
 
-  #down(from: number, dueAt: number, offset: number): void {
+  #siftDown(from: number, dueAt: number, offset: number): void {
     let at = from;
-    for (let below = 2 * at + 1; below < this.#size; below = 2 * at + 1) {
-      if (below + 1 < this.#size && this.#isBefore(below + 1, this.#dueAt(below), this.#offset(below))) below++;
-      if (!this.#isBefore(below, dueAt, offset)) break;
-      this.#put(at, this.#dueAt(below), this.#offset(below));
-      at = below;
+    for (let child = 2 * at + 1; child < this.#size; child = 2 * at + 1) {
+      if (child + 1 < this.#size && this.#isBefore(child + 1, this.#dueAt(child), this.#offset(child))) child++;
+      if (!this.#isBefore(child, dueAt, offset)) break;
+      this.#put(at, this.#dueAt(child), this.#offset(child));
+      at = child;
     }
     this.#put(at, dueAt, offset);
   }
@@ -125,21 +128,21 @@ export class DueHeap {
   }
 
   #dueAt(at: number): number {
-    return this.#pages[at >> PAGE_BITS]?.[2 * (at & (PAGE - 1))] ?? 0;
+    return this.#pages[at >> PAGE_BITS]?.[2 * (at & (PAGE_SIZE - 1))] ?? 0;
   }
 
   #offset(at: number): number {
-    return this.#pages[at >> PAGE_BITS]?.[2 * (at & (PAGE - 1)) + 1] ?? 0;
+    return this.#pages[at >> PAGE_BITS]?.[2 * (at & (PAGE_SIZE - 1)) + 1] ?? 0;
   }
 
   #put(at: number, dueAt: number, offset: number): void {
     const page = this.#pages[at >> PAGE_BITS];
     if (page === undefined) throw new RangeError(`no page for entry ${at}`);
-    page[2 * (at & (PAGE - 1))] = dueAt;
-    page[2 * (at & (PAGE - 1)) + 1] = offset;
+    page[2 * (at & (PAGE_SIZE - 1))] = dueAt;
+    page[2 * (at & (PAGE_SIZE - 1)) + 1] = offset;
   }
 }
 
-export function compareDue(one: Due, other: Due): number {
+export function compareDue(one: DueEntry, other: DueEntry): number {
   return one.dueAt - other.dueAt || one.offset - other.offset;
 }

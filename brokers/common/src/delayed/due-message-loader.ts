@@ -6,7 +6,7 @@ import { AuthorCheck } from './author-check.ts';
 import { cronTimes } from './cron.ts';
 import { type DueMessage, MAX_MESSAGES_PER_DELIVERY } from './delayed-machine.ts';
 import type { Address } from './delayed-records.ts';
-import type { Due } from './due-heap.ts';
+import type { DueEntry } from './due-heap.ts';
 import { messagesAt, type ReadMessage } from './read-messages.ts';
 import type { ShardPort } from './shard-port.ts';
 import { TopicCapacities } from './topic-capacities.ts';
@@ -16,7 +16,7 @@ const READ_BYTES = 2 * 1024 * 1024;
 const PUBLICATION_BYTES = 256 * 1024;
 const MAX_MESSAGES_PER_ROUND = 1024;
 /** Concurrent reads. Messages that are due together can be anywhere in the log. */
-const READERS = 4;
+const READ_CONCURRENCY = 4;
 /** How long to wait for a missing topic that is identified only by name. */
 const MISSING_TOPIC_TIMEOUT_MS = 60_000;
 
@@ -26,11 +26,14 @@ interface ShardBatch {
   bytes: number;
 }
 
-/** Reads the messages that are due, finds their target shards, and passes them to the machine in order of due time. */
+/**
+ * Reads the messages that are due, finds their target shards, and passes them to the shard's state machine in order of
+ * due time.
+ */
 export class DueMessageLoader {
   readonly #port: ShardPort;
   readonly #authors: AuthorCheck;
-  readonly #waiting: Due[] = [];
+  readonly #waiting: DueEntry[] = [];
   #isRunning = false;
 
   constructor(port: ShardPort) {
@@ -38,7 +41,7 @@ export class DueMessageLoader {
     this.#authors = new AuthorCheck(port);
   }
 
-  enqueue(due: readonly Due[]): void {
+  enqueue(due: readonly DueEntry[]): void {
     this.#waiting.push(...due);
     if (!this.#isRunning) void this.#run();
   }
@@ -51,7 +54,7 @@ export class DueMessageLoader {
   }
 
   /** Uses smaller pieces if the messages are large or one of them cannot be read. Never rejects. */
-  async #load(due: readonly Due[]): Promise<void> {
+  async #load(due: readonly DueEntry[]): Promise<void> {
     const { signal, run } = this.#port;
     for (let at = 0, count = due.length; at < due.length && !signal.aborted; ) {
       const piece = due.slice(at, at + count);
@@ -69,42 +72,42 @@ export class DueMessageLoader {
   }
 
   /** @throws BATCH_TOO_LARGE if the messages are too large to read at once */
-  async #read(due: readonly Due[]): Promise<Map<number, ReadMessage>> {
+  async #read(due: readonly DueEntry[]): Promise<Map<number, ReadMessage>> {
     const found = new Map<number, ReadMessage>();
     const offsets = due.map(({ offset }) => offset).sort((a, b) => a - b);
-    const share = Math.ceil(offsets.length / READERS);
+    const share = Math.ceil(offsets.length / READ_CONCURRENCY);
     let bytes = 0;
     const read = async (_: unknown, reader: number): Promise<void> => {
-      const own = offsets.slice(reader * share, (reader + 1) * share);
-      for await (const message of messagesAt(this.#port.shard, own, this.#port)) {
+      const readerOffsets = offsets.slice(reader * share, (reader + 1) * share);
+      for await (const message of messagesAt(this.#port.shard, readerOffsets, this.#port)) {
         bytes += message.bytes;
         if (bytes > READ_BYTES && due.length > 1)
           throw new StorageError('BATCH_TOO_LARGE', 'the due messages are too large to read at once');
         found.set(message.offset, message);
       }
     };
-    await Promise.all(Array.from({ length: READERS }, read));
+    await Promise.all(Array.from({ length: READ_CONCURRENCY }, read));
     return found;
   }
 
-  async #dispatch(due: readonly Due[], read: ReadonlyMap<number, ReadMessage>): Promise<void> {
+  async #dispatch(due: readonly DueEntry[], read: ReadonlyMap<number, ReadMessage>): Promise<void> {
     const { run } = this.#port;
-    const loads = new Map<Shard, ShardBatch>();
+    const batches = new Map<Shard, ShardBatch>();
     const deleted = new Map<string, Promise<boolean>>();
-    const rooms = new TopicCapacities(this.#port.storage);
-    for (const one of due) {
-      const { offset } = one;
+    const capacities = new TopicCapacities(this.#port.storage);
+    for (const entry of due) {
+      const { offset } = entry;
       const message = read.get(offset);
       if (message === undefined) {
         await run({ type: 'drop', offset });
         continue;
       }
       const { key, address } = message;
-      const dueAt = address.cron === undefined ? message.dueAt : one.dueAt;
+      const dueAt = address.cron === undefined ? message.dueAt : entry.dueAt;
       try {
         const topic = this.#topicOf(address);
         if (topic === undefined) {
-          if (!(await this.#isGone(message, deleted)))
+          if (!(await this.#isTopicDeleted(message, deleted)))
             throw new StorageError('TOPIC_UNKNOWN', `no topic ${address.topic}`);
           await run({ type: 'drop', offset, key });
           continue;
@@ -115,20 +118,20 @@ export class DueMessageLoader {
           continue;
         }
         const shard = this.#shardOf(topic, message);
-        const reserving = rooms.reserve(topic, message.record);
+        const reserving = capacities.reserve(topic, message.record);
         if (reserving !== undefined) await reserving;
-        const load = loads.get(shard) ?? { parcels: [], bytes: 0 };
-        load.parcels.push({ offset, key, dueAt, record: message.record, nextAfter: repetitionOf(address) });
-        load.bytes += message.bytes;
-        loads.set(shard, load);
-        if (load.parcels.length < MAX_MESSAGES_PER_DELIVERY && load.bytes < PUBLICATION_BYTES) continue;
-        loads.delete(shard);
-        await run({ type: 'deliver', shard, parcels: load.parcels });
+        const batch = batches.get(shard) ?? { parcels: [], bytes: 0 };
+        batch.parcels.push({ offset, key, dueAt, record: message.record, nextAfter: repetitionOf(address) });
+        batch.bytes += message.bytes;
+        batches.set(shard, batch);
+        if (batch.parcels.length < MAX_MESSAGES_PER_DELIVERY && batch.bytes < PUBLICATION_BYTES) continue;
+        batches.delete(shard);
+        await run({ type: 'deliver', shard, parcels: batch.parcels });
       } catch (error) {
         await run({ type: 'postpone', message: { offset, dueAt }, error });
       }
     }
-    for (const [shard, { parcels }] of loads) await run({ type: 'deliver', shard, parcels });
+    for (const [shard, { parcels }] of batches) await run({ type: 'deliver', shard, parcels });
   }
 
   #topicOf({ topic, topicId }: Address): Topic | undefined {
@@ -137,14 +140,14 @@ export class DueMessageLoader {
   }
 
   /** Whether the target topic was deleted. A node may learn of a topic later than of the messages for it. */
-  async #isGone({ address, dueAt }: ReadMessage, asked: Map<string, Promise<boolean>>): Promise<boolean> {
+  async #isTopicDeleted({ address, dueAt }: ReadMessage, lookups: Map<string, Promise<boolean>>): Promise<boolean> {
     const { storage, clock } = this.#port;
     const { topicId } = address;
     if (topicId === undefined || storage.isDeleted === undefined)
       return clock.wall() > dueAt + MISSING_TOPIC_TIMEOUT_MS;
-    const answer = asked.get(topicId) ?? storage.isDeleted(topicId);
-    asked.set(topicId, answer);
-    return answer;
+    const lookup = lookups.get(topicId) ?? storage.isDeleted(topicId);
+    lookups.set(topicId, lookup);
+    return lookup;
   }
 
   /** @throws if the shard would reject the message, which would fail the others in its publication */

@@ -4,21 +4,24 @@ import { batchesIn, RecordReader } from '../log/records-in.ts';
 import { whereOf } from '../state/errors.ts';
 import type { StateRecord } from '../state/machine.ts';
 import { bytesOf } from '../state/step-queue.ts';
-import { COPIED, encodeMessage, MESSAGE, numberRecord } from './delayed-records.ts';
+import { COPIED_KEY_PREFIX, encodeMessage, MESSAGE_KEY_PREFIX, numberRecord } from './delayed-records.ts';
 import { followShard } from './follow-shard.ts';
 import { authorOf } from './intake-author.ts';
 import type { ShardPort } from './shard-port.ts';
 import { firstDue, parseIntakeRequest } from './when.ts';
 
-/** A step is stored as one batch, and reading one message reads its whole batch. */
+/**
+ * The size limit of one copy step. It is small because a step is stored as one batch, and reading one message reads its
+ * whole batch.
+ */
 const STEP_BYTES = 15 * 1024;
 
-interface Authored extends StoredRecord {
+interface AuthoredRecord extends StoredRecord {
   readonly author: StoredPrincipal | undefined;
 }
 
 export function copiedKey({ topic, index }: Shard): string {
-  return `${COPIED}${topic.id}\u0000${index}`;
+  return `${COPIED_KEY_PREFIX}${topic.id}\u0000${index}`;
 }
 
 /**
@@ -49,8 +52,8 @@ export function copyIntake(source: Shard, start: number, port: ShardPort): Promi
   });
 }
 
-async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<Authored[]> {
-  const found: Authored[] = [];
+async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<AuthoredRecord[]> {
+  const found: AuthoredRecord[] = [];
   for (const { chunk, at, header } of batchesIn(read, from)) {
     const records = await new RecordReader({ chunks: [chunk.subarray(at, at + header.bytes)], aborted: [] }, 0).takeAll(
       pace,
@@ -61,8 +64,11 @@ async function recordsOf(read: ShardRead, from: number, pace: Pace): Promise<Aut
   return found;
 }
 
-/** A delay counts from now, which is never earlier than the response to the producer. */
-function messageOf(stored: Authored, source: Shard, port: ShardPort): StateRecord | undefined {
+/**
+ * Converts an intake record to a record of `__later`. A delay counts from now, which is never earlier than the response
+ * to the producer.
+ */
+function messageOf(stored: AuthoredRecord, source: Shard, port: ShardPort): StateRecord | undefined {
   const { storage, clock, random, logger, dropped } = port;
   try {
     const { to, when, record } = parseIntakeRequest(stored);
@@ -75,7 +81,7 @@ function messageOf(stored: Authored, source: Shard, port: ShardPort): StateRecor
       ...(stored.author !== undefined && { author: stored.author }),
     };
     const value = encodeMessage({ dueAt: firstDue(when, clock.wall()), address, record });
-    return { key: MESSAGE + random.uuid(), value };
+    return { key: MESSAGE_KEY_PREFIX + random.uuid(), value };
   } catch (err) {
     // Produce validated the record, but with the clock and rules of its own node
     if (!isStorageError(err, 'INVALID_ARGUMENT'))

@@ -1,7 +1,7 @@
 /** Lists waiting messages for operators. The shards' owners supply the offsets, and any node reads the messages. */
 import { type Clock, isStorageError, type RecordToWrite, type StorageAdapter, StorageError } from '@robustmq/core';
 import type { DelayedHost } from './delayed-host.ts';
-import type { Page } from './delayed-machine.ts';
+import type { PageQuery } from './delayed-machine.ts';
 import type { Address } from './delayed-records.ts';
 import { messagesAt, type ReadMessage } from './read-messages.ts';
 
@@ -20,7 +20,7 @@ export interface WaitingMessage extends Omit<Address, 'topicId' | 'author' | 'mq
   readonly id: string;
   /** The user whose permissions apply at delivery. */
   readonly user?: string;
-  /** It is due, but its user may no longer write to the topic. */
+  /** The message is due, but its user may no longer write to the topic. */
   readonly held?: true;
   /** The time of the next delivery attempt. */
   readonly dueAt: number;
@@ -107,7 +107,7 @@ function toWaitingMessage(shard: number, { offset, dueAt, address, record, bytes
   };
 }
 
-function parseCursor(text: string): Page['after'] {
+function parseCursor(text: string): PageQuery['after'] {
   if (!/^\d{1,15}-\d{1,2}-\d{1,15}$/.test(text))
     throw new StorageError('INVALID_ARGUMENT', '`after` is not a valid cursor', {
       hint: 'Pass the `next` of the previous page',

@@ -23,7 +23,10 @@ export class TimeZone {
     this.#format = new Intl.DateTimeFormat('en-US', { timeZone: name, timeZoneName: 'longOffset' });
   }
 
-  /** One instance for a name in any letter case, since each takes tens of kilobytes. @throws INVALID_ARGUMENT */
+  /**
+   * Returns one shared instance per name, ignoring letter case, since each takes tens of kilobytes.
+   * @throws INVALID_ARGUMENT
+   */
   static named(name: string): TimeZone {
     try {
       if (name.length > MAX_NAME_LENGTH) throw new RangeError();

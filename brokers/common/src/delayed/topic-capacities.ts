@@ -14,16 +14,16 @@ export class TopicCapacities {
 
   /** Reserves space for one record. Returns undefined if the topic has no limit. @throws QUEUE_FULL, lookup errors */
   reserve(topic: Topic, { value }: Pick<RecordToWrite, 'value'>): Promise<void> | undefined {
-    const asked =
-      this.#capacities.get(topic.id) ?? this.#storage.appendCapacity?.(topic)?.then((room) => ({ ...room }));
-    if (asked === undefined) return undefined;
-    this.#capacities.set(topic.id, asked);
-    return asked.then((room) => {
+    const pending =
+      this.#capacities.get(topic.id) ?? this.#storage.appendCapacity?.(topic)?.then((capacity) => ({ ...capacity }));
+    if (pending === undefined) return undefined;
+    this.#capacities.set(topic.id, pending);
+    return pending.then((capacity) => {
       const bytes = value?.length ?? 0;
-      if (room.records < 1 || room.bytes < bytes)
+      if (capacity.records < 1 || capacity.bytes < bytes)
         throw new StorageError('QUEUE_FULL', `the queue on the topic ${topic.name} is full`);
-      room.records--;
-      room.bytes -= bytes;
+      capacity.records--;
+      capacity.bytes -= bytes;
     });
   }
 }

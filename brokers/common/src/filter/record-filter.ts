@@ -55,7 +55,7 @@ export class RecordFilter {
   static parse(text: string): RecordFilter | RobustError {
     try {
       const filter = new RecordFilter(text);
-      for (const condition of text.split('&')) refuseOtherLanguages(condition);
+      for (const condition of text.split('&')) rejectSqlSyntax(condition);
       return filter;
     } catch (error) {
       if (error instanceof RobustError) return error;
@@ -76,7 +76,7 @@ function isFound({ header, values }: Condition, { key, headers }: Filterable): b
   return false;
 }
 
-/** A header without a value exists, but equals no value. */
+/** Whether `found` matches one of the values. A header with a null value matches only `*`. */
 function isAmong(values: readonly Value[], found: Uint8Array | null): boolean {
   for (const { bytes, isPrefix } of values) {
     if (isPrefix && bytes.length === 0) return true;
@@ -104,8 +104,8 @@ function conditionOf(text: string): Condition {
   return { header: header?.toString(), isNegated, values: values.split(',').map(parseValue) };
 }
 
-/** SQL-like syntax would be taken literally, and match nothing. */
-function refuseOtherLanguages(condition: string): void {
+/** Rejects SQL-like syntax, which would be taken literally and match nothing. */
+function rejectSqlSyntax(condition: string): void {
   const shown = JSON.stringify(condition);
   const values = condition.slice(condition.indexOf('=') + 1);
   if (/=[^=,*]|\s(AND|OR|\|\|)\s/.test(values))

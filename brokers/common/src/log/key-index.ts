@@ -6,14 +6,14 @@ import { TailReader } from './tail-reader.ts';
 /** Size of one read, which is indexed without yielding. */
 const READ_BYTES = 32_768;
 /**
- * Names looked up together, so that records adjacent in the log are read once. Much lower while many searches run
- * concurrently.
+ * The maximum number of names looked up together, so that records adjacent in the log are read once. The limit is much
+ * lower while many searches run concurrently.
  */
 const MAX_LOOKUP_NAMES = 1_048_576;
 /** Offsets are sorted in ranges of a shard. These are the maximum number of ranges and their minimum width. */
-const MAX_PARTS = 256;
-const MIN_PART_WIDTH = 8192;
-const NAMES_SLICE = 4096;
+const MAX_BUCKETS = 256;
+const MIN_BUCKET_WIDTH = 8192;
+const NAMES_PER_SLICE = 4096;
 /** Names, and bytes of their values, that are read and sorted together. */
 const SORTED_NAMES = 256;
 const SORTED_BYTES = 1_048_576;
@@ -131,7 +131,7 @@ export class KeyIndex {
   async *namesOf(isWanted: (source: string) => boolean): AsyncGenerator<readonly RecordIdentity[]> {
     const wanted = new Set(this.#sources.filter(({ id }) => isWanted(id)));
     if (wanted.size === 0) return;
-    for await (const { entries } of this.#names.all(NAMES_SLICE, new Pace(this.#options.clock))) {
+    for await (const { entries } of this.#names.all(NAMES_PER_SLICE, new Pace(this.#options.clock))) {
       const found = entries.flatMap((entry) => {
         const source = this.#sourceIn(entry);
         return wanted.has(source) ? [{ name: entry.slice(0, entry.lastIndexOf('\0')), source: source.id }] : [];
@@ -156,11 +156,11 @@ export class KeyIndex {
     const pace = new Pace(this.#options.clock);
     this.#searches++;
     try {
-      const most = Math.max(NAMES_SLICE, MAX_LOOKUP_NAMES / this.#searches ** 2);
+      const most = Math.max(NAMES_PER_SLICE, MAX_LOOKUP_NAMES / this.#searches ** 2);
       let slices: EntrySlice[] = [];
-      for await (const slice of this.#names.match(nameIn(Buffer.from(filter)), NAMES_SLICE, pace)) {
+      for await (const slice of this.#names.match(nameIn(Buffer.from(filter)), NAMES_PER_SLICE, pace)) {
         slices.push(slice);
-        if (slices.length * NAMES_SLICE < most) continue;
+        if (slices.length * NAMES_PER_SLICE < most) continue;
         yield* this.#recordsOf(slices, pace);
         slices = [];
       }
@@ -202,9 +202,9 @@ export class KeyIndex {
   }
 
   async *#recordsOf(slices: readonly EntrySlice[], pace: Pace): AsyncGenerator<readonly StoredRecord[]> {
-    const alone = new Map<Shard, OffsetBuckets>();
+    const bucketsByShard = new Map<Shard, OffsetBuckets>();
     /** Names with several sources, and names whose records were removed meanwhile. */
-    const others = new Set<string>();
+    const namesToLookUp = new Set<string>();
     for (const { entries, values } of slices)
       for (const [at, entry] of entries.entries()) {
         const turn = pace.step();
@@ -213,33 +213,33 @@ export class KeyIndex {
         const source = this.#sourceIn(entry);
         // a key that contains U+0000 is not a topic name
         if (entry.length !== name.length + source.tag.length) continue;
-        if (entries[at - 1]?.startsWith(name) || entries[at + 1]?.startsWith(name)) others.add(name);
-        else this.#partsOf(alone, source.shard).add(values[at] ?? 0);
+        if (entries[at - 1]?.startsWith(name) || entries[at + 1]?.startsWith(name)) namesToLookUp.add(name);
+        else this.#bucketsOf(bucketsByShard, source.shard).add(values[at] ?? 0);
       }
-    for (const [shard, parts] of alone) {
+    for (const [shard, buckets] of bucketsByShard) {
       const gone = new Set<number>();
-      for (const offsets of parts.inOrder()) yield* this.#readAvailable(shard, offsets, gone);
+      for (const offsets of buckets.inOrder()) yield* this.#readAvailable(shard, offsets, gone);
       if (gone.size === 0) continue;
       for (const { entries, values } of slices) {
         await pace.turn();
         for (const [at, entry] of entries.entries())
           if (gone.has(values[at] ?? 0) && this.#sourceIn(entry).shard === shard)
-            others.add(entry.slice(0, endOfName(entry) + 1));
+            namesToLookUp.add(entry.slice(0, endOfName(entry) + 1));
       }
     }
-    for (const name of others) {
+    for (const name of namesToLookUp) {
       const newest = await this.newestOf(name.slice(0, -1));
       if (newest !== undefined) yield [newest];
     }
   }
 
-  #partsOf(alone: Map<Shard, OffsetBuckets>, shard: Shard): OffsetBuckets {
-    let parts = alone.get(shard);
-    if (parts === undefined) {
-      parts = new OffsetBuckets(this.#tails.get(shard)?.position ?? 0);
-      alone.set(shard, parts);
+  #bucketsOf(bucketsByShard: Map<Shard, OffsetBuckets>, shard: Shard): OffsetBuckets {
+    let buckets = bucketsByShard.get(shard);
+    if (buckets === undefined) {
+      buckets = new OffsetBuckets(this.#tails.get(shard)?.position ?? 0);
+      bucketsByShard.set(shard, buckets);
     }
-    return parts;
+    return buckets;
   }
 
   close(): void {
@@ -262,7 +262,7 @@ export class KeyIndex {
     for (const record of records) {
       const known = about(record, shard);
       if (known === undefined) continue;
-      const entry = `${known.name}\0${this.#sourceBy(known.source, shard).tag}`;
+      const entry = `${known.name}\0${this.#getOrAddSource(known.source, shard).tag}`;
       if (record.value === null) this.#names.delete(entry);
       else this.#names.set(entry, record.offset);
     }
@@ -272,7 +272,7 @@ export class KeyIndex {
   async #newest(entriesNow: () => readonly string[]): Promise<IndexedRecord | undefined> {
     for (;;) {
       let newest: IndexedRecord | undefined;
-      let isWhole = true;
+      let isComplete = true;
       for (const entry of entriesNow()) {
         const offset = this.#names.get(entry);
         if (offset === undefined) continue;
@@ -283,11 +283,11 @@ export class KeyIndex {
             newest = { ...record, shard: shard.index };
         if (gone.size === 0) continue;
         // compaction removed the record: there is a newer one, or a tombstone that was also removed
-        isWhole = false;
+        isComplete = false;
         await this.#tails.get(shard)?.caughtUp();
         if (this.#names.get(entry) === offset) this.#names.delete(entry);
       }
-      if (isWhole) return newest;
+      if (isComplete) return newest;
     }
   }
 
@@ -316,7 +316,7 @@ export class KeyIndex {
     return recordsAt(shard, offsets, options);
   }
 
-  #sourceBy(id: string, shard: Shard): Source {
+  #getOrAddSource(id: string, shard: Shard): Source {
     let source = this.#sourceOf.get(id);
     if (source === undefined) {
       source = { id, shard, tag: tagOf(this.#sources.length) };
@@ -361,19 +361,19 @@ function numberOf(entry: string, from: number): number {
 /** Sorts offsets range by range, because sorting a million at once would block the event loop. */
 class OffsetBuckets {
   readonly #width: number;
-  readonly #parts: number[][] = [];
+  readonly #buckets: number[][] = [];
 
   constructor(end: number) {
-    this.#width = Math.max(MIN_PART_WIDTH, Math.ceil(end / MAX_PARTS));
+    this.#width = Math.max(MIN_BUCKET_WIDTH, Math.ceil(end / MAX_BUCKETS));
   }
 
   add(offset: number): void {
     const at = Math.floor(offset / this.#width);
-    while (this.#parts.length <= at) this.#parts.push([]);
-    this.#parts[at]?.push(offset);
+    while (this.#buckets.length <= at) this.#buckets.push([]);
+    this.#buckets[at]?.push(offset);
   }
 
   *inOrder(): Generator<Float64Array> {
-    for (const part of this.#parts) if (part.length > 0) yield Float64Array.from(part).sort();
+    for (const part of this.#buckets) if (part.length > 0) yield Float64Array.from(part).sort();
   }
 }

@@ -1,11 +1,11 @@
 import type { Pace } from '@robustmq/core';
 
 /**
- * A block with more than `MAX_BLOCK` entries is split. Neighbours with at most `JOINED_BLOCK` entries in total are
- * merged.
+ * A block with more than `MAX_BLOCK_ENTRIES` entries is split. Neighbours with at most `MAX_MERGED_ENTRIES` entries in
+ * total are merged.
  */
-const MAX_BLOCK = 512;
-const JOINED_BLOCK = 256;
+const MAX_BLOCK_ENTRIES = 512;
+const MAX_MERGED_ENTRIES = 256;
 
 interface Block {
   /** Sorted by UTF-16 code units. */
@@ -56,7 +56,7 @@ export class OrderedNames {
     this.#size++;
     entries.splice(at, 0, entry);
     values.splice(at, 0, value);
-    if (entries.length > MAX_BLOCK) this.#split(index, at);
+    if (entries.length > MAX_BLOCK_ENTRIES) this.#split(index, at);
     return undefined;
   }
 
@@ -74,7 +74,7 @@ export class OrderedNames {
 
   /** All entries of one name. */
   entriesOf(name: string): string[] {
-    const { from, isWithin } = exactly(name);
+    const { from, isWithin } = exactRange(name);
     const found: string[] = [];
     for (let start: string | undefined = from; start !== undefined; )
       start = this.#scan(start, isWithin, (entry) => void found.push(entry));
@@ -111,11 +111,11 @@ export class OrderedNames {
     for (const { from, isWithin } of ranges)
       for (let start: string | undefined = from; start !== undefined; ) {
         start = this.#scan(start, isWithin, take);
-        const whole = entries.length >= most ? lastName(entries) : 0;
-        if (whole > 0) {
-          yield { entries: entries.slice(0, whole), values: values.slice(0, whole) };
-          entries = entries.slice(whole);
-          values = values.slice(whole);
+        const completeCount = entries.length >= most ? startOfLastName(entries) : 0;
+        if (completeCount > 0) {
+          yield { entries: entries.slice(0, completeCount), values: values.slice(0, completeCount) };
+          entries = entries.slice(completeCount);
+          values = values.slice(completeCount);
         }
         await pace.turn();
       }
@@ -169,7 +169,7 @@ export class OrderedNames {
   #join(index: number): void {
     const { entries, values } = this.#block(index);
     const next = this.#blocks[index + 1];
-    if (next !== undefined && entries.length + next.entries.length <= JOINED_BLOCK) {
+    if (next !== undefined && entries.length + next.entries.length <= MAX_MERGED_ENTRIES) {
       entries.push(...next.entries);
       values.push(...next.values);
       this.#blocks.splice(index + 1, 1);
@@ -202,7 +202,7 @@ export function endOfName(entry: string): number {
 
 /** Splits a slice near its middle, between two names. `undefined`: it has only one name. */
 export function halvesOf({ entries, values }: EntrySlice): readonly EntrySlice[] | undefined {
-  const at = lastName(entries.slice(0, (entries.length >> 1) + 1)) || lastName(entries);
+  const at = startOfLastName(entries.slice(0, (entries.length >> 1) + 1)) || startOfLastName(entries);
   if (at === 0) return undefined;
   return [
     { entries: entries.slice(0, at), values: values.slice(0, at) },
@@ -211,10 +211,10 @@ export function halvesOf({ entries, values }: EntrySlice): readonly EntrySlice[]
 }
 
 /** Where the entries of the last name begin. */
-function lastName(entries: readonly string[]): number {
+function startOfLastName(entries: readonly string[]): number {
   const last = entries.at(-1) ?? '';
   const name = last.slice(0, endOfName(last));
-  const { isWithin } = exactly(name);
+  const { isWithin } = exactRange(name);
   return entries.findLastIndex((entry) => !isWithin(entry)) + 1;
 }
 
@@ -226,23 +226,23 @@ interface Range {
 /** The sorted ranges that the filter can match, based on its literal prefix. */
 function rangesOf(filter: string): readonly Range[] {
   const wildcard = filter.search(/[+#]/);
-  if (wildcard < 0) return [exactly(filter)];
+  if (wildcard < 0) return [exactRange(filter)];
   const beginning = filter.slice(0, wildcard);
   const below = { from: beginning, isWithin: (entry: string) => entry.startsWith(beginning) };
   // include the parent level: `sport/#` matches `sport`, which is not adjacent to `sport/`
-  return filter[wildcard] === '#' && wildcard > 0 ? [exactly(beginning.slice(0, -1)), below] : [below];
+  return filter[wildcard] === '#' && wildcard > 0 ? [exactRange(beginning.slice(0, -1)), below] : [below];
 }
 
-function exactly(name: string): Range {
+function exactRange(name: string): Range {
   return { from: name, isWithin: (entry) => endOfName(entry) === name.length && entry.startsWith(name) };
 }
 
 /** `filterMatches` for one filter and many names, without allocating per name. */
 function matcher(filter: string): (entry: string) => boolean {
   const levels = filter.split('/');
-  const isOpen = levels[0] === '+' || levels[0] === '#';
+  const startsWithWildcard = levels[0] === '+' || levels[0] === '#';
   return (entry) => {
-    if (isOpen && entry.startsWith('$')) return false; // [MQTT-4.7.2-1]
+    if (startsWithWildcard && entry.startsWith('$')) return false; // [MQTT-4.7.2-1]
     const end = endOfName(entry);
     let at = 0;
     for (const level of levels) {

@@ -51,9 +51,13 @@ export class Publisher {
    * promise for when to retry; stop reading the socket meanwhile.
    */
   reserve(shard: Shard, bytes: number): Promise<void> | undefined {
-    const own = this.#shards.get(shard);
-    if (own !== undefined && own.pendingBytes > 0 && own.pendingBytes + bytes > this.#options.maxPendingBytes)
-      return own.waitForCapacity();
+    const publisher = this.#shards.get(shard);
+    if (
+      publisher !== undefined &&
+      publisher.pendingBytes > 0 &&
+      publisher.pendingBytes + bytes > this.#options.maxPendingBytes
+    )
+      return publisher.waitForCapacity();
     return this.#options.memory.tryTake(bytes) ? undefined : this.#options.memory.waitForCapacity(bytes);
   }
 
@@ -68,13 +72,13 @@ export class Publisher {
     token: number,
     name: string,
   ): void {
-    this.#of(shard).push({ record, bytes, sink, token, name });
+    this.#publisherFor(shard).push({ record, bytes, sink, token, name });
   }
 
   /** Fire and forget: the record is dropped if there is no capacity or the append fails. */
   publishAtMostOnce(shard: Shard, record: RecordToWrite, bytes: number): void {
     if (this.reserve(shard, bytes) !== undefined) this.#dropped.value++;
-    else this.#of(shard).push({ record, bytes, sink: undefined, token: 0, name: '' });
+    else this.#publisherFor(shard).push({ record, bytes, sink: undefined, token: 0, name: '' });
   }
 
   /** Counts a message that was dropped silently because it is too large for its topic. */
@@ -95,15 +99,15 @@ export class Publisher {
     await Promise.all([...shards].map((shard) => this.#shards.get(shard)?.settled()));
   }
 
-  #of(shard: Shard): ShardPublisher {
-    let own = this.#shards.get(shard);
-    if (own === undefined) {
-      own = new ShardPublisher(shard, this.#options, {
+  #publisherFor(shard: Shard): ShardPublisher {
+    let publisher = this.#shards.get(shard);
+    if (publisher === undefined) {
+      publisher = new ShardPublisher(shard, this.#options, {
         dropped: () => this.#dropped.value++,
         idle: () => this.#shards.delete(shard), // idle shards are forgotten, so they cost nothing
       });
-      this.#shards.set(shard, own);
+      this.#shards.set(shard, publisher);
     }
-    return own;
+    return publisher;
   }
 }

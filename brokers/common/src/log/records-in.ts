@@ -125,10 +125,10 @@ export class RecordReader {
   }
 }
 
-/** Where a slice that begins at `from` ends: after `most` records, or fewer if they have many headers. */
-export function sliceEnd(records: readonly StoredRecord[], from: number, most: number): number {
+/** The end index of a slice that begins at `from`: after `maxRecords` records, or fewer if they have many headers. */
+export function sliceEnd(records: readonly StoredRecord[], from: number, maxRecords: number): number {
   let end = from;
-  for (let left = most; left > 0 && end < records.length; end++)
+  for (let left = maxRecords; left > 0 && end < records.length; end++)
     left -= 1 + Math.floor((records[end]?.headers.length ?? 0) / HEADERS_PER_RECORD);
   return end;
 }

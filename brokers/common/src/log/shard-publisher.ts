@@ -38,7 +38,7 @@ export interface ShardPublisherEvents {
   idle(): void;
 }
 
-interface Appended {
+interface AppendOutcome {
   readonly base: number;
   /** False if only the records with a sink were appended. */
   readonly hasAll: boolean;
@@ -65,10 +65,10 @@ export class ShardPublisher {
   readonly #bytesReleased = new Condition();
   readonly #becameIdle = new Condition();
 
-  constructor(shard: Shard, options: ShardPublisherOptions, tell: ShardPublisherEvents) {
+  constructor(shard: Shard, options: ShardPublisherOptions, events: ShardPublisherEvents) {
     this.#shard = shard;
     this.#options = options;
-    this.#events = tell;
+    this.#events = events;
   }
 
   get pendingBytes(): number {
@@ -102,30 +102,30 @@ export class ShardPublisher {
   }
 
   async #run(): Promise<void> {
-    for (let next = this.#launch(); next !== undefined; ) {
+    for (let next = this.#startAppend(); next !== undefined; ) {
       const { group, appended } = next;
       const result = await appended;
       const error = result instanceof StorageError ? result : undefined;
       if (error?.code === 'QUEUE_FULL' && error.outcome === 'none' && group.length > 1) {
         this.#maxRecords = group.length >> 1;
         this.#waiting = group.concat(this.#waiting);
-        next = this.#launch();
+        next = this.#startAppend();
         continue;
       }
       if (error === undefined) this.#maxRecords *= 2;
       // start the next append before notifying the sinks, so that the disk works meanwhile
-      next = error === undefined ? this.#launch() : undefined;
+      next = error === undefined ? this.#startAppend() : undefined;
       this.#settle(group, error, result instanceof StorageError ? undefined : result);
       if (error !== undefined) this.#failQueuedAfter(group, error);
-      next ??= this.#launch();
+      next ??= this.#startAppend();
     }
     this.#running = false;
     this.#events.idle();
     this.#becameIdle.notifyAll();
   }
 
-  #launch():
-    | { readonly group: readonly PendingRecord[]; readonly appended: Promise<StorageError | Appended> }
+  #startAppend():
+    | { readonly group: readonly PendingRecord[]; readonly appended: Promise<StorageError | AppendOutcome> }
     | undefined {
     if (this.#waiting.length === 0) return undefined;
     const group = this.#takeGroup();
@@ -151,9 +151,9 @@ export class ShardPublisher {
     const limit = Math.min(APPEND_BYTES, this.#shard.topic.settings.maxMessageBytes) - BATCH_HEADER_BYTES;
     let bytes = 0;
     let count = 0;
-    for (const { bytes: own } of this.#waiting) {
-      if (count > 0 && (bytes + own > limit || count >= this.#maxRecords)) break;
-      bytes += own;
+    for (const { bytes: recordBytes } of this.#waiting) {
+      if (count > 0 && (bytes + recordBytes > limit || count >= this.#maxRecords)) break;
+      bytes += recordBytes;
       count++;
     }
     if (count === this.#waiting.length) {
@@ -165,7 +165,7 @@ export class ShardPublisher {
   }
 
   /** Never rejects. @returns an error if the records were not appended or the outcome is unknown */
-  async #append(group: readonly PendingRecord[]): Promise<StorageError | Appended> {
+  async #append(group: readonly PendingRecord[]): Promise<StorageError | AppendOutcome> {
     const giveUpAt = this.#options.clock.monotonic() + this.#options.retryForMs;
     let records = group;
     for (;;) {
@@ -195,7 +195,7 @@ export class ShardPublisher {
     }
   }
 
-  #settle(group: readonly PendingRecord[], error: StorageError | undefined, appended?: Appended): void {
+  #settle(group: readonly PendingRecord[], error: StorageError | undefined, appended?: AppendOutcome): void {
     let bytes = 0;
     let offset = appended?.base;
     for (const pending of group) {

@@ -31,13 +31,16 @@ export interface TailReaderOptions {
 
 const MAX_WAIT_MS = 60_000;
 const RETRY_MS = 100;
-/** Within this time a shard whose node has died gets a new owner, if it can fail over. */
+/**
+ * How long to wait for the start offset. Within this time a shard whose node has died gets a new owner, if it can fail
+ * over.
+ */
 const START_TIMEOUT_MS = 5000;
 /**
- * The time slice for decoding. Shorter than that for delivery, which benefits from putting many messages into one
- * write.
+ * The time slice for decoding. It is shorter than the time slice for delivery, which benefits from putting many
+ * messages into one write.
  */
-const DECODING_MS = 2;
+const DECODE_SLICE_MS = 2;
 /** Records delivered between checks of the clock. */
 const RECORDS_PER_PIECE = 8;
 
@@ -114,16 +117,16 @@ export class TailReader {
       return; // the read loop will get the same error and report it
     }
     const { committed, lastStable } = offsets;
-    const stable = this.#reached(lastStable);
+    const stable = this.#waitForPosition(lastStable);
     if (stable !== undefined) await stable;
     if (transactionMs === 0 || lastStable === this.#stalledAt) return;
-    const all = this.#reached(committed);
+    const all = this.#waitForPosition(committed);
     if (all !== undefined && !(await settlesWithin(this.#options.clock, transactionMs, all)))
       this.#stalledAt = this.#position;
   }
 
   /** Returns `undefined` if there is nothing to wait for. */
-  #reached(until: number): Promise<void> | undefined {
+  #waitForPosition(until: number): Promise<void> | undefined {
     if (this.#position >= until || this.#failing || this.#stop.signal.aborted) return undefined;
     return new Promise((resolve) => this.#waiting.push({ until, resolve }));
   }
@@ -153,7 +156,7 @@ export class TailReader {
         this.#failing = false;
         this.#outage.note(undefined);
         const reader = new RecordReader(read, this.#position, this.#options);
-        const [decoding, pace] = [new Pace(clock, DECODING_MS), new Pace(clock)];
+        const [decoding, pace] = [new Pace(clock, DECODE_SLICE_MS), new Pace(clock)];
         while (reader.next !== undefined && !signal.aborted) {
           const records = await reader.take(decoding);
           await this.#deliver(records, reader.next ?? read.next, pace);

@@ -7,7 +7,7 @@ export interface BridgeCopy {
   store(done: (error: StorageError | undefined) => void): Promise<void> | undefined;
 }
 
-export interface MqttEnd {
+export interface MqttEndpoint {
   /** Whether messages from AMQP with this name go to MQTT. */
   accepts(name: string): boolean;
   /** The topic that stores messages with this name. */
@@ -35,19 +35,19 @@ const bridges: WeakMap<StorageAdapter, Bridge> = new WeakMap();
  */
 export class Bridge {
   readonly virtualHost: string;
-  readonly mqtt: MqttEnd;
+  readonly mqtt: MqttEndpoint;
   /** Resolves when the AMQP broker has joined. */
   readonly joined: Promise<void>;
   #openSender: OpenSender | undefined;
   #onJoined: (() => void) | undefined;
 
-  private constructor(virtualHost: string, mqtt: MqttEnd) {
+  private constructor(virtualHost: string, mqtt: MqttEndpoint) {
     this.virtualHost = virtualHost;
     this.mqtt = mqtt;
     this.joined = new Promise((resolve) => (this.#onJoined = resolve));
   }
 
-  static create(storage: StorageAdapter, virtualHost: string, mqtt: MqttEnd): Bridge {
+  static create(storage: StorageAdapter, virtualHost: string, mqtt: MqttEndpoint): Bridge {
     const bridge = new Bridge(virtualHost, mqtt);
     bridges.set(storage, bridge);
     return bridge;

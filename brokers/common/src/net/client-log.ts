@@ -1,15 +1,15 @@
 import type { Clock, Logger } from '@robustmq/core';
 
-/** Refused clients retry, some a hundred times a second. */
+/** The minimum interval between similar lines. Refused clients retry, some a hundred times a second. */
 const QUIET_MS = 60_000;
 const MAX_LINES = 1000;
-/** Client ids can be long. */
-const MAX_NAME = 100;
+/** Client ids and reasons are truncated to this length. */
+const MAX_NAME_LENGTH = 100;
 
-interface Line {
-  /** When it was written, monotonic ms. */
+interface LoggedLine {
+  /** When the line was last written, in monotonic ms. */
   readonly at: number;
-  /** How many like it were suppressed since. */
+  /** How many similar lines have been suppressed since. */
   suppressed: number;
 }
 
@@ -22,8 +22,8 @@ export class LogLimit {
   readonly #quietMs: number;
   readonly #maxLines: number;
   /** Oldest first. */
-  readonly #lines = new Map<string, Line>();
-  #others: Line = { at: Number.NEGATIVE_INFINITY, suppressed: 0 };
+  readonly #lines = new Map<string, LoggedLine>();
+  #others: LoggedLine = { at: Number.NEGATIVE_INFINITY, suppressed: 0 };
 
   constructor(clock: Pick<Clock, 'monotonic'>, bounds: { readonly quietMs?: number; readonly maxLines?: number } = {}) {
     this.#clock = clock;
@@ -111,7 +111,7 @@ export class ClientLog implements Logger {
    * the reason are ignored.
    */
   ended(fields: { readonly why: string; readonly [name: string]: unknown }, message: string): void {
-    this.#write('info', fields, message, `${message}\n${fields.why.slice(0, MAX_NAME).replace(/\d+/g, '')}`);
+    this.#write('info', fields, message, `${message}\n${fields.why.slice(0, MAX_NAME_LENGTH).replace(/\d+/g, '')}`);
   }
 
   child(fields: object): ClientLog {
@@ -121,8 +121,9 @@ export class ClientLog implements Logger {
   }
 
   #write(level: 'info' | 'warn' | 'error', fields: object, message: string, kind = message): void {
-    const clientId = this.clientId?.slice(0, MAX_NAME);
-    const told = this.#limit.admit(kind, `${this.#host} ${clientId ?? ''}`);
-    if (told !== undefined) this.#logger[level]({ ...(clientId && { clientId }), ...fields, ...told }, message);
+    const clientId = this.clientId?.slice(0, MAX_NAME_LENGTH);
+    const suppressionFields = this.#limit.admit(kind, `${this.#host} ${clientId ?? ''}`);
+    if (suppressionFields !== undefined)
+      this.#logger[level]({ ...(clientId && { clientId }), ...fields, ...suppressionFields }, message);
   }
 }

@@ -72,7 +72,7 @@ export class CorkedWriter {
   }
 
   #grow(bytes: number): void {
-    if (this.#bytes === 0) dirty(this);
+    if (this.#bytes === 0) scheduleFlush(this);
     this.#bytes += bytes;
   }
 
@@ -88,7 +88,7 @@ export class CorkedWriter {
  * is reused and V8 need not collect a buffer per write.
  */
 let joined = Buffer.allocUnsafeSlow(4 * JOIN_BYTES);
-let taken = 0;
+let joinedOffset = 0;
 
 function writeJoined(socket: Writable, chunks: readonly Uint8Array[], bytes: number): void {
   // other streams do not reveal when they are done with a buffer
@@ -96,30 +96,30 @@ function writeJoined(socket: Writable, chunks: readonly Uint8Array[], bytes: num
     socket.write(Buffer.concat(chunks, bytes));
     return;
   }
-  if (joined.length - taken < bytes) {
+  if (joined.length - joinedOffset < bytes) {
     joined = Buffer.allocUnsafeSlow(4 * JOIN_BYTES);
-    taken = 0;
+    joinedOffset = 0;
   }
-  let at = taken;
+  let at = joinedOffset;
   for (const chunk of chunks) {
     joined.set(chunk, at);
     at += chunk.length;
   }
-  socket.write(joined.subarray(taken, at));
-  if (socket.writableLength > 0) taken = at;
+  socket.write(joined.subarray(joinedOffset, at));
+  if (socket.writableLength > 0) joinedOffset = at;
 }
 
 const NO_PAGE = Buffer.alloc(0);
-let waiting: CorkedWriter[] = [];
+let writersToFlush: CorkedWriter[] = [];
 
-function dirty(writer: CorkedWriter): void {
-  if (waiting.push(writer) > 1) return;
+function scheduleFlush(writer: CorkedWriter): void {
+  if (writersToFlush.push(writer) > 1) return;
   // runs after everything that the event caused, including promise continuations, and before the next event
   queueMicrotask(() => process.nextTick(flushAll));
 }
 
 function flushAll(): void {
-  const writers = waiting;
-  waiting = [];
+  const writers = writersToFlush;
+  writersToFlush = [];
   for (const each of writers) each.flush();
 }

@@ -8,7 +8,7 @@ export interface Deadline {
   expired(): void;
 }
 
-/** Thousands of connections that arrived together also expire together. */
+/** Expiries are spread over ticks, because thousands of connections that arrived together also expire together. */
 const MAX_EXPIRED_PER_TICK = 16;
 
 /**

@@ -13,7 +13,8 @@ import { certifiedName, TlsHandshake } from './tls-handshake.ts';
 
 /** The total timeout for the PROXY header, TLS and HTTP upgrade that precede the broker's protocol. */
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-const CLOSED_WITHOUT_DATA = new Error('it closed without sending any data'); // one for all: thousands may end at once
+// a shared instance, because thousands of connections may end at once
+const CLOSED_WITHOUT_DATA = new Error('it closed without sending any data');
 
 /** The client's end of a connection. */
 export interface Peer extends Address {
@@ -104,7 +105,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     ? new (await import('./web-socket.ts')).WebSocketHandshake(options.subprotocols ?? [], options.maxPacketBytes)
     : undefined;
   const limiter = new ConnectionLimiter(settings, options, setting);
-  const arriving = new Set<Socket>();
+  const handshaking = new Set<Socket>();
   const scheduler = new HandshakeScheduler(clock);
 
   /** Runs the configured handshakes in order: PROXY, TLS, WebSocket. */
@@ -112,8 +113,8 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     let peer = peerOf(socket);
     // a socket error also fails pending writes and the handshake, which reports it
     socket.on('error', () => {});
-    const late = clock.timer(HANDSHAKE_TIMEOUT_MS, () => scheduler.run(() => socket.destroy()));
-    arriving.add(socket);
+    const timeout = clock.timer(HANDSHAKE_TIMEOUT_MS, () => scheduler.run(() => socket.destroy()));
+    handshaking.add(socket);
     let isBalancer = false;
     try {
       if (settings.proxyProtocol) {
@@ -144,8 +145,8 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
         'a connection closed before the protocol started',
       );
     } finally {
-      late.cancel();
-      arriving.delete(socket);
+      timeout.cancel();
+      handshaking.delete(socket);
     }
   }
 
@@ -172,7 +173,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     stop: () => {
       unwatch?.();
       listener.stop();
-      for (const socket of arriving) socket.destroy();
+      for (const socket of handshaking) socket.destroy();
     },
   };
 }
@@ -199,8 +200,8 @@ class ConnectionLimiter {
   readonly #perSecond: number;
   readonly #clock: Clock;
   #open = 0;
-  #second = Number.NEGATIVE_INFINITY;
-  #inSecond = 0;
+  #windowStart = Number.NEGATIVE_INFINITY;
+  #countInWindow = 0;
 
   constructor(settings: ListenerSettings, { clock, metrics }: ListenersOptions, listener: string) {
     this.#max = settings.maxConnections ?? Number.POSITIVE_INFINITY;
@@ -222,16 +223,16 @@ class ConnectionLimiter {
 
   admit(socket: Socket): boolean {
     const now = this.#clock.monotonic();
-    if (now - this.#second >= 1000) {
-      this.#second = now;
-      this.#inSecond = 0;
+    if (now - this.#windowStart >= 1000) {
+      this.#windowStart = now;
+      this.#countInWindow = 0;
     }
-    if (this.#open >= this.#max || this.#inSecond >= this.#perSecond) {
+    if (this.#open >= this.#max || this.#countInWindow >= this.#perSecond) {
       this.#refused.value++;
       socket.destroy();
       return false;
     }
-    this.#inSecond++;
+    this.#countInWindow++;
     this.#open++;
     socket.once('close', () => this.#open--);
     return true;

@@ -1,11 +1,11 @@
 import type { Clock, MemoryShare } from '@robustmq/core';
 
 /** Packets up to this size need no reservation. */
-const FREE_BYTES = 65_536;
+const MAX_UNRESERVED_BYTES = 65_536;
 /** A large packet must arrive within this time plus its transfer time at the rate below. */
 const GRACE_MS = 10_000;
 /** The minimum transfer rate. */
-const BYTES_PER_MS = 64;
+const MIN_BYTES_PER_MS = 64;
 
 /**
  * Reserves node memory for a large packet that arrives in pieces. The whole size is reserved at once, so that partial
@@ -28,7 +28,7 @@ export class PacketReservation {
    * until it resolves.
    */
   enter(bytes: number): Promise<void> | undefined {
-    if (bytes <= FREE_BYTES || this.#held > 0 || this.#take(bytes)) return undefined;
+    if (bytes <= MAX_UNRESERVED_BYTES || this.#held > 0 || this.#take(bytes)) return undefined;
     return this.#wait(bytes);
   }
 
@@ -52,7 +52,7 @@ export class PacketReservation {
   #take(bytes: number): boolean {
     if (!this.#memory.tryTake(bytes)) return false;
     this.#held = bytes;
-    this.dueAt = this.#clock.monotonic() + GRACE_MS + bytes / BYTES_PER_MS;
+    this.dueAt = this.#clock.monotonic() + GRACE_MS + bytes / MIN_BYTES_PER_MS;
     return true;
   }
 }

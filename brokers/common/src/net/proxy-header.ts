@@ -2,7 +2,7 @@ import { isIP, type Socket } from 'node:net';
 import { canonicalHost } from '../access/canonical-host.ts';
 import type { Address } from './endpoint.ts';
 
-/** Version 2 of the PROXY protocol begins with these. */
+/** The signature with which a version 2 PROXY header begins. */
 const SIGNATURE = Buffer.from('\r\n\r\n\0\r\nQUIT\n', 'latin1');
 const FIXED_BYTES = 16;
 /** Version 1, the only one that nginx sends, is a line of text. */
@@ -25,15 +25,15 @@ export async function readProxyHeader(socket: Socket): Promise<Address | undefin
     : start;
   if (!fixed.subarray(0, SIGNATURE.length).equals(SIGNATURE)) throw new Error('it does not begin with a PROXY header');
   const [version, family] = [fixed[12] ?? 0, fixed[13] ?? 0];
-  if (version >> 4 !== 2) throw new Error(`PROXY protocol of version ${version >> 4}, not 2`);
+  if (version >> 4 !== 2) throw new Error(`unsupported PROXY protocol version ${version >> 4}; expected 2`);
   const length = fixed.readUInt16BE(14);
-  if (length > MAX_BYTES) throw new Error(`a PROXY header of ${length} bytes; at most ${MAX_BYTES} are taken`);
+  if (length > MAX_BYTES) throw new Error(`the PROXY header has ${length} bytes; the limit is ${MAX_BYTES}`);
   const rest = length === 0 ? Buffer.alloc(0) : await take(socket, length);
   const isLocal = (version & 0x0f) === 0;
   return isLocal ? undefined : sourceOf(family, rest);
 }
 
-/** Byte by byte: what follows the line belongs to the client. */
+/** Reads byte by byte, because the bytes after the line belong to the client's protocol. */
 async function restOfLine(socket: Socket): Promise<string> {
   let line = '';
   while (!line.endsWith('\r\n')) {

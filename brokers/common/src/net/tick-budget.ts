@@ -7,9 +7,9 @@ export class TickBudget {
   #left: number;
   #waiting: { readonly work: () => void; readonly amount: number }[] = [];
 
-  constructor(most: number) {
-    this.#budget = most;
-    this.#left = most;
+  constructor(budget: number) {
+    this.#budget = budget;
+    this.#left = budget;
   }
 
   /**

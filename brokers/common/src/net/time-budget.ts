@@ -3,7 +3,10 @@ import { type Clock, Pace } from '@robustmq/core';
 /** A job that may be paused wherever it yields `undefined`, and must wait for each promise that it yields. */
 export type Steps<Result = void> = Generator<Promise<unknown> | undefined, Result>;
 
-/** Another client's request takes several ticks, so it waits a multiple of this. */
+/**
+ * The time budget per tick. It is small because another client's request takes several ticks, and so is delayed by a
+ * multiple of it.
+ */
 const BUDGET_MS = 3;
 
 /** Budgets that were used in this tick of the event loop. */

@@ -14,7 +14,7 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
   const read = (name: keyof TlsValues): Buffer | undefined => {
     const path = settings[name];
     if (path === undefined) return undefined;
-    // the error of a missing file would quote the key
+    // checked first, because the "file not found" error would put the private key in the log
     if (path.includes('-----BEGIN')) throw invalid(`${setting}.${name}: the value is PEM text, not the path of a file`);
     try {
       return readFileSync(path);
@@ -73,26 +73,26 @@ export function watchTlsFiles(
 ): TlsWatch {
   const { setting, clock, logger, changed } = options;
   const files = [settings.certificate, settings.key, settings.clientAuthorities].filter((path) => path !== undefined);
-  let known = files.map(stamp).join();
+  let known = files.map(fileVersion).join();
   let logged = '';
   let loggedWarnings: string[] = [];
   let warnings: string[] | undefined;
   let timer: Timer;
   const poll = (): void => {
-    const now = files.map(stamp).join();
+    const now = files.map(fileVersion).join();
     if (now !== known) {
       try {
         changed(readTlsFiles(settings, setting));
         known = now;
         logger.info({ setting }, 'certificates have changed and are in use');
       } catch (error) {
-        // one of them may not be written yet; the old ones stay in use
+        // one of the files may not be written yet; the old certificates stay in use
         if (logged !== now) logger.warn({ err: error, setting }, 'certificates have changed and cannot be used');
         logged = now;
       }
     }
     warnings = expiryWarnings(settings, clock.wall());
-    for (const end of warnings) if (!loggedWarnings.includes(end)) logger.warn({ setting }, end);
+    for (const warning of warnings) if (!loggedWarnings.includes(warning)) logger.warn({ setting }, warning);
     loggedWarnings = warnings;
     timer = clock.timer(POLL_INTERVAL_MS, poll);
   };
@@ -116,7 +116,7 @@ function lacksRoot(authorities: Buffer): boolean {
   }
 }
 
-function stamp(path: string): string {
+function fileVersion(path: string): string {
   try {
     const { ino, size, mtimeNs }: BigIntStats = statSync(path, { bigint: true });
     return `${ino}:${size}:${mtimeNs}`;

@@ -2,9 +2,9 @@ import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, TLSSocket, type TlsOptions } from 'node:tls';
 
 // a shared instance, because thousands of connections may end at once
-const ENDED = new Error('it ended within the TLS handshake');
+const ENDED_DURING_HANDSHAKE = new Error('it ended within the TLS handshake');
 
-interface Waiting {
+interface PendingHandshake {
   resolve(socket: TLSSocket): void;
   reject(error: Error): void;
 }
@@ -13,16 +13,16 @@ interface Waiting {
 export class TlsHandshake {
   readonly #server;
   /** By the addresses of both ends, because Node does not expose which socket a TLS socket wraps. */
-  readonly #waiting = new Map<string, Waiting>();
-  readonly #endsOf = new WeakMap<Socket, string>();
+  readonly #waiting = new Map<string, PendingHandshake>();
+  readonly #socketPairs = new WeakMap<Socket, string>();
 
   constructor(options: TlsOptions) {
     this.#server = createServer(options);
-    this.#server.on('secureConnection', (socket) => this.#waiting.get(endsOf(socket))?.resolve(socket));
+    this.#server.on('secureConnection', (socket) => this.#waiting.get(socketPairOf(socket))?.resolve(socket));
     this.#server.on('tlsClientError', (error, socket) => {
       // a socket whose certificate was refused has lost its addresses; if Node drops this private field, only the
       // logged reason is lost
-      const ends = this.#endsOf.get(Reflect.get(socket, '_parent')) ?? endsOf(socket);
+      const ends = this.#socketPairs.get(Reflect.get(socket, '_parent')) ?? socketPairOf(socket);
       this.#waiting.get(ends)?.reject(readableError(error, socket));
     });
   }
@@ -34,13 +34,13 @@ export class TlsHandshake {
 
   /** @throws if the handshake fails or the connection ends */
   async of(socket: Socket): Promise<TLSSocket> {
-    const ends = endsOf(socket);
-    this.#endsOf.set(socket, ends);
+    const ends = socketPairOf(socket);
+    this.#socketPairs.set(socket, ends);
     try {
       return await new Promise((resolve, reject) => {
         this.#waiting.set(ends, { resolve, reject });
         // the TLS socket closes after this one, and only then reports why
-        socket.once('close', () => setImmediate(reject, ENDED));
+        socket.once('close', () => setImmediate(reject, ENDED_DURING_HANDSHAKE));
         this.#server.emit('connection', socket);
       });
     } finally {
@@ -52,7 +52,7 @@ export class TlsHandshake {
 /** Returns a readable error. OpenSSL's own message contains a thread id and a source line. */
 function readableError(error: Error & { readonly reason?: string }, { authorizationError }: TLSSocket): Error {
   if (authorizationError) return new Error(`its certificate is refused: ${authorizationError}`);
-  if (error.reason === undefined) return ENDED;
+  if (error.reason === undefined) return ENDED_DURING_HANDSHAKE;
   const isPlain = error.reason === 'wrong version number' || error.reason === 'http request';
   return new Error(isPlain ? 'it does not speak TLS, which this listener requires' : `TLS failed: ${error.reason}`);
 }
@@ -71,6 +71,6 @@ export function certifiedName(socket: Socket): string | undefined {
   return subjectaltname?.split(', ')[0] ?? fingerprint256;
 }
 
-function endsOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
+function socketPairOf({ remoteAddress, remotePort, localAddress, localPort }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 }

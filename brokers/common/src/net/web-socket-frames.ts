@@ -23,8 +23,9 @@ export interface Regrouped {
 }
 
 /**
- * Regroups what a client sends into a few small frames for each chunk. ws would gather a whole message, outside the
- * node's memory limit, before the broker sees any of it; and it would handle a flood of tiny frames one by one.
+ * Regroups what a client sends into a few small frames for each chunk. The `ws` library would buffer a whole message,
+ * outside the node's memory limit, before the broker sees any of it; and it would handle a flood of tiny frames one by
+ * one.
  */
 export class FrameRegrouper {
   readonly #maxMessageBytes: number;
@@ -33,7 +34,7 @@ export class FrameRegrouper {
   /** Remaining payload of the current data frame. */
   #payloadLeft = 0;
   #mask = 0;
-  /** Declared so far by the fragments of a message; `undefined` between messages. */
+  /** The total length that the fragments of the current message have declared so far; `undefined` between messages. */
   #messageBytes: number | undefined;
   #hasEnded = false;
 

@@ -4,7 +4,7 @@ import { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import { FrameRegrouper } from './web-socket-frames.ts';
 
-/** A WebSocket message may hold several packets. */
+/** Allowance above the maximum packet size, because a WebSocket message may hold several packets. */
 const SPARE_BYTES = 1024 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 

@@ -1,6 +1,6 @@
 /**
- * The queue machine's commands, each as a request and a response. They are plain values, which any node can send to the
- * owner.
+ * The commands of the queue state machine, each as a request and a response. They are plain values, which any node can
+ * send to the owner.
  */
 import type { RecordToWrite, RobustError } from '@robustmq/core';
 import type { Reply } from '../state/reply.ts';
@@ -27,8 +27,8 @@ interface Commands {
   /** Dead-letters a message. Without `letter` the message is just dropped. */
   bury: [Source & { readonly offset: number; readonly letter: DeadLetterRecord | undefined }, boolean | RobustError];
   /**
-   * This and the next four are for queues with a single dispatcher. Returns the new dispatcher epoch and what the
-   * previous one left, or null if the queue has not started in the topic.
+   * This command and the next four are for queues with a single dispatcher. Begins a new dispatcher epoch and returns
+   * it with the state that the previous dispatcher left, or null if the queue has not started in the topic.
    */
   takeTurn: [{ readonly topicId: string }, DispatcherEpoch | null];
   endTurn: [{ readonly topicId: string; readonly turn: DispatcherEpoch }, null];
@@ -85,6 +85,7 @@ export type Ask = <Type extends CommandType>(
   request: RequestOf<Type>,
 ) => Promise<AnswerOf<Type>>;
 
+/** A queue's settings and its current state in each requested shard. */
 export interface Outlook {
   readonly settings: QueueSettings;
   /** One for each source. Null if the queue has not started in its topic. */
@@ -160,7 +161,7 @@ export interface QueuePosition extends Source {
   readonly dying: number;
 }
 
-/** Messages that the machine asks its host to dead-letter. */
+/** Messages that the queue state machine asks its host to dead-letter. */
 export interface PendingDeadLetters extends Source {
   readonly queue: string;
   /** The queue's own setting. */

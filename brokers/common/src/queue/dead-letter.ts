@@ -3,10 +3,10 @@ import { EXPIRY_HEADERS, type RecordHeader, type RecordToWrite, type StoredRecor
 import { utf8Text } from '../mqtt/message/utf8.ts';
 
 /** Prefix of the headers that hold a dead letter's history. */
-const HISTORY = 'robust.dead.';
+const HISTORY_PREFIX = 'robust.dead.';
 /** Prefix that disables a header of the original message, so that it has no effect on the dead letter. */
-const DISABLED_PREFIX = `${HISTORY}header.`;
-const RETRIES = `${HISTORY}retries`;
+const DISABLED_PREFIX = `${HISTORY_PREFIX}header.`;
+const RETRIES_HEADER = `${HISTORY_PREFIX}retries`;
 const HEADERS_TO_DISABLE: ReadonlySet<string> = new Set([...Object.values(EXPIRY_HEADERS), 'robust.mqtt.retain']);
 
 export interface History {
@@ -30,7 +30,7 @@ export function deadLetterTopicOf({ name, settings }: Topic): string | undefined
 }
 
 export function toDeadLetter(record: StoredRecord, history: History, now: number): RecordToWrite {
-  const historyHeaders = Object.entries(history).map(([name, value]) => header(HISTORY + name, String(value)));
+  const historyHeaders = Object.entries(history).map(([name, value]) => header(HISTORY_PREFIX + name, String(value)));
   if (history.omitted === true) {
     const { topic, shard, offset } = history;
     return {
@@ -40,16 +40,16 @@ export function toDeadLetter(record: StoredRecord, history: History, now: number
       headers: historyHeaders,
     };
   }
-  const own = record.headers
-    .filter(({ key }) => key === RETRIES || !key.startsWith(HISTORY))
+  const originalHeaders = record.headers
+    .filter(({ key }) => key === RETRIES_HEADER || !key.startsWith(HISTORY_PREFIX))
     .map(({ key, value }) => ({ key: HEADERS_TO_DISABLE.has(key) ? DISABLED_PREFIX + key : key, value }));
-  return { timestamp: now, key: record.key, value: record.value, headers: [...own, ...historyHeaders] };
+  return { timestamp: now, key: record.key, value: record.value, headers: [...originalHeaders, ...historyHeaders] };
 }
 
 /** Undefined for a record that is not a dead letter. */
 export function historyOf({ headers }: StoredRecord): (History & { readonly retries: number }) | undefined {
   const text = (name: string): string | undefined => {
-    const value = headers.findLast(({ key }) => key === HISTORY + name)?.value;
+    const value = headers.findLast(({ key }) => key === HISTORY_PREFIX + name)?.value;
     return value === null || value === undefined ? undefined : utf8Text(value);
   };
   const number = (name: string): number => (/^\d{1,15}$/.test(text(name) ?? '') ? Number(text(name)) : 0);
@@ -74,13 +74,13 @@ export function historyOf({ headers }: StoredRecord): (History & { readonly retr
  * newer retained message.
  */
 export function toRetry({ key, value, headers }: StoredRecord, retries: number, now: number): RecordToWrite {
-  const own = headers
+  const originalHeaders = headers
     .map(({ key, value }) => ({
       key: key.startsWith(DISABLED_PREFIX) ? key.slice(DISABLED_PREFIX.length) : key,
       value,
     }))
-    .filter(({ key }) => !key.startsWith(HISTORY) && key !== 'robust.mqtt.retain' && key !== EXPIRY_HEADERS.at);
-  return { timestamp: now, key, value, headers: [...own, header(RETRIES, String(retries + 1))] };
+    .filter(({ key }) => !key.startsWith(HISTORY_PREFIX) && key !== 'robust.mqtt.retain' && key !== EXPIRY_HEADERS.at);
+  return { timestamp: now, key, value, headers: [...originalHeaders, header(RETRIES_HEADER, String(retries + 1))] };
 }
 
 function header(key: string, text: string): RecordHeader {

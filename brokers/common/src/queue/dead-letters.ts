@@ -26,8 +26,8 @@ import { sourceOf } from './receive.ts';
 import { HANDLED_PAGE } from './records.ts';
 
 const READ_BYTES = 262_144;
-/** Limit on a window's dead letters in flight. The last one may exceed it. */
-const PIECE_BYTES = 512 * 1024;
+/** Limit on the bytes of a window's dead letters that are being written at once. The last dead letter may exceed it. */
+const CHUNK_BYTES = 512 * 1024;
 /** Minimum interval between warnings that dead letters cannot be written. */
 const WARN_EVERY_MS = 60_000;
 
@@ -49,7 +49,10 @@ export interface DeadLetter {
 export class DeadLetters {
   readonly #options: DeadLettersOptions;
   readonly #counters;
-  /** Windows whose dead letters are being written, each with the machine's latest request since. */
+  /**
+   * The windows whose dead letters are being written, each with the latest request that arrived for it during the
+   * write.
+   */
   readonly #writing = new Map<string, PendingDeadLetters | undefined>();
   #warnedAt = Number.NEGATIVE_INFINITY;
 
@@ -66,7 +69,10 @@ export class DeadLetters {
     };
   }
 
-  /** Never rejects. Messages that fail stay in their queue, and are requested again. */
+  /**
+   * Writes the requested dead letters. Never rejects: a message that fails stays in its queue, and the machine requests
+   * it again.
+   */
   async write(dying: PendingDeadLetters): Promise<void> {
     const key = keyOf(dying.queue, dying.topicId, dying.shard);
     const isBusy = this.#writing.has(key);
@@ -74,7 +80,7 @@ export class DeadLetters {
     if (isBusy) return;
     for (let next: PendingDeadLetters | undefined = dying; next !== undefined; next = this.#writing.get(key)) {
       this.#writing.set(key, undefined);
-      await this.#writeDeadLetters(next).catch((err: unknown) => this.#failed(dying.queue, err));
+      await this.#writeDeadLetters(next).catch((err: unknown) => this.#reportFailure(dying.queue, err));
     }
     this.#writing.delete(key);
   }
@@ -87,7 +93,7 @@ export class DeadLetters {
   /** A shard's dead letters that were neither retried nor dropped, from an offset to its current end. */
   async *list(shard: Shard, from = 0): AsyncGenerator<DeadLetter> {
     const { ask, storage, clock, logger } = this.#options;
-    const pages = storage.topic('__queues') && (await ask(marksOf(shard), 'handled', sourceOf(shard)));
+    const pages = storage.topic('__queues') && (await ask(handledMarksId(shard), 'handled', sourceOf(shard)));
     const marks = new Map(pages?.map(([page, hex]) => [page, BigInt(`0x${hex}`)]));
     const isHandled = (offset: number): boolean =>
       (((marks.get(Math.floor(offset / HANDLED_PAGE)) ?? 0n) >> BigInt(offset % HANDLED_PAGE)) & 1n) === 1n;
@@ -104,9 +110,9 @@ export class DeadLetters {
     }
   }
 
-  /** @returns false if it was already retried or dropped */
+  /** Drops a dead letter. @returns false if it was already retried or dropped */
   drop(letter: DeadLetter): Promise<boolean> {
-    return this.#handle(letter, undefined);
+    return this.#markHandled(letter, undefined);
   }
 
   /**
@@ -122,20 +128,28 @@ export class DeadLetters {
       throw new StorageError('TOPIC_UNKNOWN', `the topic ${history.topic} of this dead letter is gone`, {
         hint: 'Create it again, or drop the letter',
       });
-    const shard = storage.shard(writable(topic), history.shard % topic.shards);
-    const record = history.omitted === true ? await this.#original(shard, history) : letter.record;
+    const shard = storage.shard(requireWritable(topic), history.shard % topic.shards);
+    const record = history.omitted === true ? await this.#readOriginal(shard, history) : letter.record;
     if (record === undefined)
       throw new StorageError('OFFSET_TRIMMED', 'the letter holds only the history, and the message is gone', {
         hint: 'Drop the letter',
       });
     const again = toRetry(record, history.retries, clock.wall());
     // use the shard that the producer chose, because not all producers hash keys as we do
-    return this.#handle(letter, { ...sourceOf(shard), record: again });
+    return this.#markHandled(letter, { ...sourceOf(shard), record: again });
   }
 
-  async #handle({ shard, record: { offset } }: DeadLetter, letter: DeadLetterRecord | undefined): Promise<boolean> {
+  async #markHandled(
+    { shard, record: { offset } }: DeadLetter,
+    letter: DeadLetterRecord | undefined,
+  ): Promise<boolean> {
     const { logStart } = await shard.offsets();
-    const answer = await this.#options.ask(marksOf(shard), 'handle', { ...sourceOf(shard), offset, letter, logStart });
+    const answer = await this.#options.ask(handledMarksId(shard), 'handle', {
+      ...sourceOf(shard),
+      offset,
+      letter,
+      logStart,
+    });
     if (answer instanceof RobustError) throw answer;
     return answer;
   }
@@ -171,14 +185,14 @@ export class DeadLetters {
           const { offset, timestamp } = record;
           const { reason = 'rejected', deliveries = 0 } = left.get(offset) ?? {};
           const history = { topic: topic.name, shard: index, offset, timestamp, kind, consumer, reason, deliveries };
-          return end(offset, this.#letter(target, record, history));
+          return end(offset, this.#buildDeadLetter(target, record, history));
         });
         await Promise.all(written);
       }
     await Promise.all([...left.keys()].map((offset) => end(offset)));
   }
 
-  #failed(queue: string, err: unknown): void {
+  #reportFailure(queue: string, err: unknown): void {
     const { clock, logger } = this.#options;
     this.#counters.failures.value++;
     if (clock.monotonic() - this.#warnedAt < WARN_EVERY_MS) return;
@@ -186,7 +200,7 @@ export class DeadLetters {
     logger.warn({ err, queue }, 'cannot write dead letters; retrying');
   }
 
-  #letter(target: Topic, message: StoredRecord, history: History): DeadLetterRecord {
+  #buildDeadLetter(target: Topic, message: StoredRecord, history: History): DeadLetterRecord {
     const { storage, clock } = this.#options;
     const whole = toDeadLetter(message, history, clock.wall());
     const fits = validateRecord({ shard: storage.shard(target, 0), record: whole }) === undefined;
@@ -201,10 +215,13 @@ export class DeadLetters {
   async #ensureTopic(name: string): Promise<Topic> {
     const { storage } = this.#options;
     const made = storage.topic(name) ?? (await storage.createTopic(name).catch(() => storage.ensureTopic(name)));
-    return writable(made);
+    return requireWritable(made);
   }
 
-  /** Reads in bounded pieces. More would fill memory, and make the machine refuse the commands of all its queues. */
+  /**
+   * Reads the records in chunks of bounded size. Larger chunks would fill memory and make the machine refuse commands
+   * for all its queues.
+   */
   async *#read(shard: Shard, offsets: readonly number[]): AsyncGenerator<readonly StoredRecord[]> {
     const piece: StoredRecord[] = [];
     let bytes = 0;
@@ -212,7 +229,7 @@ export class DeadLetters {
       for (const record of some) {
         piece.push(record);
         bytes += sizeOf(record);
-        if (bytes < PIECE_BYTES) continue;
+        if (bytes < CHUNK_BYTES) continue;
         yield piece.splice(0);
         bytes = 0;
       }
@@ -220,19 +237,19 @@ export class DeadLetters {
   }
 
   /** Reads the original message. The timestamp check rules out another record at that offset in a recreated topic. */
-  async #original(shard: Shard, { offset, timestamp }: History): Promise<StoredRecord | undefined> {
+  async #readOriginal(shard: Shard, { offset, timestamp }: History): Promise<StoredRecord | undefined> {
     if (offset >= (await shard.offsets()).lastStable) return undefined;
     for await (const [record] of this.#read(shard, [offset])) if (record?.timestamp === timestamp) return record;
     return undefined;
   }
 }
 
-function writable(topic: Topic): Topic {
+function requireWritable(topic: Topic): Topic {
   if (!topic.internal) return topic;
   throw new StorageError('TOPIC_INVALID', `${topic.name} is an internal topic: only brokers may write to it`);
 }
 
-/** The id under which the marks of a topic's dead letters are stored. */
-function marksOf({ topic }: Shard): string {
+/** The queue id under which the machine records which of a topic's dead letters were retried or dropped. */
+function handledMarksId({ topic }: Shard): string {
   return `marks:${topic.id}`;
 }

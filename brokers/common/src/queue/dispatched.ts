@@ -7,11 +7,11 @@ import type { Advance } from './window.ts';
 import { PAGE } from './window.ts';
 
 /**
- * Maximum pages changed by a plain step and by a publishing step, so that they fit in its records and take only a few
- * milliseconds.
+ * Maximum pages that one `advance` or `forward` command may change, so that its step stays within the record limit and
+ * takes only a few milliseconds.
  */
-const STEP_PAGES = 64;
-const FORWARD_PAGES = 4;
+const MAX_ADVANCE_PAGES = 64;
+const MAX_FORWARD_PAGES = 4;
 
 /** A message to finish, and the dead letters to publish for it. */
 export interface Forwarded {
@@ -64,14 +64,14 @@ export class DispatchedQueue {
     return this.endEpoch(topic, epoch);
   }
 
-  /** Null if the queue has not started in the topic. */
+  /** Returns the stored progress in the shard, or null if the queue has not started in the topic. */
   resume(shard: Shard): Promise<Resumed | null> {
     return this.#ask(this.#id, 'resume', sourceOf(shard));
   }
 
-  /** @returns the ack floor, or null if the queue was deleted */
+  /** Stores the dispatcher's progress. @returns the ack floor, or null if the queue was deleted */
   async advance(shard: Shard, { from, next, changes }: Advance): Promise<number | null> {
-    const pieces = inPieces(changes, ([offset]) => offset, STEP_PAGES);
+    const pieces = splitByPages(changes, ([offset]) => offset, MAX_ADVANCE_PAGES);
     let floor: number | null = null;
     let reported = from;
     for (const [at, piece] of pieces.entries()) {
@@ -103,7 +103,7 @@ export class DispatchedQueue {
       if (answer instanceof RobustError) throw answer;
       result.ended.push(...answer);
     };
-    const pieces = inPieces(all, ({ offset }) => offset, FORWARD_PAGES);
+    const pieces = splitByPages(all, ({ offset }) => offset, MAX_FORWARD_PAGES);
     for (const outcome of await Promise.allSettled(pieces.map(forward)))
       if (outcome.status === 'rejected') result.error = outcome.reason;
     return result;
@@ -119,8 +119,11 @@ export class DispatchedQueue {
   }
 }
 
-/** Splits into pieces in ascending order. Returns at least one. */
-function inPieces<T>(all: readonly T[], offsetOf: (one: T) => number, pages: number): T[][] {
+/**
+ * Sorts the items by offset and splits them into groups that each span at most `pages` pages. Returns at least one
+ * group.
+ */
+function splitByPages<T>(all: readonly T[], offsetOf: (one: T) => number, pages: number): T[][] {
   const pieces: T[][] = [];
   let piece: T[] = [];
   let count = 0;

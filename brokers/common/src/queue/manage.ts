@@ -9,7 +9,7 @@ import { handledRecord, nextRecord, queueRecord, type Source, topicRecord } from
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 import { WINDOW_SIZE } from './window.ts';
 
-/** Limit for each of the 16 shards of `__queues`. */
+/** Maximum queues in each of the 16 shards of `__queues`. */
 const MAX_QUEUES = 10_000;
 export const MAX_MEMBERS = 2000;
 /** A member without a heartbeat for this long is removed. */
@@ -56,7 +56,7 @@ export function heartbeat(state: QueueState, command: CommandOf<'heartbeat'>, no
 export function describe(state: QueueState, command: CommandOf<'describe'>, now: number): Step<Answer> {
   const queue = state.queues.get(command.queue);
   if (queue?.own === undefined) return answer(command, null);
-  const begun = [...queue.starts].flatMap(([topicId, starts]) => starts.map((_, shard) => ({ topicId, shard })));
+  const started = [...queue.starts].flatMap(([topicId, starts]) => starts.map((_, shard) => ({ topicId, shard })));
   const later = [...queue.windows.values()]
     .map(({ source }) => source)
     .filter(({ topicId, shard }) => queue.starts.get(topicId)?.[shard] === undefined);
@@ -65,7 +65,7 @@ export function describe(state: QueueState, command: CommandOf<'describe'>, now:
     settings: queue.settings,
     own: queue.own,
     members: [...queue.members(now).values()].map(({ until: _, ...member }) => member),
-    positions: [...begun, ...later].map((source) => positionOf(queue, source)),
+    positions: [...started, ...later].map((source) => positionOf(queue, source)),
   });
 }
 
@@ -91,24 +91,24 @@ export function deleteQueue(state: QueueState, command: CommandOf<'delete'>, now
   const queue = state.queues.get(command.queue);
   if (queue?.own === undefined) return answer(command, 'unknown');
   if (queue.members(now).size > 0) return answer(command, 'active');
-  const isMeant = (topicId: string): boolean => (command.topicId ?? topicId) === topicId;
+  const isTargeted = (topicId: string): boolean => (command.topicId ?? topicId) === topicId;
   const records: StateRecord[] = [];
   for (const window of queue.windows.values()) {
     if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
-    if (!isMeant(window.source.topicId)) continue;
-    records.push(...deletion(window));
+    if (!isTargeted(window.source.topicId)) continue;
+    records.push(...deletionRecords(window));
     if (window.size > 0) return answer(command, 'more', records);
   }
   for (const topicId of queue.starts.keys()) {
     if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
-    if (isMeant(topicId)) records.push(topicRecord(queue.id, topicId, null));
+    if (isTargeted(topicId)) records.push(topicRecord(queue.id, topicId, null));
   }
   if (command.topicId === undefined) records.push(queueRecord(queue.id, null));
   return answer(command, 'done', records);
 }
 
 export function topics(state: QueueState, command: CommandOf<'topics'>): Step<Answer> {
-  const ids = new Set([...state.handled.keys()].map((key) => sourceIn(key).topicId));
+  const ids = new Set([...state.handled.keys()].map((key) => parseSourceKey(key).topicId));
   for (const queue of state.queues.values()) {
     for (const topicId of queue.starts.keys()) ids.add(topicId);
     for (const { source } of queue.windows.values()) ids.add(source.topicId);
@@ -122,14 +122,14 @@ export function forget(state: QueueState, command: CommandOf<'forget'>): Step<An
   for (const queue of state.queues.values()) {
     for (const window of queue.windows.values()) {
       if (window.source.topicId !== topicId) continue;
-      records.push(...deletion(window));
+      records.push(...deletionRecords(window));
       if (window.size > 0 || records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
     }
     if (queue.starts.has(topicId)) records.push(topicRecord(queue.id, topicId, null));
     if (records.length >= DELETIONS_PER_STEP) return answer(command, 'more', records);
   }
   for (const [key, pages] of state.handled) {
-    const source = sourceIn(key);
+    const source = parseSourceKey(key);
     if (source.topicId !== topicId) continue;
     for (const page of pages.keys())
       if (records.push(handledRecord(source, page, 0n)) >= DELETIONS_PER_STEP) return answer(command, 'more', records);
@@ -137,12 +137,12 @@ export function forget(state: QueueState, command: CommandOf<'forget'>): Step<An
   return answer(command, 'done', records);
 }
 
-function sourceIn(key: string): Source {
+function parseSourceKey(key: string): Source {
   const [topicId = '', shard] = key.split(SEPARATOR);
   return { topicId, shard: Number(shard) };
 }
 
-function deletion(window: QueueWindow): StateRecord[] {
+function deletionRecords(window: QueueWindow): StateRecord[] {
   // a dispatcher's window may be too large for one step
   for (const { offset } of window.entries().slice(0, WINDOW_SIZE)) window.remove(offset);
   if (window.size > 0) return window.changes();

@@ -10,7 +10,10 @@ import { answer } from './manage.ts';
 import type { QueueState } from './queue-state.ts';
 import { topicRecord } from './records.ts';
 
-/** What the previous epoch left becomes stale once the new one delivers messages, so it is returned only once. */
+/**
+ * Starts a new dispatcher epoch. The offsets saved by the previous dispatcher become stale once the new one delivers
+ * messages, so they are returned only once.
+ */
 export function takeTurn(state: QueueState, command: CommandOf<'takeTurn'>): Step<Answer> {
   const { queue: id, topicId } = command;
   const queue = state.queues.get(id);
@@ -21,7 +24,7 @@ export function takeTurn(state: QueueState, command: CommandOf<'takeTurn'>): Ste
   return answer(command, { ...before, number }, [topicRecord(id, topicId, starts, { number })]);
 }
 
-/** Has no effect if another dispatcher has started meanwhile. */
+/** Ends a dispatcher epoch. Has no effect if another dispatcher has started meanwhile. */
 export function endTurn(state: QueueState, command: CommandOf<'endTurn'>): Step<Answer> {
   const { queue: id, topicId, turn } = command;
   const queue = state.queues.get(id);

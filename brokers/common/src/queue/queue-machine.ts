@@ -124,7 +124,7 @@ function handle(state: QueueState, command: QueueCommand, now: number, env: Queu
       );
     }
     case 'handle':
-      return handleLetter(state, command, env);
+      return handleDeadLetter(state, command, env);
     case 'alter':
       return alter(state, command);
     case 'begin':
@@ -166,7 +166,7 @@ function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, 
   const find = (): QueueWindow | undefined => state.queues.get(command.queue)?.find(command);
   const window = find();
   if (window?.get(offset)?.state !== 'dying' || window.publishing.has(offset)) return answer(command, false);
-  const buried = (at: number): Step<Answer> => {
+  const onWritten = (at: number): Step<Answer> => {
     window.publishing.delete(offset);
     // the queue may have been deleted meanwhile
     if (find() !== window) return answer(command, true);
@@ -174,9 +174,9 @@ function deadLetter(state: QueueState, command: CommandOf<'bury'>, now: number, 
     window.deadLetterAt = Math.min(window.deadLetterAt, at);
     return answer(command, true, window.changes());
   };
-  if (letter === undefined) return buried(now);
+  if (letter === undefined) return onWritten(now);
   window.publishing.add(offset);
-  return publish([letter], env, buried, (error) => {
+  return publish([letter], env, onWritten, (error) => {
     window.publishing.delete(offset);
     if (find() === window) state.touch(window);
     return answer(command, error);
@@ -208,7 +208,7 @@ function forward(state: QueueState, command: CommandOf<'forward'>, env: QueueEnv
   });
 }
 
-function handleLetter(state: QueueState, command: CommandOf<'handle'>, env: QueueEnvironment): Step<Answer> {
+function handleDeadLetter(state: QueueState, command: CommandOf<'handle'>, env: QueueEnvironment): Step<Answer> {
   const { topicId, shard, offset, letter, logStart } = command;
   const pages = (): ReadonlyMap<number, bigint> => state.handled.get(keyOf(topicId, shard)) ?? new Map();
   const page = Math.floor(offset / HANDLED_PAGE);

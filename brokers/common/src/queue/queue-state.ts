@@ -18,9 +18,9 @@ export interface Member {
 
 export class Queue {
   readonly id: string;
-  /** Undefined for a queue that only counts failed deliveries. */
+  /** The settings that were set explicitly for this queue. Undefined for a queue that only counts failed deliveries. */
   own: Partial<QueueSettings> | undefined;
-  /** By topic id. */
+  /** The start offset in each shard, by topic id. */
   readonly starts: Map<string, readonly number[]> = new Map();
   readonly turns: Map<string, DispatcherEpoch> = new Map();
   readonly windows: Map<string, QueueWindow> = new Map();

@@ -41,8 +41,8 @@ const RESUME_TIMEOUT_MS = 15_000;
 /** Concurrent lookups of a shard's end offset. */
 const MAX_CONCURRENT_LOOKUPS = 16;
 /**
- * All consumers share one call counter. Golden-ratio steps reach every shard even for a consumer that makes every
- * second or tenth call.
+ * Used to pick the first shard to read. All consumers share one call counter, and golden-ratio steps reach every shard
+ * even for a consumer that makes only every second or tenth call.
  */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 
@@ -186,7 +186,7 @@ export class Queues {
   async alter(name: string, changes: QueueChanges): Promise<QueueSettings> {
     checkQueueChanges(changes);
     const answer = await this.#ask(queueId(name), 'alter', { changes });
-    if (answer === 'full') throw tooMany();
+    if (answer === 'full') throw tooManyQueues();
     return answer;
   }
 
@@ -211,7 +211,7 @@ export class Queues {
     return { ...details, positions: details.positions.filter((source) => this.shardAt(source) !== undefined) };
   }
 
-  /** `here`: only the queues that this node coordinates. */
+  /** Lists the queues. With `here`, lists only those that this node coordinates. */
   async list(which: 'all' | 'here'): Promise<QueueSummary[]> {
     const { storage } = this.#options;
     const topic = storage.topic('__queues');
@@ -229,7 +229,7 @@ export class Queues {
   /** Continues at this offset, and discards the state of unfinished messages. @throws QUEUE_ACTIVE, QUEUES_TOO_MANY */
   async reset(name: string, shard: Shard, offset: number): Promise<void> {
     await this.begin(name, [shard.topic]);
-    refuse(name, await this.#ask(queueId(name), 'reset', { ...sourceOf(shard), offset }));
+    throwIfRefused(name, await this.#ask(queueId(name), 'reset', { ...sourceOf(shard), offset }));
   }
 
   /** Deletes the queue, or its state for one topic. @throws QUEUE_UNKNOWN, QUEUE_ACTIVE */
@@ -237,12 +237,13 @@ export class Queues {
     const queue = queueId(name);
     let answer: 'done' | 'more' | 'active' | 'unknown' = this.#host.isUsed ? 'more' : 'unknown';
     while (answer === 'more') answer = await this.#ask(queue, 'delete', { topicId: topic?.id });
-    refuse(name, answer);
+    throwIfRefused(name, answer);
   }
 
   /**
-   * Removes the positions and marks of deleted topics from the shards that this node coordinates.
-   * @returns how many it found
+   * Removes the state of deleted topics (queue positions and handled dead letters) from the shards that this node
+   * coordinates.
+   * @returns the number of deleted topics found
    */
   async cleanUp(): Promise<number> {
     const { storage } = this.#options;
@@ -294,7 +295,7 @@ export class Queues {
     if (defaults !== undefined && outlook.settings.deadLetterTopic === undefined) {
       const own = (await this.#ask(queue, 'describe', {}))?.own ?? {};
       const changes = Object.fromEntries(Object.entries(defaults).filter(([name]) => !(name in own)));
-      if ((await this.#ask(queue, 'alter', { changes })) === 'full') throw tooMany();
+      if ((await this.#ask(queue, 'alter', { changes })) === 'full') throw tooManyQueues();
       return await this.#status(queue, shards);
     }
     const unread = new Map(
@@ -305,12 +306,12 @@ export class Queues {
       outlook.settings.from === 'earliest' ? 0 : (await shard.offsets()).lastStable;
     for (const topic of unread.values()) {
       const starts = await new Pace(clock).map(storage.shards(topic), startOf, MAX_CONCURRENT_LOOKUPS);
-      if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooMany();
+      if ((await this.#ask(queue, 'begin', { topicId: topic.id, starts })) === 'full') throw tooManyQueues();
     }
     return await this.#ask(queue, 'look', { sources });
   }
 
-  /** Scheduled on first use, so that a node without queues has no timer for them. */
+  /** Starts the cleanup loop. Called on first use, so that a node without queues runs no timer for them. */
   #scheduleCleanup(): void {
     if (this.#refCount > 0) this.#cleanup.start();
   }
@@ -357,13 +358,13 @@ function digest(text: string): string {
   return createHash('sha256').update(text).digest('base64url').slice(0, 12);
 }
 
-function refuse(name: string, answer: 'done' | 'active' | 'unknown'): void {
+function throwIfRefused(name: string, answer: 'done' | 'active' | 'unknown'): void {
   if (answer === 'unknown') throw unknownQueue(name);
   if (answer === 'active')
     throw new RobustError('QUEUE_ACTIVE', `the queue ${name} has members`, { hint: 'Stop its consumers first' });
 }
 
-function tooMany(): RobustError {
+function tooManyQueues(): RobustError {
   return new RobustError('QUEUES_TOO_MANY', 'the limit on the number of queues is reached', {
     hint: 'Delete unused queues: robust-server queue delete NAME',
   });

@@ -61,9 +61,9 @@ export interface ReceiveOptions {
 
 export interface Received {
   readonly shard: Shard;
-  /** Ascending. */
+  /** In ascending offset order. */
   readonly messages: readonly { readonly record: StoredRecord; readonly deliveries: number }[];
-  /** The batches that hold them, as they are stored. */
+  /** The stored batches that contain the messages. */
   readonly batches: readonly Uint8Array[];
 }
 

@@ -13,7 +13,7 @@ export interface QueueSettings {
   readonly deadLetterTopic?: string;
 }
 
-/** `null` resets. */
+/** Changes to a queue's settings. `null` resets a setting to its default. */
 export type QueueChanges = { readonly [Name in keyof QueueSettings]?: QueueSettings[Name] | null };
 
 /** The defaults of Kafka's share groups. */
@@ -23,7 +23,9 @@ export const DEFAULT_MAX_DELIVERIES = 5;
 export const MAX_VISIBILITY_MS: number = 12 * 3_600_000;
 /** Kafka's protocol encodes the delivery count in 16 bits. */
 export const MAX_DELIVERIES = 32_767;
-/** The name is part of each key, and a step may write a window's 2,000 records. */
+/**
+ * Names are limited because the name is part of each record's key, and one step may write 2,000 records for a window.
+ */
 export const MAX_QUEUE_NAME_BYTES = 249;
 
 /** @throws QUEUE_INVALID */
@@ -36,18 +38,18 @@ export function checkQueueName(name: string): void {
 
 /** @throws QUEUE_INVALID */
 export function checkQueueChanges({ visibilityMs, maxDeliveries, order, from }: QueueChanges): void {
-  between('visibilityMs', visibilityMs, 100, MAX_VISIBILITY_MS);
-  between('maxDeliveries', maxDeliveries, 1, MAX_DELIVERIES);
-  oneOf('order', order, ['none', 'key']);
-  oneOf('from', from, ['latest', 'earliest']);
+  checkRange('visibilityMs', visibilityMs, 100, MAX_VISIBILITY_MS);
+  checkRange('maxDeliveries', maxDeliveries, 1, MAX_DELIVERIES);
+  checkOneOf('order', order, ['none', 'key']);
+  checkOneOf('from', from, ['latest', 'earliest']);
 }
 
-function between(name: string, value: number | null | undefined, low: number, high: number): void {
+function checkRange(name: string, value: number | null | undefined, low: number, high: number): void {
   if (value === null || value === undefined || (Number.isInteger(value) && value >= low && value <= high)) return;
   throw new RobustError('QUEUE_INVALID', `${name} must be a whole number from ${low} to ${high}`);
 }
 
-function oneOf(name: string, value: string | null | undefined, values: readonly string[]): void {
+function checkOneOf(name: string, value: string | null | undefined, values: readonly string[]): void {
   if (value === null || value === undefined || values.includes(value)) return;
   throw new RobustError('QUEUE_INVALID', `${name} must be ${values.join(' or ')}`);
 }

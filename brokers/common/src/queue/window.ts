@@ -38,11 +38,11 @@ export interface Entry {
 export interface DeliverableRange {
   readonly from: number;
   readonly to: number;
-  /** Ascending. */
+  /** In ascending offset order. */
   readonly messages: readonly { readonly offset: number; readonly key?: number; readonly isExpired?: boolean }[];
 }
 
-export interface TakeTerms {
+export interface TakeOptions {
   readonly consumer: string;
   readonly max: number;
   readonly until: number;
@@ -102,7 +102,7 @@ export class Window {
     return this.#entries.get(offset);
   }
 
-  /** Ascending. */
+  /** Returns the entries in ascending offset order. */
   entries(state?: Entry['state']): Entry[] {
     const found: Entry[] = [];
     for (const entry of this.#entries.values()) if (state === undefined || entry.state === state) found.push(entry);
@@ -132,7 +132,7 @@ export class Window {
   /** Assigns the range's available messages to the consumer, oldest first. */
   take(
     { from, to, messages }: DeliverableRange,
-    terms: TakeTerms,
+    terms: TakeOptions,
   ): { readonly taken: readonly Taken[]; readonly expired: number } {
     const byOffset = new Map(messages.map((message) => [message.offset, message]));
     let expired = 0;
@@ -143,13 +143,13 @@ export class Window {
       if (message === undefined || message.isExpired === true) this.remove(offset);
     }
     const taken: Taken[] = [];
-    const hand = (entry: Entry): void => {
+    const assign = (entry: Entry): void => {
       const deliveries = entry.deliveries + 1;
       const isLast = deliveries >= terms.maxDeliveries || undefined;
       this.#put({ ...entry, state: 'taken', deliveries, until: terms.until, consumer: terms.consumer, isLast });
       taken.push({ offset: entry.offset, deliveries });
     };
-    for (const entry of this.#deliverable()) if (taken.length < terms.max && byOffset.has(entry.offset)) hand(entry);
+    for (const entry of this.#deliverable()) if (taken.length < terms.max && byOffset.has(entry.offset)) assign(entry);
     // the window was rewound after this range was read
     if (from > this.next) return { taken, expired };
     const busy = new Set<number | undefined>([...this.#entries.values()].map(({ key }) => key));
@@ -161,7 +161,7 @@ export class Window {
       if (isExpired === true) expired++;
       else if (key !== undefined && busy.has(key)) this.#put(entry);
       else {
-        hand(entry);
+        assign(entry);
         busy.add(key);
       }
     }
@@ -170,7 +170,8 @@ export class Window {
   }
 
   /**
-   * `until`: the new deadline of a renewal, or the end of the delay after a release.
+   * Applies the consumer's outcome to a message. `until` is the new deadline of a renewal, or the end of the delay
+   * after a release.
    * @returns false if the consumer does not hold the message
    */
   settle(consumer: string, offset: number, outcome: Outcome, until?: number): boolean {
@@ -250,7 +251,7 @@ export class Window {
     if (this.#entries.delete(offset)) this.changedPages.add(Math.floor(offset / PAGE));
   }
 
-  /** Those that are available and the oldest of their key. */
+  /** Yields the available entries that have no older entry with the same key. */
   *#deliverable(): Generator<Entry> {
     const busy = new Set<number>();
     for (const entry of this.entries()) {

@@ -2,10 +2,10 @@ import { isUtf8 } from 'node:buffer';
 import { PayloadMismatch } from './format.ts';
 
 /** Steps through a binary payload without building its values. Each method throws {@link PayloadMismatch}. */
-export class Bytes {
+export class PayloadReader {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** The low bit of the last varint, which a large number loses. */
+  /** The low bit of the last varint. It is kept separately because values above 2^53 lose it. */
   #isOdd = false;
 
   constructor(bytes: Uint8Array) {

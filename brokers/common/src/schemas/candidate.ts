@@ -21,7 +21,7 @@ export interface CandidateContext {
   readonly client: SchemaClient | undefined;
 }
 
-/** Keys of schemas without an id count down from 0. */
+/** The last worker key given to a schema that has no id yet. These keys are negative, so they never clash with ids. */
 let lastKey = 0;
 
 /** A validated schema that a client has sent. */
@@ -53,7 +53,7 @@ export class Candidate {
     if (schema.trim() === '') throw schemaInvalid('it is empty');
     if (Buffer.byteLength(JSON.stringify([schema, given.references])) > SCHEMA_LIMITS.schemaBytes)
       throw schemaInvalid(`it has more than ${SCHEMA_LIMITS.schemaBytes} bytes; split it with references`);
-    const references = given.references.map((reference) => pinned(reference, catalog));
+    const references = given.references.map((reference) => resolveReference(reference, catalog));
     const source = catalog.sourceOf({ type, schema, references });
     const referencedIds = references.map((reference) => liveIdOf(reference, catalog));
     const keyed = { key: --lastKey, source: () => source };
@@ -73,22 +73,25 @@ export class Candidate {
     return this.content.references.every((one, at) => liveIdOf(one, this.#catalog) === this.#referencedIds[at]);
   }
 
-  /** Finds the version that equals this schema. With `normalize`, also one that is written differently. */
-  among(versions: readonly SubjectVersion[], normalize: boolean): SubjectVersion | undefined {
+  /**
+   * Finds the version that equals this schema. With `normalize`, a version that differs only in formatting also
+   * matches.
+   */
+  findEqualVersion(versions: readonly SubjectVersion[], normalize: boolean): SubjectVersion | undefined {
     const { type, schema, guid, normal } = this.content;
-    const isAlike = (other: StoredSchema): boolean =>
+    const isEquivalent = (other: StoredSchema): boolean =>
       other.normal === normal &&
       // a descriptor and a text can be compared only in normalized form
       (normalize || (type === 'PROTOBUF' && isSerialized(schema) !== isSerialized(other.schema)));
     return (
       versions.findLast(({ id }) => this.#catalog.find(id)?.guid === guid) ??
-      versions.findLast(({ id }) => isAlike(this.#catalog.schema(id)))
+      versions.findLast(({ id }) => isEquivalent(this.#catalog.schema(id)))
     );
   }
 
   /**
-   * A transitive rule checks all versions, and any other only the latest. Returns the conflicts with the newest version
-   * that has any.
+   * Checks compatibility with all versions under a transitive rule, and otherwise only with the latest. Returns the
+   * conflicts with the newest version that has any.
    */
   async conflicts(versions: readonly SubjectVersion[], rule: Compatibility): Promise<string[]> {
     if (rule === 'NONE') return [];
@@ -131,7 +134,7 @@ function liveIdOf({ subject, version }: SchemaReference, catalog: SchemaCatalog)
   return found?.deleted === true ? undefined : found?.id;
 }
 
-function pinned({ name, subject, version }: SchemaReference, catalog: SchemaCatalog): SchemaReference {
+function resolveReference({ name, subject, version }: SchemaReference, catalog: SchemaCatalog): SchemaReference {
   try {
     return { name, subject, version: catalog.version(subject, version === -1 ? 'latest' : version).version };
   } catch {

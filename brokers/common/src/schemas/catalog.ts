@@ -33,7 +33,7 @@ export class SchemaCatalog {
     return this.#store.names.slice();
   }
 
-  /** Sorted. */
+  /** The sorted names of the subjects that have a version. */
   subjects(scope: Scope = {}): string[] {
     return this.#store.names.filter((name) => this.has(name, scope));
   }
@@ -67,7 +67,7 @@ export class SchemaCatalog {
     return found?.version === version ? found : undefined;
   }
 
-  /** By id or guid. */
+  /** Finds a schema by id or guid. */
   find(id: number | string): StoredSchema | undefined {
     return typeof id === 'number' ? this.#store.schemas.get(id) : this.#store.withGuid(id);
   }

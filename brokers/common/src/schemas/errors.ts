@@ -18,6 +18,6 @@ export function schemaInvalid(why: string): RobustError {
   return new RobustError('SCHEMA_INVALID', `the schema is invalid: ${why}`);
 }
 
-export function beyondLimit(what: string): RobustError {
+export function limitExceeded(what: string): RobustError {
   return new RobustError('SCHEMA_LIMIT', what, { hint: 'Permanently delete schemas that are no longer used' });
 }

@@ -12,16 +12,19 @@ export interface Source {
 export interface Format<Compiled> {
   /** @throws if the schema is invalid */
   compile(source: Source): Compiled;
-  /** `exact` omits only white space and comments; `normal` omits everything that makes no difference to readers. */
+  /**
+   * Returns two canonical forms of the schema: `exact` omits only white space and comments, and `normal` omits
+   * everything that makes no difference to readers.
+   */
   forms(schema: Compiled): Forms;
   /**
    * Why the payload does not match the schema. `isFramed`: it was preceded by a schema id. May throw
    * {@link PayloadMismatch} instead.
    */
-  misfit(schema: Compiled, payload: Uint8Array, isFramed: boolean): string | undefined;
+  findMismatch(schema: Compiled, payload: Uint8Array, isFramed: boolean): string | undefined;
   /** Why the reader's schema cannot read everything written with the writer's. Empty if they are compatible. */
   conflicts(schemas: { readonly reader: Compiled; readonly writer: Compiled }): string[];
-  /** For a schema type that has two notations. */
+  /** Converts the schema to the given notation. Only for a schema type that has two notations. */
   render?(schema: Compiled, as: Notation): string;
 }
 

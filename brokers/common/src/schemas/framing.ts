@@ -10,7 +10,7 @@ import type { CheckedRecord } from '@robustmq/core';
 export type Side = 'key' | 'value';
 
 export interface Frame {
-  /** A string is a guid. */
+  /** The schema's numeric id, or its guid as a string. */
   readonly id: number | string;
   readonly body: Uint8Array;
 }

@@ -6,7 +6,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { Forms, Notation, Source } from './format.ts';
 
 export type Job =
-  /** Returns digests. */
+  /** Returns the digests of the schema's exact and normal forms. */
   | { readonly kind: 'forms'; readonly key: number }
   | { readonly kind: 'render'; readonly key: number; readonly as: Notation }
   | { readonly kind: 'conflicts'; readonly reader: number; readonly writer: number }
@@ -44,7 +44,7 @@ export type Request =
   | JobRequest
   /** The source of the schema that the worker `needs`. */
   | { readonly source: Source | undefined }
-  /** The client whose waiting jobs are to be returned. */
+  /** Asks the worker to hand back this client's waiting jobs without running them. */
   | { readonly recall: string };
 
 export type Answer = { readonly id: number } & (

@@ -34,7 +34,7 @@ interface Interpretation {
 
 const SIDES: readonly Side[] = ['key', 'value'];
 /** Limits of one job. A single payload may be larger. */
-const JOB = { bytes: 1_048_576, payloads: 1000 };
+const JOB_LIMITS = { bytes: 1_048_576, payloads: 1000 };
 
 /** Validates records against the subjects configured for their topic. */
 export class RecordCheck {
@@ -72,11 +72,11 @@ export class RecordCheck {
     records: readonly CheckedRecord[],
     client?: SchemaClient,
   ): Promise<SchemaViolation[]> {
-    if (records.length <= JOB.payloads) return await this.#mismatchesOfSlice(topic, records, client);
+    if (records.length <= JOB_LIMITS.payloads) return await this.#mismatchesOfSlice(topic, records, client);
     const pace = new Pace(this.#clock);
     const misfits: SchemaViolation[] = [];
-    for (let first = 0; first < records.length; first += JOB.payloads) {
-      const found = await this.#mismatchesOfSlice(topic, records.slice(first, first + JOB.payloads), client);
+    for (let first = 0; first < records.length; first += JOB_LIMITS.payloads) {
+      const found = await this.#mismatchesOfSlice(topic, records.slice(first, first + JOB_LIMITS.payloads), client);
       for (const { index, reason } of found) misfits.push({ index: first + index, reason });
       await pace.turn();
     }
@@ -95,7 +95,7 @@ export class RecordCheck {
       if (subject === undefined) continue;
       // a missing key or a tombstone is not checked
       for (const [index, { [side]: payload, headers }] of records.entries())
-        if (payload) parts.push({ index, side, ...this.#readingsOf(topic, subject, payload, side, headers) });
+        if (payload) parts.push({ index, side, ...this.#interpretationsOf(topic, subject, payload, side, headers) });
     }
     while (parts.length > 0) {
       for (const { index, side, readings, reason } of parts)
@@ -113,27 +113,31 @@ export class RecordCheck {
     return [...reasons].map(([index, reason]) => ({ index, reason })).toSorted((a, b) => a.index - b.index);
   }
 
-  #readingsOf(
+  #interpretationsOf(
     { settings: { schemaFraming = 'any' } }: Topic,
     subject: string,
     payload: Uint8Array,
     side: Side,
     headers: CheckedRecord['headers'],
   ): Pick<Part, 'readings' | 'reason'> {
-    const { versions, latest } = this.#liveOf(subject);
-    const readingOf = (schema: StoredSchema | undefined, bytes: Uint8Array, isFramed: boolean): Interpretation[] => {
+    const { versions, latest } = this.#liveVersionsOf(subject);
+    const interpretationOf = (
+      schema: StoredSchema | undefined,
+      bytes: Uint8Array,
+      isFramed: boolean,
+    ): Interpretation[] => {
       const version = schema && versions.get(schema.id);
       return schema === undefined || version === undefined ? [] : [{ schema, bytes, isFramed, subject, version }];
     };
-    const plain = readingOf(this.#catalog.find(latest), payload, false);
+    const plain = interpretationOf(this.#catalog.find(latest), payload, false);
     if (plain.length === 0) return { readings: [], reason: `must fit subject ${subject}, which has no schema` };
     const frame = schemaFraming === 'plain' ? undefined : frameOf(payload, side, headers);
     if (frame === undefined)
       return schemaFraming === 'confluent'
         ? { readings: [], reason: 'does not begin with a schema id' }
         : { readings: plain, reason: undefined };
-    const framed = readingOf(this.#catalog.find(frame.id), frame.body, true);
-    // only Avro can begin with the same bytes by chance
+    const framed = interpretationOf(this.#catalog.find(frame.id), frame.body, true);
+    // only a plain Avro payload can begin with bytes that happen to look like a schema id
     const mayBePlain =
       schemaFraming === 'any' && plain[0]?.schema.type === 'AVRO' && frame.body.buffer === payload.buffer;
     return {
@@ -142,7 +146,7 @@ export class RecordCheck {
     };
   }
 
-  #liveOf(name: string): { readonly versions: Map<number, number>; readonly latest: number } {
+  #liveVersionsOf(name: string): { readonly versions: Map<number, number>; readonly latest: number } {
     const subject = this.#store.subjects.get(name) ?? { name, versions: [] };
     let live = this.#live.get(subject);
     if (live === undefined) {
@@ -167,7 +171,7 @@ export class RecordCheck {
       return await this.#thread.run(
         { kind: 'check', bytes, payloads },
         schemas.map((schema) => this.#catalog.keyed(schema)),
-        SCHEMA_LIMITS.checkMs * Math.max(1, Math.ceil(bytes.length / JOB.bytes)),
+        SCHEMA_LIMITS.checkMs * Math.max(1, Math.ceil(bytes.length / JOB_LIMITS.bytes)),
         client,
       );
     } catch (error) {
@@ -181,7 +185,7 @@ function* jobsOf(readings: readonly Interpretation[]): Generator<readonly Interp
   let from = 0;
   let bytes = 0;
   for (const [at, reading] of readings.entries()) {
-    if (at > from && (bytes + reading.bytes.length > JOB.bytes || at - from === JOB.payloads)) {
+    if (at > from && (bytes + reading.bytes.length > JOB_LIMITS.bytes || at - from === JOB_LIMITS.payloads)) {
       yield readings.slice(from, at);
       [from, bytes] = [at, 0];
     }

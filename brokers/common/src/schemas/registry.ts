@@ -3,7 +3,7 @@ import { Backoff } from '@robustmq/core/internal';
 import { Semaphore } from '../access/semaphore.ts';
 import { Candidate } from './candidate.ts';
 import { SchemaCatalog, type Scope, versionsIn } from './catalog.ts';
-import { beyondLimit, schemaInvalid, schemaUnknown } from './errors.ts';
+import { limitExceeded, schemaInvalid, schemaUnknown } from './errors.ts';
 import type { Notation } from './format.ts';
 import { isSerialized } from './protobuf/is-serialized.ts';
 import { RecordCheck } from './record-check.ts';
@@ -63,7 +63,7 @@ export class SchemaRegistry {
     this.#options = options;
     this.#store = store;
     this.#catalog = new SchemaCatalog(store);
-    // most of what it compiles is used once
+    // keep only four schemas compiled, because this thread uses most of them only once
     this.#thread = new SchemaThread(options.clock, 4);
     this.records = new RecordCheck(store, this.#catalog, options.clock);
   }
@@ -110,7 +110,7 @@ export class SchemaRegistry {
   async lookUp(name: string, schema: Schema, scope: Scope = {}, client?: SchemaClient): Promise<SubjectVersion> {
     const catalog = await this.catalog();
     catalog.versions(name, scope);
-    const found = (await this.#candidate(schema, client)).among(catalog.versions(name, scope), true);
+    const found = (await this.#candidate(schema, client)).findEqualVersion(catalog.versions(name, scope), true);
     if (found === undefined) throw schemaUnknown(`no version of ${name} matches this schema`);
     return found;
   }
@@ -133,12 +133,12 @@ export class SchemaRegistry {
     const deleted: number[] = [];
     for (let isDone = false; !isDone; ) {
       const step = await this.#change(() => {
-        const toDelete = this.#deletable(name, which, isPermanent);
-        this.#refuseReadOnly(name);
+        const toDelete = this.#versionsToDelete(name, which, isPermanent);
+        this.#requireWritable(name);
         // the newest first: they may refer to older ones
         const now = isPermanent ? toDelete.slice(-MAX_REMOVED_PER_COMMIT) : toDelete;
         const result = { versions: now.map(({ version }) => version), isLast: now.length === toDelete.length };
-        return { result, change: this.#without(this.#subject(name), new Set(now), isPermanent) };
+        return { result, change: this.#planDeletion(this.#subject(name), new Set(now), isPermanent) };
       });
       deleted.unshift(...step.versions);
       isDone = step.isLast;
@@ -157,7 +157,7 @@ export class SchemaRegistry {
    */
   configure(name: string | undefined, settings: SettingsChange): Promise<void> {
     return this.#change(() => {
-      if (!('mode' in settings)) this.#refuseReadOnly(name);
+      if (!('mode' in settings)) this.#requireWritable(name);
       const change =
         name === undefined
           ? { head: withSettings(this.#store.head, settings) }
@@ -195,12 +195,15 @@ export class SchemaRegistry {
     const before = this.#store.subjects.get(name);
     const subject = this.#subject(name);
     const rule = catalog.compatibility(name);
-    const same = candidate.among(versionsIn(subject), options.normalize === true || catalog.normalizes(name) === true);
+    const same = candidate.findEqualVersion(
+      versionsIn(subject),
+      options.normalize === true || catalog.normalizes(name) === true,
+    );
     if (same !== undefined) return same;
     await options.beforeAdding?.();
-    this.#refuseReadOnly(name);
+    this.#requireWritable(name);
     if (subject.versions.length >= SCHEMA_LIMITS.versions)
-      throw beyondLimit(`subject ${name} has ${SCHEMA_LIMITS.versions} versions`);
+      throw limitExceeded(`subject ${name} has ${SCHEMA_LIMITS.versions} versions`);
     const conflicts = await candidate.conflicts(subject.versions, rule);
     if (conflicts.length > 0)
       throw new RobustError('SCHEMA_INCOMPATIBLE', `subject ${name} is ${rule}, and ${conflicts.join('; ')}`, {
@@ -208,17 +211,17 @@ export class SchemaRegistry {
       });
     return await this.#change<SubjectVersion | undefined>(() => {
       const isUnchanged = this.#store.subjects.get(name) === before && catalog.compatibility(name) === rule;
-      return isUnchanged && candidate.isCurrent ? this.#adding(name, candidate) : { result: undefined };
+      return isUnchanged && candidate.isCurrent ? this.#planAddition(name, candidate) : { result: undefined };
     });
   }
 
-  #adding(name: string, { content }: Candidate): Decision<SubjectVersion> {
-    this.#refuseReadOnly(name);
+  #planAddition(name: string, { content }: Candidate): Decision<SubjectVersion> {
+    this.#requireWritable(name);
     const subject = this.#subject(name);
     const { head, bytes } = this.#store;
     const known = this.#store.withGuid(content.guid);
     if (known === undefined && bytes + content.schema.length > SCHEMA_LIMITS.totalBytes)
-      throw beyondLimit(`all schemas together may take ${SCHEMA_LIMITS.totalBytes} bytes`);
+      throw limitExceeded(`the total size of all schemas would exceed the limit of ${SCHEMA_LIMITS.totalBytes} bytes`);
     const id = known?.id ?? head.lastId + 1;
     const result = { version: (subject.versions.at(-1)?.version ?? 0) + 1, id };
     const added = known === undefined && { head: { ...head, lastId: id }, add: { id, ...content } };
@@ -251,11 +254,11 @@ export class SchemaRegistry {
         hint: `Use 1 to ${SCHEMA_LIMITS.subjectLength} printable characters`,
       });
     if (this.#store.subjects.size >= SCHEMA_LIMITS.subjects)
-      throw beyondLimit(`there are ${SCHEMA_LIMITS.subjects} subjects`);
+      throw limitExceeded(`the limit of ${SCHEMA_LIMITS.subjects} subjects is reached`);
     return { name, versions: [] };
   }
 
-  #refuseReadOnly(name: string | undefined): void {
+  #requireWritable(name: string | undefined): void {
     if (this.#catalog.mode(name) === 'READWRITE') return;
     throw new RobustError(
       'SUBJECT_READ_ONLY',
@@ -266,7 +269,7 @@ export class SchemaRegistry {
     );
   }
 
-  #deletable(name: string, which: number | 'latest' | 'all', isPermanent: boolean): readonly SubjectVersion[] {
+  #versionsToDelete(name: string, which: number | 'latest' | 'all', isPermanent: boolean): readonly SubjectVersion[] {
     const catalog = this.#catalog;
     const scope = { deleted: isPermanent || which !== 'latest' };
     const named = which === 'all' ? catalog.versions(name, scope) : [catalog.version(name, which, scope)];
@@ -277,11 +280,11 @@ export class SchemaRegistry {
     if (!isPermanent && live.length === 0) throw new RobustError('SCHEMA_DELETED', `${what} is already deleted`);
     const toDelete = isPermanent ? named : live;
     const numbers = toDelete.map(({ version }) => version);
-    // referrers that are deleted together with them do not count; soft-deleted schemas can still be read, so they still
-    // need their references
-    const going = new Set(toDelete);
-    const staying = new Set(
-      catalog.versions(name, { deleted: isPermanent }).flatMap((one) => (going.has(one) ? [] : one.id)),
+    // Referrers that are deleted together with these versions do not count. Soft-deleted schemas can still be read, so
+    // they still need their references.
+    const deleting = new Set(toDelete);
+    const remainingIds = new Set(
+      catalog.versions(name, { deleted: isPermanent }).flatMap((one) => (deleting.has(one) ? [] : one.id)),
     );
     const isUsedElsewhere = (id: number): boolean =>
       [...catalog.subjectsWith(id)].some(
@@ -289,15 +292,15 @@ export class SchemaRegistry {
       );
     const referrer = catalog
       .referrers(name, numbers, { deleted: isPermanent })
-      .find((id) => staying.has(id) || isUsedElsewhere(id));
+      .find((id) => remainingIds.has(id) || isUsedElsewhere(id));
     if (referrer !== undefined)
       throw new RobustError('SCHEMA_REFERENCED', `the schema with id ${referrer} refers to ${what}`, {
-        hint: 'Delete that one first',
+        hint: 'Delete the referring schema first',
       });
     return toDelete;
   }
 
-  #without(subject: Subject, toDelete: ReadonlySet<SubjectVersion>, isPermanent: boolean): Change {
+  #planDeletion(subject: Subject, toDelete: ReadonlySet<SubjectVersion>, isPermanent: boolean): Change {
     if (!isPermanent) {
       const versions = subject.versions.map((one) => (toDelete.has(one) ? { ...one, deleted: true as const } : one));
       return { subject: { ...subject, versions } };

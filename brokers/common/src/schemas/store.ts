@@ -24,7 +24,7 @@ export interface StoreOptions {
   readonly logger: Logger;
 }
 
-/** Its settings are the defaults for subjects without their own. */
+/** The registry's head row. Its settings are the defaults for subjects without their own. */
 export interface Head extends SubjectSettings {
   readonly lastId: number;
 }
@@ -43,7 +43,7 @@ export const MAX_REMOVED_PER_COMMIT = 100;
 type Row = { readonly head: Head } | { readonly schema: StoredSchema } | { readonly subject: Subject };
 
 const PREFIX = 'schema/';
-/** Sorts first: a listing has no row that is older than the head it saw. */
+/** This key sorts first, so no row in a listing is older than the head row in that listing. */
 const HEAD = 'head';
 const CATCH_UP_TIMEOUT_MS = 10_000;
 
@@ -59,7 +59,7 @@ export class SchemaStore {
   readonly #schemas = new Map<number, StoredSchema>();
   readonly #byGuid = new Map<string, StoredSchema>();
   readonly #subjects = new Map<string, Subject>();
-  readonly #holders = new Map<number, Set<string>>();
+  readonly #subjectsById = new Map<number, Set<string>>();
   readonly #referrers = new Map<string, Set<number>>();
   /** Kept sorted once the store is open, so that no listing has to sort. */
   #names: string[] | undefined;
@@ -119,7 +119,7 @@ export class SchemaStore {
 
   /** Subjects with a version that has this id, including soft-deleted versions. */
   subjectsWith(id: number): ReadonlySet<string> {
-    return this.#holders.get(id) ?? new Set();
+    return this.#subjectsById.get(id) ?? new Set();
   }
 
   /** @deprecated Use {@link subjectsWith}, which does not copy. */
@@ -192,7 +192,7 @@ export class SchemaStore {
       const { name, versions } = row.subject;
       this.#subjects.set(name, row.subject);
       this.#names?.splice(this.#indexOf(name), 0, name);
-      for (const { id } of versions) addTo(this.#holders, id, name);
+      for (const { id } of versions) addTo(this.#subjectsById, id, name);
     }
   }
 
@@ -208,7 +208,7 @@ export class SchemaStore {
       const { name, versions } = row.subject;
       this.#subjects.delete(name);
       this.#names?.splice(this.#indexOf(name), 1);
-      for (const { id } of versions) deleteFrom(this.#holders, id, name);
+      for (const { id } of versions) deleteFrom(this.#subjectsById, id, name);
     }
   }
 

@@ -33,7 +33,7 @@ export interface WorkerOptions {
   readonly onReturned: (task: Task) => void;
 }
 
-interface Running {
+interface RunningWorker {
   readonly worker: Worker;
   readonly port: MessagePort;
   readonly activity: Int32Array;
@@ -54,9 +54,9 @@ export class SupervisedWorker {
   readonly #options: WorkerOptions;
   readonly #tasks = new Map<number, Task>();
   #lastId = 0;
-  #running: Running | undefined;
+  #running: RunningWorker | undefined;
   #tick: Timer | undefined;
-  /** The activity at the last tick, unless the worker has answered since. */
+  /** The value of `activity` at the last tick. Undefined if the worker has responded since. */
   #lastActivity: number | undefined;
   #unchangedMs = 0;
 
@@ -73,7 +73,7 @@ export class SupervisedWorker {
     port.postMessage({ id, client: task.client, job: task.job } satisfies Request);
   }
 
-  /** Hands the client's tasks that have not started to `onReturned`. */
+  /** Takes back the client's tasks that have not started, and passes them to `onReturned`. */
   recall(client: string): void {
     this.#running?.port.postMessage({ recall: client } satisfies Request);
   }
@@ -84,7 +84,7 @@ export class SupervisedWorker {
     await this.#terminate();
   }
 
-  #start(): Running {
+  #start(): RunningWorker {
     const { port1: port, port2 } = new MessageChannel();
     const activity = new Int32Array(new SharedArrayBuffer(4));
     const workerData: WorkerData = { port: port2, activity, keptSchemas: this.#options.keptSchemas };
@@ -100,12 +100,12 @@ export class SupervisedWorker {
       },
     );
     const running = { worker, port, activity };
-    port.on('message', (answer: Answer) => this.#running === running && this.#answered(answer, port));
+    port.on('message', (answer: Answer) => this.#running === running && this.#onResponse(answer, port));
     worker.on('error', (cause: NodeJS.ErrnoException) => {
       if (this.#running !== running) return;
-      const culprit = this.#tasks.get(Math.abs(Atomics.load(activity, 0)));
-      if (culprit !== undefined && cause.code === 'ERR_WORKER_OUT_OF_MEMORY')
-        return this.#replace(culprit, new JobFailed(`it takes more than ${HEAP_MB} MB of memory`));
+      const failedTask = this.#tasks.get(Math.abs(Atomics.load(activity, 0)));
+      if (failedTask !== undefined && cause.code === 'ERR_WORKER_OUT_OF_MEMORY')
+        return this.#replace(failedTask, new JobFailed(`it takes more than ${HEAP_MB} MB of memory`));
       const details = { cause, outcome: 'none', retryable: true } as const;
       void this.stop(new StorageError('IO_ERROR', `the schema worker thread failed: ${cause.message}`, details));
     });
@@ -114,7 +114,7 @@ export class SupervisedWorker {
     return running;
   }
 
-  #answered(answer: Answer, port: MessagePort): void {
+  #onResponse(answer: Answer, port: MessagePort): void {
     this.#lastActivity = undefined;
     const task = this.#tasks.get(answer.id);
     if ('needs' in answer) {
@@ -128,7 +128,7 @@ export class SupervisedWorker {
     else this.#options.onReturned(task);
   }
 
-  #watch(running: Running): void {
+  #watch(running: RunningWorker): void {
     const activity = Atomics.load(running.activity, 0);
     this.#unchangedMs = activity === this.#lastActivity ? this.#unchangedMs + TICK_MS : 0;
     this.#lastActivity = activity;
@@ -145,13 +145,13 @@ export class SupervisedWorker {
   }
 
   /** Fails the running task and requeues the others, with those of the same client last. */
-  #replace(culprit: Task, error: Error): void {
-    const rest = [...this.#tasks.values()].filter((task) => task !== culprit);
+  #replace(failedTask: Task, error: Error): void {
+    const rest = [...this.#tasks.values()].filter((task) => task !== failedTask);
     void this.#terminate();
-    this.#options.onSlow(culprit.client);
-    culprit.reject(error);
-    for (const task of rest) if (task.client !== culprit.client) this.#options.onReturned(task);
-    for (const task of rest) if (task.client === culprit.client) this.#options.onReturned(task);
+    this.#options.onSlow(failedTask.client);
+    failedTask.reject(error);
+    for (const task of rest) if (task.client !== failedTask.client) this.#options.onReturned(task);
+    for (const task of rest) if (task.client === failedTask.client) this.#options.onReturned(task);
   }
 
   async #terminate(): Promise<void> {

@@ -5,8 +5,8 @@ import { type Keyed, SupervisedWorker, type Task } from './supervised-worker.ts'
 
 /** Beyond this many waiting jobs, only clients with no waiting job are accepted. */
 const MAX_WAITING = 100_000;
-/** How long a client's jobs stay on the second worker after a slow one. */
-const SLOW_MS = 60_000;
+/** How long a client's jobs stay on the second worker after one of them was slow. */
+const SLOW_CLIENT_PENALTY_MS = 60_000;
 const MAX_SLOW_CLIENTS = 10_000;
 
 /**
@@ -26,7 +26,7 @@ export class SchemaThread {
     this.#clock = clock;
     const onSlow = (client: string): void => {
       if (!this.#isSlow(client)) this.#worker.recall(client);
-      lruSet(this.#slowUntil, client, clock.monotonic() + SLOW_MS, MAX_SLOW_CLIENTS);
+      lruSet(this.#slowUntil, client, clock.monotonic() + SLOW_CLIENT_PENALTY_MS, MAX_SLOW_CLIENTS);
     };
     const options = { clock, keptSchemas, onSlow, onReturned: (task: Task) => this.#dispatch(task) };
     this.#worker = new SupervisedWorker(options);
@@ -41,7 +41,7 @@ export class SchemaThread {
     sender?: SchemaClient,
   ): Promise<Results[J['kind']]> {
     const client = clientKey(sender);
-    if (this.#isClosed) throw closed();
+    if (this.#isClosed) throw closedError();
     if (this.#waiting >= MAX_WAITING && this.#waitingByClient.has(client))
       throw new StorageError('BACKPRESSURE', 'too many schema checks are waiting');
     this.#count(client, 1);
@@ -57,7 +57,7 @@ export class SchemaThread {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([this.#worker.stop(closed()), this.#slowWorker.stop(closed())]);
+    await Promise.all([this.#worker.stop(closedError()), this.#slowWorker.stop(closedError())]);
   }
 
   #dispatch(task: Task): void {
@@ -82,6 +82,6 @@ export function clientKey(client: SchemaClient | undefined): string {
   return client === undefined ? '' : `${client.name}\n${client.host ?? ''}`;
 }
 
-function closed(): StorageError {
+function closedError(): StorageError {
   return new StorageError('CLOSED', 'the node is stopping');
 }

@@ -1,6 +1,6 @@
 import type { Topic } from '@robustmq/core';
 
-/** This setting value overrides a schema set by a rule or the defaults. */
+/** The setting value for "no schema". It overrides a schema set by a topic rule or the defaults. */
 const NO_SCHEMA = 'none';
 
 /** The subject that the topic's keys or values must match. */

@@ -6,13 +6,13 @@ import { JobQueue } from './job-queue.ts';
 import type { Answer, Job, JobRequest, Request, Results, WorkerData } from './jobs.ts';
 import type { SchemaType } from './schema.ts';
 
-interface Loaded {
+interface LoadedSchema {
   readonly format: Format<unknown>;
   readonly schema: unknown;
 }
 
 /** `characters`: the length of the source. */
-type Compiled = (Loaded | { readonly error: string }) & { readonly characters: number };
+type CompileResult = (LoadedSchema | { readonly error: string }) & { readonly characters: number };
 
 const FORMATS: Readonly<Record<SchemaType, () => Promise<{ format: Format<unknown> }>>> = {
   AVRO: () => import('./avro/format.ts'),
@@ -21,16 +21,16 @@ const FORMATS: Readonly<Record<SchemaType, () => Promise<{ format: Format<unknow
 };
 
 /** Messages are truncated, because they quote user input. */
-const MESSAGE_LENGTH = 400;
-const CONFLICTS = 10;
+const MAX_MESSAGE_LENGTH = 400;
+const MAX_CONFLICTS = 10;
 /** Limit on the total source length of the schemas that stay compiled. */
-const KEPT_CHARACTERS = 8_388_608;
+const MAX_CACHED_CHARACTERS = 8_388_608;
 
 const { port, activity, keptSchemas }: WorkerData = workerData;
 const queue = new JobQueue<JobRequest>();
 /** Least recently used first. */
-const schemas = new Map<number, Compiled>();
-let keptCharacters = 0;
+const schemas = new Map<number, CompileResult>();
+let cachedCharacters = 0;
 let onJob: (() => void) | undefined;
 let onSource: ((source: Source | undefined) => void) | undefined;
 
@@ -48,7 +48,7 @@ for (;;) {
 
 function receive(request: Request): void {
   if ('source' in request) onSource?.(request.source);
-  else if ('recall' in request) for (const { id } of queue.remove(request.recall)) answer({ id, returned: true });
+  else if ('recall' in request) for (const { id } of queue.remove(request.recall)) respond({ id, returned: true });
   else {
     queue.add(request.client, request);
     onJob?.();
@@ -56,7 +56,7 @@ function receive(request: Request): void {
   }
 }
 
-function answer(message: Answer): void {
+function respond(message: Answer): void {
   Atomics.store(activity, 0, 0);
   port.postMessage(message);
 }
@@ -69,11 +69,11 @@ async function serve({ id, job }: JobRequest): Promise<void> {
   }
   Atomics.store(activity, 0, id);
   try {
-    answer({ id, result: run(job) });
+    respond({ id, result: run(job) });
   } catch (error) {
-    answer({ id, error: messageOf(error) });
+    respond({ id, error: messageOf(error) });
   }
-  if (schemas.size > keptSchemas || keptCharacters > KEPT_CHARACTERS) evict();
+  if (schemas.size > keptSchemas || cachedCharacters > MAX_CACHED_CHARACTERS) evict();
 }
 
 function keysOf(job: Job): Iterable<number> {
@@ -81,15 +81,15 @@ function keysOf(job: Job): Iterable<number> {
   return job.kind === 'conflicts' ? [job.reader, job.writer] : [job.key];
 }
 
-async function compile(id: number, key: number): Promise<Compiled | undefined> {
+async function compile(id: number, key: number): Promise<CompileResult | undefined> {
   const source = await new Promise<Source | undefined>((resolve) => {
     onSource = resolve;
-    answer({ id, needs: key });
+    respond({ id, needs: key });
   });
   if (source === undefined) return undefined;
   const { format } = await FORMATS[source.type]();
   const characters = source.imports.reduce((sum, one) => sum + one.schema.length, source.schema.length);
-  keptCharacters += characters;
+  cachedCharacters += characters;
   Atomics.store(activity, 0, -id);
   try {
     return { format, schema: format.compile(source), characters };
@@ -100,35 +100,35 @@ async function compile(id: number, key: number): Promise<Compiled | undefined> {
 
 function evict(): void {
   for (const [key, { characters }] of schemas) {
-    if (schemas.size <= keptSchemas && keptCharacters <= KEPT_CHARACTERS) return;
+    if (schemas.size <= keptSchemas && cachedCharacters <= MAX_CACHED_CHARACTERS) return;
     schemas.delete(key);
-    keptCharacters -= characters;
+    cachedCharacters -= characters;
   }
 }
 
 function run(job: Job): Results[Job['kind']] {
   switch (job.kind) {
     case 'forms': {
-      const { format, schema } = loaded(job.key);
+      const { format, schema } = getLoaded(job.key);
       const { exact, normal } = format.forms(schema);
       return { exact: digestOf(exact), normal: digestOf(normal) };
     }
     case 'render': {
-      const { format, schema } = loaded(job.key);
+      const { format, schema } = getLoaded(job.key);
       return format.render?.(schema, job.as) ?? '';
     }
     case 'conflicts': {
-      const { format, schema: reader } = loaded(job.reader);
-      const conflicts = format.conflicts({ reader, writer: loaded(job.writer).schema });
-      return conflicts.slice(0, CONFLICTS).map(messageOf);
+      const { format, schema: reader } = getLoaded(job.reader);
+      const conflicts = format.conflicts({ reader, writer: getLoaded(job.writer).schema });
+      return conflicts.slice(0, MAX_CONFLICTS).map(messageOf);
     }
     case 'check': {
       let at = 0;
       return job.payloads.map(({ key, length, isFramed }) => {
         at += length;
         try {
-          const { format, schema } = loaded(key);
-          const misfit = format.misfit(schema, job.bytes.subarray(at - length, at), isFramed);
+          const { format, schema } = getLoaded(key);
+          const misfit = format.findMismatch(schema, job.bytes.subarray(at - length, at), isFramed);
           return misfit === undefined ? undefined : messageOf(misfit);
         } catch (thrown) {
           return messageOf(thrown);
@@ -138,7 +138,7 @@ function run(job: Job): Results[Job['kind']] {
   }
 }
 
-function loaded(key: number): Loaded {
+function getLoaded(key: number): LoadedSchema {
   const found = schemas.get(key) ?? { error: 'a schema that it refers to has been deleted' };
   if ('error' in found) throw new Error(found.error);
   return found;
@@ -149,5 +149,5 @@ function digestOf(text: string): string {
 }
 
 function messageOf(thrown: unknown): string {
-  return (thrown instanceof Error ? thrown.message : `${thrown}`).slice(0, MESSAGE_LENGTH);
+  return (thrown instanceof Error ? thrown.message : `${thrown}`).slice(0, MAX_MESSAGE_LENGTH);
 }

@@ -1,6 +1,7 @@
 import type { Clock, Nodes } from '@robustmq/core';
 import { BYTES_CODEC, Service } from '@robustmq/core/internal';
 
+/** The service that {@link askOwner} calls, and how to find the node that owns it. */
 export interface OwnerQuestion {
   readonly nodes: Nodes;
   readonly clock: Clock;
@@ -9,7 +10,7 @@ export interface OwnerQuestion {
   owner(): number;
 }
 
-/** Resolves to `undefined` if the owner changed during the call. @throws as {@link Nodes.call} */
+/** Calls a service on the owner node. Resolves to `undefined` if the owner changes. @throws as {@link Nodes.call} */
 export function askOwner(
   { nodes, clock, service, owner }: OwnerQuestion,
   request: Uint8Array,

@@ -19,7 +19,7 @@ import { ShardMachine, type ShardMachineOptions } from './shard-machine.ts';
 /** The longest timer delay. Node fires a timer of more than 24.8 days immediately. */
 const MAX_SLEEP_MS = 3_600_000;
 /** With `followsWallClock`, a jump of the wall clock is noticed within this time. */
-const WALL_SLEEP_MS = 1000;
+const MAX_WALL_CLOCK_SLEEP_MS = 1000;
 /** A machine with more work than fits in one step is ticked again after this delay. */
 const MIN_SLEEP_MS = 5;
 /** How long `close` waits for pending appends. */
@@ -95,19 +95,19 @@ export class Coordinator<State, Command, Out> {
       counters,
       now: this.#now,
       deliver: (out, failure) => this.#deliver(out, failure),
-      rescheduled: (dueAt) => this.#wake(dueAt),
+      rescheduled: (dueAt) => this.#scheduleTick(dueAt),
     };
     this.#unfollow = storage.follow(topic, {
       gained: (shard) => {
         this.#machines.set(shard.index, new ShardMachine(shard, shared));
       },
-      lost: (shard) => this.#lose(shard),
+      lost: (shard) => this.#stopMachine(shard),
     });
   }
 
   /**
-   * The murmur2 hash of the id in UTF-8, as Kafka clients partition by key. This must never change, because it
-   * determines where state is stored.
+   * The id's shard, chosen by the murmur2 hash of the id in UTF-8, as Kafka clients partition by key. This must never
+   * change, because it determines where state is stored.
    */
   shardOf(id: string): number {
     return shardOf(Buffer.from(id), this.#topic.shards);
@@ -164,10 +164,10 @@ export class Coordinator<State, Command, Out> {
     const settled = [...this.#machines.values()].map((machine) => machine.settle());
     await settlesWithin(this.#options.clock, CLOSE_TIMEOUT_MS, Promise.all(settled));
     this.#unfollow();
-    for (const { shard } of [...this.#machines.values()]) this.#lose(shard);
+    for (const { shard } of [...this.#machines.values()]) this.#stopMachine(shard);
   }
 
-  #lose(shard: Shard): void {
+  #stopMachine(shard: Shard): void {
     const machine = this.#machines.get(shard.index);
     this.#machines.delete(shard.index);
     machine?.stop(notCoordinator(shard));
@@ -182,25 +182,25 @@ export class Coordinator<State, Command, Out> {
   }
 
   /** All shards share one timer, set for the earliest due time. */
-  #wake(dueAt: number): void {
+  #scheduleTick(dueAt: number): void {
     if (dueAt === Number.POSITIVE_INFINITY || this.#closing !== undefined) return;
     const { clock, followsWallClock } = this.#options;
     const delay = Math.min(
       Math.max(dueAt - this.#now(), MIN_SLEEP_MS),
-      followsWallClock ? WALL_SLEEP_MS : MAX_SLEEP_MS,
+      followsWallClock ? MAX_WALL_CLOCK_SLEEP_MS : MAX_SLEEP_MS,
     );
     const wakeAt = clock.monotonic() + delay;
     if (wakeAt >= this.#wakeAt) return;
     this.#timer?.cancel();
     this.#wakeAt = wakeAt;
-    this.#timer = clock.timer(delay, () => this.#sweep());
+    this.#timer = clock.timer(delay, () => this.#tickDueMachines());
   }
 
-  #sweep(): void {
+  #tickDueMachines(): void {
     this.#wakeAt = Number.POSITIVE_INFINITY;
     for (const machine of this.#machines.values()) {
       if (machine.dueAt <= this.#now()) machine.tick();
-      this.#wake(machine.dueAt);
+      this.#scheduleTick(machine.dueAt);
     }
   }
 }

@@ -1,4 +1,4 @@
-interface Due<Key> {
+interface HeapEntry<Key> {
   readonly key: Key;
   at: number;
   /** Position in the heap. */
@@ -10,9 +10,9 @@ interface Due<Key> {
  * Updates take O(log n).
  */
 export class DueTimes<Key> {
-  readonly #byKey = new Map<Key, Due<Key>>();
+  readonly #byKey = new Map<Key, HeapEntry<Key>>();
   /** A binary min-heap ordered by due time. */
-  readonly #heap: Due<Key>[] = [];
+  readonly #heap: HeapEntry<Key>[] = [];
 
   get size(): number {
     return this.#heap.length;
@@ -56,31 +56,31 @@ export class DueTimes<Key> {
     return first.key;
   }
 
-  #sift(due: Due<Key>): void {
+  #sift(due: HeapEntry<Key>): void {
     for (let above = this.#parent(due); above !== undefined && above.at > due.at; above = this.#parent(due))
       this.#swap(due, above);
     for (let below = this.#earlierChild(due); below !== undefined && below.at < due.at; below = this.#earlierChild(due))
       this.#swap(due, below);
   }
 
-  #parent({ index }: Due<Key>): Due<Key> | undefined {
+  #parent({ index }: HeapEntry<Key>): HeapEntry<Key> | undefined {
     return index === 0 ? undefined : this.#heap[(index - 1) >> 1];
   }
 
   /** The child that is due first. */
-  #earlierChild({ index }: Due<Key>): Due<Key> | undefined {
+  #earlierChild({ index }: HeapEntry<Key>): HeapEntry<Key> | undefined {
     const left = this.#heap[2 * index + 1];
     const right = this.#heap[2 * index + 2];
     return left !== undefined && right !== undefined && right.at < left.at ? right : left;
   }
 
-  #swap(one: Due<Key>, other: Due<Key>): void {
+  #swap(one: HeapEntry<Key>, other: HeapEntry<Key>): void {
     const { index } = one;
     this.#put(one, other.index);
     this.#put(other, index);
   }
 
-  #put(due: Due<Key>, index: number): void {
+  #put(due: HeapEntry<Key>, index: number): void {
     this.#heap[index] = due;
     due.index = index;
   }

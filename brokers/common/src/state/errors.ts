@@ -9,7 +9,7 @@ export function notCoordinator(shard: Shard, cause?: unknown): RobustError {
   });
 }
 
-export function stillLoading(shard: Shard, cause?: unknown): RobustError {
+export function coordinatorLoadingError(shard: Shard, cause?: unknown): RobustError {
   return new RobustError('COORDINATOR_LOADING', `the state in ${whereOf(shard)} is still loading`, {
     retryable: true,
     hint: 'Try again in a moment',

@@ -29,8 +29,8 @@ export interface LanePort<Command> {
   running(until: Promise<void>): void;
   bytesOf(command: Command): number;
   /**
-   * Requests with the same number carry the same commands. `none`: they were not run; `unknown`: they may have been.
-   * Never rejects.
+   * Sends a request. Requests with the same number carry the same commands. Resolves to `none` if the commands were not
+   * run, and to `unknown` if they may have been. Never rejects.
    */
   ask(number: number, commands: readonly Command[]): Promise<readonly Outcome[] | 'none' | 'unknown'>;
 }
@@ -42,10 +42,10 @@ export interface LanePort<Command> {
 export class Lane<Command extends CommandWithReply> {
   readonly #port: LanePort<Command>;
   #waiting: Command[] = [];
-  #number = 0;
+  #requestNumber = 0;
   #isRunning = false;
   /** A command without a reply may already have run. */
-  #isUncertain = false;
+  #isOutcomeUnknown = false;
   #isWithdrawn = false;
 
   constructor(port: LanePort<Command>) {
@@ -65,14 +65,14 @@ export class Lane<Command extends CommandWithReply> {
    * @returns false, and cancels nothing, if some of them may have run
    */
   withdraw(): boolean {
-    if (this.#isUncertain) return false;
+    if (this.#isOutcomeUnknown) return false;
     this.#isWithdrawn = true;
     this.#waiting = [];
     return true;
   }
 
   async #run(): Promise<void> {
-    while (this.#waiting.length > 0) await this.#settle(this.#takeNext());
+    while (this.#waiting.length > 0) await this.#sendUntilAnswered(this.#takeNext());
     this.#isRunning = false;
   }
 
@@ -87,19 +87,19 @@ export class Lane<Command extends CommandWithReply> {
     return this.#waiting.splice(0, count);
   }
 
-  async #settle(commands: readonly Command[]): Promise<void> {
+  async #sendUntilAnswered(commands: readonly Command[]): Promise<void> {
     const { clock } = this.#port;
     const since = clock.monotonic();
     let left = commands;
-    this.#number++;
+    this.#requestNumber++;
     for (let delay = RETRY_MS; !this.#port.isClosed; ) {
-      const wasUncertain = this.#isUncertain;
-      this.#isUncertain = true;
-      const outcomes = await this.#port.ask(this.#number, left);
-      if (outcomes === 'none') this.#isUncertain = wasUncertain;
+      const wasOutcomeUnknown = this.#isOutcomeUnknown;
+      this.#isOutcomeUnknown = true;
+      const outcomes = await this.#port.ask(this.#requestNumber, left);
+      if (outcomes === 'none') this.#isOutcomeUnknown = wasOutcomeUnknown;
       else if (outcomes !== 'unknown') {
-        this.#isUncertain = false;
-        this.#number++;
+        this.#isOutcomeUnknown = false;
+        this.#requestNumber++;
         left = left.filter((command, at) => !this.#isDone(command, outcomes[at] ?? {}));
         if (left.length === 0) return;
       }

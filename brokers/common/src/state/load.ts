@@ -42,11 +42,11 @@ export async function load<State>(
       machine.apply(state, record);
       counted();
     });
-    // Compaction may remove a tombstone that is still to be read after the record it deletes was read. That requires
-    // the tombstone's retention to expire and segments to be rewritten. Nothing is deleted during the load, so the next
-    // attempt finds the segments stable.
-    const isQuick = clock.monotonic() - since < shard.topic.settings.deleteRetentionMs;
-    if (isQuick) return state;
+    // Compaction may remove a tombstone after we have read the record that it deletes, but before we reach the
+    // tombstone. That can happen only if the load outlasts the tombstone's retention and segments were rewritten, so in
+    // that case load again. Nothing is deleted during the load, so the next attempt finds the segments stable.
+    const isWithinRetention = clock.monotonic() - since < shard.topic.settings.deleteRetentionMs;
+    if (isWithinRetention) return state;
     const now = new Set(await segmentsOf(shard));
     if (segments.every((id) => now.has(id))) return state;
   }

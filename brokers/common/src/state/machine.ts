@@ -8,9 +8,12 @@ import type { RecordHeader, RecordToWrite, RobustError, Shard } from '@robustmq/
 
 /** One record of the shard. The latest record of each key is the state. */
 export interface StateRecord {
-  /** A type letter and the key parts, joined by U+0000. The letter `p` is reserved for the coordinator's notes. */
+  /**
+   * A type letter and the key parts, joined by U+0000. The letter `p` is reserved for the coordinator's own records
+   * (see target-notes.ts).
+   */
   readonly key: string;
-  /** `null` deletes. */
+  /** `null` deletes the key. */
   readonly value: Uint8Array | null;
   readonly headers?: readonly RecordHeader[];
   /** Set only during replay. */

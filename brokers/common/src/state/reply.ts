@@ -1,6 +1,6 @@
 import type { RobustError } from '@robustmq/core';
 
-/** The callbacks of a command's sender. The machine only passes this object back with the reply. */
+/** The callbacks of a command's sender. The machine never calls them: it only returns this object with the reply. */
 export interface Reply<A> {
   answered(answer: A): void;
   /** The coordinator could not store the state that the reply depends on, or has moved to another node. */

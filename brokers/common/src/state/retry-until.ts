@@ -56,7 +56,7 @@ export class ShardOutage {
     return this.#since !== undefined && this.#clock.monotonic() - this.#since < MOVE_TIMEOUT_MS;
   }
 
-  /** Pass `undefined` when the shard is available. */
+  /** Records the error of the latest call. Pass `undefined` when the shard is available. */
   note(error: unknown): void {
     if (isOwnerUnavailable(error)) this.#since ??= this.#clock.monotonic();
     else this.#since = undefined;

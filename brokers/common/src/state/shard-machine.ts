@@ -17,7 +17,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { Backoff, Condition, settlesWithin } from '@robustmq/core/internal';
-import { stillLoading, whereOf } from './errors.ts';
+import { coordinatorLoadingError, whereOf } from './errors.ts';
 import { load } from './load.ts';
 import type { Machine, Publication, StateRecord, Step } from './machine.ts';
 import { bytesOf, StepQueue } from './step-queue.ts';
@@ -29,8 +29,11 @@ const MAX_RETRY_MS = 10_000;
 /** Retry delay after an error that is unlikely to go away, such as a corrupt log. */
 const PERMANENT_ERROR_RETRY_MS = 60_000;
 /** How long the first commands of an unused shard wait for Meta. */
-const OWN_TIMEOUT_MS = 10_000;
-/** Limit on the records of a step that shares a transaction. All such steps and the notes must fit in one batch. */
+const ACQUIRE_TIMEOUT_MS = 10_000;
+/**
+ * Limit on the records of a step that shares a transaction. All such steps and the transaction's {@link TargetNote}
+ * records must fit in one batch.
+ */
 const MAX_SHARED_BYTES = 16 * 1024;
 
 export interface ShardMachineOptions<State, Command, Out> {
@@ -47,7 +50,7 @@ export interface ShardMachineOptions<State, Command, Out> {
   rescheduled(dueAt: number): void;
 }
 
-interface Serving<State, Out> {
+interface ServingState<State, Out> {
   readonly state: State;
   readonly steps: StepQueue<Out>;
   readonly across: TransactionalPublisher<Out>;
@@ -57,7 +60,7 @@ export class ShardMachine<State, Command, Out> {
   readonly shard: Shard;
   readonly #options: ShardMachineOptions<State, Command, Out>;
   readonly #stop = new AbortController();
-  #serving: Serving<State, Out> | undefined;
+  #serving: ServingState<State, Out> | undefined;
   #dueAt = Number.POSITIVE_INFINITY;
   readonly #backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
   readonly #loadEnded = new Condition();
@@ -97,7 +100,7 @@ export class ShardMachine<State, Command, Out> {
   /** @throws COORDINATOR_LOADING, BACKPRESSURE, BATCH_TOO_LARGE; what the machine throws */
   run(command: Command): void {
     const serving = this.#serving;
-    if (serving === undefined) throw stillLoading(this.shard);
+    if (serving === undefined) throw coordinatorLoadingError(this.shard);
     if (isFull(serving))
       throw new StorageError('BACKPRESSURE', 'too many commands are waiting to be appended to the shard', {
         where: whereOf(this.shard),
@@ -113,7 +116,7 @@ export class ShardMachine<State, Command, Out> {
     try {
       this.#applyStep(serving, this.#options.machine.tick(serving.state, now), now);
     } catch (error) {
-      this.#drop(serving, error);
+      this.#discardAndReload(serving, error);
     }
   }
 
@@ -124,7 +127,7 @@ export class ShardMachine<State, Command, Out> {
     this.#loadEnded.notifyAll();
   }
 
-  #applyStep(serving: Serving<State, Out>, step: Step<Out>, now: number): void {
+  #applyStep(serving: ServingState<State, Out>, step: Step<Out>, now: number): void {
     const { machine, counters, rescheduled } = this.#options;
     counters.steps.value++;
     try {
@@ -133,18 +136,18 @@ export class ShardMachine<State, Command, Out> {
       if (step.publish !== undefined) serving.across.add(step.publish);
       this.#dueAt = machine.due(serving.state);
     } catch (error) {
-      this.#drop(serving, error);
+      this.#discardAndReload(serving, error);
       throw error;
     }
     rescheduled(this.#dueAt);
   }
 
   /**
-   * Commits the steps of one transaction's publications as a single step, together with the notes.
+   * Commits the steps of one transaction's publications as a single step, together with its {@link TargetNote} records.
    * @throws what the machine throws, BATCH_TOO_LARGE
    */
   #decide(
-    serving: Serving<State, Out>,
+    serving: ServingState<State, Out>,
     publications: readonly Publication<Out>[],
     notes: readonly StateRecord[],
   ): Promise<void> {
@@ -155,7 +158,7 @@ export class ShardMachine<State, Command, Out> {
     for (const publication of publications) {
       counters.steps.value++;
       const step = publication.published(nowMs);
-      checkShared(step.records, this.shard);
+      checkSharedStepSize(step.records, this.shard);
       for (const record of step.records) machine.apply(serving.state, record);
       records.push(...step.records);
       out.push(...step.out);
@@ -167,12 +170,12 @@ export class ShardMachine<State, Command, Out> {
     return stored;
   }
 
-  #refuse(serving: Serving<State, Out>, publication: Publication<Out>, error: RobustError): void {
+  #refuse(serving: ServingState<State, Out>, publication: Publication<Out>, error: RobustError): void {
     const now = this.#options.now();
     this.#applyStep(serving, publication.refused(error, now), now);
   }
 
-  #drop(serving: Serving<State, Out>, error: unknown): void {
+  #discardAndReload(serving: ServingState<State, Out>, error: unknown): void {
     if (this.#serving !== serving) return;
     // a shard that moves or a node that stops needs no attention
     const level = isStorageError(error, 'NOT_OWNER', 'CLOSED') ? 'debug' : 'warn';
@@ -180,7 +183,7 @@ export class ShardMachine<State, Command, Out> {
       { shard: whereOf(this.shard), err: error },
       'discarding and reloading coordinator state',
     );
-    this.#fail(stillLoading(this.shard, error));
+    this.#fail(coordinatorLoadingError(this.shard, error));
     // an append in flight may still succeed, and the reload must include it
     void serving.steps.settled.then(() => this.#scheduleLoad(this.#backoff.next()));
   }
@@ -240,26 +243,26 @@ export class ShardMachine<State, Command, Out> {
       shard: this.shard,
       clock,
       own: async () => {
-        if (!isOwned) await this.#ownUnused();
+        if (!isOwned) await this.#acquireEmptyShard();
       },
       deliver,
       appended: () => {
         counters.appends.value++;
         this.#backoff.reset();
       },
-      failed: (error) => this.#drop(serving, error),
+      failed: (error) => this.#discardAndReload(serving, error),
     });
-    const across: TransactionalPublisher<Out> = new TransactionalPublisher(
+    const publisher: TransactionalPublisher<Out> = new TransactionalPublisher(
       {
         ...this.#options,
         store: (records) => store(serving, { records, out: [] }, now()),
         decide: (publications, records) => this.#decide(serving, publications, records),
         refuse: (publication, error) => this.#refuse(serving, publication, error),
-        failed: (error) => this.#drop(serving, error),
+        failed: (error) => this.#discardAndReload(serving, error),
       },
       notes,
     );
-    const serving: Serving<State, Out> = { state, steps, across };
+    const serving: ServingState<State, Out> = { state, steps, across: publisher };
     this.#dueAt = machine.due(state);
     this.#serving = serving;
     this.#isFailureLogged = false;
@@ -268,23 +271,23 @@ export class ShardMachine<State, Command, Out> {
   }
 
   /** An empty shard is acquired on first use. Acquiring it at startup would cost one Meta commit per shard. */
-  async #ownUnused(): Promise<void> {
-    const isOurs = await settlesWithin(this.#options.clock, OWN_TIMEOUT_MS, this.shard.own());
-    if (!isOurs || (await this.shard.offsets()).committed > 0) throw stillLoading(this.shard);
+  async #acquireEmptyShard(): Promise<void> {
+    const isOurs = await settlesWithin(this.#options.clock, ACQUIRE_TIMEOUT_MS, this.shard.own());
+    if (!isOurs || (await this.shard.offsets()).committed > 0) throw coordinatorLoadingError(this.shard);
   }
 }
 
-function isFull({ steps, across }: Serving<unknown, unknown>): boolean {
-  return steps.isFull || across.isFull;
+function isFull({ steps, across: publisher }: ServingState<unknown, unknown>): boolean {
+  return steps.isFull || publisher.isFull;
 }
 
 /** Resolves when the step is durable. Never resolves if the state is discarded first. */
-function store<Out>({ steps }: Serving<unknown, Out>, step: Step<Out>, timestamp: number): Promise<void> {
+function store<Out>({ steps }: ServingState<unknown, Out>, step: Step<Out>, timestamp: number): Promise<void> {
   return new Promise((resolve) => steps.add(step, timestamp, resolve));
 }
 
 /** @throws BATCH_TOO_LARGE if the step's records might not fit in a batch shared with other steps */
-function checkShared(records: readonly StateRecord[], shard: Shard): void {
+function checkSharedStepSize(records: readonly StateRecord[], shard: Shard): void {
   const bytes = records.reduce((sum, record) => sum + bytesOf(record), 0);
   if (bytes > MAX_SHARED_BYTES)
     throw new StorageError(

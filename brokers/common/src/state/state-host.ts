@@ -125,7 +125,7 @@ export class StateHost<Command> {
     const owner = (): number => (typeof id === 'string' ? coordinator.owner(id) : coordinator.ownerOf(id.shard));
     if (nodes === undefined || owner() === node.id) return this.#requestPlain(id, command, timeoutMs);
     const response: RemoteResponse = (await this.#service.callOwner(clock, owner, { id, command })) ?? {
-      refusal: 'it has moved',
+      refusal: 'the shard has moved to another node',
     };
     if ('answer' in response) return response.answer as A;
     throw new RobustError('NOT_COORDINATOR', `the coordinator does not answer: ${response.refusal}`, {

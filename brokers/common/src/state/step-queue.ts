@@ -26,11 +26,11 @@ const APPEND_BYTES = 1024 * 1024;
 const RECORD_OVERHEAD = 24;
 const HEADER_OVERHEAD = 10;
 const NO_HEADERS: readonly RecordHeader[] = [];
-/** Steps that may wait for a shard's next append, and the bytes of their records. */
+/** Limits on the steps that wait for a shard's next append: their number, and the bytes of their records. */
 const MAX_WAITING = 10_000;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 /** How long to retry an append that was temporarily refused. */
-const RETRY_FOR_MS = 10_000;
+const RETRY_TIMEOUT_MS = 10_000;
 const RETRY_MS = 50;
 /**
  * How long delivering replies, and the work they trigger, may block the event loop. The slice grows when other tasks
@@ -171,7 +171,7 @@ export class StepQueue<Out> {
 
   async #append(batches: readonly Uint8Array[]): Promise<void> {
     const { shard, clock, appended } = this.#options;
-    const giveUpAt = clock.monotonic() + RETRY_FOR_MS;
+    const giveUpAt = clock.monotonic() + RETRY_TIMEOUT_MS;
     for (;;) {
       for (let credit = shard.ready(0); credit !== undefined; credit = shard.ready(0)) await credit;
       if (this.#ended) return;
@@ -217,7 +217,7 @@ export function bytesOf({
   return bytes;
 }
 
-/** At least one part. Only a part with a single record exceeds `maxBytes`. */
+/** Splits the records into at least one part. Only a part with a single record can exceed `maxBytes`. */
 function partsOf(records: readonly KeyedRecord[], maxBytes: number): Pick<QueuedStep<never>, 'records' | 'bytes'>[] {
   let part: { records: KeyedRecord[]; bytes: number } = { records: [], bytes: 0 };
   const parts = [part];

@@ -42,7 +42,7 @@ function keyOf({ topicId, shard }: TargetNote): string {
   return `${PREFIX}${topicId}${SEPARATOR}${shard}`;
 }
 
-export interface NotedState<State> {
+export interface StateWithNotes<State> {
   readonly state: State;
   readonly notes: Map<string, TargetNote>;
 }
@@ -50,7 +50,7 @@ export interface NotedState<State> {
 /** Wraps a machine for loading, so that notes are collected separately and the machine never sees them. */
 export function withNotes<State>(
   machine: Pick<Machine<State, never, unknown>, 'create' | 'apply'>,
-): Pick<Machine<NotedState<State>, never, unknown>, 'create' | 'apply'> {
+): Pick<Machine<StateWithNotes<State>, never, unknown>, 'create' | 'apply'> {
   return {
     create: () => ({ state: machine.create(), notes: new Map() }),
     apply: ({ state, notes }, record) => {

@@ -28,7 +28,7 @@ export class Target {
   readonly #clock: Clock;
   #sequence = 0;
   /** First offset of the open or most recent transaction. */
-  #from = 0;
+  #firstOffset = 0;
   #isOpen = false;
 
   constructor(shard: Shard, producerId: number, clock: Clock) {
@@ -37,14 +37,20 @@ export class Target {
     this.#clock = clock;
   }
 
-  /** To be stored before the first batch goes to the shard. */
+  /**
+   * The record that registers this producer in the coordinator's log. It must be stored before the first batch goes to
+   * the shard.
+   */
   get note(): TargetNote {
     return { topicId: this.shard.topic.id, shard: this.shard.index, producerId: this.producerId };
   }
 
-  /** To be stored atomically with the transaction's state change. */
+  /**
+   * The record that marks the open transaction as committed. It must be stored atomically with the transaction's state
+   * change.
+   */
   get commitNote(): TargetNote {
-    return { ...this.note, committedFrom: this.#from };
+    return { ...this.note, committedFrom: this.#firstOffset };
   }
 
   /**
@@ -54,7 +60,7 @@ export class Target {
   async write(records: readonly RecordToWrite[], giveUpAt: number): Promise<void> {
     for (const batch of inBatches(records, this.shard.topic.settings.maxMessageBytes)) {
       const { base } = await retryUntil(this.#clock, giveUpAt, () => this.#append(batch));
-      if (!this.#isOpen) this.#from = base;
+      if (!this.#isOpen) this.#firstOffset = base;
       this.#isOpen = true;
       this.#sequence = (this.#sequence + batch.length) % 2 ** 31;
     }
@@ -85,7 +91,7 @@ export class Target {
  * Commits or aborts, according to the note, any transaction that its producer left open.
  * @throws as {@link Shard.endTransaction}
  */
-export function endNoted(shard: Shard, { producerId, committedFrom }: TargetNote): Promise<void> {
+export function endNotedTransaction(shard: Shard, { producerId, committedFrom }: TargetNote): Promise<void> {
   const outcome = committedFrom === undefined ? 'abort' : { commitFrom: committedFrom };
   return shard.endTransaction({ producerId, producerEpoch: FENCING_EPOCH, outcome });
 }
@@ -96,8 +102,8 @@ export function endNoted(shard: Shard, { producerId, committedFrom }: TargetNote
  */
 export function validateRecord({ shard, record }: Publish): StorageError | undefined {
   const { internal, settings } = shard.topic;
-  const closed = intakeRefusal(shard.topic);
-  if (closed !== undefined) return closed;
+  const refusal = intakeRefusal(shard.topic);
+  if (refusal !== undefined) return refusal;
   if (settings.cleanup !== 'delete' && !internal && record.key === null)
     return new StorageError('KEY_MISSING', 'the topic is compacted, and the message has no key', {
       where: whereOf(shard),

@@ -25,7 +25,7 @@ import { settlesWithin } from '@robustmq/core/internal';
 import { whereOf } from './errors.ts';
 import type { Publication, Publish, StateRecord } from './machine.ts';
 import { retryUntil, ShardBackoff } from './retry-until.ts';
-import { endNoted, sizeOf, Target, validateRecord } from './target.ts';
+import { endNotedTransaction, sizeOf, Target, validateRecord } from './target.ts';
 import { noteDeletion, noteRecord, type TargetNote } from './target-notes.ts';
 
 /** Maximum steps per transaction. Their records go into one atomic append. */
@@ -34,7 +34,7 @@ const MAX_TRANSACTION_BYTES = 1024 * 1024;
 const MAX_WAITING = 10_000;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
 /** Maximum target shards that stay noted in the log while they have no open transaction. */
-const MAX_NOTED = 100;
+const MAX_NOTED_TARGETS = 100;
 /** How long to wait for a shard that is temporarily not accepting writes. */
 const SHARD_TIMEOUT_MS = 10_000;
 /** Log a warning when readers have been blocked for this long. */
@@ -57,13 +57,13 @@ export interface TransactionalPublisherOptions<Out> {
 }
 
 /** A shard whose last transaction is being ended. Nothing may be written to it until the marker is durable. */
-interface Ending {
+interface EndingTransaction {
   readonly ended: Promise<unknown>;
   readonly since: number;
 }
 
 /** What a transaction writes into one shard. */
-interface Part {
+interface ShardWrite {
   readonly key: string;
   readonly shard: Shard;
   readonly records: RecordToWrite[];
@@ -71,17 +71,17 @@ interface Part {
   error: RobustError | undefined;
 }
 
-/** By topic id and index. */
-type Parts = ReadonlyMap<string, Part>;
+/** Keyed by topic id and shard index. */
+type ShardWrites = ReadonlyMap<string, ShardWrite>;
 
 export class TransactionalPublisher<Out> {
   readonly #options: TransactionalPublisherOptions<Out>;
   /** Targets that are noted in the log, by topic id and index. */
   readonly #targets = new Map<string, Target>();
-  readonly #endings = new Map<string, Ending>();
+  readonly #endings = new Map<string, EndingTransaction>();
   #waiting: Publication<Out>[] = [];
   #waitingBytes = 0;
-  /** In the current transaction and not yet decided. */
+  /** The publications of the current transaction, which is not yet decided. */
   #inFlight: readonly Publication<Out>[] = [];
   #running: Promise<void> | undefined;
   #isEnded = false;
@@ -160,7 +160,7 @@ export class TransactionalPublisher<Out> {
         messages.map((message) => parts.get(keyOf(message))?.error).find((error) => error !== undefined),
       );
     if (!(await this.#forEachPart(parts, since, (part) => this.#prepare(part, since)))) return refuse();
-    await this.#note(parts);
+    await this.#storeNotes(parts);
     if (
       !(await this.#forEachPart(parts, since, ({ target, records }) =>
         target?.write(records, since + SHARD_TIMEOUT_MS),
@@ -168,7 +168,7 @@ export class TransactionalPublisher<Out> {
     ) {
       for (const part of parts.values()) this.#abort(part, since);
       const isFull = [...parts.values()].some(({ error }) => isStorageError(error, 'QUEUE_FULL'));
-      if (isFull && this.#inFlight.length > 1) return this.#halve();
+      if (isFull && this.#inFlight.length > 1) return this.#requeueHalf();
       if (isFull) this.#takeWaitingForFullQueues(parts);
       return refuse();
     }
@@ -179,7 +179,7 @@ export class TransactionalPublisher<Out> {
    * Adds the waiting publications for a full queue to those in flight, so that they are refused together instead of
    * costing a transaction each.
    */
-  #takeWaitingForFullQueues(parts: Parts): void {
+  #takeWaitingForFullQueues(parts: ShardWrites): void {
     const isFull = (message: Publish): boolean => isStorageError(parts.get(keyOf(message))?.error, 'QUEUE_FULL');
     const taken = new Set(this.#waiting.filter(({ messages }) => messages.some(isFull)));
     this.#waiting = this.#waiting.filter((publication) => !taken.has(publication));
@@ -187,8 +187,11 @@ export class TransactionalPublisher<Out> {
     this.#inFlight = [...this.#inFlight, ...taken];
   }
 
-  /** A queue without capacity for all publications in flight may have capacity for some. */
-  #halve(): void {
+  /**
+   * Requeues half of the publications in flight, because a queue without capacity for all of them may have capacity for
+   * some.
+   */
+  #requeueHalf(): void {
     const rest = this.#inFlight.slice(this.#inFlight.length >> 1);
     this.#inFlight = this.#inFlight.slice(0, -rest.length);
     this.#waiting.unshift(...rest);
@@ -199,9 +202,13 @@ export class TransactionalPublisher<Out> {
    * @returns whether all parts succeeded; failed parts have `error` set.
    * @throws PRODUCER_FENCED: another owner has ended this owner's open transaction
    */
-  async #forEachPart(parts: Parts, since: number, work: (part: Part) => Promise<void> | undefined): Promise<boolean> {
+  async #forEachPart(
+    parts: ShardWrites,
+    since: number,
+    work: (part: ShardWrite) => Promise<void> | undefined,
+  ): Promise<boolean> {
     const { clock } = this.#options;
-    const isDone = async (part: Part): Promise<boolean> => {
+    const isDone = async (part: ShardWrite): Promise<boolean> => {
       try {
         const isInTime = await settlesWithin(clock, this.#remainingMs(since), Promise.resolve(work(part)));
         if (!isInTime) part.error = shardTimeout(part.shard);
@@ -216,7 +223,7 @@ export class TransactionalPublisher<Out> {
   }
 
   /** Waits until the shard's previous transaction has ended, then finds the producer for the part. */
-  async #prepare(part: Part, since: number): Promise<void> {
+  async #prepare(part: ShardWrite, since: number): Promise<void> {
     const { storage, clock } = this.#options;
     const ending = this.#endings.get(part.key);
     if (ending !== undefined && !(await settlesWithin(clock, this.#remainingMs(ending.since), ending.ended)))
@@ -238,7 +245,7 @@ export class TransactionalPublisher<Out> {
    * Notes new targets in the log, and deletes the notes of the least recently used ones, because the next owner has to
    * check each.
    */
-  async #note(parts: Parts): Promise<void> {
+  async #storeNotes(parts: ShardWrites): Promise<void> {
     const records: StateRecord[] = [];
     for (const { key, target } of parts.values()) {
       if (target === undefined) continue;
@@ -246,7 +253,7 @@ export class TransactionalPublisher<Out> {
       this.#targets.set(key, target); // at the end: the map is in order of last use
     }
     for (const [key, target] of this.#targets) {
-      if (this.#targets.size <= MAX_NOTED || parts.has(key)) break;
+      if (this.#targets.size <= MAX_NOTED_TARGETS || parts.has(key)) break;
       if (!this.#endings.has(key)) records.push(this.#forget(key, target));
     }
     if (records.length > 0) await this.#options.store(records);
@@ -259,13 +266,16 @@ export class TransactionalPublisher<Out> {
     if (notes.length > 0) await this.#options.store(notes);
   }
 
-  /** The shard's next transaction will use a new producer. */
+  /**
+   * Removes the target and returns the record that deletes its note. The shard's next transaction will use a new
+   * producer.
+   */
   #forget(key: string, target: Target): StateRecord {
     this.#targets.delete(key);
     return noteDeletion(target.note);
   }
 
-  async #decide(parts: Parts): Promise<void> {
+  async #decide(parts: ShardWrites): Promise<void> {
     const notes: StateRecord[] = [];
     for (const { target } of parts.values()) if (target !== undefined) notes.push(noteRecord(target.commitNote));
     const decided = this.#options.decide(this.#inFlight, notes);
@@ -276,7 +286,7 @@ export class TransactionalPublisher<Out> {
       if (target !== undefined) this.#end(key, since, () => target.commit());
   }
 
-  #abort({ key, target }: Part, since: number): void {
+  #abort({ key, target }: ShardWrite, since: number): void {
     if (target === undefined) return;
     this.#targets.delete(key);
     this.#end(key, since, () => target.abort());
@@ -288,7 +298,7 @@ export class TransactionalPublisher<Out> {
     const { topicId, shard } = note;
     this.#end(`${topicId}/${shard}`, since, async () => {
       const topic = storage.topicById(topicId);
-      if (topic !== undefined) await endNoted(storage.shard(topic, shard), note);
+      if (topic !== undefined) await endNotedTransaction(storage.shard(topic, shard), note);
       // a node's metadata may not list a new topic yet
       else if (clock.monotonic() < since + SHARD_TIMEOUT_MS)
         throw new StorageError('TOPIC_UNKNOWN', `no topic ${topicId}`, { retryable: true });
@@ -296,7 +306,10 @@ export class TransactionalPublisher<Out> {
     });
   }
 
-  /** Retries until it succeeds, because read-committed readers are blocked meanwhile. */
+  /**
+   * Ends a shard's transaction in the background. Retries until it succeeds, because read-committed readers are blocked
+   * meanwhile.
+   */
   #end(key: string, since: number, end: () => Promise<void>): void {
     const ended = this.#retryUntilDone(key, end).then(() => this.#endings.delete(key));
     this.#endings.set(key, { ended, since });
@@ -336,8 +349,8 @@ export class TransactionalPublisher<Out> {
   }
 }
 
-function partsOf(publications: readonly Publication<unknown>[]): Parts {
-  const parts = new Map<string, Part>();
+function partsOf(publications: readonly Publication<unknown>[]): ShardWrites {
+  const parts = new Map<string, ShardWrite>();
   for (const { messages } of publications)
     for (const message of messages) {
       const { shard, record } = message;

@@ -4,7 +4,7 @@ import { DelayedMessages } from '../../src/delayed/delayed-messages.ts';
 import { RecordReader } from '../../src/log/records-in.ts';
 import { closeWorlds, World } from '../state/world.ts';
 
-const SOON = { timeout: 30_000, interval: 2 };
+const POLL_OPTIONS = { timeout: 30_000, interval: 2 };
 const DAY = 86_400_000;
 const opened = [];
 let wall = Date.now();
@@ -29,10 +29,10 @@ async function start(world, options = {}) {
   opened.push(later);
   const message = (value, when) => ({ topic, when, record: { key: Buffer.from('k'), value: Buffer.from(value) } });
   const waiting = async () => (await later.list({ limit: 1000 })).messages.map(({ record }) => `${record?.value}`);
-  return { host, storage, later, topic, message, waiting, delivered: () => committed(storage.shard(topic, 0)) };
+  return { host, storage, later, topic, message, waiting, delivered: () => committedValues(storage.shard(topic, 0)) };
 }
 
-async function committed(shard) {
+async function committedValues(shard) {
   const values = [];
   for (let at = 0; ; ) {
     const read = await shard.read(at, { maxBytes: 1 << 20, isolation: 'stable' });
@@ -62,13 +62,13 @@ test('after a crash at any step of copying and delivering, the next node deliver
     steps.crashAt = { step: steps.count + 1 + (crashes >> 1), applied: crashes % 2 === 1 };
     wall += DAY;
     const isDone = async () => (await first.delivered().catch(() => [])).length === 3;
-    await vi.waitUntil(async () => steps.crashed || (await isDone()), SOON);
+    await vi.waitUntil(async () => steps.crashed || (await isDone()), POLL_OPTIONS);
     isCrashed = steps.crashed;
     steps.crashed = true;
 
     const next = await start(world, { topic: 'intake' });
-    await vi.waitUntil(async () => (await next.delivered()).length >= 3, SOON);
-    await expect.poll(next.waiting, SOON).toEqual([]);
+    await vi.waitUntil(async () => (await next.delivered()).length >= 3, POLL_OPTIONS);
+    await expect.poll(next.waiting, POLL_OPTIONS).toEqual([]);
     expect((await next.delivered()).sort(), `crash ${crashes}`).toEqual(['a', 'b', 'c']);
     await opened.pop().close();
     void opened.pop().close();
@@ -98,7 +98,7 @@ test('a transactional message is scheduled on commit and never on abort, even ac
   expect(await next.waiting()).toEqual([]);
   for (const [index, end] of ends) await next.storage.shard(next.storage.topic('__later'), index).endTransaction(end);
   wall += DAY;
-  await expect.poll(next.delivered, SOON).toEqual(['committed later', 'behind them']);
+  await expect.poll(next.delivered, POLL_OPTIONS).toEqual(['committed later', 'behind them']);
 });
 
 test('messages with the same key are delivered in order of due time, whatever their size', async () => {
@@ -107,7 +107,7 @@ test('messages with the same key are delivered in order of due time, whatever th
   await later.schedule(order.map((at) => message(`${at}`.padEnd(at % 100 === 0 ? 500_000 : 0), { delayMs: 1 + at })));
   await later.list({ limit: 1 });
   wall += DAY;
-  await expect.poll(delivered, SOON).toEqual(order.map((_, at) => `${at}`));
+  await expect.poll(delivered, POLL_OPTIONS).toEqual(order.map((_, at) => `${at}`));
 });
 
 test('a message that its topic rejects is retried without blocking others; deleting a topic drops its messages', async () => {
@@ -118,12 +118,12 @@ test('a message that its topic rejects is retried without blocking others; delet
   const again = await storage.ensureTopic('gone');
   await storage.alterTopic('target', { maxMessageBytes: 2000 });
   wall += 2;
-  await expect.poll(delivered, SOON).toEqual(['small']);
-  await expect.poll(async () => (await waiting()).map((value) => value.trim()), SOON).toEqual(['large']);
+  await expect.poll(delivered, POLL_OPTIONS).toEqual(['small']);
+  await expect.poll(async () => (await waiting()).map((value) => value.trim()), POLL_OPTIONS).toEqual(['large']);
   await storage.alterTopic('target', { maxMessageBytes: null });
   wall += 1000;
-  await expect.poll(delivered, SOON).toEqual(['small', 'large']);
-  expect(await committed(storage.shard(again, 0))).toEqual([]);
+  await expect.poll(delivered, POLL_OPTIONS).toEqual(['small', 'large']);
+  expect(await committedValues(storage.shard(again, 0))).toEqual([]);
 });
 
 test('a repeating message is delivered once for all missed occurrences, and keeps its id until cancelled', async () => {
@@ -133,11 +133,11 @@ test('a repeating message is delivered once for all missed occurrences, and keep
   await first.later.close();
   wall += 30 * DAY;
   const { later, delivered } = await start(world);
-  await expect.poll(delivered, SOON).toEqual(['tick']);
+  await expect.poll(delivered, POLL_OPTIONS).toEqual(['tick']);
   const hour = 3_600_000;
   expect((await later.list({ limit: 5 })).messages).toMatchObject([{ id, dueAt: wall - (wall % hour) + hour }]);
   wall += hour;
-  await expect.poll(delivered, SOON).toEqual(['tick', 'tick']);
+  await expect.poll(delivered, POLL_OPTIONS).toEqual(['tick', 'tick']);
   expect([await later.cancel(id, () => true), await later.cancel(id, () => true)]).toEqual([true, false]);
 });
 
@@ -151,7 +151,7 @@ test('messages of an unauthorized user are held, even after a crash, and deliver
   const own = Array.from({ length: count }, (_, at) => ({ ...first.message(`${at}`, { delayMs: 1 }), author }));
   const [cancelled] = await first.later.schedule([...own, first.message('of a release', { delayMs: 2 })]);
   wall += 2;
-  await expect.poll(first.delivered, SOON).toEqual(['of a release']);
+  await expect.poll(first.delivered, POLL_OPTIONS).toEqual(['of a release']);
   expect(authorizer.authorize).toHaveBeenCalledTimes(count);
   expect((await first.later.list({ limit: 1 })).messages).toMatchObject([{ user: 'ann', held: true }]);
   expect(await first.later.cancel(cancelled.id, () => true)).toBe(true);
@@ -160,8 +160,8 @@ test('messages of an unauthorized user are held, even after a crash, and deliver
 
   authorizer.authorize.mockClear();
   const next = await start(world, { authorizer });
-  await expect.poll(() => authorizer.authorize.mock.calls.length, SOON).toBe(count - 1);
+  await expect.poll(() => authorizer.authorize.mock.calls.length, POLL_OPTIONS).toBe(count - 1);
   isAllowed = true;
-  await expect.poll(next.waiting, { ...SOON, interval: 100 }).toEqual([]);
+  await expect.poll(next.waiting, { ...POLL_OPTIONS, interval: 100 }).toEqual([]);
   expect(await next.delivered()).toEqual(['of a release', ...own.slice(1).map(({ record }) => `${record.value}`)]);
 });

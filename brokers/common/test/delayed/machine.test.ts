@@ -2,7 +2,7 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { cronTimes } from '../../src/delayed/cron.ts';
 import { delayedMachine as machine } from '../../src/delayed/delayed-machine.ts';
-import { encodeMessage, MESSAGE } from '../../src/delayed/delayed-records.ts';
+import { encodeMessage, MESSAGE_KEY_PREFIX } from '../../src/delayed/delayed-records.ts';
 import { compareDue, DueHeap } from '../../src/delayed/due-heap.ts';
 
 const START = Date.parse('2031-01-01T00:00Z');
@@ -26,7 +26,7 @@ class Shard {
 
   add(dueAt, cron) {
     const offset = this.#end;
-    const key = `${MESSAGE}${offset}`;
+    const key = `${MESSAGE_KEY_PREFIX}${offset}`;
     this.#messages.set(offset, { key, dueAt, cron });
     this.#append({ key, value: encodeMessage({ dueAt, address: { topic: 't', cron }, record: RECORD }) });
     this.run({ type: 'arrived', arrivals: [{ dueAt, offset, repeats: cron !== undefined }] });
@@ -34,7 +34,7 @@ class Shard {
   }
 
   cancel(offset) {
-    return this.run({ type: 'cancel', offset, key: `${MESSAGE}${offset}` })[0].answer;
+    return this.run({ type: 'cancel', offset, key: `${MESSAGE_KEY_PREFIX}${offset}` })[0].answer;
   }
 
   list(page) {
@@ -42,11 +42,11 @@ class Shard {
   }
 
   run(command) {
-    return this.#take(machine.handle(this.state, command, this.now));
+    return this.#applyStep(machine.handle(this.state, command, this.now));
   }
 
   tick() {
-    for (const { due = [] } of this.#take(machine.tick(this.state, this.now)))
+    for (const { due = [] } of this.#applyStep(machine.tick(this.state, this.now)))
       for (const { offset, dueAt } of due) {
         const { key, cron } = this.#messages.get(offset);
         const nextAfter = cron && cronTimes(cron);
@@ -56,9 +56,9 @@ class Shard {
 
   decide(isRefused = () => false) {
     for (const { messages, published, refused } of this.open.splice(0))
-      if (isRefused()) this.#take(refused(new Error('no room'), this.now));
+      if (isRefused()) this.#applyStep(refused(new Error('no room'), this.now));
       else {
-        this.#take(published(this.now));
+        this.#applyStep(published(this.now));
         this.delivered.push({ offset: messages[0].shard, at: messages[0].record.timestamp });
       }
   }
@@ -76,7 +76,7 @@ class Shard {
     machine.loaded(this.state, this.now, { shard: 0, end: this.#end });
   }
 
-  #take({ records, out, publish }) {
+  #applyStep({ records, out, publish }) {
     for (const record of records) {
       machine.apply(this.state, record);
       this.#append(record);
@@ -145,7 +145,7 @@ test('a message that is cancelled while it is read is not published', () => {
   const offset = shard.add(START);
   machine.tick(shard.state, START);
   expect(shard.cancel(offset)).toBe('cancelled');
-  shard.run({ type: 'deliver', parcels: [{ offset, key: `${MESSAGE}0`, dueAt: START, record: RECORD }] });
+  shard.run({ type: 'deliver', parcels: [{ offset, key: `${MESSAGE_KEY_PREFIX}0`, dueAt: START, record: RECORD }] });
   expect([shard.open, shard.state.size]).toEqual([[], 0]);
 });
 

@@ -60,7 +60,7 @@ it('returns the current value when compaction removes an indexed record before t
   await index.caughtUp();
   await shard.append([keyed('changed', 'new')]);
   await shard.append([keyed('deleted', null)]);
-  const left = async () => {
+  const remainingOffsets = async () => {
     const keys = [];
     const { committed } = await shard.offsets();
     for (let at = 0; at < committed; at = (await shard.read(at, { maxBytes: 1 })).next)
@@ -68,16 +68,16 @@ it('returns the current value when compaction removes an indexed record before t
     return keys;
   };
   for (let i = 0; i < 20; i++) await shard.append([keyed('filler', 'x'.repeat(4000))]);
-  await expect.poll(left).not.toContain(0);
+  await expect.poll(remainingOffsets).not.toContain(0);
   await expect
     .poll(async () => {
       await shard.append([keyed('filler', 'x'.repeat(9000))]);
-      return (await left()).some((offset) => offset === 1 || offset === 3);
+      return (await remainingOffsets()).some((offset) => offset === 1 || offset === 3);
     })
     .toBe(false);
-  const asked = ['changed', 'deleted'].map((key) => index.get(Buffer.from(key)));
+  const lookups = ['changed', 'deleted'].map((key) => index.get(Buffer.from(key)));
   setTimeout(open, 20);
-  expect((await Promise.all(asked)).map(textOf)).toEqual(['new', undefined]);
+  expect((await Promise.all(lookups)).map(textOf)).toEqual(['new', undefined]);
   const found = [];
   for await (const records of index.match('+')) found.push(...records.map(({ key }) => Buffer.from(key).toString()));
   expect(found.toSorted()).toEqual(['changed', 'filler']);

@@ -11,7 +11,7 @@ const filter = fc
   .tuple(fc.array(fc.oneof(level, fc.constant('+')), { maxLength: 3 }), fc.boolean())
   .map(([levels, isOpen]) => [...levels, ...(isOpen || levels.length === 0 ? ['#'] : [])].join('/'));
 
-async function found(names, filter, most = 3) {
+async function matchingSlices(names, filter, most = 3) {
   const slices = [];
   for await (const { entries, values } of names.match(filter, most, new Pace(systemClock)))
     slices.push(entries.map((entry, at) => [entry, values[at]]));
@@ -34,7 +34,7 @@ describe('Ordered names', () => {
         expect(names.size).toBe(model.size);
         const expected = [...model].filter(([entry]) => filterMatches(filter, entry.split('\0')[0]));
         expected.sort(([a], [b]) => (a < b ? -1 : 1));
-        const slices = await found(names, filter);
+        const slices = await matchingSlices(names, filter);
         expect(slices.flat()).toEqual(expected);
         const namesOf = slices.map((slice) => new Set(slice.map(([entry]) => entry.split('\0')[0])));
         expect(new Set(namesOf.flatMap((set) => [...set])).size).toBe(namesOf.reduce((sum, { size }) => sum + size, 0));
@@ -48,10 +48,10 @@ describe('Ordered names', () => {
     for (const i of numbers) names.set(`n/${i}`, i);
     for (const i of numbers) if (i % 3 > 0) names.delete(`n/${i}`);
     const left = numbers.filter((i) => i % 3 === 0).map((i) => `n/${i}`);
-    const all = (await found(names, 'n/+', 1000)).flat();
+    const all = (await matchingSlices(names, 'n/+', 1000)).flat();
     expect(all.map(([entry]) => entry)).toEqual(left.sort());
     expect(all.every(([entry, value]) => entry === `n/${value}` && names.get(entry) === value)).toBe(true);
     for (const entry of left) names.delete(entry);
-    expect([names.size, await found(names, '#')]).toEqual([0, []]);
+    expect([names.size, await matchingSlices(names, '#')]).toEqual([0, []]);
   });
 });

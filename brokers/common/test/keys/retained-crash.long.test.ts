@@ -1,20 +1,20 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
-import { isWhole } from '../../../../test/support/seeds.ts';
+import { isFullRun } from '../../../../test/support/seeds.ts';
 import { closeWorlds, World } from '../state/world.ts';
-import { hasty, Retained } from './retained-world.ts';
+import { fastClock, RetainedClient } from './retained-world.ts';
 
 afterEach(closeWorlds);
 
 /** The test crashes at every STRIDE-th step. */
-const STRIDE = isWhole ? 4 : 12;
+const STRIDE = isFullRun ? 4 : 12;
 const NAMES = ['a', 'b/1', 'b/2', 'c/ü'];
 const rules = [{ match: 'b/#', topic: 'b', shards: 2 }];
 /** The last message timestamp. Adding shards can move a name to another shard, and then the later message wins. */
 let now = Date.now();
 
 /** The clients' view of each name: the last acknowledged value, and the values that may have been published since. */
-class Known {
+class ExpectedValues {
   readonly #names = new Map(NAMES.map((name) => [name, { acknowledged: '', tried: [] }]));
 
   get(name) {
@@ -35,7 +35,7 @@ class Known {
  * One client publishes until it is done or the node crashes. Another checks that it never sees an older value after a
  * newer one.
  */
-async function play(host, retained, known, random, where) {
+async function runClients(host, retained, known, random, where) {
   let number = 0;
   let isOver = false;
   const publish = async () => {
@@ -69,14 +69,14 @@ async function play(host, retained, known, random, where) {
     isOver = true;
   };
   const dead = host.until(() => isOver);
-  const orDead = (work) =>
+  const untilCrash = (work) =>
     Promise.race([
       work.catch((error) => {
         if (!host.steps.crashed) throw error;
       }),
       dead,
     ]);
-  await Promise.all([orDead(publish()).finally(end), orDead(watch())]);
+  await Promise.all([untilCrash(publish()).finally(end), untilCrash(watch())]);
 }
 
 it('a crash at any step never loses, resurrects or rolls back a retained message', async () => {
@@ -85,17 +85,17 @@ it('a crash at any step never loses, resurrects or rolls back a retained message
     for (let step = 1, crashed = true; crashed; step += STRIDE) {
       const where = `crash at step ${step}, applied: ${applied}`;
       const world = new World();
-      const known = new Known();
+      const known = new ExpectedValues();
       const random = new SeededRandom(step);
       for (const crashAt of [{ step, applied }, undefined]) {
         const host = await world.host({ crashAt });
         if (host.steps.crashed) continue;
-        const retained = await Retained.open(host.node.storage, { rules, clock: hasty }).catch((error) => {
+        const retained = await RetainedClient.open(host.node.storage, { rules, clock: fastClock }).catch((error) => {
           if (!host.steps.crashed) throw error;
         });
         if (retained === undefined) continue;
         if (crashAt === undefined) known.check(await retained.find(), where);
-        await play(host, retained, known, random, where);
+        await runClients(host, retained, known, random, where);
         if (crashAt === undefined) known.check(await retained.find(), where);
         else crashed = host.steps.crashed;
         await retained.messages.close();

@@ -5,10 +5,10 @@ import { toRecord } from '../../src/mqtt/message/record.ts';
 import { RetainedMessages } from '../../src/mqtt/retained/retained-messages.ts';
 
 /** A clock that caps timers at 20 ms, so that work scheduled once a minute runs constantly. */
-export const hasty = { ...systemClock, timer: (ms, run) => systemClock.timer(Math.min(ms, 20), run) };
+export const fastClock = { ...systemClock, timer: (ms, run) => systemClock.timer(Math.min(ms, 20), run) };
 
 /** Publishes and looks up retained messages as a broker does. */
-export class Retained {
+export class RetainedClient {
   readonly storage;
   readonly messages;
   readonly #router;
@@ -16,7 +16,7 @@ export class Retained {
   static async open(storage, options = {}) {
     const mapping = new TopicMapping(options.rules ?? [], 'mqtt');
     const services = { storage, mapping, clock: systemClock, logger: silentLogger, metrics: noopMetrics, ...options };
-    return new Retained(storage, new TopicRouter(storage, mapping), await RetainedMessages.open(services));
+    return new RetainedClient(storage, new TopicRouter(storage, mapping), await RetainedMessages.open(services));
   }
 
   constructor(storage, router, messages) {
@@ -38,7 +38,7 @@ export class Retained {
     const found = {};
     for await (const messages of this.messages.find(filter))
       for (const { topic, payload } of messages) {
-        if (topic in found) throw new Error(`${topic} came twice`);
+        if (topic in found) throw new Error(`${topic} was returned twice`);
         found[topic] = Buffer.from(payload).toString();
       }
     return found;

@@ -2,16 +2,16 @@ import { silentLogger, systemClock } from '@robustmq/core';
 import { afterEach, describe, expect, it } from 'vitest';
 import { KeyIndex } from '../../src/log/key-index.ts';
 import { closeWorlds, World } from '../state/world.ts';
-import { hasty, Retained } from './retained-world.ts';
+import { fastClock, RetainedClient } from './retained-world.ts';
 
 afterEach(closeWorlds);
 
 async function open(options) {
-  return Retained.open((await new World().host()).node.storage, options);
+  return RetainedClient.open((await new World().host()).node.storage, options);
 }
 
 /** Counts the stored keys. */
-async function stored({ storage }) {
+async function storedKeyCount({ storage }) {
   const shards = storage.shards(await storage.internalTopic('__retained'));
   const index = new KeyIndex(shards, { clock: systemClock, logger: silentLogger });
   await index.caughtUp();
@@ -39,31 +39,31 @@ describe('A retained message', () => {
   });
 
   it('of a deleted name leaves nothing behind', async () => {
-    const retained = await open({ clock: hasty });
+    const retained = await open({ clock: fastClock });
     for (let i = 0; i < 50; i++) await retained.publish(`n/${i}`, 'here');
     await retained.find();
-    expect(await stored(retained)).toBe(51);
+    expect(await storedKeyCount(retained)).toBe(51);
     for (let i = 1; i < 50; i++) await retained.publish(`n/${i}`, '');
-    await expect.poll(() => stored(retained)).toBe(2);
+    await expect.poll(() => storedKeyCount(retained)).toBe(2);
     expect(await retained.find()).toEqual({ 'n/0': 'here' });
     await retained.messages.close();
   });
 
   it('is deleted with its topic', async () => {
-    const retained = await open({ clock: hasty, rules: [{ match: 'a/#', topic: 'a', shards: 3 }] });
+    const retained = await open({ clock: fastClock, rules: [{ match: 'a/#', topic: 'a', shards: 3 }] });
     for (const name of ['a/1', 'a/2', 'a/3', 'b']) await retained.publish(name, 'here');
     await retained.find();
     await retained.storage.deleteTopic('a');
     expect(await retained.find()).toEqual({ b: 'here' });
     await retained.publish('a/1', 'again');
     expect(await retained.find()).toEqual({ b: 'here', 'a/1': 'again' });
-    await expect.poll(() => stored(retained)).toBe(4);
+    await expect.poll(() => storedKeyCount(retained)).toBe(4);
     await retained.messages.close();
   });
 
   it('is the latest one, whichever shard it came from', async () => {
     const rules = [{ match: '#', topic: 'all', shards: 1 }];
-    const retained = await open({ clock: hasty, rules });
+    const retained = await open({ clock: fastClock, rules });
     const names = Array.from({ length: 20 }, (_, i) => `n/${i}`);
     const publish = async (value, timestamp) => {
       for (const name of names) await retained.publish(name, value(name), { timestamp });

@@ -6,7 +6,7 @@ import { WINDOW_SIZE } from '../../src/queue/window.ts';
 const SOURCE = { topicId: 't', shard: 0 };
 
 /** A state machine with its log and its undecided publications. */
-class Run {
+class MachineDriver {
   now = 1000;
   readonly log = new Map();
   dying = [];
@@ -52,8 +52,8 @@ class Run {
   }
 }
 
-function begun() {
-  const run = new Run();
+function startedDriver() {
+  const run = new MachineDriver();
   run.ask('begin', { starts: [0] });
   return run;
 }
@@ -71,23 +71,27 @@ const sorted = (entry) =>
 
 test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered once, in order per key', (seed) => {
   let bits = seed;
-  const below = (limit) => {
+  const randomBelow = (limit) => {
     bits = (Math.imul(bits, 1664525) + 1013904223) >>> 0;
     return Math.floor((bits / 2 ** 32) * limit);
   };
-  const all = Array.from({ length: 500 }, (_, offset) => ({ offset, key: below(40), isExpired: below(30) === 0 }));
-  const messages = all.filter(() => below(10) > 0);
+  const all = Array.from({ length: 500 }, (_, offset) => ({
+    offset,
+    key: randomBelow(40),
+    isExpired: randomBelow(30) === 0,
+  }));
+  const messages = all.filter(() => randomBelow(10) > 0);
   const open = new Map(messages.filter(({ isExpired }) => !isExpired).map(({ offset, key }) => [offset, key]));
   const deliveries = new Map();
-  const run = begun();
+  const run = startedDriver();
   let held = [];
   let letters = 0;
   for (let steps = 0; open.size > 0; steps++) {
     expect(steps).toBeLessThan(50_000);
-    const what = below(100);
-    const consumer = `c${below(4)}`;
+    const what = randomBelow(100);
+    const consumer = `c${randomBelow(4)}`;
     if (what < 30)
-      for (const taken of run.take(consumer, 1 + below(20), messages)) {
+      for (const taken of run.take(consumer, 1 + randomBelow(20), messages)) {
         const [oldestOfKey] = [...open].find(([, key]) => key === open.get(taken.offset)) ?? [];
         expect(oldestOfKey).toBe(taken.offset);
         expect(taken.deliveries).toBe((deliveries.get(taken.offset) ?? 0) + 1);
@@ -96,23 +100,23 @@ test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered o
         held.push({ consumer, offset: taken.offset });
       }
     else if (what < 75) {
-      const [one] = held.splice(below(held.length), 1);
+      const [one] = held.splice(randomBelow(held.length), 1);
       if (one === undefined) continue;
-      const outcome = ['accept', 'accept', 'accept', 'release', 'release', 'reject', 'renew'][below(7)];
-      const settlements = [{ offset: one.offset, outcome, delayMs: below(3) === 0 ? 500 : undefined }];
+      const outcome = ['accept', 'accept', 'accept', 'release', 'release', 'reject', 'renew'][randomBelow(7)];
+      const settlements = [{ offset: one.offset, outcome, delayMs: randomBelow(3) === 0 ? 500 : undefined }];
       const isHeld = run.ask('settle', { consumer: one.consumer, settlements }).length === 0;
       if (isHeld && outcome === 'accept') expect(open.delete(one.offset)).toBe(true);
     } else if (what < 76) {
       run.ask('release', { consumer });
       held = held.filter((one) => one.consumer !== consumer);
-    } else if (what < 82) run.pass(below(6000));
+    } else if (what < 82) run.pass(randomBelow(6000));
     else if (what < 89)
       for (const { offset } of run.dying.shift()?.messages ?? [])
         run.ask('bury', { offset, letter: { ...SOURCE, record: { offset } } });
     else if (what < 99) {
       const publication = run.publications.shift();
       if (publication === undefined) continue;
-      if (below(5) === 0) run.step(publication.refused(new RobustError('TIMEOUT', 'away'), run.now));
+      if (randomBelow(5) === 0) run.step(publication.refused(new RobustError('TIMEOUT', 'away'), run.now));
       else {
         run.step(publication.published(run.now));
         expect(open.delete(publication.messages[0].record.offset)).toBe(true);
@@ -133,7 +137,7 @@ test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered o
 
 test('a stuck message blocks no others, and a full window stops deliveries', () => {
   const messages = Array.from({ length: 3 * WINDOW_SIZE }, (_, offset) => ({ offset }));
-  const run = begun();
+  const run = startedDriver();
   run.take('stuck', 1, messages);
   const accept = ({ offset }) => ({ offset, outcome: 'accept' });
   for (let i = 0; i < 10; i++)
@@ -144,7 +148,7 @@ test('a stuck message blocks no others, and a full window stops deliveries', () 
 });
 
 test('a message released by a consumer group is counted across a restart, dead-lettered once, then forgotten', () => {
-  const run = new Run();
+  const run = new MachineDriver();
   const count = () => run.ask('count', { offset: 70, reason: 'released', maxDeliveries: 2 }, 'group:g');
   expect(count()).toBe(false);
   run.state = run.replayed();
@@ -159,7 +163,7 @@ test('a message released by a consumer group is counted across a restart, dead-l
 });
 
 test('a rejection is refused while the window is full, and accepted once a dead letter is written', () => {
-  const run = new Run();
+  const run = new MachineDriver();
   const reject = (offset) => run.ask('count', { offset, reason: 'rejected', maxDeliveries: 2 }, 'group:g');
   for (let offset = 0; offset < WINDOW_SIZE; offset++) reject(offset);
   expect(reject(WINDOW_SIZE)).toBe('full');
@@ -168,7 +172,7 @@ test('a rejection is refused while the window is full, and accepted once a dead 
 });
 
 test('duplicate or late dispatcher updates neither revive finished messages nor leave state behind', () => {
-  const run = begun();
+  const run = startedDriver();
   const late = {
     from: 0,
     next: 10,
@@ -200,7 +204,7 @@ test('duplicate or late dispatcher updates neither revive finished messages nor 
 });
 
 test('the final position of a dispatcher is passed only to the next one, and only if that has not started yet', () => {
-  const run = begun();
+  const run = startedDriver();
   expect(run.ask('takeTurn')).toEqual({ number: 1 });
   run.ask('endTurn', { turn: { number: 1, untouched: [7] } });
   run.state = run.replayed();
@@ -211,7 +215,7 @@ test('the final position of a dispatcher is passed only to the next one, and onl
 });
 
 test('deleting a topic removes all of its state and none of other topics', () => {
-  const run = new Run();
+  const run = new MachineDriver();
   const use = (topicId) => {
     for (let at = 0; at < 150; at++) {
       run.ask('begin', { topicId, starts: [0] }, `amqp:${at}`);

@@ -13,7 +13,7 @@ const a = { name: 'a', type: 'int' };
 
 function misfit(schema, bytes) {
   try {
-    return format.misfit(schema, Buffer.from(bytes), false);
+    return format.findMismatch(schema, Buffer.from(bytes), false);
   } catch (thrown) {
     if (!(thrown instanceof PayloadMismatch)) throw thrown;
     return `${thrown}`;
@@ -22,11 +22,11 @@ function misfit(schema, bytes) {
 
 test.each([
   ['a promotion', 'int', 'double', /double can't be read as int/],
-  ['a field less', record(a), record(), /field a has no default/],
+  ['a removed field', record(a), record(), /field a has no default/],
   ['an alias', record(a), record({ name: 'b', type: 'int', aliases: ['a'] }), /field a has no default/],
   ['another name with an alias', record(), { ...record(), name: 'S', aliases: ['R'] }, /S can't be read as R/],
   ['a union', 'string', ['null', 'string'], /null can't be read as string/],
-  ['one more symbol', symbols(['A']), symbols(['A', 'B']), /lacks B/],
+  ['an added symbol', symbols(['A']), symbols(['A', 'B']), /lacks B/],
   ['a default symbol', symbols(['A', 'B']), symbols(['A', 'C'], { default: 'A' }), /lacks C/],
   ['a promotion in a recursive type', list('int'), list('long'), /^value: /],
   ['a promotion in a map', { type: 'map', values: 'float' }, { type: 'map', values: 'double' }, /^\[\]: /],

@@ -8,7 +8,7 @@ const compile = (schema, imports = {}) =>
     schema: JSON.stringify(schema),
     imports: Object.entries(imports).map(([name, one]) => ({ name, schema: JSON.stringify(one) })),
   });
-const misfit = (schema, value) => format.misfit(schema, Buffer.from(JSON.stringify(value)), false);
+const misfit = (schema, value) => format.findMismatch(schema, Buffer.from(JSON.stringify(value)), false);
 const conflict = (writer, reader) => format.conflicts({ reader: compile(reader), writer: compile(writer) })[0];
 
 const [string, number, integer] = ['string', 'number', 'integer'].map((type) => ({ type }));
@@ -25,18 +25,18 @@ test.each([
     closed({ a: string, b: number }),
     /#\/b: .* not allow/,
   ],
-  ['a property taken from an open object', open({ a: string, b: number }), open({ a: string }), /#\/b: .* anything/],
+  ['a property removed from an open object', open({ a: string, b: number }), open({ a: string }), /#\/b: .* anything/],
   ['a property made optional', open({}, { required: ['a'] }), open({}), /requires a/],
-  ['one more value', { enum: ['a'] }, { enum: ['a', 'b'] }, /not accept "b"/],
-  ['a type for values', { enum: ['a'] }, string, /listed values/],
-  ['a bound that includes', { exclusiveMinimum: 0 }, { minimum: 0 }, /minimum of 0/],
+  ['an added enum value', { enum: ['a'] }, { enum: ['a', 'b'] }, /not accept "b"/],
+  ['an enum widened to its type', { enum: ['a'] }, string, /listed values/],
+  ['an exclusive bound made inclusive', { exclusiveMinimum: 0 }, { minimum: 0 }, /minimum of 0/],
   ['a longer string', { maxLength: 3 }, { maxLength: 4 }, /maxLength of 3/],
-  ['no pattern', { pattern: '^a' }, {}, /pattern/],
-  ['one more branch', { oneOf: [string] }, { oneOf: [string, { type: 'null' }] }, /no branch/],
-  ['a union of the type', string, { anyOf: [number, string] }, /type integer/],
+  ['a removed pattern', { pattern: '^a' }, {}, /pattern/],
+  ['an added oneOf branch', { oneOf: [string] }, { oneOf: [string, { type: 'null' }] }, /no branch/],
+  ['a type widened to a union', string, { anyOf: [number, string] }, /type integer/],
   ['wider items', { items: [integer], additionalItems: false }, { items: number }, /#\/0/],
   ['a wider recursive type', list(integer), list(number), /#\/value/],
-  ['a part less', { allOf: [open({ a: string }), { required: ['a'] }] }, open({ a: string }), /requires a/],
+  ['a removed allOf part', { allOf: [open({ a: string }), { required: ['a'] }] }, open({ a: string }), /requires a/],
   ['wider patterns', { patternProperties: { '^x': integer } }, { patternProperties: { '^x': number } }, /\^x/],
 ])('%s is backward but not forward compatible', (_, old, wider, why) => {
   expect(conflict(old, wider)).toBeUndefined();
@@ -132,7 +132,7 @@ test('invalid schemas and documents over the limits are reported', () => {
   expect(() => compile({ type: 'text' })).toThrow(/#\/type must be/);
   expect(() => compile({ $async: true, type: 'string' })).toThrow(/\$async/);
   expect(() => compile({ $ref: '#' })).toThrow(/call stack/);
-  const any = (text) => format.misfit(compile(true), Buffer.from(text), false);
+  const any = (text) => format.findMismatch(compile(true), Buffer.from(text), false);
   expect(() => any('['.repeat(201) + ']'.repeat(201))).toThrow(/deeper than 200/);
   expect(() => any(`[${'0,'.repeat(1_000_000)}0]`)).toThrow(/more than 1000000 values/);
   expect(any(JSON.stringify(`"${'['.repeat(300)}`))).toBeUndefined();

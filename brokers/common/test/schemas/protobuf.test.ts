@@ -10,20 +10,20 @@ const compile = (schema, imports = {}) =>
     schema,
     imports: Object.entries(imports).map(([name, text]) => ({ name, schema: text })),
   });
-const three = (body) => `syntax = "proto3"; message M { ${body} }`;
-const two = (body) => `syntax = "proto2"; message M { ${body} }`;
+const proto3 = (body) => `syntax = "proto3"; message M { ${body} }`;
+const proto2 = (body) => `syntax = "proto2"; message M { ${body} }`;
 const conflicts = (writer, reader) => format.conflicts({ reader: compile(reader), writer: compile(writer) });
 
 function misfit(schema, bytes, isFramed = false) {
   try {
-    return format.misfit(schema, Buffer.from(bytes), isFramed);
+    return format.findMismatch(schema, Buffer.from(bytes), isFramed);
   } catch (thrown) {
     if (!(thrown instanceof PayloadMismatch)) throw thrown;
     return `${thrown}`;
   }
 }
 
-const RICH = `syntax = "proto3"; package a.b;
+const COMPLEX_SCHEMA = `syntax = "proto3"; package a.b;
 message M {
   message In { repeated double d = 1; M back = 2; }
   enum E { option allow_alias = true; A = 0; B = 0; }
@@ -33,39 +33,39 @@ message M {
 
 test.each([
   ['a field added and another dropped', 'int32 a = 1;', 'string b = 2;'],
-  ['other names', 'int32 a = 1; map<string, int32> m = 2;', 'int32 b = 1; map<string, int64> n = 2;'],
+  ['renamed fields', 'int32 a = 1; map<string, int32> m = 2;', 'int32 b = 1; map<string, int64> n = 2;'],
   ['types of the same encoding', 'int32 a = 1; string s = 2;', 'bool a = 1; repeated bytes s = 2;'],
   ['a renamed oneof', 'oneof o { int32 a = 1; int32 b = 2; }', 'oneof p { int32 a = 1; int32 b = 2; }'],
   ['one field put into a oneof', 'int32 a = 1;', 'oneof o { int32 a = 1; }'],
 ])('%s: compatible in both directions', (_, one, other) => {
-  expect([conflicts(three(one), three(other)), conflicts(three(other), three(one))]).toEqual([[], []]);
+  expect([conflicts(proto3(one), proto3(other)), conflicts(proto3(other), proto3(one))]).toEqual([[], []]);
 });
 
 test.each([
-  [three('int32 a = 1;'), three('sint32 a = 1;'), /written as int32 and read as sint32/],
-  [three('repeated int32 a = 1;'), three('int32 a = 1;'), /repeated on one side/],
-  [three('map<string, int32> m = 1;'), three('map<string, string> m = 1;'), /MEntry: field 2/],
-  [three('message In {}'), three(''), /no message M.In/],
-  [three('message A {} message B {} A a = 1;'), three('message A {} message B {} B a = 1;'), /read as .M.B/],
-  [three('int32 a = 1; int32 b = 2;'), three('oneof o { int32 a = 1; int32 b = 2; }'), /several fields/],
-  [three('oneof o { int32 a = 1; int32 b = 2; }'), three('oneof o { int32 a = 1; }'), /lacks b/],
-  [three('oneof o { int32 a = 1; int32 b = 2; }'), three('oneof p { int32 b = 2; }'), /oneof p lacks a/],
-  [two('required int32 a = 1;'), two(''), /lacks the required field a/],
-  [two('optional int32 a = 1;'), two('required int32 a = 1;'), /requires a/],
-  [three(''), 'syntax = "proto3"; package p; message M {}', /package/],
+  [proto3('int32 a = 1;'), proto3('sint32 a = 1;'), /written as int32 and read as sint32/],
+  [proto3('repeated int32 a = 1;'), proto3('int32 a = 1;'), /repeated on one side/],
+  [proto3('map<string, int32> m = 1;'), proto3('map<string, string> m = 1;'), /MEntry: field 2/],
+  [proto3('message In {}'), proto3(''), /no message M.In/],
+  [proto3('message A {} message B {} A a = 1;'), proto3('message A {} message B {} B a = 1;'), /read as .M.B/],
+  [proto3('int32 a = 1; int32 b = 2;'), proto3('oneof o { int32 a = 1; int32 b = 2; }'), /several fields/],
+  [proto3('oneof o { int32 a = 1; int32 b = 2; }'), proto3('oneof o { int32 a = 1; }'), /lacks b/],
+  [proto3('oneof o { int32 a = 1; int32 b = 2; }'), proto3('oneof p { int32 b = 2; }'), /oneof p lacks a/],
+  [proto2('required int32 a = 1;'), proto2(''), /lacks the required field a/],
+  [proto2('optional int32 a = 1;'), proto2('required int32 a = 1;'), /requires a/],
+  [proto3(''), 'syntax = "proto3"; package p; message M {}', /package/],
 ])('%s cannot be read by %s', (writer, reader, why) => {
   expect(conflicts(writer, reader)).toEqual([expect.stringMatching(why)]);
 });
 
 test('a change in an imported message affects compatibility', () => {
   const root = 'syntax = "proto3"; import "in.proto"; message Out { M m = 1; }';
-  const [writer, reader] = ['int32', 'string'].map((type) => compile(root, { 'in.proto': three(`${type} a = 1;`) }));
+  const [writer, reader] = ['int32', 'string'].map((type) => compile(root, { 'in.proto': proto3(`${type} a = 1;`) }));
   expect(format.conflicts({ reader, writer })).toEqual([expect.stringMatching(/^M: field 1/)]);
 });
 
 test.each([
-  RICH,
-  two('optional string s = 1 [default = "a"]; required float f = 2 [default = inf]; extensions 9 to max;'),
+  COMPLEX_SCHEMA,
+  proto2('optional string s = 1 [default = "a"]; required float f = 2 [default = inf]; extensions 9 to max;'),
   'syntax = "proto3"; import public "google/protobuf/any.proto"; message M { google.protobuf.Any a = 1; }',
 ])('text and descriptor convert to each other and share one normal form', (text) => {
   const descriptor = compile(format.render(compile(text), 'serialized'));
@@ -77,10 +77,10 @@ test.each([
 
 test.each([
   ['syntax = "proto3"; import "package.json";', /import package.json is not among the references/],
-  [three('Nobody n = 1;'), /unknown type Nobody/],
-  [three('int32 a = 1; int32 b = 1;'), /duplicate id/],
-  [three('int32 a = 0;'), /wrong name or number|illegal/],
-  [two('optional group G = 1 {}'), /groups/],
+  [proto3('Nobody n = 1;'), /unknown type Nobody/],
+  [proto3('int32 a = 1; int32 b = 1;'), /duplicate id/],
+  [proto3('int32 a = 0;'), /invalid name or number|illegal/],
+  [proto2('optional group G = 1 {}'), /groups/],
   ['edition = "2023"; message M {}', /editions/],
   ['message M {'.repeat(500), /depth/],
   ['nonsense', /./],
@@ -89,7 +89,7 @@ test.each([
 });
 
 test('a payload is validated against the message that its indexes select', () => {
-  const schema = compile(RICH);
+  const schema = compile(COMPLEX_SCHEMA);
   const double = [0x09, ...Array(8).fill(0)];
   expect(misfit(schema, [4, 0, 0, ...double], true)).toBeUndefined();
   expect(misfit(schema, [0, ...double], true)).toBe('s: wire type 1 does not match string');
@@ -97,15 +97,15 @@ test('a payload is validated against the message that its indexes select', () =>
   expect(misfit(schema, [0xfe, 0xff, 0xff, 0x7f], true)).toMatch(/message indexes/);
   expect(misfit(schema, [0x38, 1])).toBe('a.b.M has no field 7');
   expect(misfit(schema, [0x0a, 1, 0xff])).toMatch(/UTF-8/);
-  const old = compile(two('required int32 a = 1; extensions 9 to 10;'));
+  const old = compile(proto2('required int32 a = 1; extensions 9 to 10;'));
   expect([misfit(old, [8, 1, 0x50, 1]), misfit(old, [])]).toEqual([undefined, 'the required field a is missing']);
   let nested = Buffer.alloc(0);
   for (let depth = 0; depth < 300; depth++) nested = protobuf.Writer.create().uint32(10).bytes(nested).finish();
-  expect(misfit(compile(three('M m = 1;')), nested)).toMatch(/deeper than 200/);
+  expect(misfit(compile(proto3('M m = 1;')), nested)).toMatch(/deeper than 200/);
 });
 
 test('payloads written by protobufjs validate, and protobufjs can read any corrupted payload that still validates', () => {
-  const [ours, theirs] = [compile(RICH), protobuf.parse(RICH).root.lookupType('a.b.M')];
+  const [ours, theirs] = [compile(COMPLEX_SCHEMA), protobuf.parse(COMPLEX_SCHEMA).root.lookupType('a.b.M')];
   const inner = fc.record({ d: fc.array(fc.double()) });
   const values = fc.record({
     s: fc.string({ unit: 'grapheme' }),

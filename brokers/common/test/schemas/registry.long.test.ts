@@ -39,7 +39,7 @@ test('nodes that register concurrently, with lagging watches and lost responses,
   let commits = 0;
   const commit = async (change) => {
     const result = await meta.commit(change);
-    if (++commits % 7 === 0) throw new StorageError('META_UNAVAILABLE', 'the answer is lost');
+    if (++commits % 7 === 0) throw new StorageError('META_UNAVAILABLE', 'the response was lost');
     return result;
   };
   const gate = () => new Promise((resolve) => setTimeout(resolve, commits % 3));
@@ -47,16 +47,16 @@ test('nodes that register concurrently, with lagging watches and lost responses,
   const register = (node, subject, schema) =>
     node.register(subject, schema).catch((error) => (error.retryable ? register(node, subject, schema) : error.code));
   const schemaOf = (n) => avro(record('R', { name: `f${n}`, type: 'int', default: 0 }));
-  const wishes = nodes.flatMap((node, at) =>
+  const requests = nodes.flatMap((node, at) =>
     Array.from({ length: 12 }, (_, n) => ({ node, subject: `s${(n + at) % 2}`, schema: schemaOf((n * 5 + at) % 8) })),
   );
-  const told = await Promise.all(wishes.map(({ node, subject, schema }) => register(node, subject, schema)));
+  const responses = await Promise.all(requests.map(({ node, subject, schema }) => register(node, subject, schema)));
 
   for (const node of [...nodes, await open(meta)]) {
     const catalog = await node.catalog();
-    for (const [at, { subject, schema }] of wishes.entries()) {
-      expect(catalog.version(subject, told[at].version)).toEqual(told[at]);
-      expect(catalog.schema(told[at].id).schema).toBe(schema.schema);
+    for (const [at, { subject, schema }] of requests.entries()) {
+      expect(catalog.version(subject, responses[at].version)).toEqual(responses[at]);
+      expect(catalog.schema(responses[at].id).schema).toBe(schema.schema);
     }
     for (const subject of catalog.subjects()) {
       const versions = catalog.versions(subject);
@@ -64,7 +64,7 @@ test('nodes that register concurrently, with lagging watches and lost responses,
       expect(new Set(versions.map(({ id }) => id)).size).toBe(versions.length);
     }
   }
-  expect(new Set(told.map(({ id }) => id)).size).toBe(new Set(wishes.map(({ schema }) => schema.schema)).size);
+  expect(new Set(responses.map(({ id }) => id)).size).toBe(new Set(requests.map(({ schema }) => schema.schema)).size);
 
   // each is compatible with the empty subject, but not with the others
   const rivals = await Promise.all(['int', 'string', 'null'].map((type, at) => register(nodes[at], 'one', avro(type))));
@@ -74,17 +74,17 @@ test('nodes that register concurrently, with lagging watches and lost responses,
 test('a node with a lagging watch accepts a new schema id; without Meta it accepts valid records and rejects none permanently', async () => {
   const meta = new MemoryMeta();
   const asked = Promise.withResolvers();
-  let isAway = false;
+  let isMetaDown = false;
   const get = (key) => {
     asked.resolve();
-    return isAway ? Promise.reject(new StorageError('META_UNAVAILABLE', 'away')) : meta.get(key);
+    return isMetaDown ? Promise.reject(new StorageError('META_UNAVAILABLE', 'away')) : meta.get(key);
   };
   const [one, late] = [await open(meta), await open(meta, { gate: () => asked.promise, get })];
   const { id } = await one.register('t-value', avro('int'));
   const check = (value) => codeOf(late.records.check(topic({ valueSchema: '%t-value' }), [{ key: null, value }]));
   expect(await check(framed(id, 2))).toBe('ok');
   expect(await check(framed(id + 1, 2))).toBe('SCHEMA_MISMATCH');
-  isAway = true;
+  isMetaDown = true;
   expect([await check(framed(id, 2)), await check(framed(id + 1, 2))]).toEqual(['ok', 'META_UNAVAILABLE']);
   expect((await late.catalog(id)).schema(id).schema).toBe('"int"');
 });

@@ -1,20 +1,20 @@
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, describe, expect, it } from 'vitest';
-import { isWhole } from '../../../../test/support/seeds.ts';
-import { hasty, Outage } from './outage.ts';
+import { isFullRun } from '../../../../test/support/seeds.ts';
+import { fastClock, Outage } from './outage.ts';
 import { publishing } from './publishing.ts';
-import { seen } from './seen.ts';
+import { visibleKeys } from './visible-keys.ts';
 import { closeWorlds, World } from './world.ts';
 
 /** The test crashes at every STRIDE-th step. */
-const STRIDE = isWhole ? 1 : 2;
+const STRIDE = isFullRun ? 1 : 2;
 const SEEDS = Number(process.env.CHAOS_SEEDS ?? 4);
 const FIRST_SEED = Number(process.env.CHAOS_SEED ?? 1);
 
 afterEach(closeWorlds);
 
 /** Starts a node with a three-shard user topic. */
-async function hostIn(world, options) {
+async function startHost(world, options) {
   const host = await world.host({ machine: publishing, defaults: { shards: 3 }, ...options });
   const { storage } = host.node;
   const topic = await storage.ensureTopic('users').catch(() => undefined);
@@ -25,7 +25,7 @@ async function hostIn(world, options) {
  * Asserts that each message is either stored once in all its target shards together with its state, or not stored at
  * all.
  */
-async function expectWhole(host, shards, commands, where) {
+async function expectAtomic(host, shards, commands, where) {
   const { all = '0', ...state } = await host.state();
   const stored = commands.filter(({ id }) => id in state);
   expect(Object.values(state), where).toEqual(stored.map(() => '1'));
@@ -33,7 +33,7 @@ async function expectWhole(host, shards, commands, where) {
   const expected = shards.map(({ index }) =>
     stored.filter(({ indexes }) => indexes.includes(index)).map(({ id }) => id),
   );
-  expect(await seen(shards), where).toEqual(expected);
+  expect(await visibleKeys(shards), where).toEqual(expected);
   return stored.map(({ id }) => id);
 }
 
@@ -49,11 +49,11 @@ const run = (host, to, { id, indexes }) => host.run({ id, to: indexes.map((index
 
 describe('A message and its state change', () => {
   it('are both stored before the response, and concurrent messages share a transaction', async () => {
-    const { host, to } = await hostIn(new World());
+    const { host, to } = await startHost(new World());
     const commands = script(new SeededRandom(1), 30);
     for (const command of commands) await run(host, to, command);
     await host.until(() => host.answers.length === commands.length);
-    expect(await expectWhole(host, to, commands)).toHaveLength(commands.length);
+    expect(await expectAtomic(host, to, commands)).toHaveLength(commands.length);
     expect((await to[0].offsets()).committed).toBeLessThan(commands.length);
   });
 
@@ -64,7 +64,7 @@ describe('A message and its state change', () => {
         const random = new SeededRandom(step);
         const world = new World();
         const where = `crash at step ${step}, applied: ${applied}`;
-        const first = await hostIn(world, { crashAt: { step, applied } });
+        const first = await startHost(world, { crashAt: { step, applied } });
         const commands = script(random, 6);
         for (const [index, command] of commands.entries()) {
           if (first.to === undefined) break;
@@ -79,22 +79,22 @@ describe('A message and its state change', () => {
         if (step % 3 === 0) {
           // the next process crashes while recovering from this crash
           const crashAt = { step: 1 + Math.floor(12 * random.next()), applied };
-          const second = await hostIn(world, { crashAt });
+          const second = await startHost(world, { crashAt });
           await second.host.state();
           second.host.steps.crashed = true;
         }
-        const { host, to } = await hostIn(world);
-        expect(await expectWhole(host, to, commands, where), where).toEqual(expect.arrayContaining(answered));
+        const { host, to } = await startHost(world);
+        expect(await expectAtomic(host, to, commands, where), where).toEqual(expect.arrayContaining(answered));
         const more = script(random, 3, commands.length);
         for (const command of more) await run(host, to, command);
         await host.until(() => host.answers.filter(({ id }) => id).length === more.length);
-        await expectWhole(host, to, [...commands, ...more], where);
+        await expectAtomic(host, to, [...commands, ...more], where);
       }
     expect(crashes).toBeGreaterThan(20 / STRIDE);
   }, 120_000);
 
   it('are refused if a topic rejects the message or is deleted, without affecting concurrent messages', async () => {
-    const { host, to } = await hostIn(new World());
+    const { host, to } = await startHost(new World());
     const { storage } = host.node;
     const topicOf = async (name, overrides) => storage.shards(await storage.createTopic(name, { overrides }));
     const small = await topicOf('small', { maxMessageBytes: 1000 });
@@ -115,7 +115,7 @@ describe('A message and its state change', () => {
     const answers = Object.fromEntries(host.answers.map(({ id, now, refused }) => [id, now ?? refused]));
     expect(answers).toEqual({ before: 1, a: 1, large: 'BATCH_TOO_LARGE', b: 1, gone: 'TOPIC_UNKNOWN', c: 1 });
     expect(await host.state()).toEqual({ a: '1', all: '4', b: '1', before: '1', c: '1' });
-    expect(await seen([...to, small[0], other[0]])).toEqual([['a', 'c'], ['a', 'b'], ['a'], ['b'], ['c']]);
+    expect(await visibleKeys([...to, small[0], other[0]])).toEqual([['a', 'c'], ['a', 'b'], ['a'], ['b'], ['c']]);
   });
 
   it('are stored atomically when another node takes over, whatever the old owner has in flight', async () => {
@@ -124,7 +124,7 @@ describe('A message and its state change', () => {
       const { promise: opened, resolve: open } = Promise.withResolvers();
       let appends = 0;
       const append = (call) => (++appends === moment ? opened.then(call) : call());
-      const first = await hostIn(world, { faults: { append }, clock: hasty });
+      const first = await startHost(world, { faults: { append }, clock: fastClock });
       const commands = script(new SeededRandom(moment), 10);
       for (const [index, command] of commands.entries()) {
         await run(first.host, first.to, command);
@@ -132,7 +132,7 @@ describe('A message and its state change', () => {
       }
       await first.host.until(() => first.host.answers.length === commands.length || appends >= moment);
 
-      const { host, to } = await hostIn(world);
+      const { host, to } = await startHost(world);
       const more = script(new SeededRandom(moment), 3, commands.length);
       for (const command of more.slice(0, 2)) await run(host, to, command);
       open();
@@ -140,7 +140,7 @@ describe('A message and its state change', () => {
       await run(host, to, more[2]);
       await host.until(() => host.answers.length === more.length);
       const answered = [...first.host.answers, ...host.answers].filter(({ now, failure }) => now && !failure);
-      const stored = await expectWhole(host, to, [...commands, ...more], `at append ${moment}`);
+      const stored = await expectAtomic(host, to, [...commands, ...more], `at append ${moment}`);
       expect(stored).toEqual(expect.arrayContaining(answered.map(({ id }) => id)));
     }
   }, 60_000);
@@ -152,9 +152,9 @@ describe('A message and its state change', () => {
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
         const random = new SeededRandom(seed);
         const outage = new Outage(random);
-        const { host, to } = await hostIn(new World(), {
+        const { host, to } = await startHost(new World(), {
           faults: outage,
-          clock: hasty,
+          clock: fastClock,
           tuning: { recoverTimeoutMs: 20 },
         });
         const commands = script(random, 40);
@@ -165,7 +165,7 @@ describe('A message and its state change', () => {
         }
         await host.until(() => host.answers.length === commands.length);
         outage.end();
-        const stored = await expectWhole(host, to, commands, `seed ${seed}`);
+        const stored = await expectAtomic(host, to, commands, `seed ${seed}`);
         for (const { id, now, refused, failure } of host.answers) {
           if (failure) count.dropped++;
           else if (refused) count.refused++;

@@ -58,7 +58,7 @@ describe('A machine', () => {
     for (const coordinator of open.splice(0)) await coordinator.close();
   });
 
-  async function alarmClock(clock) {
+  async function openAlarms(clock) {
     const rung = [];
     const coordinator = await Coordinator.open({
       storage: new FakeStorage(),
@@ -76,7 +76,7 @@ describe('A machine', () => {
 
   it('is ticked when something is due, with one timer for all shards', async () => {
     const clock = new VirtualClock();
-    const { coordinator, rung } = await alarmClock(clock);
+    const { coordinator, rung } = await openAlarms(clock);
     const start = clock.wall();
     for (const [id, after] of Object.entries({ later: 500, soon: 20, year: 365 * DAY, middle: 100 }))
       coordinator.run(id, { id, after });
@@ -95,7 +95,7 @@ describe('A machine', () => {
 
   it('is ticked again if something is still due', async () => {
     const clock = new VirtualClock();
-    const { coordinator, rung } = await alarmClock(clock);
+    const { coordinator, rung } = await openAlarms(clock);
     for (let id = 0; id < 10; id++) coordinator.runOn(0, { id, after: 100 });
     await clock.advance(150);
     expect(rung).toHaveLength(10);
@@ -104,7 +104,7 @@ describe('A machine', () => {
   it('is unaffected by wall clock jumps', async () => {
     const clock = new VirtualClock();
     const wall = clock.wall.bind(clock);
-    const { coordinator, rung } = await alarmClock(clock);
+    const { coordinator, rung } = await openAlarms(clock);
     coordinator.run('a', { id: 'a', after: 1000 });
     clock.wall = () => wall() + 30 * DAY;
     await clock.advance(900);

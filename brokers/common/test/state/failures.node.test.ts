@@ -9,11 +9,11 @@ const add = { id: 'a', add: 1 };
 describe('A response', () => {
   it('waits for all writes it has seen, its own and those before', async () => {
     const { promise: opened, resolve: open } = Promise.withResolvers();
-    let shut = false;
-    const host = await new World().host({ faults: { append: (call) => (shut ? opened.then(call) : call()) } });
+    let isBlocked = false;
+    const host = await new World().host({ faults: { append: (call) => (isBlocked ? opened.then(call) : call()) } });
     await host.run(add);
     await host.until(() => host.answers.length === 1);
-    shut = true;
+    isBlocked = true;
     for (const command of [add, { id: 'a' }, { id: 'b' }, add, { id: 'a' }]) await host.run(command);
     await new Promise((resolve) => setTimeout(resolve, 20));
     expect(host.answers).toEqual([{ id: 'a', now: 1 }]);
@@ -25,7 +25,8 @@ describe('A response', () => {
   it('fails for all waiters when the append fails, and the state is reloaded from the log', async () => {
     for (const applied of [false, true]) {
       let failing = false;
-      const failure = (code) => Promise.reject(new StorageError(code, 'the disk does not answer', { retryable: true }));
+      const failure = (code) =>
+        Promise.reject(new StorageError(code, 'the disk is not responding', { retryable: true }));
       const faults = {
         append: async (call) => {
           if (!failing) return call();
@@ -60,7 +61,7 @@ describe('A response', () => {
     const append = (call) => {
       if (!full) return call();
       refusals++;
-      return Promise.reject(new StorageError('DISK_FULL', 'no room'));
+      return Promise.reject(new StorageError('DISK_FULL', 'no space left'));
     };
     const host = await new World().host({ faults: { append } });
     await host.run(add);

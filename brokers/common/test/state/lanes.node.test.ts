@@ -44,7 +44,7 @@ function twoNodes(isLost = () => false) {
   return { world, lanes: [of(1), of(2)] };
 }
 
-const ask = (lane, text) => new Promise((answered, failed) => lane.run({ text, to: { answered, failed } }));
+const runCommand = (lane, text) => new Promise((answered, failed) => lane.run({ text, to: { answered, failed } }));
 
 test('A lane runs each command once and in order on the owner, even when responses are lost', async () => {
   let count = 0;
@@ -53,7 +53,7 @@ test('A lane runs each command once and in order on the owner, even when respons
   const texts = Array.from({ length: 20 }, (_, at) => `${at}`);
   const answers = [];
   for (const text of texts) {
-    answers.push(ask(lane, text));
+    answers.push(runCommand(lane, text));
     if (text.endsWith('5')) await Promise.all(answers);
   }
   const given = await Promise.all(answers);
@@ -64,15 +64,15 @@ test('A lane runs each command once and in order on the owner, even when respons
 test('A lane continues with the next owner, local or remote, and reports rejected commands', async () => {
   const { world, lanes } = twoNodes();
   const lane = lanes[0].open('id');
-  await ask(lane, 'a');
+  await runCommand(lane, 'a');
   world.isLoading = true;
-  const waiting = [ask(lane, 'b'), ask(lane, 'c')];
+  const waiting = [runCommand(lane, 'b'), runCommand(lane, 'c')];
   world.owner = 1;
   world.isLoading = false;
   await Promise.all(waiting);
   expect(world.ran).toEqual(['2 id a', '1 id b', '1 id c']);
   world.owner = 2;
-  await expect(ask(lane, 'bad')).rejects.toMatchObject({ code: 'BATCH_TOO_LARGE' });
+  await expect(runCommand(lane, 'bad')).rejects.toMatchObject({ code: 'BATCH_TOO_LARGE' });
   await Promise.all(lanes.map((each) => each.close()));
-  await expect(ask(lane, 'd')).rejects.toMatchObject({ code: 'CLOSED' });
+  await expect(runCommand(lane, 'd')).rejects.toMatchObject({ code: 'CLOSED' });
 });

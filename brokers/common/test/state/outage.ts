@@ -1,7 +1,7 @@
 import { isTransactional, readHeader, StorageError, systemClock } from '@robustmq/core';
 
 /** A clock that runs 100 times faster. */
-export const hasty = {
+export const fastClock = {
   ...systemClock,
   monotonic: () => 100 * systemClock.monotonic(),
   timer: (ms, fire) => systemClock.timer(ms / 100, fire),
@@ -14,7 +14,7 @@ export const hasty = {
 export class Outage {
   #random;
   #until = 0;
-  #hits = () => false;
+  #affects = () => false;
 
   constructor(random) {
     this.#random = random;
@@ -23,26 +23,28 @@ export class Outage {
   begin() {
     this.#until = performance.now() + 300 * this.#random.next();
     const dice = this.#random.next();
-    this.#hits = (isUsers) => dice < 0.3 || isUsers === dice < 0.6;
+    this.#affects = (isUsers) => dice < 0.3 || isUsers === dice < 0.6;
   }
 
   end() {
     this.#until = 0;
   }
 
-  get #isOn() {
+  get #isActive() {
     return performance.now() < this.#until;
   }
 
   append = async (call, [batch]) => {
-    if (!this.#isOn || !this.#hits(isTransactional(readHeader(batch)))) return call();
+    if (!this.#isActive || !this.#affects(isTransactional(readHeader(batch)))) return call();
     const dice = this.#random.next();
     if (dice < 0.3) await new Promise((resolve) => setTimeout(resolve, 100 * dice));
     if (dice < 0.5) await call();
-    else if (dice < 0.6) throw new StorageError('DISK_FULL', 'no room');
-    throw new StorageError('IO_ERROR', 'the disk does not answer', { retryable: dice < 0.8 });
+    else if (dice < 0.6) throw new StorageError('DISK_FULL', 'no space left');
+    throw new StorageError('IO_ERROR', 'the disk is not responding', { retryable: dice < 0.8 });
   };
 
   recover = (call) =>
-    this.#isOn ? Promise.reject(new StorageError('IO_ERROR', 'the disk does not answer', { retryable: true })) : call();
+    this.#isActive
+      ? Promise.reject(new StorageError('IO_ERROR', 'the disk is not responding', { retryable: true }))
+      : call();
 }

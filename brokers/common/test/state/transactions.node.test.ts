@@ -4,7 +4,7 @@ import { afterEach, expect, it } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { withNotes } from '../../src/state/target-notes.ts';
 import { TransactionalPublisher } from '../../src/state/transactional-publisher.ts';
-import { seen } from './seen.ts';
+import { visibleKeys } from './visible-keys.ts';
 
 let node = null;
 afterEach(() => node.close());
@@ -46,7 +46,7 @@ function ownerOf(log, decided, clock = systemClock) {
 }
 
 /** Wraps the shard so that the methods in `names` wait for `gate`. */
-const held = (shard, gate, ...names) =>
+const gated = (shard, gate, ...names) =>
   new Proxy(shard, {
     get: (target, name) =>
       names.includes(name) ? (...args) => gate.then(() => target[name](...args)) : Reflect.get(target, name, target),
@@ -70,7 +70,7 @@ it('after a takeover, in-flight messages of the old owner reach no shard, and it
   const old = ownerOf(log, decided);
   old.across.add(message('first', shard));
   await old.across.settle();
-  old.across.add(message('late', held(shard, asleep, 'append')));
+  old.across.add(message('late', gated(shard, asleep, 'append')));
   while (log.notes.length === 0) await turn();
 
   const next = ownerOf(log, decided);
@@ -81,21 +81,24 @@ it('after a takeover, in-flight messages of the old owner reach no shard, and it
 
   expect(old.failures).toEqual(['PRODUCER_FENCED']);
   expect(decided).toEqual(['first', 'second']);
-  expect(await seen([shard])).toEqual([decided]);
+  expect(await visibleKeys([shard])).toEqual([decided]);
 });
 
 it('an unresponsive shard delays the others only once, and is written again after it recovers', async () => {
   node = await openNode({ defaults: { shards: 2 } });
   const [good, bad] = node.storage.shards(await node.storage.createTopic('users'));
   const { promise: works, resolve: repair } = Promise.withResolvers();
-  const silent = held(bad, works, 'append', 'endTransaction');
+  const unresponsive = gated(bad, works, 'append', 'endTransaction');
   const clock = new VirtualClock();
   const decided = [];
   const { across, refused } = ownerOf(new Log(), decided, clock);
-  /** @returns how long the second one took, in ms */
+  /**
+   * Publishes `first` to the unresponsive shard and `second` to the healthy one.
+   * @returns how long `second` took, in ms
+   */
   const publish = async (first, second) => {
     const since = clock.monotonic();
-    across.add(message(first, silent));
+    across.add(message(first, unresponsive));
     across.add(message(second, good));
     for (; !decided.includes(second); await turn()) await clock.advance(10);
     return clock.monotonic() - since;
@@ -107,11 +110,11 @@ it('an unresponsive shard delays the others only once, and is written again afte
 
   repair();
   while (!decided.includes('e')) {
-    across.add(message('e', silent));
+    across.add(message('e', unresponsive));
     await clock.advance(1);
     await across.settle();
   }
-  expect(await seen([good, bad])).toEqual([['b', 'd'], ['e']]);
+  expect(await visibleKeys([good, bad])).toEqual([['b', 'd'], ['e']]);
 });
 
 it('the log tracks at most 100 shards, and none after all transactions have ended before a stop', async () => {
@@ -128,19 +131,19 @@ it('the log tracks at most 100 shards, and none after all transactions have ende
   }
   await across.settle();
   expect(log.notes).toEqual([]);
-  expect(await seen(shards)).toEqual(shards.map(() => ['a', 'b']));
+  expect(await visibleKeys(shards)).toEqual(shards.map(() => ['a', 'b']));
 });
 
 it('a limited topic gets as many publications as fit, and the rest are refused together', async () => {
   node = await openNode();
   const topic = await node.storage.createTopic('t', { overrides: { annotations: { 'robust.guarded': 'true' } } });
-  let room = 7;
+  let capacity = 7;
   let tries = 0;
   node.storage.guardAppends(topic, {
     async admit(_, [batch], append) {
       tries++;
-      if (readHeader(batch).recordCount > room) throw new StorageError('QUEUE_FULL', 'no room');
-      room -= readHeader(batch).recordCount;
+      if (readHeader(batch).recordCount > capacity) throw new StorageError('QUEUE_FULL', 'no room');
+      capacity -= readHeader(batch).recordCount;
       return await append();
     },
   });

@@ -1,8 +1,8 @@
 import { noopMetrics, RobustError, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
 import { Steps } from '../../../../core/test/storage/archive-world.ts';
+import { durableMemoryEngine } from '../../../../core/test/storage/durable-memory-engine.ts';
 import { openInstanceOf, openNode } from '../../../../core/test/storage/harness.ts';
-import { lastingMemory } from '../../../../core/test/storage/lasting-memory.ts';
 import { Coordinator } from '../../src/state/coordinator.ts';
 import { counters } from './counters.ts';
 
@@ -27,15 +27,15 @@ export class World {
    * as steps.
    */
   async host({ crashAt, machine = counters, clock = systemClock, faults = {}, ...options } = {}) {
-    this.#instance ??= await openInstanceOf(lastingMemory(), 'memory', this.meta);
+    this.#instance ??= await openInstanceOf(durableMemoryEngine(), 'memory', this.meta);
     const steps = new Steps();
-    const engine = withFaults(stepwise(this.#instance.engine, steps), faults);
+    const engine = withFaults(withCrashPoints(this.#instance.engine, steps), faults);
     const instance = new Proxy(this.#instance, { get: (target, key) => (key === 'engine' ? engine : target[key]) });
     const host = new Host(steps);
     this.#hosts.push(host);
     host.node = await openNode({
       nodeId: this.#hosts.length,
-      meta: stepwise(this.meta, steps),
+      meta: withCrashPoints(this.meta, steps),
       engines: new Map([['memory', instance]]),
       ...options,
       tuning: { maintenanceIntervalMs: 3_600_000, deleteGraceMs: 0, ...options.tuning },
@@ -99,9 +99,9 @@ class Host {
     return this.answers.slice(from).find(isState)?.all;
   }
 
-  /** Waits until `isSo` is true or the process has crashed. */
-  async until(isSo) {
-    while (!this.steps.crashed && !isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
+  /** Waits until `condition` is true or the process has crashed. */
+  async until(condition) {
+    while (!this.steps.crashed && !condition()) await new Promise((resolve) => setTimeout(resolve, 1));
   }
 
   async close() {
@@ -128,23 +128,26 @@ function withMethods(target, methods) {
   return new Proxy(target, { get: (_, name) => methods[name] ?? target[name] });
 }
 
-/** The engine and Meta calls at which a crash can be injected. Other calls that can fail do so after the crash. */
+/**
+ * The engine and Meta calls at which a crash can be injected. Other asynchronous calls are not counted as steps, but
+ * they fail once the node has crashed.
+ */
 const STEPS = new Set(['commit', 'create', 'recover', 'openReader', 'append', 'seal', 'read']);
 /** These return objects whose calls count as steps too. */
-const MAKES = new Set(['create', 'openReader']);
-const IMMEDIATE = new Set(['ready', 'offsets', 'watch']);
+const FACTORY_METHODS = new Set(['create', 'openReader']);
+const SYNCHRONOUS_METHODS = new Set(['ready', 'offsets', 'watch']);
 
-function stepwise(target, steps) {
+function withCrashPoints(target, steps) {
   return new Proxy(target, {
     get: (_, name) => {
       const member = target[name];
-      if (typeof member !== 'function' || IMMEDIATE.has(name))
+      if (typeof member !== 'function' || SYNCHRONOUS_METHODS.has(name))
         return typeof member === 'function' ? member.bind(target) : member;
       return async (...args) => {
         const call = () => member.apply(target, args);
         if (!STEPS.has(name)) return steps.crashed ? steps.take(call) : call();
         const made = await steps.take(call);
-        return MAKES.has(name) ? stepwise(made, steps) : made;
+        return FACTORY_METHODS.has(name) ? withCrashPoints(made, steps) : made;
       };
     },
   });

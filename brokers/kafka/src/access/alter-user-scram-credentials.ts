@@ -54,8 +54,8 @@ async function alterUser(
 ): Promise<KafkaFailure | undefined> {
   const changes: Change[] = [];
   for (const change of [
-    ...deletions.filter(({ name }) => name === user).map(deletion(control)),
-    ...upsertions.filter(({ name }) => name === user).map(upsertion),
+    ...deletions.filter(({ name }) => name === user).map(deletionParser(control)),
+    ...upsertions.filter(({ name }) => name === user).map(parseUpsertion),
   ]) {
     if (isFailure(change)) return change;
     if (changes.some(({ mechanism }) => mechanism === change.mechanism))
@@ -71,7 +71,7 @@ async function alterUser(
   return undefined;
 }
 
-function deletion(control: AccessControl) {
+function deletionParser(control: AccessControl) {
   return ({ name, mechanism: code }: Request['deletions'][number]): Change | KafkaFailure => {
     const mechanism = SCRAM_MECHANISMS.get(code);
     if (mechanism === undefined) return failure('UNSUPPORTED_SASL_MECHANISM', `unknown SCRAM mechanism ${code}`);
@@ -81,7 +81,7 @@ function deletion(control: AccessControl) {
   };
 }
 
-function upsertion(wanted: Request['upsertions'][number]): Change | KafkaFailure {
+function parseUpsertion(wanted: Request['upsertions'][number]): Change | KafkaFailure {
   const { name, iterations, salt, saltedPassword } = wanted;
   const mechanism = SCRAM_MECHANISMS.get(wanted.mechanism);
   if (mechanism === undefined)

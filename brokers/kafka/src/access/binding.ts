@@ -34,8 +34,8 @@ const LITERAL = 3;
 const PREFIXED = 4;
 
 /** The name of the only cluster resource. */
-const CLUSTER = 'kafka-cluster';
-const USER = 'User:';
+const CLUSTER_RESOURCE_NAME = 'kafka-cluster';
+const USER_PREFIX = 'User:';
 
 export interface Binding {
   readonly resourceType: number;
@@ -58,9 +58,9 @@ export function bindingOf({ effect, user, host, operation, resource, name }: Acc
   const isPrefix = name.length > 1 && name.endsWith('*');
   return {
     resourceType,
-    resourceName: resource === 'cluster' ? CLUSTER : isPrefix ? name.slice(0, -1) : name,
+    resourceName: resource === 'cluster' ? CLUSTER_RESOURCE_NAME : isPrefix ? name.slice(0, -1) : name,
     patternType: isPrefix ? PREFIXED : LITERAL,
-    principal: USER + user,
+    principal: USER_PREFIX + user,
     host,
     operation: code,
     permissionType,
@@ -76,16 +76,16 @@ export function ruleOf(binding: Binding): AccessRule | KafkaFailure {
   if (resource === undefined) return invalid(`there are no ACLs for resources of type ${resourceType}`);
   if (operation === undefined) return invalid(`unknown ACL operation ${binding.operation}`);
   if (effect === undefined) return invalid(`unknown ACL permission type ${binding.permissionType}`);
-  if (!principal.startsWith(USER) || principal === USER)
-    return invalid(`the principal must look like ${USER}alice, not ${principal}`);
+  if (!principal.startsWith(USER_PREFIX) || principal === USER_PREFIX)
+    return invalid(`the principal must look like ${USER_PREFIX}alice, not ${principal}`);
   if (patternType !== LITERAL && patternType !== PREFIXED)
     return invalid(`an ACL needs a literal or prefixed name, not pattern type ${patternType}`);
   if (resourceName === '' || (resourceName.endsWith('*') && resourceName !== '*') || host === '')
     return invalid('a name or host is missing, or ends with *');
-  if (resource === 'cluster' && (resourceName !== CLUSTER || patternType !== LITERAL))
-    return invalid(`the cluster resource must have the literal name ${CLUSTER}`);
+  if (resource === 'cluster' && (resourceName !== CLUSTER_RESOURCE_NAME || patternType !== LITERAL))
+    return invalid(`the cluster resource must have the literal name ${CLUSTER_RESOURCE_NAME}`);
   const name = resource === 'cluster' ? '' : patternType === PREFIXED ? `${resourceName}*` : resourceName;
-  return { effect, user: principal.slice(USER.length), host, operation, resource, name };
+  return { effect, user: principal.slice(USER_PREFIX.length), host, operation, resource, name };
 }
 
 export interface BindingFilter {

@@ -32,13 +32,15 @@ export const describeClientQuotas: Api = defineApi({
       // Kafka cannot express a protocol-specific quota
       if (values.length === 0 || entity.length === 0 || quota.protocol !== undefined) return [];
       if (strict && entity.length !== components.length) return [];
-      return components.every((component) => entity.some((part) => fits(component, part))) ? [{ entity, values }] : [];
+      return components.every((component) => entity.some((part) => matchesComponent(component, part)))
+        ? [{ entity, values }]
+        : [];
     });
     return { errorCode: ERRORS.NONE, errorMessage: null, entries };
   },
 });
 
-function fits({ entityType, matchType, match }: Component, part: EntityPart): boolean {
+function matchesComponent({ entityType, matchType, match }: Component, part: EntityPart): boolean {
   if (part.entityType !== entityType) return false;
   if (matchType === EXACT) return part.entityName === match;
   return matchType !== DEFAULT || part.entityName === null;

@@ -18,15 +18,15 @@ export const describeUserScramCredentials: Api = defineApi({
     if (isFailure(control)) return { errorCode: control.code, errorMessage: control.message, results: [] };
     const known = new Map<string, { mechanism: number; iterations: number }[]>();
     for (const { name, scram } of control.users()) {
-      const infos = [...SCRAM_MECHANISMS].flatMap(([mechanism, called]) => {
-        const keys = scram[called];
+      const infos = [...SCRAM_MECHANISMS].flatMap(([mechanism, mechanismName]) => {
+        const keys = scram[mechanismName];
         return keys === undefined ? [] : [{ mechanism, iterations: keys.iterations }];
       });
       if (infos.length > 0) known.set(name, infos);
     }
     // an empty list means all users
-    const asked = users === null || users.length === 0 ? [...known.keys()] : users.map(({ name }) => name);
-    const results = [...new Set(asked)].map((user) => {
+    const requested = users === null || users.length === 0 ? [...known.keys()] : users.map(({ name }) => name);
+    const results = [...new Set(requested)].map((user) => {
       const credentialInfos = known.get(user) ?? [];
       const isKnown = credentialInfos.length > 0;
       return {

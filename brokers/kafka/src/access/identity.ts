@@ -22,11 +22,11 @@ export class Identity {
   readonly #authenticator: Authenticator | undefined;
   readonly #random: Random;
   #mechanism: Mechanism | undefined;
-  #isBare = false;
+  #usesRawTokens = false;
   #meter: { readonly principal: Principal; readonly clientId: string; readonly meter: QuotaMeter } | undefined;
   #exchange: ScramExchange | undefined;
   /** The failure to report once the client has acknowledged an OAUTHBEARER error. */
-  #refused: string | undefined;
+  #pendingFailure: string | undefined;
 
   constructor(
     principal: Principal | undefined,
@@ -43,8 +43,8 @@ export class Identity {
   }
 
   /** Whether the next frame is a raw SASL token instead of a request. */
-  get expectsBareToken(): boolean {
-    return this.#isBare && this.#mechanism !== undefined;
+  get expectsRawToken(): boolean {
+    return this.#usesRawTokens && this.#mechanism !== undefined;
   }
 
   /** Returns the reason to close the connection on any request other than a login, or undefined if there is none. */
@@ -59,10 +59,10 @@ export class Identity {
   }
 
   /** Starts a new SASL exchange. @returns whether the mechanism is supported */
-  choose(name: string, isBare = false): boolean {
-    this.#isBare = isBare;
+  chooseMechanism(name: string, usesRawTokens = false): boolean {
+    this.#usesRawTokens = usesRawTokens;
     this.#exchange = undefined;
-    this.#refused = undefined;
+    this.#pendingFailure = undefined;
     this.#mechanism = this.mechanisms.find((known) => known === name);
     return this.#mechanism !== undefined;
   }
@@ -97,7 +97,7 @@ export class Identity {
 
   #step(mechanism: Mechanism, authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
     if (mechanism === 'PLAIN') return this.#plain(authenticator, message);
-    if (mechanism === 'OAUTHBEARER') return this.#token(authenticator, message);
+    if (mechanism === 'OAUTHBEARER') return this.#oauthBearer(authenticator, message);
     return this.#scram(mechanism, authenticator, message.toString());
   }
 
@@ -108,18 +108,18 @@ export class Identity {
       return { is: 'refused', why: 'Authentication failed: malformed PLAIN message' };
     if (actAs !== '' && actAs !== user)
       return { is: 'refused', why: 'Authentication failed: the authorization identity must match the user name' };
-    return this.#settle(await authenticator.login({ ...this.#login, user, password }), '');
+    return this.#completeLogin(await authenticator.login({ ...this.#login, user, password }), '');
   }
 
   /** RFC 7628. The error is sent as JSON, and the client must acknowledge it before the exchange fails. */
-  async #token(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
-    if (this.#refused !== undefined) return { is: 'refused', why: this.#refused };
+  async #oauthBearer(authenticator: Authenticator, message: Buffer): Promise<SaslStep> {
+    if (this.#pendingFailure !== undefined) return { is: 'refused', why: this.#pendingFailure };
     const fields = message.toString().split('\x01');
     const token = fields.find((field) => /^auth=bearer /i.test(field))?.slice('auth=bearer '.length);
     if (token === undefined) return { is: 'refused', why: 'Authentication failed: malformed OAUTHBEARER message' };
     const principal = await authenticator.login({ ...this.#login, token });
-    if (principal !== undefined) return this.#settle(principal, '');
-    this.#refused = 'Authentication failed: the token is not valid here';
+    if (principal !== undefined) return this.#completeLogin(principal, '');
+    this.#pendingFailure = 'Authentication failed: the token is not valid here';
     return { is: 'going on', answer: '{"status":"invalid_token"}' };
   }
 
@@ -135,14 +135,14 @@ export class Identity {
         return { is: 'going on', answer: this.#exchange.first(message) };
       }
       const { user, isRight, answer } = this.#exchange.final(message);
-      return this.#settle(await authenticator.proved({ ...this.#login, user }, isRight), answer);
+      return this.#completeLogin(await authenticator.proved({ ...this.#login, user }, isRight), answer);
     } catch (error) {
       if (!(error instanceof ScramError)) throw error;
       return { is: 'refused', why: `Authentication failed: ${error.message}` };
     }
   }
 
-  #settle(principal: Principal | undefined, answer: string): SaslStep {
+  #completeLogin(principal: Principal | undefined, answer: string): SaslStep {
     if (principal === undefined) return { is: 'refused', why: INVALID_CREDENTIALS, answer };
     this.principal = principal;
     return { is: 'done', answer };

@@ -2,7 +2,7 @@ import { type Api, defineApi } from '../api/api.ts';
 import { ERRORS } from '../error-codes.ts';
 import { saslAuthenticateRequest, saslAuthenticateResponse } from '../schema/sasl-authenticate.ts';
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
 /** Runs one step of the chosen mechanism. No other request on the connection is processed until the step finishes. */
 export const saslAuthenticate: Api = defineApi({
@@ -19,7 +19,7 @@ export const saslAuthenticate: Api = defineApi({
         return {
           errorCode: ERRORS.ILLEGAL_SASL_STATE,
           errorMessage: 'send SaslHandshake before SaslAuthenticate',
-          authBytes: NOTHING,
+          authBytes: EMPTY_BYTES,
         };
       const bytes = Buffer.from(step.answer ?? '');
       if (step.is !== 'refused')

@@ -12,7 +12,9 @@ export const saslHandshake: Api = defineApi({
   request: saslHandshakeRequest,
   response: saslHandshakeResponse,
   handle({ mechanism }, { identity, version }) {
-    const errorCode = identity.choose(mechanism, version === 0) ? ERRORS.NONE : ERRORS.UNSUPPORTED_SASL_MECHANISM;
+    const errorCode = identity.chooseMechanism(mechanism, version === 0)
+      ? ERRORS.NONE
+      : ERRORS.UNSUPPORTED_SASL_MECHANISM;
     return { errorCode, mechanisms: identity.mechanisms };
   },
 });

@@ -17,8 +17,8 @@ import { checkReplication, factorOfAssignments } from './replication.ts';
 type TopicRequest = Decoded<typeof alterPartitionReassignmentsRequest>['topics'][number];
 
 /**
- * Changes the replication factor of a topic. It moves nothing: the cluster places partitions itself. All partitions of
- * a topic get the same answer.
+ * Changes the replication factor of a topic. No data is moved, because the cluster places partitions itself. All
+ * partitions of a topic get the same result.
  */
 export const alterPartitionReassignments: Api = defineApi({
   key: 45,

@@ -32,8 +32,8 @@ export async function alterResources(
     alterations,
     async (alteration) => {
       const { resourceType, resourceName } = alteration;
-      const isTwice = (seen.get(`${resourceType} ${resourceName}`) ?? 0) > 1;
-      const refused = isTwice
+      const isDuplicate = (seen.get(`${resourceType} ${resourceName}`) ?? 0) > 1;
+      const refused = isDuplicate
         ? failure('INVALID_REQUEST', 'the request names this resource more than once')
         : await alter(alteration, validateOnly, context);
       if (refused !== undefined) context.services.metrics.error(refused.code);

@@ -38,10 +38,10 @@ export function validateBrokerConfigs(
   changes: readonly ConfigChange[],
   context: RequestContext,
 ): KafkaFailure | undefined {
-  const inForce = new Map(brokerConfigs(context).map(({ name, value }) => [name, value]));
+  const inEffect = new Map(brokerConfigs(context).map(({ name, value }) => [name, value]));
   for (const { name, value } of changes) {
-    if (value === null || inForce.get(name) === value.trim()) continue;
-    const known = inForce.get(name);
+    if (value === null || inEffect.get(name) === value.trim()) continue;
+    const known = inEffect.get(name);
     return known === undefined
       ? failure('INVALID_CONFIG', `${name} is not supported by this broker`)
       : failure('INVALID_REQUEST', `${name} is ${known}; it can only be changed in the configuration file of the node`);
@@ -59,17 +59,17 @@ function brokerConfig(
   about: string,
   value: (context: RequestContext) => string | number | boolean,
 ): BrokerConfig {
-  // `never` in the configuration does not fit in an int
-  const fit = (given: ReturnType<typeof value>): ReturnType<typeof value> =>
+  // a setting of `never` in the configuration file is too large for an int
+  const clamp = (given: ReturnType<typeof value>): ReturnType<typeof value> =>
     type === 'int' && typeof given === 'number' ? Math.min(given, 2 ** 31 - 1) : given;
-  return { name, type, about, value: (context) => String(fit(value(context))) };
+  return { name, type, about, value: (context) => String(clamp(value(context))) };
 }
 
 /** Defaults for topics that do not override them. */
-const TOPIC_DEFAULTS: readonly BrokerConfig[] = TOPIC_CONFIGS.flatMap(({ broker, type, about, means }) => {
+const TOPIC_DEFAULTS: readonly BrokerConfig[] = TOPIC_CONFIGS.flatMap(({ broker, type, about, behavior: means }) => {
   if (broker === undefined) return [];
   const value = ({ services }: RequestContext): string =>
-    isSetting(means) ? means.show(services.storage.topicDefaults.settings) : means.always;
+    isSetting(means) ? means.show(services.storage.topicDefaults.settings) : means.defaultValue;
   return [{ name: broker, type, about, value }];
 });
 
@@ -96,7 +96,9 @@ const BROKER_CONFIGS: readonly BrokerConfig[] = [
   brokerConfig('connections.max.idle.ms', 'long', 'Time after which an idle connection is closed', (context) => {
     return context.services.settings.idleTimeoutMs;
   }),
-  brokerConfig('default.replication.factor', 'int', 'Follows the default engine', ({ services }) => factorOf(services)),
+  brokerConfig('default.replication.factor', 'int', 'Determined by the default engine', ({ services }) =>
+    factorOf(services),
+  ),
   brokerConfig('delete.topic.enable', 'boolean', 'Topics can be deleted', () => true),
   brokerConfig(
     'fetch.max.bytes',
@@ -149,8 +151,11 @@ const BROKER_CONFIGS: readonly BrokerConfig[] = [
       return Math.floor(context.services.settings.offsetsRetentionMs / 60_000);
     },
   ),
-  brokerConfig('offsets.topic.replication.factor', 'short', 'Follows the engine of __groups', ({ services }) =>
-    factorOf(services, '__groups'),
+  brokerConfig(
+    'offsets.topic.replication.factor',
+    'short',
+    'Determined by the engine of the __groups topic',
+    ({ services }) => factorOf(services, '__groups'),
   ),
   brokerConfig('process.roles', 'list', 'This node is both broker and controller', () => 'broker,controller'),
   brokerConfig(
@@ -162,7 +167,7 @@ const BROKER_CONFIGS: readonly BrokerConfig[] = [
   brokerConfig(
     'transaction.state.log.replication.factor',
     'short',
-    'Follows the engine of __transactions',
+    'Determined by the engine of the __transactions topic',
     ({ services }) => factorOf(services, '__transactions'),
   ),
 ].toSorted((a, b) => (a.name < b.name ? -1 : 1));

@@ -7,11 +7,11 @@ export const LONG_MAX = '9223372036854775807';
 const MAX_VALUES = { int: 2n ** 31n - 1n, long: 2n ** 63n - 1n } as const;
 
 /** Parses an integer and caps it at the largest safe integer. @returns the number, or an error message */
-export function parseInteger(type: 'int' | 'long', text: string, least: number): number | string {
-  const isWhole = /^[+-]?\d{1,19}$/.test(text);
-  const value = isWhole ? BigInt(text) : 0n;
-  if (!isWhole || value < BigInt(least) || value > MAX_VALUES[type])
-    return `expected a whole number of at least ${least}`;
+export function parseInteger(type: 'int' | 'long', text: string, min: number): number | string {
+  const isInteger = /^[+-]?\d{1,19}$/.test(text);
+  const value = isInteger ? BigInt(text) : 0n;
+  if (!isInteger || value < BigInt(min) || value > MAX_VALUES[type])
+    return `expected a whole number of at least ${min}`;
   return value > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(value);
 }
 

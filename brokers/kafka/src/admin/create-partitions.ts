@@ -18,13 +18,13 @@ export const createPartitions: Api = defineApi({
   response: createPartitionsResponse,
   async handle({ topics, validateOnly }, context) {
     const byName = new Map(topics.map((wanted) => [wanted.name, wanted]));
-    const twice = new Set(topics.filter((wanted) => byName.get(wanted.name) !== wanted).map(({ name }) => name));
+    const duplicates = new Set(topics.filter((wanted) => byName.get(wanted.name) !== wanted).map(({ name }) => name));
     const results = await context.pace.map(
       [...byName],
       async ([name, wanted]) => {
-        const refused = twice.has(name)
+        const refused = duplicates.has(name)
           ? failure('INVALID_REQUEST', `the request names ${name} more than once`)
-          : await grow(wanted, validateOnly, context);
+          : await addPartitions(wanted, validateOnly, context);
         if (refused === undefined) return { name, errorCode: ERRORS.NONE };
         context.services.metrics.error(refused.code);
         return { name, errorCode: refused.code, errorMessage: refused.message };
@@ -35,7 +35,7 @@ export const createPartitions: Api = defineApi({
   },
 });
 
-async function grow(
+async function addPartitions(
   { name, count, assignments }: TopicRequest,
   validateOnly: boolean,
   context: RequestContext,

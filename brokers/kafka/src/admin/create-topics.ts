@@ -26,12 +26,14 @@ export const createTopics: Api = defineApi({
   response: createTopicsResponse,
   async handle({ topics, validateOnly }, context) {
     const byName = new Map(topics.map((wanted) => [wanted.name, wanted]));
-    const twice = new Set(topics.filter((wanted) => byName.get(wanted.name) !== wanted).map(({ name }) => name));
+    const duplicates = new Set(topics.filter((wanted) => byName.get(wanted.name) !== wanted).map(({ name }) => name));
     const answer = async ([name, wanted]: [string, TopicRequest]) => {
-      const result = twice.has(name)
+      const result = duplicates.has(name)
         ? failure('INVALID_REQUEST', `the request names ${name} more than once`)
         : await create(wanted, validateOnly, context);
-      return isFailure(result) ? refusal(name, result, context) : created(name, result, validateOnly, context);
+      return isFailure(result)
+        ? errorResult(name, result, context)
+        : successResult(name, result, validateOnly, context);
     };
     return { topics: await context.pace.map([...byName], answer, MAX_CONCURRENT_CHANGES) };
   },
@@ -78,12 +80,12 @@ async function create(
     // rejected without settings, the name is the cause.
     return storage.createTopic(name, { validateOnly: true }).then(
       () => settingsFailure(error, context),
-      (alone: unknown) => failureOf(alone, logger),
+      (nameError: unknown) => failureOf(nameError, logger),
     );
   }
 }
 
-/** @returns undefined for the default */
+/** Returns the requested partition count, or undefined to use the default. */
 function partitionCount(wanted: TopicRequest): number | undefined | KafkaFailure {
   const { numPartitions, replicationFactor, assignments } = wanted;
   if (assignments.length > 0) {
@@ -92,20 +94,20 @@ function partitionCount(wanted: TopicRequest): number | undefined | KafkaFailure
         'INVALID_REQUEST',
         'the partition count and replication factor must be -1 when assignments are given',
       );
-    const asked = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
-    if (asked.every(({ partitionIndex }, i) => partitionIndex === i)) return assignments.length;
+    const sorted = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex);
+    if (sorted.every(({ partitionIndex }, i) => partitionIndex === i)) return assignments.length;
     return failure('INVALID_REPLICA_ASSIGNMENT', 'assignments must list each partition exactly once, starting at 0');
   }
   if (numPartitions === -1) return undefined;
   return numPartitions > 0 ? numPartitions : failure('INVALID_PARTITIONS', `${numPartitions} partitions`);
 }
 
-function refusal(name: string, failed: KafkaFailure, { services }: RequestContext) {
+function errorResult(name: string, failed: KafkaFailure, { services }: RequestContext) {
   services.metrics.error(failed.code);
   return { name, topicId: ZERO_UUID, errorCode: failed.code, errorMessage: failed.message, configs: [] };
 }
 
-function created(name: string, topic: Topic, validateOnly: boolean, { services }: RequestContext) {
+function successResult(name: string, topic: Topic, validateOnly: boolean, { services }: RequestContext) {
   return {
     name,
     topicId: validateOnly ? ZERO_UUID : topic.id,

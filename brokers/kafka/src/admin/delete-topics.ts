@@ -19,14 +19,16 @@ export const deleteTopics: Api = defineApi({
       ...request.topicNames.map((name) => ({ name, topicId: ZERO_UUID })),
     ];
     // a topic listed twice is not deleted and gets one error response
-    const once = new Map(refs.map((ref) => [`${ref.name} ${ref.topicId}`, ref]));
-    const kept = new Set(once.values());
-    const twice = new Set(refs.filter((ref) => !kept.has(ref)).map((ref) => `${ref.name} ${ref.topicId}`));
+    const unique = new Map(refs.map((ref) => [`${ref.name} ${ref.topicId}`, ref]));
+    const kept = new Set(unique.values());
+    const duplicates = new Set(refs.filter((ref) => !kept.has(ref)).map((ref) => `${ref.name} ${ref.topicId}`));
     const answer = ([id, ref]: [string, TopicRef]) => {
-      const unclear = twice.has(id) ? 'the topic is named twice' : validateTopicRef(ref);
-      return unclear === undefined ? remove(ref, context) : refusal(ref, failure('INVALID_REQUEST', unclear), context);
+      const invalidReason = duplicates.has(id) ? 'the topic is named twice' : validateTopicRef(ref);
+      return invalidReason === undefined
+        ? remove(ref, context)
+        : errorResult(ref, failure('INVALID_REQUEST', invalidReason), context);
     };
-    return { responses: await context.pace.map([...once], answer, MAX_CONCURRENT_CHANGES) };
+    return { responses: await context.pace.map([...unique], answer, MAX_CONCURRENT_CHANGES) };
   },
 });
 
@@ -38,19 +40,19 @@ function validateTopicRef({ name, topicId }: TopicRef): string | undefined {
 async function remove(ref: TopicRef, context: RequestContext) {
   const { services, principal, logger } = context;
   const topic = topicFor(context, 'delete', ref);
-  if (isFailure(topic)) return refusal(ref, topic, context);
+  if (isFailure(topic)) return errorResult(ref, topic, context);
   if (topic.internal)
-    return refusal(ref, failure('INVALID_TOPIC_EXCEPTION', 'an internal topic cannot be deleted'), context);
+    return errorResult(ref, failure('INVALID_TOPIC_EXCEPTION', 'an internal topic cannot be deleted'), context);
   try {
     await services.storage.deleteTopic(topic.name);
     reportChange(context, 'delete', { type: 'topic', name: topic.name }, 'DeleteTopics');
   } catch (error) {
-    return refusal(ref, failureOf(error, logger), context);
+    return errorResult(ref, failureOf(error, logger), context);
   }
   return { name: clientName(principal, topic) ?? null, topicId: topic.id, errorCode: ERRORS.NONE };
 }
 
-function refusal({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
+function errorResult({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
   services.metrics.error(failed.code);
   const shownName = version < 6 ? (name ?? '') : (name ?? null);
   return { name: shownName, topicId, errorCode: failed.code, errorMessage: failed.message };

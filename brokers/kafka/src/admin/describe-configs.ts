@@ -12,9 +12,9 @@ import { type ShownConfig, SOURCES, shownConfigs } from './topic-configs.ts';
 type Request = Decoded<typeof describeConfigsRequest>;
 type Resource = Request['resources'][number];
 
-/** The response for one resource takes several kilobytes. */
+/** Limited because the response for each resource takes several kilobytes. */
 const MAX_RESOURCES = 20_000;
-const TOO_MANY = failure('INVALID_REQUEST', `a request can describe at most ${MAX_RESOURCES} resources`);
+const TOO_MANY_RESOURCES = failure('INVALID_REQUEST', `a request can describe at most ${MAX_RESOURCES} resources`);
 
 /** Settings of topics, share groups and this broker under Kafka's names. */
 export const describeConfigs: Api = defineApi({
@@ -29,7 +29,7 @@ export const describeConfigs: Api = defineApi({
 
 async function describe(resource: Resource, request: Request, context: RequestContext) {
   const { resourceType, resourceName, configurationKeys } = resource;
-  const all = request.resources.length > MAX_RESOURCES ? TOO_MANY : await configsOf(resource, context);
+  const all = request.resources.length > MAX_RESOURCES ? TOO_MANY_RESOURCES : await configsOf(resource, context);
   if (typeof all !== 'function') {
     context.services.metrics.error(all.code);
     return { resourceType, resourceName, errorCode: all.code, errorMessage: all.message, configs: [] };

@@ -25,7 +25,7 @@ export const describeLogDirs: Api = defineApi({
       services.metrics.error(ERRORS.CLUSTER_AUTHORIZATION_FAILED);
       return { errorCode: ERRORS.CLUSTER_AUTHORIZATION_FAILED, results: [] };
     }
-    const partitions = wanted(request, context);
+    const partitions = requestedPartitions(request, context);
     try {
       const stored = await services.storage.stored([...partitions.keys()]);
       await context.pace.turn();
@@ -42,7 +42,10 @@ export const describeLogDirs: Api = defineApi({
  * Maps each topic to its requested partitions, or to `undefined` for all of them. Unknown topics are omitted, as in
  * Kafka.
  */
-function wanted({ topics }: Request, context: RequestContext): Map<Topic, ReadonlySet<number> | undefined> {
+function requestedPartitions(
+  { topics }: Request,
+  context: RequestContext,
+): Map<Topic, ReadonlySet<number> | undefined> {
   const { storage } = context.services;
   if (topics === null) return new Map([...storage.topics()].map((topic) => [topic, undefined]));
   const found = topics.map(({ topic: name, partitions }) => {

@@ -22,15 +22,15 @@ export const electLeaders: Api = defineApi({
   request: electLeadersRequest,
   response: electLeadersResponse,
   async handle({ electionType, topicPartitions }, context) {
-    const refused = refuse(electionType, context);
+    const refused = validateRequest(electionType, context);
     if (refused !== undefined) context.services.metrics.error(refused.code);
-    const asked = topicPartitions ?? (refused === undefined ? await leaderless(context) : []);
-    const replicaElectionResults = await byPartition(context, asked, {
+    const requested = topicPartitions ?? (refused === undefined ? await leaderlessPartitions(context) : []);
+    const replicaElectionResults = await byPartition(context, requested, {
       partitionsOf: ({ partitions }) => partitions,
       find: ({ topic: name }) =>
         refused ?? unfiltered(topicOrOffsetsFor(context, 'describe', { name, topicId: ZERO_UUID })),
       answer(partitionId: number, found) {
-        const { code, message } = isFailure(found) ? found : outcome(found, partitionId, electionType, context);
+        const { code, message } = isFailure(found) ? found : electionResult(found, partitionId, electionType, context);
         return { partitionId, errorCode: code, errorMessage: message };
       },
       respond: ({ topic }, partitionResult) => ({ topic, partitionResult }),
@@ -39,7 +39,7 @@ export const electLeaders: Api = defineApi({
   },
 });
 
-function refuse(electionType: number, { services, principal }: RequestContext): KafkaFailure | undefined {
+function validateRequest(electionType: number, { services, principal }: RequestContext): KafkaFailure | undefined {
   if (!services.authorizer.authorize(principal, 'alter', { type: 'cluster' }))
     return failure('CLUSTER_AUTHORIZATION_FAILED', `${principal.name} may not alter the cluster`);
   if (electionType === PREFERRED || electionType === UNCLEAN) return undefined;
@@ -47,7 +47,7 @@ function refuse(electionType: number, { services, principal }: RequestContext): 
 }
 
 /** When a request covers all partitions, Kafka omits those that need no election. */
-async function leaderless({ services, principal, pace }: RequestContext) {
+async function leaderlessPartitions({ services, principal, pace }: RequestContext) {
   const { storage, authorizer } = services;
   const found = await pace.map(storage.topics(), (topic) => {
     const name = clientName(principal, topic);
@@ -59,7 +59,7 @@ async function leaderless({ services, principal, pace }: RequestContext) {
   return found.flat();
 }
 
-function outcome(topic: Topic, index: number, electionType: number, { services }: RequestContext): KafkaFailure {
+function electionResult(topic: Topic, index: number, electionType: number, { services }: RequestContext): KafkaFailure {
   if (index < 0 || index >= topic.shards || services.storage.topicById(topic.id) === undefined)
     return failure('UNKNOWN_TOPIC_OR_PARTITION', `${topic.name} has no partition ${index}`);
   const { node, unavailable } = services.storage.ownerOf(topic, index);

@@ -23,16 +23,19 @@ export const findCoordinator: Api = defineApi({
       context.disconnectIsolated();
       return NO_RESPONSE;
     }
-    const find = async (one: string) => ({ key: one, ...shown(await coordinatorOf(one, keyType, context), context) });
+    const find = async (one: string) => ({
+      key: one,
+      ...coordinatorResult(await coordinatorOf(one, keyType, context), context),
+    });
     if (context.version < 4) return { ...(await find(key)), coordinators: [] };
     return {
-      ...shown(context.services.node.id, context),
+      ...coordinatorResult(context.services.node.id, context),
       coordinators: await context.pace.map(coordinatorKeys, find, MAX_CONCURRENT_CALLS),
     };
   },
 });
 
-function shown(found: number | KafkaFailure, context: RequestContext) {
+function coordinatorResult(found: number | KafkaFailure, context: RequestContext) {
   const broker = clusterBrokers(context).find(({ nodeId }) => nodeId === found);
   if (broker !== undefined) return { ...broker, errorCode: ERRORS.NONE as number, errorMessage: null };
   const refusal =

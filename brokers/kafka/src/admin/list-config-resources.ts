@@ -10,7 +10,7 @@ import { type ConfigResource, RESOURCE_TYPES } from './config-resource.ts';
 /**
  * Kafka's other three resource types (loggers, client metrics and groups) are accepted, but nothing is listed for them.
  */
-const KINDS: ReadonlySet<number> = new Set([RESOURCE_TYPES.topic, RESOURCE_TYPES.broker, 8, 16, 32]);
+const KNOWN_RESOURCE_TYPES: ReadonlySet<number> = new Set([RESOURCE_TYPES.topic, RESOURCE_TYPES.broker, 8, 16, 32]);
 
 /** Lists the resources that DescribeConfigs accepts. Version 0 lists only client metrics. */
 export const listConfigResources: Api = defineApi({
@@ -21,7 +21,7 @@ export const listConfigResources: Api = defineApi({
   handle({ resourceTypes }, context) {
     const { services, principal, version } = context;
     const refused = services.authorizer.authorize(principal, 'describe', { type: 'cluster' })
-      ? resourceTypes.every((type) => KINDS.has(type))
+      ? resourceTypes.every((type) => KNOWN_RESOURCE_TYPES.has(type))
         ? undefined
         : ERRORS.UNSUPPORTED_VERSION
       : ERRORS.CLUSTER_AUTHORIZATION_FAILED;
@@ -29,9 +29,9 @@ export const listConfigResources: Api = defineApi({
       services.metrics.error(refused);
       return { errorCode: refused, configResources: [] };
     }
-    const isAsked = ({ resourceType }: ConfigResource): boolean =>
+    const isRequested = ({ resourceType }: ConfigResource): boolean =>
       resourceTypes.length === 0 || resourceTypes.includes(resourceType);
-    return { errorCode: ERRORS.NONE, configResources: version === 0 ? [] : resources(context).filter(isAsked) };
+    return { errorCode: ERRORS.NONE, configResources: version === 0 ? [] : resources(context).filter(isRequested) };
   },
 });
 

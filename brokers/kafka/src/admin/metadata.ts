@@ -39,7 +39,7 @@ export const metadata: Api = defineApi({
       brokers: clusterBrokers(context),
       clusterId: node.clusterId,
       controllerId: node.id,
-      topics: await (isForAll(request, context) ? all : named)(request, context),
+      topics: await (isForAll(request, context) ? describeAllTopics : describeNamedTopics)(request, context),
       clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
         ? authorizedOperations(context, { type: 'cluster' })
         : OPERATIONS_OMITTED,
@@ -66,7 +66,7 @@ function needsCluster(request: Request, context: RequestContext): boolean {
   });
 }
 
-async function all(request: Request, context: RequestContext) {
+async function describeAllTopics(request: Request, context: RequestContext) {
   const { storage, authorizer } = context.services;
   const answers = await context.pace.map(listedTopics(storage), (topic) => {
     const name = clientName(context.principal, topic);
@@ -77,16 +77,16 @@ async function all(request: Request, context: RequestContext) {
   return answers.filter((answer) => answer !== undefined);
 }
 
-async function named(request: Request, context: RequestContext) {
-  const learning = context.services.filtered.resolveIds(request.topics ?? []);
-  if (learning !== undefined) await learning;
+async function describeNamedTopics(request: Request, context: RequestContext) {
+  const resolving = context.services.filtered.resolveIds(request.topics ?? []);
+  if (resolving !== undefined) await resolving;
   const answer = async (ref: TopicRef) => {
     const found = await findOrCreate(ref, request, context);
-    return isFailure(found) ? refusal(ref, found, context) : describe(found, request, context);
+    return isFailure(found) ? errorResult(ref, found, context) : describe(found, request, context);
   };
-  const once = new Map<string, TopicRef>();
-  await context.pace.map(request.topics ?? [], (ref) => void once.set(`${ref.topicId}/${ref.name}`, ref));
-  return context.pace.map([...once.values()], answer, MAX_CONCURRENT_CHANGES);
+  const unique = new Map<string, TopicRef>();
+  await context.pace.map(request.topics ?? [], (ref) => void unique.set(`${ref.topicId}/${ref.name}`, ref));
+  return context.pace.map([...unique.values()], answer, MAX_CONCURRENT_CHANGES);
 }
 
 async function findOrCreate(ref: TopicRef, request: Request, context: RequestContext): Promise<Topic | KafkaFailure> {
@@ -100,8 +100,8 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
   if (filteredName(name) !== undefined) return found;
   if (name === OFFSETS_TOPIC) return request.allowAutoTopicCreation ? createOffsetsTopic(ref, context) : found;
   if (!request.allowAutoTopicCreation) {
-    const canBe = services.storage.createTopic(topicInTenant(principal, name), { validateOnly: true });
-    return canBe.then(
+    const validation = services.storage.createTopic(topicInTenant(principal, name), { validateOnly: true });
+    return validation.then(
       () => found,
       (error: unknown) => (isStorageError(error, 'TOPIC_INVALID') ? failureOf(error, logger) : found),
     );
@@ -116,7 +116,8 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
 }
 
 /**
- * A lag monitor may start before the first group. It needs no permission to create topics, just as that group does not.
+ * Creates `__consumer_offsets` for a lag monitor that starts before the first group. This needs no permission to create
+ * topics, because the first group would create it without one too.
  */
 function createOffsetsTopic(ref: TopicRef, context: RequestContext): Promise<Topic | KafkaFailure> {
   return context.services.storage.internalTopic(GROUPS_TOPIC).then(
@@ -128,17 +129,17 @@ function createOffsetsTopic(ref: TopicRef, context: RequestContext): Promise<Top
 function creationFailure(error: unknown, { logger }: RequestContext): KafkaFailure {
   const failed = failureOf(error, logger);
   // clients retry a topic without a leader, but give up on most other error codes
-  return RETRIED.has(failed.error) ? failure('LEADER_NOT_AVAILABLE', failed.message) : failed;
+  return RETRIABLE_ERRORS.has(failed.error) ? failure('LEADER_NOT_AVAILABLE', failed.message) : failed;
 }
 
-const RETRIED: ReadonlySet<string> = new Set([
+const RETRIABLE_ERRORS: ReadonlySet<string> = new Set([
   'REQUEST_TIMED_OUT',
   'NOT_ENOUGH_REPLICAS',
   'KAFKA_STORAGE_ERROR',
   'NOT_LEADER_OR_FOLLOWER',
 ]);
 
-function refusal({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
+function errorResult({ name, topicId }: TopicRef, failed: KafkaFailure, { services, version }: RequestContext) {
   services.metrics.error(failed.code);
   // a topic requested by an unknown id has a null name, which versions before 12 cannot express
   const shownName = topicId === ZERO_UUID || version < 12 ? (name ?? '') : null;
@@ -155,14 +156,19 @@ function describe(found: Topic, request: Request, context: RequestContext) {
     name: isFiltered(found) ? found.name : name,
     topicId: isView(found) ? found.uuid : topic.id,
     isInternal: topic.internal,
-    partitions: listOf(topic.shards, (index) => partition(topic, index, replicas, context)),
+    partitions: listOf(topic.shards, (index) => describePartition(topic, index, replicas, context)),
     topicAuthorizedOperations: request.includeTopicAuthorizedOperations
       ? authorizedOperations(context, { type: 'topic', name })
       : OPERATIONS_OMITTED,
   };
 }
 
-function partition(topic: Topic, partitionIndex: number, replicas: NominalReplicas, { services }: RequestContext) {
+function describePartition(
+  topic: Topic,
+  partitionIndex: number,
+  replicas: NominalReplicas,
+  { services }: RequestContext,
+) {
   const owner = services.storage.ownerOf(topic, partitionIndex);
   const replicaNodes = replicas.of(partitionIndex, owner.node);
   const rest = { partitionIndex, leaderEpoch: owner.epoch, replicaNodes };

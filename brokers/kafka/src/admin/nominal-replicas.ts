@@ -1,17 +1,18 @@
 /**
- * Engines replicate by segment, or leave it to S3 or HDFS, so a partition has no fixed replicas. Tools still compare
- * the replicas in Metadata with the factor they asked for, and recreate the topic when they differ. They get nominal
- * ids: the counts mean something, the ids after the leader do not.
+ * A partition has no fixed replicas, because engines replicate each segment separately or leave replication to S3 or
+ * HDFS. Tools still compare the replicas in Metadata with the factor they requested, and recreate the topic if they
+ * differ. Metadata therefore reports nominal replicas: their number is meaningful, but the ids after the leader's are
+ * not.
  */
 import type { Topic, TopicOverrides } from '@robustmq/core';
 import type { Services } from '../services.ts';
 import { minInSyncReplicas } from './topic-configs.ts';
 
 export const MAX_FACTOR = 3;
-const FACTOR = 'kafka.replication.factor';
+const FACTOR_ANNOTATION = 'kafka.replication.factor';
 
 export function withFactor(overrides: TopicOverrides, factor: number): TopicOverrides {
-  return { ...overrides, annotations: { ...overrides.annotations, [FACTOR]: String(factor) } };
+  return { ...overrides, annotations: { ...overrides.annotations, [FACTOR_ANNOTATION]: String(factor) } };
 }
 
 export class NominalReplicas {
@@ -25,8 +26,8 @@ export class NominalReplicas {
 
   constructor(topic: Pick<Topic, 'settings' | 'annotations'>, { storage, node }: Pick<Services, 'storage' | 'node'>) {
     const { brokers = [node.id], copies = 1, healthyCopies = 1 } = storage.replicationOf?.(topic) ?? {};
-    const ofEngine = Number.isFinite(copies) ? copies : Math.min(MAX_FACTOR, brokers.length);
-    this.factor = Number(topic.annotations?.[FACTOR] ?? Math.max(ofEngine, minInSyncReplicas(topic)));
+    const engineFactor = Number.isFinite(copies) ? copies : Math.min(MAX_FACTOR, brokers.length);
+    this.factor = Number(topic.annotations?.[FACTOR_ANNOTATION] ?? Math.max(engineFactor, minInSyncReplicas(topic)));
     this.#inSyncCount = Math.max(1, healthyCopies);
     this.#brokers = brokers;
     const firstUnused = Math.max(node.id, ...brokers) + 1;
@@ -37,8 +38,9 @@ export class NominalReplicas {
   }
 
   /**
-   * The owner comes first, as Kafka's preferred leader does. A new owner changes at most one of the ids.
-   * @param owner negative: none
+   * Returns a partition's replica ids. The owner comes first, as Kafka's preferred leader does. A new owner changes at
+   * most one of the ids.
+   * @param owner negative if the partition has no owner
    */
   of(partition: number, owner: number): number[] {
     const { ids, factor } = this;

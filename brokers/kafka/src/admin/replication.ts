@@ -45,10 +45,10 @@ export function factorOfAssignments(
   known: readonly number[],
 ): number | KafkaFailure {
   const factor = assignments[0]?.brokerIds.length ?? 0;
-  const isRight = assignments.every(
+  const isValid = assignments.every(
     ({ brokerIds }) => brokerIds.length === factor && known.filter((id) => brokerIds.includes(id)).length === factor,
   );
-  if (factor > 0 && isRight) return factor;
+  if (factor > 0 && isValid) return factor;
   return failure(
     'INVALID_REPLICA_ASSIGNMENT',
     `each partition needs the same number of different brokers, out of ${known.join(', ')}`,

@@ -17,7 +17,7 @@ export interface TopicConfig {
   readonly broker?: string;
   /** Shown only if set. Kafka 4 removed the config, but clients and mirrors of older clusters still send it. */
   readonly retired?: true;
-  readonly means: Setting | FixedConfig;
+  readonly behavior: Setting | FixedConfig;
 }
 
 /** A config that maps to a topic setting. */
@@ -32,10 +32,10 @@ export interface Setting {
 }
 
 export interface FixedConfig {
-  readonly always: string;
-  takes(value: string): boolean;
+  readonly defaultValue: string;
+  accepts(value: string): boolean;
   /** The error message for a value that is not accepted. */
-  readonly because: string;
+  readonly rejectionMessage: string;
 }
 
 export const TOPIC_CONFIGS: readonly TopicConfig[] = [
@@ -44,7 +44,7 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'list',
     broker: 'log.cleanup.policy',
     about: 'delete: delete old segments; compact: keep the newest record of each key; both with a comma',
-    means: {
+    behavior: {
       path: 'cleanup',
       parse: (value) =>
         CLEANUP[listFrom(value).toSorted().join(',')] ?? 'expected delete, compact, or both with a comma',
@@ -52,15 +52,15 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
       show: (settings) => settings.cleanup,
     },
   },
-  level('compression.gzip.level', '-1', [-1, 9]),
-  level('compression.lz4.level', '9', [1, 17]),
-  level('compression.zstd.level', '3', [-131_072, 22]),
+  compressionLevelConfig('compression.gzip.level', '-1', [-1, 9]),
+  compressionLevelConfig('compression.lz4.level', '9', [1, 17]),
+  compressionLevelConfig('compression.zstd.level', '3', [-131_072, 22]),
   {
     name: 'compression.type',
     type: 'string',
     broker: 'compression.type',
     about: 'No effect: batches are stored and served with the compression that the producer used',
-    means: oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
+    behavior: oneOf('producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'),
   },
   integerSetting('delete.retention.ms', 'long', 0, 'How long a compacted topic keeps a tombstone', {
     broker: 'log.cleaner.delete.retention.ms',
@@ -73,21 +73,21 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'long',
     broker: 'log.segment.delete.delay.ms',
     about: 'No effect: the node setting storage.deleteGraceMs controls how long a dropped segment is kept',
-    means: anyInteger('60000', 'long', 0),
+    behavior: anyInteger('60000', 'long', 0),
   },
-  flush('flush.messages', 'log.flush.interval.messages', 1),
-  flush('flush.ms', 'log.flush.interval.ms', 0),
-  throttled('follower.replication.throttled.replicas'),
+  flushConfig('flush.messages', 'log.flush.interval.messages', 1),
+  flushConfig('flush.ms', 'log.flush.interval.ms', 0),
+  throttledReplicasConfig('follower.replication.throttled.replicas'),
   {
     name: 'index.interval.bytes',
     type: 'int',
     broker: 'log.index.interval.bytes',
     about: 'No effect: the engine manages its own indexes',
-    means: anyInteger('4096', 'int', 0),
+    behavior: anyInteger('4096', 'int', 0),
   },
-  throttled('leader.replication.throttled.replicas'),
-  tiered('local.retention.bytes', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.bytes'),
-  tiered('local.retention.ms', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.ms'),
+  throttledReplicasConfig('leader.replication.throttled.replicas'),
+  tieredStorageConfig('local.retention.bytes', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.bytes'),
+  tieredStorageConfig('local.retention.ms', 'long', anyInteger('-2', 'long', -2), 'log.local.retention.ms'),
   integerSetting(
     'max.compaction.lag.ms',
     'long',
@@ -111,17 +111,17 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'boolean',
     retired: true,
     about: 'Batches are never converted for consumers of old message formats',
-    means: oneOf('false', 'true'),
+    behavior: oneOf('false', 'true'),
   },
   {
     name: 'message.format.version',
     type: 'string',
     retired: true,
     about: 'Batches have message format 2, which Kafka has had since 0.11',
-    means: {
-      always: '3.0-IV1',
-      takes: (value) => /^(0\.11|[1-9]\d*\.\d+)/.test(value),
-      because: 'only message format 2 is supported, which requires 0.11 or later',
+    behavior: {
+      defaultValue: '3.0-IV1',
+      accepts: (value) => /^(0\.11|[1-9]\d*\.\d+)/.test(value),
+      rejectionMessage: 'only message format 2 is supported, which requires 0.11 or later',
     },
   },
   timestampLimit('message.timestamp.after.max.ms', 'log.message.timestamp.after.max.ms'),
@@ -132,10 +132,10 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'string',
     broker: 'log.message.timestamp.type',
     about: 'CreateTime: records keep the timestamp set by the producer; LogAppendTime: the node sets the timestamp',
-    means: {
-      always: 'CreateTime',
-      takes: (value) => value === 'CreateTime' || value === 'LogAppendTime',
-      because: 'expected CreateTime or LogAppendTime',
+    behavior: {
+      defaultValue: 'CreateTime',
+      accepts: (value) => value === 'CreateTime' || value === 'LogAppendTime',
+      rejectionMessage: 'expected CreateTime or LogAppendTime',
     },
   },
   {
@@ -143,7 +143,7 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'double',
     broker: 'log.cleaner.min.cleanable.ratio',
     about: 'Compact a topic once this share of its bytes is new',
-    means: {
+    behavior: {
       path: 'minDirtyRatio',
       parse(value) {
         const minDirtyRatio = /^\d*\.?\d+(e-?\d+)?$/i.test(value) ? Number(value) : Number.NaN;
@@ -170,9 +170,9 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'int',
     broker: 'min.insync.replicas',
     about: 'Durability depends on the engine of the topic; 2 is accepted if the engine survives the loss of a node',
-    means: {
+    behavior: {
       ...anyInteger('1', 'int', 1, 2),
-      because: 'expected 1 or 2; a larger quorum is a setting of the topic’s engine',
+      rejectionMessage: 'expected 1 or 2; a larger quorum is a setting of the topic’s engine',
     },
   },
   {
@@ -180,14 +180,14 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'boolean',
     broker: 'log.preallocate',
     about: 'No effect: the engine manages its own files',
-    means: oneOf('false', 'true'),
+    behavior: oneOf('false', 'true'),
   },
-  tiered('remote.log.copy.disable', 'boolean', oneOf('false', 'true')),
-  tiered('remote.log.delete.on.disable', 'boolean', oneOf('false', 'true')),
-  tiered(
+  tieredStorageConfig('remote.log.copy.disable', 'boolean', oneOf('false', 'true')),
+  tieredStorageConfig('remote.log.delete.on.disable', 'boolean', oneOf('false', 'true')),
+  tieredStorageConfig(
     'remote.storage.enable',
     'boolean',
-    only('false', 'old segments are moved by the topic’s archive: robust-server topic alter --archive-to'),
+    onlyValue('false', 'old segments are moved by the topic’s archive: robust-server topic alter --archive-to'),
   ),
   integerSetting('retention.bytes', 'long', -1, 'How many bytes a partition may keep; -1: no limit', {
     broker: 'log.retention.bytes',
@@ -205,7 +205,7 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     name: 'robustmq.engine',
     type: 'string',
     about: 'Engine instance for new segments',
-    means: {
+    behavior: {
       path: 'engine',
       parse: (value) => (value === '' ? 'expected the name of an engine instance' : { engine: value }),
       reset: { engine: null },
@@ -234,14 +234,14 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     type: 'int',
     broker: 'log.index.size.max.bytes',
     about: 'No effect: the engine manages its own indexes',
-    means: anyInteger('10485760', 'int', 4),
+    behavior: anyInteger('10485760', 'int', 4),
   },
   {
     name: 'segment.jitter.ms',
     type: 'long',
     broker: 'log.roll.jitter.ms',
     about: 'No effect: no jitter is subtracted from segment.ms',
-    means: anyInteger('0', 'long', 0),
+    behavior: anyInteger('0', 'long', 0),
   },
   integerSetting('segment.ms', 'long', 1, 'Age at which a segment is sealed', {
     broker: 'log.roll.ms',
@@ -255,7 +255,7 @@ export const TOPIC_CONFIGS: readonly TopicConfig[] = [
     broker: 'unclean.leader.election.enable',
     about:
       'No effect: a partition that lacks acknowledged records is never served, unless the operator accepts the loss',
-    means: oneOf('false', 'true'),
+    behavior: oneOf('false', 'true'),
   },
 ];
 
@@ -265,14 +265,14 @@ const CLEANUP: Readonly<Record<string, TopicOverrides>> = {
   'compact,delete': { cleanup: 'compact,delete' },
 };
 
-export function isSetting(means: Setting | FixedConfig): means is Setting {
-  return 'path' in means;
+export function isSetting(behavior: Setting | FixedConfig): behavior is Setting {
+  return 'path' in behavior;
 }
 
 function integerSetting(
   name: string,
   type: 'int' | 'long',
-  least: number,
+  min: number,
   about: string,
   at: {
     readonly broker?: string;
@@ -282,62 +282,75 @@ function integerSetting(
   },
 ): TopicConfig {
   const parse = (text: string): TopicOverrides | string => {
-    const value = parseInteger(type, text, least);
+    const value = parseInteger(type, text, min);
     return typeof value === 'string' ? value : at.set(value);
   };
   const show = (settings: TopicSettings): string => formatInteger(at.get(settings));
-  const means = { path: at.path, parse, reset: at.set(null), show };
-  return { name, type, about, ...(at.broker === undefined ? {} : { broker: at.broker }), means };
+  const behavior = { path: at.path, parse, reset: at.set(null), show };
+  return { name, type, about, ...(at.broker === undefined ? {} : { broker: at.broker }), behavior };
 }
 
-function only(always: string, because: string): FixedConfig {
-  return { always, because, takes: (value) => value === always };
+function onlyValue(defaultValue: string, rejectionMessage: string): FixedConfig {
+  return { defaultValue, rejectionMessage, accepts: (value) => value === defaultValue };
 }
 
-function oneOf(always: string, ...others: readonly string[]): FixedConfig {
-  const all = [always, ...others];
-  return { always, because: `expected one of ${all.join(', ')}`, takes: (value) => all.includes(value) };
-}
-
-function anyInteger(always: string, type: 'int' | 'long', least: number, most = Number.POSITIVE_INFINITY): FixedConfig {
-  const takes = (text: string): boolean => {
-    const value = parseInteger(type, text, least);
-    return typeof value === 'number' && value <= most;
+function oneOf(defaultValue: string, ...others: readonly string[]): FixedConfig {
+  const all = [defaultValue, ...others];
+  return {
+    defaultValue,
+    rejectionMessage: `expected one of ${all.join(', ')}`,
+    accepts: (value) => all.includes(value),
   };
-  const range = Number.isFinite(most) ? `from ${least} to ${most}` : `of at least ${least}`;
-  return { always, takes, because: `expected a whole number ${range}` };
 }
 
-function level(name: string, always: string, [least, most]: readonly [number, number]): TopicConfig {
+function anyInteger(
+  defaultValue: string,
+  type: 'int' | 'long',
+  min: number,
+  max = Number.POSITIVE_INFINITY,
+): FixedConfig {
+  const accepts = (text: string): boolean => {
+    const value = parseInteger(type, text, min);
+    return typeof value === 'number' && value <= max;
+  };
+  const range = Number.isFinite(max) ? `from ${min} to ${max}` : `of at least ${min}`;
+  return { defaultValue, accepts, rejectionMessage: `expected a whole number ${range}` };
+}
+
+function compressionLevelConfig(
+  name: string,
+  defaultValue: string,
+  [min, max]: readonly [number, number],
+): TopicConfig {
   const about = 'No effect: the broker does not recompress batches';
-  return { name, type: 'int', broker: name, about, means: anyInteger(always, 'int', least, most) };
+  return { name, type: 'int', broker: name, about, behavior: anyInteger(defaultValue, 'int', min, max) };
 }
 
-function flush(name: string, broker: string, least: number): TopicConfig {
+function flushConfig(name: string, broker: string, min: number): TopicConfig {
   const about = 'No effect: a record is acknowledged only once it is as durable as the topic’s engine makes it';
-  return { name, type: 'long', broker, about, means: anyInteger(LONG_MAX, 'long', least) };
+  return { name, type: 'long', broker, about, behavior: anyInteger(LONG_MAX, 'long', min) };
 }
 
-function throttled(name: string): TopicConfig {
+function throttledReplicasConfig(name: string): TopicConfig {
   return {
     name,
     type: 'list',
     about: 'Nothing is copied between replicas, so there is nothing to throttle',
-    means: {
-      always: '',
-      takes: (value) => /^(\*|(\d+:\d+(,\d+:\d+)*)?)$/.test(value),
-      because: 'expected * or a list of partition:broker',
+    behavior: {
+      defaultValue: '',
+      accepts: (value) => /^(\*|(\d+:\d+(,\d+:\d+)*)?)$/.test(value),
+      rejectionMessage: 'expected * or a list of partition:broker',
     },
   };
 }
 
-function tiered(name: string, type: ConfigType, means: FixedConfig, broker?: string): TopicConfig {
+function tieredStorageConfig(name: string, type: ConfigType, behavior: FixedConfig, broker?: string): TopicConfig {
   return {
     name,
     type,
     ...(broker === undefined ? {} : { broker }),
     about: 'Old segments go to another engine when the topic has an archive (robust-server topic alter --archive-to)',
-    means,
+    behavior,
   };
 }
 
@@ -347,6 +360,6 @@ function timestampLimit(name: string, broker?: string): TopicConfig {
     type: 'long',
     ...(broker === undefined ? {} : { broker }),
     about: 'A batch is rejected if a record timestamp differs from the clock of the node by more than this',
-    means: anyInteger(LONG_MAX, 'long', 0),
+    behavior: anyInteger(LONG_MAX, 'long', 0),
   };
 }

@@ -12,7 +12,7 @@ const TIMESTAMP_LIMITS = {
   before: `${ANNOTATION_PREFIX}message.timestamp.before.max.ms`,
   after: `${ANNOTATION_PREFIX}message.timestamp.after.max.ms`,
 };
-const BOTH_LIMITS = `${ANNOTATION_PREFIX}message.timestamp.difference.max.ms`;
+const TIMESTAMP_DIFFERENCE_LIMIT = `${ANNOTATION_PREFIX}message.timestamp.difference.max.ms`;
 
 export function topicConfig(name: string): TopicConfig | KafkaFailure {
   return BY_NAME.get(name) ?? failure('INVALID_CONFIG', `Kafka has no topic config ${name}`);
@@ -28,7 +28,7 @@ export function minInSyncReplicas(topic: Pick<Topic, 'annotations'>): number {
 
 /** The maximum difference between a record's timestamp and the current time. */
 export function timestampLimitMs({ annotations }: Topic, side: 'before' | 'after'): number {
-  const limit = annotations?.[TIMESTAMP_LIMITS[side]] ?? annotations?.[BOTH_LIMITS];
+  const limit = annotations?.[TIMESTAMP_LIMITS[side]] ?? annotations?.[TIMESTAMP_DIFFERENCE_LIMIT];
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
@@ -70,7 +70,7 @@ export async function withinBatchLimit(
   return capMessageBytes(overrides, limit ?? Number.POSITIVE_INFINITY);
 }
 
-function overridesOfOne({ name, type, means }: TopicConfig, given: string | null): TopicOverrides | string {
+function overridesOfOne({ name, type, behavior: means }: TopicConfig, given: string | null): TopicOverrides | string {
   if (isSetting(means)) {
     const overrides = given === null ? means.reset : means.parse(given);
     if (typeof overrides === 'string') return overrides;
@@ -80,7 +80,7 @@ function overridesOfOne({ name, type, means }: TopicConfig, given: string | null
     };
   }
   const value = type === 'boolean' ? (given?.toLowerCase() ?? null) : given;
-  if (value !== null && !means.takes(value)) return means.because;
+  if (value !== null && !means.accepts(value)) return means.rejectionMessage;
   return { annotations: { [ANNOTATION_PREFIX + name]: value } };
 }
 
@@ -104,13 +104,13 @@ function merged(before: TopicOverrides, more: TopicOverrides): TopicOverrides {
 }
 
 /** Returns the topic's current value for the config, or undefined for a retired config that is not set. */
-export function shownValue({ name, retired, means }: TopicConfig, topic: Topic): string | undefined {
-  const kept = topic.annotations?.[ANNOTATION_PREFIX + name];
-  if (!isSetting(means)) return kept ?? (retired ? undefined : means.always);
+export function shownValue({ name, retired, behavior: means }: TopicConfig, topic: Topic): string | undefined {
+  const stored = topic.annotations?.[ANNOTATION_PREFIX + name];
+  if (!isSetting(means)) return stored ?? (retired ? undefined : means.defaultValue);
   const requested = name === 'max.message.bytes' ? requestedMessageBytes(topic) : undefined;
   const value = requested?.toString() ?? means.show(topic.settings);
-  const isSpelling = kept !== undefined && isDeepStrictEqual(means.parse(kept), means.parse(value));
-  return isSpelling ? kept : value;
+  const isSpelling = stored !== undefined && isDeepStrictEqual(means.parse(stored), means.parse(value));
+  return isSpelling ? stored : value;
 }
 
 export interface ShownConfig {
@@ -133,10 +133,10 @@ export function shownConfigs(topic: Topic, defaults: TopicSettings): readonly Sh
   return TOPIC_CONFIGS.flatMap((config) => {
     const value = shownValue(config, topic);
     if (value === undefined) return [];
-    const { name, type, means, broker, about } = config;
+    const { name, type, behavior: means, broker, about } = config;
     const source = sourceOf(config, topic);
     const own = source === SOURCES.default ? [] : [{ name, value, source }];
-    const byDefault = isSetting(means) ? means.show(defaults) : means.always;
+    const byDefault = isSetting(means) ? means.show(defaults) : means.defaultValue;
     return [
       {
         name,
@@ -152,7 +152,7 @@ export function shownConfigs(topic: Topic, defaults: TopicSettings): readonly Sh
   });
 }
 
-function sourceOf({ name, means }: TopicConfig, topic: Topic): number {
+function sourceOf({ name, behavior: means }: TopicConfig, topic: Topic): number {
   if (!isSetting(means))
     return topic.annotations?.[ANNOTATION_PREFIX + name] === undefined ? SOURCES.default : SOURCES.topic;
   const origin = topic.origins[means.path] ?? 'default';

@@ -5,7 +5,7 @@ import type { ServedVersions } from '../services.ts';
 import { type Api, defineApi } from './api.ts';
 
 /** KIP-511: letters, digits, `.` and `-`, an alphanumeric at both ends. */
-const SOFTWARE = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
+const SOFTWARE_NAME_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9.-]*[a-zA-Z0-9])?$/;
 
 export const apiVersions: Api = defineApi({
   key: 18,
@@ -15,11 +15,11 @@ export const apiVersions: Api = defineApi({
   handle(request, { services, version, logger }) {
     if (version >= 3) {
       const { clientSoftwareName, clientSoftwareVersion } = request;
-      if (!SOFTWARE.test(clientSoftwareName) || !SOFTWARE.test(clientSoftwareVersion))
+      if (!SOFTWARE_NAME_PATTERN.test(clientSoftwareName) || !SOFTWARE_NAME_PATTERN.test(clientSoftwareVersion))
         return { errorCode: ERRORS.INVALID_REQUEST, apiKeys: [] };
       logger.debug({ clientSoftwareName, clientSoftwareVersion }, 'Kafka client');
     }
-    return { errorCode: ERRORS.NONE, apiKeys: listed(services.apis) };
+    return { errorCode: ERRORS.NONE, apiKeys: versionRanges(services.apis) };
   },
 });
 
@@ -27,11 +27,11 @@ export const apiVersions: Api = defineApi({
 export function unsupportedApiVersions(header: RequestHeader, apis: ServedVersions): readonly Uint8Array[] {
   const message = {
     errorCode: ERRORS.UNSUPPORTED_VERSION,
-    apiKeys: listed(apis).filter((api) => api.apiKey === apiVersions.key),
+    apiKeys: versionRanges(apis).filter((api) => api.apiKey === apiVersions.key),
   };
   return encodeResponse(apiVersions, { ...header, apiVersion: 0 }, message);
 }
 
-function listed(apis: ServedVersions): { apiKey: number; minVersion: number; maxVersion: number }[] {
+function versionRanges(apis: ServedVersions): { apiKey: number; minVersion: number; maxVersion: number }[] {
   return [...apis].map(([apiKey, { min, max }]) => ({ apiKey, minVersion: min, maxVersion: max }));
 }

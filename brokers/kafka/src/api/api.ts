@@ -30,8 +30,8 @@ export interface RequestContext {
    */
   hold(): () => void;
   /**
-   * Closes the connection without an answer, because this node is isolated. After an error code, librdkafka and kafkajs
-   * ask the node that they are connected to again; after a closed connection they try another one.
+   * Closes the connection without a response, because this node is isolated. After an error code, librdkafka and
+   * kafkajs retry on the same node; after a closed connection they try another one.
    */
   disconnectIsolated(): void;
   /** Accounts for record bytes in the response. They are released once they have left the process. */

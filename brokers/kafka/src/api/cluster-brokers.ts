@@ -15,12 +15,12 @@ export function clusterBrokers({ services, endpoint, listener = '' }: RequestCon
   const { node, storage } = services;
   const nodes = storage.nodes?.() ?? [];
   const others = nodes.flatMap(({ id, listeners, zone }) => {
-    const there = listeners[listener];
-    if (id === node.id || there === undefined) return [];
-    // A client would take 0.0.0.0 to mean its own machine. A node with only wildcard addresses must be on this machine,
-    // or its peers could not reach it.
-    const named = [there, listeners[CLUSTER_LISTENER]].find((one) => one !== undefined && !isWildcardHost(one.host));
-    return [{ nodeId: id, host: (named ?? endpoint).host, port: there.port, rack: zone ?? null }];
+    const remote = listeners[listener];
+    if (id === node.id || remote === undefined) return [];
+    // A client would take 0.0.0.0 to mean its own machine, so look for a specific host. A node that has only wildcard
+    // addresses must be on this machine, because its peers could not reach it otherwise.
+    const named = [remote, listeners[CLUSTER_LISTENER]].find((one) => one !== undefined && !isWildcardHost(one.host));
+    return [{ nodeId: id, host: (named ?? endpoint).host, port: remote.port, rack: zone ?? null }];
   });
   return [{ nodeId: node.id, ...endpoint, rack: nodes.find(({ id }) => id === node.id)?.zone ?? null }, ...others];
 }

@@ -78,29 +78,29 @@ const MAX_UNPACED_ITEMS = 100;
 const MAX_CONCURRENT_PARTITIONS = 16;
 
 /** Callbacks that answer a request whose partitions are grouped by topic. */
-interface ByPartition<Named, Asked, Answer, Response> {
-  partitionsOf(topic: Named): readonly Asked[];
-  find(topic: Named): Topic | KafkaFailure;
-  answer(asked: Asked, found: Topic | KafkaFailure): Answer | Promise<Answer>;
+interface PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response> {
+  partitionsOf(topic: TopicRequest): readonly PartitionRequest[];
+  find(topic: TopicRequest): Topic | KafkaFailure;
+  answer(requested: PartitionRequest, found: Topic | KafkaFailure): Answer | Promise<Answer>;
   /** Builds the topic's response from its partition results, which are in request order. */
-  respond(topic: Named, answers: readonly Answer[]): Response;
+  respond(topic: TopicRequest, answers: readonly Answer[]): Response;
 }
 
 /** Answers each partition in a request. Small requests are processed in one go, and large ones in chunks. */
-export function byPartition<Named, Asked, Answer, Response>(
+export function byPartition<TopicRequest, PartitionRequest, Answer, Response>(
   { pace }: RequestContext,
-  topics: readonly Named[],
-  how: ByPartition<Named, Asked, Answer, Response>,
+  topics: readonly TopicRequest[],
+  callbacks: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
 ): readonly Response[] | Promise<readonly Response[]> {
   let count = topics.length;
-  for (const topic of topics) count += how.partitionsOf(topic).length;
-  if (count > MAX_UNPACED_ITEMS) return inChunks(pace, topics, how);
+  for (const topic of topics) count += callbacks.partitionsOf(topic).length;
+  if (count > MAX_UNPACED_ITEMS) return inChunks(pace, topics, callbacks);
   const answers = topics.map((topic) => {
-    const found = how.find(topic);
-    return how.partitionsOf(topic).map((asked) => how.answer(asked, found));
+    const found = callbacks.find(topic);
+    return callbacks.partitionsOf(topic).map((requested) => callbacks.answer(requested, found));
   });
   const respond = (all: readonly (readonly Answer[])[]): Response[] =>
-    topics.map((topic, i) => how.respond(topic, all[i] ?? []));
+    topics.map((topic, i) => callbacks.respond(topic, all[i] ?? []));
   return allResolved(answers) ? respond(answers) : Promise.all(answers.map((own) => Promise.all(own))).then(respond);
 }
 
@@ -108,16 +108,21 @@ export function allResolved<Answer>(answers: (Answer | Promise<Answer>)[][]): an
   return answers.every((own) => !own.some((answer) => answer instanceof Promise));
 }
 
-async function inChunks<Named, Asked, Answer, Response>(
+async function inChunks<TopicRequest, PartitionRequest, Answer, Response>(
   pace: Pace,
-  topics: readonly Named[],
-  { partitionsOf, find, answer, respond }: ByPartition<Named, Asked, Answer, Response>,
+  topics: readonly TopicRequest[],
+  { partitionsOf, find, answer, respond }: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
 ): Promise<readonly Response[]> {
   const found = await pace.map(topics, (topic) => ({ topic, target: find(topic) }));
   function* all() {
-    for (const { topic, target } of found) for (const asked of partitionsOf(topic)) yield { asked, target };
+    for (const { topic, target } of found)
+      for (const requested of partitionsOf(topic)) yield { asked: requested, target };
   }
-  const answers = await pace.map(all(), ({ asked, target }) => answer(asked, target), MAX_CONCURRENT_PARTITIONS);
+  const answers = await pace.map(
+    all(),
+    ({ asked: requested, target }) => answer(requested, target),
+    MAX_CONCURRENT_PARTITIONS,
+  );
   let from = 0;
   return pace.map(topics, (topic) => {
     const to = from + partitionsOf(topic).length;

@@ -25,7 +25,7 @@ export class Coordinators {
   readonly #stop = new AbortController();
   #timer: Timer | undefined;
   #isStarted = false;
-  #users = 0;
+  #refCount = 0;
 
   /**
    * All Kafka brokers on a node share one instance, with the settings of the first, because two state machines on one
@@ -34,7 +34,7 @@ export class Coordinators {
   static acquire(options: Options): Coordinators {
     const coordinators = shared.get(options.storage) ?? new Coordinators(options);
     shared.set(options.storage, coordinators);
-    coordinators.#users++;
+    coordinators.#refCount++;
     return coordinators;
   }
 
@@ -61,7 +61,7 @@ export class Coordinators {
   }
 
   async release(): Promise<void> {
-    if (--this.#users > 0) return;
+    if (--this.#refCount > 0) return;
     shared.delete(this.#options.storage);
     this.#stop.abort();
     this.#timer?.cancel();

@@ -13,13 +13,13 @@ export type OffsetsOf = (shard: Shard) => Promise<ShardOffsets>;
  * restored, and consumers would assume that the log was truncated.
  */
 export function confirmedOffsets({ services: { clock } }: RequestContext): OffsetsOf {
-  let isCutOff = false;
+  let hasTimedOut = false;
   return async (shard) => {
     const offsets = await shard.offsets();
     const confirmed = shard.confirm?.();
-    if (confirmed === undefined || (await settlesWithin(clock, isCutOff ? 0 : CONFIRM_TIMEOUT_MS, confirmed)))
+    if (confirmed === undefined || (await settlesWithin(clock, hasTimedOut ? 0 : CONFIRM_TIMEOUT_MS, confirmed)))
       return offsets;
-    isCutOff = true;
+    hasTimedOut = true;
     throw new StorageError('NOT_OWNER', 'this node cannot find out whether it still owns the shard');
   };
 }

@@ -23,7 +23,7 @@ const EARLIEST_LOCAL = -4;
 /** The last offset in a remote tier. Clients never see one. */
 const LATEST_TIERED = -5;
 /** The first API version that supports each special timestamp. */
-const SINCE: ReadonlyMap<number, number> = new Map([
+const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
   [LATEST, 1],
   [EARLIEST, 1],
   [MAX_TIMESTAMP, 7],
@@ -31,13 +31,13 @@ const SINCE: ReadonlyMap<number, number> = new Map([
   [LATEST_TIERED, 9],
 ]);
 
-interface Found {
+interface OffsetResult {
   readonly offset: number;
   readonly timestamp: number;
   readonly leaderEpoch: number;
 }
 
-const NOTHING: Found = { offset: -1, timestamp: -1, leaderEpoch: -1 };
+const NOT_FOUND: OffsetResult = { offset: -1, timestamp: -1, leaderEpoch: -1 };
 
 export const listOffsets: Api = defineApi({
   key: 2,
@@ -49,13 +49,13 @@ export const listOffsets: Api = defineApi({
     const topics = await byPartition(context, request.topics, {
       partitionsOf: ({ partitions }) => partitions,
       find: ({ name }) => unfiltered(readableTopic(context, 'describe', { name, topicId: ZERO_UUID })),
-      answer(asked: Partition, found) {
+      answer(requested: Partition, found) {
         const target = isFailure(found)
           ? found
-          : (checkTimestamp(asked, context) ?? shardFor(context, found, asked.partitionIndex));
-        return answer(
-          asked,
-          isFailure(target) ? target : find(target, asked, request.isolationLevel, offsetsOf),
+          : (checkTimestamp(requested, context) ?? shardFor(context, found, requested.partitionIndex));
+        return partitionResult(
+          requested,
+          isFailure(target) ? target : find(target, requested, request.isolationLevel, offsetsOf),
           context,
         );
       },
@@ -66,67 +66,72 @@ export const listOffsets: Api = defineApi({
 });
 
 function checkTimestamp({ timestamp }: Partition, { version }: RequestContext): KafkaFailure | undefined {
-  if (timestamp >= 0 || version >= (SINCE.get(timestamp) ?? Number.POSITIVE_INFINITY)) return undefined;
+  if (timestamp >= 0 || version >= (MIN_VERSION_BY_TIMESTAMP.get(timestamp) ?? Number.POSITIVE_INFINITY))
+    return undefined;
   return failure('UNSUPPORTED_VERSION', `timestamp ${timestamp} is not supported in version ${version}`);
 }
 
-async function answer(asked: Partition, found: KafkaFailure | Promise<Found | KafkaFailure>, context: RequestContext) {
-  let result: Found | KafkaFailure;
+async function partitionResult(
+  requested: Partition,
+  found: KafkaFailure | Promise<OffsetResult | KafkaFailure>,
+  context: RequestContext,
+) {
+  let result: OffsetResult | KafkaFailure;
   try {
     result = await found;
   } catch (error) {
     result = failureOf(error, context.logger);
   }
-  const { partitionIndex } = asked;
+  const { partitionIndex } = requested;
   if (!isFailure(result)) return { partitionIndex, errorCode: ERRORS.NONE, ...result };
   context.services.metrics.error(result.code);
-  return { partitionIndex, errorCode: result.code, ...NOTHING };
+  return { partitionIndex, errorCode: result.code, ...NOT_FOUND };
 }
 
 async function find(
   shard: Shard,
-  asked: Partition,
+  requested: Partition,
   isolationLevel: number,
   offsetsOf: OffsetsOf,
-): Promise<Found | KafkaFailure> {
+): Promise<OffsetResult | KafkaFailure> {
   // a stale log start offset is harmless
-  const offsets = await (asked.timestamp === EARLIEST ? shard.offsets() : offsetsOf(shard));
-  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, shard, offsets);
+  const offsets = await (requested.timestamp === EARLIEST ? shard.offsets() : offsetsOf(shard));
+  const stale = checkLeaderEpoch(requested.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
   const end = isolationLevel === 1 ? offsets.lastStable : offsets.committed;
-  switch (asked.timestamp) {
+  switch (requested.timestamp) {
     case LATEST:
       return { offset: end, timestamp: -1, leaderEpoch: offsets.epoch };
     case EARLIEST:
     case EARLIEST_LOCAL:
       return { offset: offsets.logStart, timestamp: -1, leaderEpoch: -1 };
     case MAX_TIMESTAMP:
-      return newest(shard, end);
+      return findMaxTimestamp(shard, end);
     case LATEST_TIERED:
-      return NOTHING;
+      return NOT_FOUND;
     default:
-      return atOrAfter(shard, asked.timestamp, end);
+      return atOrAfter(shard, requested.timestamp, end);
   }
 }
 
-async function atOrAfter(shard: Shard, timestamp: number, end: number): Promise<Found> {
+async function atOrAfter(shard: Shard, timestamp: number, end: number): Promise<OffsetResult> {
   const found = await shard.offsetForTimestamp(timestamp);
-  return found === undefined || found.offset >= end ? NOTHING : { ...found, leaderEpoch: -1 };
+  return found === undefined || found.offset >= end ? NOT_FOUND : { ...found, leaderEpoch: -1 };
 }
 
 /**
  * Finds the record with the largest timestamp by searching for the largest timestamp that still has a record at or
  * after it.
  */
-async function newest(shard: Shard, end: number): Promise<Found> {
+async function findMaxTimestamp(shard: Shard, end: number): Promise<OffsetResult> {
   let best = await atOrAfter(shard, 0, end);
-  if (best === NOTHING) return NOTHING;
+  if (best === NOT_FOUND) return NOT_FOUND;
   let above = Number.MAX_SAFE_INTEGER;
   // gallop from a known timestamp, because timestamps are usually close together and far below 2^53
   for (let step = 1; best.timestamp < above - 1; ) {
     const probe = Math.min(best.timestamp + step, best.timestamp + Math.ceil((above - best.timestamp) / 2));
     const found = await atOrAfter(shard, probe, end);
-    if (found === NOTHING) {
+    if (found === NOT_FOUND) {
       above = probe;
       step = 1;
     } else {

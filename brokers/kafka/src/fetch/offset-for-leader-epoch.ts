@@ -14,7 +14,7 @@ import { checkLeaderEpoch, endOfEpoch } from './leader-epoch.ts';
 type Partition = Decoded<typeof offsetForLeaderEpochRequest>['topics'][number]['partitions'][number];
 
 /** The response for an epoch that the log never had. */
-const UNDEFINED = { leaderEpoch: -1, endOffset: -1 };
+const UNDEFINED_EPOCH = { leaderEpoch: -1, endOffset: -1 };
 
 /** Returns the end offset of an epoch, which consumers use to detect log truncation. */
 export const offsetForLeaderEpoch: Api = defineApi({
@@ -27,35 +27,45 @@ export const offsetForLeaderEpoch: Api = defineApi({
     const topics = await byPartition(context, request.topics, {
       partitionsOf: ({ partitions }) => partitions,
       find: ({ topic }) => unfiltered(readableTopic(context, 'describe', { name: topic, topicId: ZERO_UUID })),
-      answer: (asked: Partition, found) =>
-        answer(asked, isFailure(found) ? found : shardFor(context, found, asked.partition), offsetsOf, context),
+      answer: (requested: Partition, found) =>
+        partitionResult(
+          requested,
+          isFailure(found) ? found : shardFor(context, found, requested.partition),
+          offsetsOf,
+          context,
+        ),
       respond: ({ topic }, partitions) => ({ topic, partitions }),
     });
     return { topics };
   },
 });
 
-async function answer(asked: Partition, target: Shard | KafkaFailure, offsetsOf: OffsetsOf, context: RequestContext) {
-  const { partition } = asked;
+async function partitionResult(
+  requested: Partition,
+  target: Shard | KafkaFailure,
+  offsetsOf: OffsetsOf,
+  context: RequestContext,
+) {
+  const { partition } = requested;
   const result = isFailure(target)
     ? target
-    : await end(target, asked, offsetsOf).catch((error: unknown) => failureOf(error, context.logger));
+    : await findEndOffset(target, requested, offsetsOf).catch((error: unknown) => failureOf(error, context.logger));
   if (!isFailure(result)) return { partition, errorCode: ERRORS.NONE, ...result };
   context.services.metrics.error(result.code);
   return { partition, errorCode: result.code };
 }
 
-async function end(
+async function findEndOffset(
   shard: Shard,
-  asked: Partition,
+  requested: Partition,
   offsetsOf: OffsetsOf,
 ): Promise<KafkaFailure | { readonly leaderEpoch: number; readonly endOffset: number }> {
   const offsets = await offsetsOf(shard);
-  const stale = checkLeaderEpoch(asked.currentLeaderEpoch, shard, offsets);
+  const stale = checkLeaderEpoch(requested.currentLeaderEpoch, shard, offsets);
   if (stale !== undefined) return stale;
-  if (asked.leaderEpoch < 0 || asked.leaderEpoch > offsets.epoch) return UNDEFINED;
-  const found = await endOfEpoch(asked.leaderEpoch, shard, offsets);
+  if (requested.leaderEpoch < 0 || requested.leaderEpoch > offsets.epoch) return UNDEFINED_EPOCH;
+  const found = await endOfEpoch(requested.leaderEpoch, shard, offsets);
   // as in Kafka, an epoch removed by retention ends at the log start offset
-  if (found.epoch < 0) return { leaderEpoch: asked.leaderEpoch, endOffset: offsets.logStart };
+  if (found.epoch < 0) return { leaderEpoch: requested.leaderEpoch, endOffset: offsets.logStart };
   return { leaderEpoch: found.epoch, endOffset: found.end };
 }

@@ -1,8 +1,11 @@
 import { encodeBatch, patchOffsetAndEpoch } from '@robustmq/core';
 
-/** Some clients of older versions (kafka-go's Reader) hand markers to the application as if they were records. */
+/**
+ * The first Fetch version that is sent skip markers. Some clients that use older versions (kafka-go's Reader) pass
+ * markers to the application as if they were records.
+ */
 export const MARKERS_SINCE_VERSION = 11;
-/** Never given to a producer, and exact as a number in JavaScript. */
+/** An id that is never given to a producer, and that a JavaScript number represents exactly. */
 const NO_REAL_PRODUCER = { id: Number.MAX_SAFE_INTEGER, epoch: 0, sequence: -1 };
 /** Key: version 0, type 1 (commit). Value: version 0, coordinator epoch 0. */
 const COMMIT = { key: Uint8Array.of(0, 0, 0, 1), value: new Uint8Array(6) };

@@ -1,7 +1,7 @@
 import type { Isolation, Shard } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 
-export interface Waiting {
+export interface WaitPosition {
   readonly shard: Shard;
   readonly from: number;
   readonly isolation: Isolation;
@@ -12,7 +12,7 @@ const PARTITIONS_PER_WAIT = 1000;
 
 /** Waits until one of the positions has data, `deadline` passes, or the client disconnects. */
 export async function waitForAny(
-  positions: readonly Waiting[],
+  positions: readonly WaitPosition[],
   deadline: number,
   { services, signal, pace }: RequestContext,
 ): Promise<void> {

@@ -26,7 +26,7 @@ export class FilteredRead {
   readonly topic: TopicView;
   readonly #mapper: BatchMapper;
   readonly #context: RequestContext;
-  readonly #log: string;
+  readonly #cacheKey: string;
   /** The offset that the client would resume at without a marker, and the offset scanned up to. */
   #clientNext: number;
   #next: number;
@@ -35,22 +35,27 @@ export class FilteredRead {
 
   constructor(
     topic: TopicView,
-    asked: { readonly partition: number; readonly fetchOffset: number },
+    requested: { readonly partition: number; readonly fetchOffset: number },
     isolation: Isolation,
     context: RequestContext,
   ) {
-    const { partition, fetchOffset } = asked;
+    const { partition, fetchOffset } = requested;
     this.topic = topic;
     this.#mapper = batchMapper(topic, context);
     this.#context = context;
-    this.#log = `${topic.uuid} ${partition} ${isolation} ${context.services.filtered.audienceId(this.#mapper.audience)}`;
+    this.#cacheKey = `${topic.uuid} ${partition} ${isolation} ${context.services.filtered.audienceId(this.#mapper.audience)}`;
     this.#clientNext = fetchOffset;
-    this.from = this.#supportsMarkers ? fetchOffset : context.services.filtered.resumeOffset(this.#log, fetchOffset);
+    this.from = this.#supportsMarkers
+      ? fetchOffset
+      : context.services.filtered.resumeOffset(this.#cacheKey, fetchOffset);
     this.#next = this.from;
   }
 
-  /** Returns the matching records of the next read as a copy, because a view would retain the whole read buffer. */
-  async keep(read: ShardRead): Promise<Uint8Array> {
+  /**
+   * Returns the matching records of the next read. They are copied, because a subarray would retain the whole read
+   * buffer.
+   */
+  async matchingRecords(read: ShardRead): Promise<Uint8Array> {
     const { pace, logger } = this.#context;
     const { name } = this.topic;
     const from = this.#next;
@@ -82,15 +87,15 @@ export class FilteredRead {
       chunks.length = 0;
       return;
     }
-    const end = this.#end();
+    const end = this.#endMarker();
     if (end !== undefined) chunks.push(end);
   }
 
   /** Returns the marker that ends the response, if one is needed. */
-  #end(): Uint8Array | undefined {
+  #endMarker(): Uint8Array | undefined {
     if (this.#next <= this.#clientNext) return undefined;
     if (!this.#supportsMarkers) {
-      this.#context.services.filtered.pass(this.#log, this.#clientNext, this.#next);
+      this.#context.services.filtered.pass(this.#cacheKey, this.#clientNext, this.#next);
       return undefined;
     }
     const last = this.#last !== undefined && nextOffset(this.#last) === this.#next ? this.#last : undefined;

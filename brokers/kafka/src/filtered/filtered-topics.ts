@@ -15,22 +15,22 @@ import { readUuid } from '../wire/uuid.ts';
 import { isView, type TopicView } from './topic-view.ts';
 
 /**
- * Committed offsets are stored under its `id`, which is the id of `source` plus the filter suffix, so they are dropped
- * with the source topic.
+ * A filtered topic. Its committed offsets are stored under its `id`, which is the id of `source` plus the filter
+ * suffix, so they are dropped with the source topic.
  */
 export interface FilteredTopic extends TopicView {
   readonly filter: RecordFilter;
 }
 
 /** Limits both the cached names and the cached ranges without a match. */
-const MAX_KNOWN = 10_000;
+const MAX_CACHE_ENTRIES = 10_000;
 /** The maximum number of ids in one lookup on other nodes, and its timeout. */
 const MAX_LOOKUP_IDS = 100;
 const LOOKUP_TIMEOUT_MS = 1000;
 /** The UUID version for custom formats. Real topics have random version 4 UUIDs. */
 const UUID_VERSION = '8';
 
-interface Known {
+interface CachedFilter {
   readonly name: string;
   readonly filter: RecordFilter;
 }
@@ -41,7 +41,7 @@ export class FilteredTopics {
   /** Looks up the names of UUIDs. */
   readonly #service: Service<readonly string[], readonly string[]>;
   /** By UUID. */
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, CachedFilter>();
   readonly #skipped = new Map<string, number>();
   readonly #audiences = new WeakMap<object, number>();
   #audienceCount = 0;
@@ -65,7 +65,7 @@ export class FilteredTopics {
     const uuid = uuidOf(id);
     const filter = this.#known.get(uuid)?.filter ?? RecordFilter.parse(filteredName(name)?.filter ?? '');
     if (!(filter instanceof RecordFilter)) return filter;
-    lruSet(this.#known, uuid, { name, filter }, MAX_KNOWN);
+    lruSet(this.#known, uuid, { name, filter }, MAX_CACHE_ENTRIES);
     return { ...source, id, name, source, filter, uuid };
   }
 
@@ -85,17 +85,20 @@ export class FilteredTopics {
     if (!refs.some(isNew)) return undefined;
     const unknown = refs.filter(isNew).slice(0, MAX_LOOKUP_IDS);
     const uuids = unknown.map(({ topicId }) => topicId);
-    const ask = async (node: number): Promise<void> => {
+    const lookUpOn = async (node: number): Promise<void> => {
       for (const name of await this.#service.call(node, uuids, { timeoutMs: LOOKUP_TIMEOUT_MS })) {
         const source = this.#storage.topic(filteredName(name)?.source ?? '');
         if (source !== undefined) this.of(source, name);
       }
     };
     const others = reachableNodes(this.#storage).filter(({ id }) => id !== cluster.node);
-    return Promise.allSettled(others.map(({ id }) => ask(id)));
+    return Promise.allSettled(others.map(({ id }) => lookUpOn(id)));
   }
 
-  /** Returns a number that keeps the skipped ranges of different audiences apart. */
+  /**
+   * Returns a number for a {@link BatchMapper.audience}, so that readers who see different records do not share skipped
+   * ranges.
+   */
   audienceId(audience: object | undefined): number {
     if (audience === undefined) return 0;
     const id = this.#audiences.get(audience) ?? ++this.#audienceCount;
@@ -104,13 +107,13 @@ export class FilteredTopics {
   }
 
   /** Returns where to resume for a client that fetches `from`, skipping a range already known to have no match. */
-  resumeOffset(log: string, from: number): number {
-    return this.#skipped.get(`${from} ${log}`) ?? from;
+  resumeOffset(cacheKey: string, from: number): number {
+    return this.#skipped.get(`${from} ${cacheKey}`) ?? from;
   }
 
   /** Remembers that nothing from `from` up to `to` matches, for a client that cannot be sent a marker. */
-  pass(log: string, from: number, to: number): void {
-    lruSet(this.#skipped, `${from} ${log}`, to, MAX_KNOWN);
+  pass(cacheKey: string, from: number, to: number): void {
+    lruSet(this.#skipped, `${from} ${cacheKey}`, to, MAX_CACHE_ENTRIES);
   }
 
   close(): void {

@@ -37,11 +37,12 @@ export async function callGroupAndWait<A>(
   command: (to: Reply<A>) => GroupCommand,
 ): Promise<A | KafkaFailure> {
   const { signal, services } = context;
-  const gone = (): RobustError => new RobustError('NOT_COORDINATOR', 'the connection is closing', { retryable: true });
+  const closingError = (): RobustError =>
+    new RobustError('NOT_COORDINATOR', 'the connection is closing', { retryable: true });
   let waiting: Reply<A> | undefined;
   const hangUp = (): void => {
     if (waiting === undefined) return;
-    waiting.failed(gone());
+    waiting.failed(closingError());
     try {
       services.groups.run(group, { type: 'hangUp', group, to: waiting });
     } catch {
@@ -52,7 +53,7 @@ export async function callGroupAndWait<A>(
   try {
     return await callGroup<A>(context, group, (to) => {
       // the client disconnected while the group was loading
-      if (signal.aborted) throw gone();
+      if (signal.aborted) throw closingError();
       waiting = to;
       return command(to);
     });

@@ -2,7 +2,7 @@
 import type { StateHost } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
 import type { DescribedMember, JoinAnswer, Phase, Protocol, SyncAnswer } from './members.ts';
-import type { Committed, Position } from './records.ts';
+import type { CommittedOffset, Position } from './records.ts';
 import type { Reply } from './step-context.ts';
 
 /** The state host of `__groups`. */
@@ -40,7 +40,7 @@ export interface JoinCommand {
   /**
    * The client first receives its id and then joins with it, so a client that gives up early leaves no member behind.
    */
-  readonly takesIdFirst: boolean;
+  readonly requiresKnownMemberId: boolean;
   /** The client supports being the leader without computing an assignment. */
   readonly canSkipAssignment: boolean;
   readonly to: Reply<JoinAnswer>;
@@ -103,10 +103,10 @@ export interface CommitCommand {
     readonly offset: number;
     readonly leaderEpoch: number;
     readonly metadata: string;
-    /** As {@link Committed.topic}. */
+    /** As {@link CommittedOffset.topic}. */
     readonly topic?: string;
   })[];
-  /** An error for each offset, in their order. */
+  /** Receives an error code for each offset, in the same order. */
   readonly to: Reply<readonly ErrorName[]>;
 }
 
@@ -120,7 +120,7 @@ export interface OffsetsCommand {
 }
 
 export interface FetchedOffset extends Position {
-  readonly committed: Committed;
+  readonly committed: CommittedOffset;
   /** An open transaction may change the offset, so `committed` is meaningless. */
   readonly isUnstable?: true;
 }
@@ -131,7 +131,7 @@ export interface EndOffsetsCommand {
   readonly producerId: number;
   readonly transaction: number;
   readonly isCommit: boolean;
-  /** False: there are too many offsets for one step, so repeat the command. */
+  /** Receives false if there are too many offsets for one step. The command must then be repeated. */
   readonly to: Reply<boolean>;
 }
 
@@ -185,7 +185,7 @@ export interface CleanupCommand {
   readonly type: 'tidy';
   /** Returns a topic's name, or undefined if the topic does not exist. */
   readonly topics: { nameOf(topicId: string): string | undefined };
-  /** Whether the cleanup pass is complete. */
+  /** Receives true if the cleanup pass is complete. */
   readonly to: Reply<boolean>;
 }
 

@@ -14,7 +14,7 @@ import { committedIn } from '../filtered/filtered-topics.ts';
 import { OFFSETS_TOPIC, offsetsTopic } from '../offsets-topic/offsets-topic.ts';
 import type { DescribedGroup, FetchedOffset, GroupCoordinator, ListedGroup } from './commands.ts';
 import { assignedPartitions, CONSUMER } from './consumer-protocol.ts';
-import { inSteps } from './offset-commit.ts';
+import { splitIntoSteps } from './offset-commit.ts';
 
 /** How many end offsets are fetched concurrently. Each may require opening a shard. */
 const MAX_CONCURRENT_END_LOOKUPS = 100;
@@ -23,10 +23,10 @@ const MAX_CONCURRENT_END_LOOKUPS = 100;
 export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter): ConsumerGroups {
   return {
     async list() {
-      return (await listed(groups)).map(shown);
+      return (await listGroups(groups)).map(summaryOf);
     },
     async describe(id) {
-      const group = await described(groups, id);
+      const group = await describeGroup(groups, id);
       const positions: ConsumerGroupDetails['positions'][number][] = [];
       const committed = await positionsOf(groups, storage, id);
       for (let at = 0; at < committed.length; at += MAX_CONCURRENT_END_LOOKUPS) {
@@ -36,7 +36,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
       return { ...detailsOf(id, group), positions };
     },
     async reset(id, positions) {
-      assertInactive(id, await described(groups, id));
+      assertInactive(id, await describeGroup(groups, id));
       const offsets = positions.map(({ topic: name, shard, offset }) => {
         const topic = topicReadAs(storage, name);
         if (topic === undefined) throw new RobustError('TOPIC_UNKNOWN', `there is no topic ${name}`);
@@ -52,7 +52,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
           metadata: '',
         };
       });
-      const answers = inSteps(id, offsets).map((some) =>
+      const answers = splitIntoSteps(id, offsets).map((some) =>
         groups.request<readonly ErrorName[]>(id, (to) => ({
           type: 'commit',
           group: id,
@@ -64,7 +64,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
           to,
         })),
       );
-      if ((await Promise.all(answers)).flat().some((error) => error !== 'NONE')) throw active(id);
+      if ((await Promise.all(answers)).flat().some((error) => error !== 'NONE')) throw activeGroupError(id);
     },
     async delete(id) {
       for (;;) {
@@ -73,13 +73,13 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
           group: id,
           to,
         }));
-        if (answer === 'GROUP_ID_NOT_FOUND') throw unknown(id);
-        if (answer === 'NON_EMPTY_GROUP') throw active(id);
+        if (answer === 'GROUP_ID_NOT_FOUND') throw unknownGroupError(id);
+        if (answer === 'NON_EMPTY_GROUP') throw activeGroupError(id);
         if (answer !== 'more') return;
       }
     },
     async *committed() {
-      for (const { group } of await listed(groups, 'loaded')) {
+      for (const { group } of await listGroups(groups, 'loaded')) {
         const positions = await positionsOf(groups, storage, group).catch((error: unknown) => {
           // the group's shard has moved to another node
           if (error instanceof RobustError) return [];
@@ -92,7 +92,7 @@ export function consumerGroups(groups: GroupCoordinator, storage: StorageAdapter
 }
 
 /** @throws COORDINATOR_LOADING, unless `which` is `loaded` */
-async function listed(groups: GroupCoordinator, which: 'all' | 'loaded' = 'all'): Promise<readonly ListedGroup[]> {
+async function listGroups(groups: GroupCoordinator, which: 'all' | 'loaded' = 'all'): Promise<readonly ListedGroup[]> {
   const shards = (await groups.shards()).filter((shard) => which === 'all' || !groups.isLoading(shard));
   const answers = shards.map((shard) =>
     groups
@@ -105,15 +105,15 @@ async function listed(groups: GroupCoordinator, which: 'all' | 'loaded' = 'all')
   return (await Promise.all(answers)).flat();
 }
 
-function shown({ group, phase, members }: ListedGroup): ConsumerGroup {
+function summaryOf({ group, phase, members }: ListedGroup): ConsumerGroup {
   return { group, state: phase, members };
 }
 
-async function described(groups: GroupCoordinator, id: string): Promise<DescribedGroup> {
+async function describeGroup(groups: GroupCoordinator, id: string): Promise<DescribedGroup> {
   const group = groups.isUsed
     ? await groups.request<DescribedGroup | null>(id, (to) => ({ type: 'describe', group: id, to }))
     : null;
-  if (group === null) throw unknown(id);
+  if (group === null) throw unknownGroupError(id);
   return group;
 }
 
@@ -128,7 +128,11 @@ function detailsOf(id: string, group: DescribedGroup): Omit<ConsumerGroupDetails
       assigned: assigned.flatMap(({ topic, partitions }) => partitions.map((shard) => ({ topic, shard }))),
     };
   });
-  return { ...shown({ group: id, protocolType, phase, members: members.length }), protocol: protocol ?? '', consumers };
+  return {
+    ...summaryOf({ group: id, protocolType, phase, members: members.length }),
+    protocol: protocol ?? '',
+    consumers,
+  };
 }
 
 /** Returns the sorted committed offsets in topics that still exist. */
@@ -162,13 +166,13 @@ async function withEnd(
 }
 
 function assertInactive(id: string, { phase }: DescribedGroup): void {
-  if (phase !== 'Empty') throw active(id);
+  if (phase !== 'Empty') throw activeGroupError(id);
 }
 
-function unknown(id: string): RobustError {
+function unknownGroupError(id: string): RobustError {
   return new RobustError('GROUP_UNKNOWN', `there is no consumer group ${id}`);
 }
 
-function active(id: string): RobustError {
+function activeGroupError(id: string): RobustError {
   return new RobustError('GROUP_ACTIVE', `consumer group ${id} has members`, { hint: 'Stop its consumers first' });
 }

@@ -11,7 +11,7 @@ export const CONSUMER = 'consumer';
 
 /** Returns the topics a member subscribes to, or undefined if the metadata cannot be parsed. */
 export function subscribedTopics(metadata: Uint8Array): readonly string[] | undefined {
-  return attempt(metadata, (reader) => list(reader, 2, () => reader.string(false) ?? ''));
+  return tryParse(metadata, (reader) => list(reader, 2, () => reader.string(false) ?? ''));
 }
 
 export interface AssignedPartitions {
@@ -22,12 +22,12 @@ export interface AssignedPartitions {
 /** Returns undefined if the assignment cannot be parsed. */
 export function assignedPartitions(assignment: Uint8Array): readonly AssignedPartitions[] | undefined {
   if (assignment.length === 0) return [];
-  return attempt(assignment, (reader) =>
+  return tryParse(assignment, (reader) =>
     list(reader, 6, () => ({ topic: reader.string(false) ?? '', partitions: list(reader, 4, () => reader.int32()) })),
   );
 }
 
-function attempt<T>(bytes: Uint8Array, read: (reader: Reader) => T): T | undefined {
+function tryParse<T>(bytes: Uint8Array, read: (reader: Reader) => T): T | undefined {
   const reader = new Reader(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength));
   try {
     reader.int16();

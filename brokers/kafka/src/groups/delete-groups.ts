@@ -7,7 +7,7 @@ import { queueFailure } from '../share/queue-for.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { DeleteCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
-import { forget, forgetMembers } from './offsets.ts';
+import { deleteDepartedMembers, deleteMatchingOffsets } from './offsets.ts';
 import { headRecord } from './records.ts';
 import type { StepContext } from './step-context.ts';
 
@@ -17,13 +17,13 @@ export const deleteGroups: Api = defineApi({
   request: deleteGroupsRequest,
   response: deleteGroupsResponse,
   async handle({ groupsNames }, context) {
-    const removed = async (groupId: string) => {
+    const deleteOne = async (groupId: string) => {
       const error = await remove(groupId, context);
       if (error === 'NONE') reportChange(context, 'delete', { type: 'group', name: groupId }, 'DeleteGroups');
       else context.services.metrics.error(ERRORS[error]);
       return { groupId, errorCode: ERRORS[error] };
     };
-    return { results: await context.pace.map(new Set(groupsNames), removed, MAX_CONCURRENT_CALLS) };
+    return { results: await context.pace.map(new Set(groupsNames), deleteOne, MAX_CONCURRENT_CALLS) };
   },
 });
 
@@ -46,22 +46,26 @@ function removeShareGroup(queue: string, context: RequestContext): Promise<Error
   return context.services.queues.delete(queue).then(
     () => 'NONE',
     (error: unknown) => {
-      const told = queueFailure(error, context).error;
+      const errorName = queueFailure(error, context).error;
       // the name is not valid for a share group
-      return told === 'INVALID_REQUEST' ? 'GROUP_ID_NOT_FOUND' : told;
+      return errorName === 'INVALID_REQUEST' ? 'GROUP_ID_NOT_FOUND' : errorName;
     },
   );
 }
 
-export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, turn: StepContext): void {
+export function deleteGroup(groups: Groups, { group: id, to }: DeleteCommand, step: StepContext): void {
   const group = groups.get(id);
-  if (group === undefined) turn.answer(to, 'GROUP_ID_NOT_FOUND');
-  else if (group.phase !== 'Empty') turn.answer(to, 'NON_EMPTY_GROUP');
-  else if (!groups.pending.forget(id, turn) || !forget(group, () => true, turn) || !forgetMembers(group, turn))
-    turn.answer(to, 'more');
+  if (group === undefined) step.answer(to, 'GROUP_ID_NOT_FOUND');
+  else if (group.phase !== 'Empty') step.answer(to, 'NON_EMPTY_GROUP');
+  else if (
+    !groups.pending.forget(id, step) ||
+    !deleteMatchingOffsets(group, () => true, step) ||
+    !deleteDepartedMembers(group, step)
+  )
+    step.answer(to, 'more');
   else {
     group.pendingMembers.clear();
-    if (group.storedHead !== null) turn.records.push(headRecord(id, null));
-    turn.answer(to, 'NONE');
+    if (group.storedHead !== null) step.records.push(headRecord(id, null));
+    step.answer(to, 'NONE');
   }
 }

@@ -35,8 +35,8 @@ async function describe(name: string, context: RequestContext) {
         group: group.id,
         to,
       }));
-  if (answer === null) return unknown(failure('GROUP_ID_NOT_FOUND', `Group ${name} not found.`), context);
-  if (isFailure(answer)) return refused(answer, '', context);
+  if (answer === null) return unknownGroupResult(failure('GROUP_ID_NOT_FOUND', `Group ${name} not found.`), context);
+  if (isFailure(answer)) return errorResult(answer, '', context);
   return {
     errorCode: ERRORS.NONE as number,
     groupState: answer.phase as string,
@@ -54,23 +54,23 @@ async function describe(name: string, context: RequestContext) {
 }
 
 /** Before version 6, an unknown group is reported as Dead without an error. */
-function unknown(failed: KafkaFailure, context: RequestContext) {
-  const shown = refused(failed, 'Dead', context);
+function unknownGroupResult(failed: KafkaFailure, context: RequestContext) {
+  const shown = errorResult(failed, 'Dead', context);
   return context.version >= 6 ? shown : { ...shown, errorCode: ERRORS.NONE };
 }
 
-function refused(failed: KafkaFailure, groupState: string, { services }: RequestContext) {
+function errorResult(failed: KafkaFailure, groupState: string, { services }: RequestContext) {
   services.metrics.error(failed.code);
   const nothing = { protocolType: '', protocolData: '', members: [] };
   return { errorCode: failed.code, errorMessage: failed.message, groupState, ...nothing };
 }
 
-export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, turn: StepContext): void {
+export function describeGroup(groups: Groups, { group: id, to }: DescribeCommand, step: StepContext): void {
   const group = groups.get(id);
   if (group === undefined) {
-    turn.answer(to, null);
+    step.answer(to, null);
     return;
   }
   const { phase, protocolType, protocol } = group;
-  turn.answer(to, { phase, protocolType, protocol, members: group.described() });
+  step.answer(to, { phase, protocolType, protocol, members: group.describeMembers() });
 }

@@ -13,9 +13,9 @@ const REASONS: ReadonlyMap<string, DeadReason> = new Map([
   ['robust.reject', 'rejected'],
 ]);
 /** The metadata of an offset that was moved past a dead letter. */
-const MOVED_ON = 'robust.dead';
+const DEAD_LETTERED_METADATA = 'robust.dead';
 
-export function isGivenBack({ metadata }: Offset): boolean {
+export function isReleasedOrRejected({ metadata }: Offset): boolean {
   return REASONS.has(metadata);
 }
 
@@ -24,12 +24,16 @@ export function isGivenBack({ metadata }: Offset): boolean {
  * dead-lettered.
  * @throws as `Queues.giveBack`
  */
-export async function pastDeadLetter(group: string, given: Offset, { services }: RequestContext): Promise<Offset[]> {
+export async function offsetsAfterDeadLetter(
+  group: string,
+  given: Offset,
+  { services }: RequestContext,
+): Promise<Offset[]> {
   const { topicId, partition, offset, metadata } = given;
   const shard = services.queues.shardAt({ topicId, shard: partition });
   const reason = REASONS.get(metadata);
   if (shard === undefined || reason === undefined || offset < 0 || offset >= (await shard.offsets()).lastStable)
     return [];
   const isDead = await services.queues.giveBack('group', group, shard, offset, reason);
-  return isDead ? [{ ...given, offset: offset + 1, leaderEpoch: -1, metadata: MOVED_ON }] : [];
+  return isDead ? [{ ...given, offset: offset + 1, leaderEpoch: -1, metadata: DEAD_LETTERED_METADATA }] : [];
 }

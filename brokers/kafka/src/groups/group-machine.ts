@@ -14,38 +14,39 @@ import { leave } from './leave-group.ts';
 import { list } from './list-groups.ts';
 import { deleteOffsets } from './offset-delete.ts';
 import { commit, fetchOffsets } from './offsets.ts';
-import { applyTimeouts, hangUp } from './rebalance.ts';
+import { applyTimeouts, handleDisconnect } from './rebalance.ts';
 import { type GroupSettings, type Out, type Reply, StepContext } from './step-context.ts';
 import { sync } from './sync-group.ts';
 
 /** The maximum number of groups processed per tick. */
-const MAX_DUE = 200;
+const MAX_GROUPS_PER_TICK = 200;
 
 export function groupMachine(settings: GroupSettings): Machine<Groups, GroupCommand, Out> {
   return {
     create: () => new Groups(),
     apply: (groups, record) => groups.apply(record),
     handle(groups, command, now) {
-      const turn = new StepContext(settings, now);
-      dispatch(groups, command, turn);
+      const step = new StepContext(settings, now);
+      dispatch(groups, command, step);
       const group = 'group' in command ? groups.get(command.group) : undefined;
       // these commands only extend a session timeout, which is rechecked when due, so skip the scan of all members
-      const isQuiet = command.type === 'heartbeat' || command.type === 'commit' || command.type === 'endOffsets';
-      if (group !== undefined && !(isQuiet && group.members.size > 0)) groups.settle(group, turn);
-      return turn;
+      const onlyExtendsSession =
+        command.type === 'heartbeat' || command.type === 'commit' || command.type === 'endOffsets';
+      if (group !== undefined && !(onlyExtendsSession && group.members.size > 0)) groups.settle(group, step);
+      return step;
     },
     due: (groups) => groups.due.next,
     tick(groups, now) {
-      const turn = new StepContext(settings, now);
-      for (let processed = 0; processed < MAX_DUE; processed++) {
+      const step = new StepContext(settings, now);
+      for (let processed = 0; processed < MAX_GROUPS_PER_TICK; processed++) {
         const id = groups.due.take(now);
         if (id === undefined) break;
         const group = groups.get(id);
         if (group === undefined) continue;
-        applyTimeouts(group, turn);
-        groups.settle(group, turn);
+        applyTimeouts(group, step);
+        groups.settle(group, step);
       }
-      return turn;
+      return step;
     },
     loaded(groups, now) {
       for (const group of [...groups]) {
@@ -64,47 +65,47 @@ export function groupMachine(settings: GroupSettings): Machine<Groups, GroupComm
   };
 }
 
-function dispatch(groups: Groups, command: GroupCommand, turn: StepContext): void {
+function dispatch(groups: Groups, command: GroupCommand, step: StepContext): void {
   switch (command.type) {
     case 'join':
-      join(groups, command, turn);
+      join(groups, command, step);
       break;
     case 'sync':
-      sync(groups, command, turn);
+      sync(groups, command, step);
       break;
     case 'heartbeat':
-      handleHeartbeat(groups, command, turn);
+      handleHeartbeat(groups, command, step);
       break;
     case 'leave':
-      leave(groups, command, turn);
+      leave(groups, command, step);
       break;
     case 'commit':
-      commit(groups, command, turn);
+      commit(groups, command, step);
       break;
     case 'offsets':
-      fetchOffsets(groups, command, turn);
+      fetchOffsets(groups, command, step);
       break;
     case 'endOffsets':
-      groups.pending.end(command, turn);
+      groups.pending.end(command, step);
       break;
     case 'describe':
-      describeGroup(groups, command, turn);
+      describeGroup(groups, command, step);
       break;
     case 'delete':
-      deleteGroup(groups, command, turn);
+      deleteGroup(groups, command, step);
       break;
     case 'deleteOffsets':
-      deleteOffsets(groups, command, turn);
+      deleteOffsets(groups, command, step);
       break;
     case 'list':
-      list(groups, command, turn);
+      list(groups, command, step);
       break;
     case 'tidy':
-      cleanUp(groups, command, turn);
+      cleanUp(groups, command, step);
       break;
     case 'hangUp': {
       const group = groups.get(command.group);
-      if (group !== undefined) hangUp(group, command.to, turn);
+      if (group !== undefined) handleDisconnect(group, command.to, step);
     }
   }
 }

@@ -34,17 +34,17 @@ export const heartbeat: Api = defineApi({
   },
 });
 
-export function handleHeartbeat(groups: Groups, command: HeartbeatCommand, turn: StepContext): void {
-  turn.answer(command.to, checkHeartbeat(groups, command, turn));
+export function handleHeartbeat(groups: Groups, command: HeartbeatCommand, step: StepContext): void {
+  step.answer(command.to, checkHeartbeat(groups, command, step));
 }
 
-function checkHeartbeat(groups: Groups, command: HeartbeatCommand, turn: StepContext): ErrorName {
+function checkHeartbeat(groups: Groups, command: HeartbeatCommand, step: StepContext): ErrorName {
   if (command.group === '') return 'INVALID_GROUP_ID';
   const group = groups.get(command.group);
-  const refusal = group?.refusal(command.memberId, command.instanceId);
+  const refusal = group?.validateMember(command.memberId, command.instanceId);
   const member = group?.members.get(command.memberId);
   if (refusal !== undefined || group === undefined || member === undefined) return refusal ?? 'UNKNOWN_MEMBER_ID';
   if (command.generation !== group.generation) return 'ILLEGAL_GENERATION';
-  renewSession(member, turn);
+  renewSession(member, step);
   return group.phase === 'PreparingRebalance' ? 'REBALANCE_IN_PROGRESS' : 'NONE';
 }

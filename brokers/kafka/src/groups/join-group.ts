@@ -6,14 +6,14 @@ import { callGroupAndWait, groupFor } from './call-group.ts';
 import type { JoinCommand } from './commands.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
 import type { Groups } from './groups.ts';
-import { type Group, type JoinAnswer, type Member, metadataOf, NOTHING, type Protocol } from './members.ts';
+import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type Protocol } from './members.ts';
 import {
   answerJoin,
   answerSync,
   completeIfAllJoined,
   fitOneBatch,
-  joined,
-  notJoined,
+  joinError,
+  joinResult,
   rebalance,
   remove,
   renewSession,
@@ -27,7 +27,7 @@ import type { StepContext } from './step-context.ts';
  */
 const MAX_METADATA_BYTES = 4 * 1024 * 1024;
 /** A member id starts with the instance id or client id, truncated to this length. */
-const MAX_NAME = 255;
+const MAX_MEMBER_ID_PREFIX = 255;
 
 export const joinGroup: Api = defineApi({
   key: 11,
@@ -38,7 +38,7 @@ export const joinGroup: Api = defineApi({
     const { services, version } = context;
     const { memberId, groupInstanceId: instanceId, sessionTimeoutMs, protocolType } = request;
     const clientId = context.clientId ?? '';
-    const name = (instanceId ?? clientId).replaceAll('\u0000', '').slice(0, MAX_NAME);
+    const name = (instanceId ?? clientId).replaceAll('\u0000', '').slice(0, MAX_MEMBER_ID_PREFIX);
     const group = groupFor(context, 'read', request.groupId);
     const answer = isFailure(group)
       ? group
@@ -55,16 +55,16 @@ export const joinGroup: Api = defineApi({
           // copy the metadata, because the request buffer is not retained
           protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })),
           freshId: `${name}-${services.random.uuid()}`,
-          takesIdFirst: version >= 4,
+          requiresKnownMemberId: version >= 4,
           canSkipAssignment: version >= 9,
           to,
         }));
-    const result = isFailure(answer) ? notJoined(answer.error, memberId) : answer;
+    const result = isFailure(answer) ? joinError(answer.error, memberId) : answer;
     if (result.error !== 'NONE') services.metrics.error(ERRORS[result.error]);
     const { reason } = request;
     context.logger.debug(
       { group: request.groupId, ...result, members: result.members.length, reason },
-      'a member joins',
+      'handled a JoinGroup request',
     );
     return {
       errorCode: ERRORS[result.error],
@@ -83,40 +83,40 @@ export const joinGroup: Api = defineApi({
   },
 });
 
-export function join(groups: Groups, command: JoinCommand, turn: StepContext): void {
+export function join(groups: Groups, command: JoinCommand, step: StepContext): void {
   const { memberId, instanceId, freshId, to } = command;
-  const refuse = (error: ErrorName, id = memberId): void => turn.answer(to, notJoined(error, id));
+  const refuse = (error: ErrorName, id = memberId): void => step.answer(to, joinError(error, id));
   const isNew = memberId === '';
-  const early = earlyRefusal(groups, command, turn);
+  const early = validateJoin(groups, command, step);
   if (early !== undefined) {
     refuse(early);
     return;
   }
   const group = groups.add(command.group);
   const member = group.members.get(memberId);
-  if (!hasCapacity(group, member, command, turn)) {
-    if (member !== undefined) remove(group, member, turn);
+  if (!hasCapacity(group, member, command, step)) {
+    if (member !== undefined) remove(group, member, step);
     refuse('GROUP_MAX_SIZE_REACHED', '');
-    completeIfAllJoined(group, turn);
+    completeIfAllJoined(group, step);
   } else if (!group.accepts(command.protocolType, command.protocols)) refuse('INCONSISTENT_GROUP_PROTOCOL');
   else if (isNew && instanceId !== null) {
     const known = group.members.get(group.instances.get(instanceId) ?? '');
-    if (known === undefined) add(group, freshId, command, turn);
-    else rejoinStatic(group, known, command, turn);
-  } else if (isNew && command.takesIdFirst) {
-    group.pendingMembers.set(freshId, turn.now + command.sessionTimeoutMs);
+    if (known === undefined) add(group, freshId, command, step);
+    else rejoinStatic(group, known, command, step);
+  } else if (isNew && command.requiresKnownMemberId) {
+    group.pendingMembers.set(freshId, step.now + command.sessionTimeoutMs);
     refuse('MEMBER_ID_REQUIRED', freshId);
-  } else if (isNew) add(group, freshId, command, turn);
-  else if (group.pendingMembers.delete(memberId)) add(group, memberId, command, turn);
+  } else if (isNew) add(group, freshId, command, step);
+  else if (group.pendingMembers.delete(memberId)) add(group, memberId, command, step);
   else {
-    const refusal = group.refusal(memberId, instanceId);
+    const refusal = group.validateMember(memberId, instanceId);
     if (refusal !== undefined || member === undefined) refuse(refusal ?? 'UNKNOWN_MEMBER_ID');
-    else rejoin(group, member, command, turn);
+    else rejoin(group, member, command, step);
   }
 }
 
 /** Checks that do not depend on the group's phase or members. */
-function earlyRefusal(groups: Groups, command: JoinCommand, { settings }: StepContext): ErrorName | undefined {
+function validateJoin(groups: Groups, command: JoinCommand, { settings }: StepContext): ErrorName | undefined {
   const { sessionTimeoutMs } = command;
   if (command.group === '') return 'INVALID_GROUP_ID';
   if (sessionTimeoutMs < settings.groupMinSessionTimeoutMs || sessionTimeoutMs > settings.groupMaxSessionTimeoutMs)
@@ -144,7 +144,7 @@ function hasCapacity(
   return member !== undefined || group.members.size < settings.groupMaxMembers;
 }
 
-function add(group: Group, id: string, command: JoinCommand, turn: StepContext): void {
+function add(group: Group, id: string, command: JoinCommand, step: StepContext): void {
   const { instanceId, clientId, clientHost } = command;
   if (group.members.size === 0) group.protocolType = command.protocolType;
   if (group.initialDelay !== undefined) group.initialDelay.grew = true;
@@ -153,22 +153,22 @@ function add(group: Group, id: string, command: JoinCommand, turn: StepContext):
     instanceId,
     clientId,
     clientHost,
-    assignment: NOTHING,
+    assignment: EMPTY_BYTES,
     syncing: undefined,
     hasSynced: false,
-    ...joiningBy(command),
-    isNamed: instanceId !== null || command.memberId !== '',
+    ...joinFields(command),
+    isKnownToClient: instanceId !== null || command.memberId !== '',
   };
   group.members.set(id, member);
   if (instanceId !== null) {
     group.instances.set(instanceId, id);
-    rename(group, member, turn);
+    renameStaticMember(group, member, step);
   }
   group.leader ??= id;
-  rebalance(group, turn);
+  rebalance(group, step);
 }
 
-function joiningBy({ sessionTimeoutMs, rebalanceTimeoutMs, protocols, to }: JoinCommand) {
+function joinFields({ sessionTimeoutMs, rebalanceTimeoutMs, protocols, to }: JoinCommand) {
   // the session timeout applies if the client sends no rebalance timeout
   const timeoutMs = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs;
   return {
@@ -181,35 +181,39 @@ function joiningBy({ sessionTimeoutMs, rebalanceTimeoutMs, protocols, to }: Join
 }
 
 /** Handles a restarted static member. If its subscription is unchanged, no rebalance is triggered. */
-function rejoinStatic(group: Group, old: Member, command: JoinCommand, turn: StepContext): void {
-  answerJoin(old, notJoined('FENCED_INSTANCE_ID', old.id), turn);
-  answerSync(group, old, 'FENCED_INSTANCE_ID', turn);
+function rejoinStatic(group: Group, old: Member, command: JoinCommand, step: StepContext): void {
+  answerJoin(old, joinError('FENCED_INSTANCE_ID', old.id), step);
+  answerSync(group, old, 'FENCED_INSTANCE_ID', step);
   const { freshId: id, clientId, clientHost } = command;
-  const member: Member = { ...old, id, clientId, clientHost, ...joiningBy(command) };
+  const member: Member = { ...old, id, clientId, clientHost, ...joinFields(command) };
   const leaderBefore = group.leader ?? '';
   group.members.delete(old.id);
   group.members.set(id, member);
   if (member.instanceId !== null) group.instances.set(member.instanceId, id);
   if (leaderBefore === old.id) group.leader = id;
-  rename(group, member, turn);
-  if (group.phase !== 'Stable' || group.vote() !== group.protocol || !hasSameSubscription(group, old, member)) {
-    rebalance(group, turn);
+  renameStaticMember(group, member, step);
+  if (
+    group.phase !== 'Stable' ||
+    group.selectProtocol() !== group.protocol ||
+    !hasSameSubscription(group, old, member)
+  ) {
+    rebalance(group, step);
     return;
   }
-  const answer = joined(group, id);
-  if (command.canSkipAssignment) answerJoin(member, { ...answer, skipAssignment: group.leader === id }, turn);
+  const answer = joinResult(group, id);
+  if (command.canSkipAssignment) answerJoin(member, { ...answer, skipAssignment: group.leader === id }, step);
   // an older client would reassign if told that it is the leader, so report its previous member id as the leader
-  else answerJoin(member, { ...answer, leader: leaderBefore, members: [] }, turn);
+  else answerJoin(member, { ...answer, leader: leaderBefore, members: [] }, step);
 }
 
 /**
  * Updates a static member's id in the stored generation, regardless of the current phase. Otherwise the next
  * coordinator would fence the new id, which is fatal for clients.
  */
-function rename(
+function renameStaticMember(
   { id, storedHead: head, storedMembers, storedInstances }: Group,
   member: Member,
-  turn: StepContext,
+  step: StepContext,
 ): void {
   const before = storedInstances.get(member.instanceId ?? '');
   const stored = storedMembers.get(before ?? '');
@@ -217,14 +221,15 @@ function rename(
   const { clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs } = member;
   const renamed = { ...stored, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs };
   const own = [memberRecord(id, before, null), memberRecord(id, member.id, renamed)];
-  // `__consumer_offsets` builds a group's record from the member rows in the batch of its head
+  // rewrite the other members too, because `__consumer_offsets` builds a group's record from the member rows in the
+  // same batch as the group's head record
   const others = [...storedMembers]
     .filter(([other, { generation }]) => other !== before && generation === head.generation)
     .map(([other, row]) => memberRecord(id, other, row));
-  const isWhole = fitOneBatch([...others, ...own]);
-  turn.records.push(...(isWhole ? others : []), ...own);
-  if (head.leader === before) turn.records.push(headRecord(id, { ...head, leader: member.id }));
-  else if (isWhole) turn.records.push(headRecord(id, head));
+  const fitsOneBatch = fitOneBatch([...others, ...own]);
+  step.records.push(...(fitsOneBatch ? others : []), ...own);
+  if (head.leader === before) step.records.push(headRecord(id, { ...head, leader: member.id }));
+  else if (fitsOneBatch) step.records.push(headRecord(id, head));
 }
 
 /**
@@ -237,19 +242,19 @@ function hasSameSubscription({ protocolType, protocol }: Group, before: Member, 
   return old === now;
 }
 
-function rejoin(group: Group, member: Member, command: JoinCommand, turn: StepContext): void {
+function rejoin(group: Group, member: Member, command: JoinCommand, step: StepContext): void {
   const isSame = areSameProtocols(member.protocols, command.protocols);
   const isRetry = group.phase === 'CompletingRebalance' && isSame;
   // a leader rejoins to trigger a rebalance, for example for new partitions
   if (isRetry || (group.phase === 'Stable' && isSame && group.leader !== member.id)) {
-    turn.answer(command.to, joined(group, member.id));
-    renewSession(member, turn);
+    step.answer(command.to, joinResult(group, member.id));
+    renewSession(member, step);
     return;
   }
   // the client has stopped waiting for its earlier JoinGroup
-  answerJoin(member, notJoined('REBALANCE_IN_PROGRESS', member.id), turn);
-  Object.assign(member, joiningBy(command));
-  rebalance(group, turn);
+  answerJoin(member, joinError('REBALANCE_IN_PROGRESS', member.id), step);
+  Object.assign(member, joinFields(command));
+  rebalance(group, step);
 }
 
 function areSameProtocols(some: readonly Protocol[], others: readonly Protocol[]): boolean {

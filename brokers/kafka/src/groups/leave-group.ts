@@ -40,26 +40,28 @@ export const leaveGroup: Api = defineApi({
   },
 });
 
-export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, turn: StepContext): void {
+export function leave(groups: Groups, { group: id, members, to }: LeaveCommand, step: StepContext): void {
   if (id === '') {
-    turn.answer(to, { error: 'INVALID_GROUP_ID', members: [] });
+    step.answer(to, { error: 'INVALID_GROUP_ID', members: [] });
     return;
   }
   const group = groups.get(id);
   const size = group?.members.size ?? 0;
-  const errors = members.map((member) => (group === undefined ? 'UNKNOWN_MEMBER_ID' : release(group, member, turn)));
-  turn.answer(to, { error: 'NONE', members: errors });
+  const errors = members.map((member) =>
+    group === undefined ? 'UNKNOWN_MEMBER_ID' : removeLeavingMember(group, member, step),
+  );
+  step.answer(to, { error: 'NONE', members: errors });
   if (group === undefined) return;
-  if (group.members.size < size) rebalance(group, turn);
-  else completeIfAllJoined(group, turn);
+  if (group.members.size < size) rebalance(group, step);
+  else completeIfAllJoined(group, step);
 }
 
-function release(group: Group, { memberId, instanceId }: LeavingMember, turn: StepContext): ErrorName {
+function removeLeavingMember(group: Group, { memberId, instanceId }: LeavingMember, step: StepContext): ErrorName {
   if (group.pendingMembers.delete(memberId)) return 'NONE';
   const id = memberId === '' && instanceId !== null ? (group.instances.get(instanceId) ?? '') : memberId;
-  const refusal = group.refusal(id, instanceId);
+  const refusal = group.validateMember(id, instanceId);
   const member = group.members.get(id);
   if (refusal !== undefined || member === undefined) return refusal ?? 'UNKNOWN_MEMBER_ID';
-  remove(group, member, turn);
+  remove(group, member, step);
   return 'NONE';
 }

@@ -26,7 +26,8 @@ export const listGroups: Api = defineApi({
     const mayListAll = wouldAllow(services.authorizer, principal, 'describe', { type: 'cluster' });
     const isShown = ({ group, phase, groupType }: TypedGroup): boolean => {
       const name = clientGroup(principal, group);
-      if (name === undefined || !passes(statesFilter, phase) || !passes(typesFilter, groupType)) return false;
+      if (name === undefined || !matchesFilter(statesFilter, phase) || !matchesFilter(typesFilter, groupType))
+        return false;
       return mayListAll || wouldAllow(services.authorizer, principal, 'describe', { type: 'group', name });
     };
     return {
@@ -41,7 +42,7 @@ export const listGroups: Api = defineApi({
   },
 });
 
-function passes(filter: readonly string[], value: string): boolean {
+function matchesFilter(filter: readonly string[], value: string): boolean {
   return filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
 }
 
@@ -65,9 +66,9 @@ async function allGroups(context: RequestContext): Promise<readonly TypedGroup[]
 
 type TypedGroup = ListedGroup & { readonly groupType: string };
 
-export function list(groups: Groups, { to }: ListCommand, turn: StepContext): void {
+export function list(groups: Groups, { to }: ListCommand, step: StepContext): void {
   const listed: ListedGroup[] = [];
   for (const { id, protocolType, phase, members } of groups)
     listed.push({ group: id, protocolType, phase, members: members.size });
-  turn.answer(to, listed);
+  step.answer(to, listed);
 }

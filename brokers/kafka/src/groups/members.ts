@@ -1,6 +1,6 @@
 import type { ErrorName } from '../error-codes.ts';
 import { CONSUMER, subscribedTopics } from './consumer-protocol.ts';
-import type { Committed, StoredHead, StoredMember } from './records.ts';
+import type { CommittedOffset, StoredHead, StoredMember } from './records.ts';
 import type { Reply } from './step-context.ts';
 
 export interface Protocol {
@@ -52,16 +52,19 @@ export interface Member {
   syncing: Reply<SyncAnswer> | undefined;
   /** Whether the member has sent SyncGroup in this generation. */
   hasSynced: boolean;
-  /** Whether the client can identify this member. A new member may learn its id only from the first response. */
-  isNamed: boolean;
-  /** The session expires at this time unless the member is heard from. */
+  /**
+   * Whether the client knows this member's id or instance id. A new member may learn its id only from the first
+   * response.
+   */
+  isKnownToClient: boolean;
+  /** The session expires at this time unless the member sends a request first. */
   expiresAt: number;
 }
 
 /** The group states of Kafka's classic protocol, named as in DescribeGroups. */
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
-export const NOTHING: Uint8Array = new Uint8Array(0);
+export const EMPTY_BYTES: Uint8Array = new Uint8Array(0);
 
 /**
  * A consumer group. The first fields mirror the log, and the rest is in-memory state that is lost with the coordinator.
@@ -73,7 +76,7 @@ export class Group {
   /** Maps the instance id of each stored static member to its member id. */
   readonly storedInstances: Map<string, string> = new Map();
   /** By topic id and partition. */
-  readonly offsets: Map<string, Map<number, Committed>> = new Map();
+  readonly offsets: Map<string, Map<number, CommittedOffset>> = new Map();
 
   phase: Phase = 'Empty';
   generation = 0;
@@ -145,7 +148,7 @@ export class Group {
    * Each member votes for its first protocol that all members support. The most votes win, and ties go to the protocol
    * voted for first.
    */
-  vote(): string | null {
+  selectProtocol(): string | null {
     const common = this.commonProtocols();
     const votes = new Map<string, number>();
     for (const { protocols } of this.members.values()) {
@@ -158,7 +161,7 @@ export class Group {
   }
 
   /** Returns the error for an unknown or fenced member, or undefined if the member is valid. */
-  refusal(memberId: string, instanceId: string | null): ErrorName | undefined {
+  validateMember(memberId: string, instanceId: string | null): ErrorName | undefined {
     if (instanceId === null) return this.members.has(memberId) ? undefined : 'UNKNOWN_MEMBER_ID';
     const current = this.instances.get(instanceId);
     if (current === undefined) return 'UNKNOWN_MEMBER_ID';
@@ -177,14 +180,14 @@ export class Group {
     return all;
   }
 
-  described(): readonly DescribedMember[] {
+  describeMembers(): readonly DescribedMember[] {
     const isStable = this.phase === 'Stable';
     return [...this.members.values()].map((member) => ({
       memberId: member.id,
       instanceId: member.instanceId,
       clientId: member.clientId,
       clientHost: member.clientHost,
-      metadata: isStable ? metadataOf(member, this.protocol) : NOTHING,
+      metadata: isStable ? metadataOf(member, this.protocol) : EMPTY_BYTES,
       assignment: member.assignment,
     }));
   }
@@ -222,7 +225,7 @@ export class Group {
         joining: undefined,
         syncing: undefined,
         hasSynced: true,
-        isNamed: true,
+        isKnownToClient: true,
         expiresAt: now + sessionTimeoutMs,
       });
       if (instanceId !== null) this.instances.set(instanceId, id);
@@ -234,5 +237,5 @@ export class Group {
 }
 
 export function metadataOf({ protocols }: Member, protocol: string | null): Uint8Array {
-  return protocols.find(({ name }) => name === protocol)?.metadata ?? NOTHING;
+  return protocols.find(({ name }) => name === protocol)?.metadata ?? EMPTY_BYTES;
 }

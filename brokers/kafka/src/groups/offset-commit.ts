@@ -10,7 +10,7 @@ import type { txnOffsetCommitRequest } from '../schema/txn-offset-commit.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { callGroup, groupFor } from './call-group.ts';
 import type { CommitCommand } from './commands.ts';
-import { isGivenBack, pastDeadLetter } from './give-back.ts';
+import { isReleasedOrRejected, offsetsAfterDeadLetter } from './give-back.ts';
 
 export type Committer = Omit<CommitCommand, 'type' | 'offsets' | 'to'>;
 /** The shape shared by OffsetCommit and TxnOffsetCommit. */
@@ -42,31 +42,34 @@ export const offsetCommit: Api = defineApi({
   },
 });
 
-/** If `committer` is an error, it is returned for every partition. */
+/**
+ * Commits the offsets and builds the response. If `committer` is an error, that error is returned for every partition.
+ */
 export async function commitOffsets(
   named: Topics,
   committer: Committer | ErrorName,
   context: RequestContext,
-  mayGiveBack = false,
+  mayReleaseOrReject = false,
 ): Promise<Pick<Encodable<typeof offsetCommitResponse>, 'topics'>> {
   const found = named.map(({ name, partitions }) => {
     const topic =
       typeof committer === 'string' ? committer : readableTopic(context, 'read', { name, topicId: ZERO_UUID });
-    return partitions.map((asked) => {
+    return partitions.map((requested) => {
       if (typeof topic === 'string') return topic;
       if (isFailure(topic)) return topic.error;
-      const { partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = asked;
+      const { partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = requested;
       if (partition < 0 || partition >= topic.shards) return 'UNKNOWN_TOPIC_OR_PARTITION';
-      const metadata = asked.committedMetadata ?? '';
+      const metadata = requested.committedMetadata ?? '';
       const source = isFiltered(topic) ? topic.source : topic;
       return { topicId: topic.id, topic: source.name, partition, offset, leaderEpoch, metadata };
     });
   });
   const offsets = found.flat().filter((one) => typeof one === 'object');
   const errors = typeof committer === 'string' ? [] : await commitAll(committer, offsets, context);
-  if (typeof committer !== 'string' && mayGiveBack)
+  if (typeof committer !== 'string' && mayReleaseOrReject)
     for (const [at, offset] of offsets.entries())
-      if (errors[at] === 'NONE' && isGivenBack(offset)) errors[at] = await giveBack(committer, offset, context);
+      if (errors[at] === 'NONE' && isReleasedOrRejected(offset))
+        errors[at] = await releaseOrReject(committer, offset, context);
   let next = 0;
   const topics = named.map(({ name, partitions }, t) => ({
     name,
@@ -80,12 +83,15 @@ export async function commitOffsets(
   return { topics };
 }
 
-/** Runs after the commit, which has verified that this member may commit for the partition. */
-async function giveBack(committer: Committer, offset: Offset, context: RequestContext): Promise<ErrorName> {
+/**
+ * Releases or rejects the record at a committed offset (see give-back.ts). Runs after the commit, which has verified
+ * that this member may commit for the partition.
+ */
+async function releaseOrReject(committer: Committer, offset: Offset, context: RequestContext): Promise<ErrorName> {
   try {
     const [error = 'NONE'] = await commitAll(
       committer,
-      await pastDeadLetter(committer.group, offset, context),
+      await offsetsAfterDeadLetter(committer.group, offset, context),
       context,
     );
     return error;
@@ -100,7 +106,7 @@ async function commitAll(
   context: RequestContext,
 ): Promise<ErrorName[]> {
   const { group } = committer;
-  const steps = inSteps(group, offsets);
+  const steps = splitIntoSteps(group, offsets);
   // a split commit is still one request, so later requests on this connection must see all of it
   const release = steps.length > 1 ? context.hold() : undefined;
   const errors: ErrorName[] = [];
@@ -119,7 +125,7 @@ async function commitAll(
 }
 
 /** Splits a commit into parts that each fit in one step. */
-export function inSteps(group: string, offsets: readonly Offset[]): readonly (readonly Offset[])[] {
+export function splitIntoSteps(group: string, offsets: readonly Offset[]): readonly (readonly Offset[])[] {
   const steps: Offset[][] = [];
   let bytes = STEP_BYTES;
   for (const offset of offsets) {

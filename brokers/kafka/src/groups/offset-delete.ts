@@ -82,22 +82,25 @@ async function deleteAll(
 export function deleteOffsets(
   groups: Groups,
   { group: id, positions, to }: DeleteOffsetsCommand,
-  turn: StepContext,
+  step: StepContext,
 ): void {
   const group = groups.get(id);
-  const isOther = group !== undefined && group.phase !== 'Empty' && group.protocolType !== CONSUMER;
-  if (group === undefined || isOther) {
-    turn.answer(to, { error: isOther ? 'NON_EMPTY_GROUP' : 'GROUP_ID_NOT_FOUND', subscribed: new Set<string>() });
+  const isActiveNonConsumerGroup = group !== undefined && group.phase !== 'Empty' && group.protocolType !== CONSUMER;
+  if (group === undefined || isActiveNonConsumerGroup) {
+    step.answer(to, {
+      error: isActiveNonConsumerGroup ? 'NON_EMPTY_GROUP' : 'GROUP_ID_NOT_FOUND',
+      subscribed: new Set<string>(),
+    });
     return;
   }
   // if the metadata cannot be parsed, assume that the group subscribes to every topic
   const read = group.phase === 'Empty' ? new Set<string>() : group.subscriptions();
   const subscribed = new Set(positions.map(({ topic }) => topic).filter((topic) => read?.has(topic) ?? true));
-  keepWithoutOffsets(group, turn);
+  keepWithoutOffsets(group, step);
   for (const { topicId, topic, partition } of positions) {
     if (subscribed.has(topic)) continue;
-    groups.pending.supersede(id, { topicId, partition }, turn);
-    if (group.offsets.get(topicId)?.has(partition)) turn.records.push(tombstoneOf(group, { topicId, partition }));
+    groups.pending.supersede(id, { topicId, partition }, step);
+    if (group.offsets.get(topicId)?.has(partition)) step.records.push(tombstoneOf(group, { topicId, partition }));
   }
-  turn.answer(to, { error: 'NONE', subscribed });
+  step.answer(to, { error: 'NONE', subscribed });
 }

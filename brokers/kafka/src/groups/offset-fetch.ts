@@ -33,7 +33,7 @@ export const offsetFetch: Api = defineApi({
     // versions before 2 have no top-level error code
     const refused = (request.topics ?? []).map(({ name, partitionIndexes }) => ({
       name,
-      partitions: partitionIndexes.map((index) => ({ ...nothing(index), errorCode })),
+      partitions: partitionIndexes.map((index) => ({ ...noOffsetResult(index), errorCode })),
     }));
     return { topics: refused, groups: [] };
   },
@@ -59,7 +59,7 @@ async function offsetsOf(request: GroupRequest, context: RequestContext) {
   }
   // yield, so that looking up, arranging and encoding thousands of offsets happen in separate turns
   await context.pace.turn();
-  const shown = topics === null ? all(answer, context) : requestedPartitions(topics, known ?? [], answer);
+  const shown = topics === null ? allPartitions(answer, context) : requestedPartitions(topics, known ?? [], answer);
   return { groupId, topics: shown, errorCode: ERRORS.NONE };
 }
 
@@ -84,15 +84,15 @@ function fetch(
 }
 
 /** Returns the offsets in topics that exist and that the client may describe. */
-function all(found: readonly FetchedOffset[], { services, principal }: RequestContext) {
-  const topics = new Map<string, ReturnType<typeof shownOffset>[]>();
+function allPartitions(found: readonly FetchedOffset[], { services, principal }: RequestContext) {
+  const topics = new Map<string, ReturnType<typeof offsetResult>[]>();
   for (const one of found) {
     const { topic, name = '' } = committedIn(services.storage, one.topicId) ?? {};
     const source = topic && clientName(principal, topic);
     if (source === undefined || !services.authorizer.authorize(principal, 'describe', { type: 'topic', name: source }))
       continue;
     const partitions = topics.get(name) ?? [];
-    partitions.push(shownOffset(one));
+    partitions.push(offsetResult(one));
     topics.set(name, partitions);
   }
   return [...topics].map(([name, partitions]) => ({ name, partitions }));
@@ -111,15 +111,15 @@ function requestedPartitions(
     const id = topic === undefined || isFailure(topic) ? '' : topic.id;
     const partitions = partitionIndexes.map((index) => {
       const one = found[next];
-      if (one?.topicId !== id || one.partition !== index) return nothing(index, refusal);
+      if (one?.topicId !== id || one.partition !== index) return noOffsetResult(index, refusal);
       next++;
-      return shownOffset(one);
+      return offsetResult(one);
     });
     return { name, partitions };
   });
 }
 
-function shownOffset({ partition, isUnstable, committed: { offset, leaderEpoch, metadata } }: FetchedOffset) {
+function offsetResult({ partition, isUnstable, committed: { offset, leaderEpoch, metadata } }: FetchedOffset) {
   return {
     partitionIndex: partition,
     committedOffset: offset,
@@ -129,8 +129,8 @@ function shownOffset({ partition, isUnstable, committed: { offset, leaderEpoch, 
   };
 }
 
-/** Neither a missing offset nor an unknown topic is an error. */
-function nothing(partitionIndex: number, refusal?: ErrorName) {
+/** The result for a partition without a committed offset. Neither a missing offset nor an unknown topic is an error. */
+function noOffsetResult(partitionIndex: number, refusal?: ErrorName) {
   const errorCode: number = refusal === 'TOPIC_AUTHORIZATION_FAILED' ? ERRORS[refusal] : ERRORS.NONE;
   return { partitionIndex, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode };
 }

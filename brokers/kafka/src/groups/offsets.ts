@@ -6,14 +6,21 @@ import type { Groups } from './groups.ts';
 import type { Group } from './members.ts';
 import { renewSession } from './rebalance.ts';
 import type { Position } from './records.ts';
-import { type Committed, headRecord, memberRecord, offsetRecord, offsetTombstone, pendingRecord } from './records.ts';
+import {
+  type CommittedOffset,
+  headRecord,
+  memberRecord,
+  offsetRecord,
+  offsetTombstone,
+  pendingRecord,
+} from './records.ts';
 import type { StepContext } from './step-context.ts';
 import { MAX_TOMBSTONES } from './step-context.ts';
 
-export function commit(groups: Groups, command: CommitCommand, turn: StepContext): void {
+export function commit(groups: Groups, command: CommitCommand, step: StepContext): void {
   const refusal = refusalOf(groups, command);
   if (refusal !== undefined) {
-    turn.answer(
+    step.answer(
       command.to,
       command.offsets.map(() => refusal),
     );
@@ -21,27 +28,30 @@ export function commit(groups: Groups, command: CommitCommand, turn: StepContext
   }
   const group = groups.add(command.group);
   const member = group.members.get(command.memberId);
-  if (member !== undefined) renewSession(member, turn);
+  if (member !== undefined) renewSession(member, step);
   const { transaction } = command;
-  if (transaction !== undefined) keepWithoutOffsets(group, turn);
+  if (transaction !== undefined) keepWithoutOffsets(group, step);
   const errors = command.offsets.map(({ topicId, partition, offset, leaderEpoch, metadata, topic }): ErrorName => {
-    if (metadata.length > turn.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
-    const expiry = command.retentionMs < 0 ? {} : { expiresAt: turn.now + command.retentionMs };
-    const committed = { offset, leaderEpoch, metadata, at: turn.now, ...expiry, ...(topic !== undefined && { topic }) };
+    if (metadata.length > step.settings.offsetMetadataMaxBytes) return 'OFFSET_METADATA_TOO_LARGE';
+    const expiry = command.retentionMs < 0 ? {} : { expiresAt: step.now + command.retentionMs };
+    const committed = { offset, leaderEpoch, metadata, at: step.now, ...expiry, ...(topic !== undefined && { topic }) };
     const position = { topicId, partition };
     if (transaction === undefined) {
-      groups.pending.supersede(group.id, position, turn);
-      turn.records.push(offsetRecord(group.id, topicId, partition, committed));
+      groups.pending.supersede(group.id, position, step);
+      step.records.push(offsetRecord(group.id, topicId, partition, committed));
     } else
-      turn.records.push(
+      step.records.push(
         pendingRecord(group.id, position, transaction.producerId, { transaction: transaction.number, committed }),
       );
     return 'NONE';
   });
-  turn.answer(command.to, errors);
+  step.answer(command.to, errors);
 }
 
-/** A group that never had members exists by its offsets alone. This keeps it, as an empty group, while it has none. */
+/**
+ * A group that never had members exists only through its offsets. This stores it as an empty group, so that it still
+ * exists while it has no offsets.
+ */
 export function keepWithoutOffsets({ id, storedHead, phase }: Group, { records, now }: StepContext): void {
   if (storedHead !== null || phase !== 'Empty') return;
   records.push(headRecord(id, { generation: 0, protocolType: '', protocol: null, leader: null, emptySince: now }));
@@ -59,7 +69,7 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
   if (generation < 0 && group.phase === 'Empty') return undefined;
   // while the group has members, only they may commit, except for producers before KIP-447, which cannot name a member
   if (generation < 0 && memberId === '' && instanceId === null) return transaction ? undefined : 'UNKNOWN_MEMBER_ID';
-  const refusal = group.refusal(memberId, instanceId);
+  const refusal = group.validateMember(memberId, instanceId);
   if (refusal !== undefined) return refusal;
   if (generation !== group.generation) return 'ILLEGAL_GENERATION';
   return group.phase === 'CompletingRebalance' && !transaction ? 'REBALANCE_IN_PROGRESS' : undefined;
@@ -69,10 +79,10 @@ function refusalOf(groups: Groups, command: CommitCommand): ErrorName | undefine
 export function fetchOffsets(
   groups: Groups,
   { group: id, positions, requireStable, to }: OffsetsCommand,
-  turn: StepContext,
+  step: StepContext,
 ): void {
   const offsets = groups.get(id)?.offsets;
-  const committedAt = ({ topicId, partition }: Position): Committed | undefined =>
+  const committedAt = ({ topicId, partition }: Position): CommittedOffset | undefined =>
     offsets?.get(topicId)?.get(partition);
   function* all(): Generator<Position> {
     for (const [topicId, partitions] of offsets ?? [])
@@ -83,25 +93,25 @@ export function fetchOffsets(
     const { topicId, partition } = position;
     const committed = committedAt(position);
     if (requireStable && groups.pending.has(id, position))
-      found.push({ topicId, partition, committed: UNKNOWN, isUnstable: true });
+      found.push({ topicId, partition, committed: NO_OFFSET, isUnstable: true });
     else if (committed !== undefined) found.push({ topicId, partition, committed });
   }
-  turn.answer(to, found);
+  step.answer(to, found);
 }
 
-const UNKNOWN: Committed = { offset: -1, leaderEpoch: -1, metadata: '', at: -1 };
+const NO_OFFSET: CommittedOffset = { offset: -1, leaderEpoch: -1, metadata: '', at: -1 };
 
-/** Deletes the offsets for which `isGone` is true. @returns false if more remain than fit in one step */
-export function forget(
+/** Deletes the offsets for which `shouldDelete` is true. @returns false if more remain than fit in one step */
+export function deleteMatchingOffsets(
   group: Group,
-  isGone: (topicId: string, partition: number, committed: Committed) => boolean,
-  turn: StepContext,
+  shouldDelete: (topicId: string, partition: number, committed: CommittedOffset) => boolean,
+  step: StepContext,
 ): boolean {
   for (const [topicId, partitions] of group.offsets)
     for (const [partition, committed] of partitions) {
-      if (!isGone(topicId, partition, committed)) continue;
-      if (turn.records.length >= MAX_TOMBSTONES) return false;
-      turn.records.push(tombstoneOf(group, { topicId, partition }));
+      if (!shouldDelete(topicId, partition, committed)) continue;
+      if (step.records.length >= MAX_TOMBSTONES) return false;
+      step.records.push(tombstoneOf(group, { topicId, partition }));
     }
   return true;
 }
@@ -121,12 +131,12 @@ export function tombstoneOf({ id, offsets }: Group, position: Position): StateRe
   return offsetTombstone(id, position, isReplaced ? undefined : topic);
 }
 
-/** Deletes the rows of departed members. @returns as {@link forget} */
-export function forgetMembers(group: Group, turn: StepContext): boolean {
+/** Deletes the rows of departed members. @returns false if more remain than fit in one step */
+export function deleteDepartedMembers(group: Group, step: StepContext): boolean {
   for (const member of group.storedMembers.keys()) {
     if (group.members.has(member)) continue;
-    if (turn.records.length >= MAX_TOMBSTONES) return false;
-    turn.records.push(memberRecord(group.id, member, null));
+    if (step.records.length >= MAX_TOMBSTONES) return false;
+    step.records.push(memberRecord(group.id, member, null));
   }
   return true;
 }

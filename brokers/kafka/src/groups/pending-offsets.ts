@@ -1,27 +1,27 @@
 /** Offsets committed inside a transaction. They take effect when it commits. */
 import type { EndOffsetsCommand } from './commands.ts';
 import type { Position } from './records.ts';
-import { type Ended, endedRecord, offsetRecord, type Pending, pendingRecord } from './records.ts';
+import { type EndedTransaction, endedRecord, offsetRecord, type PendingOffset, pendingRecord } from './records.ts';
 import type { StepContext } from './step-context.ts';
 import { MAX_TOMBSTONES } from './step-context.ts';
 
 /**
  * How long the end of a transaction is remembered: much longer than an offset commit accepted into it can be in flight.
  */
-const ENDED_MS = 3_600_000;
+const ENDED_RETENTION_MS = 3_600_000;
 /** The limit for the records of one step. */
 const STEP_BYTES = 256 * 1024;
 
 interface Partition extends Position {
   /** In the order in which they were sent. */
-  readonly byProducer: Map<number, Pending>;
+  readonly byProducer: Map<number, PendingOffset>;
 }
 
 /** The pending offsets of all groups in a shard. */
 export class PendingOffsets {
   readonly #byGroup = new Map<string, Map<string, Partition>>();
   /** Oldest first. */
-  readonly #ended = new Map<string, Ended & { readonly group: string; readonly producerId: number }>();
+  readonly #ended = new Map<string, EndedTransaction & { readonly group: string; readonly producerId: number }>();
 
   positions(group: string): Position[] {
     return [...(this.#byGroup.get(group)?.values() ?? [])].map(({ topicId, partition }) => ({ topicId, partition }));
@@ -42,17 +42,17 @@ export class PendingOffsets {
   }
 
   /** Drops the pending offsets of a deleted group. @returns false if more remain than fit in one step */
-  forget(group: string, turn: StepContext): boolean {
+  forget(group: string, step: StepContext): boolean {
     for (const position of this.#byGroup.get(group)?.values() ?? []) {
-      if (turn.records.length >= MAX_TOMBSTONES) return false;
-      this.supersede(group, position, turn);
+      if (step.records.length >= MAX_TOMBSTONES) return false;
+      this.supersede(group, position, step);
     }
     return true;
   }
 
-  end({ group, producerId, transaction, isCommit, to }: EndOffsetsCommand, turn: StepContext): void {
+  end({ group, producerId, transaction, isCommit, to }: EndOffsetsCommand, step: StepContext): void {
     if (!this.hasEnded(group, producerId, transaction))
-      turn.records.push(endedRecord(group, producerId, { transaction, at: turn.now }));
+      step.records.push(endedRecord(group, producerId, { transaction, at: step.now }));
     let bytes = 0;
     for (const { byProducer, ...position } of this.#byGroup.get(group)?.values() ?? []) {
       const pending = byProducer.get(producerId);
@@ -60,23 +60,23 @@ export class PendingOffsets {
       const offset = offsetRecord(group, position.topicId, position.partition, pending.committed);
       const producers = [...byProducer.keys()];
       // also drop offsets sent earlier, so that they cannot overwrite this one by committing later
-      const over = isCommit ? producers.slice(0, producers.indexOf(producerId) + 1) : [producerId];
-      for (const id of over) turn.records.push(pendingRecord(group, position, id, null));
-      if (isCommit) turn.records.push(offset);
-      bytes += (1 + over.length) * Buffer.byteLength(offset.key) + (offset.value?.length ?? 0);
+      const superseded = isCommit ? producers.slice(0, producers.indexOf(producerId) + 1) : [producerId];
+      for (const id of superseded) step.records.push(pendingRecord(group, position, id, null));
+      if (isCommit) step.records.push(offset);
+      bytes += (1 + superseded.length) * Buffer.byteLength(offset.key) + (offset.value?.length ?? 0);
       if (bytes >= STEP_BYTES) break;
     }
-    turn.answer(to, bytes < STEP_BYTES);
+    step.answer(to, bytes < STEP_BYTES);
   }
 
-  tidy(turn: StepContext): void {
+  tidy(step: StepContext): void {
     for (const { group, producerId, at } of this.#ended.values()) {
-      if (at + ENDED_MS > turn.now || turn.records.length >= MAX_TOMBSTONES) return;
-      turn.records.push(endedRecord(group, producerId, null));
+      if (at + ENDED_RETENTION_MS > step.now || step.records.length >= MAX_TOMBSTONES) return;
+      step.records.push(endedRecord(group, producerId, null));
     }
   }
 
-  applyPending(group: string, position: Position, producerId: number, pending: Pending | null): void {
+  applyPending(group: string, position: Position, producerId: number, pending: PendingOffset | null): void {
     const partitions = this.#byGroup.get(group) ?? new Map<string, Partition>();
     const key = keyOf(position);
     const partition = partitions.get(key) ?? { ...position, byProducer: new Map() };
@@ -88,7 +88,7 @@ export class PendingOffsets {
     else this.#byGroup.set(group, partitions);
   }
 
-  applyEnded(group: string, producerId: number, ended: Ended | null): void {
+  applyEnded(group: string, producerId: number, ended: EndedTransaction | null): void {
     const key = `${producerId} ${group}`;
     this.#ended.delete(key);
     if (ended !== null) this.#ended.set(key, { ...ended, group, producerId });

@@ -8,7 +8,7 @@
  */
 import type { StateRecord } from '@robustmq/broker-common';
 import type { ErrorName } from '../error-codes.ts';
-import { type Group, type JoinAnswer, type Member, metadataOf, NOTHING, type SyncAnswer } from './members.ts';
+import { EMPTY_BYTES, type Group, type JoinAnswer, type Member, metadataOf, type SyncAnswer } from './members.ts';
 import { headRecord, memberRecord } from './records.ts';
 import type { Reply, StepContext } from './step-context.ts';
 
@@ -19,69 +19,70 @@ const MAX_GROUP_BYTES = 960 * 1024;
 const RECHECK_MS = 1000;
 
 /** Makes all members rejoin. A rebalance that is already in progress continues. */
-export function rebalance(group: Group, turn: StepContext): void {
+export function rebalance(group: Group, step: StepContext): void {
   if (group.phase === 'PreparingRebalance') {
-    completeIfAllJoined(group, turn);
+    completeIfAllJoined(group, step);
     return;
   }
-  for (const member of group.members.values()) answerSync(group, member, 'REBALANCE_IN_PROGRESS', turn);
+  for (const member of group.members.values()) answerSync(group, member, 'REBALANCE_IN_PROGRESS', step);
   const wasEmpty = group.phase === 'Empty';
-  const { groupInitialRebalanceDelayMs: delay } = turn.settings;
+  const { groupInitialRebalanceDelayMs: delay } = step.settings;
   const timeoutMs = group.longestRebalanceMs;
   group.phase = 'PreparingRebalance';
   group.syncDeadline = Number.POSITIVE_INFINITY;
-  group.joinDeadline = turn.now + (wasEmpty ? delay : timeoutMs);
+  group.joinDeadline = step.now + (wasEmpty ? delay : timeoutMs);
   // applications often start several members together, so the first waits briefly for the others
   group.initialDelay = wasEmpty && delay > 0 ? { leftMs: Math.max(timeoutMs - delay, 0), grew: false } : undefined;
-  completeIfAllJoined(group, turn);
+  completeIfAllJoined(group, step);
 }
 
-export function completeIfAllJoined(group: Group, turn: StepContext): void {
+export function completeIfAllJoined(group: Group, step: StepContext): void {
   if (group.phase !== 'PreparingRebalance' || group.pendingMembers.size > 0) return;
   if (group.initialDelay !== undefined && group.members.size > 0) return;
   for (const { joining } of group.members.values()) if (joining === undefined) return;
-  completeJoin(group, turn);
+  completeJoin(group, step);
 }
 
 /** Ends the join phase, removing dynamic members that have not rejoined. */
-function completeJoin(group: Group, turn: StepContext): void {
+function completeJoin(group: Group, step: StepContext): void {
   for (const member of [...group.members.values()])
-    if (member.joining === undefined && member.instanceId === null) remove(group, member, turn);
+    if (member.joining === undefined && member.instanceId === null) remove(group, member, step);
   if (group.members.size === 0) {
-    becomeEmpty(group, turn);
+    becomeEmpty(group, step);
     return;
   }
   const leader = group.members.get(group.leader ?? '');
   const next = leader?.joining !== undefined ? leader : [...group.members.values()].find(({ joining }) => joining);
   if (next === undefined) {
     // only absent static members remain, so wait for their sessions to expire
-    group.joinDeadline = turn.now + Math.max(group.longestRebalanceMs, RECHECK_MS);
+    group.joinDeadline = step.now + Math.max(group.longestRebalanceMs, RECHECK_MS);
     return;
   }
   group.leader = next.id;
   group.generation++;
-  group.protocol = group.vote();
+  group.protocol = group.selectProtocol();
   group.phase = 'CompletingRebalance';
   group.initialDelay = undefined;
   group.joinDeadline = Number.POSITIVE_INFINITY;
-  group.syncDeadline = turn.now + group.longestRebalanceMs;
+  group.syncDeadline = step.now + group.longestRebalanceMs;
   for (const member of group.members.values()) {
     member.hasSynced = false;
-    answerJoin(member, joined(group, member.id), turn);
+    answerJoin(member, joinResult(group, member.id), step);
   }
 }
 
 /** Stores the leader's assignment. Members receive it once it is durable. */
-export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, turn: StepContext): void {
-  for (const member of group.members.values()) member.assignment = Buffer.from(assignments.get(member.id) ?? NOTHING);
+export function assign(group: Group, assignments: ReadonlyMap<string, Uint8Array>, step: StepContext): void {
+  for (const member of group.members.values())
+    member.assignment = Buffer.from(assignments.get(member.id) ?? EMPTY_BYTES);
   const rows = [...group.members.values()].map((member) => rowOf(group, member));
   const isStored = fitOneBatch(rows);
   if (isStored) {
     group.phase = 'Stable';
-    turn.records.push(...rows, headOf(group));
+    step.records.push(...rows, headOf(group));
   }
   for (const member of group.members.values())
-    answerSync(group, member, isStored ? 'NONE' : 'UNKNOWN_SERVER_ERROR', turn);
+    answerSync(group, member, isStored ? 'NONE' : 'UNKNOWN_SERVER_ERROR', step);
 }
 
 export function fitOneBatch(rows: readonly StateRecord[]): boolean {
@@ -91,8 +92,8 @@ export function fitOneBatch(rows: readonly StateRecord[]): boolean {
 }
 
 /**
- * Member rows are valid only with a head of the same generation, so rows of departed members can wait for the next
- * cleanup.
+ * Builds the group's head record. Member rows are valid only with a head of the same generation, so the rows of
+ * departed members can wait for the next cleanup.
  */
 function headOf({ id, generation, protocolType, protocol, leader }: Group, since = {}): StateRecord {
   return headRecord(id, { generation, protocolType, protocol, leader, ...since });
@@ -112,7 +113,7 @@ function rowOf({ id, generation, protocol }: Group, member: Member): StateRecord
   });
 }
 
-function becomeEmpty(group: Group, turn: StepContext): void {
+function becomeEmpty(group: Group, step: StepContext): void {
   group.phase = 'Empty';
   group.generation++;
   group.protocol = null;
@@ -120,11 +121,11 @@ function becomeEmpty(group: Group, turn: StepContext): void {
   group.initialDelay = undefined;
   group.joinDeadline = Number.POSITIVE_INFINITY;
   group.syncDeadline = Number.POSITIVE_INFINITY;
-  turn.records.push(headOf(group, { emptySince: turn.now }));
+  step.records.push(headOf(group, { emptySince: step.now }));
 }
 
 /** The JoinGroup response for a member. Only the leader receives the member list. */
-export function joined(group: Group, memberId: string): JoinAnswer {
+export function joinResult(group: Group, memberId: string): JoinAnswer {
   const { generation, protocolType, protocol, leader } = group;
   const others = memberId === leader ? [...group.members.values()] : [];
   return {
@@ -143,25 +144,25 @@ export function joined(group: Group, memberId: string): JoinAnswer {
   };
 }
 
-export function notJoined(error: ErrorName, memberId: string): JoinAnswer {
+export function joinError(error: ErrorName, memberId: string): JoinAnswer {
   const nothing = { protocolType: null, protocol: null, leader: '', skipAssignment: false, members: [] };
   return { error, memberId, generation: -1, ...nothing };
 }
 
 /** Completes the member's pending JoinGroup, if any. */
-export function answerJoin(member: Member, answer: JoinAnswer, turn: StepContext): void {
+export function answerJoin(member: Member, answer: JoinAnswer, step: StepContext): void {
   if (member.joining === undefined) return;
-  turn.answer(member.joining, answer);
+  step.answer(member.joining, answer);
   member.joining = undefined;
-  member.isNamed = true;
-  renewSession(member, turn);
+  member.isKnownToClient = true;
+  renewSession(member, step);
 }
 
-export function answerSync(group: Group, member: Member, error: ErrorName, turn: StepContext): void {
+export function answerSync(group: Group, member: Member, error: ErrorName, step: StepContext): void {
   if (member.syncing === undefined) return;
-  turn.answer(member.syncing, synced(group, member, error));
+  step.answer(member.syncing, syncResult(group, member, error));
   member.syncing = undefined;
-  renewSession(member, turn);
+  renewSession(member, step);
 }
 
 /** Restarts the member's session timeout. The timeout is suspended while the member waits for a response. */
@@ -170,53 +171,53 @@ export function renewSession(member: Member, { now }: StepContext): void {
   member.expiresAt = waits ? Number.POSITIVE_INFINITY : now + member.sessionTimeoutMs;
 }
 
-export function synced(group: Group, { assignment }: Member, error: ErrorName): SyncAnswer {
-  if (error !== 'NONE') return notSynced(error);
+export function syncResult(group: Group, { assignment }: Member, error: ErrorName): SyncAnswer {
+  if (error !== 'NONE') return syncError(error);
   return { error, protocolType: group.protocolType, protocol: group.protocol, assignment };
 }
 
-export function notSynced(error: ErrorName): SyncAnswer {
-  return { error, protocolType: null, protocol: null, assignment: NOTHING };
+export function syncError(error: ErrorName): SyncAnswer {
+  return { error, protocolType: null, protocol: null, assignment: EMPTY_BYTES };
 }
 
 /** Removes a member. The caller decides whether to rebalance. */
-export function remove(group: Group, member: Member, turn: StepContext, why: ErrorName = 'UNKNOWN_MEMBER_ID'): void {
-  answerJoin(member, notJoined(why, member.id), turn);
-  answerSync(group, member, why, turn);
+export function remove(group: Group, member: Member, step: StepContext, why: ErrorName = 'UNKNOWN_MEMBER_ID'): void {
+  answerJoin(member, joinError(why, member.id), step);
+  answerSync(group, member, why, step);
   group.members.delete(member.id);
   if (member.instanceId !== null) group.instances.delete(member.instanceId);
   if (group.leader === member.id) group.leader = group.members.keys().next().value ?? null;
 }
 
 /** Handles the disconnect of a client with a pending request. A member whose client never learned its id is removed. */
-export function hangUp(group: Group, to: Reply<never>, turn: StepContext): void {
+export function handleDisconnect(group: Group, to: Reply<never>, step: StepContext): void {
   for (const member of group.members.values()) {
     if (member.joining !== to && member.syncing !== to) continue;
     if (member.joining === to) member.joining = undefined;
     else member.syncing = undefined;
-    renewSession(member, turn);
-    if (member.isNamed) return;
-    remove(group, member, turn);
-    rebalance(group, turn);
+    renewSession(member, step);
+    if (member.isKnownToClient) return;
+    remove(group, member, step);
+    rebalance(group, step);
     return;
   }
 }
 
 /** Applies the group's expired timeouts. */
-export function applyTimeouts(group: Group, turn: StepContext): void {
-  const { now } = turn;
+export function applyTimeouts(group: Group, step: StepContext): void {
+  const { now } = step;
   for (const [id, until] of group.pendingMembers) if (until <= now) group.pendingMembers.delete(id);
-  const silent = [...group.members.values()].filter(({ expiresAt }) => expiresAt <= now);
-  const idle = group.syncDeadline <= now ? [...group.members.values()].filter(({ hasSynced }) => !hasSynced) : [];
+  const expired = [...group.members.values()].filter(({ expiresAt }) => expiresAt <= now);
+  const unsynced = group.syncDeadline <= now ? [...group.members.values()].filter(({ hasSynced }) => !hasSynced) : [];
   if (group.syncDeadline <= now) group.syncDeadline = Number.POSITIVE_INFINITY;
-  for (const member of new Set([...silent, ...idle])) remove(group, member, turn);
-  if (silent.length + idle.length > 0) rebalance(group, turn);
-  else completeIfAllJoined(group, turn);
+  for (const member of new Set([...expired, ...unsynced])) remove(group, member, step);
+  if (expired.length + unsynced.length > 0) rebalance(group, step);
+  else completeIfAllJoined(group, step);
   if (group.phase !== 'PreparingRebalance' || group.joinDeadline > now) return;
-  const { initialDelay: gathering } = group;
-  if (gathering?.grew && gathering.leftMs > 0) {
-    const delay = Math.min(turn.settings.groupInitialRebalanceDelayMs, gathering.leftMs);
+  const { initialDelay: initialDelay } = group;
+  if (initialDelay?.grew && initialDelay.leftMs > 0) {
+    const delay = Math.min(step.settings.groupInitialRebalanceDelayMs, initialDelay.leftMs);
     group.joinDeadline = now + delay;
-    group.initialDelay = { leftMs: gathering.leftMs - delay, grew: false };
-  } else completeJoin(group, turn);
+    group.initialDelay = { leftMs: initialDelay.leftMs - delay, grew: false };
+  } else completeJoin(group, step);
 }

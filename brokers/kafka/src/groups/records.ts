@@ -31,7 +31,7 @@ export interface StoredMember {
   readonly clientHost: string;
   readonly sessionTimeoutMs: number;
   readonly rebalanceTimeoutMs: number;
-  /** For the protocol in use, base64. */
+  /** The member's metadata for the protocol in use, in base64. */
   readonly metadata: string;
   /** Base64. */
   readonly assignment: string;
@@ -42,7 +42,7 @@ export interface Position {
   readonly partition: number;
 }
 
-export interface Committed {
+export interface CommittedOffset {
   readonly offset: number;
   readonly leaderEpoch: number;
   readonly metadata: string;
@@ -55,13 +55,13 @@ export interface Committed {
 }
 
 /** An offset of a transaction that has not ended. */
-export interface Pending {
+export interface PendingOffset {
   /** The transaction number. */
   readonly transaction: number;
-  readonly committed: Committed;
+  readonly committed: CommittedOffset;
 }
 
-export interface Ended {
+export interface EndedTransaction {
   readonly transaction: number;
   /** Wall time in ms. */
   readonly at: number;
@@ -79,7 +79,7 @@ export function offsetRecord(
   group: string,
   topicId: string,
   partition: number,
-  committed: Committed | null,
+  committed: CommittedOffset | null,
 ): StateRecord {
   const key = keyOf('o', group, topicId, partition);
   return { key, value: committed && offsetCodec.encode(committed) };
@@ -104,7 +104,7 @@ export function pendingRecord(
   group: string,
   { topicId, partition }: Position,
   producerId: number,
-  pending: Pending | null,
+  pending: PendingOffset | null,
 ): StateRecord {
   return {
     key: keyOf('x', group, topicId, partition, producerId),
@@ -112,7 +112,7 @@ export function pendingRecord(
   };
 }
 
-export function endedRecord(group: string, producerId: number, ended: Ended | null): StateRecord {
+export function endedRecord(group: string, producerId: number, ended: EndedTransaction | null): StateRecord {
   return { key: keyOf('e', group, producerId), value: ended && endedCodec.encode(ended) };
 }
 
@@ -122,9 +122,14 @@ export type ReadRecord =
       readonly group: string;
       readonly position: Position;
       readonly producerId: number;
-      readonly pending: Pending | null;
+      readonly pending: PendingOffset | null;
     }
-  | { readonly kind: 'ended'; readonly group: string; readonly producerId: number; readonly ended: Ended | null }
+  | {
+      readonly kind: 'ended';
+      readonly group: string;
+      readonly producerId: number;
+      readonly ended: EndedTransaction | null;
+    }
   | { readonly kind: 'head'; readonly group: string; readonly head: StoredHead | null }
   | { readonly kind: 'member'; readonly group: string; readonly member: string; readonly stored: StoredMember | null }
   | {
@@ -132,7 +137,7 @@ export type ReadRecord =
       readonly group: string;
       readonly topicId: string;
       readonly partition: number;
-      readonly committed: Committed | null;
+      readonly committed: CommittedOffset | null;
     };
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */
@@ -179,17 +184,17 @@ const memberCodec: RowCodec<StoredMember> = rowCodec('m', 1, (json) => {
   return json as unknown as StoredMember; // as above
 });
 
-const offsetCodec: RowCodec<Committed> = rowCodec('o', 1, (json) => {
+const offsetCodec: RowCodec<CommittedOffset> = rowCodec('o', 1, (json) => {
   expectNumbers(json, 'offset', 'leaderEpoch', 'at');
-  return json as unknown as Committed; // as above
+  return json as unknown as CommittedOffset; // as above
 });
 
-const pendingCodec: RowCodec<Pending> = rowCodec('x', 1, (json) => {
+const pendingCodec: RowCodec<PendingOffset> = rowCodec('x', 1, (json) => {
   expectNumbers(json, 'transaction');
-  return json as unknown as Pending; // as above
+  return json as unknown as PendingOffset; // as above
 });
 
-const endedCodec: RowCodec<Ended> = rowCodec('e', 1, (json) => {
+const endedCodec: RowCodec<EndedTransaction> = rowCodec('e', 1, (json) => {
   expectNumbers(json, 'transaction', 'at');
-  return json as unknown as Ended; // as above
+  return json as unknown as EndedTransaction; // as above
 });

@@ -6,7 +6,7 @@ import { callGroupAndWait, groupFor } from './call-group.ts';
 import type { SyncCommand } from './commands.ts';
 import type { Groups } from './groups.ts';
 import type { Group, SyncAnswer } from './members.ts';
-import { answerSync, assign, notSynced, renewSession, synced } from './rebalance.ts';
+import { answerSync, assign, renewSession, syncError, syncResult } from './rebalance.ts';
 import type { StepContext } from './step-context.ts';
 
 export const syncGroup: Api = defineApi({
@@ -32,7 +32,7 @@ export const syncGroup: Api = defineApi({
           assignments: new Map(request.assignments.map((one) => [one.memberId, one.assignment])),
           to,
         }));
-    const result = isFailure(answer) ? notSynced(knownToConsumers(answer.error)) : answer;
+    const result = isFailure(answer) ? syncError(knownToConsumers(answer.error)) : answer;
     if (result.error !== 'NONE') context.services.metrics.error(ERRORS[result.error]);
     if (result.error === 'UNKNOWN_SERVER_ERROR')
       context.logger.warn(
@@ -53,30 +53,30 @@ function knownToConsumers(error: ErrorName): ErrorName {
   return error === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'REBALANCE_IN_PROGRESS' : error;
 }
 
-export function sync(groups: Groups, command: SyncCommand, turn: StepContext): void {
+export function sync(groups: Groups, command: SyncCommand, step: StepContext): void {
   const group = groups.get(command.group);
   const refusal = command.group === '' ? 'INVALID_GROUP_ID' : refusalOf(group, command);
   const member = group?.members.get(command.memberId);
   if (refusal !== undefined || group === undefined || member === undefined) {
-    turn.answer(command.to, notSynced(refusal ?? 'UNKNOWN_MEMBER_ID'));
+    step.answer(command.to, syncError(refusal ?? 'UNKNOWN_MEMBER_ID'));
     return;
   }
   member.hasSynced = true;
   if (group.phase === 'Stable') {
-    turn.answer(command.to, synced(group, member, 'NONE'));
-    renewSession(member, turn);
+    step.answer(command.to, syncResult(group, member, 'NONE'));
+    renewSession(member, step);
     return;
   }
   // the client has stopped waiting for its earlier SyncGroup
-  answerSync(group, member, 'REBALANCE_IN_PROGRESS', turn);
+  answerSync(group, member, 'REBALANCE_IN_PROGRESS', step);
   member.syncing = command.to;
-  renewSession(member, turn);
-  if (group.leader === member.id) assign(group, command.assignments, turn);
+  renewSession(member, step);
+  if (group.leader === member.id) assign(group, command.assignments, step);
 }
 
 function refusalOf(group: Group | undefined, command: SyncCommand): ErrorName | undefined {
   if (group === undefined) return 'UNKNOWN_MEMBER_ID';
-  const refusal = group.refusal(command.memberId, command.instanceId);
+  const refusal = group.validateMember(command.memberId, command.instanceId);
   if (refusal !== undefined) return refusal;
   if (command.generation !== group.generation) return 'ILLEGAL_GENERATION';
   if (group.phase === 'PreparingRebalance') return 'REBALANCE_IN_PROGRESS';

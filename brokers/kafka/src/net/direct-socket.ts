@@ -11,7 +11,7 @@ export interface Receiver {
 }
 
 /** All sockets share this buffer, because its contents are copied out synchronously. */
-const SHARED = Buffer.allocUnsafeSlow(80 * 1024);
+const SHARED_READ_BUFFER = Buffer.allocUnsafeSlow(80 * 1024);
 
 /**
  * Returns a socket that reads into memory chosen by its receiver. By default Node allocates a 64 KiB buffer per read,
@@ -27,14 +27,14 @@ export function readDirectly(accepted: Socket, receiver: Receiver): Socket {
     accepted.on('data', (chunk: Buffer) => receiver.receive(chunk));
     return accepted;
   }
-  let into: Uint8Array = SHARED;
+  let into: Uint8Array = SHARED_READ_BUFFER;
   const onread = {
     buffer: () => {
-      into = receiver.room ?? SHARED;
+      into = receiver.room ?? SHARED_READ_BUFFER;
       return into;
     },
     callback: (bytes: number) => {
-      if (into === SHARED) receiver.receive(Buffer.from(SHARED.subarray(0, bytes)));
+      if (into === SHARED_READ_BUFFER) receiver.receive(Buffer.from(SHARED_READ_BUFFER.subarray(0, bytes)));
       else receiver.filled(bytes);
       return true;
     },

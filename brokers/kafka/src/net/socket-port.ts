@@ -13,7 +13,7 @@ export class SocketPort implements ConnectionPort, Flushable {
   #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #queuedHeld = 0;
-  /** Accounted bytes that were passed to the socket. */
+  /** Bytes that were passed to the socket and are still held in the output account. */
   #sentHeld = 0;
   #full = false;
   #ending = false;

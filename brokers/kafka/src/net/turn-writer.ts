@@ -1,4 +1,4 @@
-/** Something with output to hand to its socket. */
+/** An object with pending output to write to its socket. */
 export interface Flushable {
   flush(): void;
 }

@@ -2,7 +2,7 @@
  * Keys and values of `__consumer_offsets`. Each begins with its version as an int16. Values have version 3, the last
  * one without tagged fields, which both old and new monitors decode.
  */
-import type { Committed, StoredHead, StoredMember } from '../groups/records.ts';
+import type { CommittedOffset, StoredHead, StoredMember } from '../groups/records.ts';
 import { Writer } from '../wire/writer.ts';
 
 /** OffsetCommitKey: group, topic, partition */
@@ -15,7 +15,7 @@ export function offsetKey(group: string, topic: string, partition: number): Uint
 }
 
 /** OffsetCommitValue: offset, leader epoch (3), metadata, commit time, expiry time (only version 1 has one) */
-export function offsetValue({ offset, leaderEpoch, metadata, at, expiresAt }: Committed): Uint8Array {
+export function offsetValue({ offset, leaderEpoch, metadata, at, expiresAt }: CommittedOffset): Uint8Array {
   return versioned(expiresAt === undefined ? 3 : 1, (writer) => {
     writer.int64(offset);
     if (expiresAt === undefined) writer.int32(leaderEpoch);
@@ -32,7 +32,8 @@ export function groupKey(group: string): Uint8Array {
 
 /**
  * GroupMetadataValue: protocol type, generation, protocol, leader, time of this state, [member]
- * member: id, instance id, client id, host, rebalance timeout, session timeout, subscription, assignment
+ *
+ * Each member: id, instance id, client id, host, rebalance timeout, session timeout, subscription, assignment
  */
 export function groupValue(
   head: StoredHead,

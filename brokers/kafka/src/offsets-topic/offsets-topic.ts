@@ -14,7 +14,10 @@ type Topics = Pick<StorageAdapter, 'topic'>;
 
 const views = new WeakMap<Topic, TopicView>();
 
-/** As in Kafka, there is none until a client has used a group or asked for the topic. */
+/**
+ * Returns the `__consumer_offsets` view. As in Kafka, it does not exist until a client has used a group or requested
+ * the topic.
+ */
 export function offsetsTopic(storage: Topics): TopicView | undefined {
   const source = storage.topic(GROUPS_TOPIC);
   if (source === undefined) return undefined;
@@ -27,7 +30,7 @@ export function offsetsTopic(storage: Topics): TopicView | undefined {
   return view;
 }
 
-/** The view, if that is what the request names. */
+/** Returns the `__consumer_offsets` view if the request names it. */
 export function findOffsetsTopic(storage: Topics, { name, topicId }: TopicRef): TopicView | undefined {
   if (topicId === ZERO_UUID) return name === OFFSETS_TOPIC ? offsetsTopic(storage) : undefined;
   const view = offsetsTopic(storage);

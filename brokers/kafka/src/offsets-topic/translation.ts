@@ -14,7 +14,7 @@ import { clientGroup } from '../tenant.ts';
 import { groupKey, groupValue, offsetKey, offsetValue } from './format.ts';
 
 type KeyValue = Pick<RecordToWrite, 'key' | 'value'>;
-type Of<Kind> = Extract<ReadRecord, { kind: Kind }>;
+type RecordOfKind<Kind> = Extract<ReadRecord, { kind: Kind }>;
 
 /** Records with consecutive offsets. */
 interface Run {
@@ -79,7 +79,7 @@ export class OffsetsTranslation implements BatchMapper {
     const group = clientGroup(this.#context.principal, record.group);
     if (group === undefined || !this.#mayDescribe('group', group)) return undefined;
     try {
-      if (record.kind === 'offset') return this.#commit(group, record, stored);
+      if (record.kind === 'offset') return this.#translateCommit(group, record, stored);
       const { head } = record;
       // Kafka stores no metadata for a group that never had members
       if (head?.generation === 0) return undefined;
@@ -97,7 +97,11 @@ export class OffsetsTranslation implements BatchMapper {
    * For a deleted topic only tombstones are served. As in OffsetFetch, the client must be allowed to describe the
    * topic.
    */
-  #commit(group: string, { topicId, partition, committed }: Of<'offset'>, stored: StateRecord): KeyValue | undefined {
+  #translateCommit(
+    group: string,
+    { topicId, partition, committed }: RecordOfKind<'offset'>,
+    stored: StateRecord,
+  ): KeyValue | undefined {
     const topic = committedIn(this.#context.services.storage, topicId)?.topic.name ?? topicOfTombstone(stored);
     if (topic === undefined || !this.#mayDescribe('topic', topic)) return undefined;
     const name = topic + (filteredName(topicId)?.suffix ?? '');
@@ -110,14 +114,17 @@ export class OffsetsTranslation implements BatchMapper {
     return allowed.has(name);
   }
 
-  /** A record that is left out is not a refused request, so it is not audited. */
+  /** Checks the permission without an audit entry, because omitting a record is not a refused request. */
   #wouldAllow(type: 'group' | 'topic', name: string): boolean {
     const { services, principal } = this.#context;
     return wouldAllow(services.authorizer, principal, 'describe', { type, name });
   }
 }
 
-function noteMember(byGroup: Map<string, Map<string, StoredMember>>, { group, member, stored }: Of<'member'>): void {
+function noteMember(
+  byGroup: Map<string, Map<string, StoredMember>>,
+  { group, member, stored }: RecordOfKind<'member'>,
+): void {
   const members = byGroup.get(group) ?? new Map<string, StoredMember>();
   byGroup.set(group, members);
   if (stored === null) members.delete(member);

@@ -5,29 +5,32 @@ import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { transactionFor } from '../transactions/change-transaction.ts';
 import { checkDelayed } from './check-delayed.ts';
 import { checkRecords } from './check-records.ts';
-import type { Delivery } from './delivery.ts';
+import type { PartitionBatch } from './partition-batch.ts';
 
 /**
  * Runs the checks that may be asynchronous: the batch's records and its transaction. Usually both finish synchronously.
  */
 export function admit(
-  delivery: Delivery,
+  delivery: PartitionBatch,
   transactionalId: string | null,
   context: RequestContext,
-): Delivery | Promise<Delivery> {
+): PartitionBatch | Promise<PartitionBatch> {
   const { target, batch } = delivery;
   if (isFailure(target)) return delivery;
-  const checked = after(checkRecords(batch, target, context), (wrong) => wrong ?? checkDelayed(batch, target, context));
-  return after(checked, (verdict) => {
-    const [admitted, wrong] = Buffer.isBuffer(verdict) ? [{ ...delivery, batch: verdict }] : [delivery, verdict];
-    return after(wrong ?? transactionOf(batch, target, transactionalId, context), (found) => {
+  const checked = andThen(
+    checkRecords(batch, target, context),
+    (failed) => failed ?? checkDelayed(batch, target, context),
+  );
+  return andThen(checked, (verdict) => {
+    const [admitted, failed] = Buffer.isBuffer(verdict) ? [{ ...delivery, batch: verdict }] : [delivery, verdict];
+    return andThen(failed ?? transactionOf(batch, target, transactionalId, context), (found) => {
       if (found === undefined) return admitted;
       return typeof found === 'number' ? { ...admitted, transaction: found } : { ...admitted, target: found };
     });
   });
 }
 
-type Found = number | KafkaFailure | undefined;
+type TransactionCheck = number | KafkaFailure | undefined;
 
 /**
  * Returns the batch's transaction number. Only the coordinator knows whether a batch may open a transaction in this
@@ -38,7 +41,7 @@ function transactionOf(
   shard: Shard,
   transactionalId: string | null,
   context: RequestContext,
-): Found | Promise<Found> {
+): TransactionCheck | Promise<TransactionCheck> {
   const header = readHeader(batch);
   if (!isTransactional(header)) return undefined;
   if (transactionalId === null)
@@ -63,6 +66,6 @@ function transactionOf(
 }
 
 /** Like `then`, but synchronous if the value is not a promise. */
-export function after<A, B>(value: A | Promise<A>, next: (value: A) => B | Promise<B>): B | Promise<B> {
+export function andThen<A, B>(value: A | Promise<A>, next: (value: A) => B | Promise<B>): B | Promise<B> {
   return value instanceof Promise ? value.then(next) : next(value);
 }

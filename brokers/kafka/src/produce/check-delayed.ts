@@ -1,6 +1,7 @@
 /**
- * Checks batches for the `later.topic` intake topic. Each record is a message for another topic, which must authorize
- * and accept it.
+ * Checks batches sent to the intake topic for delayed messages, which the setting `later.topic` names. Each record is a
+ * message for another topic: the client must be authorized to write to that topic, and the topic must accept the
+ * message.
  */
 import { type IntakeRequest, intakeRefusal } from '@robustmq/broker-common';
 import { parseIntakeRequest, RecordReader, withAuthor } from '@robustmq/broker-common/internal';
@@ -24,7 +25,10 @@ import { invalidBatch } from './invalid-batch.ts';
 /** Limited because every record is decoded, checked and re-encoded. */
 const MAX_DELAYED_RECORDS = 100_000;
 
-/** A buffer replaces the batch to be stored. */
+/**
+ * The result of the check: a failure, a buffer to store instead of the batch, or undefined to store the batch
+ * unchanged.
+ */
 type Verdict = Buffer | KafkaFailure | undefined;
 
 /** Returns `undefined` synchronously for ordinary topics. */
@@ -92,7 +96,7 @@ async function targetOf(name: string, context: RequestContext): Promise<Topic | 
   const { services, principal } = context;
   const found = topicFor(context, 'write', { name, topicId: ZERO_UUID });
   if (!isFailure(found) || found.error !== 'UNKNOWN_TOPIC_OR_PARTITION') return found;
-  const unknown = failure('INVALID_RECORD', `the header robust.to says ${name}, and there is no such topic`);
+  const unknown = failure('INVALID_RECORD', `the topic ${name} in the header robust.to does not exist`);
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name })) return unknown;
   if (collidingTopic(name, context) !== undefined) return unknown;
   return autoCreate(name, context).catch((error: unknown) => {

@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 
-/** Checks that the bytes are exactly one batch in format 2, judging by the header. Core checks the CRC. */
+/** Checks from the header alone that the bytes are exactly one batch in format 2. The storage layer checks the CRC. */
 export function checkHeader(records: Buffer | null, version: number): KafkaFailure | undefined {
   if (records === null || records.length === 0) return failure('INVALID_RECORD', 'no record batch');
   const magic = records[16];

@@ -18,7 +18,7 @@ export interface SchemaFailure extends KafkaFailure {
 }
 
 const RECORDS_PER_CHECK = 1000;
-/** Fewer records if they have many headers: see `RecordCursor.steps`. */
+/** Limits one check to fewer records if they have many headers: see `RecordCursor.steps`. */
 const STEPS_PER_CHECK = 16_384;
 /** Above this limit no per-record errors are listed, which clients take to mean that all records failed. */
 const MAX_RECORD_ERRORS = 1000;

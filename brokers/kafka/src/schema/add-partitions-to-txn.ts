@@ -1,4 +1,4 @@
-/** Later versions are spoken between Kafka's brokers only. */
+/** Later versions are used only between Kafka's brokers. */
 export const addPartitionsToTxnRequest = {
   versions: '0-3',
   flexible: '3+',

@@ -284,14 +284,14 @@ function compilePrimitive(type: Primitive, nullable: boolean, flexible: boolean)
 }
 
 function orNull<V>(value: V | null, nullable: boolean): V | null {
-  if (value === null && !nullable) throw malformed('null where the protocol allows none');
+  if (value === null && !nullable) throw malformed('a field that is not nullable is null');
   return value;
 }
 
 /** The value of a field in versions that lack it. */
 function defaultOf(field: Field): unknown {
   if (field.default !== undefined) return field.default;
-  if (isArray(field.type)) return NONE;
+  if (isArray(field.type)) return EMPTY_ARRAY;
   switch (field.type) {
     case 'bool':
       return false;
@@ -313,7 +313,7 @@ function defaultOf(field: Field): unknown {
   }
 }
 
-const NONE: readonly never[] = Object.freeze([]);
+const EMPTY_ARRAY: readonly never[] = Object.freeze([]);
 
 function isArray(type: FieldType): type is readonly [Primitive | Fields] {
   return Array.isArray(type);

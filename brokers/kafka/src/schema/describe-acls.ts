@@ -1,4 +1,4 @@
-/** Which ACLs are meant: what is null, or `any`, stands for all. */
+/** Selects ACLs. A field that is null or `any` matches every value. */
 export const aclFilter = {
   resourceTypeFilter: 'int8',
   resourceNameFilter: { type: 'string', nullable: '0+' },

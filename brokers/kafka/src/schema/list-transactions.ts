@@ -1,4 +1,7 @@
-/** Version 2 brings a client's regular expression, which could hold the event loop for any time. */
+/**
+ * Version 2 is not supported: it adds a regular expression from the client, which could block the event loop
+ * indefinitely.
+ */
 export const listTransactionsRequest = {
   versions: '0-1',
   flexible: '0+',

@@ -1,4 +1,4 @@
-/** Versions 9 and 10 belong to the group protocol of KIP-848. */
+/** Versions 9 and 10 are not supported: they belong to the group protocol of KIP-848. */
 export const offsetCommitRequest = {
   versions: '0-8',
   flexible: '8+',

@@ -1,4 +1,4 @@
-/** Versions 0 to 2 can only carry the old message formats; they are listed because librdkafka wants to see them. */
+/** Versions 0 to 2 can carry only the old message formats. They are listed because librdkafka expects to find them. */
 export const produceRequest = {
   versions: '0-13',
   flexible: '9+',

@@ -1,4 +1,4 @@
-/** Version 5 belongs to the transaction protocol of version 2 (KIP-890). */
+/** Version 5 is not supported: it belongs to version 2 of the transaction protocol (KIP-890). */
 export const txnOffsetCommitRequest = {
   versions: '0-4',
   flexible: '3+',

@@ -44,23 +44,23 @@ export function groupConfigs(name: string, context: RequestContext): Promise<rea
 
 export function alterGroupConfigs(
   name: string,
-  asked: readonly ConfigChange[] | KafkaFailure,
+  requested: readonly ConfigChange[] | KafkaFailure,
   validateOnly: boolean,
   context: RequestContext,
 ): Promise<KafkaFailure | undefined> {
   return withQueue(context, 'alter-configs', name, async (queue) => {
-    const changes = isFailure(asked) ? asked : changesOf(asked);
+    const changes = isFailure(requested) ? requested : changesOf(requested);
     if (isFailure(changes)) return changes;
     if (validateOnly) return undefined;
     await context.services.queues.alter(queue, changes);
-    reportChange(context, 'alter-configs', { type: 'group', name }, 'AlterConfigs', asked);
+    reportChange(context, 'alter-configs', { type: 'group', name }, 'AlterConfigs', requested);
     return undefined;
   });
 }
 
-function changesOf(asked: readonly ConfigChange[]): QueueChanges | KafkaFailure {
+function changesOf(requested: readonly ConfigChange[]): QueueChanges | KafkaFailure {
   const changes: Record<string, string | number | null> = {};
-  for (const { name, value } of asked) {
+  for (const { name, value } of requested) {
     const setting = CONFIGS.get(name);
     // share groups are always read_committed here
     if (name === 'share.isolation.level' && (value === null || value === 'read_committed')) continue;

@@ -5,7 +5,7 @@ import { shareAcknowledgeRequest, shareAcknowledgeResponse } from '../schema/sha
 import type { Decoded } from '../schema/table.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { outcomeOf, queueFailure, withQueue } from './queue-for.ts';
-import { CLOSING, type ShareSession, sessionFor } from './share-session.ts';
+import { FINAL_EPOCH, type ShareSession, sessionFor } from './share-session.ts';
 
 type Topics = Decoded<typeof shareAcknowledgeRequest>['topics'];
 type Batches = Topics[number]['partitions'][number]['acknowledgementBatches'];
@@ -28,7 +28,7 @@ export const shareAcknowledge: Api = defineApi({
       const session = sessionFor(context, queue, request);
       if (isFailure(session)) return session;
       const acknowledged = await acknowledge(session, request.topics, context);
-      if (request.shareSessionEpoch === CLOSING) await session.releaseAll();
+      if (request.shareSessionEpoch === FINAL_EPOCH) await session.releaseAll();
       const responses = acknowledged.map(({ topicId, partitions }) => ({
         topicId,
         partitions: partitions.map(({ partitionIndex, failed }) => ({

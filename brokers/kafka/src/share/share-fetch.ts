@@ -7,7 +7,7 @@ import type { Decoded } from '../schema/table.ts';
 import { failure, fetchFailure, type KafkaFailure } from '../storage-errors.ts';
 import { groupRefusal, outcomeOf, withQueue } from './queue-for.ts';
 import { acknowledge, NO_LEADER, partitionFailure } from './share-acknowledge.ts';
-import { CLOSING, keyOf, type PartitionRef, type ShareSession, sessionFor } from './share-session.ts';
+import { FINAL_EPOCH, keyOf, type PartitionRef, type ShareSession, sessionFor } from './share-session.ts';
 
 type Request = Decoded<typeof shareFetchRequest>;
 
@@ -19,7 +19,7 @@ interface PartitionResult extends PartitionRef {
 }
 
 /** Share consumers handle the same errors as this Fetch version. */
-const AS_FETCH = 17;
+const EQUIVALENT_FETCH_VERSION = 17;
 
 /** Stored batches are returned unchanged. `acquiredRecords` lists the records that the member has acquired. */
 export const shareFetch: Api = defineApi({
@@ -54,9 +54,10 @@ async function serve(queue: string, request: Request, context: RequestContext) {
   for (const { topicId, partitions } of await acknowledge(session, request.topics, context))
     for (const { partitionIndex, failed } of partitions)
       resultFor({ topicId, partitionIndex }).notAcknowledged = failed;
-  if (request.shareSessionEpoch !== CLOSING && !request.isRenewAck) await collect(session, request, resultFor, context);
+  if (request.shareSessionEpoch !== FINAL_EPOCH && !request.isRenewAck)
+    await collect(session, request, resultFor, context);
   // also release records acquired while the connection was closing
-  if (request.shareSessionEpoch === CLOSING || context.signal.aborted) await session.releaseAll();
+  if (request.shareSessionEpoch === FINAL_EPOCH || context.signal.aborted) await session.releaseAll();
   const byTopic = new Map<string, ReturnType<typeof answerOf>[]>();
   for (const one of results.values()) {
     const partitions = byTopic.get(one.topicId) ?? [];
@@ -82,7 +83,8 @@ async function collect(
     else shards.push(shard);
   });
   if (shards.length === 0 || request.maxRecords <= 0) return;
-  const of = ({ topic, index }: Shard): PartitionResult => resultFor({ topicId: topic.id, partitionIndex: index });
+  const resultOf = ({ topic, index }: Shard): PartitionResult =>
+    resultFor({ topicId: topic.id, partitionIndex: index });
   try {
     const { received, failed, visibilityMs } = await services.queues.receive(session.queue, shards, {
       consumer: session.consumer,
@@ -93,23 +95,23 @@ async function collect(
       maxWaitMs: shards.length < session.partitions.size ? 0 : request.maxWaitMs,
     });
     session.visibilityMs = visibilityMs;
-    for (const { shard, error } of failed) of(shard).failed = partitionFailure(error, context);
+    for (const { shard, error } of failed) resultOf(shard).failed = partitionFailure(error, context);
     for (const one of received) {
       // a permission may have been revoked during the wait
       const revoked = groupRefusal(context, 'read', request.groupId ?? '') ?? authorizeRead(context, one.shard.topic);
       if (revoked !== undefined) {
-        of(one.shard).failed = revoked;
+        resultOf(one.shard).failed = revoked;
         await services.queues.releaseAll(session.queue, one.shard, session.consumer);
         continue;
       }
-      of(one.shard).received = one;
+      resultOf(one.shard).received = one;
       session.held.add(one.shard);
       context.countRecords(one.messages.length);
       for (const batch of one.batches) context.holdOutput(batch.length);
     }
   } catch (error) {
     const failed = partitionFailure(error, context);
-    for (const shard of shards) of(shard).failed = failed;
+    for (const shard of shards) resultOf(shard).failed = failed;
   }
 }
 
@@ -123,7 +125,7 @@ function answerOf({ partitionIndex, failed, notAcknowledged, received }: Partiti
   }
   return {
     partitionIndex,
-    ...outcomeOf(failed && fetchFailure(failed, AS_FETCH), context),
+    ...outcomeOf(failed && fetchFailure(failed, EQUIVALENT_FETCH_VERSION), context),
     currentLeader: NO_LEADER,
     acknowledgeErrorCode: acknowledged.errorCode,
     acknowledgeErrorMessage: acknowledged.errorMessage,

@@ -8,11 +8,11 @@ import { failure, type KafkaFailure } from '../storage-errors.ts';
 import { ZERO_UUID } from '../wire/uuid.ts';
 import { outcomeOf, withQueue } from './queue-for.ts';
 
-const LEAVING = -1;
-/** Also bounds how long a new topic or partition goes unnoticed. */
+const LEAVE_EPOCH = -1;
+/** The heartbeat interval. It also bounds how long a new topic or partition goes unnoticed. */
 const HEARTBEAT_MS = 3000;
 const MAX_TOPICS = 1000;
-const MAX_TEXT = 256;
+const MAX_NAME_LENGTH = 256;
 
 /** Each member gets every partition of its topics, as consumers of a queue do: there is nothing to rebalance. */
 export const shareGroupHeartbeat: Api = defineApi({
@@ -25,7 +25,7 @@ export const shareGroupHeartbeat: Api = defineApi({
     const topics = await withQueue(context, 'read', groupId, (queue) => handleHeartbeat(queue, request, context));
     if (isFailure(topics)) return { ...outcomeOf(topics, context), memberEpoch: 0, heartbeatIntervalMs: 0 };
     const response = { ...outcomeOf(undefined, context), memberId, heartbeatIntervalMs: HEARTBEAT_MS };
-    if (request.memberEpoch === LEAVING) return { ...response, memberEpoch: LEAVING };
+    if (request.memberEpoch === LEAVE_EPOCH) return { ...response, memberEpoch: LEAVE_EPOCH };
     return { ...response, memberEpoch: epochOf(topics), assignment: { topicPartitions: assignmentOf(topics) } };
   },
 });
@@ -36,21 +36,21 @@ async function handleHeartbeat(
   context: RequestContext,
 ): Promise<readonly Topic[] | KafkaFailure> {
   const { queues } = context.services;
-  if (id === '' || id.length > MAX_TEXT)
-    return failure('INVALID_REQUEST', `a member id must have 1 to ${MAX_TEXT} characters`);
-  if (memberEpoch === LEAVING) return queues.leave(queue, id).then(() => []);
+  if (id === '' || id.length > MAX_NAME_LENGTH)
+    return failure('INVALID_REQUEST', `a member id must have 1 to ${MAX_NAME_LENGTH} characters`);
+  if (memberEpoch === LEAVE_EPOCH) return queues.leave(queue, id).then(() => []);
   if (memberEpoch < 0 || (memberEpoch === 0 && named === null))
     return failure('INVALID_REQUEST', 'a member must join with epoch 0 and list its topics');
-  if (named !== null && (named.length > MAX_TOPICS || named.some(({ length }) => length > MAX_TEXT)))
+  if (named !== null && (named.length > MAX_TOPICS || named.some(({ length }) => length > MAX_NAME_LENGTH)))
     return failure(
       'INVALID_REQUEST',
-      `a member can subscribe to at most ${MAX_TOPICS} topics, of up to ${MAX_TEXT} characters each`,
+      `a member can subscribe to at most ${MAX_TOPICS} topics, of up to ${MAX_NAME_LENGTH} characters each`,
     );
   // otherwise the member would wait forever, as for a topic that does not exist yet
   const filtered = named?.find((name) => filteredName(name) !== undefined);
   if (filtered !== undefined)
     return failure('INVALID_REQUEST', `a share group reads whole topics: take the filter out of ${filtered}`);
-  const member = { id, clientId: (context.clientId ?? '').slice(0, MAX_TEXT), host: context.clientHost };
+  const member = { id, clientId: (context.clientId ?? '').slice(0, MAX_NAME_LENGTH), host: context.clientHost };
   const names = await queues.heartbeat(queue, member, named);
   if (names === 'unknown') return failure('UNKNOWN_MEMBER_ID', `${id} is not a member of the group`);
   if (names === 'full')

@@ -25,8 +25,8 @@ export const describeShareGroupOffsets: Api = defineApi({
   request: describeShareGroupOffsetsRequest,
   response: describeShareGroupOffsetsResponse,
   async handle(request, context) {
-    const groups = await context.pace.map(request.groups, async ({ groupId, topics: asked }) => {
-      const topics = await withQueue(context, 'describe', groupId, (queue) => describe(queue, asked, context));
+    const groups = await context.pace.map(request.groups, async ({ groupId, topics: requested }) => {
+      const topics = await withQueue(context, 'describe', groupId, (queue) => describe(queue, requested, context));
       if (isFailure(topics)) return { groupId, topics: [], ...outcomeOf(topics, context) };
       return { groupId, topics, ...outcomeOf(undefined, context) };
     });
@@ -41,9 +41,9 @@ export const alterShareGroupOffsets: Api = defineApi({
   response: alterShareGroupOffsetsResponse,
   async handle({ groupId, topics }, context) {
     const responses = await withQueue(context, 'read', groupId, (queue) =>
-      context.pace.map(topics, async ({ topicName, partitions: asked }) => {
+      context.pace.map(topics, async ({ topicName, partitions: requested }) => {
         const topic = topicFor(context, 'read', { name: topicName, topicId: ZERO_UUID });
-        const partitions = await context.pace.map(asked, async ({ partitionIndex, startOffset }) => {
+        const partitions = await context.pace.map(requested, async ({ partitionIndex, startOffset }) => {
           const failed = isFailure(topic) ? topic : await reset(queue, topic, partitionIndex, startOffset, context);
           const details = { topicName, partitionIndex, startOffset };
           if (failed === undefined)
@@ -79,7 +79,7 @@ export const deleteShareGroupOffsets: Api = defineApi({
   },
 });
 
-async function describe(queue: string, asked: RequestedTopics, context: RequestContext) {
+async function describe(queue: string, requested: RequestedTopics, context: RequestContext) {
   const { queues, storage } = context.services;
   const details = await queues.describe(queue);
   if (details === undefined) throw unknownQueue(queue);
@@ -88,10 +88,10 @@ async function describe(queue: string, asked: RequestedTopics, context: RequestC
     const name = storage.topicById(position.topicId)?.name ?? '';
     known.set(name, (known.get(name) ?? new Map()).set(position.shard, position));
   }
-  const wanted = asked ?? [...known].map(([topicName, own]) => ({ topicName, partitions: [...own.keys()] }));
+  const wanted = requested ?? [...known].map(([topicName, own]) => ({ topicName, partitions: [...own.keys()] }));
   const topics = await context.pace.map(wanted, async ({ topicName, partitions: indexes }) => {
     const topic = topicFor(context, 'describe', { name: topicName, topicId: ZERO_UUID });
-    if (isFailure(topic) && asked === null) return [];
+    if (isFailure(topic) && requested === null) return [];
     const failed = isFailure(topic) && topic.error === 'TOPIC_AUTHORIZATION_FAILED' ? topic : undefined;
     const partitions = await context.pace.map(indexes, async (partitionIndex) => {
       const position = isFailure(topic) ? undefined : known.get(topicName)?.get(partitionIndex);

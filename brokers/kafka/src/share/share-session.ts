@@ -6,10 +6,10 @@ import type { Shard } from '@robustmq/core';
 import type { RequestContext } from '../api/api.ts';
 import { failure, type KafkaFailure } from '../storage-errors.ts';
 
-const OPENING = 0;
-export const CLOSING = -1;
-const LAST_EPOCH = 0x7fffffff;
-/** Per connection. Clients normally use one. */
+const INITIAL_EPOCH = 0;
+export const FINAL_EPOCH = -1;
+const MAX_SESSION_EPOCH = 0x7fffffff;
+/** The limit per connection. Clients normally use one session. */
 const MAX_SESSIONS = 16;
 const MAX_PARTITIONS = 100_000;
 
@@ -29,7 +29,7 @@ export class ShareSession {
   readonly partitions: Map<string, PartitionRef> = new Map();
   /** The shards in which the session may hold messages. */
   readonly held: Set<Shard> = new Set();
-  epoch: number = OPENING;
+  epoch: number = INITIAL_EPOCH;
   /** The queue's visibility timeout as of the last fetch. */
   visibilityMs = 0;
   readonly #services: RequestContext['services'];
@@ -81,17 +81,17 @@ export function sessionFor(
   const sessions = sessionsOf(context.signal);
   const key = `${queue}\0${memberId}`;
   let session = sessions.get(key);
-  if (epoch === OPENING) {
+  if (epoch === INITIAL_EPOCH) {
     if (session === undefined && sessions.size >= MAX_SESSIONS)
       return failure('SHARE_SESSION_LIMIT_REACHED', `a connection can have at most ${MAX_SESSIONS} share sessions`);
     session ??= new ShareSession(queue, memberId, context);
     session.partitions.clear();
     sessions.set(key, session);
   } else if (session === undefined) return failure('SHARE_SESSION_NOT_FOUND', 'this connection has no such session');
-  else if (epoch === CLOSING) sessions.delete(key);
+  else if (epoch === FINAL_EPOCH) sessions.delete(key);
   else if (epoch !== session.epoch)
     return failure('INVALID_SHARE_SESSION_EPOCH', `the session's next epoch is ${session.epoch}, not ${epoch}`);
-  session.epoch = epoch === LAST_EPOCH ? 1 : epoch + 1;
+  session.epoch = epoch === MAX_SESSION_EPOCH ? 1 : epoch + 1;
   return session;
 }
 

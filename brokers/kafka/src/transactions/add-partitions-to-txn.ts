@@ -23,7 +23,7 @@ export const addPartitionsToTxn: Api = defineApi({
     }));
     const isRefused = topics.some(({ topic, partitions }) => partitions.some((index) => refusalOf(topic, index)));
     const participants = { partitions: byTopicId(topics), groups: [] };
-    const ruling =
+    const result =
       isFailure(found) || isRefused
         ? 'OPERATION_NOT_ATTEMPTED'
         : await changeTransaction(context, found.id, {
@@ -36,7 +36,7 @@ export const addPartitionsToTxn: Api = defineApi({
         name,
         resultsByPartition: partitions.map((partitionIndex) => ({
           partitionIndex,
-          partitionErrorCode: codeOf(refusalOf(topic, partitionIndex) ?? ruling, context),
+          partitionErrorCode: codeOf(refusalOf(topic, partitionIndex) ?? result, context),
         })),
       })),
     };

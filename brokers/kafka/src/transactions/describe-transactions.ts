@@ -11,25 +11,29 @@ export const describeTransactions: Api = defineApi({
   response: describeTransactionsResponse,
   async handle({ transactionalIds }, context) {
     return {
-      transactionStates: await context.pace.map(transactionalIds, (name) => described(name, context), CONCURRENCY),
+      transactionStates: await context.pace.map(
+        transactionalIds,
+        (name) => describeTransaction(name, context),
+        CONCURRENCY,
+      ),
     };
   },
 });
 
 const CONCURRENCY = 64;
-const UNKNOWN = { state: '', timeoutMs: 0, begunAt: 0, producerId: 0, producerEpoch: 0, partitions: {} };
+const UNKNOWN_TRANSACTION = { state: '', timeoutMs: 0, begunAt: 0, producerId: 0, producerEpoch: 0, partitions: {} };
 
-async function described(transactionalId: string, context: RequestContext) {
+async function describeTransaction(transactionalId: string, context: RequestContext) {
   const found = transactionFor(context, 'describe', transactionalId);
-  const ruling = isFailure(found) ? found.error : await changeTransaction(context, found.id, { type: 'describe' });
+  const result = isFailure(found) ? found.error : await changeTransaction(context, found.id, { type: 'describe' });
   const { state, timeoutMs, begunAt, producerId, producerEpoch, partitions } =
-    typeof ruling === 'string' ? UNKNOWN : ruling;
+    typeof result === 'string' ? UNKNOWN_TRANSACTION : result;
   const topics = Object.entries<readonly number[]>(partitions).flatMap(([topicId, indexes]) => {
     const topic = topicFor(context, 'describe', { topicId });
     return isFailure(topic) ? [] : { topic: clientName(context.principal, topic) ?? '', partitions: indexes };
   });
   return {
-    errorCode: codeOf(ruling, context),
+    errorCode: codeOf(result, context),
     transactionalId,
     transactionState: state,
     transactionTimeoutMs: timeoutMs,

@@ -11,9 +11,9 @@ export const endTxn: Api = defineApi({
   response: endTxnResponse,
   async handle({ transactionalId, committed: isCommit, ...producer }, context) {
     const found = transactionFor(context, 'write', transactionalId);
-    const ruling = isFailure(found)
+    const result = isFailure(found)
       ? found.error
       : await changeTransaction(context, found.id, { type: 'end', producer, isCommit });
-    return { errorCode: codeOf(ruling, context) };
+    return { errorCode: codeOf(result, context) };
   },
 });

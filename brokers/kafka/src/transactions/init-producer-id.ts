@@ -68,9 +68,9 @@ async function nextEpoch(name: string, request: Request, context: RequestContext
   for (let tries = 0; tries < 2; tries++) {
     // a disconnected client retries, and its own first request would then fence it
     if (context.signal.aborted) break;
-    const ruling = await transactions.change(found.id, init);
-    if (typeof ruling === 'string') return failure(ruling, `refused by the coordinator of ${name}`);
-    if (!isEnding(ruling)) return ruling;
+    const result = await transactions.change(found.id, init);
+    if (typeof result === 'string') return failure(result, `refused by the coordinator of ${name}`);
+    if (!isEnding(result)) return result;
   }
   return failure('CONCURRENT_TRANSACTIONS', `the last transaction of ${name} is still ending`);
 }

@@ -16,7 +16,7 @@ export const listTransactions: Api = defineApi({
   response: listTransactionsResponse,
   async handle({ stateFilters, producerIdFilters, durationFilter }, context) {
     const { services, principal, pace } = context;
-    const unknownStateFilters = stateFilters.filter((state) => !KNOWN.has(state));
+    const unknownStateFilters = stateFilters.filter((state) => !KNOWN_STATES.has(state));
     const all = await services.transactions.state
       .requestAll<TransactionEntry>((to) => ({ type: 'list', to }))
       .catch((error: unknown) => coordinatorFailure(error, context).error);
@@ -26,8 +26,8 @@ export const listTransactions: Api = defineApi({
     const shown = await pace.map(typeof all === 'string' ? [] : all, ([id, { state, producerId, begunAt }]) => {
       const name = clientGroup(principal, id);
       const isWanted =
-        passes(states, state) &&
-        passes(producers, producerId) &&
+        matchesFilter(states, state) &&
+        matchesFilter(producers, producerId) &&
         (durationFilter < 0 || now - begunAt > durationFilter);
       if (!isWanted || name === undefined) return [];
       if (!mayListAll && isFailure(transactionFor(context, 'describe', name))) return [];
@@ -38,8 +38,8 @@ export const listTransactions: Api = defineApi({
 });
 
 /** Kafka has two more states, which never occur here. */
-const KNOWN: ReadonlySet<string> = new Set([...STATES, 'Dead', 'PrepareEpochFence']);
+const KNOWN_STATES: ReadonlySet<string> = new Set([...STATES, 'Dead', 'PrepareEpochFence']);
 
-function passes<Value>(filter: ReadonlySet<Value>, value: Value): boolean {
+function matchesFilter<Value>(filter: ReadonlySet<Value>, value: Value): boolean {
   return filter.size === 0 || filter.has(value);
 }

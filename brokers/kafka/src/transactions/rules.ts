@@ -16,7 +16,7 @@ export const NO_PARTICIPANTS: Participants = { partitions: {}, groups: [] };
 /** The next state (the same object if nothing changes), or an error. */
 export type TransitionResult = Transaction | ErrorName;
 
-export interface Init {
+export interface InitRequest {
   readonly timeoutMs: number;
   /** The client's current id and epoch, if it only wants an epoch bump. */
   readonly known: Producer | null;
@@ -24,8 +24,11 @@ export interface Init {
   readonly unusedProducerId: number;
 }
 
-/** The client must retry while the result {@link isEnding}. */
-export function init(current: Transaction | undefined, { timeoutMs, known, unusedProducerId }: Init): TransitionResult {
+/** Handles InitProducerId. The client must retry as long as {@link isEnding} is true for the result. */
+export function init(
+  current: Transaction | undefined,
+  { timeoutMs, known, unusedProducerId }: InitRequest,
+): TransitionResult {
   const empty = { ...NO_PARTICIPANTS, state: 'Empty', timeoutMs, begunAt: -1, former: known } as const;
   const unused = { producerId: unusedProducerId, producerEpoch: 0 };
   if (current === undefined) return { ...empty, ...unused, number: 0, changedAt: 0 };

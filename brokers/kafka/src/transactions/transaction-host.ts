@@ -60,10 +60,10 @@ export class TransactionHost {
    * @throws as {@link StateHost.request}
    */
   async change(id: string, change: Change): Promise<TransitionResult> {
-    const ruling = await this.state.request<TransitionResult>(id, (to) => ({ ...change, id, to }));
+    const result = await this.state.request<TransitionResult>(id, (to) => ({ ...change, id, to }));
     const ending = change.type === 'describe' ? undefined : this.#endings.get(id);
     if (ending !== undefined) await settlesWithin(this.#options.clock, END_TIMEOUT_MS, ending);
-    return ruling;
+    return result;
   }
 
   /**
@@ -74,14 +74,14 @@ export class TransactionHost {
     id: string,
     { producerId, producerEpoch }: Producer,
     participants: Participants,
-    gone: AbortSignal,
+    signal: AbortSignal,
   ): Promise<number | ErrorName> {
     const { clock } = this.#options;
     const command = { type: 'verify', id, producer: { producerId, producerEpoch }, participants } as const;
     const answer = await retryUntil(clock, clock.monotonic() + VERIFY_TIMEOUT_MS, () =>
       this.state.requestOwner<VerifyCommand, number | ErrorName>(id, command),
     );
-    gone.throwIfAborted();
+    signal.throwIfAborted();
     return answer;
   }
 

@@ -18,7 +18,7 @@ import {
   complete,
   end,
   fence,
-  type Init,
+  type InitRequest,
   includes,
   init,
   isEnding,
@@ -31,12 +31,12 @@ const MAX_IDS = 65_536;
 /** The interval at which the participants of an ending transaction are notified again. */
 const RETRY_MS = 500;
 /** Limits on the work of one tick. */
-const MAX_DUE = 200;
+const MAX_TIMEOUTS_PER_TICK = 200;
 const TICK_BYTES = 128 * 1024;
 
 /** Each change is answered with the resulting state. */
 export type Change =
-  | ({ readonly type: 'init' } & Init)
+  | ({ readonly type: 'init' } & InitRequest)
   | { readonly type: 'add'; readonly producer: Producer; readonly participants: Participants }
   | { readonly type: 'end'; readonly producer: Producer; readonly isCommit: boolean }
   | { readonly type: 'complete'; readonly producer: Producer; readonly number: number }
@@ -108,7 +108,7 @@ export function transactionMachine({
       if (command.type === 'list') return answer(command.to, [...byId]);
       const current = byId.get(command.id);
       if (command.type === 'verify') return answer(command.to, verify(current, command));
-      const next = rule(current, command, now);
+      const next = transition(current, command, now);
       if (typeof next === 'string' || next === current) return answer(command.to, next);
       if (current === undefined && byId.size >= MAX_IDS)
         return answer<TransitionResult>(command.to, 'POLICY_VIOLATION');
@@ -119,7 +119,7 @@ export function transactionMachine({
     tick(transactions, now) {
       const records: StateRecord[] = [];
       const out: Answer[] = [];
-      for (let processed = 0, bytes = 0; processed < MAX_DUE && bytes < TICK_BYTES; processed++) {
+      for (let processed = 0, bytes = 0; processed < MAX_TIMEOUTS_PER_TICK && bytes < TICK_BYTES; processed++) {
         const id = transactions.due.take(now);
         const current = id === undefined ? undefined : transactions.byId.get(id);
         if (id === undefined || current === undefined) break;
@@ -137,7 +137,7 @@ export function transactionMachine({
   };
 }
 
-function rule(current: Transaction | undefined, change: Change, now: number): TransitionResult {
+function transition(current: Transaction | undefined, change: Change, now: number): TransitionResult {
   if (change.type === 'init') return init(current, change);
   if (change.type === 'describe') return current ?? 'TRANSACTIONAL_ID_NOT_FOUND';
   if (change.type === 'complete')

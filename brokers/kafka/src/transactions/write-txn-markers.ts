@@ -12,8 +12,8 @@ import { codeOf } from './change-transaction.ts';
 type Request = Decoded<typeof writeTxnMarkersRequest>;
 
 /**
- * For `kafka-transactions.sh abort`: an operator ends a transaction that no coordinator knows of, as in a topic
- * restored from an archive.
+ * For `kafka-transactions.sh abort`, with which an operator aborts a transaction that no coordinator knows about, such
+ * as one in a topic restored from an archive.
  */
 export const writeTxnMarkers: Api = defineApi({
   key: 27,

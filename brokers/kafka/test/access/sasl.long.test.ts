@@ -5,7 +5,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { Kafka, logLevel } from 'kafkajs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { makeBatch } from '../support/batch.ts';
-import { decodeAnswer, framed } from '../support/core-client.ts';
+import { decodeResponse, framed } from '../support/core-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { fetchOne, produceTo } from '../support/requests.ts';
 import { runBroker } from '../support/run-broker.ts';
@@ -100,7 +100,7 @@ test('a client over its record quota is throttled, as producer and as consumer',
   const client = await loggedIn(port);
   const throttled = async (apiKey, version, request) => {
     client.send(apiKey, version, request);
-    return decodeAnswer(await client.frame(), apiKey, version).throttleTimeMs;
+    return decodeResponse(await client.frame(), apiKey, version).throttleTimeMs;
   };
   const batch = makeBatch({ records: 1100 });
   expect(await throttled(0, 9, produceTo('orders', { batch }))).toBeGreaterThan(50);
@@ -120,7 +120,7 @@ describe('redpanda-data/redpanda#1270: after handshake version 0, tokens are sen
     const client = await begin('PLAIN', '\0alice\0pencil');
     client.send(3, 1, { topics: null });
     expect(await client.frame()).toEqual(Buffer.alloc(4));
-    expect(decodeAnswer(await client.frame(), 3, 1).brokers).toHaveLength(1);
+    expect(decodeResponse(await client.frame(), 3, 1).brokers).toHaveLength(1);
   });
 
   test.each(['\0alice\0pen', 'x'])('%j ends the connection', async (token) => {
@@ -204,7 +204,7 @@ describe('accepted settings are read back unchanged', () => {
     const client = await loggedIn(port);
     return async (apiKey, version, request) => {
       client.send(apiKey, version, request);
-      return decodeAnswer(await client.frame(), apiKey, version);
+      return decodeResponse(await client.frame(), apiKey, version);
     };
   }
 

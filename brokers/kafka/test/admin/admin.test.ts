@@ -131,16 +131,16 @@ describe('Metadata', () => {
 });
 
 describe('CreateTopics and DeleteTopics', () => {
-  const wanted = (topic: object) => ({
+  const createRequest = (topic: object) => ({
     topics: [{ name: 't', numPartitions: -1, replicationFactor: -1, assignments: [], configs: [], ...topic }],
     timeoutMs: 1000,
     validateOnly: false,
   });
-  const config = (name: string, value: string | null) => wanted({ configs: [{ name, value }] });
+  const config = (name: string, value: string | null) => createRequest({ configs: [{ name, value }] });
 
   it.each([2, 4, 5, 7])('version %i creates a topic with its configs', async (version) => {
     const client = new CoreClient();
-    const request = wanted({
+    const request = createRequest({
       numPartitions: 3,
       replicationFactor: 1,
       configs: [{ name: 'retention.ms', value: '1234' }],
@@ -152,16 +152,20 @@ describe('CreateTopics and DeleteTopics', () => {
   });
 
   it.each([
-    ['twice the same name', { topics: [...wanted({}).topics, ...wanted({}).topics] }, 'INVALID_REQUEST'],
-    ['no partitions', wanted({ numPartitions: 0 }), 'INVALID_PARTITIONS'],
-    ['two replicas', wanted({ replicationFactor: 2 }), 'INVALID_REPLICATION_FACTOR'],
-    ['another node', wanted({ assignments: [{ partitionIndex: 0, brokerIds: [9] }] }), 'INVALID_REPLICA_ASSIGNMENT'],
+    ['a duplicate name', { topics: [...createRequest({}).topics, ...createRequest({}).topics] }, 'INVALID_REQUEST'],
+    ['no partitions', createRequest({ numPartitions: 0 }), 'INVALID_PARTITIONS'],
+    ['two replicas', createRequest({ replicationFactor: 2 }), 'INVALID_REPLICATION_FACTOR'],
     [
-      'assignments beside a number',
-      wanted({ numPartitions: 1, assignments: [{ partitionIndex: 0, brokerIds: [1] }] }),
+      'another node',
+      createRequest({ assignments: [{ partitionIndex: 0, brokerIds: [9] }] }),
+      'INVALID_REPLICA_ASSIGNMENT',
+    ],
+    [
+      'both assignments and a partition count',
+      createRequest({ numPartitions: 1, assignments: [{ partitionIndex: 0, brokerIds: [1] }] }),
       'INVALID_REQUEST',
     ],
-    ['a bad name', wanted({ name: 'no/name' }), 'INVALID_TOPIC_EXCEPTION'],
+    ['a bad name', createRequest({ name: 'no/name' }), 'INVALID_TOPIC_EXCEPTION'],
     ['an unknown config', config('no.such.config', '1'), 'INVALID_CONFIG'],
     ['a bad number', config('retention.ms', 'soon'), 'INVALID_CONFIG'],
     ['a number out of range', config('retention.ms', '-2'), 'INVALID_CONFIG'],
@@ -177,7 +181,7 @@ describe('CreateTopics and DeleteTopics', () => {
   it('responds to a topic name of maximum string length', async () => {
     const client = new CoreClient();
     const name = 'é'.repeat(16_383);
-    expect(await client.call(KEYS.CreateTopics, 4, wanted({ name }))).toMatchObject({
+    expect(await client.call(KEYS.CreateTopics, 4, createRequest({ name }))).toMatchObject({
       topics: [{ name, errorCode: ERRORS.INVALID_TOPIC_EXCEPTION }],
     });
     expect(await client.call(KEYS.Metadata, 8, { topics: [{ name }], allowAutoTopicCreation: true })).toMatchObject({
@@ -194,7 +198,7 @@ describe('CreateTopics and DeleteTopics', () => {
       { name: 'retention.ms', value: '9223372036854775807' },
       { name: 'robustmq.engine', value: 'cold' },
     ];
-    await client.call(KEYS.CreateTopics, 5, wanted({ assignments, configs }));
+    await client.call(KEYS.CreateTopics, 5, createRequest({ assignments, configs }));
     expect(client.storage.topic('t')).toMatchObject({
       shards: 2,
       settings: { cleanup: 'compact,delete', engine: 'cold', retention: { ms: Number.MAX_SAFE_INTEGER } },
@@ -203,7 +207,7 @@ describe('CreateTopics and DeleteTopics', () => {
 
   it('creates nothing with validateOnly', async () => {
     const client = new CoreClient();
-    expect(await client.call(KEYS.CreateTopics, 5, { ...wanted({}), validateOnly: true })).toMatchObject({
+    expect(await client.call(KEYS.CreateTopics, 5, { ...createRequest({}), validateOnly: true })).toMatchObject({
       topics: [{ errorCode: 0, numPartitions: 1 }],
     });
     expect([...client.storage.topics()]).toEqual([]);
@@ -247,11 +251,11 @@ describe('CreateTopics and DeleteTopics', () => {
 describe('other admin APIs', () => {
   it('InitProducerId gives out a new id each time, and none for an empty transactional id', async () => {
     const client = new CoreClient();
-    const ask = (transactionalId: string | null) =>
+    const initProducerId = (transactionalId: string | null) =>
       client.call(KEYS.InitProducerId, 4, { transactionalId, transactionTimeoutMs: 1 });
-    expect(await ask(null)).toMatchObject({ errorCode: 0, producerId: 1000, producerEpoch: 0 });
-    expect(await ask(null)).toMatchObject({ errorCode: 0, producerId: 1001, producerEpoch: 0 });
-    expect(await ask('')).toMatchObject({ errorCode: ERRORS.INVALID_REQUEST, producerId: -1 });
+    expect(await initProducerId(null)).toMatchObject({ errorCode: 0, producerId: 1000, producerEpoch: 0 });
+    expect(await initProducerId(null)).toMatchObject({ errorCode: 0, producerId: 1001, producerEpoch: 0 });
+    expect(await initProducerId('')).toMatchObject({ errorCode: ERRORS.INVALID_REQUEST, producerId: -1 });
   });
 
   it('FindCoordinator answers for groups and transactions', async () => {
@@ -327,9 +331,9 @@ describe('storage errors', () => {
       ...['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'KAFKA_STORAGE_ERROR'],
     ]);
     for (const [code, { retryable }] of Object.entries(STORAGE_CODES)) {
-      const told = STORAGE_TO_KAFKA[code as keyof typeof STORAGE_CODES];
-      expect(ERRORS[told], code).toBeDefined();
-      if (retryable) expect(retried, code).toContain(told);
+      const kafkaError = STORAGE_TO_KAFKA[code as keyof typeof STORAGE_CODES];
+      expect(ERRORS[kafkaError], code).toBeDefined();
+      if (retryable) expect(retried, code).toContain(kafkaError);
     }
   });
 });

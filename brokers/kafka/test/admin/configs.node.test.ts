@@ -146,12 +146,12 @@ describe('IncrementalAlterConfigs', () => {
   // the codes are those of Apache Kafka 4.1 for the same request
   it.each([
     ['an unknown topic', [['retention.ms', SET, '1']], { name: 'nope' }, 'UNKNOWN_TOPIC_OR_PARTITION'],
-    ['a name that cannot be', [['retention.ms', SET, '1']], { name: 'a/b' }, 'INVALID_TOPIC_EXCEPTION'],
+    ['an invalid topic name', [['retention.ms', SET, '1']], { name: 'a/b' }, 'INVALID_TOPIC_EXCEPTION'],
     ['all topics', [['retention.ms', SET, '1']], { name: '' }, 'INVALID_REQUEST'],
     ['no value', [['retention.ms', SET]], {}, 'INVALID_REQUEST'],
     ['a number that is too small', [['retention.ms', SET, '-2']], {}, 'INVALID_CONFIG'],
-    ['a part added to what is no list', [['retention.ms', APPEND, '1']], {}, 'INVALID_CONFIG'],
-    ['no longer known, deleted', [['no.such', DELETE]], {}, 'NONE'],
+    ['APPEND to a config that is not a list', [['retention.ms', APPEND, '1']], {}, 'INVALID_CONFIG'],
+    ['DELETE of an unknown config', [['no.such', DELETE]], {}, 'NONE'],
     [
       'a config named twice',
       [
@@ -161,10 +161,20 @@ describe('IncrementalAlterConfigs', () => {
       {},
       'INVALID_REQUEST',
     ],
-    ['a resource of another kind', [['a', SET, '1']], { type: 99 }, 'INVALID_REQUEST'],
+    ['an unknown resource type', [['a', SET, '1']], { type: 99 }, 'INVALID_REQUEST'],
     ['another broker', [['log.retention.ms', SET, '1']], { type: BROKER, name: '9' }, 'INVALID_REQUEST'],
-    ['what only a file can change', [['num.partitions', SET, '3']], { type: BROKER, name: '1' }, 'INVALID_REQUEST'],
-    ['what the broker does anyway', [['num.partitions', SET, '1']], { type: BROKER, name: '1' }, 'NONE'],
+    [
+      'a change to a read-only broker config',
+      [['num.partitions', SET, '3']],
+      { type: BROKER, name: '1' },
+      'INVALID_REQUEST',
+    ],
+    [
+      'a read-only broker config set to its current value',
+      [['num.partitions', SET, '1']],
+      { type: BROKER, name: '1' },
+      'NONE',
+    ],
   ])('%s', async (_, configs, resource, error) => {
     expect((await incremental(configs, resource)).errorCode).toBe(ERRORS[error]);
   });

@@ -40,13 +40,13 @@ describe('CreatePartitions', () => {
   const to = (...brokerIds) => ({ brokerIds });
   // the codes are those of Apache Kafka 4.1 for the same request
   it.each([
-    ['as many as there are', 2, {}, 'INVALID_PARTITIONS'],
+    ['the current partition count', 2, {}, 'INVALID_PARTITIONS'],
     ['fewer', 1, {}, 'INVALID_PARTITIONS'],
     ['more than a topic may have', 10_001, {}, 'INVALID_PARTITIONS'],
     ['an unknown topic', 3, { name: 'nope' }, 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['assigned to this node', 3, { assignments: [to(1)] }, 'NONE'],
     ['assigned to another node', 3, { assignments: [to(9)] }, 'INVALID_REPLICA_ASSIGNMENT'],
-    ['more than are assigned', 4, { assignments: [to(1)] }, 'INVALID_REPLICA_ASSIGNMENT'],
+    ['more new partitions than assignments', 4, { assignments: [to(1)] }, 'INVALID_REPLICA_ASSIGNMENT'],
   ])('%s', async (_, count, request, error) => {
     expect(await grow(count, request)).toBe(ERRORS[error]);
   });
@@ -76,7 +76,7 @@ describe('DeleteRecords', () => {
 
   it.each([
     ['beyond the end', 1, {}, 'OFFSET_OUT_OF_RANGE'],
-    ['no offset', -2, {}, 'OFFSET_OUT_OF_RANGE'],
+    ['an invalid offset', -2, {}, 'OFFSET_OUT_OF_RANGE'],
     ['an unknown partition', 0, { partitionIndex: 7 }, 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['an unknown topic', 0, { name: 'nope' }, 'UNKNOWN_TOPIC_OR_PARTITION'],
     ['a compacted topic', 0, { name: 'compacted' }, 'POLICY_VIOLATION'],
@@ -98,13 +98,13 @@ describe('DeleteRecords', () => {
 });
 
 describe('DescribeLogDirs', () => {
-  const ask = (topics, version = 4) => client.call(LOG_DIRS, version, { topics });
+  const describeLogDirs = (topics, version = 4) => client.call(LOG_DIRS, version, { topics });
 
   it.each([0, 1, 2, 3, 4])('version %i reports the bytes of a partition on each engine', async (version) => {
     const batch = makeBatch({ payload: 1000 });
     const { length } = batch;
     await client.storage.shard(topic, 1).append([batch]);
-    const { results } = await ask(
+    const { results } = await describeLogDirs(
       [
         { topic: 't', partitions: [1, 7] },
         { topic: 'nope', partitions: [0] },
@@ -120,7 +120,7 @@ describe('DescribeLogDirs', () => {
   it('describes all partitions without opening any', async () => {
     await client.storage.createTopic('many', { overrides: { shards: 3000 } });
     const shard = vi.spyOn(client.storage, 'shard');
-    const { results } = await ask(null);
+    const { results } = await describeLogDirs(null);
     expect(results[0].topics.map(({ name, partitions }) => [name, partitions.length])).toEqual([
       ['t', 2],
       ['many', 3000],

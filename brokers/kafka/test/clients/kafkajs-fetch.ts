@@ -49,8 +49,10 @@ interface Fetcher {
 /** Creates the cluster object that kafkajs uses for each client, through a private symbol. */
 function clusterOf(kafka: Kafka): Cluster {
   const symbol = Object.getOwnPropertySymbols(kafka).find((one) => one.description === 'private:Kafka:createCluster');
-  if (symbol === undefined) throw new Error('kafkajs makes its clusters in another way now');
+  if (symbol === undefined)
+    throw new Error('the private createCluster method of kafkajs was not found; its internals have changed');
   const create = (kafka as unknown as Record<symbol, (options: object) => Cluster>)[symbol];
-  if (create === undefined) throw new Error('kafkajs makes its clusters in another way now');
+  if (create === undefined)
+    throw new Error('the private createCluster method of kafkajs was not found; its internals have changed');
   return create({ metadataMaxAge: 300_000, allowAutoTopicCreation: false, maxInFlightRequests: null });
 }

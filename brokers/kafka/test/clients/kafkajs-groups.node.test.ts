@@ -89,7 +89,7 @@ interface Reader {
   readonly values: string[];
   /** The most recently assigned partitions. */
   partitions: number[];
-  until(isSo: (reader: Reader) => boolean): Promise<void>;
+  until(condition: (reader: Reader) => boolean): Promise<void>;
 }
 
 async function read(groupId: string, topic: string): Promise<Reader> {
@@ -99,8 +99,8 @@ async function read(groupId: string, topic: string): Promise<Reader> {
     consumer,
     values: [],
     partitions: [],
-    async until(isSo) {
-      while (!isSo(reader))
+    async until(condition) {
+      while (!condition(reader))
         await new Promise<void>((resolve) => {
           changed = resolve;
         });

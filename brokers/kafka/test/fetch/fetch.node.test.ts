@@ -23,7 +23,7 @@ interface Partition {
   records: Buffer;
 }
 
-function only(answer: Message): Partition {
+function firstPartition(answer: Message): Partition {
   return (answer as { responses: { partitions: Partition[] }[] }).responses[0]?.partitions[0] as Partition;
 }
 
@@ -32,7 +32,7 @@ describe('Fetch', () => {
     'version %i returns stored batches, starting with the one that contains the offset',
     async (version) => {
       const { client, shard } = await withBatches(3);
-      const partition = only(await client.call(FETCH, version, fetchOne('t', 3)));
+      const partition = firstPartition(await client.call(FETCH, version, fetchOne('t', 3)));
       expect(partition).toMatchObject({ errorCode: 0, highWatermark: 6 });
       expect(partition.records).toEqual(Buffer.concat(shard.batches.slice(1)));
     },
@@ -41,9 +41,9 @@ describe('Fetch', () => {
   it.each([13, 17])('version %i names topics by id', async (version) => {
     const { client, topic } = await withBatches(1);
     const answer = await client.call(FETCH, version, fetchOne('', 0, { topicId: topic.id }));
-    expect(only(answer)).toMatchObject({ errorCode: 0, highWatermark: 2 });
+    expect(firstPartition(answer)).toMatchObject({ errorCode: 0, highWatermark: 2 });
     const unknown = fetchOne('', 0, { topicId: '12345678-1234-4234-8234-123456789012' });
-    expect(only(await client.call(FETCH, version, unknown)).errorCode).toBe(ERRORS.UNKNOWN_TOPIC_ID);
+    expect(firstPartition(await client.call(FETCH, version, unknown)).errorCode).toBe(ERRORS.UNKNOWN_TOPIC_ID);
   });
 
   it('hands the store’s chunks to the socket, not copies of them', async () => {
@@ -55,7 +55,8 @@ describe('Fetch', () => {
 
   it('respects partition and request limits, but always returns the first batch', async () => {
     const { client } = await withBatches(5);
-    const read = async (limits: object) => only(await client.call(FETCH, 11, fetchOne('t', 0, limits))).records.length;
+    const read = async (limits: object) =>
+      firstPartition(await client.call(FETCH, 11, fetchOne('t', 0, limits))).records.length;
     expect(await read({ partitionMaxBytes: 2500 })).toBe(2000);
     expect(await read({ maxBytes: 3000 })).toBe(3000);
     expect(await read({ maxBytes: 1 })).toBe(1000);
@@ -82,14 +83,14 @@ describe('Fetch', () => {
     await settled();
     expect(client.frames).toEqual([]);
     await shard.append([makeBatch({ payload: 939 })]);
-    const { records } = only(await client.answer(FETCH, 11));
+    const { records } = firstPartition(await client.answer(FETCH, 11));
     expect(records).toEqual(Buffer.concat(shard.batches));
     expect(client.storage.waiting).toBe(0);
   });
 
   it('returns no records when maxWaitMs expires', async () => {
     const { client } = await withBatches(1);
-    const partition = only(await client.call(FETCH, 11, fetchOne('t', 2, { maxWaitMs: 5 })));
+    const partition = firstPartition(await client.call(FETCH, 11, fetchOne('t', 2, { maxWaitMs: 5 })));
     expect(partition).toMatchObject({ errorCode: 0, highWatermark: 2 });
     expect(partition.records.length).toBe(0);
   });
@@ -103,22 +104,22 @@ describe('Fetch', () => {
   it('answers immediately when a partition has an error', async () => {
     const { client } = await withBatches(1);
     const answer = await client.call(FETCH, 11, fetchOne('t', 0, { partition: 5, minBytes: 9000, maxWaitMs: 60_000 }));
-    expect(only(answer).errorCode).toBe(ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
+    expect(firstPartition(answer).errorCode).toBe(ERRORS.UNKNOWN_TOPIC_OR_PARTITION);
   });
 
   it('returns the log start and end for an out-of-range offset', async () => {
     const { client, shard } = await withBatches(3);
     shard.logStart = 2;
     const out = { errorCode: ERRORS.OFFSET_OUT_OF_RANGE, logStartOffset: 2, highWatermark: 6 };
-    expect(only(await client.call(FETCH, 11, fetchOne('t', 1)))).toMatchObject(out);
-    expect(only(await client.call(FETCH, 11, fetchOne('t', 7)))).toMatchObject(out);
-    expect(only(await client.call(FETCH, 11, fetchOne('t', -5))).errorCode).toBe(ERRORS.OFFSET_OUT_OF_RANGE);
+    expect(firstPartition(await client.call(FETCH, 11, fetchOne('t', 1)))).toMatchObject(out);
+    expect(firstPartition(await client.call(FETCH, 11, fetchOne('t', 7)))).toMatchObject(out);
+    expect(firstPartition(await client.call(FETCH, 11, fetchOne('t', -5))).errorCode).toBe(ERRORS.OFFSET_OUT_OF_RANGE);
   });
 
   it('rejects stale and unknown leader epochs', async () => {
     const { client, shard } = await withBatches(1);
     const codeAt = async (currentLeaderEpoch: number) =>
-      only(await client.call(FETCH, 11, fetchOne('t', 0, { currentLeaderEpoch }))).errorCode;
+      firstPartition(await client.call(FETCH, 11, fetchOne('t', 0, { currentLeaderEpoch }))).errorCode;
     expect(await codeAt(shard.epoch)).toBe(0);
     expect(await codeAt(shard.epoch - 1)).toBe(ERRORS.FENCED_LEADER_EPOCH);
     expect(await codeAt(shard.epoch + 1)).toBe(ERRORS.UNKNOWN_LEADER_EPOCH);
@@ -127,7 +128,7 @@ describe('Fetch', () => {
   it('returns the diverging epoch to a client whose history differs', async () => {
     const { client, shard } = await withBatches(1);
     const request = fetchOne('t', 2, { lastFetchedEpoch: shard.epoch + 3, maxWaitMs: 60_000 });
-    expect(only(await client.call(FETCH, 12, request))).toMatchObject({
+    expect(firstPartition(await client.call(FETCH, 12, request))).toMatchObject({
       errorCode: 0,
       divergingEpoch: { epoch: shard.epoch, endOffset: 2 },
     });
@@ -149,7 +150,7 @@ describe('Fetch', () => {
   it('accepts read_committed, and then returns an empty list of aborted transactions', async () => {
     const { client } = await withBatches(1);
     const abortedOf = async (isolationLevel: number) =>
-      only(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel })));
+      firstPartition(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel })));
     expect(await abortedOf(1)).toMatchObject({ abortedTransactions: [], lastStableOffset: 2 });
     expect(await abortedOf(0)).toMatchObject({ abortedTransactions: null });
   });
@@ -158,24 +159,25 @@ describe('Fetch', () => {
     const { client, shard } = await withBatches(1);
     const read = await shard.read(0, { maxBytes: 10_000 });
     shard.read = async () => ({ ...read, aborted: Array(150_000).fill({ producerId: 1, first: 0, last: 1 }) });
-    const answer = only(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel: 1 })));
+    const answer = firstPartition(await client.call(FETCH, 11, fetchOne('t', 0, { isolationLevel: 1 })));
     expect([answer.errorCode, answer.abortedTransactions.length]).toEqual([0, 150_000]);
   });
 
   it('checks read permission, and reports why a shard is unavailable', async () => {
     const refused = await withBatches(1, { authorize: (_: object, operation: string) => operation !== 'read' });
-    expect(only(await refused.client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(
+    expect(firstPartition(await refused.client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(
       ERRORS.TOPIC_AUTHORIZATION_FAILED,
     );
     const { client, shard } = await withBatches(1);
     shard.unavailable = new StorageError('CORRUPT', 'a segment is damaged');
-    expect(only(await client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(ERRORS.KAFKA_STORAGE_ERROR);
+    expect(firstPartition(await client.call(FETCH, 11, fetchOne('t', 0))).errorCode).toBe(ERRORS.KAFKA_STORAGE_ERROR);
   });
 
   it('reads less as unsent record bytes accumulate, but always something', async () => {
     const { client } = await withBatches(300, { settings: { maxResponseBytes: 400_000 } });
     const sizes: number[] = [];
-    for (let i = 0; i < 5; i++) sizes.push(only(await client.call(FETCH, 11, fetchOne('t', 0))).records.length);
+    for (let i = 0; i < 5; i++)
+      sizes.push(firstPartition(await client.call(FETCH, 11, fetchOne('t', 0))).records.length);
     // this client's socket never drains, so each fetch gets half of the remaining budget, down to the minimum
     expect(sizes).toEqual([200_000, 100_000, 65_000, 65_000, 65_000]);
   });
@@ -240,7 +242,7 @@ describe('Fetch', () => {
     it('still reports an out-of-range offset', async () => {
       const { shards, ask } = await withArchived(['archived', 'archived']);
       const last = shards[1];
-      if (last === undefined) throw new Error('it was made');
+      if (last === undefined) throw new Error('the test setup did not create the second shard');
       last.logStart = 2;
       const answer = await ask({ maxWaitMs: 0 });
       expect(answer.responses[0]?.partitions.map(({ errorCode }) => errorCode)).toEqual([

@@ -124,12 +124,12 @@ it('filtering a large batch yields to the event loop', async () => {
   // each clock reading advances time by one millisecond
   const from = connect({}, { clock: { ...systemClock, monotonic: () => steps++ } });
   const seen = new Set();
-  let look = setImmediate(function again() {
+  let sampler = setImmediate(function again() {
     seen.add(steps);
-    look = setImmediate(again);
+    sampler = setImmediate(again);
   });
   expect((await fetched(EU, 0, { from })).records).toEqual(['39999']);
-  clearImmediate(look);
+  clearImmediate(sampler);
   expect(seen.size).toBeGreaterThan(50);
 });
 
@@ -161,8 +161,10 @@ it('a filtered topic has its own id, valid until its topic is deleted, which oth
     .toBeTruthy();
   await one.storage.shard(topic, 0).append([encodeBatch([record('eu')])]);
   const [leader, other] = one.storage.ownerOf(topic, 0).node === 1 ? [one, two] : [two, one];
-  const told = await metadata(EU, other);
-  expect((await fetched('', 0, { version: 17, topicId: told.topicId, from: leader })).records).toEqual(['0:eu@1']);
+  const peerMetadata = await metadata(EU, other);
+  expect((await fetched('', 0, { version: 17, topicId: peerMetadata.topicId, from: leader })).records).toEqual([
+    '0:eu@1',
+  ]);
   await nodes.close();
 });
 

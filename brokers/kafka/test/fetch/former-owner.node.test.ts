@@ -5,7 +5,7 @@ import { heldWatch } from '../../../../core/test/cluster/held-watch.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { confirmedOffsets } from '../../src/fetch/confirmed-offsets.ts';
-import { decodeAnswer } from '../support/core-client.ts';
+import { decodeResponse } from '../support/core-client.ts';
 import { RawClient } from '../support/raw-client.ts';
 import { runBrokerOver } from '../support/run-broker.ts';
 
@@ -34,7 +34,7 @@ test.each([
   });
   const code = async () => {
     client.send(key, version, { replicaId: -1, topics: [asked] });
-    return (await decodeAnswer(await client.frame(), key, version)).topics[0].partitions[0].errorCode;
+    return (await decodeResponse(await client.frame(), key, version)).topics[0].partitions[0].errorCode;
   };
   expect(await code()).toBe(ERRORS.NONE);
   watch.hold();

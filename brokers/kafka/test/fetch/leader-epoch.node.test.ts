@@ -19,8 +19,8 @@ import { describe, expect, type TestContext, test, vi } from 'vitest';
 import { OWNERS, ownerCodec, shardName } from '../../../../core/src/cluster/rows.ts';
 import { ShelfWorld } from '../../../../core/test/archive/shelf-world.ts';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
+import { durableMemoryEngine } from '../../../../core/test/storage/durable-memory-engine.ts';
 import { batch, DEFAULTS, openInstanceOf, openNode, shardOf } from '../../../../core/test/storage/harness.ts';
-import { lastingMemory } from '../../../../core/test/storage/lasting-memory.ts';
 import { directoryStore } from '../../../../server/src/snapshot/directory-store.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { CoreClient, type Message } from '../support/core-client.ts';
@@ -155,10 +155,10 @@ describe.concurrent('all nodes of a cluster report the leader epoch that the lea
 });
 
 /**
- * Reads as a new consumer does: Metadata first, then the leader with that epoch. The first read may recover the shard
- * and so raise the epoch.
+ * Reads as a new consumer does: Metadata first, then a fetch from the leader with the epoch that Metadata reported. The
+ * first read may recover the shard and so raise the epoch.
  * @param end the high watermark
- * @param atLeast a lower bound for the epoch; above 1, the shard has changed hands, and epoch 0 must be fenced
+ * @param atLeast a lower bound for the epoch; above 1, the shard has had a new owner, and epoch 0 must be fenced
  * @returns the epoch after the reads
  */
 async function expectAgreement(clients: readonly Client[], end: number, atLeast = 0): Promise<number> {
@@ -237,17 +237,20 @@ class Client {
   }
 }
 
-/** Its Meta and its engines outlive a restart. */
+/** A standalone node whose Meta and engines survive a restart. */
 class SingleNode {
   readonly meta = new MemoryMeta();
-  readonly engines = lastingEngines('disk', 'other');
+  readonly engines = persistentEngines('disk', 'other');
   #storage: Storage | undefined;
 
   constructor({ onTestFinished }: TestContext) {
     onTestFinished(() => this.#storage?.close());
   }
 
-  /** Without a `drain` before it, this is a crash: open segments stay unsealed. */
+  /**
+   * Starts or restarts the node. Unless `drain` was called first, a restart simulates a crash: open segments stay
+   * unsealed.
+   */
   async start(): Promise<Storage> {
     await this.#storage?.close();
     const engines = await this.engines;
@@ -257,9 +260,9 @@ class SingleNode {
 }
 
 /** The engines use a separate Meta for their own rows, because a snapshot is restored only into an empty Meta. */
-async function lastingEngines(...names: string[]): Promise<Map<string, EngineInstance>> {
+async function persistentEngines(...names: string[]): Promise<Map<string, EngineInstance>> {
   const meta = new MemoryMeta();
-  const engine = lastingMemory({ durability: 'object-store', placement: 'cluster' });
+  const engine = durableMemoryEngine({ durability: 'object-store', placement: 'cluster' });
   return new Map(await Promise.all(names.map(async (name) => [name, await openInstanceOf(engine, name, meta)])));
 }
 
@@ -278,7 +281,7 @@ async function restoreForCluster(
   context: TestContext,
   { meta }: Nodes,
 ): Promise<{ engines: Map<string, EngineInstance>; epoch: number }> {
-  const engines = await lastingEngines('disk');
+  const engines = await persistentEngines('disk');
   return { engines, epoch: await restoreFromSnapshot(context, meta, engines) };
 }
 

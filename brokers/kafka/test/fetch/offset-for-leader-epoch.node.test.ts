@@ -21,7 +21,7 @@ beforeEach(async () => {
   for (let epoch = 2; epoch <= 4; epoch++) {
     ({ storage } = await openNode(first));
     const topic = storage.topic('t');
-    if (topic === undefined) throw new Error('it was made');
+    if (topic === undefined) throw new Error('topic t is missing after the restart');
     await storage.shard(topic, 0).own();
     if (epoch < 4) await storage.close();
   }

@@ -11,7 +11,7 @@ import { fetchOne } from '../support/requests.ts';
 const BATCHES = 12;
 const BATCH = makeBatch({ payload: 1000 });
 /** Three batches fit in one response. */
-const ASKED = { partitionMaxBytes: 3500 };
+const FETCH_LIMITS = { partitionMaxBytes: 3500 };
 
 let storage: Storage;
 let shard: Shard;
@@ -30,7 +30,7 @@ afterEach(async () => {
 });
 
 async function fetched(offset: number): Promise<Message & { records: Buffer }> {
-  const { responses } = (await client.call(1, 11, fetchOne('t', offset, ASKED))) as {
+  const { responses } = (await client.call(1, 11, fetchOne('t', offset, FETCH_LIMITS))) as {
     responses: { partitions: (Message & { records: Buffer })[] }[];
   };
   return responses[0]?.partitions[0] ?? { records: Buffer.of() };
@@ -39,17 +39,17 @@ async function fetched(offset: number): Promise<Message & { records: Buffer }> {
 it('the next fetch is read ahead, and still returns the current high watermark', async () => {
   const read = vi.spyOn(shard, 'read');
   const offsets: number[] = [];
-  const asked: number[] = [];
+  const requestedOffsets: number[] = [];
   while (offsets.length < BATCHES) {
-    asked.push(offsets.length);
+    requestedOffsets.push(offsets.length);
     const { records, highWatermark } = await fetched(offsets.length);
-    expect(highWatermark).toBe(BATCHES + asked.length - 1);
+    expect(highWatermark).toBe(BATCHES + requestedOffsets.length - 1);
     for (let i = 0; i < records.length; i += BATCH.length) offsets.push(Number(records.readBigInt64BE(i)));
     await shard.append([Buffer.from(BATCH)]);
   }
   expect(offsets).toEqual(offsets.map((_, i) => i));
   // each offset was read once: the first on request, the others and one extra by read-ahead
-  expect(read.mock.calls.map(([from]) => from)).toEqual([...asked, offsets.length]);
+  expect(read.mock.calls.map(([from]) => from)).toEqual([...requestedOffsets, offsets.length]);
 });
 
 it('records deleted after being read ahead are not returned', async () => {

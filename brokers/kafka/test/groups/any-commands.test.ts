@@ -6,7 +6,7 @@ import { groupMachine } from '../../src/groups/group-machine.ts';
 import type { Groups } from '../../src/groups/groups.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
-import { speaks, storedIn } from './group-script.ts';
+import { protocolsOf, storedIn } from './group-script.ts';
 
 const group = fc.constantFrom('g', 'g', 'h');
 /** An index into the members that the group knows at that point. Any other index means no member. */
@@ -14,7 +14,7 @@ const memberId = fc.constantFrom(0, 1, 1, 1, 2, 2, 3, 9);
 const instanceId = fc.constantFrom(null, null, null, 'A', 'B');
 /** The difference from the group's current generation. */
 const generation = fc.constantFrom(0, 0, 0, 0, -1);
-const protocols = fc.constantFrom(speaks('range'), speaks('range'), speaks('range', 'sticky'), []);
+const protocols = fc.constantFrom(protocolsOf('range'), protocolsOf('range'), protocolsOf('range', 'sticky'), []);
 const position = { topicId: fc.constantFrom('t', 'u'), partition: fc.nat(2) };
 const offset = fc.record({ ...position, offset: fc.nat(), leaderEpoch: fc.constant(0), metadata: fc.string() });
 
@@ -29,7 +29,7 @@ const join = fc.record({
   rebalanceTimeoutMs: fc.constantFrom(-1, 5000, 60_000),
   protocolType: fc.constantFrom('consumer', 'consumer', 'consumer', 'connect'),
   clientHost: fc.constant('h'),
-  takesIdFirst: fc.boolean(),
+  requiresKnownMemberId: fc.boolean(),
   canSkipAssignment: fc.boolean(),
 });
 const sync = fc.record({
@@ -65,7 +65,7 @@ const command = fc.oneof(
   fc.record({ type: fc.constant('list') }),
   fc.record({ type: fc.constant('tidy'), topics }),
 );
-const happening = fc.oneof(
+const event = fc.oneof(
   { weight: 12, arbitrary: command },
   {
     weight: 3,
@@ -80,81 +80,82 @@ const happening = fc.oneof(
 
 it('for any command sequence, each request gets one response and the log holds all stored state', () => {
   fc.assert(
-    fc.property(
-      fc.array(happening, { minLength: 40, maxLength: 80 }),
-      fc.constantFrom(0, 0, 500),
-      (happenings, delay) => {
-        const machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: delay });
-        const log = new Map<string, Uint8Array>();
-        let state = machine.create();
-        let now = 1_000_000;
-        let fresh = 0;
-        /** Unanswered requests and their commands. */
-        const asked = new Map<Reply<never>, GroupCommand>();
-        const replay = () => {
-          const read = machine.create();
-          for (const [key, value] of log) machine.apply(read, { key, value });
-          return read;
-        };
-        const answered = ({ to }: Out): void => {
-          expect(asked.delete(to), 'an answer that nobody waits for').toBe(true);
-        };
-        const take = ({ records, out }: ReturnType<typeof machine.handle>): void => {
-          for (const record of records) {
-            machine.apply(state, record);
-            if (record.value === null) log.delete(record.key);
-            else log.set(record.key, record.value);
-          }
-          out.forEach(answered);
-        };
-        for (const one of happenings) {
-          if (one.type === 'pass') {
-            const until = now + (one as { ms: number }).ms;
-            for (let looks = 0; machine.due(state) <= until; looks++) {
-              expect(looks, 'time stands still').toBeLessThan(1000);
-              now = Math.max(now, machine.due(state));
-              take(machine.tick(state, now));
-            }
-            now = until;
-          } else if (one.type === 'owner') {
-            machine.owed(state).forEach(answered);
-            expect([...asked.values()]).toEqual([]);
-            state = replay();
-            machine.loaded?.(state, now);
-          } else if (one.type === 'hangUp') {
-            const [to, { group = '' } = {}] = ([...asked][(one as { which: number }).which] ?? []) as [
-              Reply<never>?,
-              { group?: string }?,
-            ];
-            if (to === undefined) continue;
-            asked.delete(to);
-            take(machine.handle(state, { type: 'hangUp', group, to }, now));
-          } else {
-            const to: Reply<never> = { answered: () => {}, failed: () => {} };
-            const given = { ...one, ...named(state, one), freshId: `m${fresh++}`, to } as unknown as GroupCommand;
-            asked.set(to, given);
-            take(machine.handle(state, given, now));
-          }
-          const waits = new Set([...asked.values()].map(({ type }) => type));
-          expect([...waits].filter((type) => type !== 'join' && type !== 'sync')).toEqual([]);
-          expect(storedIn(state)).toEqual(storedIn(replay()));
+    fc.property(fc.array(event, { minLength: 40, maxLength: 80 }), fc.constantFrom(0, 0, 500), (events, delay) => {
+      const machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: delay });
+      const log = new Map<string, Uint8Array>();
+      let state = machine.create();
+      let now = 1_000_000;
+      let fresh = 0;
+      /** Unanswered requests and their commands. */
+      const pending = new Map<Reply<never>, GroupCommand>();
+      const replay = () => {
+        const read = machine.create();
+        for (const [key, value] of log) machine.apply(read, { key, value });
+        return read;
+      };
+      const answered = ({ to }: Out): void => {
+        expect(pending.delete(to), 'a response to a request that is not pending').toBe(true);
+      };
+      const take = ({ records, out }: ReturnType<typeof machine.handle>): void => {
+        for (const record of records) {
+          machine.apply(state, record);
+          if (record.value === null) log.delete(record.key);
+          else log.set(record.key, record.value);
         }
-        machine.owed(state).forEach(answered);
-        expect([...asked.values()], 'requests that were forgotten').toEqual([]);
-      },
-    ),
+        out.forEach(answered);
+      };
+      for (const one of events) {
+        if (one.type === 'pass') {
+          const until = now + (one as { ms: number }).ms;
+          for (let ticks = 0; machine.due(state) <= until; ticks++) {
+            expect(ticks, 'ticks do not advance the due time').toBeLessThan(1000);
+            now = Math.max(now, machine.due(state));
+            take(machine.tick(state, now));
+          }
+          now = until;
+        } else if (one.type === 'owner') {
+          machine.owed(state).forEach(answered);
+          expect([...pending.values()]).toEqual([]);
+          state = replay();
+          machine.loaded?.(state, now);
+        } else if (one.type === 'hangUp') {
+          const [to, { group = '' } = {}] = ([...pending][(one as { which: number }).which] ?? []) as [
+            Reply<never>?,
+            { group?: string }?,
+          ];
+          if (to === undefined) continue;
+          pending.delete(to);
+          take(machine.handle(state, { type: 'hangUp', group, to }, now));
+        } else {
+          const to: Reply<never> = { answered: () => {}, failed: () => {} };
+          const given = {
+            ...one,
+            ...resolveMembers(state, one),
+            freshId: `m${fresh++}`,
+            to,
+          } as unknown as GroupCommand;
+          pending.set(to, given);
+          take(machine.handle(state, given, now));
+        }
+        const waits = new Set([...pending.values()].map(({ type }) => type));
+        expect([...waits].filter((type) => type !== 'join' && type !== 'sync')).toEqual([]);
+        expect(storedIn(state)).toEqual(storedIn(replay()));
+      }
+      machine.owed(state).forEach(answered);
+      expect([...pending.values()], 'requests that never got a response').toEqual([]);
+    }),
     { numRuns: cases(300) },
   );
 });
 
-interface Numbered {
+interface IndexedCommand {
   readonly group?: string;
   readonly memberId?: number;
   readonly generation?: number;
   readonly members?: readonly { readonly memberId: number }[];
 }
 
-function named(groups: Groups, { group = '', memberId = 0, generation = 0, members = [] }: Numbered) {
+function resolveMembers(groups: Groups, { group = '', memberId = 0, generation = 0, members = [] }: IndexedCommand) {
   const known = groups.get(group);
   const ids = ['', ...(known?.members.keys() ?? []), ...(known?.pendingMembers.keys() ?? [])];
   const nameOf = (number: number): string => ids[number] ?? '';

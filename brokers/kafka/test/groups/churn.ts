@@ -12,7 +12,7 @@ import type { Groups } from '../../src/groups/groups.ts';
 import type { JoinAnswer, SyncAnswer } from '../../src/groups/members.ts';
 import type { Out, Reply } from '../../src/groups/step-context.ts';
 import { DEFAULT_SETTINGS } from '../../src/settings.ts';
-import { speaks, storedIn } from './group-script.ts';
+import { protocolsOf, storedIn } from './group-script.ts';
 
 const SESSION_MS = 10_000;
 const PARTITIONS = 12;
@@ -34,22 +34,22 @@ export function churn(options: { seed: number; members: number; groups: number; 
   const world = new World(options.seed);
   for (let i = 0; i < options.members; i++) {
     const member = new Client(world, `m${i}`, `g${i % options.groups}`, i % 4 === 0);
-    world.after(world.upTo(20_000), () => member.start());
+    world.after(world.randomBelow(20_000), () => member.start());
   }
   world.run(options.forMs);
-  world.isCalm = true;
+  world.isChurnOver = true;
   world.run(60_000);
-  world.checkCalm();
+  world.checkConverged();
   return world;
 }
 
-interface Watched {
-  /** The time by which its rebalance should end, excluding the grace period. */
-  cause: number;
+interface TrackedGroup {
+  /** When a live member last responded or left. A rebalance should end within the grace period after this time. */
+  lastResponseAt: number;
   isRebalancing: boolean;
   readonly clients: Set<Client>;
   /** The time by which the coordinator must have expired all members whose client is gone. */
-  givenUpAt: number;
+  expiredBy: number;
   readonly acknowledged: number[];
 }
 
@@ -60,26 +60,26 @@ class World implements ChurnReport {
   owners = 0;
   longestEndMs = 0;
   readonly problems: string[] = [];
-  /** No more crashes and departures. */
-  isCalm = false;
+  /** Once this is set, no more members crash or leave. */
+  isChurnOver = false;
   readonly #random: SeededRandom;
-  readonly #agenda = new Map<number, (() => void)[]>();
+  readonly #scheduled = new Map<number, (() => void)[]>();
   readonly #machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: 500 });
   #state: Groups = this.#machine.create();
   readonly #log = new Map<string, Uint8Array>();
   /** Steps that are not durable yet. */
   #steps: Step<Out>[] = [];
-  readonly #groups = new Map<string, Watched>();
+  readonly #groups = new Map<string, TrackedGroup>();
   /** The owner of each partition, by group and generation. */
   readonly #owners = new Map<string, string>();
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
-    this.after(this.upTo(15_000), () => this.#changeOwner());
+    this.after(this.randomBelow(15_000), () => this.#changeOwner());
     this.after(5000, () => this.#compare());
   }
 
-  upTo(limit: number): number {
+  randomBelow(limit: number): number {
     return Math.floor(this.#random.next() * limit);
   }
 
@@ -93,29 +93,32 @@ class World implements ChurnReport {
 
   after(ms: number, run: () => void): void {
     const at = this.now + Math.max(1, ms);
-    const others = this.#agenda.get(at);
-    if (others === undefined) this.#agenda.set(at, [run]);
+    const others = this.#scheduled.get(at);
+    if (others === undefined) this.#scheduled.set(at, [run]);
     else others.push(run);
   }
 
   run(ms: number): void {
     for (const until = this.now + ms; this.now < until; ) {
       this.now++;
-      if (this.#machine.due(this.#state) <= this.now) this.#take(this.#machine.tick(this.#state, this.now));
-      for (const run of this.#agenda.get(this.now) ?? []) run();
-      this.#agenda.delete(this.now);
+      if (this.#machine.due(this.#state) <= this.now) this.#applyStep(this.#machine.tick(this.#state, this.now));
+      for (const run of this.#scheduled.get(this.now) ?? []) run();
+      this.#scheduled.delete(this.now);
     }
   }
 
-  give(command: GroupCommand): void {
-    this.#take(this.#machine.handle(this.#state, command, this.now), 'group' in command ? command.group : undefined);
+  submit(command: GroupCommand): void {
+    this.#applyStep(
+      this.#machine.handle(this.#state, command, this.now),
+      'group' in command ? command.group : undefined,
+    );
   }
 
-  group(id: string): Watched {
+  group(id: string): TrackedGroup {
     const known = this.#groups.get(id) ?? {
-      cause: 0,
+      lastResponseAt: 0,
       isRebalancing: false,
-      givenUpAt: 0,
+      expiredBy: 0,
       clients: new Set<Client>(),
       acknowledged: Array<number>(PARTITIONS).fill(-1),
     };
@@ -132,27 +135,27 @@ class World implements ChurnReport {
   }
 
   /** Checks that every live client is a member and every partition is being read. */
-  checkCalm(): void {
+  checkConverged(): void {
     for (const [id, { clients }] of this.#groups) {
       const group = this.#state.get(id);
       const alive = [...clients].filter(({ isUp }) => isUp);
       const read = alive.flatMap(({ partitions }) => partitions).sort((a, b) => a - b);
-      const isWhole = alive.length === 0 || read.join() === [...Array(PARTITIONS).keys()].join();
-      if (group?.members.size !== alive.length || !isWhole)
+      const isFullyAssigned = alive.length === 0 || read.join() === [...Array(PARTITIONS).keys()].join();
+      if (group?.members.size !== alive.length || !isFullyAssigned)
         this.problems.push(`${id}: ${group?.phase} with ${group?.members.size} members, ${alive.length} live, ${read}`);
     }
   }
 
-  #take(step: Step<Out>, group?: string): void {
+  #applyStep(step: Step<Out>, group?: string): void {
     for (const record of step.records) this.#machine.apply(this.#state, record);
     for (const id of group === undefined ? this.#groups.keys() : [group]) this.#watch(id);
     if (step.records.length + step.out.length === 0) return;
     this.#steps.push(step);
     // the log writes all pending steps in one batch
-    if (this.#steps.length === 1) this.after(1 + this.upTo(5), () => this.#durable());
+    if (this.#steps.length === 1) this.after(1 + this.randomBelow(5), () => this.#flushLog());
   }
 
-  #durable(): void {
+  #flushLog(): void {
     const steps = this.#steps.splice(0);
     for (const { key, value } of steps.flatMap(({ records }) => records)) {
       this.#log.delete(key);
@@ -163,15 +166,15 @@ class World implements ChurnReport {
 
   /** Another node takes over with the durable state, which includes some changes that were never acknowledged. */
   #changeOwner(): void {
-    if (this.isCalm) return;
+    if (this.isChurnOver) return;
     const owed = this.#machine.owed(this.#state);
     const lost = this.#steps;
     this.owners++;
-    this.#steps = lost.slice(0, this.upTo(lost.length + 1));
+    this.#steps = lost.slice(0, this.randomBelow(lost.length + 1));
     const rest = lost.slice(this.#steps.length);
     const kept = this.#steps.flatMap(({ out }) => out);
     this.#steps = this.#steps.map(({ records }) => ({ records, out: [] }));
-    this.#durable();
+    this.#flushLog();
     this.#state = this.#replayed();
     this.#machine.loaded?.(this.#state, this.now);
     // members that died unnoticed get a full session timeout again
@@ -179,10 +182,10 @@ class World implements ChurnReport {
       watched.isRebalancing = false;
       const alive = new Set([...watched.clients].map(({ memberId }) => memberId));
       const members = [...(this.#state.get(id)?.members.keys() ?? [])];
-      if (members.some((member) => !alive.has(member))) watched.givenUpAt = this.now + SESSION_MS;
+      if (members.some((member) => !alive.has(member))) watched.expiredBy = this.now + SESSION_MS;
     }
     for (const { to } of [...kept, ...rest.flatMap(({ out }) => out), ...owed]) to.failed(new Error('gone') as never);
-    this.after(4000 + this.upTo(20_000), () => this.#changeOwner());
+    this.after(4000 + this.randomBelow(20_000), () => this.#changeOwner());
   }
 
   #replayed(): Groups {
@@ -207,7 +210,7 @@ class World implements ChurnReport {
     watched.isRebalancing = isRebalancing;
     if (isRebalancing) return;
     this.rebalances++;
-    const late = this.now - Math.max(watched.cause, watched.givenUpAt);
+    const late = this.now - Math.max(watched.lastResponseAt, watched.expiredBy);
     if (late > 5000) this.problems.push(`${id} late ${late} at ${this.now} ${phase}`);
     this.longestEndMs = Math.max(this.longestEndMs, late);
   }
@@ -222,12 +225,13 @@ class Client {
   readonly #group: string;
   readonly #instanceId: string | null;
   /** Counts restarts, so that responses to requests from an earlier run are ignored. */
-  #life = 0;
+  #runNumber = 0;
   memberId = '';
   #generation = -1;
   /**
-   * Counts its joins. Heartbeats and commits end with the next join, and the generation cannot tell that: a new
-   * coordinator continues from the last stable generation, so a member may join the same one twice.
+   * Counts this client's joins. Its heartbeat and commit loops stop at the next join. The generation cannot be used to
+   * detect that: a new coordinator continues from the last stable generation, so a member may join the same generation
+   * twice.
    */
   #joins = 0;
   #positions = new Map<number, number>();
@@ -245,35 +249,35 @@ class Client {
     this.isUp = true;
     this.memberId = '';
     this.#join();
-    this.#later(20_000 + this.#world.upTo(100_000), () => this.#end());
+    this.#later(20_000 + this.#world.randomBelow(100_000), () => this.#end());
   }
 
   #end(): void {
     const world = this.#world;
-    if (world.isCalm) return;
+    if (world.isChurnOver) return;
     const watched = world.group(this.#group);
     if (world.chance(0.4) && this.memberId !== '' && this.#instanceId === null) {
-      watched.cause = world.now;
+      watched.lastResponseAt = world.now;
       const members = [{ memberId: this.memberId, instanceId: null }];
-      world.give({ type: 'leave', group: this.#group, members, to: NOBODY });
+      world.submit({ type: 'leave', group: this.#group, members, to: IGNORE_REPLY });
     } else {
-      watched.givenUpAt = world.now + SESSION_MS;
+      watched.expiredBy = world.now + SESSION_MS;
       // a process that exits closes its sockets; a machine that loses power does not
       if (this.#waiting !== undefined && world.chance(0.7))
-        world.give({ type: 'hangUp', group: this.#group, to: this.#waiting });
+        world.submit({ type: 'hangUp', group: this.#group, to: this.#waiting });
     }
     this.isUp = false;
     this.partitions = [];
-    this.#life++;
-    world.after(world.upTo(this.#instanceId === null ? 40_000 : 15_000), () => this.start());
+    this.#runNumber++;
+    world.after(world.randomBelow(this.#instanceId === null ? 40_000 : 15_000), () => this.start());
   }
 
   #join(): void {
     this.#joins++;
     this.partitions = [];
-    this.#said();
-    const { upTo } = this.#world;
-    this.#ask<JoinAnswer>(
+    this.#recordResponse();
+    const { randomBelow } = this.#world;
+    this.#request<JoinAnswer>(
       (to) => ({
         type: 'join',
         group: this.#group,
@@ -285,31 +289,31 @@ class Client {
         sessionTimeoutMs: SESSION_MS,
         rebalanceTimeoutMs: 60_000,
         protocolType: 'consumer',
-        protocols: speaks('range'),
+        protocols: protocolsOf('range'),
         freshId: `${this.#name}-${this.#world.uuid()}`,
-        takesIdFirst: true,
+        requiresKnownMemberId: true,
         canSkipAssignment: false,
       }),
       (answer) => {
         if (answer.error === 'MEMBER_ID_REQUIRED') this.memberId = answer.memberId;
         if (answer.error !== 'NONE') {
-          this.#again(answer.error);
+          this.#rejoin(answer.error);
           return;
         }
         this.memberId = answer.memberId;
         this.#generation = answer.generation;
         const leads = answer.leader === answer.memberId;
-        const thinking = leads ? upTo.call(this.#world, this.#world.chance(0.1) ? 3000 : 50) : 1;
-        this.#later(thinking, () => this.#sync(answer.members.map(({ memberId }) => memberId)));
+        const assignmentMs = leads ? randomBelow.call(this.#world, this.#world.chance(0.1) ? 3000 : 50) : 1;
+        this.#later(assignmentMs, () => this.#sync(answer.members.map(({ memberId }) => memberId)));
       },
     );
   }
 
   #sync(members: readonly string[]): void {
-    this.#said();
+    this.#recordResponse();
     const shares = members.map((_, i) => [...Array(PARTITIONS).keys()].filter((p) => p % members.length === i).join());
     const assignments = new Map(members.map((id, i) => [id, Buffer.from(shares[i] ?? '')]));
-    this.#ask<SyncAnswer>(
+    this.#request<SyncAnswer>(
       (to) => ({
         type: 'sync',
         group: this.#group,
@@ -323,7 +327,7 @@ class Client {
       }),
       ({ error, assignment }) => {
         if (error !== 'NONE') {
-          this.#again(error);
+          this.#rejoin(error);
           return;
         }
         const share = Buffer.from(assignment).toString();
@@ -338,7 +342,7 @@ class Client {
     const { acknowledged } = this.#world.group(this.#group);
     const before = [...acknowledged];
     const positions = partitions.map((partition) => ({ topicId: TOPIC, partition }));
-    this.#ask<readonly FetchedOffset[]>(
+    this.#request<readonly FetchedOffset[]>(
       (to) => ({ type: 'offsets', group: this.#group, positions, to }),
       (found) => {
         this.#positions = new Map(found.map(({ partition, committed }) => [partition, committed.offset]));
@@ -346,45 +350,45 @@ class Client {
           if ((this.#positions.get(one) ?? -1) < (before[one] ?? -1))
             this.#world.problems.push(`${this.#group}/${one} went back from ${before[one]}`);
         this.partitions = partitions;
-        this.#beat();
-        this.#work();
+        this.#heartbeat();
+        this.#commitPeriodically();
       },
     );
   }
 
-  #beat(): void {
+  #heartbeat(): void {
     const joins = this.#joins;
     this.#later(3000, () => {
       if (joins !== this.#joins) return;
-      this.#ask<ErrorName>(
+      this.#request<ErrorName>(
         (to) => ({ type: 'heartbeat', group: this.#group, ...this.#self(), to }),
         (error) => {
           if (joins !== this.#joins) return;
-          if (error === 'NONE') this.#beat();
-          // it still has records to process
-          else this.#later(this.#world.upTo(this.#world.chance(0.1) ? 5000 : 100), () => this.#again(error));
+          if (error === 'NONE') this.#heartbeat();
+          // the client finishes processing its records before it rejoins
+          else this.#later(this.#world.randomBelow(this.#world.chance(0.1) ? 5000 : 100), () => this.#rejoin(error));
         },
       );
     });
   }
 
-  #work(): void {
+  #commitPeriodically(): void {
     const joins = this.#joins;
-    this.#later(2000 + this.#world.upTo(6000), () => {
+    this.#later(2000 + this.#world.randomBelow(6000), () => {
       if (joins !== this.#joins || this.partitions.length === 0) return;
       const offsets = this.partitions.map((partition) => {
-        const offset = (this.#positions.get(partition) ?? 0) + this.#world.upTo(100);
+        const offset = (this.#positions.get(partition) ?? 0) + this.#world.randomBelow(100);
         this.#positions.set(partition, offset);
         return { topicId: TOPIC, partition, offset, leaderEpoch: 0, metadata: '' };
       });
       const { acknowledged } = this.#world.group(this.#group);
-      this.#ask<readonly ErrorName[]>(
+      this.#request<readonly ErrorName[]>(
         (to) => ({ type: 'commit', group: this.#group, ...this.#self(), retentionMs: -1, offsets, to }),
         (errors) => {
           this.#world.commits++;
           for (const [i, { partition, offset }] of offsets.entries())
             if (errors[i] === 'NONE') acknowledged[partition] = Math.max(acknowledged[partition] ?? -1, offset);
-          this.#work();
+          this.#commitPeriodically();
         },
       );
     });
@@ -394,52 +398,56 @@ class Client {
     return { memberId: this.memberId, generation: this.#generation, instanceId: this.#instanceId };
   }
 
-  /** Handles these errors as real clients do. */
-  #again(error: ErrorName): void {
+  /** Rejoins after an error, as real clients do. */
+  #rejoin(error: ErrorName): void {
     this.#generation = -1;
     if (error === 'UNKNOWN_MEMBER_ID') this.memberId = '';
-    else if (!RETRIED.has(error)) this.#world.problems.push(`${this.#name} is told ${error}`);
+    else if (!RETRIABLE_ERRORS.has(error)) this.#world.problems.push(`${this.#name} got the unexpected error ${error}`);
     this.#join();
   }
 
   /** Records that a live member has responded. */
-  #said(): void {
+  #recordResponse(): void {
     const watched = this.#world.group(this.#group);
-    watched.cause = Math.max(watched.cause, this.#world.now);
+    watched.lastResponseAt = Math.max(watched.lastResponseAt, this.#world.now);
   }
 
   #later(ms: number, run: () => void): void {
-    const life = this.#life;
+    const life = this.#runNumber;
     this.#world.after(ms, () => {
-      if (life === this.#life) run();
+      if (life === this.#runNumber) run();
     });
   }
 
-  #ask<A>(command: (to: Reply<A>) => GroupCommand, then: (answer: A) => void): void {
-    const life = this.#life;
+  #request<A>(command: (to: Reply<A>) => GroupCommand, then: (answer: A) => void): void {
+    const life = this.#runNumber;
     const joins = this.#joins;
     // a commit that was retried after a join would overtake the positions fetched since; real clients finish or drop
     // their commits before they join
     const retry = (): void => {
-      if (joins === this.#joins) this.#ask(command, then);
+      if (joins === this.#joins) this.#request(command, then);
     };
     const ended = (run: () => void): void => {
-      if (life === this.#life) {
+      if (life === this.#runNumber) {
         this.#waiting = undefined;
         run();
         return;
       }
       // the client is gone, which the coordinator detects through the session timeout
-      this.#world.group(this.#group).givenUpAt = this.#world.now + SESSION_MS;
+      this.#world.group(this.#group).expiredBy = this.#world.now + SESSION_MS;
     };
     const to: Reply<A> = {
       answered: (answer) => ended(() => then(answer)),
       failed: () => ended(() => this.#later(100, retry)),
     };
     this.#waiting = to;
-    this.#world.give(command(to));
+    this.#world.submit(command(to));
   }
 }
 
-const RETRIED: ReadonlySet<ErrorName> = new Set(['MEMBER_ID_REQUIRED', 'REBALANCE_IN_PROGRESS', 'ILLEGAL_GENERATION']);
-const NOBODY: Reply<unknown> = { answered: () => {}, failed: () => {} };
+const RETRIABLE_ERRORS: ReadonlySet<ErrorName> = new Set([
+  'MEMBER_ID_REQUIRED',
+  'REBALANCE_IN_PROGRESS',
+  'ILLEGAL_GENERATION',
+]);
+const IGNORE_REPLY: Reply<unknown> = { answered: () => {}, failed: () => {} };

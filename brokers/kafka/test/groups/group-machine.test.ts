@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { GroupScript, speaks, subscription } from './group-script.ts';
+import { GroupScript, protocolsOf, subscription } from './group-script.ts';
 
 /** Creates a group of two members in generation 2, with `a` as leader. */
-function pair(): GroupScript {
+function twoMemberGroup(): GroupScript {
   const group = new GroupScript();
   group.join('a');
   group.sync('a', { a: '01' });
@@ -10,7 +10,7 @@ function pair(): GroupScript {
   group.join('a', { memberId: 'a' });
   group.sync('b');
   group.sync('a', { a: '0', b: '1' });
-  group.heard();
+  group.responses();
   return group;
 }
 
@@ -18,18 +18,18 @@ describe('a rebalance', () => {
   it('brings all members into one generation, and sends each its assignment once the leader has synced', () => {
     const group = new GroupScript();
     group.join('a');
-    expect(group.heard()).toEqual(['a: joined 1, range, leads a']);
+    expect(group.responses()).toEqual(['a: joined 1, range, leads a']);
     group.sync('a', { a: '01' });
-    expect(group.heard()).toEqual(['a: gets 01']);
+    expect(group.responses()).toEqual(['a: gets 01']);
     group.join('b');
     group.beat('a');
-    expect(group.heard()).toEqual(['a: REBALANCE_IN_PROGRESS']);
+    expect(group.responses()).toEqual(['a: REBALANCE_IN_PROGRESS']);
     group.join('a', { memberId: 'a' });
-    expect(group.heard()).toEqual(['a: joined 2, range, leads a b', 'b: joined 2, range']);
+    expect(group.responses()).toEqual(['a: joined 2, range, leads a b', 'b: joined 2, range']);
     group.sync('b');
-    expect(group.heard()).toEqual([]);
+    expect(group.responses()).toEqual([]);
     group.sync('a', { a: '0', b: '1' });
-    expect(group.heard()).toEqual(['a: gets 0', 'b: gets 1']);
+    expect(group.responses()).toEqual(['a: gets 0', 'b: gets 1']);
   });
 
   it('of an empty group waits for more members, and extends the wait while they keep joining', () => {
@@ -38,48 +38,48 @@ describe('a rebalance', () => {
     group.pass(400);
     group.join('b');
     group.pass(400);
-    expect(group.heard()).toEqual([]);
+    expect(group.responses()).toEqual([]);
     group.pass(200);
-    expect(group.heard()).toEqual(['a: joined 1, range, leads a b', 'b: joined 1, range']);
+    expect(group.responses()).toEqual(['a: joined 1, range, leads a b', 'b: joined 1, range']);
   });
 
   it('continues without members that do not join in time', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.join('c');
     for (let i = 0; i < 10; i++) {
       group.pass(3000);
       group.beat('a');
       group.beat('b');
     }
-    expect(group.heard().at(-3)).toEqual('c: joined 3, range, leads c');
+    expect(group.responses().at(-3)).toEqual('c: joined 3, range, leads c');
     group.beat('a');
-    expect(group.heard()).toEqual(['a: UNKNOWN_MEMBER_ID']);
+    expect(group.responses()).toEqual(['a: UNKNOWN_MEMBER_ID']);
   });
 
   it('does not wait for a member longer than its session lasts', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.join('a', { memberId: 'a' });
     group.pass(9999);
-    expect(group.heard()).toEqual([]);
+    expect(group.responses()).toEqual([]);
     group.pass(1);
-    expect(group.heard()).toEqual(['a: joined 3, range, leads a']);
+    expect(group.responses()).toEqual(['a: joined 3, range, leads a']);
   });
 
   it('restarts when the leader dies before sending the assignments', () => {
-    const group = pair();
-    group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
+    const group = twoMemberGroup();
+    group.join('b', { memberId: 'b', protocols: protocolsOf('range', 'sticky') });
     group.join('a', { memberId: 'a' });
     group.sync('b');
-    expect(group.heard()).toEqual(['a: joined 3, range, leads a b', 'b: joined 3, range']);
+    expect(group.responses()).toEqual(['a: joined 3, range, leads a b', 'b: joined 3, range']);
     group.pass(10_000);
-    expect(group.heard()).toEqual(['b: REBALANCE_IN_PROGRESS']);
+    expect(group.responses()).toEqual(['b: REBALANCE_IN_PROGRESS']);
     group.join('b', { memberId: 'b' });
-    expect(group.heard()).toEqual(['b: joined 4, range, leads b']);
+    expect(group.responses()).toEqual(['b: joined 4, range, leads b']);
   });
 
   it('removes a member that heartbeats but never syncs', () => {
-    const group = pair();
-    group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
+    const group = twoMemberGroup();
+    group.join('b', { memberId: 'b', protocols: protocolsOf('range', 'sticky') });
     group.join('a', { memberId: 'a' });
     group.sync('a', { a: '0', b: '1' });
     for (let i = 0; i < 10; i++) {
@@ -87,23 +87,23 @@ describe('a rebalance', () => {
       group.beat('a');
       group.beat('b');
     }
-    expect(group.heard().slice(-2)).toEqual(['a: REBALANCE_IN_PROGRESS', 'b: UNKNOWN_MEMBER_ID']);
+    expect(group.responses().slice(-2)).toEqual(['a: REBALANCE_IN_PROGRESS', 'b: UNKNOWN_MEMBER_ID']);
   });
 
   it('is triggered by any rejoin of the leader, but by a follower only if its protocols changed', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.join('b', { memberId: 'b' });
-    expect(group.heard()).toEqual(['b: joined 2, range']);
+    expect(group.responses()).toEqual(['b: joined 2, range']);
     group.sync('b');
-    expect(group.heard()).toEqual(['b: gets 1']);
+    expect(group.responses()).toEqual(['b: gets 1']);
     group.join('a', { memberId: 'a' });
     group.beat('b');
-    expect(group.heard()).toEqual(['b: REBALANCE_IN_PROGRESS']);
+    expect(group.responses()).toEqual(['b: REBALANCE_IN_PROGRESS']);
   });
 
   it('fails if the assignments are too large to store at once', () => {
     // each character of the id takes three bytes, so bytes must be counted rather than characters
-    for (const [bytes, told] of [
+    for (const [bytes, expected] of [
       [940_000, 'gets'],
       [960_000, 'UNKNOWN_SERVER_ERROR'],
     ] as const) {
@@ -111,15 +111,15 @@ describe('a rebalance', () => {
       const id = '€'.repeat(10_000);
       group.join(id);
       group.sync(id, { [id]: 'x'.repeat((bytes * 3) / 4) });
-      expect(group.heard().at(-1)).toContain(`${id}: ${told}`);
+      expect(group.responses().at(-1)).toContain(`${id}: ${expected}`);
     }
   });
 
   it('completes when the member it waits for leaves', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.join('a', { memberId: 'a' });
     group.leave('b');
-    expect(group.heard()).toEqual(['b leaves: NONE', 'a: joined 3, range, leads a']);
+    expect(group.responses()).toEqual(['b leaves: NONE', 'a: joined 3, range, leads a']);
   });
 });
 
@@ -130,32 +130,32 @@ describe('a client that disconnects', () => {
     group.join('b');
     group.run({ type: 'hangUp', group: 'g', to });
     group.pass(1000);
-    expect(group.heard()).toEqual(['b: joined 1, range, leads b']);
+    expect(group.responses()).toEqual(['b: joined 1, range, leads b']);
   });
 
   it('while waiting for the others starts its session timeout at that point', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     const to = group.join('a', { memberId: 'a' });
     group.run({ type: 'hangUp', group: 'g', to });
     group.pass(5000);
     group.join('b', { memberId: 'b' });
     group.pass(4999);
-    expect(group.heard()).toEqual([]);
+    expect(group.responses()).toEqual([]);
     group.pass(1);
-    expect(group.heard()).toEqual(['b: joined 3, range, leads b']);
+    expect(group.responses()).toEqual(['b: joined 3, range, leads b']);
   });
 });
 
 describe('protocols', () => {
   it('are chosen by vote among those that all members support', () => {
     const group = new GroupScript({ groupInitialRebalanceDelayMs: 500 });
-    group.join('a', { protocols: speaks('range', 'sticky', 'rr') });
-    group.join('b', { protocols: speaks('sticky', 'rr') });
-    group.join('c', { protocols: speaks('rr', 'sticky') });
-    group.join('d', { protocols: speaks('range') });
-    expect(group.heard()).toEqual(['d: INCONSISTENT_GROUP_PROTOCOL']);
+    group.join('a', { protocols: protocolsOf('range', 'sticky', 'rr') });
+    group.join('b', { protocols: protocolsOf('sticky', 'rr') });
+    group.join('c', { protocols: protocolsOf('rr', 'sticky') });
+    group.join('d', { protocols: protocolsOf('range') });
+    expect(group.responses()).toEqual(['d: INCONSISTENT_GROUP_PROTOCOL']);
     group.pass(1000);
-    expect(group.heard()[0]).toEqual('a: joined 1, sticky, leads a b c');
+    expect(group.responses()[0]).toEqual('a: joined 1, sticky, leads a b c');
   });
 
   it('of another type are refused while there are members, and accepted afterwards', () => {
@@ -164,7 +164,7 @@ describe('protocols', () => {
     group.join('w', { protocolType: 'connect' });
     group.leave('a');
     group.join('w', { protocolType: 'connect' });
-    expect(group.heard()).toEqual([
+    expect(group.responses()).toEqual([
       'a: joined 1, range, leads a',
       'w: INCONSISTENT_GROUP_PROTOCOL',
       'a leaves: NONE',
@@ -176,12 +176,12 @@ describe('protocols', () => {
 describe('member ids', () => {
   it('are issued before the join to clients that support it, and are valid until the session timeout', () => {
     const group = new GroupScript();
-    group.join('a', { takesIdFirst: true });
-    group.join('a', { takesIdFirst: true, memberId: 'a' });
-    group.join('b', { takesIdFirst: true });
+    group.join('a', { requiresKnownMemberId: true });
+    group.join('a', { requiresKnownMemberId: true, memberId: 'a' });
+    group.join('b', { requiresKnownMemberId: true });
     group.pass(10_000);
-    group.join('b', { takesIdFirst: true, memberId: 'b' });
-    expect(group.heard()).toEqual([
+    group.join('b', { requiresKnownMemberId: true, memberId: 'b' });
+    expect(group.responses()).toEqual([
       ...['a: MEMBER_ID_REQUIRED', 'a: joined 1, range, leads a', 'b: MEMBER_ID_REQUIRED'],
       'b: UNKNOWN_MEMBER_ID',
     ]);
@@ -192,72 +192,76 @@ describe('member ids', () => {
     group.join('a');
     group.join('b');
     group.join('c');
-    expect(group.heard()).toEqual(['a: joined 1, range, leads a']);
+    expect(group.responses()).toEqual(['a: joined 1, range, leads a']);
     group.join('a', { memberId: 'a' });
-    expect(group.heard()).toEqual(['a: GROUP_MAX_SIZE_REACHED', 'b: joined 2, range, leads b c', 'c: joined 2, range']);
+    expect(group.responses()).toEqual([
+      'a: GROUP_MAX_SIZE_REACHED',
+      'b: joined 2, range, leads b c',
+      'c: joined 2, range',
+    ]);
     group.join('d');
-    expect(group.heard()).toEqual(['d: GROUP_MAX_SIZE_REACHED']);
+    expect(group.responses()).toEqual(['d: GROUP_MAX_SIZE_REACHED']);
   });
 });
 
 describe('a static member', () => {
-  function statics(): GroupScript {
+  function staticMemberGroup(): GroupScript {
     const group = new GroupScript({ groupInitialRebalanceDelayMs: 500 });
     group.join('a', { instanceId: 'A' });
     group.join('b', { instanceId: 'B' });
     group.pass(1000);
     group.sync('b');
     group.sync('a', { a: '0', b: '1' });
-    group.heard();
+    group.responses();
     return group;
   }
 
   it('regains its assignment without a rebalance, and fences its previous member id', () => {
-    const group = statics();
+    const group = staticMemberGroup();
     group.join('b2', { instanceId: 'B' });
     group.sync('b2', {}, { instanceId: 'B' });
     group.beat('b', { instanceId: 'B' });
     group.beat('b');
     group.beat('a');
-    expect(group.heard()).toEqual([
+    expect(group.responses()).toEqual([
       ...['b2: joined 1, range', 'b2: gets 1', 'b: FENCED_INSTANCE_ID', 'b: UNKNOWN_MEMBER_ID', 'a: fine'],
     ]);
   });
 
   it('that was leader is told so only if it can skip the assignment', () => {
-    const group = statics();
+    const group = staticMemberGroup();
     group.join('a2', { instanceId: 'A' });
     group.join('a3', { instanceId: 'A', canSkipAssignment: true });
-    expect(group.heard()).toEqual(['a2: joined 1, range', 'a3: joined 1, range, leads b a3, nothing to assign']);
+    expect(group.responses()).toEqual(['a2: joined 1, range', 'a3: joined 1, range, leads b a3, nothing to assign']);
   });
 
   it('that changes its subscription triggers a rebalance', () => {
-    const group = statics();
+    const group = staticMemberGroup();
     group.join('b2', { instanceId: 'B', protocols: [{ name: 'range', metadata: subscription('t', 'u') }] });
     group.beat('a');
-    expect(group.heard()).toEqual(['a: REBALANCE_IN_PROGRESS']);
+    expect(group.responses()).toEqual(['a: REBALANCE_IN_PROGRESS']);
   });
 
   it('keeps its place in a rebalance it misses, until its session time-out', () => {
-    const group = statics();
+    const group = staticMemberGroup();
     group.join('a', { memberId: 'a', instanceId: 'A' });
     group.pass(9000);
     group.beat('b');
     group.pass(10_000);
-    expect(group.heard()).toEqual(['b: REBALANCE_IN_PROGRESS', 'a: joined 2, range, leads a']);
+    expect(group.responses()).toEqual(['b: REBALANCE_IN_PROGRESS', 'a: joined 2, range, leads a']);
   });
 });
 
 describe('committed offsets', () => {
   it('are accepted from members of the generation, or from anyone while the group is empty', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.commit(1, { by: 'b' });
     group.commit(2);
     group.commit(3, { by: 'x' });
-    group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
+    group.join('b', { memberId: 'b', protocols: protocolsOf('range', 'sticky') });
     group.commit(4, { by: 'b' });
     group.join('a', { memberId: 'a' });
-    expect(group.heard()).toEqual([
+    expect(group.responses()).toEqual([
       ...['commit 1: NONE', 'commit 2: UNKNOWN_MEMBER_ID', 'commit 3: UNKNOWN_MEMBER_ID', 'commit 4: NONE'],
       ...['a: joined 3, range, leads a b', 'b: joined 3, range'],
     ]);
@@ -265,7 +269,7 @@ describe('committed offsets', () => {
     group.leave('a');
     group.leave('b');
     group.commit(6);
-    expect(group.heard()).toEqual([
+    expect(group.responses()).toEqual([
       ...['commit 5: REBALANCE_IN_PROGRESS', 'a leaves: NONE', 'b leaves: NONE', 'commit 6: NONE'],
     ]);
     expect(group.committed()).toEqual(['t/0 6']);
@@ -275,7 +279,7 @@ describe('committed offsets', () => {
     const group = new GroupScript({ offsetMetadataMaxBytes: 5 });
     group.commit(1, { metadata: 'é"\u0000x' });
     group.commit(2, { metadata: 'longer' });
-    expect(group.heard()).toEqual(['commit 1: NONE', 'commit 2: OFFSET_METADATA_TOO_LARGE']);
+    expect(group.responses()).toEqual(['commit 1: NONE', 'commit 2: OFFSET_METADATA_TOO_LARGE']);
     group.changeOwner();
     expect(group.committed()).toEqual(['t/0 1 é"\u0000x']);
   });
@@ -341,28 +345,28 @@ describe('committed offsets', () => {
 
 describe('a new owner', () => {
   it('restores members and their assignments, and gives them a full session timeout', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     group.pass(9000);
     group.changeOwner();
     group.pass(9000);
     group.beat('a');
     group.sync('b');
-    expect(group.heard()).toEqual(['a: fine', 'b: gets 1']);
+    expect(group.responses()).toEqual(['a: fine', 'b: gets 1']);
     group.pass(9999);
     group.beat('a');
     group.pass(1);
     group.beat('a');
-    expect(group.heard()).toEqual(['a: fine', 'a: REBALANCE_IN_PROGRESS']);
+    expect(group.responses()).toEqual(['a: fine', 'a: REBALANCE_IN_PROGRESS']);
   });
 
   it('does not restore a rebalance in progress, so its members rejoin', () => {
-    const group = pair();
-    group.join('b', { memberId: 'b', protocols: speaks('range', 'sticky') });
+    const group = twoMemberGroup();
+    group.join('b', { memberId: 'b', protocols: protocolsOf('range', 'sticky') });
     group.join('a', { memberId: 'a' });
-    group.heard();
+    group.responses();
     group.changeOwner();
     group.sync('a', { a: '0', b: '1' });
-    expect(group.heard()).toEqual(['a: ILLEGAL_GENERATION']);
+    expect(group.responses()).toEqual(['a: ILLEGAL_GENERATION']);
   });
 
   it('restores a static member under its newest id, even if that was issued during a rebalance', () => {
@@ -371,14 +375,14 @@ describe('a new owner', () => {
     group.sync('a', { a: '01' });
     group.join('b');
     group.pass(10_000);
-    group.heard();
+    group.responses();
     // its process was down for longer than its session, and b has no assignment yet
     group.join('a2', { instanceId: 'A' });
     group.join('b', { memberId: 'b' });
     group.changeOwner();
     group.beat('a2', { instanceId: 'A' });
     group.join('a2', { memberId: 'a2', instanceId: 'A' });
-    expect(group.heard()).toEqual([
+    expect(group.responses()).toEqual([
       ...[
         'b: joined 3, range, leads b a2',
         'a2: joined 3, range',
@@ -389,7 +393,7 @@ describe('a new owner', () => {
   });
 
   it('returns all waiting requests to the host, which notifies them', () => {
-    const group = pair();
+    const group = twoMemberGroup();
     const joining = group.join('a', { memberId: 'a' });
     expect(group.machine.owed(group.state).map(({ to }) => to)).toEqual([joining]);
   });

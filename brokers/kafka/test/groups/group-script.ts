@@ -15,7 +15,7 @@ export class GroupScript {
   readonly machine;
   state: Groups;
   readonly #generations = new Map<string, number>();
-  #heard: string[] = [];
+  #responses: string[] = [];
 
   constructor(settings: Partial<KafkaSettings> = {}) {
     this.machine = groupMachine({ ...DEFAULT_SETTINGS, groupInitialRebalanceDelayMs: 0, ...settings });
@@ -23,9 +23,9 @@ export class GroupScript {
   }
 
   /** Returns the responses since the last call. */
-  heard(): string[] {
-    const lines = this.#heard;
-    this.#heard = [];
+  responses(): string[] {
+    const lines = this.#responses;
+    this.#responses = [];
     return lines;
   }
 
@@ -52,8 +52,8 @@ export class GroupScript {
       sessionTimeoutMs: 10_000,
       rebalanceTimeoutMs: 30_000,
       protocolType: 'consumer',
-      protocols: speaks('range'),
-      takesIdFirst: false,
+      protocols: protocolsOf('range'),
+      requiresKnownMemberId: false,
       canSkipAssignment: false,
       to,
       ...options,
@@ -67,13 +67,13 @@ export class GroupScript {
     const to = this.#reply<SyncAnswer>(({ error, assignment }) =>
       error === 'NONE' ? `${name}: gets ${Buffer.from(assignment)}` : `${name}: ${error}`,
     );
-    const said = { instanceId: null, protocolType: null, protocol: null };
+    const defaults = { instanceId: null, protocolType: null, protocol: null };
     this.run({
       type: 'sync',
       group: 'g',
       memberId: name,
-      generation: this.#of(name),
-      ...said,
+      generation: this.#generationOf(name),
+      ...defaults,
       assignments,
       to,
       ...options,
@@ -86,7 +86,7 @@ export class GroupScript {
       type: 'heartbeat',
       group: 'g',
       memberId: name,
-      generation: this.#of(name),
+      generation: this.#generationOf(name),
       instanceId: null,
       to,
       ...options,
@@ -102,7 +102,7 @@ export class GroupScript {
   commit(offset: number, { by = '', group = 'g', topic = 't', metadata = '', retentionMs = -1 } = {}): void {
     const to = this.#reply<readonly ErrorName[]>((errors) => `commit ${offset}: ${errors.join()}`);
     const offsets = [{ topicId: topic, partition: 0, offset, leaderEpoch: 3, metadata }];
-    const generation = by === '' ? -1 : this.#of(by);
+    const generation = by === '' ? -1 : this.#generationOf(by);
     this.run({ type: 'commit', group, memberId: by, generation, instanceId: null, retentionMs, offsets, to });
   }
 
@@ -126,7 +126,7 @@ export class GroupScript {
   }
 
   run(command: GroupCommand): void {
-    this.#take(this.machine.handle(this.state, command, this.now));
+    this.#applyStep(this.machine.handle(this.state, command, this.now));
   }
 
   /** Advances time, running everything that becomes due. */
@@ -134,7 +134,7 @@ export class GroupScript {
     const until = this.now + ms;
     while (this.machine.due(this.state) <= until) {
       this.now = Math.max(this.now, this.machine.due(this.state));
-      this.#take(this.machine.tick(this.state, this.now));
+      this.#applyStep(this.machine.tick(this.state, this.now));
     }
     this.now = until;
   }
@@ -151,7 +151,7 @@ export class GroupScript {
     return state;
   }
 
-  #take({ records, out }: Step<Out>): void {
+  #applyStep({ records, out }: Step<Out>): void {
     for (const record of records) {
       this.machine.apply(this.state, record);
       this.log.delete(record.key);
@@ -163,19 +163,19 @@ export class GroupScript {
   #reply<A>(line: (answer: A) => string): Reply<A> {
     return {
       answered: (answer) => {
-        this.#heard.push(line(answer));
+        this.#responses.push(line(answer));
       },
       failed: () => {},
     };
   }
 
-  #of(name: string): number {
+  #generationOf(name: string): number {
     return this.#generations.get(name) ?? -1;
   }
 }
 
 /** Protocols in the order of preference, each with a subscription to topic `t`. */
-export function speaks(...names: string[]): JoinCommand['protocols'] {
+export function protocolsOf(...names: string[]): JoinCommand['protocols'] {
   return names.map((name) => ({ name, metadata: subscription('t') }));
 }
 

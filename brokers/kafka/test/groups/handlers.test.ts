@@ -17,7 +17,7 @@ const KEYS = {
   OffsetDelete: 47,
 } as const;
 
-const joining = (groupId: string, more: Message = {}): Message => ({
+const joinRequest = (groupId: string, more: Message = {}): Message => ({
   groupId,
   sessionTimeoutMs: 10_000,
   rebalanceTimeoutMs: 10_000,
@@ -27,7 +27,7 @@ const joining = (groupId: string, more: Message = {}): Message => ({
   ...more,
 });
 
-const committing = (groupId: string, topics: Record<string, number[]>, more: Message = {}): Message => ({
+const commitRequest = (groupId: string, topics: Record<string, number[]>, more: Message = {}): Message => ({
   groupId,
   topics: Object.entries(topics).map(([name, partitions]) => ({
     name,
@@ -51,37 +51,37 @@ async function clientWith(
 describe('request variants of old and new clients', () => {
   it('a group works in the lowest version of each request', async () => {
     const client = await clientWith({ t: 1 });
-    const ask = (name: keyof typeof KEYS, message: Message): Promise<Message> => client.call(KEYS[name], 0, message);
-    expect(await ask('FindCoordinator', { key: 'g' })).toMatchObject({ errorCode: 0, nodeId: 1, host: 'broker.test' });
-    const joined = await ask('JoinGroup', joining('g'));
+    const call = (name: keyof typeof KEYS, message: Message): Promise<Message> => client.call(KEYS[name], 0, message);
+    expect(await call('FindCoordinator', { key: 'g' })).toMatchObject({ errorCode: 0, nodeId: 1, host: 'broker.test' });
+    const joined = await call('JoinGroup', joinRequest('g'));
     expect(joined).toMatchObject({ errorCode: 0, generationId: 1, protocolName: 'range', leader: joined.memberId });
     const member = { groupId: 'g', generationId: 1, memberId: joined.memberId };
     const assignments = [{ memberId: joined.memberId, assignment: Buffer.from('all') }];
-    const synced = await ask('SyncGroup', { ...member, assignments });
+    const synced = await call('SyncGroup', { ...member, assignments });
     expect([synced.errorCode, String(synced.assignment)]).toEqual([0, 'all']);
-    expect(await ask('Heartbeat', member)).toMatchObject({ errorCode: 0 });
-    expect(await ask('ListGroups', {})).toMatchObject({ groups: [{ groupId: 'g', protocolType: 'consumer' }] });
-    expect(await ask('DescribeGroups', { groups: ['g'] })).toMatchObject({
+    expect(await call('Heartbeat', member)).toMatchObject({ errorCode: 0 });
+    expect(await call('ListGroups', {})).toMatchObject({ groups: [{ groupId: 'g', protocolType: 'consumer' }] });
+    expect(await call('DescribeGroups', { groups: ['g'] })).toMatchObject({
       groups: [{ errorCode: 0, groupState: 'Stable', protocolData: 'range', members: [{ memberId: joined.memberId }] }],
     });
     // these versions cannot identify the committing member
-    expect(await ask('OffsetCommit', committing('g', { t: [0] }))).toMatchObject({
+    expect(await call('OffsetCommit', commitRequest('g', { t: [0] }))).toMatchObject({
       topics: [{ partitions: [{ errorCode: ERRORS.UNKNOWN_MEMBER_ID }] }],
     });
-    expect(await ask('LeaveGroup', member)).toMatchObject({ errorCode: 0 });
-    expect(await ask('OffsetCommit', committing('g', { t: [0] }))).toMatchObject({
+    expect(await call('LeaveGroup', member)).toMatchObject({ errorCode: 0 });
+    expect(await call('OffsetCommit', commitRequest('g', { t: [0] }))).toMatchObject({
       topics: [{ partitions: [{ errorCode: 0 }] }],
     });
-    const asked = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] };
-    expect(await ask('OffsetFetch', asked)).toMatchObject({
+    const fetchRequest = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] };
+    expect(await call('OffsetFetch', fetchRequest)).toMatchObject({
       topics: [{ partitions: [{ committedOffset: 7, metadata: 'm', errorCode: 0 }] }],
     });
-    expect(await ask('DeleteGroups', { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: 0 }] });
+    expect(await call('DeleteGroups', { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: 0 }] });
   });
 
   it('one request can cover several coordinators, the offsets of several groups, or several leaving members', async () => {
     const client = await clientWith({ t: 2 });
-    await client.call(KEYS.OffsetCommit, 8, committing('g', { t: [0, 1] }));
+    await client.call(KEYS.OffsetCommit, 8, commitRequest('g', { t: [0, 1] }));
     const found = await client.call(KEYS.FindCoordinator, 4, { keyType: 0, coordinatorKeys: ['g', 'h'] });
     expect(found.coordinators).toMatchObject(['g', 'h'].map((key) => ({ key, nodeId: 1, errorCode: 0 })));
     const groups = [
@@ -108,8 +108,8 @@ describe('request variants of old and new clients', () => {
 
   it('groups are listed by state and by type', async () => {
     const client = await clientWith({ t: 1 });
-    await client.call(KEYS.OffsetCommit, 8, committing('simple', { t: [0] }));
-    await client.call(KEYS.JoinGroup, 0, joining('busy'));
+    await client.call(KEYS.OffsetCommit, 8, commitRequest('simple', { t: [0] }));
+    await client.call(KEYS.JoinGroup, 0, joinRequest('busy'));
     const list = async (filter: Message) => {
       const { groups } = await client.call(KEYS.ListGroups, 5, { statesFilter: [], typesFilter: [], ...filter });
       return (groups as Message[])
@@ -128,7 +128,7 @@ describe('offsets', () => {
   it('belong to a topic id, so a recreated topic has none', async () => {
     const client = await clientWith({ t: 1 });
     const fetch = () => client.call(KEYS.OffsetFetch, 7, { groupId: 'g', topics: null });
-    await client.call(KEYS.OffsetCommit, 7, committing('g', { t: [0] }));
+    await client.call(KEYS.OffsetCommit, 7, commitRequest('g', { t: [0] }));
     expect(await fetch()).toMatchObject({ topics: [{ name: 't' }] });
     await client.storage.deleteTopic('t');
     await client.storage.createTopic('t');
@@ -142,7 +142,7 @@ describe('offsets', () => {
       new Set(
         (topics as { partitions: Message[] }[]).flatMap(({ partitions }) => partitions.map((one) => one.errorCode)),
       );
-    expect(errors(await client.call(KEYS.OffsetCommit, 8, committing('g', { t: all })))).toEqual(new Set([0]));
+    expect(errors(await client.call(KEYS.OffsetCommit, 8, commitRequest('g', { t: all })))).toEqual(new Set([0]));
     const fetched = await client.call(KEYS.OffsetFetch, 7, { groupId: 'g', topics: null });
     expect((fetched.topics as { partitions: Message[] }[])[0]?.partitions).toHaveLength(6000);
     const topics = [{ name: 't', partitions: all.slice(0, 3000).map((partitionIndex) => ({ partitionIndex })) }];
@@ -159,21 +159,21 @@ describe('an unauthorized client', () => {
 
   it('gets an authorization error from every group request', async () => {
     const client = await clientWith({ t: 1 }, { authorize: (_, __, { type }) => type !== 'group' });
-    const ask = (name: keyof typeof KEYS, version: number, message: Message) =>
+    const call = (name: keyof typeof KEYS, version: number, message: Message) =>
       client.call(KEYS[name], version, message);
     const member = { groupId: 'g', generationId: 1, memberId: 'm', assignments: [], members: [] };
-    expect(await ask('FindCoordinator', 1, { key: 'g' })).toMatchObject({ errorCode: noGroup });
-    expect(await ask('JoinGroup', 5, joining('g'))).toMatchObject({ errorCode: noGroup });
+    expect(await call('FindCoordinator', 1, { key: 'g' })).toMatchObject({ errorCode: noGroup });
+    expect(await call('JoinGroup', 5, joinRequest('g'))).toMatchObject({ errorCode: noGroup });
     for (const name of ['SyncGroup', 'Heartbeat', 'LeaveGroup'] as const)
-      expect(await ask(name, 3, member)).toMatchObject({ errorCode: noGroup });
+      expect(await call(name, 3, member)).toMatchObject({ errorCode: noGroup });
     const partitions = [{ errorCode: noGroup }];
-    expect(await ask('OffsetCommit', 2, committing('g', { t: [0] }))).toMatchObject({ topics: [{ partitions }] });
-    const asked = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] };
-    expect(await ask('OffsetFetch', 1, asked)).toMatchObject({ topics: [{ partitions }] });
-    expect(await ask('OffsetFetch', 2, asked)).toMatchObject({ topics: [], errorCode: noGroup });
-    expect(await ask('OffsetDelete', 0, { groupId: 'g', topics: [] })).toMatchObject({ errorCode: noGroup });
-    expect(await ask('DescribeGroups', 0, { groups: ['g'] })).toMatchObject({ groups: [{ errorCode: noGroup }] });
-    expect(await ask('DeleteGroups', 0, { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: noGroup }] });
+    expect(await call('OffsetCommit', 2, commitRequest('g', { t: [0] }))).toMatchObject({ topics: [{ partitions }] });
+    const fetchRequest = { groupId: 'g', topics: [{ name: 't', partitionIndexes: [0] }] };
+    expect(await call('OffsetFetch', 1, fetchRequest)).toMatchObject({ topics: [{ partitions }] });
+    expect(await call('OffsetFetch', 2, fetchRequest)).toMatchObject({ topics: [], errorCode: noGroup });
+    expect(await call('OffsetDelete', 0, { groupId: 'g', topics: [] })).toMatchObject({ errorCode: noGroup });
+    expect(await call('DescribeGroups', 0, { groups: ['g'] })).toMatchObject({ groups: [{ errorCode: noGroup }] });
+    expect(await call('DeleteGroups', 0, { groupsNames: ['g'] })).toMatchObject({ results: [{ errorCode: noGroup }] });
   });
 
   it('gets an error for each denied topic, and lists only groups that it may access', async () => {
@@ -185,7 +185,7 @@ describe('an unauthorized client', () => {
     const partitions = [{ errorCode: noTopic }];
     const open = [{ errorCode: 0 }];
     const both = { secret: [0], t: [0] };
-    expect(await client.call(KEYS.OffsetCommit, 2, committing('g', both))).toMatchObject({
+    expect(await client.call(KEYS.OffsetCommit, 2, commitRequest('g', both))).toMatchObject({
       topics: [{ partitions }, { partitions: open }],
     });
     const topics = Object.keys(both).map((name) => ({ name, partitionIndexes: [0] }));
@@ -200,7 +200,7 @@ describe('an unauthorized client', () => {
 describe('a connection', () => {
   it('that closes while its JoinGroup waits removes its member', async () => {
     const client = await clientWith({}, { settings: { groupInitialRebalanceDelayMs: 500 } });
-    client.send(KEYS.JoinGroup, 0, joining('g'));
+    client.send(KEYS.JoinGroup, 0, joinRequest('g'));
     await settled();
     client.connection.close('client');
     await settled();
@@ -210,7 +210,7 @@ describe('a connection', () => {
 
   it('that is drained answers a waiting JoinGroup with NOT_COORDINATOR', async () => {
     const client = await clientWith({}, { settings: { groupInitialRebalanceDelayMs: 500 } });
-    client.send(KEYS.JoinGroup, 0, joining('g'));
+    client.send(KEYS.JoinGroup, 0, joinRequest('g'));
     await settled();
     client.connection.drain();
     expect(await client.answer(KEYS.JoinGroup, 0)).toMatchObject({ errorCode: ERRORS.NOT_COORDINATOR });

@@ -14,7 +14,7 @@ import type { ConnectionServices } from '../../src/connection.ts';
 import { CoreClient, framed, settled } from '../support/core-client.ts';
 import { useGroups, useTopics } from './correct-client.ts';
 import { damage } from './damage.ts';
-import { Line } from './line.ts';
+import { FuzzConnection } from './fuzz-connection.ts';
 import { anyRequest, TOPICS } from './requests.ts';
 
 export interface MutateReport {
@@ -27,23 +27,23 @@ export interface MutateReport {
   readonly heap: readonly number[];
 }
 
-const AT_A_TIME = 32;
-const ROUND = 20_000;
-const LOOK_MS = 10;
-/** Measured in CPU time. */
+const CONCURRENCY = 32;
+const FRAMES_PER_ROUND = 20_000;
+const POLL_INTERVAL_MS = 10;
+/** The longest allowed event loop turn, in microseconds of CPU time. */
 const MAX_TURN_US = 2_000_000;
 const MAX_FAULTS = 20;
 /** Short timeouts, so that silent members and their pending requests expire quickly. */
 const SETTINGS = { groupInitialRebalanceDelayMs: 0, groupMinSessionTimeoutMs: 1, groupMaxSessionTimeoutMs: 100 };
 /** After this many rounds, temporarily retained data has reached a steady state. */
 const WARM_ROUNDS = 10;
-const GROWTH_MIB = 20;
+const MAX_GROWTH_MIB = 20;
 
 export async function mutate(options: { readonly frames: number; readonly seed: number }): Promise<MutateReport> {
   const run = new Run(options.seed);
   await run.open();
-  for (let done = 0; done < options.frames && run.faults.length < MAX_FAULTS; done += ROUND)
-    await run.round(done, Math.min(done + ROUND, options.frames));
+  for (let done = 0; done < options.frames && run.faults.length < MAX_FAULTS; done += FRAMES_PER_ROUND)
+    await run.round(done, Math.min(done + FRAMES_PER_ROUND, options.frames));
   await run.close();
   return run;
 }
@@ -54,7 +54,7 @@ class Run implements MutateReport {
   readonly faults: string[] = [];
   readonly heap: number[] = [];
   readonly #seed: number;
-  readonly #lines = new Set<Line>();
+  readonly #connections = new Set<FuzzConnection>();
   #storage!: Storage;
   #client!: CoreClient<Storage>;
   #close!: () => Promise<void>;
@@ -64,7 +64,7 @@ class Run implements MutateReport {
   }
 
   async open(): Promise<void> {
-    const logger = this.#faultsOf(() => 'in the background');
+    const logger = this.#faultLogger(() => 'in the background');
     const { storage, close } = await openNode({ logger, defaults: { retention: { ms: -1, bytes: 1024 * 1024 } } });
     this.#storage = storage;
     this.#client = new CoreClient({ settings: SETTINGS, logger }, { storage, clock: systemClock });
@@ -83,46 +83,46 @@ class Run implements MutateReport {
     for (const name of TOPICS) ids.push((await this.#storage.createTopic(name, { overrides: { shards: 3 } })).id);
     let next = start;
     let before = process.cpuUsage();
-    const looking = setInterval(() => {
+    const pollTimer = setInterval(() => {
       const { user } = process.cpuUsage(before);
       before = process.cpuUsage();
-      if (user > MAX_TURN_US) this.#fault(`the event loop stood still for ${user} µs`, `before frame ${next}`);
-      for (const line of this.#lines)
-        if (line.isOpen) line.look();
-        else this.#lines.delete(line);
-    }, LOOK_MS);
+      if (user > MAX_TURN_US) this.#fault(`the event loop was blocked for ${user} µs`, `before frame ${next}`);
+      for (const connection of this.#connections)
+        if (connection.isOpen) connection.poll();
+        else this.#connections.delete(connection);
+    }, POLL_INTERVAL_MS);
     const work = async (): Promise<void> => {
-      let line: Line | undefined;
+      let connection: FuzzConnection | undefined;
       while (next < end) {
         const random = new SeededRandom(this.#seed * 0x1000_0000 + next++);
         const { apiKey, version, message } = anyRequest(random, random.next() < 0.5 ? 0 : random.next() / 4, ids);
         const good = this.#client.frame(apiKey, version, message);
-        const wrongs = Math.floor(random.next() * 3);
+        const mutations = Math.floor(random.next() * 3);
         // occasionally the size prefix is mutated too
-        const isWhole = random.next() > 0.02;
-        let frame = isWhole ? good.subarray(4) : good;
-        for (let i = 0; i < wrongs; i++) frame = damage(frame, random);
-        if (!line?.isOpen) line = this.#connect();
-        if (await line.send(isWhole ? framed(frame) : frame, isWhole)) this.survived++;
+        const hasValidSize = random.next() > 0.02;
+        let frame = hasValidSize ? good.subarray(4) : good;
+        for (let i = 0; i < mutations; i++) frame = damage(frame, random);
+        if (!connection?.isOpen) connection = this.#connect();
+        if (await connection.send(hasValidSize ? framed(frame) : frame, hasValidSize)) this.survived++;
         this.frames++;
         // as with a socket, the next frame arrives in a later event loop iteration
         await settled();
       }
-      line?.hangUp();
+      connection?.hangUp();
     };
-    await Promise.all(Array.from({ length: AT_A_TIME }, work));
-    clearInterval(looking);
-    this.#lines.clear();
+    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    clearInterval(pollTimer);
+    this.#connections.clear();
     await this.#check(`after frame ${end - 1}`);
   }
 
-  #connect(): Line {
-    const line = new Line(
+  #connect(): FuzzConnection {
+    const connection = new FuzzConnection(
       this.#client.services as ConnectionServices,
-      this.#faultsOf(() => line.told),
+      this.#faultLogger(() => connection.frameDescription),
     );
-    this.#lines.add(line);
-    return line;
+    this.#connections.add(connection);
+    return connection;
   }
 
   async #check(when: string): Promise<void> {
@@ -131,8 +131,8 @@ class Run implements MutateReport {
     await sleep(3 * SETTINGS.groupMaxSessionTimeoutMs);
     const { memory, output } = client.services;
     try {
-      assert.equal(memory.used, 0, 'memory of requests is given back');
-      assert.equal(output.held, 0, 'memory of answers is given back');
+      assert.equal(memory.used, 0, 'request memory is released');
+      assert.equal(output.held, 0, 'response memory is released');
       await useTopics(client);
       await useGroups(client);
     } catch (error) {
@@ -143,13 +143,19 @@ class Run implements MutateReport {
     this.heap.push(heapMiB());
     const before = Math.max(...this.heap.slice(0, WARM_ROUNDS));
     const now = this.heap.at(-1) ?? 0;
-    if (now > before + GROWTH_MIB) this.#fault(`the heap has grown from ${before} to ${now} MiB`, when);
+    if (now > before + MAX_GROWTH_MIB) this.#fault(`the heap has grown from ${before} to ${now} MiB`, when);
   }
 
   /** Returns a logger that records every logged error as a broker fault. */
-  #faultsOf(told: () => string): Logger {
-    const fault = (fields: object): void => this.#fault('err' in fields ? fields.err : fields, told());
-    return { debug: () => {}, info: () => {}, warn: () => {}, error: fault, child: () => this.#faultsOf(told) };
+  #faultLogger(describeContext: () => string): Logger {
+    const fault = (fields: object): void => this.#fault('err' in fields ? fields.err : fields, describeContext());
+    return {
+      debug: () => {},
+      info: () => {},
+      warn: () => {},
+      error: fault,
+      child: () => this.#faultLogger(describeContext),
+    };
   }
 
   #fault(what: unknown, when: string): void {

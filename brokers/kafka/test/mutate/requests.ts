@@ -34,7 +34,7 @@ const BATCHES = [
  * Typical values by field name, optionally qualified by the name of its list or API. Other fields get a small number or
  * a placeholder string.
  */
-const USUAL: Readonly<Record<string, readonly unknown[]>> = {
+const TYPICAL_VALUES: Readonly<Record<string, readonly unknown[]>> = {
   name: TOPICS,
   topic: TOPICS,
   topicNames: TOPICS,
@@ -102,10 +102,10 @@ const EXTREMES = { int8: 2 ** 7, int16: 2 ** 15, int32: 2 ** 31, int64: Number.M
 const ENTRIES = [...apis.values()];
 
 /**
- * Generates a random request for any advertised API, as a client would send it. `wildness` is the fraction of fields
- * that get an unsuitable value.
+ * Generates a random request for any advertised API, as a client would send it. `invalidFraction` is the fraction of
+ * fields that get an unsuitable value.
  */
-export function anyRequest(random: Random, wildness: number, topicIds: readonly string[]): Request {
+export function anyRequest(random: Random, invalidFraction: number, topicIds: readonly string[]): Request {
   const pick = <T>(from: readonly T[]): T => from[Math.floor(random.next() * from.length)] as T;
   const { api, min, max } = pick(ENTRIES);
   const version = min + Math.floor(random.next() * (max - min + 1));
@@ -116,33 +116,37 @@ export function anyRequest(random: Random, wildness: number, topicIds: readonly 
       const field = fieldOf(spec);
       if (!inRange(version, field.versions)) continue;
       const isNullable = field.nullable !== undefined && inRange(version, field.nullable);
-      message[name] = isNullable && random.next() < wildness ? null : anyValue(field.type, name, list);
+      message[name] = isNullable && random.next() < invalidFraction ? null : anyValue(field.type, name, list);
     }
     return message;
   };
 
   const anyValue = (type: FieldType, name: string, list: string): unknown => {
     if (Array.isArray(type)) {
-      const length = random.next() < wildness ? pick([0, 0, 2, 2, 3, 40]) : 1;
+      const length = random.next() < invalidFraction ? pick([0, 0, 2, 2, 3, 40]) : 1;
       return Array.from({ length }, () => anyValue(type[0], name, name));
     }
     if (typeof type === 'object') return struct(type as Fields, list);
-    const isWild = random.next() < wildness;
-    const usual = isWild ? undefined : (USUAL[`${list}.${name}`] ?? USUAL[`${api.name}.${name}`] ?? USUAL[name]);
+    const isInvalid = random.next() < invalidFraction;
+    const usual = isInvalid
+      ? undefined
+      : (TYPICAL_VALUES[`${list}.${name}`] ?? TYPICAL_VALUES[`${api.name}.${name}`] ?? TYPICAL_VALUES[name]);
     if (usual !== undefined) return pick(usual);
     switch (type) {
       case 'string':
-        return isWild ? pick(TEXTS) : 'some text';
+        return isInvalid ? pick(TEXTS) : 'some text';
       case 'bool':
         return random.next() < 0.5;
       case 'uuid':
-        return isWild ? random.uuid() : pick(topicIds);
+        return isInvalid ? random.uuid() : pick(topicIds);
       case 'bytes':
-        return Buffer.alloc(isWild ? pick([0, 1, 5000]) : 8);
+        return Buffer.alloc(isInvalid ? pick([0, 1, 5000]) : 8);
       case 'records':
         return pick([[], BATCHES, [Buffer.alloc(70)]]);
       default:
-        return isWild ? pick([-EXTREMES[type] + 1, -2, 7, 1000 % EXTREMES[type], EXTREMES[type] - 1]) : pick([0, 0, 1]);
+        return isInvalid
+          ? pick([-EXTREMES[type] + 1, -2, 7, 1000 % EXTREMES[type], EXTREMES[type] - 1])
+          : pick([0, 0, 1]);
     }
   };
 

@@ -11,6 +11,6 @@ const report = await mutate({ frames, seed });
 for (const fault of report.faults) console.error(`${fault}\n`);
 const seconds = ((performance.now() - since) / 1000).toFixed(0);
 console.log(
-  `seed ${seed}: ${report.frames} frames in ${seconds} s, ${report.survived} answered on a connection that went on; heap ${report.heap.join(', ')} MiB; ${report.faults.length} faults`,
+  `seed ${seed}: ${report.frames} frames in ${seconds} s, ${report.survived} left the connection open; heap ${report.heap.join(', ')} MiB; ${report.faults.length} faults`,
 );
 if (report.faults.length > 0) process.exitCode = 1;

@@ -13,7 +13,7 @@ afterEach(async () => {
 });
 
 /** Metrics that a test can read. */
-function readable() {
+function readableMetrics() {
   const gauges = new Map<string, () => number>();
   const counters = new Map<string, Counter>();
   const metrics: Metrics = {
@@ -29,7 +29,7 @@ function readable() {
 }
 
 async function run(settings: Partial<KafkaSettings> = {}, memory = new MemoryShare('in flight', 256 * 1024 * 1024)) {
-  const observed = readable();
+  const observed = readableMetrics();
   const running = await runBroker(settings, { metrics: observed.metrics, memory });
   closers.push(() => running.broker.close());
   const connect = async (): Promise<RawClient> => {
@@ -71,9 +71,9 @@ describe('the Kafka listener', () => {
   it.each([
     ['its own limit', { maxConnections: 1 }, Buffer.of()],
     [
-      'a load balancer before it',
+      'a load balancer in front of it',
       { maxConnections: 1, proxyProtocol: true },
-      // whose header says 10.0.0.1:1234
+      // a PROXY header with the client address 10.0.0.1:1234
       Buffer.from('\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\x0a\0\0\x01\x7f\0\0\x01\x04\xd2\x23\x84', 'latin1'),
     ],
   ])('serves one client after the other on a listener with %s', async (_, settings, header) => {
@@ -131,9 +131,9 @@ describe('the Kafka listener', () => {
   it('answers in-flight requests before it drains, and drops the rest when it closes', async () => {
     const { broker, storage, connect } = await run();
     const topic = await storage.createTopic('t');
-    let go = (): void => {};
+    let openGate = (): void => {};
     storage.shard(topic, 0).gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     const busy = await connect();
     const idle = await connect();
@@ -144,7 +144,7 @@ describe('the Kafka listener', () => {
     const drained = broker.drain();
     await idle.closed;
     await expect(RawClient.connect(broker.listeners()[0]?.port ?? 0)).rejects.toMatchObject({ code: 'ECONNREFUSED' });
-    go();
+    openGate();
     await busy.frame();
     await busy.closed;
     await drained;
@@ -172,8 +172,8 @@ describe('a client that never reads', () => {
     const batch = makeBatch({ payload: 100_000 });
     for (let i = 0; i < 20; i++) await storage.shard(topic, 0).append([Buffer.from(batch)]);
     const request = fetchOne('t', 0, { maxBytes: 10_000_000, partitionMaxBytes: 10_000_000 });
-    const deaf = await Promise.all(Array.from({ length: 5 }, connect));
-    for (const client of deaf) {
+    const stalledClients = await Promise.all(Array.from({ length: 5 }, connect));
+    for (const client of stalledClients) {
       client.socket.pause();
       for (let i = 0; i < 200; i++) client.send(1, 11, request);
     }
@@ -189,8 +189,8 @@ describe('a client that never reads', () => {
     // the shared limit, plus one minimum-size fetch (here one batch) per connection
     expect(largest).toBeLessThan(1024 * 1024 + 6 * 200_000);
     expect(memory.peak).toBeLessThan(5 * 200 * 200);
-    for (const client of deaf) client.close();
-    await Promise.all(deaf.map((client) => client.closed));
+    for (const client of stalledClients) client.close();
+    await Promise.all(stalledClients.map((client) => client.closed));
     while (gauge('robust_kafka_connections') > 1) await new Promise((resolve) => setImmediate(resolve));
     expect(gauge('robust_kafka_output_bytes')).toBe(0);
   });
@@ -202,9 +202,9 @@ describe('a disk that stalls', () => {
     const { storage, connect, memory } = await run({}, new MemoryShare('in flight', limit));
     const topic = await storage.createTopic('t');
     const shard = storage.shard(topic, 0);
-    let go = (): void => {};
+    let openGate = (): void => {};
     shard.gate = new Promise((resolve) => {
-      go = resolve;
+      openGate = resolve;
     });
     const batch = makeBatch({ payload: 100_000 });
     const producers = await Promise.all(Array.from({ length: 10 }, connect));
@@ -218,7 +218,7 @@ describe('a disk that stalls', () => {
     }
     expect(memory.peak).toBeLessThanOrEqual(limit);
     shard.gate = undefined;
-    go();
+    openGate();
     for (const producer of producers) for (let i = 0; i < 10; i++) await producer.frame();
     expect(shard.end).toBe(100);
     expect(memory.peak).toBeLessThanOrEqual(limit);

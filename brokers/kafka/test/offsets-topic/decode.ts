@@ -1,9 +1,10 @@
 import { Reader } from '../../src/wire/reader.ts';
 
 /**
- * A record of `__consumer_offsets` as one line. Apache Kafka's own decoders check the format in `test/kafka-clients/`.
+ * Formats a `__consumer_offsets` record as one line. The tests in `test/kafka-clients/` check the record format with
+ * Apache Kafka's own decoders.
  */
-export function lineOf({ key, value }: { key: Uint8Array | null; value: Uint8Array | null }): string {
+export function formatRecord({ key, value }: { key: Uint8Array | null; value: Uint8Array | null }): string {
   const keyReader = readerOf(key ?? Buffer.alloc(0));
   const isCommit = keyReader.int16() === 1;
   const group = keyReader.string(false);

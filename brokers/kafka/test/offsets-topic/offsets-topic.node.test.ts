@@ -8,14 +8,16 @@ import { consumerGroups } from '../../src/groups/consumer-groups.ts';
 import { subscription } from '../groups/group-script.ts';
 import { CoreClient } from '../support/core-client.ts';
 import { fetchOne, produceTo } from '../support/requests.ts';
-import { nameOf, Producer } from '../transactions/producer.ts';
-import { lineOf } from './decode.ts';
+import { errorNameOf, Producer } from '../transactions/producer.ts';
+import { formatRecord } from './decode.ts';
 
 const OFFSETS = '__consumer_offsets';
 const partitionOf = (group) => shardOf(Buffer.from(group), 16);
 const partition = partitionOf('g');
-/** Another group in the partition of `g`. */
-const OTHER = Array.from({ length: 200 }, (_, i) => `other-${i}`).find((group) => partitionOf(group) === partition);
+/** Another group that maps to the same partition as group `g`. */
+const OTHER_GROUP = Array.from({ length: 200 }, (_, i) => `other-${i}`).find(
+  (group) => partitionOf(group) === partition,
+);
 
 let storage = null;
 let client = null;
@@ -44,7 +46,7 @@ async function commit(groupId, committedOffset, { name = 't', version = 8, ...mo
   expect(answer.topics[0].partitions[0].errorCode).toBe(0);
 }
 
-async function fetched(offset, { from = client, version = 12, ...options } = {}) {
+async function fetchRecords(offset, { from = client, version = 12, ...options } = {}) {
   const { responses } = await from.call(1, version, fetchOne(OFFSETS, offset, { partition, ...options }));
   const { records: bytes, errorCode, highWatermark } = responses[0].partitions[0];
   const records = [];
@@ -53,14 +55,14 @@ async function fetched(offset, { from = client, version = 12, ...options } = {})
     next = header.baseOffset + header.lastOffsetDelta + 1;
     if (!isControl(header)) records.push(...decodeRecords(bytes, {}, at));
   });
-  return { error: nameOf(errorCode), records, lines: records.map(lineOf), next, highWatermark };
+  return { error: errorNameOf(errorCode), records, lines: records.map(formatRecord), next, highWatermark };
 }
 
 /** Reads like a consumer, which must reach the end even when records are omitted. */
 async function lines(options = {}) {
   const all = [];
   for (let offset = 0; ; ) {
-    const { error, lines, next, highWatermark } = await fetched(offset, options);
+    const { error, lines, next, highWatermark } = await fetchRecords(offset, options);
     expect(error).toBe('NONE');
     all.push(...lines);
     if (next === highWatermark) return all;
@@ -77,27 +79,27 @@ function join(instance, memberId = '', from = client) {
 }
 
 /** Joins the static members `a` (the leader) and `b` in generation 2. */
-async function twoMembers() {
+async function joinTwoMembers() {
   const { memberId } = await join('a');
   const second = join('b', '', connect());
   const heartbeat = async () => (await client.call(12, 0, { groupId: 'g', generationId: 1, memberId })).errorCode;
-  await expect.poll(async () => nameOf(await heartbeat())).toBe('REBALANCE_IN_PROGRESS');
+  await expect.poll(async () => errorNameOf(await heartbeat())).toBe('REBALANCE_IN_PROGRESS');
   const { generationId, members } = await join('a', memberId);
   await second;
   const assignments = members.map((one) => ({ ...one, assignment: Buffer.from(one.groupInstanceId.toUpperCase()) }));
   await client.call(14, 3, { groupId: 'g', generationId, memberId, groupInstanceId: 'a', assignments });
 }
 
-async function tidy() {
+async function cleanUp() {
   const topics = { nameOf: (id) => committedIn(storage, id)?.name };
   // a deleted topic's offsets are removed in the second round
   for (let round = 0; round < 2; round++)
     await client.services.groups.request('g', (to) => ({ type: 'tidy', topics, to }));
 }
 
-it('appears on request, as an internal compacted topic with an id of its own', async () => {
+it('the offsets topic appears on request, as an internal compacted topic with its own id', async () => {
   const named = [{ name: OFFSETS, topicId: '' }];
-  expect(nameOf((await metadata(named))[0].errorCode)).toBe('UNKNOWN_TOPIC_OR_PARTITION');
+  expect(errorNameOf((await metadata(named))[0].errorCode)).toBe('UNKNOWN_TOPIC_OR_PARTITION');
   const [topic] = await metadata(named, true);
   expect(topic).toMatchObject({ errorCode: 0, name: OFFSETS, isInternal: true, partitions: { length: 16 } });
   const all = await metadata(null);
@@ -119,13 +121,13 @@ it('appears on request, as an internal compacted topic with an id of its own', a
   expect(producers.topics[0].partitions).toMatchObject([{ errorCode: 0, activeProducers: [] }]);
 });
 
-it('refuses every change', async () => {
+it('the offsets topic refuses every change', async () => {
   await commit('g', 5);
   const configs = [{ name: 'retention.ms', configOperation: 0, value: '1' }];
   const resources = [{ resourceType: 2, resourceName: OFFSETS, configs }];
   const topics = (more) => ({ topics: [{ name: OFFSETS, ...more }], timeoutMs: 1000, validateOnly: false });
   const errorOf = async (...request) =>
-    nameOf(Number(/"errorCode":(\d+)/.exec(JSON.stringify(await client.call(...request)))[1]));
+    errorNameOf(Number(/"errorCode":(\d+)/.exec(JSON.stringify(await client.call(...request)))[1]));
   for (const request of [
     [0, 9, produceTo(OFFSETS)],
     [20, 1, { topicNames: [OFFSETS], timeoutMs: 1000 }],
@@ -140,7 +142,7 @@ it('refuses every change', async () => {
   expect(await lines()).toEqual(['g t-0 at 5']);
 });
 
-it('has commits under the name that was read, and their tombstones', async () => {
+it('the offsets topic lists commits and their tombstones under the topic name that the consumer used', async () => {
   await commit('g', 1);
   await commit('g', 2, { name: 't?region=eu' });
   await commit('g', 3, { version: 2, retentionTimeMs: 60_000 });
@@ -156,10 +158,10 @@ it('has commits under the name that was read, and their tombstones', async () =>
   ]);
 });
 
-it('a group can commit its position in it', async () => {
+it('a group can commit its position in the offsets topic', async () => {
   await commit('g', 1);
   await commit('g', 0, { name: OFFSETS });
-  await tidy();
+  await cleanUp();
   expect((await client.call(9, 7, { groupId: 'g', topics: null })).topics).toMatchObject([{}, { name: OFFSETS }]);
   const { positions } = await consumerGroups(client.services.groups, storage).describe('g');
   expect(positions).toContainEqual({
@@ -173,13 +175,13 @@ it('a group can commit its position in it', async () => {
 
 it('a deleted topic leaves a tombstone, unless the group has committed in a new topic of that name', async () => {
   await commit('g', 1);
-  await commit(OTHER, 2);
+  await commit(OTHER_GROUP, 2);
   await storage.deleteTopic('t');
   await storage.createTopic('t');
   clock.shift += 1000;
-  await commit(OTHER, 3);
-  await tidy();
-  expect(await lines()).toEqual([`${OTHER} t-0 at 3`, 'g t-0 deleted']);
+  await commit(OTHER_GROUP, 3);
+  await cleanUp();
+  expect(await lines()).toEqual([`${OTHER_GROUP} t-0 at 3`, 'g t-0 deleted']);
 });
 
 it.each([0, 1])(
@@ -201,29 +203,29 @@ it.each([0, 1])(
 );
 
 it('a group record lists all members, also from the middle of a batch and when a static member returns', async () => {
-  await twoMembers();
-  const { records } = await fetched(0);
-  expect((await fetched(records[0].offset)).lines).toEqual(['g generation 2 [a:A b:B]']);
+  await joinTwoMembers();
+  const { records } = await fetchRecords(0);
+  expect((await fetchRecords(records[0].offset)).lines).toEqual(['g generation 2 [a:A b:B]']);
   const returned = [await join('b'), await join('a')];
   expect(await lines()).toEqual(Array(3).fill('g generation 2 [a:A b:B]'));
-  const newest = Buffer.from((await fetched(0)).records.at(-1).value);
+  const newest = Buffer.from((await fetchRecords(0)).records.at(-1).value);
   for (const { memberId } of returned) expect(newest.includes(memberId)).toBe(true);
 });
 
 it('compaction keeps the newest commit and the whole group', async () => {
   await storage.internalTopic('__groups');
   const topic = await storage.alterTopic('__groups', { segment: { bytes: 4096 } });
-  await twoMembers();
+  await joinTwoMembers();
   await join('a');
   await join('b');
-  for (let offset = 1; offset <= 200; offset++) await commit(OTHER, offset);
+  for (let offset = 1; offset <= 200; offset++) await commit(OTHER_GROUP, offset);
   await vi.waitFor(async () => {
     await upkeep(storage.shard(topic, partition).log);
     expect((await lines()).length).toBeLessThan(100);
   });
   const left = await lines();
   expect(left.filter((line) => line.startsWith('g '))).toEqual(['g generation 2 [a:A b:B]']);
-  expect(left.at(-1)).toBe(`${OTHER} t-0 at 200`);
+  expect(left.at(-1)).toBe(`${OTHER_GROUP} t-0 at 200`);
 });
 
 it('a record that does not fit the format is left out, and blocks nothing', async () => {
@@ -244,29 +246,29 @@ it('a user gets only the groups and topics that they may describe', async () => 
   await storage.createTopic('secret');
   await commit('g', 1);
   await commit('g', 2, { name: 'secret' });
-  await commit(OTHER, 3);
+  await commit(OTHER_GROUP, 3);
   const without = (...names) => connect((_user, _operation, { name }) => !names.includes(name));
-  expect(await lines({ from: without('__groups', 'secret', OTHER) })).toEqual(['g t-0 at 1']);
-  expect(await fetched(0, { from: without(OFFSETS) })).toMatchObject({
+  expect(await lines({ from: without('__groups', 'secret', OTHER_GROUP) })).toEqual(['g t-0 at 1']);
+  expect(await fetchRecords(0, { from: without(OFFSETS) })).toMatchObject({
     error: 'TOPIC_AUTHORIZATION_FAILED',
     lines: [],
   });
 });
 
 it('records hidden from an old client are skipped only for that client', async () => {
-  await commit(OTHER, 1);
+  await commit(OTHER_GROUP, 1);
   await commit('g', 2);
   const options = { version: 4, partitionMaxBytes: 1 };
-  const from = connect((_user, _operation, { name }) => name !== OTHER);
-  expect((await fetched(0, { ...options, from })).lines).toEqual([]);
-  expect((await fetched(0, options)).lines).toEqual([`${OTHER} t-0 at 1`]);
-  expect((await fetched(0, { ...options, from })).lines).toEqual(['g t-0 at 2']);
+  const from = connect((_user, _operation, { name }) => name !== OTHER_GROUP);
+  expect((await fetchRecords(0, { ...options, from })).lines).toEqual([]);
+  expect((await fetchRecords(0, options)).lines).toEqual([`${OTHER_GROUP} t-0 at 1`]);
+  expect((await fetchRecords(0, { ...options, from })).lines).toEqual(['g t-0 at 2']);
 });
 
-it('a permission that is revoked while a Fetch waits also covers what it has read already', async () => {
+it('revoking a permission while a Fetch waits also hides the records that the Fetch has already read', async () => {
   await commit('g', 1);
-  let questions = 0;
-  const from = connect((_user, _operation, { name }) => name !== 'g' || questions++ === 0);
-  expect(await fetched(0, { from, minBytes: 100_000, maxWaitMs: 10 })).toMatchObject({ error: 'NONE', lines: [] });
-  expect(questions).toBe(2);
+  let permissionChecks = 0;
+  const from = connect((_user, _operation, { name }) => name !== 'g' || permissionChecks++ === 0);
+  expect(await fetchRecords(0, { from, minBytes: 100_000, maxWaitMs: 10 })).toMatchObject({ error: 'NONE', lines: [] });
+  expect(permissionChecks).toBe(2);
 });

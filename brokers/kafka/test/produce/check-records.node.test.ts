@@ -24,12 +24,12 @@ const batchOf = (codec, bytes = 50) =>
       { codec },
     ),
   );
-const outcome = (answer) => answer.responses[0].partitionResponses[0];
-const produced = async (batch) => outcome(await client.call(0, 9, produceTo('t', { batch })));
+const partitionResponse = (answer) => answer.responses[0].partitionResponses[0];
+const produced = async (batch) => partitionResponse(await client.call(0, 9, produceTo('t', { batch })));
 const stored = async (offset) => (await storage.shard(storage.topic('t'), 0).read(offset, { maxBytes: 1 })).chunks[0];
 
 /** Applies `change`, then corrects the length and CRC. */
-function changed(batch, change) {
+function modifyBatch(batch, change) {
   change(batch);
   batch.writeInt32BE(batch.length - 12, 8);
   writeCrc(batch);
@@ -39,11 +39,11 @@ function changed(batch, change) {
 it.each(CODECS)(
   'garbage marked as %s is refused permanently, and corruption in transit as retryable',
   async (codec) => {
-    expect(await produced(changed(batchOf(codec), (batch) => batch.fill(0x5a, 61)))).toMatchObject({
+    expect(await produced(modifyBatch(batchOf(codec), (batch) => batch.fill(0x5a, 61)))).toMatchObject({
       errorCode: ERRORS.INVALID_RECORD,
     });
     for (const cut of [1, 3, 8])
-      expect(await produced(changed(batchOf(codec).subarray(0, -cut), () => {}))).toMatchObject({
+      expect(await produced(modifyBatch(batchOf(codec).subarray(0, -cut), () => {}))).toMatchObject({
         errorCode: ERRORS.INVALID_RECORD,
       });
     expect(await produced(batchOf(codec).fill(0x5a, 61))).toMatchObject({ errorCode: ERRORS.CORRUPT_MESSAGE });
@@ -56,7 +56,7 @@ it.each(CODECS)('any accepted %s batch with a changed byte can be decoded', asyn
   for (let i = 0; i < cases(300); i++) {
     const at = (batch) => 21 + Math.floor(random.next() * (batch.length - 21));
     const { errorCode, baseOffset } = await produced(
-      changed(batchOf(codec, 5), (batch) => batch.writeUInt8(Math.floor(random.next() * 256), at(batch))),
+      modifyBatch(batchOf(codec, 5), (batch) => batch.writeUInt8(Math.floor(random.next() * 256), at(batch))),
     );
     expect(errorCode).not.toBe(ERRORS.UNKNOWN_SERVER_ERROR);
     if (errorCode === 0) expect(decodeRecords(await stored(baseOffset))).toHaveLength(3);
@@ -65,7 +65,7 @@ it.each(CODECS)('any accepted %s batch with a changed byte can be decoded', asyn
 
 it('LZ4 frame checksums are verified, since clients fail on wrong ones', async () => {
   const frame = compressFrameSync(batchOf('none').subarray(61), { contentChecksum: true, blockChecksums: true });
-  const framed = (change) => changed(Buffer.concat([batchOf('lz4').subarray(0, 61), frame]), change);
+  const framed = (change) => modifyBatch(Buffer.concat([batchOf('lz4').subarray(0, 61), frame]), change);
   expect(await produced(framed(() => {}))).toMatchObject({ errorCode: 0 });
   for (const at of [6, frame.length - 9, frame.length - 1])
     expect((await produced(framed((batch) => batch[61 + at]++))).errorMessage).toContain('a wrong checksum');
@@ -73,22 +73,23 @@ it('LZ4 frame checksums are verified, since clients fail on wrong ones', async (
 
 it('a batch that is decoded asynchronously is not overtaken', async () => {
   for (const batch of [batchOf('gzip', 1_000_000), batchOf('none')]) client.send(0, 9, produceTo('t', { batch }));
-  expect([outcome(await client.answer(0, 9)), outcome(await client.answer(0, 9))]).toMatchObject([
+  expect([partitionResponse(await client.answer(0, 9)), partitionResponse(await client.answer(0, 9))]).toMatchObject([
     { baseOffset: 0 },
     { baseOffset: 3 },
   ]);
 });
 
-it('maxTimestamp is corrected where clients rely on that, and refused where it is wrong', async () => {
-  const claiming = (time) => changed(batchOf('snappy'), (batch) => batch.writeBigInt64BE(time, 35));
+it('an incorrect maxTimestamp is corrected if clients rely on the broker to do so, and refused otherwise', async () => {
+  const withMaxTimestamp = (time) => modifyBatch(batchOf('snappy'), (batch) => batch.writeBigInt64BE(time, 35));
   for (const time of [-1n, 2000n, 3001n])
-    expect(checkBatch(await stored((await produced(claiming(time))).baseOffset)).maxTimestamp).toBe(3000);
-  for (const time of [999n, 9000n]) expect((await produced(claiming(time))).errorCode).toBe(ERRORS.INVALID_RECORD);
+    expect(checkBatch(await stored((await produced(withMaxTimestamp(time))).baseOffset)).maxTimestamp).toBe(3000);
+  for (const time of [999n, 9000n])
+    expect((await produced(withMaxTimestamp(time))).errorCode).toBe(ERRORS.INVALID_RECORD);
   expect((await produced(batchOf('none').fill(0xff, 35, 43))).errorCode).toBe(ERRORS.CORRUPT_MESSAGE);
 });
 
 it('LogAppendTime can be set by the topic, but not by a client', async () => {
-  expect((await produced(changed(batchOf('none'), (batch) => batch.writeInt16BE(8, 21)))).errorCode).toBe(
+  expect((await produced(modifyBatch(batchOf('none'), (batch) => batch.writeInt16BE(8, 21)))).errorCode).toBe(
     ERRORS.INVALID_TIMESTAMP,
   );
   const configs = [{ name: 'message.timestamp.type', configOperation: 0, value: 'LogAppendTime' }];

@@ -13,7 +13,7 @@ async function withTopic(surroundings = {}) {
   return { client, topic, shard: client.storage.shard(topic, 0) };
 }
 
-function outcome(errorCode: number, rest: object = {}): object {
+function responseWith(errorCode: number, rest: object = {}): object {
   return { responses: [{ partitionResponses: [{ index: 0, errorCode, ...rest }] }] };
 }
 
@@ -24,10 +24,10 @@ describe('Produce', () => {
       const { client, shard } = await withTopic();
       const batch = makeBatch({ records: 3 });
       expect(await client.call(PRODUCE, version, produceTo('t', { batch }))).toMatchObject(
-        outcome(0, { baseOffset: 0 }),
+        responseWith(0, { baseOffset: 0 }),
       );
       expect(await client.call(PRODUCE, version, produceTo('t', { batch }))).toMatchObject(
-        outcome(0, { baseOffset: 3 }),
+        responseWith(0, { baseOffset: 3 }),
       );
       expect(shard.batches[1]?.subarray(16)).toEqual(batch.subarray(16));
       expect(shard.batches[1]?.readBigInt64BE(0)).toBe(3n);
@@ -38,7 +38,7 @@ describe('Produce', () => {
   it.each([5, 9])('version %i returns the log start offset', async (version) => {
     const { client, shard } = await withTopic();
     shard.logStart = 3;
-    expect(await client.call(PRODUCE, version, produceTo('t'))).toMatchObject(outcome(0, { logStartOffset: 3 }));
+    expect(await client.call(PRODUCE, version, produceTo('t'))).toMatchObject(responseWith(0, { logStartOffset: 3 }));
     expect(await client.call(PRODUCE, version, produceTo('t', { index: 7 }))).toMatchObject({
       responses: [{ partitionResponses: [{ logStartOffset: -1 }] }],
     });
@@ -46,10 +46,10 @@ describe('Produce', () => {
 
   it('version 13 names topics by id', async () => {
     const { client, topic } = await withTopic();
-    expect(await client.call(PRODUCE, 13, produceTo('', { topicId: topic.id }))).toMatchObject(outcome(0));
+    expect(await client.call(PRODUCE, 13, produceTo('', { topicId: topic.id }))).toMatchObject(responseWith(0));
     const unknown = '12345678-1234-4234-8234-123456789012';
     expect(await client.call(PRODUCE, 13, produceTo('', { topicId: unknown }))).toMatchObject(
-      outcome(ERRORS.UNKNOWN_TOPIC_ID),
+      responseWith(ERRORS.UNKNOWN_TOPIC_ID),
     );
   });
 
@@ -61,7 +61,7 @@ describe('Produce', () => {
     expect(shard.given[0]?.buffer).toBe(frame.buffer);
   });
 
-  it('answers nothing to acks 0, and closes the connection when it fails', async () => {
+  it('sends no response for acks=0, and closes the connection if the write fails', async () => {
     const { client, shard } = await withTopic();
     client.send(PRODUCE, 7, produceTo('t', { acks: 0 }));
     client.send(18, 0, {});
@@ -78,16 +78,18 @@ describe('Produce', () => {
     const { client } = await withTopic();
     await client.storage.deleteTopic('t');
     for (const name of ['t', 'new']) {
-      expect(await client.call(PRODUCE, 7, produceTo(name))).toMatchObject(outcome(ERRORS.UNKNOWN_TOPIC_OR_PARTITION));
+      expect(await client.call(PRODUCE, 7, produceTo(name))).toMatchObject(
+        responseWith(ERRORS.UNKNOWN_TOPIC_OR_PARTITION),
+      );
       expect(client.storage.topic(name)).toBeUndefined();
     }
   });
 
   it('waits for shard credit in order, without reading from the socket', async () => {
     const { client, shard } = await withTopic();
-    let go = (): void => {};
+    let grantCredit = (): void => {};
     shard.credit = new Promise((resolve) => {
-      go = resolve;
+      grantCredit = resolve;
     });
     client.send(PRODUCE, 7, produceTo('t', { batch: makeBatch({ producerId: 9, baseSequence: 0 }) }));
     client.send(PRODUCE, 7, produceTo('t', { batch: makeBatch({ producerId: 9, baseSequence: 1 }) }));
@@ -95,9 +97,9 @@ describe('Produce', () => {
     expect(shard.end).toBe(0);
     expect(client.reading).toBe(false);
     shard.credit = undefined;
-    go();
-    expect(await client.answer(PRODUCE, 7)).toMatchObject(outcome(0, { baseOffset: 0 }));
-    expect(await client.answer(PRODUCE, 7)).toMatchObject(outcome(0, { baseOffset: 1 }));
+    grantCredit();
+    expect(await client.answer(PRODUCE, 7)).toMatchObject(responseWith(0, { baseOffset: 0 }));
+    expect(await client.answer(PRODUCE, 7)).toMatchObject(responseWith(0, { baseOffset: 1 }));
     expect(client.reading).toBe(true);
   });
 
@@ -126,11 +128,11 @@ describe('Produce', () => {
     ['two batches', produceTo('t', { batch: Buffer.concat([makeBatch(), makeBatch()]) }), 'INVALID_RECORD'],
     ['half a header', produceTo('t', { batch: makeBatch().subarray(0, 40) }), 'INVALID_RECORD'],
     ['half a batch', produceTo('t', { batch: makeBatch().subarray(0, 70) }), 'INVALID_RECORD'],
-    ['a wrong CRC', produceTo('t', { batch: damaged(makeBatch(), 70) }), 'CORRUPT_MESSAGE'],
-    ['message format 1', produceTo('t', { batch: damaged(makeBatch(), 16, 1) }), 'INVALID_RECORD'],
-    ['message format 3', produceTo('t', { batch: damaged(makeBatch(), 16, 3) }), 'CORRUPT_MESSAGE'],
-    ['a base offset', produceTo('t', { batch: damaged(makeBatch(), 7, 1) }), 'INVALID_RECORD'],
-    ['a topic name that is none', produceTo('no/name'), 'UNKNOWN_TOPIC_OR_PARTITION'],
+    ['a wrong CRC', produceTo('t', { batch: corruptByte(makeBatch(), 70) }), 'CORRUPT_MESSAGE'],
+    ['message format 1', produceTo('t', { batch: corruptByte(makeBatch(), 16, 1) }), 'INVALID_RECORD'],
+    ['message format 3', produceTo('t', { batch: corruptByte(makeBatch(), 16, 3) }), 'CORRUPT_MESSAGE'],
+    ['a non-zero base offset', produceTo('t', { batch: corruptByte(makeBatch(), 7, 1) }), 'INVALID_RECORD'],
+    ['an invalid topic name', produceTo('no/name'), 'UNKNOWN_TOPIC_OR_PARTITION'],
   ] as const)('refuses %s', async (_, request, error) => {
     const { client, shard } = await withTopic();
     const answer = await client.call(PRODUCE, 8, request);
@@ -146,8 +148,8 @@ describe('Produce', () => {
       shard.failures = [new StorageError('BATCH_INVALID', 'something is wrong with it')];
       return client.call(PRODUCE, 8, produceTo('t', { batch }));
     };
-    expect(await refuse(makeBatch())).toMatchObject(outcome(ERRORS.INVALID_RECORD));
-    expect(await refuse(damaged(makeBatch(), 70))).toMatchObject(outcome(ERRORS.CORRUPT_MESSAGE));
+    expect(await refuse(makeBatch())).toMatchObject(responseWith(ERRORS.INVALID_RECORD));
+    expect(await refuse(corruptByte(makeBatch(), 70))).toMatchObject(responseWith(ERRORS.CORRUPT_MESSAGE));
   });
 
   it('names the records without a key that a compacted topic refuses', async () => {
@@ -160,45 +162,49 @@ describe('Produce', () => {
     }));
     const batch = Buffer.from(encodeBatch(records));
     expect(await client.call(PRODUCE, 8, produceTo('t', { batch }))).toMatchObject(
-      outcome(ERRORS.INVALID_RECORD, { recordErrors: [{ batchIndex: 1 }, { batchIndex: 3 }] }),
+      responseWith(ERRORS.INVALID_RECORD, { recordErrors: [{ batchIndex: 1 }, { batchIndex: 3 }] }),
     );
   });
 
   it('refuses the old message formats as Kafka does, and zstd before version 7', async () => {
     const { client } = await withTopic();
-    expect(await client.call(PRODUCE, 2, produceTo('t'))).toMatchObject(outcome(ERRORS.UNSUPPORTED_FOR_MESSAGE_FORMAT));
+    expect(await client.call(PRODUCE, 2, produceTo('t'))).toMatchObject(
+      responseWith(ERRORS.UNSUPPORTED_FOR_MESSAGE_FORMAT),
+    );
     const zstd = Buffer.from(encodeBatch([{ timestamp: 1, key: null, value: null }], { codec: 'zstd' }));
     expect(await client.call(PRODUCE, 6, produceTo('t', { batch: zstd }))).toMatchObject(
-      outcome(ERRORS.UNSUPPORTED_COMPRESSION_TYPE),
+      responseWith(ERRORS.UNSUPPORTED_COMPRESSION_TYPE),
     );
-    expect(await client.call(PRODUCE, 7, produceTo('t', { batch: zstd }))).toMatchObject(outcome(0));
+    expect(await client.call(PRODUCE, 7, produceTo('t', { batch: zstd }))).toMatchObject(responseWith(0));
   });
 
   it('checks write permission, and refuses writes to internal topics', async () => {
     const { client } = await withTopic({ authorize: (_: object, operation: string) => operation !== 'write' });
-    expect(await client.call(PRODUCE, 8, produceTo('t'))).toMatchObject(outcome(ERRORS.TOPIC_AUTHORIZATION_FAILED));
+    expect(await client.call(PRODUCE, 8, produceTo('t'))).toMatchObject(
+      responseWith(ERRORS.TOPIC_AUTHORIZATION_FAILED),
+    );
     expect(await client.call(PRODUCE, 8, produceTo('not-there'))).toMatchObject(
-      outcome(ERRORS.TOPIC_AUTHORIZATION_FAILED),
+      responseWith(ERRORS.TOPIC_AUTHORIZATION_FAILED),
     );
     const other = await withTopic();
     await other.client.storage.createTopic('__groups');
     expect(await other.client.call(PRODUCE, 8, produceTo('__groups'))).toMatchObject(
-      outcome(ERRORS.INVALID_TOPIC_EXCEPTION),
+      responseWith(ERRORS.INVALID_TOPIC_EXCEPTION),
     );
   });
 
   it('reports a moved owner and a node that is down', async () => {
     const { client, shard } = await withTopic();
     shard.owner = 7;
-    expect(await client.call(PRODUCE, 10, produceTo('t'))).toMatchObject(outcome(ERRORS.NOT_LEADER_OR_FOLLOWER));
+    expect(await client.call(PRODUCE, 10, produceTo('t'))).toMatchObject(responseWith(ERRORS.NOT_LEADER_OR_FOLLOWER));
     shard.unavailable = new StorageError('NODE_DOWN', 'node 7 is down');
     expect(await client.call(PRODUCE, 10, produceTo('t'))).toMatchObject(
-      outcome(ERRORS.LEADER_NOT_AVAILABLE, { errorMessage: 'NODE_DOWN: node 7 is down' }),
+      responseWith(ERRORS.LEADER_NOT_AVAILABLE, { errorMessage: 'NODE_DOWN: node 7 is down' }),
     );
   });
 });
 
-function damaged(batch: Buffer, at: number, byte?: number): Buffer {
+function corruptByte(batch: Buffer, at: number, byte?: number): Buffer {
   batch[at] = byte ?? (batch[at] ?? 0) ^ 0xff;
   return batch;
 }

@@ -15,23 +15,23 @@ it(`a Produce buffer is reused only after its append has succeeded (seed ${seed}
   const { storage, close } = await openNode();
   const shard = storage.shard(await storage.createTopic('t'), 0);
   const append = shard.append.bind(shard);
-  const used = new Set<ArrayBufferLike>();
+  const usedBuffers = new Set<ArrayBufferLike>();
   /** Buffers that a failed engine may still read, with their contents at the time of the failure. */
-  const kept: { readonly batch: Uint8Array; readonly was: Buffer }[] = [];
-  const changed: number[] = [];
+  const failedAppends: { readonly batch: Uint8Array; readonly was: Buffer }[] = [];
+  const overwrittenAppends: number[] = [];
   let appends = 0;
   vi.spyOn(shard, 'append').mockImplementation(async (batches, options) => {
     const [batch = Buffer.of()] = batches;
     const number = appends++;
-    used.add(batch.buffer);
+    usedBuffers.add(batch.buffer);
     const isLost = random.next() < 0.1;
     const result = isLost ? undefined : await append(batches, options);
     const was = Buffer.from(batch);
     for (let turns = Math.floor(random.next() * 10); turns > 0; turns--) await settled();
-    if (!was.equals(batch)) changed.push(number);
+    if (!was.equals(batch)) overwrittenAppends.push(number);
     if (result !== undefined) return result;
-    kept.push({ batch, was });
-    throw new StorageError('TIMEOUT', 'it has not answered', { outcome: 'unknown' });
+    failedAppends.push({ batch, was });
+    throw new StorageError('TIMEOUT', 'the engine did not respond', { outcome: 'unknown' });
   });
 
   const client = new CoreClient({}, { storage });
@@ -54,11 +54,11 @@ it(`a Produce buffer is reused only after its append has succeeded (seed ${seed}
     }
   }
 
-  expect(changed).toEqual([]);
-  expect(kept.filter(({ batch, was }) => !was.equals(batch))).toEqual([]);
+  expect(overwrittenAppends).toEqual([]);
+  expect(failedAppends.filter(({ batch, was }) => !was.equals(batch))).toEqual([]);
   expect((await readAll(shard)).map((record) => record.slice(record.indexOf(':') + 1))).toEqual(stored);
   // the test proves nothing unless buffers were reused
-  expect(used.size).toBeLessThan(REQUESTS / 2);
+  expect(usedBuffers.size).toBeLessThan(REQUESTS / 2);
   client.connection.close('client');
   await close();
 }, 60_000);

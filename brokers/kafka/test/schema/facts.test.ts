@@ -1,7 +1,7 @@
 /**
- * Compares the schema tables, field by field, with Kafka's own message definitions where a copy of them is at hand:
- * `ROBUSTMQ_KAFKA_SCHEMAS=/path/to/clients/src/main/resources/common/message`, or `../shared/kafka-messages` beside the
- * repository.
+ * Compares the schema tables, field by field, with Kafka's own message definitions if a copy is available: at
+ * `ROBUSTMQ_KAFKA_SCHEMAS=/path/to/clients/src/main/resources/common/message`, or at `../shared/kafka-messages` next to
+ * the repository.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,13 +9,16 @@ import { describe, expect, it } from 'vitest';
 import { apis } from '../../src/api/registry.ts';
 import { type Fields, type FieldType, fieldOf, inRange, type MessageTable } from '../../src/schema/table.ts';
 
-const beside = join(import.meta.dirname, '../../../../../shared/kafka-messages');
-const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(beside) ? beside : undefined);
+const defaultDirectory = join(import.meta.dirname, '../../../../../shared/kafka-messages');
+const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(defaultDirectory) ? defaultDirectory : undefined);
 
 /** Old versions with a field that the definitions no longer include. */
-const GONE: ReadonlySet<string> = new Set(['OffsetCommitRequest 1', 'DescribeConfigsResponse 0']);
+const VERSIONS_WITH_REMOVED_FIELDS: ReadonlySet<string> = new Set([
+  'OffsetCommitRequest 1',
+  'DescribeConfigsResponse 0',
+]);
 
-interface Fact {
+interface FieldDefinition {
   readonly name: string;
   readonly type: string;
   readonly versions?: string;
@@ -23,18 +26,18 @@ interface Fact {
   readonly taggedVersions?: string;
   readonly tag?: number;
   readonly default?: string | number;
-  readonly fields?: readonly Fact[];
+  readonly fields?: readonly FieldDefinition[];
 }
 
-interface Facts {
+interface MessageDefinition {
   readonly apiKey: number;
   readonly validVersions: string;
   readonly flexibleVersions: string;
-  readonly fields: readonly Fact[];
+  readonly fields: readonly FieldDefinition[];
 }
 
 if (schemas === undefined)
-  console.warn('SKIPPED: the Kafka schema tables are not compared with the facts, set ROBUSTMQ_KAFKA_SCHEMAS to do so');
+  console.warn('SKIPPED: set ROBUSTMQ_KAFKA_SCHEMAS to compare the schema tables with the Kafka message definitions');
 
 describe.skipIf(schemas === undefined)('the schema tables agree with the definitions of Kafka', () => {
   it.each([...apis.values()])('$api.name $min-$max', ({ api, min, max }) => {
@@ -42,31 +45,34 @@ describe.skipIf(schemas === undefined)('the schema tables agree with the definit
       [api.request, 'Request'],
       [api.response, 'Response'],
     ] as const) {
-      const facts = read(`${api.name}${kind}.json`);
-      expect(facts.apiKey).toBe(api.key);
+      const definition = read(`${api.name}${kind}.json`);
+      expect(definition.apiKey).toBe(api.key);
       expect(table.versions).toBe(`${min}-${max}`);
-      const newest = Number(facts.validVersions.split('-').at(-1));
+      const newest = Number(definition.validVersions.split('-').at(-1));
       expect(max).toBeLessThanOrEqual(newest);
       for (let version = min; version <= max; version++) {
-        expect(inRange(version, table.flexible), `flexible ${version}`).toBe(inRange(version, facts.flexibleVersions));
+        expect(inRange(version, table.flexible), `flexible ${version}`).toBe(
+          inRange(version, definition.flexibleVersions),
+        );
         const message = `${api.name}${kind} ${version}`;
-        if (!GONE.has(message)) expect(ours(table, version), message).toEqual(theirs(facts.fields, version));
+        if (!VERSIONS_WITH_REMOVED_FIELDS.has(message))
+          expect(summarizeOurs(table, version), message).toEqual(summarizeTheirs(definition.fields, version));
       }
     }
   });
 });
 
-function read(file: string): Facts {
+function read(file: string): MessageDefinition {
   const text = readFileSync(join(schemas ?? '', file), 'utf8');
-  const facts = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ''));
-  const inlined = (fact) => {
-    const common = facts.commonStructs?.find(({ name }) => fact.type.replace('[]', '') === name);
-    return { ...fact, fields: (fact.fields ?? common?.fields)?.map(inlined) };
+  const definition = JSON.parse(text.replace(/^\s*\/\/.*$/gm, ''));
+  const inlined = (fieldDefinition) => {
+    const common = definition.commonStructs?.find(({ name }) => fieldDefinition.type.replace('[]', '') === name);
+    return { ...fieldDefinition, fields: (fieldDefinition.fields ?? common?.fields)?.map(inlined) };
   };
-  return inlined(facts);
+  return inlined(definition);
 }
 
-type Line = readonly [
+type FieldSummary = readonly [
   name: string,
   type: string,
   nullable: boolean,
@@ -75,41 +81,43 @@ type Line = readonly [
   inner: unknown,
 ];
 
-function ours(table: MessageTable, version: number): Line[] {
-  return lines(table.fields, version);
+function summarizeOurs(table: MessageTable, version: number): FieldSummary[] {
+  return summarizeFields(table.fields, version);
 }
 
-function lines(fields: Fields, version: number): Line[] {
+function summarizeFields(fields: Fields, version: number): FieldSummary[] {
   return Object.entries(fields).flatMap(([name, spec]) => {
     const field = fieldOf(spec);
     if (!inRange(version, field.versions)) return [];
     const element: FieldType = Array.isArray(field.type) ? (field.type[0] as FieldType) : field.type;
     const kind = typeof element === 'string' ? element : 'struct';
-    const line: Line = [
+    const line: FieldSummary = [
       name,
       Array.isArray(field.type) ? `[]${kind}` : kind,
       field.nullable !== undefined && inRange(version, field.nullable),
       field.tag ?? null,
       fallback(field.default, Array.isArray(field.type) ? 'array' : kind),
-      typeof element === 'string' ? null : lines(element as Fields, version),
+      typeof element === 'string' ? null : summarizeFields(element as Fields, version),
     ];
     return [line];
   });
 }
 
-function theirs(facts: readonly Fact[], version: number): Line[] {
-  return facts.flatMap((fact) => {
-    if (!inRange(version, fact.versions)) return [];
-    const bare = fact.type.replace('[]', '');
-    const kind = fact.fields === undefined ? bare : 'struct';
-    const array = fact.type.startsWith('[]');
-    const line: Line = [
-      fact.name.charAt(0).toLowerCase() + fact.name.slice(1),
+function summarizeTheirs(definition: readonly FieldDefinition[], version: number): FieldSummary[] {
+  return definition.flatMap((fieldDefinition) => {
+    if (!inRange(version, fieldDefinition.versions)) return [];
+    const bare = fieldDefinition.type.replace('[]', '');
+    const kind = fieldDefinition.fields === undefined ? bare : 'struct';
+    const array = fieldDefinition.type.startsWith('[]');
+    const line: FieldSummary = [
+      fieldDefinition.name.charAt(0).toLowerCase() + fieldDefinition.name.slice(1),
       array ? `[]${kind}` : kind,
-      fact.nullableVersions !== undefined && inRange(version, fact.nullableVersions),
-      fact.taggedVersions !== undefined && inRange(version, fact.taggedVersions) ? (fact.tag ?? null) : null,
-      fallback(fact.default, array ? 'array' : kind),
-      fact.fields === undefined ? null : theirs(fact.fields, version),
+      fieldDefinition.nullableVersions !== undefined && inRange(version, fieldDefinition.nullableVersions),
+      fieldDefinition.taggedVersions !== undefined && inRange(version, fieldDefinition.taggedVersions)
+        ? (fieldDefinition.tag ?? null)
+        : null,
+      fallback(fieldDefinition.default, array ? 'array' : kind),
+      fieldDefinition.fields === undefined ? null : summarizeTheirs(fieldDefinition.fields, version),
     ];
     return [line];
   });

@@ -9,22 +9,26 @@ import { MAX_ELEMENTS, Reader } from '../../src/wire/reader.ts';
 import { Writer } from '../../src/wire/writer.ts';
 import { messageOf } from '../support/message-arbitrary.ts';
 
-const all = [...apis.values()].flatMap(({ api, min, max }) =>
+const requestVersions = [...apis.values()].flatMap(({ api, min, max }) =>
   Array.from({ length: max - min + 1 }, (_, i) => ({ name: api.name, table: api.request, version: min + i })),
 );
 
 describe('invalid request bytes', () => {
   it('always decode to a message or throw a typed error', () => {
     fc.assert(
-      fc.property(fc.constantFrom(...all), fc.uint8Array({ maxLength: 400 }), ({ table, version }, bytes) => {
-        decodeOrTypedError(table, version, Buffer.from(bytes));
-      }),
+      fc.property(
+        fc.constantFrom(...requestVersions),
+        fc.uint8Array({ maxLength: 400 }),
+        ({ table, version }, bytes) => {
+          decodeOrTypedError(table, version, Buffer.from(bytes));
+        },
+      ),
       { numRuns: cases(3000) },
     );
   });
 
   it('decode to a message or throw a typed error when a valid request is truncated or changed', () => {
-    const damaged = fc.constantFrom(...all).chain((of) =>
+    const damaged = fc.constantFrom(...requestVersions).chain((of) =>
       fc.record({
         of: fc.constant(of),
         message: messageOf(of.table, of.version),
@@ -50,13 +54,13 @@ describe('invalid request bytes', () => {
   it('cannot claim more elements than there are bytes for', () => {
     // Metadata 1: an array of topics, each a string of at least two bytes
     const metadata = apis.get(3)?.api.request as MessageTable;
-    const lie = Buffer.alloc(8);
-    lie.writeInt32BE(0x7fff_ffff);
-    expect(() => codecOf(metadata, 1).decode(new Reader(lie))).toThrow(
+    const badLength = Buffer.alloc(8);
+    badLength.writeInt32BE(0x7fff_ffff);
+    expect(() => codecOf(metadata, 1).decode(new Reader(badLength))).toThrow(
       /an array declares 2147483647 elements, 4 bytes are left/,
     );
-    lie.writeInt32BE(-2);
-    expect(() => codecOf(metadata, 1).decode(new Reader(lie))).toThrow(/a length of -2/);
+    badLength.writeInt32BE(-2);
+    expect(() => codecOf(metadata, 1).decode(new Reader(badLength))).toThrow(/a length of -2/);
   });
 
   it('cannot allocate many objects from few bytes', () => {
@@ -66,7 +70,7 @@ describe('invalid request bytes', () => {
     expect(() => codecOf(metadata, 1).decode(new Reader(many))).toThrow(`more than ${MAX_ELEMENTS} array elements`);
   });
 
-  it('cannot have strings longer than the protocol’s, or that are not UTF-8', () => {
+  it('cannot contain strings that exceed the protocol limit or are not UTF-8', () => {
     const writer = new Writer();
     writer.string('x'.repeat(0x8000), true);
     expect(() => new Reader(Buffer.concat(writer.finish())).string(true)).toThrow(/a string of 32768 bytes/);

@@ -25,9 +25,9 @@ describe.each([...apis.values()])('$api.name $min-$max', ({ api, min, max }) => 
 });
 
 describe('the codec', () => {
-  it('hands record chunks through without a copy, in both directions', () => {
+  it('passes record chunks through without copying, in both directions', () => {
     const produce = apis.get(0)?.api;
-    if (produce === undefined) throw new Error('no Produce');
+    if (produce === undefined) throw new Error('the Produce API is not registered');
     const chunk = Buffer.alloc(2000, 7);
     const writer = new Writer();
     codecOf(produce.request, 9).encode(writer, {
@@ -55,7 +55,7 @@ describe('the codec', () => {
 
   it('skips tagged fields that it does not know', () => {
     const apiVersions = apis.get(18)?.api;
-    if (apiVersions === undefined) throw new Error('no ApiVersions');
+    if (apiVersions === undefined) throw new Error('the ApiVersions API is not registered');
     const writer = new Writer();
     writer.string('name', true);
     writer.string('1.0', true);

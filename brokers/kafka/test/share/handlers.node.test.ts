@@ -3,14 +3,14 @@ import { expect, it, onTestFinished } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';
 import { makeBatch } from '../support/batch.ts';
-import { CoreClient, type Message, type Surroundings } from '../support/core-client.ts';
+import { CoreClient, type CoreClientOptions, type Message } from '../support/core-client.ts';
 import { produceTo } from '../support/requests.ts';
 
 const [ACCEPT, RELEASE, RENEW] = [1, 2, 4];
 const MEMBER = { groupId: 'g', memberId: 'm' };
 
 /** Sets up the share group `g`, positioned before the three records of topic `t`. */
-async function prepared(surroundings: Surroundings = {}) {
+async function setUpShareGroup(surroundings: CoreClientOptions = {}) {
   const { storage, close } = await openNode();
   const client = new CoreClient<Storage>(surroundings, { storage, clock: systemClock });
   onTestFinished(async () => {
@@ -44,12 +44,12 @@ const batch = (firstOffset: number, lastOffset: number, ...acknowledgeTypes: num
   lastOffset,
   acknowledgeTypes,
 });
-const ofPartition = (fields: Message): Message => ({ errorCode: 0, responses: [{ partitions: [fields] }] });
+const partitionResponse = (fields: Message): Message => ({ errorCode: 0, responses: [{ partitions: [fields] }] });
 const acquired = (firstOffset: number, lastOffset: number, deliveryCount: number): Message =>
-  ofPartition({ acquiredRecords: [{ firstOffset, lastOffset, deliveryCount }] });
+  partitionResponse({ acquiredRecords: [{ firstOffset, lastOffset, deliveryCount }] });
 
 it('refuses a heartbeat without a member or topics or with a filter, and tells an unknown member to join', async () => {
-  const { beat } = await prepared();
+  const { beat } = await setUpShareGroup();
   for (const wrong of [{ groupId: '' }, { memberId: '' }, { memberEpoch: -2 }, { subscribedTopicNames: null }])
     expect(await beat(wrong)).toMatchObject({ errorCode: ERRORS.INVALID_REQUEST });
   expect(await beat({ subscribedTopicNames: ['t?region=eu'] })).toMatchObject({
@@ -62,19 +62,19 @@ it('refuses a heartbeat without a member or topics or with a filter, and tells a
 });
 
 it('requires the requests of a session in order, and releases its records when it is closed', async () => {
-  const { fetch, acknowledge } = await prepared();
+  const { fetch, acknowledge } = await setUpShareGroup();
   expect(await fetch(1)).toMatchObject({ errorCode: ERRORS.SHARE_SESSION_NOT_FOUND });
   expect(await acknowledge(0, [])).toMatchObject({ errorCode: ERRORS.INVALID_SHARE_SESSION_EPOCH });
   expect(await fetch(0, { memberId: null })).toMatchObject({ errorCode: ERRORS.INVALID_REQUEST });
   expect(await fetch(0, { maxRecords: 2 })).toMatchObject(acquired(0, 1, 1));
   expect(await fetch(2)).toMatchObject({ errorCode: ERRORS.INVALID_SHARE_SESSION_EPOCH });
-  expect(await acknowledge(-1, [batch(0, 0, ACCEPT)])).toMatchObject(ofPartition({ errorCode: 0 }));
+  expect(await acknowledge(-1, [batch(0, 0, ACCEPT)])).toMatchObject(partitionResponse({ errorCode: 0 }));
   expect(await fetch(1)).toMatchObject({ errorCode: ERRORS.SHARE_SESSION_NOT_FOUND });
   expect(await fetch(0, { maxRecords: 1 })).toMatchObject(acquired(1, 1, 2));
 });
 
 it('settles nothing when acknowledgements are malformed', async () => {
-  const { fetch, acknowledge } = await prepared();
+  const { fetch, acknowledge } = await setUpShareGroup();
   await fetch(0);
   let epoch = 1;
   const malformed = [
@@ -86,39 +86,39 @@ it('settles nothing when acknowledgements are malformed', async () => {
     [batch(0, 1, ACCEPT, RENEW)],
   ];
   for (const batches of malformed)
-    expect(await acknowledge(epoch++, batches)).toMatchObject(ofPartition({ errorCode: ERRORS.INVALID_REQUEST }));
+    expect(await acknowledge(epoch++, batches)).toMatchObject(partitionResponse({ errorCode: ERRORS.INVALID_REQUEST }));
   for (const notHeld of [batch(3, 3, ACCEPT), batch(0, 2 ** 50, ACCEPT)])
     expect(await acknowledge(epoch++, [notHeld])).toMatchObject(
-      ofPartition({ errorCode: ERRORS.INVALID_RECORD_STATE }),
+      partitionResponse({ errorCode: ERRORS.INVALID_RECORD_STATE }),
     );
-  expect(await acknowledge(epoch++, [batch(0, 2, RENEW)], 2)).toMatchObject(ofPartition({ errorCode: 0 }));
+  expect(await acknowledge(epoch++, [batch(0, 2, RENEW)], 2)).toMatchObject(partitionResponse({ errorCode: 0 }));
   await acknowledge(epoch++, [batch(0, 2, RELEASE)]);
   expect(await fetch(epoch)).toMatchObject(acquired(0, 2, 2));
 });
 
 it('reports an unknown partition', async () => {
-  const { fetch, topics } = await prepared();
+  const { fetch, topics } = await setUpShareGroup();
   const unknown = ERRORS.UNKNOWN_TOPIC_OR_PARTITION;
   for (const index of [-1, 1])
     expect(await fetch(0, { topics: topics([batch(0, 0, ACCEPT)], index) })).toMatchObject(
-      ofPartition({ errorCode: unknown, acknowledgeErrorCode: unknown }),
+      partitionResponse({ errorCode: unknown, acknowledgeErrorCode: unknown }),
     );
 });
 
 it('resets offsets only for an empty group, and only within the partition', async () => {
-  const { beat, fetch, reset } = await prepared();
+  const { beat, fetch, reset } = await setUpShareGroup();
   await beat();
   expect(await reset(1)).toMatchObject({ errorCode: ERRORS.NON_EMPTY_GROUP });
   await beat({ memberEpoch: -1 });
-  expect(await reset(4)).toMatchObject(ofPartition({ errorCode: ERRORS.OFFSET_OUT_OF_RANGE }));
-  expect(await reset(0, 1)).toMatchObject(ofPartition({ errorCode: ERRORS.UNKNOWN_TOPIC_OR_PARTITION }));
-  expect(await reset(2)).toMatchObject(ofPartition({ errorCode: 0 }));
+  expect(await reset(4)).toMatchObject(partitionResponse({ errorCode: ERRORS.OFFSET_OUT_OF_RANGE }));
+  expect(await reset(0, 1)).toMatchObject(partitionResponse({ errorCode: ERRORS.UNKNOWN_TOPIC_OR_PARTITION }));
+  expect(await reset(2)).toMatchObject(partitionResponse({ errorCode: 0 }));
   expect(await fetch(0)).toMatchObject(acquired(2, 2, 1));
 });
 
 it('checks permissions on the group and the topic', async () => {
   let denied = '';
-  const { client, beat, fetch, acknowledge, reset } = await prepared({
+  const { client, beat, fetch, acknowledge, reset } = await setUpShareGroup({
     authorize: (_principal, _operation, { type }) => type !== denied,
   });
   denied = 'group';
@@ -136,8 +136,8 @@ it('checks permissions on the group and the topic', async () => {
   expect(await client.call(90, 0, { groups: [{ groupId: 'g', topics: null }] })).toMatchObject({ groups: [refused] });
   denied = 'topic';
   const hidden = { errorCode: ERRORS.TOPIC_AUTHORIZATION_FAILED };
-  expect(await fetch(0)).toMatchObject(ofPartition({ ...hidden, acquiredRecords: [] }));
-  expect(await acknowledge(1, [batch(0, 0, ACCEPT)])).toMatchObject(ofPartition(hidden));
-  expect(await reset(0)).toMatchObject(ofPartition(hidden));
+  expect(await fetch(0)).toMatchObject(partitionResponse({ ...hidden, acquiredRecords: [] }));
+  expect(await acknowledge(1, [batch(0, 0, ACCEPT)])).toMatchObject(partitionResponse(hidden));
+  expect(await reset(0)).toMatchObject(partitionResponse(hidden));
   expect(await beat()).toMatchObject(hidden);
 });

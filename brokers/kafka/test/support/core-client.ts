@@ -29,14 +29,17 @@ import { Writer } from '../../src/wire/writer.ts';
 /** A decoded message. Tests inspect it with `toMatchObject`. */
 export type Message = Record<string, unknown>;
 
-export interface Surroundings {
+export interface CoreClientOptions {
   readonly settings?: Partial<KafkaSettings>;
   readonly authorize?: BrokerContext['authorizer']['authorize'];
   readonly memory?: MemoryShare;
   readonly logger?: Logger;
 }
 
-/** Drives a connection without a socket: sends requests, decodes responses and records all calls to its port. */
+/**
+ * Drives a connection without a socket: sends requests, decodes responses and records all calls that the connection
+ * makes to its `ConnectionPort`.
+ */
 export class CoreClient<S extends StorageAdapter = FakeStorage> implements ConnectionPort {
   readonly storage: S;
   readonly clock: Clock;
@@ -52,10 +55,10 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
   readonly writes: (readonly Uint8Array[])[] = [];
   heldBytes = 0;
   #correlationId = 0;
-  #arrived: (() => void) | undefined;
+  #wakeReader: (() => void) | undefined;
 
   constructor(
-    surroundings: Surroundings = {},
+    surroundings: CoreClientOptions = {},
     shared: { storage?: S; clock?: Clock; id?: number; coordinators?: Coordinators } = {},
   ) {
     // if no storage is given, S is its default, FakeStorage
@@ -100,7 +103,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
     });
   }
 
-  /** Sends a request and waits for its answer. */
+  /** Sends a request and waits for its response. */
   async call(apiKey: number, version: number, message: Message): Promise<Message> {
     this.send(apiKey, version, message);
     return this.answer(apiKey, version);
@@ -112,7 +115,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
 
   frame(apiKey: number, version: number, message: Message): Buffer {
     const entry = apis.get(apiKey);
-    if (entry === undefined) throw new Error(`no API ${apiKey}`);
+    if (entry === undefined) throw new Error(`unknown API key ${apiKey}`);
     const codec = codecOf(entry.api.request, version);
     const writer = new Writer();
     writer.int16(apiKey);
@@ -129,10 +132,10 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
     while (this.frames.length === 0) {
       if (this.closed !== undefined) throw new Error(`closed: ${this.log.join('; ')}`);
       await new Promise<void>((resolve) => {
-        this.#arrived = resolve;
+        this.#wakeReader = resolve;
       });
     }
-    return decodeAnswer(this.frames.shift() ?? Buffer.alloc(0), apiKey, version);
+    return decodeResponse(this.frames.shift() ?? Buffer.alloc(0), apiKey, version);
   }
 
   correlationIds(): number[] {
@@ -148,7 +151,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       this.frames.push(bytes.subarray(at, end));
       at = end;
     }
-    this.#arrived?.();
+    this.#wakeReader?.();
   }
 
   setReading(reading: boolean): void {
@@ -157,7 +160,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
 
   close(flush: boolean): void {
     this.closed = flush ? 'flushed' : 'cut';
-    this.#arrived?.();
+    this.#wakeReader?.();
   }
 
   #logger(): Logger {
@@ -168,14 +171,14 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
   }
 }
 
-/** @param frame including its size prefix */
-export function decodeAnswer(frame: Buffer, apiKey: number, version: number): Message {
+/** Decodes a response frame, which must include its size prefix. */
+export function decodeResponse(frame: Buffer, apiKey: number, version: number): Message {
   const table = apis.get(apiKey)?.api.response as MessageTable;
   const codec = codecOf(table, version);
   const reader = new Reader(frame, 8, Number.POSITIVE_INFINITY);
   if (codec.flexible && apiKey !== 18) reader.uvarint();
   const message = codec.decode(reader) as Message;
-  if (reader.remaining > 0) throw new Error(`${reader.remaining} bytes behind the answer`);
+  if (reader.remaining > 0) throw new Error(`${reader.remaining} unexpected bytes after the response`);
   return message;
 }
 

@@ -58,8 +58,8 @@ function decodedStruct(fields: Fields, version: number, message: Record<string, 
   return Object.fromEntries(
     Object.entries(fields).map(([name, spec]) => {
       const field = fieldOf(spec);
-      const told = message[name];
-      if (told !== undefined) return [name, decodedValue(field.type, version, told)];
+      const givenValue = message[name];
+      if (givenValue !== undefined) return [name, decodedValue(field.type, version, givenValue)];
       if (field.default !== undefined) return [name, field.default];
       if (Array.isArray(field.type)) return [name, []];
       if (typeof field.type === 'object') return [name, undefined];

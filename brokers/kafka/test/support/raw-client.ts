@@ -39,7 +39,7 @@ export class RawClient {
     return encoder.frame(apiKey, version, message);
   }
 
-  /** The next whole frame, size included. */
+  /** Waits for the next complete frame, including its size prefix. */
   async frame(): Promise<Buffer> {
     for (;;) {
       const bytes = Buffer.concat(this.#received);

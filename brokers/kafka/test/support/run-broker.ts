@@ -60,7 +60,7 @@ export async function runBrokerOver<S extends StorageAdapter>(
   return { broker, storage, memory: ctx.memory, port, address: `127.0.0.1:${port}` };
 }
 
-/** The storages that client tests run over: the fake, and core's own on the memory engine. */
+/** The storage implementations that client tests run on: the fake, and the real storage layer on the memory engine. */
 export const STORAGES: readonly { readonly over: string; open(): Promise<StorageAdapter> }[] = [
   { over: 'the fake storage', open: async () => new FakeStorage() },
   { over: 'core on the memory engine', open: async () => (await openNode()).storage },

@@ -2,7 +2,7 @@ import { decodeRecords, encodeBatch, forEachBatch, isVisibleToReaders } from '@r
 import { ERRORS } from '../../src/error-codes.ts';
 import { produceTo } from '../support/requests.ts';
 
-export const nameOf = (code) => Object.keys(ERRORS).find((name) => ERRORS[name] === code);
+export const errorNameOf = (code) => Object.keys(ERRORS).find((name) => ERRORS[name] === code);
 
 /**
  * A transactional producer for topic `t` and group `g`. Each method sends one request and returns the name of its error
@@ -17,14 +17,14 @@ export class Producer {
     this.transactionalId = transactionalId;
   }
 
-  #ask(key, version, more) {
+  #request(key, version, more) {
     return this.call(key, version, { transactionalId: this.transactionalId, ...this.who, ...more });
   }
 
   async init(transactionTimeoutMs = 60_000) {
-    const { errorCode, producerId, producerEpoch } = await this.#ask(22, 4, { transactionTimeoutMs });
+    const { errorCode, producerId, producerEpoch } = await this.#request(22, 4, { transactionTimeoutMs });
     if (errorCode === 0) Object.assign(this, { who: { producerId, producerEpoch }, sequences: [] });
-    return nameOf(errorCode);
+    return errorNameOf(errorCode);
   }
 
   async add(...partitions) {
@@ -34,7 +34,7 @@ export class Producer {
       v3AndBelowProducerEpoch: this.who.producerEpoch,
       v3AndBelowTopics: [{ name: 't', partitions }],
     });
-    return nameOf(topics[0].resultsByPartition[0].partitionErrorCode);
+    return errorNameOf(topics[0].resultsByPartition[0].partitionErrorCode);
   }
 
   async send(index, value, transactional = true) {
@@ -47,11 +47,11 @@ export class Producer {
     );
     const { errorCode } = responses[0].partitionResponses[0];
     if (errorCode === 0) this.sequences[index] = producer.sequence + 1;
-    return nameOf(errorCode);
+    return errorNameOf(errorCode);
   }
 
   async addGroup() {
-    return nameOf((await this.#ask(25, 3, { groupId: 'g' })).errorCode);
+    return errorNameOf((await this.#request(25, 3, { groupId: 'g' })).errorCode);
   }
 
   async commitOffset(committedOffset, indexes = [0], committedMetadata = '') {
@@ -61,7 +61,9 @@ export class Producer {
         partitions: indexes.map((partitionIndex) => ({ partitionIndex, committedOffset, committedMetadata })),
       },
     ];
-    return nameOf((await this.#ask(28, 3, { groupId: 'g', memberId: '', topics })).topics[0].partitions[0].errorCode);
+    return errorNameOf(
+      (await this.#request(28, 3, { groupId: 'g', memberId: '', topics })).topics[0].partitions[0].errorCode,
+    );
   }
 
   /** Returns the group's committed offset, or the name of the error. */
@@ -72,11 +74,11 @@ export class Producer {
       topics: [{ name: 't', partitionIndexes: [index] }],
     });
     const found = topics[0]?.partitions[0] ?? { errorCode };
-    return found.errorCode === 0 ? found.committedOffset : nameOf(found.errorCode);
+    return found.errorCode === 0 ? found.committedOffset : errorNameOf(found.errorCode);
   }
 
   async end(committed, version = 3) {
-    return nameOf((await this.#ask(26, version, { committed })).errorCode);
+    return errorNameOf((await this.#request(26, version, { committed })).errorCode);
   }
 }
 

@@ -4,14 +4,14 @@ import { openNode } from '../../../../core/test/storage/harness.ts';
 import { add, init, MAX_EPOCH } from '../../src/transactions/rules.ts';
 import { CoreClient, settled } from '../support/core-client.ts';
 import { fetchOne } from '../support/requests.ts';
-import { committedValues, nameOf, Producer } from './producer.ts';
+import { committedValues, errorNameOf, Producer } from './producer.ts';
 
 let storage = null;
 let client = null;
 let producer = null;
 const call = (...request) => client.call(...request);
 const shard = (index) => storage.shard(storage.topic('t'), index);
-const seen = () => Promise.all([0, 1].map((index) => committedValues(shard(index))));
+const readCommitted = () => Promise.all([0, 1].map((index) => committedValues(shard(index))));
 
 async function restart(settings = {}) {
   await client?.coordinators.release();
@@ -45,7 +45,7 @@ afterEach(async () => {
 
 it('records and offsets are committed atomically', async () => {
   await write('a', 1);
-  expect([await seen(), await producer.offset(), await producer.offset(0, false)]).toEqual([
+  expect([await readCommitted(), await producer.offset(), await producer.offset(0, false)]).toEqual([
     [[], []],
     'UNSTABLE_OFFSET_COMMIT',
     -1,
@@ -57,7 +57,7 @@ it('records and offsets are committed atomically', async () => {
   ]);
   await write('b', 2);
   await producer.end(false);
-  expect([await seen(), await producer.offset()]).toEqual([[['a'], ['a']], 1]);
+  expect([await readCommitted(), await producer.offset()]).toEqual([[['a'], ['a']], 1]);
   const { responses } = await call(1, 12, fetchOne('t', 0, { isolationLevel: 1 }));
   expect(responses[0].partitions[0]).toMatchObject({
     lastStableOffset: 4,
@@ -74,7 +74,11 @@ it('a new producer instance aborts the open transaction of the old one, and fenc
   expect([await producer.send(0, 'b'), await producer.commitOffset(2), await producer.end(true, 1)]).toEqual(
     Array(3).fill('INVALID_PRODUCER_EPOCH'),
   );
-  expect([await seen(), await producer.offset(), (await shard(0).offsets()).lastStable]).toEqual([[[], []], -1, 2]);
+  expect([await readCommitted(), await producer.offset(), (await shard(0).offsets()).lastStable]).toEqual([
+    [[], []],
+    -1,
+    2,
+  ]);
 });
 
 it('writes outside the open transaction are refused', async () => {
@@ -94,8 +98,8 @@ it.each([
   await producer.addGroup();
   const { transactions } = client.coordinators;
   const verify = transactions.verify.bind(transactions);
-  transactions.verify = async (...question) => {
-    const answer = await verify(...question);
+  transactions.verify = async (...verifyArgs) => {
+    const answer = await verify(...verifyArgs);
     await transactions.change('tx', { type: 'end', producer: producer.who, isCommit: false });
     return answer;
   };
@@ -105,15 +109,15 @@ it.each([
 
 it('the next coordinator finishes a partly completed commit', async () => {
   await write('a', 1);
-  const away = vi.spyOn(shard(0), 'endTransaction').mockRejectedValue(new StorageError('NODE_DOWN', 'away'));
-  expect([await producer.end(true), await producer.add(0), await seen()]).toEqual([
+  const nodeDown = vi.spyOn(shard(0), 'endTransaction').mockRejectedValue(new StorageError('NODE_DOWN', 'away'));
+  expect([await producer.end(true), await producer.add(0), await readCommitted()]).toEqual([
     'NONE',
     'CONCURRENT_TRANSACTIONS',
     [[], ['a']],
   ]);
   await restart();
-  away.mockRestore();
-  await expect.poll(seen).toEqual([['a'], ['a']]);
+  nodeDown.mockRestore();
+  await expect.poll(readCommitted).toEqual([['a'], ['a']]);
   expect([await producer.offset(), (await shard(1).offsets()).committed]).toEqual([1, 2]);
 });
 
@@ -124,7 +128,7 @@ it('a hanging transaction is aborted on timeout, even after a restart; its produ
   await producer.send(0, 'a');
   await restart();
   await expect.poll(async () => (await shard(0).offsets()).lastStable).toBeGreaterThan(0);
-  expect([await seen(), await producer.end(true), await producer.init()]).toEqual([
+  expect([await readCommitted(), await producer.end(true), await producer.init()]).toEqual([
     [[], []],
     'PRODUCER_FENCED',
     'NONE',
@@ -168,7 +172,7 @@ it('an operator finds an open transaction, and can abort it in a partition', asy
     transactionState: 'Ongoing',
     topics: [{ topic: 't', partitions: [0, 1] }],
   });
-  expect(nameOf(unknown.errorCode)).toBe('TRANSACTIONAL_ID_NOT_FOUND');
+  expect(errorNameOf(unknown.errorCode)).toBe('TRANSACTIONAL_ID_NOT_FOUND');
   const topics = [{ name: 't', partitionIndexes: [0] }];
   const producers = async () => (await call(61, 0, { topics })).topics[0].partitions[0].activeProducers;
   expect(await producers()).toMatchObject([{ ...producer.who, lastSequence: 0, currentTxnStartOffset: 0 }]);
@@ -185,7 +189,7 @@ it('epoch exhaustion allocates one new producer id, however often the client ret
   expect(add(next, { partitions: { t: [...Array(50_001).keys()] }, groups: [] }, 0)).toBe('POLICY_VIOLATION');
 });
 
-it('a batch does not overtake the first one of its producer, which found no coordinator', async () => {
+it('a later batch does not overtake the first batch of a producer when that batch found no coordinator', async () => {
   await producer.add(0);
   vi.spyOn(client.services.transactions, 'verify').mockRejectedValueOnce(new StorageError('NODE_DOWN', 'away'));
   expect(await producer.send(0, 'a')).toBe('NOT_ENOUGH_REPLICAS');
@@ -195,30 +199,30 @@ it('a batch does not overtake the first one of its producer, which found no coor
   await producer.send(0, 'a');
   await producer.send(0, 'b');
   await producer.end(true);
-  await expect.poll(seen).toEqual([['a', 'b'], []]);
+  await expect.poll(readCommitted).toEqual([['a', 'b'], []]);
 });
 
 it.each([
   ['offsets', 'verify', (late) => late.commitOffset(1)],
   ['a batch', 'verify', (late) => late.send(2, 'late')],
   ['InitProducerId', 'allocateProducerId', (late) => late.init()],
-])('%s abandoned by the client: the next transaction is unaffected', async (_, method, ask) => {
+])('%s abandoned by the client: the next transaction is unaffected', async (_, method, sendRequest) => {
   await write('a', 1);
-  const given = new CoreClient({}, { storage, clock: systemClock, coordinators: client.coordinators });
+  const abandonedClient = new CoreClient({}, { storage, clock: systemClock, coordinators: client.coordinators });
   const slow = method === 'verify' ? client.services.transactions : storage;
-  const [asked, answer] = [Promise.withResolvers(), Promise.withResolvers()];
-  vi.spyOn(slow, method).mockImplementationOnce((...words) => {
-    asked.resolve(words);
+  const [called, answer] = [Promise.withResolvers(), Promise.withResolvers()];
+  vi.spyOn(slow, method).mockImplementationOnce((...callArgs) => {
+    called.resolve(callArgs);
     return answer.promise;
   });
-  const late = Object.assign(new Producer((...request) => given.call(...request)), { who: producer.who });
-  ask(late).catch(() => {});
-  const words = await asked.promise;
-  given.connection.close('shutdown');
+  const late = Object.assign(new Producer((...request) => abandonedClient.call(...request)), { who: producer.who });
+  sendRequest(late).catch(() => {});
+  const callArgs = await called.promise;
+  abandonedClient.connection.close('shutdown');
   await producer.end(false);
   await expect.poll(() => producer.add(2)).toBe('NONE');
   await write('b', 2);
-  answer.resolve(slow[method](...words));
+  answer.resolve(slow[method](...callArgs));
   await Promise.allSettled([answer.promise]);
   await settled();
   expect(await producer.end(true)).toBe('NONE');
@@ -226,14 +230,14 @@ it.each([
   expect([await producer.offset(), await committedValues(shard(2))]).toEqual([2, []]);
 });
 
-it('a group that has only the offsets of an open transaction exists, and deleting it or them discards them', async () => {
+it('a group with only uncommitted transactional offsets exists, and deleting the group or the offsets discards them', async () => {
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0 }] }];
   await write('a', 1);
   expect((await call(16, 4, { statesFilter: [] })).groups).toMatchObject([{ groupId: 'g', groupState: 'Empty' }]);
-  expect(nameOf((await call(47, 0, { groupId: 'g', topics })).errorCode)).toBe('NONE');
+  expect(errorNameOf((await call(47, 0, { groupId: 'g', topics })).errorCode)).toBe('NONE');
   await producer.commitOffset(2, [1]);
   expect(await producer.offset(0)).toBe(-1);
-  expect(nameOf((await call(42, 2, { groupsNames: ['g'] })).results[0].errorCode)).toBe('NONE');
+  expect(errorNameOf((await call(42, 2, { groupsNames: ['g'] })).results[0].errorCode)).toBe('NONE');
   await producer.end(true);
   expect([await producer.offset(0), await producer.offset(1)]).toEqual([-1, -1]);
 });

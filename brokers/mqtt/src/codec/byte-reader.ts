@@ -14,17 +14,17 @@ export class ByteReader {
     this.end = end;
   }
 
-  get left(): number {
+  get remaining(): number {
     return this.end - this.at;
   }
 
   u8(): number {
-    this.#need(1);
+    this.#requireBytes(1);
     return this.bytes[this.at++] ?? 0;
   }
 
   u16(): number {
-    this.#need(2);
+    this.#requireBytes(2);
     const value = ((this.bytes[this.at] ?? 0) << 8) | (this.bytes[this.at + 1] ?? 0);
     this.at += 2;
     return value;
@@ -51,7 +51,7 @@ export class ByteReader {
   /** Bytes with a two-byte length prefix. Returns a view. */
   binary(): Uint8Array {
     const length = this.u16();
-    this.#need(length);
+    this.#requireBytes(length);
     const bytes = this.bytes.subarray(this.at, this.at + length);
     this.at += length;
     return bytes;
@@ -60,7 +60,7 @@ export class ByteReader {
   /** UTF-8 with a two-byte length prefix [MQTT-1.5.4-1], without U+0000 [MQTT-1.5.4-2]. */
   string(): string {
     const length = this.u16();
-    this.#need(length);
+    this.#requireBytes(length);
     const text = utf8Text(this.bytes, this.at, this.at + length);
     if (text === undefined) throw malformed('a string that is not UTF-8 [MQTT-1.5.4-1]');
     if (text.includes('\0')) throw malformed('a string with U+0000 [MQTT-1.5.4-2]');
@@ -111,11 +111,11 @@ export class ByteReader {
 
   /** Checks that no bytes are left. */
   done(): void {
-    if (this.at !== this.end) throw malformed(`${this.left} bytes after the end of the packet`);
+    if (this.at !== this.end) throw malformed(`${this.remaining} bytes after the end of the packet`);
   }
 
-  #need(bytes: number): void {
-    if (this.end - this.at < bytes) throw malformed(`the packet ends ${bytes - this.left} bytes early`);
+  #requireBytes(bytes: number): void {
+    if (this.end - this.at < bytes) throw malformed(`the packet ends ${bytes - this.remaining} bytes early`);
   }
 }
 

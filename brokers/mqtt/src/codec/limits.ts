@@ -22,7 +22,7 @@ export class FilterCount {
     this.#levels++;
     for (let at = filter.indexOf('/'); at >= 0; at = filter.indexOf('/', at + 1)) this.#levels++;
     if (++this.#filters > MAX_FILTERS) throw tooMany('filters', MAX_FILTERS);
-    if (this.#levels > MAX_FILTER_LEVELS) throw tooMany('levels of filters', MAX_FILTER_LEVELS);
+    if (this.#levels > MAX_FILTER_LEVELS) throw tooMany('topic filter levels', MAX_FILTER_LEVELS);
     return filter;
   }
 }

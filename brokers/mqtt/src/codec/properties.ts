@@ -55,12 +55,13 @@ export interface PropertyRules {
 export function readProperties(reader: ByteReader, rules: PropertyRules): Properties {
   const length = reader.varint();
   if (length === 0) return EMPTY;
-  if (length > reader.left) throw malformed(`properties of ${length} bytes in a packet with ${reader.left} left`);
+  if (length > reader.remaining)
+    throw malformed(`properties of ${length} bytes in a packet with ${reader.remaining} left`);
   const end = reader.at + length;
   const scope = reader.within(end);
   const properties: Properties = {};
   const user: UserProperty[] = [];
-  while (scope.left > 0) {
+  while (scope.remaining > 0) {
     const id = scope.varint();
     const property = BY_ID.get(id);
     if (property === undefined) throw malformed(`property 0x${id.toString(16)} does not exist`);
@@ -143,14 +144,16 @@ interface Property {
   readonly type: Type;
 }
 
-const ALL: readonly Property[] = TABLE.map(([id, name, type]) => ({ id, name, type }));
-const BY_ID: ReadonlyMap<number, Property> = new Map(ALL.map((property) => [property.id, property]));
-const BY_NAME: ReadonlyMap<PropertyName, Property> = new Map(ALL.map((property) => [property.name, property]));
+const ALL_PROPERTIES: readonly Property[] = TABLE.map(([id, name, type]) => ({ id, name, type }));
+const BY_ID: ReadonlyMap<number, Property> = new Map(ALL_PROPERTIES.map((property) => [property.id, property]));
+const BY_NAME: ReadonlyMap<PropertyName, Property> = new Map(
+  ALL_PROPERTIES.map((property) => [property.name, property]),
+);
 /** The properties that clients look for first are written first. The spec allows any order. */
-const FIRST: readonly PropertyName[] = ['topicAliasMaximum', 'maximumPacketSize', 'receiveMaximum'];
+const WRITTEN_FIRST: readonly PropertyName[] = ['topicAliasMaximum', 'maximumPacketSize', 'receiveMaximum'];
 const WRITE_ORDER: readonly PropertyName[] = [
-  ...FIRST,
-  ...ALL.map((property) => property.name).filter((name) => !FIRST.includes(name)),
+  ...WRITTEN_FIRST,
+  ...ALL_PROPERTIES.map((property) => property.name).filter((name) => !WRITTEN_FIRST.includes(name)),
 ];
 
 function readValue(reader: ByteReader, type: Type): number | string | Uint8Array | UserProperty {

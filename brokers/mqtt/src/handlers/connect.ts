@@ -8,7 +8,7 @@ import type { DelayedWill, FoundSession } from '../session/port.ts';
 import type { Client, Session } from '../session/session.ts';
 
 /** A session that never expires. MQTT 3 requests it with clean session 0, MQTT 5 with this largest value. */
-const NEVER = 0xffff_ffff;
+const NEVER_EXPIRES = 0xffff_ffff;
 
 /** Starts authentication and the session lookup. {@link onOpened} continues from there. */
 export function onConnect(session: Session, packet: Connect): void {
@@ -19,10 +19,10 @@ export function onConnect(session: Session, packet: Connect): void {
       5,
       REASON.badAuthenticationMethod,
       5,
-      'there are no authentication methods yet [MQTT-4.12.0-1]',
+      'enhanced authentication is not supported [MQTT-4.12.0-1]',
     );
   const id = packet.clientId === '' ? port.newClientId() : packet.clientId;
-  const requested = version === 5 ? (properties.sessionExpiry ?? 0) : cleanStart ? 0 : NEVER;
+  const requested = version === 5 ? (properties.sessionExpiry ?? 0) : cleanStart ? 0 : NEVER_EXPIRES;
   const expiry = Math.min(requested, Math.floor(limits.maxSessionExpiryMs / 1000));
   const keepAlive = keepAliveOf(packet, Math.floor(limits.maxKeepAliveMs / 1000));
   const client: Client = { id, version, connect: packet, keepAlive, expiry, will: willOf(session, packet) };

@@ -11,7 +11,7 @@ import { FAILURE, type Session } from '../session/session.ts';
 export function onPublish(session: Session, packet: Publish): void {
   const { port, acks, arriving, received } = session;
   const { qos, packetId } = packet;
-  const topic = nameOf(session, packet);
+  const topic = resolveTopicName(session, packet);
   if (qos === 2 && arriving.has(packetId)) return; // its PUBREC is still pending
   if (qos === 2 && received.has(packetId)) {
     port.send({ type: 'pubrec', packetId, reason: REASON.success }); // [MQTT-4.3.3-10]
@@ -42,12 +42,12 @@ export function onPublish(session: Session, packet: Publish): void {
  */
 export function onStored(session: Session, token: number, reason: number): void {
   if (!session.connected) return;
-  const isFive = session.client.version === 5;
-  if (reason >= FAILURE && reason !== REASON.notAuthorized && !isFive) {
+  const isMqtt5 = session.client.version === 5;
+  if (reason >= FAILURE && reason !== REASON.notAuthorized && !isMqtt5) {
     session.end('a message could not be stored, and MQTT 3 has no reason codes');
     return;
   }
-  session.acks.settle(token, isFive ? reason : REASON.success, ({ packetId, qos }, why) => {
+  session.acks.settle(token, isMqtt5 ? reason : REASON.success, ({ packetId, qos }, why) => {
     if (qos === 1) {
       session.port.send({ type: 'puback', packetId, reason: why });
       return;
@@ -59,8 +59,8 @@ export function onStored(session: Session, token: number, reason: number): void 
   });
 }
 
-/** [MQTT-3.3.2-12] */
-function nameOf({ aliases, limits }: Session, { topic, properties }: Publish): string {
+/** Returns the packet's topic name, resolving or recording its topic alias [MQTT-3.3.2-12]. */
+function resolveTopicName({ aliases, limits }: Session, { topic, properties }: Publish): string {
   const { topicAlias } = properties;
   if (topicAlias === undefined) return topic;
   if (topicAlias > limits.topicAliasMaximum)

@@ -21,7 +21,8 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
   const requests = packet.requests.map((request): SubscriptionRequest | undefined => {
     const { name, filter } = sharedParts(request.filter);
     if (name !== undefined && request.noLocal) throw protocolError('No Local on a shared subscription [MQTT-3.8.3-4]');
-    // EMQX's older shared subscription syntax: no client can publish there, so it would never receive anything
+    // `$queue/` is EMQX's older syntax for shared subscriptions. No client can publish there, so such a subscription
+    // would never receive anything.
     const isInvalid = filter === undefined || filter.startsWith('$queue/');
     if (isInvalid || !maySubscribe(session.port, request.filter)) {
       codes.push(isInvalid ? REASON.topicFilterInvalid : REASON.notAuthorized);
@@ -51,10 +52,10 @@ export function onSubscribe(session: Session, packet: Subscribe): void {
 }
 
 /** The user property that selects records by header or key. If it is given several times, all must match. */
-const FILTER = 'robust.filter';
+const FILTER_PROPERTY = 'robust.filter';
 
 function recordFilter(user: readonly UserProperty[] | undefined): RecordFilter | RobustError | undefined {
-  const texts = (user ?? []).filter(([name]) => name === FILTER).map(([, text]) => text);
+  const texts = (user ?? []).filter(([name]) => name === FILTER_PROPERTY).map(([, text]) => text);
   return texts.length === 0 ? undefined : RecordFilter.parse(texts.join('&'));
 }
 

@@ -30,10 +30,10 @@ export class AckQueue {
   }
 
   /** Calls `send` for each acknowledgement that is due now. */
-  settle(token: number, reason: number, send: (owed: PendingAck, reason: number) => void): void {
-    const owed = this.#pending[token - this.#first];
-    if (owed === undefined) return;
-    owed.reason = reason;
+  settle(token: number, reason: number, send: (ack: PendingAck, reason: number) => void): void {
+    const ack = this.#pending[token - this.#first];
+    if (ack === undefined) return;
+    ack.reason = reason;
     for (let next = this.#pending[this.#head]; next?.reason !== undefined; next = this.#pending[this.#head]) {
       this.#head++;
       send(next, next.reason);

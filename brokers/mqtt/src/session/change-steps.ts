@@ -7,10 +7,10 @@ import {
   flightRecord,
   positionsIn,
   receivedRecord,
-  type StoredPlace,
   type StoredSession,
+  type StoredShardOffset,
 } from './records.ts';
-import { type Extras, type Sessions, shardOf } from './sessions.ts';
+import { type SessionExtras, type Sessions, shardOf } from './sessions.ts';
 import { StepContext } from './step-context.ts';
 
 /**
@@ -37,7 +37,7 @@ export function receive(
   const settled = (error: RobustError | undefined): StepContext => {
     const step = new StepContext();
     receiving.delete(packetId);
-    // otherwise its session has ended meanwhile
+    // if the map has been replaced or removed, the session has ended meanwhile
     if (sessions.receiving.get(client) === receiving) {
       if (error === undefined) step.records.push(receivedRecord(client, packetId, true));
       if (receiving.size === 0) sessions.receiving.delete(client);
@@ -79,8 +79,11 @@ export function change(sessions: Sessions, command: SubscribeCommand | ChangeCom
   }
 }
 
-/** Messages are sent in offset order, so once one is done, nothing below the highest sent offset may be sent as new. */
-function forget(client: string, extras: Extras | undefined, packetId: number, context: StepContext): void {
+/**
+ * Deletes the in-flight state of a completed message. Messages are sent in offset order, so once one is complete,
+ * nothing below the highest sent offset may be sent as a new message.
+ */
+function forget(client: string, extras: SessionExtras | undefined, packetId: number, context: StepContext): void {
   const place = extras?.flights.get(packetId)?.place;
   context.records.push(flightRecord(client, packetId, null));
   if (extras === undefined || place === undefined) return;
@@ -89,7 +92,7 @@ function forget(client: string, extras: Extras | undefined, packetId: number, co
 }
 
 /** Records that the message at this position was sent. @returns false if that was already recorded */
-export function advanceDone(done: Map<string, StoredPlace>, place: StoredPlace): boolean {
+export function advanceDone(done: Map<string, StoredShardOffset>, place: StoredShardOffset): boolean {
   const [topicId, shard, offset] = place;
   if ((done.get(shardOf(place))?.[2] ?? 0) > offset) return false;
   done.set(shardOf(place), [topicId, shard, offset + 1]);
@@ -98,7 +101,7 @@ export function advanceDone(done: Map<string, StoredPlace>, place: StoredPlace):
 
 function subscribe(
   session: StoredSession,
-  extras: Extras | undefined,
+  extras: SessionExtras | undefined,
   command: SubscribeCommand,
   context: StepContext,
 ): void {

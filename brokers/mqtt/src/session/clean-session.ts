@@ -4,8 +4,8 @@ import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { ConnectedSession, SessionHost } from './session-host.ts';
 
 /**
- * Shorter than the time a new connection waits for this one to leave, after which the owner would publish the will
- * again.
+ * How long to wait for the will to be stored. This is shorter than the time a new connection waits for this one to
+ * leave, after which the owner of the session's shard would publish the will again.
  */
 const WILL_WAIT_MS = 0.75 * RELEASE_MS;
 
@@ -33,7 +33,8 @@ export class CleanSession implements ConnectedSession {
   }
 
   /**
-   * The owner is notified only once the will is stored, so the client's next connection waits for the will on any node.
+   * Notifies the owner of the session's shard only once the will is stored, so that the client's next connection waits
+   * for the will on any node.
    */
   leave(): void {
     const { host, way, client } = this.#options;

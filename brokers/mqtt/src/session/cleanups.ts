@@ -1,8 +1,8 @@
 import type { Clock } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 
-/** A shard that accepts no messages must not lock a client out. */
-const WAIT_MS = 5000;
+/** The wait is limited, so that a shard that accepts no messages cannot lock a client out. */
+const WAIT_TIMEOUT_MS = 5000;
 
 /**
  * Work that a client's next connection must wait for: this node is publishing its will, or removing it from shared
@@ -25,12 +25,13 @@ export class Cleanups {
   }
 
   /** Resolves when the client's cleanups are done, or after the timeout. Returns `undefined` if none is pending. */
-  wait(client: string, timeoutMs: number = WAIT_MS): Promise<unknown> | undefined {
+  wait(client: string, timeoutMs: number = WAIT_TIMEOUT_MS): Promise<unknown> | undefined {
     const pending = this.#byClient.get(client);
     return pending && settlesWithin(this.#clock, timeoutMs, pending);
   }
 
   async waitForAll(): Promise<void> {
-    if (this.#byClient.size > 0) await settlesWithin(this.#clock, WAIT_MS, Promise.all(this.#byClient.values()));
+    if (this.#byClient.size > 0)
+      await settlesWithin(this.#clock, WAIT_TIMEOUT_MS, Promise.all(this.#byClient.values()));
   }
 }

@@ -1,7 +1,7 @@
 /** The commands of the session state machine, and their responses. */
 import type { Publish, Reply } from '@robustmq/broker-common';
 import type { RobustError, SessionInfo, SessionQuery } from '@robustmq/core';
-import type { Positions, StoredFilter, StoredFlight, StoredPlace, StoredWill } from './records.ts';
+import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredWill } from './records.ts';
 
 export interface Command {
   readonly client: string;
@@ -16,7 +16,7 @@ export interface ConnectCommand extends Command {
   readonly will: StoredWill | undefined;
   /** The connecting user; `null` for an anonymous client. A node running an earlier release omits it. */
   readonly user?: string | null;
-  /** As in the stored session. */
+  /** See {@link StoredSession.isReadmitted}. */
   readonly isReadmitted?: boolean;
   /** In a cluster: the client's other connection has been given time to leave. */
   readonly isForced?: boolean;
@@ -47,7 +47,7 @@ export interface ResumedSession extends Positions {
   readonly received: readonly number[];
   readonly flights: readonly { readonly packetId: number; readonly flight: StoredFlight }[];
   /** QoS 2 messages below these positions were already sent. */
-  readonly done: readonly StoredPlace[];
+  readonly done: readonly StoredShardOffset[];
 }
 
 export interface LeaveCommand extends Command, Positions {
@@ -89,7 +89,7 @@ export interface WillCommand {
   readonly to: Reply<RobustError | undefined>;
 }
 
-/** Users may have been deleted. */
+/** Tells the state machine that users may have been deleted. */
 export interface UsersCommand {
   readonly type: 'users';
 }

@@ -22,7 +22,7 @@ export function connect(
   const isIn = command.isIn === true && now >= waitsUntil;
   const known = sessions.get(client);
   const { user = known?.user } = command;
-  // a retry, because the response was lost
+  // the same connection sends the command again because the response was lost
   const isRepeated = known?.by === connection;
   const isOtherUser = known?.user !== undefined && known.user !== user;
   const cleanStart = command.cleanStart || isOtherUser || (!isRepeated && hasExpired(known, now));
@@ -39,12 +39,12 @@ export function connect(
   }
   if (isForced) sessions.newest.delete(client);
   else if (newest !== connection) sessions.newest.set(client, connection);
-  const isOver = cleanStart || known?.isBrief === true;
-  const left = isOver || (isRepeated && known?.isNew === true) ? undefined : known;
+  const previousSessionEnds = cleanStart || known?.isBrief === true;
+  const left = previousSessionEnds || (isRepeated && known?.isNew === true) ? undefined : known;
   // a session that ends publishes its will at once; one that is resumed in time cancels it [MQTT-3.1.2-8, 3.1.3-9]
-  const isLeftNow = known?.due === null && !isRepeated;
-  const { will: lastWill, willAt = isLeftNow ? now + WILL_GRACE_MS : undefined } = known ?? {};
-  if (lastWill !== undefined && !isIn && willAt !== undefined && (isOver || willAt <= now))
+  const wasConnected = known?.due === null && !isRepeated;
+  const { will: lastWill, willAt = wasConnected ? now + WILL_GRACE_MS : undefined } = known ?? {};
+  if (lastWill !== undefined && !isIn && willAt !== undefined && (previousSessionEnds || willAt <= now))
     storeDueWill(sessions, { client, will: lastWill }, now, context, callbacks);
   if (known !== undefined && cleanStart) remove(sessions, client, context, callbacks);
   const isStored = expiry > 0 || left !== undefined;

@@ -32,7 +32,7 @@ export function leave(
   context.answer(to, undefined);
   if (known === undefined) return;
   // a clean session's will was already published by its node, and a deleted user's will is dropped
-  if (known.isBrief || isOwnerless(known, callbacks)) {
+  if (known.isBrief || belongsToDeletedUser(known, callbacks)) {
     remove(sessions, client, context, callbacks);
     return;
   }
@@ -40,7 +40,7 @@ export function leave(
   // a session that ends with its connection is removed once its will is published
   context.put(
     client,
-    awaySince({ ...session, expiry, ...positionsIn(command), ...(hasWill && will && { will }) }, now, 0),
+    markAway({ ...session, expiry, ...positionsIn(command), ...(hasWill && will && { will }) }, now, 0),
   );
   // after a crash the client may not have reached these positions again
   const reached = new Map(next.map((place) => [shardOf(place), place[2]]));
@@ -53,7 +53,7 @@ export function leave(
  * `graceMs` is the minimum delay of the will, and of the removal of a clean session, whose client may still be
  * connected.
  */
-function awaySince(session: StoredSession, now: number, graceMs: number): StoredSession {
+function markAway(session: StoredSession, now: number, graceMs: number): StoredSession {
   const ends = now + Math.max(session.expiry * 1000, session.isBrief ? graceMs : 0);
   if (session.will === undefined) return { ...session, due: ends, away: now };
   const willAt = Math.max(Math.min(now + session.will.delay * 1000, ends), now + graceMs);
@@ -73,7 +73,7 @@ export function disconnectDeadGateways(
   }
 }
 
-/** Performs the due action of a session without a connection. */
+/** Performs whatever is due for a disconnected session: marks it as away, publishes its will, or removes it. */
 export function advance(
   sessions: Sessions,
   client: string,
@@ -84,9 +84,9 @@ export function advance(
   const session = sessions.get(client);
   if (session === undefined) return;
   const { will, willAt = 0, ...rest } = session;
-  if (will !== undefined && session.willOf !== undefined) return; // it is being published
-  if (isOwnerless(session, callbacks)) remove(sessions, client, context, callbacks);
-  else if (session.away === undefined) context.put(client, awaySince(session, now, WILL_GRACE_MS));
+  if (will !== undefined && session.willOf !== undefined) return; // the will is being published
+  if (belongsToDeletedUser(session, callbacks)) remove(sessions, client, context, callbacks);
+  else if (session.away === undefined) context.put(client, markAway(session, now, WILL_GRACE_MS));
   else if (will !== undefined && willAt <= now) {
     storeDueWill(sessions, { client, will }, now, context, callbacks);
     context.put(client, { ...rest, due: session.away + session.expiry * 1000 });
@@ -94,11 +94,11 @@ export function advance(
   else if (session.due !== null) sessions.wake(client, Math.max(session.due, now + 1)); // it was woken early
 }
 
-function isOwnerless({ user, isReadmitted }: StoredSession, callbacks: SessionCallbacks): boolean {
+function belongsToDeletedUser({ user, isReadmitted }: StoredSession, callbacks: SessionCallbacks): boolean {
   return user !== undefined && isReadmitted !== true && callbacks.isDeleted(user);
 }
 
-export function wakeOwnerless(sessions: Sessions, now: number, callbacks: SessionCallbacks): void {
+export function wakeSessionsOfDeletedUsers(sessions: Sessions, now: number, callbacks: SessionCallbacks): void {
   for (const client of sessions.ownedBy((user) => callbacks.isDeleted(user))) sessions.wake(client, now);
 }
 

@@ -26,19 +26,23 @@ import {
   IGNORE_REPLY,
   type OpenedSession,
   type SessionChannel,
-  type TakenOver,
+  type TakeoverCallback,
 } from './session-channel.ts';
 
 /** How long a client waits for its session to have an owner. */
 const CONNECT_TIMEOUT_MS = 20_000;
 /** How long another node may take to close a connection and store its positions. */
 export const RELEASE_MS = 2000;
-/** How long a clean session waits for the owner of its client id, and so for the will of its previous connection. */
-const CONFIRM_MS = 3000;
 /**
- * A will that is not being published by then is dropped, because it might be stored after the client's next message.
+ * How long a clean session waits for the node that owns its client id to confirm it, and therefore for the will of the
+ * client's previous connection.
  */
-const WILL_DUE_MS = 2000;
+const CONFIRM_TIMEOUT_MS = 3000;
+/**
+ * If publishing the previous connection's will has not started within this time, the will is dropped, because it might
+ * be stored after the client's next message.
+ */
+const WILL_DEADLINE_MS = 2000;
 
 export interface GatewayOptions {
   readonly storage: StorageAdapter;
@@ -52,17 +56,17 @@ export interface GatewayOptions {
   readonly coordinator: LanesOptions<ClientCommand>['coordinator'];
   /** Notifies this node's sessions of the live brokers. @returns false if it has to be repeated */
   notifySessions(living: LiveGatewaysCommand): boolean;
-  /** Called when another node has presumed this one dead, to register its clients again. */
+  /** Called when another node has presumed this one dead. Registers this node's clients again. */
   noteAll(): void;
 }
 
-interface Release {
+interface ReleaseRequest {
   readonly connection: string;
   readonly hasWill: boolean;
 }
 
 interface LocalConnection extends SessionChannel {
-  readonly takenOver: TakenOver;
+  readonly takenOver: TakeoverCallback;
   /** The connection has ended or is ending. */
   isOver: boolean;
   /** Cancels a connection that ends before it has a session. @returns false if the owner may already know of it */
@@ -76,9 +80,9 @@ export class Gateway {
   readonly #name: string;
   readonly #lanes: Lanes<ClientCommand>;
   readonly #others: OtherGateways;
-  /** By connection. */
+  /** By connection id. */
   readonly #local = new Map<string, LocalConnection>();
-  readonly #releases: Service<Release, void>;
+  readonly #releases: Service<ReleaseRequest, void>;
   readonly #unregisterService: () => void;
   #count = 0;
 
@@ -111,40 +115,41 @@ export class Gateway {
    * `takenOver` is called when the client connects through another node.
    * @throws TIMEOUT and others if its session cannot be opened now
    */
-  async connect(request: ConnectRequest, takenOver: TakenOver): Promise<OpenedSession> {
-    const way = this.#register(request.client, takenOver);
+  async connect(request: ConnectRequest, takenOver: TakeoverCallback): Promise<OpenedSession> {
+    const channel = this.#register(request.client, takenOver);
     // a clean session needs nothing from the owner, but the owner is still notified
     const isIn = request.cleanStart && request.expiry === 0;
-    const opening = this.#open(way, request, isIn);
+    const opening = this.#open(channel, request, isIn);
     if (isIn) {
       const settled = opening.catch((err) => {
         if (isStorageError(err, 'FENCED')) takenOver(false);
         else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
       });
-      const confirmed = settlesWithin(this.#options.clock, CONFIRM_MS, settled);
+      const confirmed = settlesWithin(this.#options.clock, CONFIRM_TIMEOUT_MS, settled);
       // its previous connection probably had a will too, which another node may be publishing
       if (request.will !== undefined) await confirmed;
-      return { isStored: false, found: undefined, way, confirmed };
+      return { isStored: false, found: undefined, way: channel, confirmed };
     }
-    if (await settlesWithin(this.#options.clock, CONNECT_TIMEOUT_MS, opening)) return { ...(await opening), way };
-    way.isOver = true;
+    if (await settlesWithin(this.#options.clock, CONNECT_TIMEOUT_MS, opening))
+      return { ...(await opening), way: channel };
+    channel.isOver = true;
     // if the session opens after all, its client is already gone
     const leave = ({ found }: ConnectAnswer): void => {
       const { client, expiry } = request;
-      const standing = positionsIn(found ?? { next: [], sent: [] });
-      way.run({
+      const positions = positionsIn(found ?? { next: [], sent: [] });
+      channel.run({
         type: 'leave',
         client,
-        connection: way.connection,
+        connection: channel.connection,
         expiry,
         hasWill: false,
-        ...standing,
+        ...positions,
         to: IGNORE_REPLY,
       });
     };
-    if (!way.withdraw()) opening.then(leave, () => {});
-    throw new StorageError('TIMEOUT', 'no node answers for the session', {
-      hint: 'The node that has it is down, or does not run the MQTT broker: `robust-server cluster status` shows it',
+    if (!channel.withdraw()) opening.then(leave, () => {});
+    throw new StorageError('TIMEOUT', 'the node that owns the session does not respond', {
+      hint: 'The node is down, or does not run the MQTT broker. Check it with `robust-server cluster status`',
     });
   }
 
@@ -154,30 +159,30 @@ export class Gateway {
     this.#unregisterService();
   }
 
-  async #open(way: LocalConnection, request: ConnectRequest, isIn: boolean): Promise<ConnectAnswer> {
+  async #open(channel: LocalConnection, request: ConnectRequest, isIn: boolean): Promise<ConnectAnswer> {
     const { clock } = this.#options;
-    const waitsUntil = clock.wall() + WILL_DUE_MS;
+    const waitsUntil = clock.wall() + WILL_DEADLINE_MS;
     const sendConnect = (isForced: boolean): Promise<ConnectAnswer> =>
       new Promise((answered, failed) => {
         const to = { answered, failed };
-        way.run({ ...request, type: 'connect', connection: way.connection, isForced, isIn, waitsUntil, to });
+        channel.run({ ...request, type: 'connect', connection: channel.connection, isForced, isIn, waitsUntil, to });
       });
     try {
       let answer = await sendConnect(false);
       // do not evict a newer connection for one that has ended meanwhile
-      if (answer.heldBy !== undefined && !way.isOver) {
+      if (answer.heldBy !== undefined && !channel.isOver) {
         await this.#release({ connection: answer.heldBy, hasWill: !isIn || clock.wall() < waitsUntil });
         answer = await sendConnect(true);
       }
       return answer;
     } catch (error) {
-      this.#local.delete(way.connection);
+      this.#local.delete(channel.connection);
       throw error;
     }
   }
 
   /** Closes the client's other connection. If that cannot be reached, it finds out at its next session command. */
-  async #release(release: Release): Promise<void> {
+  async #release(release: ReleaseRequest): Promise<void> {
     const { logger, storage } = this.#options;
     const { connection } = release;
     // an isolated node has closed its connections, and waiting for its answer would only delay this client
@@ -187,10 +192,11 @@ export class Gateway {
       .catch((err) => logger.debug({ err, connection }, 'failed to notify a connection that was taken over'));
   }
 
-  #register(client: string, takenOver: TakenOver): LocalConnection {
+  #register(client: string, takenOver: TakeoverCallback): LocalConnection {
     const connection = formatConnectionId(this.#name, ++this.#count);
     const lane = this.#lanes.open(client);
-    // a shard that takes no message for now holds up nothing but messages
+    // QoS 2 messages get their own lane, so that a shard that is temporarily not accepting messages delays no other
+    // session command.
     let receiving: Lane<ClientCommand> | undefined;
     let isOpen = false;
     let gone = (): void => {};

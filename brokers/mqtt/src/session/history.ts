@@ -1,10 +1,10 @@
 import type { HistoryStart, UserProperty } from '@robustmq/broker-common';
 
 /** The SUBSCRIBE user property that requests earlier messages. */
-const NAME = 'from';
+const FROM_PROPERTY = 'from';
 export const HISTORY_HELP =
   'from must be a duration such as 24h (s, m, h, d), a date such as 2026-01-31, beginning, or an offset';
-const MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const MS_PER_UNIT: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**
  * The start of the history that a client requested: `24h` (s, m, h, d) before `now`, a date such as
@@ -14,12 +14,12 @@ export function historyStart(
   user: readonly UserProperty[] | undefined,
   now: number,
 ): HistoryStart | 'unclear' | undefined {
-  const text = user?.find(([name]) => name === NAME)?.[1];
+  const text = user?.find(([name]) => name === FROM_PROPERTY)?.[1];
   if (text === undefined) return undefined;
   if (text === 'beginning' || text === 'earliest' || text === 'start') return { offset: 0 };
   if (/^\d{1,15}$/.test(text)) return { offset: Number(text) };
   const [, count, unit = ''] = /^(\d{1,9})([smhd])(?: ago)?$/.exec(text) ?? [];
-  const span = MS[unit];
+  const span = MS_PER_UNIT[unit];
   if (count !== undefined && span !== undefined) return { timestamp: Math.max(0, now - Number(count) * span) };
   const date = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : Number.NaN;
   // Date.parse treats 31 February as a day in March

@@ -8,7 +8,7 @@ import type { Outbound } from './outbox.ts';
  * Payloads up to this size are copied out of the socket's buffer, because a view would pin all of it until they are
  * stored.
  */
-const COPY_BYTES = 4096;
+const MAX_COPIED_BYTES = 4096;
 
 /** A PUBLISH (or will) as a message. A large payload stays a view. */
 export function toMessage(
@@ -40,7 +40,7 @@ function toMessageProperties(from: Properties): MessageProperties {
 }
 
 function copyIfSmall(bytes: Uint8Array): Uint8Array {
-  return bytes.length > COPY_BYTES ? bytes : Buffer.from(bytes);
+  return bytes.length > MAX_COPIED_BYTES ? bytes : Buffer.from(bytes);
 }
 
 /** `undefined` when the message has expired by `now`, before its delivery began [MQTT-3.3.2-5, 4.3.3-7]. */
@@ -60,7 +60,7 @@ export function toPublish(
     retain,
     topic: message.topic,
     packetId,
-    properties: version === 5 ? toProperties(message.properties, left, identifiers) : NONE,
+    properties: version === 5 ? toProperties(message.properties, left, identifiers) : NO_PACKET_PROPERTIES,
     payload: message.payload,
   };
 }
@@ -78,4 +78,4 @@ function toProperties(
   };
 }
 
-const NONE: Properties = Object.freeze({});
+const NO_PACKET_PROPERTIES: Properties = Object.freeze({});

@@ -27,7 +27,7 @@ export class OtherGateways {
   readonly #options: OtherGatewaysOptions;
   /** Takes the gateways that the caller presumes dead, and returns the name of the called gateway. */
   readonly #service: Service<{ readonly lost: readonly string[] }, string>;
-  /** By node. */
+  /** The name of each node's gateway, by node id. */
   readonly #known = new Map<number, string>();
   readonly #lost = new Set<string>();
   /** The state that was last reported. */
@@ -80,7 +80,10 @@ export class OtherGateways {
     for (const oldest of this.#lost) if (this.#lost.size > MAX_LOST) this.#lost.delete(oldest);
   }
 
-  /** A gateway that does not answer keeps its state; its node's liveness decides. */
+  /**
+   * Asks a node for its gateway's name. If it does not respond, nothing changes: the gateway is presumed dead only when
+   * its node is down.
+   */
   async #probe(node: number): Promise<void> {
     const request = { lost: [...this.#lost] };
     const gateway = await this.#service.call(node, request, { timeoutMs: INTERVAL_MS }).catch(() => undefined);

@@ -2,8 +2,8 @@ import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset }
 import type { Shard } from '@robustmq/core';
 
 /**
- * A message for the client. It comes from the feed, or from elsewhere (retained, `$SYS`) and then has no position in a
- * shard.
+ * A message for the client. It comes either from the live feed, or from another source (retained messages, `$SYS`), in
+ * which case it has no position in a shard.
  */
 export interface Outbound extends Pick<Delivery, 'message' | 'qos' | 'retain' | 'identifiers'> {
   readonly tail?: { readonly shard: Shard };
@@ -75,7 +75,7 @@ export class Outbox {
   /** The number of packet ids being stored. Later messages wait, so that messages of one name keep their order. */
   #storing = 0;
   /** How many in-flight messages count against the window. */
-  #unanswered = 0;
+  #unacknowledged = 0;
   #queue: Queued[] = [];
   #head = 0;
   #bytes = 0;
@@ -109,10 +109,11 @@ export class Outbox {
   }
 
   /**
-   * Like `open`, after the client has disconnected. It had to acknowledge in order [MQTT-4.6.0-2], so only the oldest
-   * message in flight can have caused its failure; later ones are not marked as failed.
+   * Like {@link reassignable}, after the client has disconnected. The client had to acknowledge in order
+   * [MQTT-4.6.0-2], so only the oldest message in flight can have caused its failure; later ones are not marked as
+   * failed.
    */
-  left(group: GroupMembership): ShardOffset[] {
+  reassignableAfterDisconnect(group: GroupMembership): ShardOffset[] {
     const [oldest] = this.#inFlight.values();
     const found = this.open(group);
     const [first] = found;
@@ -147,15 +148,15 @@ export class Outbox {
     return this.#bytes < this.#limits.maxBytes && this.queued < this.#limits.maxMessages;
   }
 
-  /** The caller must have checked {@link hasRoom}. */
+  /** Sends or queues a message. The caller must have checked {@link hasRoom}. */
   take(outbound: Outbound): void {
     if (this.queued === 0 && this.#isSendable(outbound)) this.#sendNow({ outbound, packetId: undefined });
     else this.#push(outbound, undefined);
   }
 
   /**
-   * Restores an in-flight message of an earlier connection. Its id stays reserved until it is sent {@link again}, or
-   * done.
+   * Restores an in-flight message of an earlier connection. Its id stays reserved until it is resent with
+   * {@link resend}, or done.
    */
   restore(flight: Omit<InFlight, 'counts'>): void {
     this.#inFlight.set(flight.packetId, { ...flight, counts: false });
@@ -172,7 +173,7 @@ export class Outbox {
     const flight = this.#inFlight.get(packetId);
     if (flight === undefined) return;
     this.#inFlight.delete(packetId);
-    if (flight.counts) this.#unanswered--;
+    if (flight.counts) this.#unacknowledged--;
   }
 
   /** Sends what can be sent now. */
@@ -183,7 +184,7 @@ export class Outbox {
       next = this.#queue[this.#head]
     ) {
       this.#head++;
-      this.#bytes -= weight(next.outbound.message);
+      this.#bytes -= estimatedBytes(next.outbound.message);
       this.#sendNow(next);
     }
     if (this.#head === this.#queue.length) {
@@ -200,18 +201,18 @@ export class Outbox {
     this.#head = 0;
     this.#bytes = 0;
     this.#inFlight.clear();
-    this.#unanswered = 0;
+    this.#unacknowledged = 0;
     this.#storing = 0;
   }
 
   #push(outbound: Outbound, packetId: number | undefined): void {
     this.#queue.push({ outbound: { ...outbound, message: ownCopy(outbound.message) }, packetId });
-    this.#bytes += weight(outbound.message);
+    this.#bytes += estimatedBytes(outbound.message);
   }
 
   #isSendable({ qos }: Outbound): boolean {
     if (!this.writable || (qos < 2 && this.#storing > 0)) return false;
-    return qos === 0 || this.#unanswered < this.#limits.window;
+    return qos === 0 || this.#unacknowledged < this.#limits.window;
   }
 
   #sendNow({ outbound, packetId: earlierId }: Queued): void {
@@ -237,24 +238,27 @@ export class Outbox {
       copy: outbound.copy,
     };
     this.#inFlight.set(packetId, flight);
-    this.#unanswered++;
+    this.#unacknowledged++;
     if (flight.state === 'sent') {
       if (!this.#port.send(outbound, packetId, isRepeated)) this.done(packetId);
       return;
     }
     this.#storing++;
-    let isLater = false;
+    let isAsync = false;
     this.#port.sending(flight, () => {
       if (this.#inFlight.get(packetId) !== flight) return; // the connection has ended meanwhile
       this.#storing--;
       flight.state = 'sent';
       if (!this.#port.send(outbound, packetId, isRepeated)) this.done(packetId);
-      if (isLater) this.pump();
+      if (isAsync) this.pump();
     });
-    isLater = true;
+    isAsync = true;
   }
 
-  /** [MQTT-2.2.1-4]; the window is smaller than the number of ids, so a free one exists. */
+  /**
+   * Returns an unused packet id [MQTT-2.2.1-4]. One always exists, because the window is smaller than the number of
+   * ids.
+   */
   #freeId(): number {
     do this.#lastId = (this.#lastId % 65_535) + 1;
     while (this.#inFlight.has(this.#lastId));
@@ -263,7 +267,7 @@ export class Outbox {
 }
 
 /** A generous estimate of the memory that a queued message uses. */
-function weight({ topic, payload, properties }: Message): number {
+function estimatedBytes({ topic, payload, properties }: Message): number {
   let bytes = 256 + topic.length + payload.length + (properties.correlationData?.length ?? 0);
   for (const [name, value] of properties.user ?? []) bytes += 64 + name.length + value.length;
   return bytes;

@@ -3,7 +3,7 @@ import { RobustError, type Shard, type StorageAdapter } from '@robustmq/core';
 import type { ChangeCommand, ClientCommand, ResumedSession } from './commands.ts';
 import type { InFlight } from './outbox.ts';
 import type { FoundSession, SessionChange, SessionEnd } from './port.ts';
-import type { Positions, StoredFilter, StoredPlace, StoredSource } from './records.ts';
+import type { Positions, StoredFilter, StoredShardOffset, StoredSource } from './records.ts';
 import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { ConnectedSession, SessionHost } from './session-host.ts';
 
@@ -12,7 +12,7 @@ export interface PersistentSessionOptions {
   readonly way: SessionChannel;
   readonly client: string;
   /** The client's current positions. */
-  standing(isLeaving?: boolean): Positions;
+  currentPositions(isLeaving?: boolean): Positions;
   /**
    * Called when the session's state cannot be stored, or another connection has taken it. The client has to reconnect.
    */
@@ -31,17 +31,17 @@ export class PersistentSession implements ConnectedSession {
   }
 
   /** Call this when the client was sent a message that it must acknowledge, or has acknowledged one. */
-  moved(): void {
+  markDirty(): void {
     this.#options.host.markDirty(this);
   }
 
   checkpoint(): void {
     if (this.#isCheckpointing) {
-      this.moved(); // retry in the next round
+      this.markDirty(); // retry in the next round
       return;
     }
     this.#isCheckpointing = true;
-    this.#change({ type: 'stand', ...this.#options.standing() }, () => {
+    this.#change({ type: 'stand', ...this.#options.currentPositions() }, () => {
       this.#isCheckpointing = false;
     });
   }
@@ -67,13 +67,16 @@ export class PersistentSession implements ConnectedSession {
         this.#options.failed(failure);
         answered();
       };
-      this.#run({ type: 'subscribe', add, remove, ...this.#options.standing(), to: { answered, failed } }, failed);
+      this.#run(
+        { type: 'subscribe', add, remove, ...this.#options.currentPositions(), to: { answered, failed } },
+        failed,
+      );
     });
   }
 
   leave({ expiry, will }: SessionEnd): void {
     this.#options.host.unregister(this);
-    const standing = this.#options.standing(true);
+    const standing = this.#options.currentPositions(true);
     // a failure to store this is equivalent to a node crash: the client is disconnected either way
     this.#run({ type: 'leave', expiry, hasWill: will !== undefined, ...standing, to: IGNORE_REPLY }, () => {});
   }
@@ -101,7 +104,7 @@ export class PersistentSession implements ConnectedSession {
 export function placesOf(
   positions: ReadonlyMap<Shard, number>,
   open: readonly { readonly shard: Shard; readonly offset: number }[],
-): StoredPlace[] {
+): StoredShardOffset[] {
   const next = new Map(positions);
   for (const { shard, offset } of open) next.set(shard, Math.min(next.get(shard) ?? offset, offset));
   return [...next].map(([shard, offset]) => placeOf(shard, offset));
@@ -143,7 +146,7 @@ export function foundSession(left: ResumedSession, storage: StorageAdapter): Fou
 }
 
 /** `undefined` if the topic is gone. */
-export function shardAt(storage: StorageAdapter, [topicId, index]: StoredPlace): Shard | undefined {
+export function shardAt(storage: StorageAdapter, [topicId, index]: StoredShardOffset): Shard | undefined {
   const topic = storage.topicById(topicId);
   return topic === undefined || index >= topic.shards ? undefined : storage.shard(topic, index);
 }
@@ -168,7 +171,7 @@ function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {
   return retained === undefined ? {} : { retained, ...(copy && { copy }) };
 }
 
-function placeOf({ topic, index }: Shard, offset: number): StoredPlace {
+function placeOf({ topic, index }: Shard, offset: number): StoredShardOffset {
   return [topic.id, index, offset];
 }
 

@@ -25,7 +25,7 @@ export interface SessionPort {
    */
   publish(message: Message, token: number, packetId: number): void;
   /** The result goes to `onSubscribed`. `undefined` entries were refused already. */
-  subscribe(packetId: number, wishes: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void;
+  subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void;
   /** The result goes to `onUnsubscribed`. */
   unsubscribe(packetId: number, filters: readonly string[]): void;
   /**

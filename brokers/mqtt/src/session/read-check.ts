@@ -56,6 +56,6 @@ export class ReadCheck {
     session.port.authorize('read', topic); // for the audit log
     session.writable(false);
     // deferred, because the caller is iterating over its subscribers
-    queueMicrotask(() => session.kick(REASON.notAuthorized, `it may not read ${topic.slice(0, 200)}`));
+    queueMicrotask(() => session.kick(REASON.notAuthorized, `the client may not read ${topic.slice(0, 200)}`));
   }
 }

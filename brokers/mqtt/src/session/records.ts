@@ -15,7 +15,7 @@ import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/interna
 import { type Principal, type RowCodec, rowCodec } from '@robustmq/core';
 
 /** A position in a log: topic id, shard, offset. */
-export type StoredPlace = readonly [topicId: string, shard: number, offset: number];
+export type StoredShardOffset = readonly [topicId: string, shard: number, offset: number];
 
 export interface StoredWill {
   readonly topic: string;
@@ -46,24 +46,24 @@ export interface StoredFilter {
   readonly identifier?: number;
   /** The record filter. */
   readonly where?: string;
-  /** Its start positions in the shards where its client had a backlog when it subscribed. */
-  readonly since?: readonly StoredPlace[];
+  /** The subscription's start positions in the shards where the client had a backlog when it subscribed. */
+  readonly since?: readonly StoredShardOffset[];
 }
 
 /** Where an in-flight message is stored: at a position in a topic, or by name among the retained messages. */
 export interface StoredSource {
-  readonly place?: StoredPlace;
+  readonly place?: StoredShardOffset;
   readonly retained?: string;
-  /** Which message of that name it was. Earlier releases stored only the name. */
+  /** Identifies which retained message of that name it was. Earlier releases stored only the name. */
   readonly copy?: RetainedMessage['copy'];
 }
 
 /** A client's positions in the log. */
 export interface Positions {
   /** For each shard that it reads, the first message not sent to it. */
-  readonly next: readonly StoredPlace[];
+  readonly next: readonly StoredShardOffset[];
   /** The same for each shared subscription, by the filter as the client wrote it. */
-  readonly groups?: Readonly<Record<string, readonly StoredPlace[]>> | undefined;
+  readonly groups?: Readonly<Record<string, readonly StoredShardOffset[]>> | undefined;
   /** Filters whose retained messages have not all been sent. */
   readonly retainedOwed?: readonly string[] | undefined;
   /** Retained messages are sent in the order of their names: this filter's were sent up to and including this name. */
@@ -89,7 +89,10 @@ export interface StoredSession extends Positions {
    * any user.
    */
   readonly user?: string;
-  /** Its owner logged in with a token or through the hook after a user of the same name was deleted. */
+  /**
+   * The session's user logged in with a token or through the authentication hook after a user of the same name was
+   * deleted.
+   */
   readonly isReadmitted?: true;
   /** Seconds that it outlives its connection. */
   readonly expiry: number;
@@ -129,7 +132,7 @@ export function flightRecord(client: string, packetId: number, flight: StoredFli
   return { key: keyOf('u', client, packetId), value: flight && flightCodec.encode(flight) };
 }
 
-export function doneRecord(client: string, places: readonly StoredPlace[] | null): StateRecord {
+export function doneRecord(client: string, places: readonly StoredShardOffset[] | null): StateRecord {
   return { key: keyOf('d', client), value: places && doneCodec.encode({ places }) };
 }
 
@@ -148,7 +151,7 @@ export type ReadRecord =
       readonly packetId: number;
       readonly flight: StoredFlight | null;
     }
-  | { readonly kind: 'done'; readonly client: string; readonly places: readonly StoredPlace[] };
+  | { readonly kind: 'done'; readonly client: string; readonly places: readonly StoredShardOffset[] };
 
 /** @throws CORRUPT, FORMAT_TOO_NEW */
 export function readRecord({ key, value }: StateRecord): ReadRecord {
@@ -177,9 +180,9 @@ const sessionCodec: RowCodec<StoredSession> = rowCodec('s', 1, (json) => {
 
 const filterCodec: RowCodec<StoredFilter> = rowCodec('f', 1, (json) => json as unknown as StoredFilter); // as above
 const flightCodec: RowCodec<StoredFlight> = rowCodec('u', 1, (json) => json as unknown as StoredFlight); // as above
-const doneCodec: RowCodec<{ readonly places: readonly StoredPlace[] }> = rowCodec('d', 1, (json) => {
+const doneCodec: RowCodec<{ readonly places: readonly StoredShardOffset[] }> = rowCodec('d', 1, (json) => {
   expectLists(json, 'places');
-  return json as unknown as { places: StoredPlace[] }; // as above
+  return json as unknown as { places: StoredShardOffset[] }; // as above
 });
 const EMPTY: Uint8Array = rowCodec<object>('i', 1, (json) => json).encode({});
 

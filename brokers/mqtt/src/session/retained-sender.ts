@@ -82,7 +82,7 @@ export class RetainedSender {
   }
 
   /** The progress that a persistent session stores. Only the first filter can be partly sent. */
-  owed(): Pick<Positions, 'retainedOwed' | 'retainedSent'> | undefined {
+  progress(): Pick<Positions, 'retainedOwed' | 'retainedSent'> | undefined {
     const [first] = this.#unfinishedJobs.values();
     if (first === undefined) return undefined;
     let length = 0;

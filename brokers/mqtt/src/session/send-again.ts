@@ -11,7 +11,7 @@ export interface ResendOptions {
   readonly inbox: Inbox;
   /** Resolves when the queue has capacity, or the connection has ended. */
   room(): Promise<unknown>;
-  /** Called when everything that can be read now is queued, so other messages may follow. */
+  /** Called once every message that can be read now is queued again, so that new messages may follow. */
   resumed(): void;
 }
 
@@ -26,7 +26,7 @@ export async function resend(
 ): Promise<void> {
   const { outbox, port } = session;
   const find = async (flight: InFlight): Promise<Outbound | undefined> => {
-    const found = await read(flight, inbox, retained);
+    const found = await readInFlight(flight, inbox, retained);
     return found !== undefined && port.authorize('read', found.message.topic) ? found : undefined;
   };
   const send = (flights: readonly InFlight[]): Promise<InFlight[]> =>
@@ -43,7 +43,7 @@ export async function resend(
   }
 }
 
-async function read(
+async function readInFlight(
   { shard, offset, retained: name, copy, qos }: InFlight,
   inbox: Inbox,
   retained: MqttServices['retained'],
@@ -63,7 +63,10 @@ async function read(
 }
 
 interface SendAgainOptions extends Pick<ResendOptions, 'room'> {
-  /** `undefined` if the message is gone, or the client may not read it. @throws if it cannot be read for now */
+  /**
+   * Reads an in-flight message. Returns `undefined` if it no longer exists, or the client may not read it.
+   * @throws if it is temporarily unreadable
+   */
   find(flight: InFlight): Promise<Outbound | undefined>;
 }
 

@@ -3,7 +3,7 @@ import type { ConnectAnswer, EndedSession } from './commands.ts';
 import type { WillCallbacks } from './due-wills.ts';
 
 export interface SessionCallbacks extends WillCallbacks {
-  /** Notified only of sessions with shared subscriptions. */
+  /** Notified when a session with shared subscriptions ends. */
   readonly ended: Reply<EndedSession>;
   /**
    * Set in a cluster. Called after loading sessions whose clients may be connected elsewhere; the host responds with

@@ -10,10 +10,10 @@ export interface SessionChannel {
 }
 
 /**
- * Called when the client has connected through another node. With `hasWill` the will is published, as when a connection
- * breaks; otherwise the client has already continued, and its will would come too late.
+ * Called when the client has connected through another node. If `hasWill` is true, the will is published, as when a
+ * connection breaks. Otherwise the client is already active on the new connection, and its will would come too late.
  */
-export type TakenOver = (hasWill: boolean) => void;
+export type TakeoverCallback = (hasWill: boolean) => void;
 
 export type ConnectRequest = Pick<
   ConnectCommand,

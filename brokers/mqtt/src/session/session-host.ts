@@ -26,7 +26,7 @@ import type { Sender } from '../publishing.ts';
 import { Cleanups } from './cleanups.ts';
 import type { ConnectAnswer, DueWill, EndedSession, LiveGatewaysCommand, SessionCommand } from './commands.ts';
 import { Gateway } from './gateway.ts';
-import type { ConnectRequest, OpenedSession, SessionChannel, TakenOver } from './session-channel.ts';
+import type { ConnectRequest, OpenedSession, SessionChannel, TakeoverCallback } from './session-channel.ts';
 import { sessionMachine } from './session-machine.ts';
 import type { Sessions } from './sessions.ts';
 import { groupName, sharedParts } from './shared-filter.ts';
@@ -39,7 +39,7 @@ const LOAD_TIMEOUT_MS = 10_000;
 const CHECKPOINT_INTERVAL_MS = 1000;
 /** Maximum clients checkpointed per round. */
 const MAX_CHECKPOINTS_PER_ROUND = 1000;
-/** How long such work may block the event loop at a time. */
+/** How long work that covers many sessions may block the event loop before it yields. */
 const TIME_SLICE_MS = 0.5;
 
 export interface SessionHostOptions {
@@ -77,7 +77,7 @@ export class SessionHost {
   readonly #options: SessionHostOptions;
   /** Clients that were sent something since their last checkpoint, oldest first. */
   readonly #dirty = new Set<ConnectedSession>();
-  /** In a cluster. */
+  /** All clients connected to this node. Tracked only in a cluster. */
   readonly #connected = new Set<ConnectedSession>();
   readonly #host: CoordinatorHost<Sessions, SessionCommand, Answer>;
   #gateway: Gateway | undefined;
@@ -105,7 +105,7 @@ export class SessionHost {
    * through another node.
    * @throws NOT_COORDINATOR, COORDINATOR_LOADING, BACKPRESSURE, META_UNAVAILABLE, TIMEOUT
    */
-  async connect(request: ConnectRequest, takenOver: TakenOver): Promise<OpenedSession> {
+  async connect(request: ConnectRequest, takenOver: TakeoverCallback): Promise<OpenedSession> {
     const coordinator = await this.#host.open();
     if (this.#gateway !== undefined) return this.#gateway.connect(request, takenOver);
     const { client } = request;
@@ -146,7 +146,10 @@ export class SessionHost {
       const run = async (): Promise<void> => coordinator?.runOn(shard, { type: 'users' });
       // a shard that is loading or has moved checks its users when it is loaded
       await retryUntil(clock, clock.monotonic() + LOAD_TIMEOUT_MS, run).catch((err) =>
-        logger.debug({ shard, err }, 'sessions of deleted users are removed later'),
+        logger.debug(
+          { shard, err },
+          'cannot remove the sessions of deleted users now; they will be removed when their shard is loaded',
+        ),
       );
       await pace.turn();
     }
@@ -270,11 +273,11 @@ export class SessionHost {
       });
       if (refusal !== undefined) logger.warn({ client, err: refusal }, 'a will was refused');
     } catch (err) {
-      logger.debug({ client, err }, 'a will is published when its shard is loaded again');
+      logger.debug({ client, err }, 'cannot publish a will now; it will be published when its shard is loaded again');
     }
   }
 
-  /** `undefined` if there is nothing to store. */
+  /** Converts a due will to the message to append. Returns `undefined` if there is nothing to store. */
   async #prepareWill({ client, will }: DueWill): Promise<Publish | undefined> {
     const { wills, logger, clock } = this.#options;
     if (will.author !== undefined && !wills.mayPublish(will.author, will.topic)) {

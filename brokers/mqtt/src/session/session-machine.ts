@@ -11,7 +11,7 @@ import type { Answer, Machine } from '@robustmq/broker-common';
 import { change, receive } from './change-steps.ts';
 import type { ClientCommand, Command, ConnectCommand, SessionCommand } from './commands.ts';
 import { connect } from './connect-step.ts';
-import { advance, disconnectDeadGateways, leave, wakeOwnerless } from './disconnect-steps.ts';
+import { advance, disconnectDeadGateways, leave, wakeSessionsOfDeletedUsers } from './disconnect-steps.ts';
 import { dueWills, publishWill } from './due-wills.ts';
 import { listSessions } from './listing.ts';
 import type { SessionCallbacks } from './session-callbacks.ts';
@@ -19,9 +19,9 @@ import { Sessions } from './sessions.ts';
 import { StepContext } from './step-context.ts';
 
 /** Maximum sessions handled per tick. */
-const MAX_DUE = 100;
+const MAX_SESSIONS_PER_TICK = 100;
 /** A tick ends after this many bytes, so that its records fit in one batch. */
-const TICK_BYTES = 256 * 1024;
+const MAX_TICK_BYTES = 256 * 1024;
 
 export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, SessionCommand, Answer> {
   return {
@@ -38,7 +38,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
           callbacks,
         );
       else if (command.type === 'will') publishWill(sessions, command, context);
-      else if (command.type === 'users') wakeOwnerless(sessions, now, callbacks);
+      else if (command.type === 'users') wakeSessionsOfDeletedUsers(sessions, now, callbacks);
       else if (command.type === 'living') disconnectDeadGateways(sessions, command, now);
       else if (command.type === 'list') context.answer(command.to, listSessions(sessions, command));
       else handleClientCommand(sessions, command, now, context, callbacks);
@@ -47,7 +47,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
     due: (sessions) => sessions.next,
     tick(sessions, now) {
       const context = new StepContext();
-      for (let handled = 0; handled < MAX_DUE && context.bytes < TICK_BYTES; handled++) {
+      for (let handled = 0; handled < MAX_SESSIONS_PER_TICK && context.bytes < MAX_TICK_BYTES; handled++) {
         const client = sessions.takeDue(now);
         if (client === undefined) break;
         if (!sessions.connections.has(client)) advance(sessions, client, now, context, callbacks);
@@ -61,7 +61,7 @@ export function sessionMachine(callbacks: SessionCallbacks): Machine<Sessions, S
         if (by === undefined) sessions.wake(client, now);
         else sessions.connections.set(client, by);
       }
-      wakeOwnerless(sessions, now, callbacks);
+      wakeSessionsOfDeletedUsers(sessions, now, callbacks);
       for (const due of dueWills(sessions)) callbacks.willIsDue.answered(due);
       callbacks.restored?.();
     },
@@ -85,7 +85,10 @@ function handleClientCommand(
   else change(sessions, command, context);
 }
 
-/** Also true for a connection whose node was wrongly presumed dead. */
+/**
+ * Whether the command comes from the connection that holds the session. Also true for a connection whose node was
+ * wrongly presumed dead.
+ */
 function isCurrent(sessions: Sessions, { client, connection }: Command): boolean {
   if (sessions.connections.get(client) === connection) return true;
   if (sessions.get(client)?.by !== connection) return false;

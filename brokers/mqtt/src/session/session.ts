@@ -56,9 +56,11 @@ export class Session implements DeliverySink {
   refused: Set<number> | undefined;
   /** Topic aliases that the client has set. */
   readonly aliases: Map<number, string> = new Map();
-  /** One of its subscriptions has No Local, so its records must name their client. */
+  /**
+   * True if one of the client's subscriptions has No Local, so the records that it publishes must carry its client id.
+   */
   isNoLocal = false;
-  readonly #ownAliases = new Map<string, number>();
+  readonly #outboundAliases = new Map<string, number>();
   #state: 'waiting' | 'opening' | 'connected' | 'closed' = 'waiting';
   #client: Client | undefined;
   #outbox: Outbox | undefined;
@@ -71,13 +73,13 @@ export class Session implements DeliverySink {
 
   /** Throws before the CONNECT. */
   get client(): Client {
-    if (this.#client === undefined) throw new Error('there is no client before its CONNECT');
+    if (this.#client === undefined) throw new Error('the client is not known until its CONNECT has been received');
     return this.#client;
   }
 
   /** Throws before the session has started. */
   get outbox(): Outbox {
-    if (this.#outbox === undefined) throw new Error('nothing is sent before a CONNACK');
+    if (this.#outbox === undefined) throw new Error('the outbox is not available until the session has started');
     return this.#outbox;
   }
 
@@ -98,13 +100,16 @@ export class Session implements DeliverySink {
     return this.#client?.version;
   }
 
-  /** Silence for longer than this ends the connection; `Infinity` when the client asked for none [MQTT-3.1.2-22]. */
-  get silenceMs(): number {
+  /**
+   * The connection is closed if nothing is received for this long. `Infinity` if the client disabled keep alive
+   * [MQTT-3.1.2-22].
+   */
+  get idleTimeoutMs(): number {
     const seconds = this.#client?.keepAlive ?? 0;
     return seconds === 0 ? Number.POSITIVE_INFINITY : seconds * 1500;
   }
 
-  /** The client id, if its records must name their client. */
+  /** The client id to store with published records, if a No Local subscription requires it. */
   get publisherNote(): string | undefined {
     return this.isNoLocal ? this.clientId : undefined;
   }
@@ -114,14 +119,14 @@ export class Session implements DeliverySink {
     return this.#outbox?.open(group) ?? [];
   }
 
-  /** Like `open`, after the client has disconnected. */
-  left(group: GroupMembership): ShardOffset[] {
-    return this.#outbox?.left(group) ?? [];
+  /** Like `unacknowledged`, but for use after the client has disconnected. */
+  unacknowledgedAtDisconnect(group: GroupMembership): ShardOffset[] {
+    return this.#outbox?.reassignableAfterDisconnect(group) ?? [];
   }
 
   /**
-   * The client refuses a message. No other client gets it [MQTT-4.8.2-6]; a group's message stays in flight until its
-   * dead letter is durable.
+   * Handles a message that the client rejected. No other client gets it [MQTT-4.8.2-6]; a group's message stays in
+   * flight until its dead letter is durable.
    */
   rejected(flight: InFlight, then: () => void): void {
     const { group, shard, offset } = flight;
@@ -250,13 +255,13 @@ export class Session implements DeliverySink {
   #aliased<P extends ReturnType<typeof toPublish> & object>(packet: P): P {
     const { topicAliasMaximum = 0 } = this.client.connect.properties;
     if (topicAliasMaximum === 0) return packet;
-    const known = this.#ownAliases.get(packet.topic);
-    const topicAlias = known ?? this.#ownAliases.size + 1;
+    const known = this.#outboundAliases.get(packet.topic);
+    const topicAlias = known ?? this.#outboundAliases.size + 1;
     if (topicAlias > Math.min(topicAliasMaximum, this.limits.topicAliasMaximum)) return packet;
     const topic = known === undefined ? packet.topic : '';
     const aliased = { ...packet, topic, properties: { ...packet.properties, topicAlias } };
     if (!this.fits(aliased)) return packet;
-    this.#ownAliases.set(packet.topic, topicAlias);
+    this.#outboundAliases.set(packet.topic, topicAlias);
     return aliased;
   }
 

@@ -5,27 +5,27 @@ import {
   readSession,
   type StoredFilter,
   type StoredFlight,
-  type StoredPlace,
   type StoredSession,
+  type StoredShardOffset,
 } from './records.ts';
 
 /** Additional state that only a few sessions have besides their row. */
-export interface Extras {
+export interface SessionExtras {
   readonly filters: Map<string, StoredFilter>;
   readonly received: Set<number>;
   readonly flights: Map<number, StoredFlight>;
   /** By topic id and shard: the first QoS 2 message that was not sent. */
-  readonly done: Map<string, StoredPlace>;
+  readonly done: Map<string, StoredShardOffset>;
 }
 
 /** Due times are indexed only within this horizon. All rows are scanned once per horizon. */
 const HORIZON_MS = 3_600_000;
 /** The position of the due time in a row, after `RM`, version, kind and `{"due":`. */
-const DUE_AT = 11;
+const DUE_TIME_POSITION = 11;
 /** The key prefix of a due will's row. No client id has a control character. */
 const WILL_PREFIX = '\u0001';
-/** The owner in an encoded row. Quotes within strings are escaped, so nothing else matches. */
-const USER = /"user":("(?:[^"\\]|\\.)*")/;
+/** Matches the session's user in an encoded row. Quotes within strings are escaped, so nothing else matches. */
+const USER_PATTERN = /"user":("(?:[^"\\]|\\.)*")/;
 
 /**
  * The sessions of one shard of `__sessions`, built from its records. Most are offline, and stay encoded until their
@@ -43,7 +43,7 @@ export class Sessions {
   readonly #due = new DueTimes<string>();
   /** The bytes of each row, one character per byte. */
   readonly #rows = new Map<string, string>();
-  readonly #extras = new Map<string, Extras>();
+  readonly #extras = new Map<string, SessionExtras>();
   #horizon = 0;
   #wills = 0;
 
@@ -90,7 +90,7 @@ export class Sessions {
     return row === undefined ? undefined : readSession(client, Buffer.from(row, 'latin1'));
   }
 
-  extras(client: string): Extras | undefined {
+  extras(client: string): SessionExtras | undefined {
     return this.#extras.get(client);
   }
 
@@ -121,10 +121,10 @@ export class Sessions {
 
   /** Clients that were connected at the end of the log. */
   *connectedAtEnd(): Iterable<string> {
-    for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_AT)) yield client;
+    for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_TIME_POSITION)) yield client;
   }
 
-  /** An acceptable key that no row has. */
+  /** Returns a key for a due will that no row uses and that `isAcceptable` accepts. */
   newWillId(now: number, isAcceptable: (id: string) => boolean): string {
     for (;;) {
       const id = `${WILL_PREFIX}${now}.${++this.#wills}`;
@@ -141,7 +141,7 @@ export class Sessions {
   *ownedBy(matchesUser: (user: string) => boolean): Iterable<string> {
     const known = new Map<string, boolean>();
     for (const [client, row] of this.#rows) {
-      const user = USER.exec(row)?.[1];
+      const user = USER_PATTERN.exec(row)?.[1];
       if (user === undefined) continue;
       if (!known.has(user)) known.set(user, matchesUser(JSON.parse(Buffer.from(user, 'latin1').toString())));
       if (known.get(user) === true) yield client;
@@ -155,13 +155,13 @@ export class Sessions {
   }
 
   #schedule(client: string, row: string): void {
-    const due = Number.parseInt(row.slice(DUE_AT, DUE_AT + 16), 10);
+    const due = Number.parseInt(row.slice(DUE_TIME_POSITION, DUE_TIME_POSITION + 16), 10);
     if (due <= this.#horizon) this.#due.set(client, due);
     else this.#due.delete(client);
   }
 }
 
-export function shardOf([topicId, shard]: StoredPlace): string {
+export function shardOf([topicId, shard]: StoredShardOffset): string {
   return `${topicId}/${shard}`;
 }
 

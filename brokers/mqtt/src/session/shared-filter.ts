@@ -18,8 +18,8 @@ export function writtenFilter(name: string | undefined, filter: string): string 
 }
 
 /**
- * Members with different record filters form different groups. No share name contains `#`, and the result contains no
- * `/`, which group names must not.
+ * Builds the group name of a shared subscription. Members with different record filters form different groups. `#` is a
+ * safe separator because share names cannot contain it. The filter is encoded because group names must not contain `/`.
  */
 export function groupName(share: string, where: string | undefined): string {
   return where === undefined ? share : `${share}#${encodeURIComponent(where)}`;

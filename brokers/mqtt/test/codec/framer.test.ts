@@ -12,7 +12,7 @@ function collect(framer: Framer, chunk: Uint8Array): string[] {
 }
 
 /** Creates a framer that has already seen its CONNECT. */
-function open(maxPacketBytes: number): Framer {
+function connectedFramer(maxPacketBytes: number): Framer {
   const framer = new Framer(maxPacketBytes);
   framer.onlyConnect = false;
   return framer;
@@ -25,7 +25,7 @@ describe('the framer', () => {
     fc.assert(
       fc.property(fc.array(packet, { maxLength: 8 }), fc.array(fc.integer({ min: 1, max: 300 })), (packets, cuts) => {
         const stream = Buffer.concat(packets.map(([first, bytes]) => frame(first, bytes)));
-        const framer = open(1_000_000);
+        const framer = connectedFramer(1_000_000);
         const found: string[] = [];
         let at = 0;
         for (const cut of [...cuts, stream.length]) {
@@ -40,13 +40,13 @@ describe('the framer', () => {
   });
 
   test('buffers only the bytes received, whatever length a packet declares', () => {
-    const framer = open(268_435_460);
+    const framer = connectedFramer(268_435_460);
     expect(collect(framer, Buffer.of(0x30, 0xff, 0xff, 0xff, 0x7f, 1, 2, 3))).toEqual([]);
     expect(framer.pending).toBe(3);
   });
 
   test('copies each byte a bounded number of times when a packet comes byte by byte', () => {
-    const framer = open(1_000_000);
+    const framer = connectedFramer(1_000_000);
     const stream = frame(0x30, new Uint8Array(200_000));
     const sizes = new Set<number>();
     for (let at = 0; at < stream.length; at++) {
@@ -63,12 +63,12 @@ describe('the framer', () => {
   });
 
   test.each([
-    ['a reserved type, before anything else', [0x00], 0x82],
+    ['a reserved packet type, from the first byte alone', [0x00], 0x82],
     ['a length of five bytes', [0x30, 0xff, 0xff, 0xff, 0xff], 0x81],
-    ['a length in more bytes than it needs', [0x30, 0x80, 0x00], 0x81],
-    ['a packet above the limit, before its body', [0x30, 0x80, 0x08], 0x95],
+    ['a length encoded in more bytes than necessary', [0x30, 0x80, 0x00], 0x81],
+    ['a packet above the limit, before its body arrives', [0x30, 0x80, 0x08], 0x95],
   ])('refuses %s', (_what, bytes, reason) => {
-    const framer = open(1000);
+    const framer = connectedFramer(1000);
     framer.push(Uint8Array.from(bytes));
     expect(() => framer.next()).toThrow(expect.objectContaining({ reason }));
   });

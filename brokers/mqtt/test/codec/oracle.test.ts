@@ -28,7 +28,7 @@ function decodeAll(stream: Uint8Array, as: Version | undefined): Incoming[] {
 }
 
 function generate(packet: object, protocolVersion: Version): Buffer {
-  // the generator accepts more than its packet type allows
+  // the cast is needed because `generate` accepts more than its `Packet` type declares
   return mqttPacket.generate(packet as Packet, { protocolVersion });
 }
 
@@ -42,7 +42,7 @@ function parse(chunks: readonly Uint8Array[], protocolVersion: Version): Packet 
     throw error;
   });
   parser.parse(Buffer.concat(chunks));
-  if (got === undefined) throw new Error('no packet');
+  if (got === undefined) throw new Error('the parser produced no packet');
   return got;
 }
 

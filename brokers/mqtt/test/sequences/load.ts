@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import type { Sequence, Step } from './run.ts';
 
 /** The broker limits that the CONNACKs in the sequences expect. */
-export const PROFILE = { topicAliasMaximum: 10, maxPacketBytes: 2_000_000, receiveMaximum: 20 } as const;
+export const BROKER_LIMITS = { topicAliasMaximum: 10, maxPacketBytes: 2_000_000, receiveMaximum: 20 } as const;
 
 /** Returns the folder with the Mosquitto suite's sequences, if it exists. */
 export function suiteFolder(): string | undefined {
@@ -21,7 +21,7 @@ interface Group {
 }
 
 /** Loads all sequences of a folder and gives each a unique name. */
-export function load(folder: string): Sequence[] {
+export function loadSequences(folder: string): Sequence[] {
   const found: Sequence[] = [];
   const seen = new Map<string, number>();
   for (const file of readdirSync(folder)

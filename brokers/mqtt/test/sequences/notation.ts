@@ -1,11 +1,11 @@
 /** Converts the payload notation of the sequences, described in their README, to bytes. */
 export function bytesOf(payload: string): Buffer {
   const parts: Buffer[] = [];
-  for (const token of payload.match(/'[^']*'|\S+/g) ?? []) parts.push(part(token));
+  for (const token of payload.match(/'[^']*'|\S+/g) ?? []) parts.push(encodeToken(token));
   return Buffer.concat(parts);
 }
 
-function part(token: string): Buffer {
+function encodeToken(token: string): Buffer {
   if (token.startsWith("'")) return Buffer.from(token.slice(1, -1));
   const kind = token[0] ?? '';
   if (/^([0-9a-fA-F]{2})+$/.test(token)) return Buffer.from(token, 'hex');
@@ -13,12 +13,12 @@ function part(token: string): Buffer {
   if (kind === 'i') return Buffer.of(value);
   if (kind === 'L') return Buffer.of(value >>> 24, value >>> 16, value >>> 8, value);
   if ('Hkms'.includes(kind)) return Buffer.of(value >> 8, value);
-  if (kind === 'v' || kind === 'r') return variable(value);
-  throw new Error(`what is ${token}?`);
+  if (kind === 'v' || kind === 'r') return encodeVariableInt(value);
+  throw new Error(`unknown token in payload notation: ${token}`);
 }
 
 /** Encodes a variable byte integer, including values above the legal maximum. */
-function variable(value: number): Buffer {
+function encodeVariableInt(value: number): Buffer {
   const bytes: number[] = [];
   let rest = value;
   do {

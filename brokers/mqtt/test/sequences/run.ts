@@ -50,14 +50,17 @@ export async function play(sequence: Sequence, port: number): Promise<string | u
  * come first.
  */
 async function receive(wire: Wire, expected: readonly Buffer[]): Promise<string | undefined> {
-  const open = [...expected];
-  while (open.length > 0) {
+  const remaining = [...expected];
+  while (remaining.length > 0) {
     const got = await wire.next();
-    const at = open.findIndex((each) => show(each) === show(got));
-    const passed = open.slice(0, Math.max(0, at));
-    if (at < 0 || passed.some((each) => kind(each) === kind(open[at]) || !swappable(each) || !swappable(open[at])))
-      return `expected ${show(open[0])}, got ${show(got)}`;
-    open.splice(at, 1);
+    const at = remaining.findIndex((each) => show(each) === show(got));
+    const overtaken = remaining.slice(0, Math.max(0, at));
+    if (
+      at < 0 ||
+      overtaken.some((each) => kind(each) === kind(remaining[at]) || !swappable(each) || !swappable(remaining[at]))
+    )
+      return `expected ${show(remaining[0])}, got ${show(got)}`;
+    remaining.splice(at, 1);
   }
   return undefined;
 }

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AckQueue } from '../../src/session/ack-queue.ts';
 
-test('[MQTT-4.6.0-2] acknowledges in the order of arrival, each once, whatever the order of settling', () => {
+test('[MQTT-4.6.0-2] acknowledges each packet once, in arrival order, whatever order they settle in', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(), { minLength: 1, maxLength: 400 }), (order) => {
       const queue = new AckQueue();

@@ -7,7 +7,7 @@ import { sessionMachine } from '../../src/session/session-machine.ts';
 const shardOfKey = (key) => shardOf(Buffer.from(key), 16);
 
 /** Runs the state machine on a shard that keeps every record, with a clock controlled by the test. */
-class Shard {
+class SessionShard {
   readonly wills = [];
   readonly records = [];
   readonly deletedUsers = new Set();
@@ -31,14 +31,14 @@ class Shard {
   run(command) {
     const answers = [];
     const to = { answered: (answer) => answers.push(answer), failed: (failure) => answers.push(failure) };
-    this.#take(this.machine.handle(this.state, { to, ...command }, this.now));
+    this.#applyResult(this.machine.handle(this.state, { to, ...command }, this.now));
     return answers[0];
   }
 
   pass(ms) {
     for (const end = this.now + ms; this.machine.due(this.state) <= end; ) {
       this.now = Math.max(this.now, this.machine.due(this.state));
-      this.#take(this.machine.tick(this.state, this.now));
+      this.#applyResult(this.machine.tick(this.state, this.now));
     }
     this.now += ms;
   }
@@ -55,17 +55,17 @@ class Shard {
     return state;
   }
 
-  #take({ records, out, publish }) {
+  #applyResult({ records, out, publish }) {
     for (const record of records) {
       this.records.push(record);
       this.machine.apply(this.state, record);
     }
     for (const { to, answer } of out) to.answered(answer);
-    if (publish !== undefined) this.#take(publish.published(this.now));
+    if (publish !== undefined) this.#applyResult(publish.published(this.now));
   }
 }
 
-const NOWHERE = { next: [], sent: [] };
+const NO_PROGRESS = { next: [], sent: [] };
 const will = { topic: 'w', qos: 1, retain: false, timestamp: 0, delay: 10, payload: '', properties: {} };
 const connect = (more = {}) => ({
   type: 'connect',
@@ -81,13 +81,13 @@ const leave = (more = {}) => ({
   connection: 'one',
   expiry: 60,
   hasWill: true,
-  ...NOWHERE,
+  ...NO_PROGRESS,
   ...more,
 });
 
 describe('a session', () => {
   test('is found until it expires, even across restarts', () => {
-    const shard = new Shard();
+    const shard = new SessionShard();
     expect(shard.run(connect())).toEqual({ isStored: true, found: undefined });
     shard.run(leave({ next: [['t', 0, 5]] }));
     shard.pass(59_000);
@@ -102,7 +102,7 @@ describe('a session', () => {
   });
 
   test('with expiry 0 has no record, and a clean start ends the previous one', () => {
-    const shard = new Shard();
+    const shard = new SessionShard();
     expect(shard.run(connect({ expiry: 0 }))).toEqual({ isStored: false, found: undefined });
     expect(shard.records).toEqual([]);
     shard.run(connect());
@@ -112,7 +112,7 @@ describe('a session', () => {
   });
 
   test('belongs to the latest connection', () => {
-    const shard = new Shard();
+    const shard = new SessionShard();
     shard.run(connect());
     shard.run(connect({ connection: 'two' }));
     shard.run(leave({ next: [['t', 0, 5]] }));
@@ -128,8 +128,8 @@ describe('a session', () => {
     expect(shard.run(connect()).found.next).toEqual([['t', 0, 7]]);
   });
 
-  test('does not hand its will over again when its client returns while the will is being published', () => {
-    const shard = new Shard();
+  test('does not submit its will again if its client reconnects while the will is being published', () => {
+    const shard = new SessionShard();
     shard.run(connect({ will: { ...will, delay: 0 } }));
     shard.run(leave());
     shard.pass(1);
@@ -138,7 +138,7 @@ describe('a session', () => {
   });
 
   test('has its will published after its delay, and after a kill only once its client has had time to reconnect', () => {
-    const shard = new Shard();
+    const shard = new SessionShard();
     shard.run(connect({ will }));
     shard.run(leave());
     shard.pass(9000);
@@ -162,7 +162,7 @@ describe('a session in a cluster', () => {
   const living = (...gateways) => ({ type: 'living', gateways: new Set(gateways), silent: new Set([3]) });
 
   test('is held by one connection, which gets time to leave, even after a lost response or an owner change', () => {
-    const shard = new Shard({ isCluster: true });
+    const shard = new SessionShard({ isCluster: true });
     for (let times = 0; times < 2; times++)
       expect(shard.run(connect(kept))).toEqual({ isStored: true, found: undefined });
     shard.restart();
@@ -175,7 +175,7 @@ describe('a session in a cluster', () => {
   });
 
   test('goes to the newest connection, even if another is waiting for an older one', () => {
-    const shard = new Shard({ isCluster: true });
+    const shard = new SessionShard({ isCluster: true });
     const [second, third] = [{ connection: '1-b.1' }, { connection: '3-c.1' }];
     shard.run(connect(kept));
     expect(shard.run(connect(second)).heldBy).toBe('2-a.1');
@@ -188,7 +188,7 @@ describe('a session in a cluster', () => {
   });
 
   test('outlives its node and has its will published, unless the node turns out to be alive', () => {
-    const shard = new Shard({ isCluster: true });
+    const shard = new SessionShard({ isCluster: true });
     shard.run(connect({ ...kept, will, expiry: 0 }));
     shard.run(connect({ client: 'd', connection: '3-c.1', will }));
     shard.run(living('2-a'));
@@ -196,7 +196,7 @@ describe('a session in a cluster', () => {
     expect(shard.wills).toEqual([]);
     shard.run(living('2-newer'));
     shard.pass(10_000);
-    expect(shard.run({ type: 'stand', client: 'c', ...kept, ...NOWHERE })).toBeUndefined();
+    expect(shard.run({ type: 'stand', client: 'c', ...kept, ...NO_PROGRESS })).toBeUndefined();
     shard.pass(40_000);
     expect(shard.wills).toEqual([]);
     shard.run(living());
@@ -213,7 +213,7 @@ describe('a session in a cluster', () => {
     shard.run(connect({ client: 'e', connection: '2-newer.1', expiry: 0 }));
     shard.run(living());
     shard.pass(10_000);
-    expect(shard.run({ type: 'stand', client: 'e', connection: '2-newer.1', ...NOWHERE })).toBeUndefined();
+    expect(shard.run({ type: 'stand', client: 'e', connection: '2-newer.1', ...NO_PROGRESS })).toBeUndefined();
   });
 });
 
@@ -238,10 +238,10 @@ test('replaying the log reproduces the in-memory state, whatever clients do', ()
   );
   fc.assert(
     fc.property(fc.array(command, { maxLength: 40 }), (commands) => {
-      const shard = new Shard();
+      const shard = new SessionShard();
       for (const { ms, ...each } of commands) {
         if (ms !== undefined) shard.pass(ms);
-        else shard.run({ connection: each.client, ...NOWHERE, ...each });
+        else shard.run({ connection: each.client, ...NO_PROGRESS, ...each });
         const replayed = shard.replayed();
         for (const id of ['a', 'b'])
           expect([replayed.get(id), replayed.extras(id)]).toEqual([shard.state.get(id), shard.state.extras(id)]);
@@ -254,8 +254,8 @@ test('replaying the log reproduces the in-memory state, whatever clients do', ()
   );
 });
 
-test('a connection whose session a clean start has ended leaves no packet id for a later session', () => {
-  const shard = new Shard();
+test('a connection whose session was ended by a clean start leaves no packet id for a later session', () => {
+  const shard = new SessionShard();
   shard.run(connect());
   shard.run(connect({ connection: 'two', cleanStart: true, expiry: 0 }));
   const answer = shard.run({ type: 'receive', client: 'c', connection: 'one', packetId: 1, message: {} });
@@ -264,8 +264,11 @@ test('a connection whose session a clean start has ended leaves no packet id for
 });
 
 describe('A QoS 2 message that is still being stored when its client reconnects', () => {
-  /** @returns the publications of the first and second PUBLISH, and the connections that were answered */
-  function sentTwice(shard, again) {
+  /**
+   * Sends the same PUBLISH on two connections. Returns the publication that each caused, and the connections that got a
+   * response.
+   */
+  function publishTwice(shard, again) {
     const answered = [];
     const receive = (connection) => {
       const to = { answered: () => answered.push(connection) };
@@ -279,20 +282,20 @@ describe('A QoS 2 message that is still being stored when its client reconnects'
   }
 
   test('is published once, and both connections are answered when it is stored', () => {
-    const { first, second, answered } = sentTwice(new Shard());
+    const { first, second, answered } = publishTwice(new SessionShard());
     expect([second, answered]).toEqual([undefined, []]);
     for (const { to } of first.published().out) to.answered();
     expect(answered).toEqual(['one', 'two']);
   });
 
   test('is independent of the same packet id in a new session', () => {
-    const { first, second } = sentTwice(new Shard(), { cleanStart: true });
+    const { first, second } = publishTwice(new SessionShard(), { cleanStart: true });
     expect([first.published().records.length, second.published().records.length]).toEqual([0, 1]);
   });
 });
 
-test('a due will that was not published is handed over after a restart, and published by one command only', () => {
-  const shard = new Shard();
+test('a due will that was not published is submitted again after a restart, and only one command publishes it', () => {
+  const shard = new SessionShard();
   shard.run(connect({ will }));
   shard.run(connect({ connection: 'two', cleanStart: true, expiry: 0 }));
   shard.restart();
@@ -303,7 +306,7 @@ test('a due will that was not published is handed over after a restart, and publ
 });
 
 test("the key of a due will hashes to its client's shard, where release 015ad3f6 sends the will command", () => {
-  const shard = new Shard();
+  const shard = new SessionShard();
   const clients = Array.from({ length: 50 }, (_, at) => `device-${at}`);
   for (const client of clients) {
     shard.run(connect({ client, will }));
@@ -313,7 +316,7 @@ test("the key of a due will hashes to its client's shard, where release 015ad3f6
 });
 
 test('the sessions of a deleted user are removed, whether offline, connected or not loaded yet', () => {
-  const shard = new Shard();
+  const shard = new SessionShard();
   const users = { away: 'zoë', connected: 'zoë', unloaded: 'bob', other: 'carol', token: 'zoë' };
   for (const [client, user] of Object.entries(users)) {
     shard.run(connect({ client, user, will, isReadmitted: client === 'token' }));
@@ -335,8 +338,8 @@ test('the sessions of a deleted user are removed, whether offline, connected or 
 });
 
 test('the position of a shared group is removed with the last shared subscription', () => {
-  const shard = new Shard();
-  const change = { type: 'subscribe', client: 'c', connection: 'one', add: [], remove: [], ...NOWHERE };
+  const shard = new SessionShard();
+  const change = { type: 'subscribe', client: 'c', connection: 'one', add: [], remove: [], ...NO_PROGRESS };
   shard.run(connect());
   shard.run({ ...change, add: [{ filter: '$share/g/a', qos: 1 }], groups: { '$share/g/a': [['t', 0, 1]] } });
   shard.run({ ...change, remove: ['$share/g/a'] });

@@ -9,33 +9,33 @@ const will: Will = { topic: 'w', payload: new Uint8Array(0), qos: 1, retain: fal
 
 function connected(version: 3 | 4 | 5, limits = {}, more = {}): Transcript {
   const it = new Transcript(limits).connect(version, more);
-  it.story();
+  it.takeLines();
   return it;
 }
 
 describe('CONNECT', () => {
   test('[MQTT-3.2.0-1] the CONNACK comes first, and includes the limits in MQTT 5', () => {
-    expect(new Transcript().connect(5).story()).toEqual([
+    expect(new Transcript().connect(5).takeLines()).toEqual([
       '> CONNECT 5 c',
       '= open c',
       '< CONNACK 00 topicAliasMaximum=10 maximumPacketSize=2000000 receiveMaximum=20',
     ]);
-    expect(new Transcript().connect(4).story()).toEqual(['> CONNECT 4 c', '= open c', '< CONNACK 00']);
+    expect(new Transcript().connect(4).takeLines()).toEqual(['> CONNECT 4 c', '= open c', '< CONNACK 00']);
   });
 
   test('[MQTT-3.2.2-21] session expiry is as requested, or capped at the limit and reported in the CONNACK', () => {
     const five = (sessionExpiry: number): string[] =>
-      new Transcript().connect(5, { cleanStart: false, properties: { sessionExpiry } }).story();
+      new Transcript().connect(5, { cleanStart: false, properties: { sessionExpiry } }).takeLines();
     expect(five(3600)[1]).toBe('= open c for 3600 s');
     expect(five(3600).at(-1)).not.toContain('sessionExpiry');
     expect(five(0xffff_ffff)[1]).toBe('= open c for 3600 s');
     expect(five(0xffff_ffff).at(-1)).toContain('sessionExpiry=3600');
-    expect(new Transcript().connect(4, { cleanStart: false }).story()[1]).toBe('= open c for 3600 s');
+    expect(new Transcript().connect(4, { cleanStart: false }).takeLines()[1]).toBe('= open c for 3600 s');
   });
 
   test('[MQTT-3.2.2-16] a client without an id is assigned one, which MQTT 5 reports in the CONNACK', () => {
-    expect(new Transcript().connect(5, { clientId: '' }).story().at(-1)).toContain('assignedClientId=made-1');
-    expect(new Transcript().connect(4, { clientId: '' }).story()).toEqual([
+    expect(new Transcript().connect(5, { clientId: '' }).takeLines().at(-1)).toContain('assignedClientId=made-1');
+    expect(new Transcript().connect(4, { clientId: '' }).takeLines()).toEqual([
       '> CONNECT 4 (no id)',
       '= open made-1',
       '< CONNACK 00',
@@ -45,33 +45,33 @@ describe('CONNECT', () => {
   test('[MQTT-3.1.0-2] a refusing CONNACK is never sent after the first CONNACK', () => {
     const it = connected(5);
     it.session.failed(new ConnectRefused(5, 0x85, 2, 'late'));
-    expect(it.story()).toEqual(['< DISCONNECT 85', '= close: late']);
+    expect(it.takeLines()).toEqual(['< DISCONNECT 85', '= close: late']);
   });
 
   test('[MQTT-3.2.2-22] a keep alive above the limit, or none, is replaced in MQTT 5', () => {
-    for (const [keepAlive, told] of [
+    for (const [keepAlive, expectedKeepAlive] of [
       [0, 'serverKeepAlive=30'],
       [60, 'serverKeepAlive=30'],
       [20, undefined],
     ]) {
       const it = new Transcript({ maxKeepAliveMs: 30_000 }).connect(5, { keepAlive });
-      expect(/serverKeepAlive=\d+/.exec(it.story().at(-1))?.[0]).toBe(told);
-      expect(it.session.silenceMs).toBe(1500 * Math.min(keepAlive || 30, 30));
+      expect(/serverKeepAlive=\d+/.exec(it.takeLines().at(-1))?.[0]).toBe(expectedKeepAlive);
+      expect(it.session.idleTimeoutMs).toBe(1500 * Math.min(keepAlive || 30, 30));
     }
   });
 
   test('an authentication method is refused', () => {
     const properties = { authenticationMethod: 'x' };
-    expect(new Transcript().connect(5, { properties }).story()[1]).toBe('< CONNACK 8c');
+    expect(new Transcript().connect(5, { properties }).takeLines()[1]).toBe('< CONNACK 8c');
   });
 });
 
 describe('PUBLISH from the client', () => {
   test('[MQTT-4.6.0-2] is acknowledged when it is stored, and in the order of arrival', () => {
     const it = connected(5);
-    it.publishes('a', 1, 11).publishes('b', 1, 12).publishes('c', 0);
+    it.clientPublishes('a', 1, 11).clientPublishes('b', 1, 12).clientPublishes('c', 0);
     onStored(it.session, 2, 0);
-    expect(it.story()).toEqual([
+    expect(it.takeLines()).toEqual([
       '> PUBLISH a qos 1 id 11',
       '= publish a qos 1 token 1',
       '> PUBLISH b qos 1 id 12',
@@ -80,81 +80,81 @@ describe('PUBLISH from the client', () => {
       '= publish c qos 0 token 0',
     ]);
     onStored(it.session, 1, 0x10);
-    expect(it.story()).toEqual(['< PUBACK 11 10', '< PUBACK 12 00']);
+    expect(it.takeLines()).toEqual(['< PUBACK 11 10', '< PUBACK 12 00']);
   });
 
   test('that could not be stored gets a reason code in MQTT 5, and a disconnect instead of a false ack in MQTT 3', () => {
-    const five = connected(5).publishes('a', 1, 1);
-    five.story();
+    const five = connected(5).clientPublishes('a', 1, 1);
+    five.takeLines();
     onStored(five.session, 1, 0x97);
-    expect(five.story()).toEqual(['< PUBACK 1 97']);
-    const four = connected(4).publishes('a', 1, 1);
-    four.story();
+    expect(five.takeLines()).toEqual(['< PUBACK 1 97']);
+    const four = connected(4).clientPublishes('a', 1, 1);
+    four.takeLines();
     onStored(four.session, 1, 0x97);
-    expect(four.story()).toEqual(['= close: a message could not be stored, and MQTT 3 has no reason codes']);
+    expect(four.takeLines()).toEqual(['= close: a message could not be stored, and MQTT 3 has no reason codes']);
   });
 
   test('of QoS 2 that was refused is not completed even if the client sends PUBREL', () => {
-    const it = connected(5).publishes('a', 2, 7).publishes('a', 2, 8);
+    const it = connected(5).clientPublishes('a', 2, 7).clientPublishes('a', 2, 8);
     for (const token of [1, 2]) onStored(it.session, token, 0x83);
-    it.publishes('a', 2, 8);
+    it.clientPublishes('a', 2, 8);
     onStored(it.session, 3, 0);
     for (const packetId of [7, 8]) it.receive({ type: 'pubrel', packetId, reason: 0 });
-    expect(it.story().filter((line) => line.includes('PUBCOMP'))).toEqual(['< PUBCOMP 7 92', '< PUBCOMP 8 00']);
+    expect(it.takeLines().filter((line) => line.includes('PUBCOMP'))).toEqual(['< PUBCOMP 7 92', '< PUBCOMP 8 00']);
   });
 
   test('[MQTT-3.3.4-7] above the receive maximum ends the connection', () => {
-    const it = connected(5, { receiveMaximum: 2 }).publishes('a', 1, 1).publishes('a', 1, 2);
-    it.story();
-    expect(it.publishes('a', 1, 3).story().slice(1, 2)).toEqual(['< DISCONNECT 93']);
+    const it = connected(5, { receiveMaximum: 2 }).clientPublishes('a', 1, 1).clientPublishes('a', 1, 2);
+    it.takeLines();
+    expect(it.clientPublishes('a', 1, 3).takeLines().slice(1, 2)).toEqual(['< DISCONNECT 93']);
   });
 
   test('[MQTT-4.3.3-10, 4.3.3-12] of QoS 2 is stored once, until the client has released its packet id', () => {
-    const it = connected(5).publishes('a', 2, 7).publishes('a', 2, 7);
+    const it = connected(5).clientPublishes('a', 2, 7).clientPublishes('a', 2, 7);
     onStored(it.session, 1, 0);
-    it.publishes('a', 2, 7);
-    expect(it.story().filter((line) => !line.startsWith('>'))).toEqual([
+    it.clientPublishes('a', 2, 7);
+    expect(it.takeLines().filter((line) => !line.startsWith('>'))).toEqual([
       '= publish a qos 2 token 1',
       '< PUBREC 7 00',
       '< PUBREC 7 00',
     ]);
     it.receive({ type: 'pubrel', packetId: 7, reason: 0 }).receive({ type: 'pubrel', packetId: 7, reason: 0 });
-    it.publishes('b', 2, 7);
-    expect(it.story().filter((line) => !line.startsWith('>'))).toEqual([
+    it.clientPublishes('b', 2, 7);
+    expect(it.takeLines().filter((line) => !line.startsWith('>'))).toEqual([
       '= remember released 7',
       '< PUBCOMP 7 00',
       '< PUBCOMP 7 00',
       '= publish b qos 2 token 2',
     ]);
     onStored(it.session, 2, 0x97);
-    it.publishes('b', 2, 7);
-    expect(it.story().slice(0, 1)).toEqual(['< PUBREC 7 97']);
-    expect(it.story()).toEqual([]);
+    it.clientPublishes('b', 2, 7);
+    expect(it.takeLines().slice(0, 1)).toEqual(['< PUBREC 7 97']);
+    expect(it.takeLines()).toEqual([]);
   });
 
   test('[MQTT-3.3.2-12] a topic alias resolves to its latest name; an unset or too high alias ends the connection', () => {
     const alias = (topicAlias: number): object => ({ properties: { topicAlias } });
-    const it = connected(5).publishes('long/name', 0, 0, alias(3)).publishes('', 0, 0, alias(3));
-    it.publishes('other', 0, 0, alias(3)).publishes('', 0, 0, alias(3));
-    expect(it.story().filter((line) => line.startsWith('='))).toEqual([
+    const it = connected(5).clientPublishes('long/name', 0, 0, alias(3)).clientPublishes('', 0, 0, alias(3));
+    it.clientPublishes('other', 0, 0, alias(3)).clientPublishes('', 0, 0, alias(3));
+    expect(it.takeLines().filter((line) => line.startsWith('='))).toEqual([
       '= publish long/name qos 0 token 0',
       '= publish long/name qos 0 token 0',
       '= publish other qos 0 token 0',
       '= publish other qos 0 token 0',
     ]);
-    expect(it.publishes('', 0, 0, alias(4)).story()[1]).toBe('< DISCONNECT 82');
-    expect(connected(5).publishes('a', 0, 0, alias(11)).story()[1]).toBe('< DISCONNECT 94');
+    expect(it.clientPublishes('', 0, 0, alias(4)).takeLines()[1]).toBe('< DISCONNECT 82');
+    expect(connected(5).clientPublishes('a', 0, 0, alias(11)).takeLines()[1]).toBe('< DISCONNECT 94');
   });
 
   test('to a forbidden or reserved name is dropped', () => {
     for (const topic of ['secret', '$SYS/uptime', '$share/g/x']) {
       const it = connected(5);
       it.forbidden.add('write secret');
-      expect(it.publishes(topic, 1, 7).story().slice(1)).toEqual([`= denied ${topic}`, '< PUBACK 7 87']);
+      expect(it.clientPublishes(topic, 1, 7).takeLines().slice(1)).toEqual([`= denied ${topic}`, '< PUBACK 7 87']);
       const four = connected(4);
       four.forbidden.add('write secret');
-      expect(four.publishes(topic, 1, 7).story().slice(1)).toEqual([`= denied ${topic}`, '< PUBACK 7 00']);
-      expect(four.publishes(topic, 2, 8).story().slice(1)).toEqual([`= denied ${topic}`, '< PUBREC 8 00']);
+      expect(four.clientPublishes(topic, 1, 7).takeLines().slice(1)).toEqual([`= denied ${topic}`, '< PUBACK 7 00']);
+      expect(four.clientPublishes(topic, 2, 8).takeLines().slice(1)).toEqual([`= denied ${topic}`, '< PUBREC 8 00']);
     }
   });
 });
@@ -177,7 +177,7 @@ describe('SUBSCRIBE', () => {
         { ...request, filter: 'b', qos: 0 },
       ],
     });
-    expect(it.story().slice(1)).toEqual([
+    expect(it.takeLines().slice(1)).toEqual([
       '= subscribe 9 a/+ qos 2, a qos 1 group g, -, -, b qos 0',
       '< SUBACK 9 02 01 8f 87 00',
     ]);
@@ -188,20 +188,20 @@ describe('PUBLISH to the client', () => {
   test('[MQTT-3.3.4-9] QoS 1 stops at the window and continues with each PUBACK; ids are not reused while in flight', () => {
     const it = connected(5, { maxInflight: 100 }, { properties: { receiveMaximum: 2 } });
     for (const topic of ['a', 'b', 'c', 'd']) it.feed(topic, 1);
-    expect(it.story()).toEqual(['< PUBLISH a qos 1 id 1', '< PUBLISH b qos 1 id 2']);
+    expect(it.takeLines()).toEqual(['< PUBLISH a qos 1 id 1', '< PUBLISH b qos 1 id 2']);
     it.receive({ type: 'puback', packetId: 2, reason: 0 });
     it.receive({ type: 'puback', packetId: 2, reason: 0 }); // a duplicate PUBACK has no effect
-    expect(it.story()).toEqual(['> PUBACK 2 00', '< PUBLISH c qos 1 id 3', '= room', '> PUBACK 2 00']);
+    expect(it.takeLines()).toEqual(['> PUBACK 2 00', '< PUBLISH c qos 1 id 3', '= room', '> PUBACK 2 00']);
   });
 
-  test('a bridge with MQTT 3, which cannot name a receive maximum, gets no more than 20 messages of QoS 2 at a time', () => {
+  test('an MQTT 3 bridge, which cannot set a receive maximum, gets at most 20 QoS 2 messages at a time', () => {
     const it = connected(4, { maxInflight: 100, maxQueuedMessages: 100 }, { isBridge: true });
     for (let at = 0; at < 25; at++) it.feed('a', 2);
-    expect(it.story().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(20);
+    expect(it.takeLines().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(20);
     it.receive({ type: 'pubrec', packetId: 1, reason: 0 });
-    expect(it.story().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(0);
+    expect(it.takeLines().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(0);
     it.receive({ type: 'pubcomp', packetId: 1, reason: 0 });
-    expect(it.story().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(1);
+    expect(it.takeLines().filter((line) => line.startsWith('< PUBLISH'))).toHaveLength(1);
   });
 
   test('waits in a bounded queue while the socket is not writable', () => {
@@ -211,9 +211,9 @@ describe('PUBLISH to the client', () => {
     while (it.feed('a', 0, {}, 500)) taken++;
     expect(taken).toBe(5); // the limit is 5 messages or 4000 bytes
     expect(it.session.queuedBytes).toBeLessThan(4000 + 800);
-    expect(it.story()).toEqual([]);
+    expect(it.takeLines()).toEqual([]);
     it.session.writable(true);
-    expect(it.story().filter((line) => line.startsWith('<'))).toHaveLength(5);
+    expect(it.takeLines().filter((line) => line.startsWith('<'))).toHaveLength(5);
     expect(it.session.queuedBytes).toBe(0);
   });
 
@@ -224,21 +224,21 @@ describe('PUBLISH to the client', () => {
     it.feed('long', 1, {}, 1, { expiry: 10 });
     await it.clock.advance(3500);
     it.session.writable(true);
-    expect(it.story()).toEqual(['< PUBLISH long qos 1 id 2 messageExpiry=7', '= room']);
+    expect(it.takeLines()).toEqual(['< PUBLISH long qos 1 id 2 messageExpiry=7', '= room']);
   });
 
   test('[MQTT-3.1.2-24] is not sent if it exceeds the maximum packet size, and does not block later messages', () => {
     const it = connected(5, {}, { properties: { maximumPacketSize: 60 } });
     it.feed('large', 1, {}, 100);
     it.feed('small', 1, {}, 1);
-    expect(it.story()).toEqual(['< PUBLISH small qos 1 id 2']);
+    expect(it.takeLines()).toEqual(['< PUBLISH small qos 1 id 2']);
   });
 
   test('[MQTT-4.3.3] of QoS 2: id stored, sent, received, released, done', () => {
     const it = connected(5);
     it.feed('a', 2);
     for (const type of ['pubrec', 'pubcomp', 'pubcomp'] as const) it.receive({ type, packetId: 1, reason: 0 });
-    expect(it.story()).toEqual([
+    expect(it.takeLines()).toEqual([
       '= remember sending 1',
       '< PUBLISH a qos 2 id 1',
       '> PUBREC 1 00',
@@ -255,7 +255,7 @@ describe('PUBLISH to the client', () => {
     for (const type of ['pubrec', 'pubcomp'] as const) {
       const it = connected(5);
       it.feed('a', 1);
-      expect(it.receive({ type, packetId: 1, reason: 0 }).story()).toContain('< DISCONNECT 82');
+      expect(it.receive({ type, packetId: 1, reason: 0 }).takeLines()).toContain('< DISCONNECT 82');
     }
   });
 });
@@ -267,37 +267,37 @@ describe('closing', () => {
     properties: {},
   });
 
-  test('[MQTT-3.1.2-8, 3.14.4-3] the will is published when the connection ends in any way but a DISCONNECT of success', () => {
+  test('[MQTT-3.1.2-8, 3.14.4-3] the will is published unless the connection ends with a normal DISCONNECT', () => {
     const ends: [string, (it: Transcript) => void, boolean][] = [
       ['DISCONNECT', (it) => it.receive(disconnect(0)), false],
       ['DISCONNECT with will', (it) => it.receive(disconnect(4)), true],
       ['lost', (it) => it.session.lost('gone'), true],
       ['taken over', (it) => it.session.kick(0x8e, 'again'), true],
-      ['an error', (it) => it.publishes('', 0, 0, { properties: { topicAlias: 99 } }), true],
+      ['an error', (it) => it.clientPublishes('', 0, 0, { properties: { topicAlias: 99 } }), true],
     ];
     for (const [what, end, published] of ends) {
       const it = connected(5, {}, { will });
       end(it);
-      expect([what, it.story().some((line) => line.startsWith('= close will w'))]).toEqual([what, published]);
+      expect([what, it.takeLines().some((line) => line.startsWith('= close will w'))]).toEqual([what, published]);
     }
   });
 
   test('happens once, and nothing is sent afterwards', () => {
-    const it = connected(5, {}, { will }).publishes('a', 1, 1);
+    const it = connected(5, {}, { will }).clientPublishes('a', 1, 1);
     it.session.kick(0x8e, 'taken over');
-    it.story();
+    it.takeLines();
     it.session.lost('the socket closed');
     onStored(it.session, 1, 0);
     onSubscribed(it.session, 1, [0]);
     it.receive({ type: 'pingreq' });
-    expect(it.story()).toEqual(['> PINGREQ']);
+    expect(it.takeLines()).toEqual(['> PINGREQ']);
     expect(it.session.hasRoom()).toBe(false);
   });
 
   test('[MQTT-3.14.4-1] a session expiry in the DISCONNECT after none in the CONNECT is an error', () => {
     const it = connected(5);
     it.receive({ type: 'disconnect', reason: 0, properties: { sessionExpiry: 5 } });
-    expect(it.story()).toContain('< DISCONNECT 82');
+    expect(it.takeLines()).toContain('< DISCONNECT 82');
   });
 });
 
@@ -321,5 +321,5 @@ test.each([
   it.feed('a', 2, {}, size, properties);
   await it.clock.advance(2000);
   it.session.writable(true);
-  expect(it.story()).toEqual(['= remember sending 1', '= remember forgotten 1', '= room']);
+  expect(it.takeLines()).toEqual(['= remember sending 1', '= remember forgotten 1', '= room']);
 });

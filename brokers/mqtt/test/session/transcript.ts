@@ -28,7 +28,7 @@ const LIMITS: SessionLimits = {
   maxKeepAliveMs: 0,
 };
 
-/** A session with a transcript of its input (`>`) and output (`<` to the client, `=` to the broker). */
+/** Runs a session and records its input (`>`) and output (`<` to the client, `=` to the broker). */
 export class Transcript implements SessionPort {
   readonly clock = new VirtualClock();
   readonly session: Session;
@@ -44,7 +44,7 @@ export class Transcript implements SessionPort {
   }
 
   /** Returns the transcript lines since the last call. */
-  story(): string[] {
+  takeLines(): string[] {
     return this.#lines.splice(0);
   }
 
@@ -70,7 +70,7 @@ export class Transcript implements SessionPort {
     return this;
   }
 
-  publishes(topic: string, qos: 0 | 1 | 2, packetId = 0, more: Partial<Publish> = {}): this {
+  clientPublishes(topic: string, qos: 0 | 1 | 2, packetId = 0, more: Partial<Publish> = {}): this {
     const payload = new Uint8Array(0);
     return this.receive({
       type: 'publish',
@@ -85,7 +85,7 @@ export class Transcript implements SessionPort {
     });
   }
 
-  /** Delivers a message as the feed would, which is only when the session has capacity. */
+  /** Delivers a message as the live feed would. Returns false, and delivers nothing, if the session has no capacity. */
   feed(topic: string, qos: 0 | 1 | 2, more: Partial<Delivery> = {}, size = 1, properties = {}): boolean {
     if (!this.session.hasRoom()) return false;
     const message: Message = {
@@ -126,11 +126,15 @@ export class Transcript implements SessionPort {
     this.#lines.push(`= publish ${message.topic} qos ${message.qos}${message.retain ? ' retain' : ''} token ${token}`);
   }
 
-  subscribe(packetId: number, wishes: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
-    const wanted = wishes.map((wish) => {
-      if (wish === undefined) return '-';
-      const { filter, qos, noLocal } = wish.subscription;
-      return `${filter} qos ${qos}${noLocal ? ' not its own' : ''}${wish.group === undefined ? '' : ` group ${wish.group}`}`;
+  subscribe(
+    packetId: number,
+    subscriptionRequests: readonly (SubscriptionRequest | undefined)[],
+    codes: readonly number[],
+  ): void {
+    const wanted = subscriptionRequests.map((subscriptionRequest) => {
+      if (subscriptionRequest === undefined) return '-';
+      const { filter, qos, noLocal } = subscriptionRequest.subscription;
+      return `${filter} qos ${qos}${noLocal ? ' not its own' : ''}${subscriptionRequest.group === undefined ? '' : ` group ${subscriptionRequest.group}`}`;
     });
     this.#lines.push(`= subscribe ${packetId} ${wanted.join(', ')}`);
     onSubscribed(this.session, packetId, codes);

@@ -9,12 +9,12 @@ import {
 import type { Services } from '../frontend.ts';
 import type { Caller, Credentials } from '../model/port.ts';
 import type { RocketSettings } from '../settings.ts';
-import { isSigned } from '../signatures.ts';
+import { verifySignature } from '../signatures.ts';
 import { encode } from './codec.ts';
 import type { Connection } from './connection.ts';
 import { HEADERS } from './headers.ts';
 import type { Session } from './session.ts';
-import { Refused, statusOf } from './status.ts';
+import { GrpcRefusal, statusOf } from './status.ts';
 
 const MAX_CLIENT_ID_LENGTH = 1024;
 
@@ -26,23 +26,25 @@ export interface CallContext extends Services {
 }
 
 /** What handlers get in place of a request. */
-export interface Admitted {
-  readonly asker: CallContext;
+export interface AdmittedRequest {
+  readonly context: CallContext;
   readonly bytes: Buffer;
 }
 
 export type ConnectionInfo = ReturnType<ServerInterceptingCallInterface['getConnectionInfo']>;
 
-/** `find` returns undefined while the node is shutting down. */
+/**
+ * Creates the interceptor that authenticates calls. `findConnection` returns undefined while the node is shutting down.
+ */
 export function admission(
   services: Services,
-  find: (ends: ConnectionInfo) => Connection | undefined,
+  findConnection: (endpoints: ConnectionInfo) => Connection | undefined,
 ): ServerInterceptor {
   return (method, call) => {
-    const ends = call.getConnectionInfo();
-    const connection = find(ends);
-    let asker: CallContext;
-    let isOver = false;
+    const endpoints = call.getConnectionInfo();
+    const connection = findConnection(endpoints);
+    let context: CallContext;
+    let isCancelled = false;
     let arrived = (): void => {};
 
     async function admit(metadata: Metadata, read: () => void): Promise<void> {
@@ -53,8 +55,8 @@ export function admission(
         const caller = await connection.logIn(() =>
           services.model.login(credentialsIn(metadata, services.ctx.config), connection.peer, clientId),
         );
-        if (isOver || find(ends) === undefined) return call.sendStatus(stopping);
-        asker = { ...services, caller, connection, session: connection.session(caller, clientId) };
+        if (isCancelled || findConnection(endpoints) === undefined) return call.sendStatus(stopping);
+        context = { ...services, caller, connection, session: connection.session(caller, clientId) };
       } catch (error) {
         // every response type has its status in field 1
         const answer = encode('HeartbeatResponse', { status: statusOf(error, connection.log) });
@@ -68,13 +70,13 @@ export function admission(
       start: (next) =>
         next({
           onReceiveMetadata: (metadata, pass) => void admit(metadata, () => pass(metadata)),
-          onReceiveMessage: (bytes: Buffer, pass) => pass({ asker, bytes } satisfies Admitted),
+          onReceiveMessage: (bytes: Buffer, pass) => pass({ context, bytes } satisfies AdmittedRequest),
           onReceiveHalfClose: (pass) => {
             arrived();
             pass();
           },
           onCancel: () => {
-            isOver = true;
+            isCancelled = true;
             arrived();
             intercepted.settle();
           },
@@ -115,7 +117,7 @@ class BufferedCall extends ServerInterceptingCall {
 function clientIdIn(metadata: Metadata): string {
   const clientId = header(metadata, HEADERS.clientId) ?? '';
   if (clientId === '' || clientId.length > MAX_CLIENT_ID_LENGTH)
-    throw new Refused('CLIENT_ID_REQUIRED', `x-mq-client-id must have 1 to ${MAX_CLIENT_ID_LENGTH} characters`);
+    throw new GrpcRefusal('CLIENT_ID_REQUIRED', `x-mq-client-id must have 1 to ${MAX_CLIENT_ID_LENGTH} characters`);
   return clientId;
 }
 
@@ -126,14 +128,14 @@ function credentialsIn(metadata: Metadata, settings: RocketSettings): Credential
   if (authorization === undefined) return { securityToken };
   const from = authorization.indexOf('Credential=');
   const to = authorization.lastIndexOf(', SignedHeaders=');
-  if (from < 0 || to < from) throw new Refused('UNAUTHORIZED', 'the authorization header has no Credential');
+  if (from < 0 || to < from) throw new GrpcRefusal('UNAUTHORIZED', 'the authorization header has no Credential');
   // the Go client appends a region and the service name to the key
   const accessKey = authorization.slice(from + 'Credential='.length, to).replace(/\/[^/]*\/Rocketmq$/, '');
   const read = () => ({
     signature: Buffer.from(/Signature=(\w*)$/.exec(authorization.slice(to))?.[1] ?? '', 'hex'),
     signed: [header(metadata, HEADERS.time) ?? ''],
   });
-  return { accessKey: accessKey || undefined, securityToken, isSigned: isSigned(settings, accessKey, read) };
+  return { accessKey: accessKey || undefined, securityToken, isSigned: verifySignature(settings, accessKey, read) };
 }
 
 function header(metadata: Metadata, name: string): string | undefined {

@@ -3,11 +3,11 @@
 import { errorMessage } from '@robustmq/core/internal';
 import protobuf from 'protobufjs';
 import { MESSAGES } from './messages.ts';
-import { Refused } from './status.ts';
+import { GrpcRefusal } from './status.ts';
 
 /**
- * A field takes two bytes on the wire but a hundred in memory. This limit allows 1,024 messages with 50 properties
- * each.
+ * The maximum number of fields in a request. A field can take two bytes on the wire but a hundred in memory. This limit
+ * allows 1,024 messages with 50 properties each.
  */
 const MAX_FIELDS = 200_000;
 
@@ -15,26 +15,26 @@ const MAX_FIELDS = 200_000;
 const MESSAGES_TAG = (1 << 3) | 2;
 
 type Table = typeof MESSAGES;
-export type Name = keyof Table;
+export type MessageName = keyof Table;
 
 /** Absent scalar fields decode as 0 or empty, and absent messages as `null`. */
-export type Read<N extends Name> = { readonly [Field in keyof Table[N]]: ReadField<Table[N][Field]> };
-type ReadField<Spec> = Spec extends `repeated ${infer Type} ${number}`
-  ? readonly ReadValue<Type>[]
+export type Decoded<N extends MessageName> = { readonly [Field in keyof Table[N]]: DecodedField<Table[N][Field]> };
+type DecodedField<Spec> = Spec extends `repeated ${infer Type} ${number}`
+  ? readonly DecodedValue<Type>[]
   : Spec extends `${infer Type} ${number}`
-    ? ReadValue<Type> | (Type extends Name ? null : never)
+    ? DecodedValue<Type> | (Type extends MessageName ? null : never)
     : never;
-type ReadValue<Type> = Type extends Name ? Read<Type> : Scalars[Type & keyof Scalars];
+type DecodedValue<Type> = Type extends MessageName ? Decoded<Type> : Scalars[Type & keyof Scalars];
 
-export type Written<N extends Name> = {
-  readonly [Field in keyof Table[N]]?: WrittenField<Table[N][Field]> | null | undefined;
+export type Encodable<N extends MessageName> = {
+  readonly [Field in keyof Table[N]]?: EncodableField<Table[N][Field]> | null | undefined;
 };
-type WrittenField<Spec> = Spec extends `repeated ${infer Type} ${number}`
-  ? readonly WrittenValue<Type>[]
+type EncodableField<Spec> = Spec extends `repeated ${infer Type} ${number}`
+  ? readonly EncodableValue<Type>[]
   : Spec extends `${infer Type} ${number}`
-    ? WrittenValue<Type>
+    ? EncodableValue<Type>
     : never;
-type WrittenValue<Type> = Type extends Name ? Written<Type> : Scalars[Type & keyof Scalars];
+type EncodableValue<Type> = Type extends MessageName ? Encodable<Type> : Scalars[Type & keyof Scalars];
 
 interface Scalars {
   bool: boolean;
@@ -48,49 +48,49 @@ interface Scalars {
 
 const TYPES = typesOf(MESSAGES);
 
-/** Bytes in the result are views of `bytes`. @throws Refused */
-export function decode<N extends Name>(name: N, bytes: Buffer): Read<N> {
+/** Byte fields in the result are views of `bytes`. @throws GrpcRefusal */
+export function decode<N extends MessageName>(name: N, bytes: Buffer): Decoded<N> {
   try {
-    // safe because the protobufjs types and `Read` come from the same table
-    return TYPES[name].decode(new CountingReader(bytes)) as unknown as Read<N>;
+    // safe because the protobufjs types and `Decoded` come from the same table
+    return TYPES[name].decode(new CountingReader(bytes)) as unknown as Decoded<N>;
   } catch (error) {
     throw refusalOf(name, error);
   }
 }
 
-/** The messages of a SendMessageRequest, one at a time. @throws Refused */
-export function* decodeMessages(bytes: Buffer): Generator<Read<'Message'>> {
+/** Decodes the messages of a SendMessageRequest one at a time. @throws GrpcRefusal */
+export function* decodeMessages(bytes: Buffer): Generator<Decoded<'Message'>> {
   const reader = new CountingReader(bytes);
   try {
     while (reader.pos < reader.len) {
       const tag = reader.tag();
       if (tag !== MESSAGES_TAG) reader.skipType(tag & 7);
-      else yield TYPES.Message.decode(reader, reader.uint32()) as unknown as Read<'Message'>; // as above
+      else yield TYPES.Message.decode(reader, reader.uint32()) as unknown as Decoded<'Message'>; // as above
     }
   } catch (error) {
     throw refusalOf('SendMessageRequest', error);
   }
 }
 
-export function encode<N extends Name>(name: N, message: Written<N>): Buffer {
+export function encode<N extends MessageName>(name: N, message: Encodable<N>): Buffer {
   const bytes = TYPES[name].encode(message).finish();
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /** Converts a Duration or Timestamp to milliseconds. */
-export function msOf({ seconds, nanos }: Read<'Duration'>): number {
+export function msOf({ seconds, nanos }: Decoded<'Duration'>): number {
   return (typeof seconds === 'number' ? seconds : seconds.toNumber()) * 1000 + Math.trunc(nanos / 1e6);
 }
 
 /** Converts milliseconds to a Duration or Timestamp. */
-export function timeOf(ms: number): Written<'Duration'> {
+export function timeOf(ms: number): Encodable<'Duration'> {
   const seconds = Math.floor(ms / 1000);
   return { seconds, nanos: Math.floor(ms - seconds * 1000) * 1e6 };
 }
 
-function refusalOf(name: Name, error: unknown): Refused {
-  if (error instanceof Refused) return error;
-  return new Refused('BAD_REQUEST', `the request is not a valid ${name}: ${errorMessage(error)}`);
+function refusalOf(name: MessageName, error: unknown): GrpcRefusal {
+  if (error instanceof GrpcRefusal) return error;
+  return new GrpcRefusal('BAD_REQUEST', `the request is not a valid ${name}: ${errorMessage(error)}`);
 }
 
 class CountingReader extends protobuf.BufferReader {
@@ -98,12 +98,15 @@ class CountingReader extends protobuf.BufferReader {
 
   override tag(): number {
     if (--this.#left < 0)
-      throw new Refused('PAYLOAD_TOO_LARGE', `a request has at most ${MAX_FIELDS} fields: send fewer messages at once`);
+      throw new GrpcRefusal(
+        'PAYLOAD_TOO_LARGE',
+        `a request has at most ${MAX_FIELDS} fields: send fewer messages at once`,
+      );
     return super.tag();
   }
 }
 
-function typesOf(table: Table): Record<Name, protobuf.Type> {
+function typesOf(table: Table): Record<MessageName, protobuf.Type> {
   const nested: Record<string, protobuf.IType> = {};
   // proto2 writes every field that is set, which matters because clients check for the presence of an offset of 0
   for (const [name, fields] of Object.entries(table))
@@ -114,7 +117,7 @@ function typesOf(table: Table): Record<Name, protobuf.Type> {
   const root = protobuf.Root.fromJSON({ nested });
   // the entries cover every name in the table
   return Object.fromEntries(Object.keys(table).map((name) => [name, root.lookupType(name)])) as Record<
-    Name,
+    MessageName,
     protobuf.Type
   >;
 }

@@ -3,16 +3,16 @@ import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { Services } from '../frontend.ts';
 import type { Caller } from '../model/port.ts';
 import { Session } from './session.ts';
-import { Refused } from './status.ts';
+import { GrpcRefusal } from './status.ts';
 
-/** All clients of a Node.js process share one connection. */
+/** The maximum number of clients per connection. All clients of a Node.js process share one connection. */
 const MAX_CLIENTS = 1024;
 /** How many requests are received concurrently. Flow control holds the others at 64 KiB each. */
-const MAX_ARRIVING = 32;
+const MAX_CONCURRENT_READS = 32;
 /** Calls that may wait for the connection's first login. Each may have sent 64 KiB meanwhile. */
 const MAX_CALLS_BEFORE_LOGIN = 64;
 /** The time allowed for the TLS handshake, HTTP/2 setup and the first login. */
-const LOGIN_MS = 30_000;
+const LOGIN_TIMEOUT_MS = 30_000;
 
 /** One HTTP/2 connection, and the clients that use it. */
 export class Connection {
@@ -24,7 +24,7 @@ export class Connection {
   readonly #services: Services;
   readonly #sessions = new Map<string, Session>();
   readonly #waiting = new Set<() => void>();
-  #arriving = 0;
+  #activeReads = 0;
   #loggingIn = 0;
   #loginDeadline: number;
 
@@ -33,17 +33,20 @@ export class Connection {
     this.log = log;
     this.#stream = stream;
     this.#services = services;
-    this.#loginDeadline = services.ctx.clock.monotonic() + LOGIN_MS;
+    this.#loginDeadline = services.ctx.clock.monotonic() + LOGIN_TIMEOUT_MS;
   }
 
   get sessions(): Iterable<Session> {
     return this.#sessions.values();
   }
 
-  /** @throws Refused */
+  /** @throws GrpcRefusal */
   async logIn(login: () => Promise<Caller>): Promise<Caller> {
     if (Number.isFinite(this.#loginDeadline) && this.#loggingIn >= MAX_CALLS_BEFORE_LOGIN)
-      throw new Refused('TOO_MANY_REQUESTS', `${MAX_CALLS_BEFORE_LOGIN} calls are waiting for the login: try again`);
+      throw new GrpcRefusal(
+        'TOO_MANY_REQUESTS',
+        `${MAX_CALLS_BEFORE_LOGIN} calls are waiting for the login: try again`,
+      );
     this.#loggingIn++;
     try {
       return await login();
@@ -52,18 +55,18 @@ export class Connection {
     }
   }
 
-  /** @throws Refused */
+  /** @throws GrpcRefusal */
   session(caller: Caller, clientId: string): Session {
     this.#loginDeadline = Number.POSITIVE_INFINITY;
     const key = `${caller.principal.name}\n${clientId}`;
     let session = this.#sessions.get(key);
     if (session === undefined) {
       if (this.#sessions.size >= MAX_CLIENTS)
-        throw new Refused('TOO_MANY_REQUESTS', `a connection has at most ${MAX_CLIENTS} clients: shut some down`);
+        throw new GrpcRefusal('TOO_MANY_REQUESTS', `a connection has at most ${MAX_CLIENTS} clients: shut some down`);
       session = new Session(clientId, caller, this.#services, () => this.#sessions.delete(key));
       this.#sessions.set(key, session);
     }
-    session.seen(caller);
+    session.touch(caller);
     return session;
   }
 
@@ -75,15 +78,15 @@ export class Connection {
     let hasSlot = false;
     const begin = (): void => {
       hasSlot = true;
-      this.#arriving++;
+      this.#activeReads++;
       read();
     };
-    if (this.#arriving < MAX_ARRIVING) begin();
+    if (this.#activeReads < MAX_CONCURRENT_READS) begin();
     else this.#waiting.add(begin);
     return () => {
       if (this.#waiting.delete(begin) || !hasSlot) return;
       hasSlot = false;
-      this.#arriving--;
+      this.#activeReads--;
       const [next] = this.#waiting;
       if (next !== undefined && this.#waiting.delete(next)) next();
     };

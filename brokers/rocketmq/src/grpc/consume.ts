@@ -1,11 +1,11 @@
 import { RocketError } from '../errors.ts';
 import type { Filter } from '../model/port.ts';
 import type { CallContext } from './admission.ts';
-import { msOf, type Read, timeOf, type Written } from './codec.ts';
+import { type Decoded, type Encodable, msOf, timeOf } from './codec.ts';
 import { LEASE_MS } from './leases.ts';
 import { wireMessage } from './message.ts';
 import { FilterType } from './messages.ts';
-import { OK, Refused, status } from './status.ts';
+import { GrpcRefusal, OK, status } from './status.ts';
 
 const MAX_BATCH = 1024;
 const MAX_POLL_MS = 20_000;
@@ -17,11 +17,14 @@ const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
  * Prefix of push consumers' receipt handles. Their failure reports may reach a different node than the one that renews
  * the lease.
  */
-const LEASED = '+';
+const LEASED_PREFIX = '+';
 
 const NO_MESSAGE = status('MESSAGE_NOT_FOUND', 'no new message');
-const STALE_HANDLE = status('INVALID_RECEIPT_HANDLE', 'the receipt handle is unknown, or its invisible time is over');
-const MIXED = status('MULTIPLE_RESULTS', 'see the status of each entry');
+const STALE_HANDLE = status(
+  'INVALID_RECEIPT_HANDLE',
+  'the receipt handle is unknown, or its invisible time has expired',
+);
+const MIXED_RESULTS = status('MULTIPLE_RESULTS', 'see the status of each entry');
 
 export interface Poll {
   /** Aborted when the client disconnects or the node stops. */
@@ -36,17 +39,17 @@ export interface Poll {
  */
 export async function receiveMessage(
   { ctx: { clock }, model, caller, session, connection }: CallContext,
-  request: Read<'ReceiveMessageRequest'>,
+  request: Decoded<'ReceiveMessageRequest'>,
   { signal, deadline }: Poll,
-): Promise<readonly Written<'ReceiveMessageResponse'>[]> {
+): Promise<readonly Encodable<'ReceiveMessageResponse'>[]> {
   const { batchSize, autoRenew, invisibleDuration, longPollingTimeout } = request;
-  if (batchSize < 1) throw new Refused('BAD_REQUEST', 'the batch size must be at least 1');
+  if (batchSize < 1) throw new GrpcRefusal('BAD_REQUEST', 'the batch size must be at least 1');
   if (connection.unsentBytes > MAX_UNSENT_BYTES)
-    throw new Refused('TOO_MANY_REQUESTS', 'the client has not read the messages that it was sent');
+    throw new GrpcRefusal('TOO_MANY_REQUESTS', 'the client has not read the messages that it was sent');
   const group = request.group?.name ?? '';
   const resource = request.messageQueue?.topic ?? { name: '' };
   const topic = resource.name;
-  const askedMs = longPollingTimeout === null ? MAX_POLL_MS : msOf(longPollingTimeout);
+  const requestedMs = longPollingTimeout === null ? MAX_POLL_MS : msOf(longPollingTimeout);
   const deliveries = await model.receive(caller, {
     group,
     topic,
@@ -54,10 +57,10 @@ export async function receiveMessage(
     filter: filterOf(request.filterExpression),
     max: Math.min(batchSize, MAX_BATCH, autoRenew ? session.leases.nextBatch() : MAX_BATCH),
     invisibleMs: autoRenew ? LEASE_MS : invisibleDuration === null ? 0 : msOf(invisibleDuration),
-    maxWaitMs: Math.max(0, Math.min(askedMs, MAX_POLL_MS, deadline - clock.wall() - RESPONSE_MARGIN_MS)),
+    maxWaitMs: Math.max(0, Math.min(requestedMs, MAX_POLL_MS, deadline - clock.wall() - RESPONSE_MARGIN_MS)),
   });
   if (signal.aborted) {
-    // release them, because nobody will process them and their message groups would be blocked
+    // release the messages, because nobody will process them and their message groups would be blocked
     await Promise.allSettled(deliveries.map(({ handle }) => model.release(caller, group, topic, handle, 0)));
     return [{ status: NO_MESSAGE }];
   }
@@ -66,7 +69,7 @@ export async function receiveMessage(
   return [
     { status: OK },
     ...deliveries.map((delivery) => ({
-      message: wireMessage(delivery, topic, autoRenew ? LEASED + delivery.handle : delivery.handle),
+      message: wireMessage(delivery, topic, autoRenew ? LEASED_PREFIX + delivery.handle : delivery.handle),
     })),
     { deliveryTimestamp: timeOf(clock.wall()) },
   ];
@@ -74,19 +77,19 @@ export async function receiveMessage(
 
 export async function ackMessage(
   { model, caller, session }: CallContext,
-  { group, topic, entries }: Read<'AckMessageRequest'>,
-): Promise<Written<'AckMessageResponse'>> {
+  { group, topic, entries }: Decoded<'AckMessageRequest'>,
+): Promise<Encodable<'AckMessageResponse'>> {
   if (entries.length === 0 || entries.length > MAX_BATCH)
-    throw new Refused('BAD_REQUEST', `a request must acknowledge 1 to ${MAX_BATCH} messages`);
+    throw new GrpcRefusal('BAD_REQUEST', `a request must acknowledge 1 to ${MAX_BATCH} messages`);
   const handles = entries.map(({ receiptHandle }) => handleIn(receiptHandle));
-  const wereGood = await model.ack(caller, group?.name ?? '', topic?.name ?? '', handles);
+  const wereValid = await model.ack(caller, group?.name ?? '', topic?.name ?? '', handles);
   for (const handle of handles) session.leases.delete(handle);
   return {
-    status: !wereGood.includes(false) ? OK : wereGood.includes(true) ? MIXED : STALE_HANDLE,
+    status: !wereValid.includes(false) ? OK : wereValid.includes(true) ? MIXED_RESULTS : STALE_HANDLE,
     entries: entries.map(({ messageId, receiptHandle }, at) => ({
       messageId,
       receiptHandle,
-      status: wereGood[at] ? OK : STALE_HANDLE,
+      status: wereValid[at] ? OK : STALE_HANDLE,
     })),
   };
 }
@@ -94,20 +97,20 @@ export async function ackMessage(
 /** Push consumers also use this call to report a failure and set the retry delay. */
 export async function changeInvisibleDuration(
   { model, caller, session }: CallContext,
-  { group, topic, receiptHandle, invisibleDuration }: Read<'ChangeInvisibleDurationRequest'>,
-): Promise<Written<'ChangeInvisibleDurationResponse'>> {
+  { group, topic, receiptHandle, invisibleDuration }: Decoded<'ChangeInvisibleDurationRequest'>,
+): Promise<Encodable<'ChangeInvisibleDurationResponse'>> {
   const handle = handleIn(receiptHandle);
   session.leases.delete(handle);
   const invisibleMs = invisibleDuration === null ? 0 : msOf(invisibleDuration);
-  const change = receiptHandle.startsWith(LEASED) ? 'release' : 'changeInvisible';
+  const change = receiptHandle.startsWith(LEASED_PREFIX) ? 'release' : 'changeInvisible';
   await model[change](caller, group?.name ?? '', topic?.name ?? '', handle, invisibleMs);
   return { status: OK, receiptHandle };
 }
 
 export async function forwardToDeadLetterQueue(
   { model, caller, session }: CallContext,
-  { group, topic, receiptHandle }: Read<'ForwardMessageToDeadLetterQueueRequest'>,
-): Promise<Written<'ForwardMessageToDeadLetterQueueResponse'>> {
+  { group, topic, receiptHandle }: Decoded<'ForwardMessageToDeadLetterQueueRequest'>,
+): Promise<Encodable<'ForwardMessageToDeadLetterQueueResponse'>> {
   try {
     await model.deadLetter(caller, group?.name ?? '', topic?.name ?? '', handleIn(receiptHandle));
   } catch (error) {
@@ -120,10 +123,10 @@ export async function forwardToDeadLetterQueue(
 }
 
 function handleIn(receiptHandle: string): string {
-  return receiptHandle.startsWith(LEASED) ? receiptHandle.slice(LEASED.length) : receiptHandle;
+  return receiptHandle.startsWith(LEASED_PREFIX) ? receiptHandle.slice(LEASED_PREFIX.length) : receiptHandle;
 }
 
-export function filterOf(filter: Read<'FilterExpression'> | null): Filter | undefined {
+export function filterOf(filter: Decoded<'FilterExpression'> | null): Filter | undefined {
   if (filter === null) return undefined;
   return { type: filter.type === FilterType.SQL ? 'sql' : 'tag', expression: filter.expression };
 }

@@ -10,9 +10,9 @@ import type { ClientLog, Peer } from '@robustmq/broker-common';
 import type { ConnectedClient, Timer } from '@robustmq/core';
 import type { Frontend, Services } from '../frontend.ts';
 import { admission, type ConnectionInfo } from './admission.ts';
-import { countArriving } from './arriving.ts';
 import { Connection } from './connection.ts';
 import { sanitizeHeaders } from './headers.ts';
+import { reserveMemoryForIncoming } from './incoming-memory.ts';
 import { selfSigned } from './self-signed.ts';
 import { serve } from './service.ts';
 
@@ -56,7 +56,7 @@ class GrpcFrontend implements Frontend {
     });
     serve(this.#server);
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
-    sanitizeHeaders(this.#server, (stream) => countArriving(stream, services.ctx, maxBytes));
+    sanitizeHeaders(this.#server, (stream) => reserveMemoryForIncoming(stream, services.ctx, maxBytes));
   }
 
   accept(stream: Duplex, peer: Peer, log: ClientLog): void {

@@ -11,9 +11,9 @@ export const HEADERS = {
   time: 'x-mq-date-time',
 } as const;
 
-const TIMEOUT = 'grpc-timeout';
-const USED = new Set([...Object.values(HEADERS), TIMEOUT, 'grpc-encoding', 'content-type']);
-/** A timeout has at most eight digits, so smaller units cannot reach 2^31 ms. */
+const TIMEOUT_HEADER = 'grpc-timeout';
+const USED_HEADERS = new Set([...Object.values(HEADERS), TIMEOUT_HEADER, 'grpc-encoding', 'content-type']);
+/** The units that can overflow 2^31 ms. A timeout has at most eight digits, so smaller units cannot. */
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
 
 /**
@@ -38,10 +38,10 @@ export function sanitizeHeaders(server: Server, opened?: (stream: ServerHttp2Str
 function sanitize(headers: IncomingHttpHeaders): void {
   // grpc-js logs every header it rejects, and a header may hold a password
   for (const name in headers)
-    if (USED.has(name)) headers[name] = String(headers[name]).replace(/[^ -~]/g, '?');
+    if (USED_HEADERS.has(name)) headers[name] = String(headers[name]).replace(/[^ -~]/g, '?');
     else if (!name.startsWith(':')) delete headers[name];
   // grpc-js stores the timeout in 32 bits and ends the call immediately on overflow. The Java client sets one year for
   // telemetry.
-  const timeout = String(headers[TIMEOUT]);
-  if (Number.parseInt(timeout, 10) * (UNIT_MS[timeout.slice(-1)] ?? 0) >= 2 ** 31) delete headers[TIMEOUT];
+  const timeout = String(headers[TIMEOUT_HEADER]);
+  if (Number.parseInt(timeout, 10) * (UNIT_MS[timeout.slice(-1)] ?? 0) >= 2 ** 31) delete headers[TIMEOUT_HEADER];
 }

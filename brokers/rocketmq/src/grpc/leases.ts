@@ -7,7 +7,10 @@ export const LEASE_MS = 30_000;
 const RENEW_AFTER_MS = 15_000;
 /** A message listener that has not returned after this long is assumed to hang. */
 const MAX_HELD_MS = 3 * 3_600_000;
-/** A client that shuts down still acknowledges what its listeners finish. */
+/**
+ * How long released messages stay invisible, because a client that is shutting down still acknowledges those that its
+ * listeners finish.
+ */
 const GRACE_MS = 1000;
 /** The batch size of Apache's proxy. */
 export const MIN_BATCH = 32;
@@ -44,8 +47,8 @@ export class Leases {
   }
 
   /**
-   * A consumer has one poll at a time. A fast one needs large batches to keep up, while a slow one should leave
-   * messages for the others.
+   * Returns the batch size for the next poll. A consumer has only one poll open at a time, so a fast consumer needs
+   * large batches to keep up, while a slow one should leave messages for the others.
    */
   nextBatch(): number {
     const batch = Math.max(MIN_BATCH, 2 * this.#finished);
@@ -61,7 +64,7 @@ export class Leases {
     }
   }
 
-  /** Leases that cannot be released expire by themselves. */
+  /** Releases all leases. Those that cannot be released expire by themselves. */
   async releaseAll(caller: Caller): Promise<void> {
     const leases = [...this.#leases];
     this.#leases.clear();

@@ -1,9 +1,9 @@
 /** Converts between gRPC messages and the model's messages. */
 import { hash } from 'node:crypto';
-import type { Delivery, Outgoing, Stored } from '../model/port.ts';
-import { msOf, type Read, timeOf, type Written } from './codec.ts';
+import type { Delivery, OutgoingMessage, StoredMessage } from '../model/port.ts';
+import { type Decoded, type Encodable, msOf, timeOf } from './codec.ts';
 import { DigestType, Encoding, MessageType } from './messages.ts';
-import { type CodeName, Refused } from './status.ts';
+import { type CodeName, GrpcRefusal } from './status.ts';
 
 /** Property names that are reserved because they have a meaning for remoting clients. */
 const SYSTEM_PROPERTIES = new Set(
@@ -16,25 +16,25 @@ const CONTROL_CHARACTER = /\p{Cc}/u;
 /** The largest protobuf timestamp, the end of the year 9999. The Java client fails on later ones. */
 const MAX_TIME = 253_402_300_799_999;
 
-/** @throws Refused */
+/** @throws GrpcRefusal */
 export function outgoingOf(
-  { systemProperties: system, userProperties, body }: Read<'Message'>,
+  { systemProperties: system, userProperties, body }: Decoded<'Message'>,
   peerHost: string,
-): Outgoing {
+): OutgoingMessage {
   if (system === null || system.messageId.trim() === '')
-    throw new Refused('ILLEGAL_MESSAGE_ID', 'a message needs an id');
+    throw new GrpcRefusal('ILLEGAL_MESSAGE_ID', 'a message needs an id');
   const { tag, keys, messageGroup, messageType, bornTimestamp, deliveryTimestamp } = system;
   checkText('ILLEGAL_MESSAGE_ID', 'an id', system.messageId);
   checkText('ILLEGAL_MESSAGE_TAG', 'a tag', tag);
   if (tag.includes('|'))
-    throw new Refused('ILLEGAL_MESSAGE_TAG', 'a tag cannot contain |, which joins tags in filters');
+    throw new GrpcRefusal('ILLEGAL_MESSAGE_TAG', 'a tag cannot contain |, which joins tags in filters');
   for (const key of keys) checkText('ILLEGAL_MESSAGE_KEY', 'a key', key);
   checkText('ILLEGAL_MESSAGE_GROUP', 'a message group', messageGroup);
   if (messageType > MessageType.TRANSACTION)
-    throw new Refused('UNSUPPORTED', 'lite topics and priorities are not supported: send the message without them');
+    throw new GrpcRefusal('UNSUPPORTED', 'lite topics and priorities are not supported: send the message without them');
   const isHalf = messageType === MessageType.TRANSACTION;
   if (isHalf && deliveryTimestamp !== null)
-    throw new Refused('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', 'a transactional message cannot have a delivery time');
+    throw new GrpcRefusal('MESSAGE_PROPERTY_CONFLICT_WITH_TYPE', 'a transactional message cannot have a delivery time');
   const checkAfter = system.orphanedTransactionRecoveryDuration;
   return {
     id: system.messageId,
@@ -54,10 +54,10 @@ export function outgoingOf(
 
 /** A message without a receipt handle is a half message. */
 export function wireMessage(
-  message: Stored & Partial<Delivery>,
+  message: StoredMessage & Partial<Delivery>,
   topic: string,
   receiptHandle?: string,
-): Written<'Message'> {
+): Encodable<'Message'> {
   const { id, body, messageGroup, deliverAt, originalTopic } = message;
   return {
     topic: { name: topic },
@@ -87,20 +87,20 @@ export function wireMessage(
 }
 
 function checkText(code: CodeName, what: string, text: string): void {
-  if (text !== '' && text.trim() === '') throw new Refused(code, `${what} cannot be blank`);
-  if (CONTROL_CHARACTER.test(text)) throw new Refused(code, `${what} cannot contain control characters`);
+  if (text !== '' && text.trim() === '') throw new GrpcRefusal(code, `${what} cannot be blank`);
+  if (CONTROL_CHARACTER.test(text)) throw new GrpcRefusal(code, `${what} cannot contain control characters`);
 }
 
 function propertiesOf(userProperties: Readonly<Record<string, string>>): Map<string, string> {
   const properties = new Map(Object.entries(userProperties));
   for (const [name, value] of properties) {
     if (SYSTEM_PROPERTIES.has(name))
-      throw new Refused(
+      throw new GrpcRefusal(
         'ILLEGAL_MESSAGE_PROPERTY_KEY',
         `the property ${name} is reserved by RocketMQ: choose another name`,
       );
     if (CONTROL_CHARACTER.test(name) || CONTROL_CHARACTER.test(value))
-      throw new Refused(
+      throw new GrpcRefusal(
         'ILLEGAL_MESSAGE_PROPERTY_KEY',
         `the property ${JSON.stringify(name)} contains a control character`,
       );

@@ -1,9 +1,9 @@
 import { mapPaced } from '../model/map-paced.ts';
 import type { CallContext } from './admission.ts';
-import type { Read, Written } from './codec.ts';
+import type { Decoded, Encodable } from './codec.ts';
 import { outgoingOf } from './message.ts';
 import { TransactionResolution } from './messages.ts';
-import { OK, Refused } from './status.ts';
+import { GrpcRefusal, OK } from './status.ts';
 
 /** Limited because the response has an entry per message and is encoded without yielding. */
 const MAX_MESSAGES = 4096;
@@ -11,22 +11,23 @@ const MAX_MESSAGES = 4096;
 /** Ignores the queue that a message names, as Apache's proxy does. The Node.js client always names the first. */
 export async function sendMessage(
   { ctx, model, caller, session, connection }: CallContext,
-  messages: Iterable<Read<'Message'>>,
-): Promise<Written<'SendMessageResponse'>> {
+  messages: Iterable<Decoded<'Message'>>,
+): Promise<Encodable<'SendMessageResponse'>> {
   let topic = '';
   const outgoing = await mapPaced(ctx.clock, messages, (message, at) => {
-    if (at === MAX_MESSAGES) throw new Refused('PAYLOAD_TOO_LARGE', `a request has at most ${MAX_MESSAGES} messages`);
+    if (at === MAX_MESSAGES)
+      throw new GrpcRefusal('PAYLOAD_TOO_LARGE', `a request has at most ${MAX_MESSAGES} messages`);
     const name = message.topic?.name ?? '';
     if (at > 0 && name !== topic)
-      throw new Refused('MESSAGE_CORRUPTED', 'the messages of one request must have one topic');
+      throw new GrpcRefusal('MESSAGE_CORRUPTED', 'the messages of one request must have one topic');
     topic = name;
     return outgoingOf(message, connection.peer.host);
   });
-  if (outgoing.length === 0) throw new Refused('MESSAGE_CORRUPTED', 'the request has no message');
+  if (outgoing.length === 0) throw new GrpcRefusal('MESSAGE_CORRUPTED', 'the request has no message');
   if (outgoing.some(({ messageGroup }) => messageGroup !== outgoing[0]?.messageGroup))
-    throw new Refused('ILLEGAL_MESSAGE_GROUP', 'the messages of one request must have one message group');
+    throw new GrpcRefusal('ILLEGAL_MESSAGE_GROUP', 'the messages of one request must have one message group');
   const sent = await model.send(caller, topic, outgoing);
-  if (outgoing.some(({ transaction }) => transaction !== undefined)) session.sendsHalfTo(topic);
+  if (outgoing.some(({ transaction }) => transaction !== undefined)) session.addHalfMessageTopic(topic);
   return {
     status: OK,
     entries: sent.map(({ id, offset }, at) => ({
@@ -40,9 +41,9 @@ export async function sendMessage(
 
 export async function endTransaction(
   { model, caller }: CallContext,
-  { transactionId, resolution }: Read<'EndTransactionRequest'>,
-): Promise<Written<'EndTransactionResponse'>> {
-  if (transactionId.trim() === '') throw new Refused('INVALID_TRANSACTION_ID', 'the transaction id is missing');
+  { transactionId, resolution }: Decoded<'EndTransactionRequest'>,
+): Promise<Encodable<'EndTransactionResponse'>> {
+  if (transactionId.trim() === '') throw new GrpcRefusal('INVALID_TRANSACTION_ID', 'the transaction id is missing');
   // any other resolution means that the producer does not know yet
   if (resolution === TransactionResolution.COMMIT) await model.endTransaction(caller, transactionId, 'commit');
   else if (resolution === TransactionResolution.ROLLBACK) await model.endTransaction(caller, transactionId, 'rollback');

@@ -1,7 +1,7 @@
 /** Any node serves any queue, so clients see a single broker. */
 import { isIPv4, isIPv6 } from 'node:net';
 import type { CallContext } from './admission.ts';
-import type { Read, Written } from './codec.ts';
+import type { Decoded, Encodable } from './codec.ts';
 import { AddressScheme, MessageType, Permission } from './messages.ts';
 import { OK } from './status.ts';
 
@@ -14,11 +14,11 @@ const MAX_ADDRESSES = 32;
 const MAX_HOST_LENGTH = 255;
 
 export async function queryRoute(
-  asker: CallContext,
-  request: Read<'QueryRouteRequest'>,
-): Promise<Written<'QueryRouteResponse'>> {
-  const { queues } = await asker.model.route(asker.caller, request.topic?.name ?? '', { create: true });
-  const queue = queueFor(asker, request);
+  context: CallContext,
+  request: Decoded<'QueryRouteRequest'>,
+): Promise<Encodable<'QueryRouteResponse'>> {
+  const { queues } = await context.model.route(context.caller, request.topic?.name ?? '', { create: true });
+  const queue = queueFor(context, request);
   return { status: OK, messageQueues: Array.from({ length: queues }, (_, id) => ({ ...queue, id })) };
 }
 
@@ -27,23 +27,23 @@ export async function queryRoute(
  * FIFO.
  */
 export async function queryAssignment(
-  asker: CallContext,
-  request: Read<'QueryAssignmentRequest'>,
-): Promise<Written<'QueryAssignmentResponse'>> {
-  await asker.model.group(asker.caller, request.group?.name ?? '');
-  await asker.model.route(asker.caller, request.topic?.name ?? '');
-  return { status: OK, assignments: [{ messageQueue: { ...queueFor(asker, request), id: ALL_QUEUES } }] };
+  context: CallContext,
+  request: Decoded<'QueryAssignmentRequest'>,
+): Promise<Encodable<'QueryAssignmentResponse'>> {
+  await context.model.group(context.caller, request.group?.name ?? '');
+  await context.model.route(context.caller, request.topic?.name ?? '');
+  return { status: OK, assignments: [{ messageQueue: { ...queueFor(context, request), id: ALL_QUEUES } }] };
 }
 
 /**
  * Always reports READ_WRITE, so that a client without write permission gets a clear error on its first send instead of
  * a route without queues.
  */
-function queueFor(asker: CallContext, { topic, endpoints }: Read<'QueryRouteRequest'>): Written<'MessageQueue'> {
+function queueFor(context: CallContext, { topic, endpoints }: Decoded<'QueryRouteRequest'>): Encodable<'MessageQueue'> {
   return {
     topic: { name: topic?.name, resourceNamespace: topic?.resourceNamespace.slice(0, MAX_HOST_LENGTH) },
     permission: Permission.READ_WRITE,
-    broker: { name: BROKER_NAME, id: 0, endpoints: endpointsFor(asker, endpoints) },
+    broker: { name: BROKER_NAME, id: 0, endpoints: endpointsFor(context, endpoints) },
     acceptMessageTypes: ACCEPTED_TYPES,
   };
 }
@@ -54,18 +54,18 @@ function queueFor(asker: CallContext, { topic, endpoints }: Read<'QueryRouteRequ
  */
 function endpointsFor(
   { ctx: { config }, connection }: CallContext,
-  own: Read<'Endpoints'> | null,
-): Written<'Endpoints'> {
+  clientEndpoints: Decoded<'Endpoints'> | null,
+): Encodable<'Endpoints'> {
   const { host, port } = connection.peer.endpoint;
   const isAdvertised = (config.listeners ?? [config]).some(
     ({ advertised }) => advertised === `${host}:${port}` || advertised === `[${host}]:${port}`,
   );
-  const addresses = own?.addresses ?? [];
+  const addresses = clientEndpoints?.addresses ?? [];
   const areUsable =
     addresses.length > 0 &&
     addresses.length <= MAX_ADDRESSES &&
     addresses.every((address) => address.host.length <= MAX_HOST_LENGTH);
-  if (own !== null && areUsable && !isAdvertised) return own;
+  if (clientEndpoints !== null && areUsable && !isAdvertised) return clientEndpoints;
   const scheme = AddressScheme[isIPv4(host) ? 'IPv4' : isIPv6(host) ? 'IPv6' : 'DOMAIN_NAME'];
   return { scheme, addresses: [{ host, port }] };
 }

@@ -1,19 +1,22 @@
 /** Maps each gRPC call to its handler. Other calls get gRPC's UNIMPLEMENTED. */
 import type { handleServerStreamingCall, handleUnaryCall, Server, UntypedHandleCall } from '@grpc/grpc-js';
-import type { Admitted, CallContext } from './admission.ts';
-import { decode, decodeMessages, encode, type Name, type Read, type Written } from './codec.ts';
+import type { AdmittedRequest, CallContext } from './admission.ts';
+import { type Decoded, decode, decodeMessages, type Encodable, encode, type MessageName } from './codec.ts';
 import { ackMessage, changeInvisibleDuration, forwardToDeadLetterQueue, receiveMessage } from './consume.ts';
 import { endTransaction, sendMessage } from './produce.ts';
 import { queryAssignment, queryRoute } from './route.ts';
-import { OK, Refused, statusOf } from './status.ts';
+import { GrpcRefusal, OK, statusOf } from './status.ts';
 import { notifyClientTermination, telemetry } from './telemetry.ts';
 
 /** The memory overhead of a call, in addition to its request. */
-const CALL_BYTES = 4096;
+const CALL_OVERHEAD_BYTES = 4096;
 
 type CallOf<Request> = Request extends `${infer Call}Request` ? Call : never;
-type Call = CallOf<Name>;
-type Answer<C extends Call> = (asker: CallContext, request: Read<`${C}Request`>) => Promise<Written<`${C}Response`>>;
+type Call = CallOf<MessageName>;
+type Handler<C extends Call> = (
+  context: CallContext,
+  request: Decoded<`${C}Request`>,
+) => Promise<Encodable<`${C}Response`>>;
 
 export function serve(server: Server): void {
   const asIs = (bytes: Buffer): Buffer => bytes;
@@ -32,11 +35,11 @@ export function serve(server: Server): void {
     server.addService({ [call]: method }, { [call]: handler });
   };
   // the total of all in-flight requests; a request of any size is admitted while the total is below the limit
-  const open = { bytes: 0 };
-  const addUnary = <C extends Call>(call: C, answer: Answer<C>): void =>
+  const inFlight = { bytes: 0 };
+  const addUnary = <C extends Call>(call: C, handler: Handler<C>): void =>
     add(
       call,
-      unary(call, (asker, bytes) => answer(asker, decode(`${call}Request`, bytes)), open),
+      unary(call, (context, bytes) => handler(context, decode(`${call}Request`, bytes)), inFlight),
     );
 
   addUnary('QueryRoute', queryRoute);
@@ -44,7 +47,7 @@ export function serve(server: Server): void {
   addUnary('Heartbeat', async () => ({ status: OK }));
   add(
     'SendMessage',
-    unary('SendMessage', (asker, bytes) => sendMessage(asker, decodeMessages(bytes)), open),
+    unary('SendMessage', (context, bytes) => sendMessage(context, decodeMessages(bytes)), inFlight),
   );
   addUnary('EndTransaction', endTransaction);
   addUnary('AckMessage', ackMessage);
@@ -57,36 +60,36 @@ export function serve(server: Server): void {
 
 function unary<C extends Call>(
   name: C,
-  answer: (asker: CallContext, bytes: Buffer) => ReturnType<Answer<C>>,
-  open: { bytes: number },
-): handleUnaryCall<Admitted, Buffer> {
+  handler: (context: CallContext, bytes: Buffer) => ReturnType<Handler<C>>,
+  inFlight: { bytes: number },
+): handleUnaryCall<AdmittedRequest, Buffer> {
   const response = `${name}Response` as const;
-  return async ({ request: { asker, bytes } }, done) => {
-    const isFull = open.bytes >= asker.ctx.memory.limit;
-    open.bytes += CALL_BYTES + bytes.length;
+  return async ({ request: { context, bytes } }, done) => {
+    const isFull = inFlight.bytes >= context.ctx.memory.limit;
+    inFlight.bytes += CALL_OVERHEAD_BYTES + bytes.length;
     try {
-      if (isFull) throw new Refused('TOO_MANY_REQUESTS', 'the node has too many requests to work on: try again');
-      done(null, encode(response, await answer(asker, bytes)));
+      if (isFull) throw new GrpcRefusal('TOO_MANY_REQUESTS', 'the node has too many requests to work on: try again');
+      done(null, encode(response, await handler(context, bytes)));
     } catch (error) {
-      done(null, encode('HeartbeatResponse', { status: statusOf(error, asker.connection.log) }));
+      done(null, encode('HeartbeatResponse', { status: statusOf(error, context.connection.log) }));
     } finally {
-      open.bytes -= CALL_BYTES + bytes.length;
+      inFlight.bytes -= CALL_OVERHEAD_BYTES + bytes.length;
     }
   };
 }
 
-const receive: handleServerStreamingCall<Admitted, Buffer> = async (call) => {
-  const { asker, bytes } = call.request;
+const receive: handleServerStreamingCall<AdmittedRequest, Buffer> = async (call) => {
+  const { context, bytes } = call.request;
   const ended = new AbortController();
   const end = (): void => ended.abort();
-  const forget = asker.session.whenEnded(end);
+  const forget = context.session.whenEnded(end);
   call.once('cancelled', end);
   try {
     const poll = { signal: ended.signal, deadline: Number(call.getDeadline()) };
-    for (const part of await receiveMessage(asker, decode('ReceiveMessageRequest', bytes), poll))
+    for (const part of await receiveMessage(context, decode('ReceiveMessageRequest', bytes), poll))
       call.write(encode('ReceiveMessageResponse', part));
   } catch (error) {
-    call.write(encode('ReceiveMessageResponse', { status: statusOf(error, asker.connection.log) }));
+    call.write(encode('ReceiveMessageResponse', { status: statusOf(error, context.connection.log) }));
   }
   forget();
   call.off('cancelled', end).end();

@@ -6,8 +6,8 @@ import { Leases } from './leases.ts';
 const SESSION_TIMEOUT_MS = 120_000;
 const MAX_HALF_TOPICS = 1024;
 
-/** `left`: the client announced its shutdown. */
-export type Ending = 'left' | 'ended';
+/** Why a session ended. `left` means that the client announced its shutdown. */
+export type EndReason = 'left' | 'ended';
 
 /**
  * The state of a producer or consumer on one connection. No request depends on an earlier one, because it may reach any
@@ -15,14 +15,14 @@ export type Ending = 'left' | 'ended';
  */
 export class Session {
   readonly clientId: string;
-  /** Monotonic. */
+  /** The monotonic time at which the session began. */
   readonly since: number;
   readonly leases: Leases;
   /** The caller of the latest request. */
   caller: Caller;
   readonly #services: Services;
   readonly #unregister: () => void;
-  readonly #calls = new Set<(how: Ending) => void>();
+  readonly #calls = new Set<(how: EndReason) => void>();
   readonly #halfTopics = new Set<string>();
   #seenAt: number;
   #hasEnded = false;
@@ -37,13 +37,16 @@ export class Session {
     this.#unregister = forget;
   }
 
-  seen(caller: Caller): void {
+  touch(caller: Caller): void {
     this.caller = caller;
     this.#seenAt = this.#services.ctx.clock.monotonic();
   }
 
-  /** Tracked because a producer need not list its topics in its settings. */
-  sendsHalfTo(topic: string): void {
+  /**
+   * Records that the client sent a half (transactional) message to the topic. A producer need not list its topics in
+   * its settings.
+   */
+  addHalfMessageTopic(topic: string): void {
     if (this.#halfTopics.size < MAX_HALF_TOPICS) this.#halfTopics.add(topic);
   }
 
@@ -55,7 +58,7 @@ export class Session {
    * Registers `end` to be called when the session ends, for long-lived calls.
    * @returns a function that unregisters it
    */
-  whenEnded(end: (how: Ending) => void): () => void {
+  whenEnded(end: (how: EndReason) => void): () => void {
     if (this.#hasEnded) end('ended');
     else this.#calls.add(end);
     return () => this.#calls.delete(end);
@@ -71,7 +74,7 @@ export class Session {
    * Ends the session. Its messages stay invisible until their leases expire, because the client may still acknowledge
    * them over another connection.
    */
-  end(how: Ending = 'ended'): void {
+  end(how: EndReason = 'ended'): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#unregister();

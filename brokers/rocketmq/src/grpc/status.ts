@@ -37,7 +37,7 @@ const CODES: Readonly<Record<Refusal, CodeName>> = {
 };
 
 /** An error that only the gRPC protocol raises or has a specific code for. */
-export class Refused extends Error {
+export class GrpcRefusal extends Error {
   readonly code: CodeName;
 
   constructor(code: CodeName, message: string) {
@@ -47,7 +47,7 @@ export class Refused extends Error {
 }
 
 export function statusOf(error: unknown, log: Logger): Status {
-  if (error instanceof Refused) return status(error.code, error.message);
+  if (error instanceof GrpcRefusal) return status(error.code, error.message);
   if (error instanceof RocketError) return status(CODES[error.refusal], error.message);
   log.error({ err: error }, 'a RocketMQ request has failed because of an error in the broker');
   return status('INTERNAL_SERVER_ERROR', 'internal error in the broker: see its log');

@@ -3,20 +3,20 @@
  * filled in. Producers also receive transaction checks here.
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import type { Admitted, CallContext } from './admission.ts';
-import { decode, encode, type Read, timeOf, type Written } from './codec.ts';
+import type { AdmittedRequest, CallContext } from './admission.ts';
+import { type Decoded, decode, type Encodable, encode, timeOf } from './codec.ts';
 import { filterOf } from './consume.ts';
 import { MIN_BATCH } from './leases.ts';
 import { wireMessage } from './message.ts';
 import { Language } from './messages.ts';
-import { OK, Refused, statusOf } from './status.ts';
+import { GrpcRefusal, OK, statusOf } from './status.ts';
 
 const MAX_SETTINGS_BYTES = 1024 * 1024;
 /** A client with this many unread commands gets no further transaction checks. */
 const MAX_UNREAD = 256;
 
 /** Clients require an exponential backoff policy for producers. */
-const SEND_BACKOFF: Written<'RetryPolicy'> = {
+const SEND_BACKOFF: Encodable<'RetryPolicy'> = {
   maxAttempts: 3,
   exponentialBackoff: { initial: timeOf(10), max: timeOf(1000), multiplier: 2 },
 };
@@ -33,7 +33,7 @@ const PUSH_BATCH = 512;
 /** Kept short because a push consumer waits for its poll to end when it shuts down. */
 const PUSH_POLL_MS = 5000;
 
-type Call = ServerDuplexStream<Admitted, Buffer>;
+type Call = ServerDuplexStream<AdmittedRequest, Buffer>;
 
 export function telemetry(call: Call): void {
   new Telemetry(call);
@@ -42,7 +42,7 @@ export function telemetry(call: Call): void {
 export async function notifyClientTermination({
   session,
   caller,
-}: CallContext): Promise<Written<'NotifyClientTerminationResponse'>> {
+}: CallContext): Promise<Encodable<'NotifyClientTerminationResponse'>> {
   session.end('left');
   await session.leases.releaseAll(caller);
   return { status: OK };
@@ -57,32 +57,32 @@ class Telemetry {
 
   constructor(call: Call) {
     this.#call = call;
-    call.on('data', (command: Admitted) => void this.#take(command));
+    call.on('data', (command: AdmittedRequest) => void this.#handleCommand(command));
     call.once('end', () => this.#end()).once('cancelled', () => this.#end());
   }
 
   /** Handles one command. The next is read once the response is written. */
-  async #take({ asker, bytes }: Admitted): Promise<void> {
+  async #handleCommand({ context, bytes }: AdmittedRequest): Promise<void> {
     const call = this.#call.pause();
     // let a departing client end the stream itself, because the Node.js client would otherwise open another
-    this.#leaveSession ??= asker.session.whenEnded((how) => (how === 'left' ? this.#endChecks() : this.#end()));
+    this.#leaveSession ??= context.session.whenEnded((how) => (how === 'left' ? this.#endChecks() : this.#end()));
     try {
       if (bytes.length > MAX_SETTINGS_BYTES)
-        throw new Refused(
+        throw new GrpcRefusal(
           'PAYLOAD_TOO_LARGE',
           `settings may have at most ${MAX_SETTINGS_BYTES} bytes: use fewer topics`,
         );
       const { settings } = decode('TelemetryCommand', bytes);
       if (settings === null) return void call.resume();
-      const answer = { status: OK, settings: await completeSettings(asker, settings) };
-      if (settings.publishing !== null) this.#produce(asker, settings.publishing);
+      const answer = { status: OK, settings: await completeSettings(context, settings) };
+      if (settings.publishing !== null) this.#registerProducer(context, settings.publishing);
       this.#write(answer, () => call.resume());
     } catch (error) {
-      const { log } = asker.connection;
+      const { log } = context.connection;
       const status = statusOf(error, log);
       // logged because the Java client reports only that it could not start
       log.info(
-        { clientId: asker.session.clientId, why: status.message },
+        { clientId: context.session.clientId, why: status.message },
         'the settings of a RocketMQ client are refused',
       );
       this.#write({ status });
@@ -90,7 +90,7 @@ class Telemetry {
     }
   }
 
-  #produce({ model, caller, session }: CallContext, { topics }: Read<'Publishing'>): void {
+  #registerProducer({ model, caller, session }: CallContext, { topics }: Decoded<'Publishing'>): void {
     if (this.#hasEnded) return;
     this.#topics = new Set(topics.map(({ name }) => name));
     this.#stopChecks ??= model.addProducer({
@@ -109,7 +109,7 @@ class Telemetry {
     });
   }
 
-  #write(command: Written<'TelemetryCommand'>, written?: () => void): void {
+  #write(command: Encodable<'TelemetryCommand'>, written?: () => void): void {
     if (!this.#hasEnded) this.#call.write(encode('TelemetryCommand', command), written);
   }
 
@@ -130,8 +130,8 @@ class Telemetry {
 
 async function completeSettings(
   { ctx, model, caller }: CallContext,
-  settings: Read<'Settings'>,
-): Promise<Written<'Settings'>> {
+  settings: Decoded<'Settings'>,
+): Promise<Encodable<'Settings'>> {
   const { publishing, subscription } = settings;
   const common = { ...settings, metric: { on: false } };
   if (publishing !== null)
@@ -140,7 +140,8 @@ async function completeSettings(
       backoffPolicy: SEND_BACKOFF,
       publishing: { topics: publishing.topics, maxBodySize: ctx.config.maxMessageBytes, validateMessageType: true },
     };
-  if (subscription === null) throw new Refused('BAD_REQUEST', 'settings must be those of a producer or of a consumer');
+  if (subscription === null)
+    throw new GrpcRefusal('BAD_REQUEST', 'settings must be those of a producer or of a consumer');
   const { fifo, maxRetries } = await model.group(caller, subscription.group?.name ?? '');
   for (const { expression } of subscription.subscriptions) {
     const filter = filterOf(expression);

@@ -1,8 +1,8 @@
 import { Publisher, sizeOf } from '@robustmq/broker-common';
 import { type BrokerContext, type Clock, Pace, type RecordToWrite, type Shard } from '@robustmq/core';
 import { encodeBatchPaced } from '@robustmq/core/internal';
+import { RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
-import { RETRY_TIMEOUT_MS } from './parts.ts';
 
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
 
@@ -21,18 +21,18 @@ export class Appends {
     this.#publisher = new Publisher({ protocol: 'rocketmq', clock, memory, metrics, ...limits });
   }
 
-  /** `placed` is called once later appends can no longer overtake these records. @returns the first record's offset */
-  append(shard: Shard, records: readonly RecordToWrite[], placed?: () => void): Promise<number> {
+  /** Calls `onOrdered` once later appends can no longer overtake these records. @returns the first record's offset */
+  append(shard: Shard, records: readonly RecordToWrite[], onOrdered?: () => void): Promise<number> {
     const [record] = records;
-    if (record !== undefined && records.length === 1) return this.#single(shard, record, placed);
-    return this.#batch(shard, records, placed);
+    if (record !== undefined && records.length === 1) return this.#appendSingle(shard, record, onOrdered);
+    return this.#appendBatch(shard, records, onOrdered);
   }
 
   drain(): Promise<void> {
     return this.#publisher.drain();
   }
 
-  async #single(shard: Shard, record: RecordToWrite, placed?: () => void): Promise<number> {
+  async #appendSingle(shard: Shard, record: RecordToWrite, onOrdered?: () => void): Promise<number> {
     const publisher = this.#publisher;
     const bytes = sizeOf(record);
     for (let room = publisher.reserve(shard, bytes); room; room = publisher.reserve(shard, bytes)) await room;
@@ -42,17 +42,17 @@ export class Appends {
       publisher.publish(shard, record, bytes, { published }, 0, '');
     });
     this.#lastSingle.set(shard, stored);
-    placed?.();
+    onOrdered?.();
     return await stored;
   }
 
-  async #batch(shard: Shard, records: readonly RecordToWrite[], placed?: () => void): Promise<number> {
+  async #appendBatch(shard: Shard, records: readonly RecordToWrite[], onOrdered?: () => void): Promise<number> {
     const batch = await encodeBatchPaced(records, new Pace(this.#clock, TIME_SLICE_MS));
-    // a failure is reported to that message's own sender
+    // wait for the previous single message; if it fails, the error is reported to its own sender
     await this.#lastSingle.get(shard)?.catch(() => {});
     for (let credit = shard.ready(batch.length); credit; credit = shard.ready(batch.length)) await credit;
     const appended = shard.append([batch]);
-    placed?.();
+    onOrdered?.();
     return (await appended).base;
   }
 }
@@ -64,7 +64,10 @@ export class Appends {
 export class OrderedCalls {
   readonly #last = new Map<string, Promise<void>>();
 
-  /** The caller awaits `ahead` and must then call `pass`, even after a failure. `pass` is idempotent. */
+  /**
+   * Takes the next place in the order for `key`. The caller awaits `ahead` and must then call `pass`, even after a
+   * failure. `pass` is idempotent.
+   */
   join(key: string): { readonly ahead: Promise<void> | undefined; readonly pass: () => void } {
     const ahead = this.#last.get(key);
     let passed = (): void => {};

@@ -2,7 +2,7 @@ import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import { decompressLz4 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import type { Outgoing } from './port.ts';
+import type { OutgoingMessage } from './port.ts';
 
 const INFLATE = { gzip: zlib.gunzip, zlib: zlib.inflate, zstd: zlib.zstdDecompress };
 
@@ -10,9 +10,9 @@ const INFLATE = { gzip: zlib.gunzip, zlib: zlib.inflate, zstd: zlib.zstdDecompre
  * Decompresses a body, so that other protocols and schema checks see what the application sent.
  * @throws BODY_TOO_LARGE, MESSAGE_INVALID
  */
-export async function plainBody(
+export async function decompressBody(
   body: Uint8Array,
-  compression: NonNullable<Outgoing['compression']>,
+  compression: NonNullable<OutgoingMessage['compression']>,
   maxBytes: number,
 ): Promise<Uint8Array> {
   try {

@@ -19,7 +19,7 @@ import {
 } from '@robustmq/core';
 import { wouldAllow } from '@robustmq/core/internal';
 import { RocketError } from '../errors.ts';
-import { checkGroup, retryingGroupOf, topicNameOf } from './names.ts';
+import { checkGroup, groupOfRetryTopic, topicNameOf } from './names.ts';
 import type { Caller, Credentials } from './port.ts';
 
 const PROTOCOL = 'rocketmq';
@@ -28,11 +28,14 @@ const PROTOCOL = 'rocketmq';
  * often.
  */
 const LOGIN_CACHE_MS = 60_000;
-const REFUSED =
+const LOGIN_REFUSED =
   'the login is refused: the access key must be a user that signs with its secret key of brokers.rocketmq.secretKeys, or USER:PASSWORD';
 const MAX_CACHED_LOGINS = 20_000;
 const MAX_CLIENT_ID_LENGTH = 255;
-/** Clients time out after 3 s and would resend. The remaining throttle time carries over to the next request. */
+/**
+ * The longest delay of one response, because clients time out after 3 s and would resend. The remaining throttle time
+ * carries over to the next request.
+ */
 const MAX_THROTTLE_MS = 2000;
 
 export class Callers {
@@ -65,7 +68,7 @@ export class Callers {
       if (caller === undefined) this.#logins.delete(key);
     }
     if (caller !== undefined) return caller;
-    throw new RocketError('UNAUTHENTICATED', REFUSED);
+    throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
   }
 
   /** `topic` is the RocketMQ name. @throws FORBIDDEN, TOPIC_INVALID */
@@ -79,13 +82,15 @@ export class Callers {
     this.#require(caller, operation, { type: 'group', name: group });
   }
 
-  mayTopic(caller: Caller, operation: Operation, topic: string): boolean {
+  mayAccessTopic(caller: Caller, operation: Operation, topic: string): boolean {
     return this.may(caller, ...permissionFor(operation, topic));
   }
 
   /** @throws TOPIC_INVALID */
   maySend(caller: Caller, topic: string): boolean {
-    return this.#ctx.authenticator?.isValid?.(caller.principal) !== false && this.mayTopic(caller, 'write', topic);
+    return (
+      this.#ctx.authenticator?.isValid?.(caller.principal) !== false && this.mayAccessTopic(caller, 'write', topic)
+    );
   }
 
   /** Checks a permission without auditing a denial, for listings. */
@@ -117,7 +122,8 @@ export class Callers {
 
   #require({ principal }: Caller, operation: Operation, resource: Resource & { readonly name: string }): void {
     // also runs after a long poll, during which the password may have changed
-    if (this.#ctx.authenticator?.isValid?.(principal) === false) throw new RocketError('UNAUTHENTICATED', REFUSED);
+    if (this.#ctx.authenticator?.isValid?.(principal) === false)
+      throw new RocketError('UNAUTHENTICATED', LOGIN_REFUSED);
     if (this.#ctx.authorizer.authorize(principal, operation, resource)) return;
     throw new RocketError('FORBIDDEN', `${principal.name} may not ${operation} the ${resource.type} ${resource.name}`);
   }
@@ -160,7 +166,7 @@ function passwordIn(accessKey: string, token: string): Pick<Login, 'user' | 'pas
 /** Clients read their group's retry topic implicitly, so permission on the group is enough for that. */
 function permissionFor(operation: Operation, topic: string): [Operation, Resource & { readonly name: string }] {
   const name = topicNameOf(topic);
-  const group = retryingGroupOf(topic);
+  const group = groupOfRetryTopic(topic);
   const isOfGroup = operation === 'read' || operation === 'describe' || operation === 'create';
   return group !== undefined && isOfGroup
     ? ['read', { type: 'group', name: group }]

@@ -2,7 +2,7 @@ import { lruSet } from '@robustmq/broker-common/internal';
 import type { StoredRecord } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import type { Filter } from './port.ts';
-import { TAG, textsOf } from './record.ts';
+import { decodeHeaders, TAG } from './record.ts';
 import { parseSql } from './sql.ts';
 
 export const MAX_EXPRESSION_LENGTH = 16_384;
@@ -41,7 +41,7 @@ function byTags(expression: string): Matches {
 function bySql(expression: string): Matches {
   const holds = parseSql(expression);
   return (record) => {
-    const { own, properties } = textsOf(record);
+    const { own, properties } = decodeHeaders(record);
     return holds((name) => (name === TAG ? own : properties).get(name));
   };
 }

@@ -6,25 +6,28 @@ import { MAX_DELIVERIES, type QueueSettings } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
 import { RobustError } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
+import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { whenLoaded } from './loading.ts';
 import type { Members } from './members.ts';
 import { rocketNameOf } from './names.ts';
-import { type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
 import type { Caller, GroupSettings, Queue } from './port.ts';
 import { type ShardRef, STATE_TOPIC } from './state/commands.ts';
 
 /** RocketMQ's default. */
 export const DEFAULT_MAX_RETRIES = 16;
-/** The limit per request, because its records are written in one step. */
+/** The maximum number of queue locks per request, because a request's records are written in one step. */
 const MAX_LOCKS = 1024;
-/** A consumer cannot start without its offsets. Clients time out sooner than this and retry. */
+/**
+ * How long to wait for a group's offsets to load, since a consumer cannot start without them. Clients time out sooner
+ * than this and retry.
+ */
 const OFFSETS_WAIT_MS = 30_000;
 
 export class Groups {
-  readonly #parts: Parts;
+  readonly #parts: ModelDependencies;
   readonly #members: Members;
 
-  constructor(parts: Parts, members: Members) {
+  constructor(parts: ModelDependencies, members: Members) {
     this.#parts = parts;
     this.#members = members;
   }
@@ -60,7 +63,7 @@ export class Groups {
     await this.#withRetries(() => queues.delete(group)).catch((error: unknown) => {
       if (!(error instanceof RobustError && error.code === 'QUEUE_UNKNOWN')) throw error;
     });
-    for (let isDone = !this.#isUsed; !isDone; ) isDone = await ask(group, 'forget', { group });
+    for (let isDone = !this.#hasStateTopic; !isDone; ) isDone = await ask(group, 'forget', { group });
     callers.changed(caller, 'delete', { type: 'group', name: group }, 'deleteSubGroup');
   }
 
@@ -102,7 +105,9 @@ export class Groups {
     return all.flatMap(({ topicId: id, shard, offset }) => {
       const stored = ctx.storage.topicById(id);
       const topic = name ?? (stored && rocketNameOf(stored.name));
-      return topic !== undefined && callers.mayTopic(caller, 'describe', topic) ? { topic, queue: shard, offset } : [];
+      return topic !== undefined && callers.mayAccessTopic(caller, 'describe', topic)
+        ? { topic, queue: shard, offset }
+        : [];
     });
   }
 
@@ -114,7 +119,7 @@ export class Groups {
     signal?: AbortSignal,
   ): Promise<readonly Queue[]> {
     const { ctx, ask } = this.#parts;
-    const wanted = this.#places(caller, group, clientId, queues);
+    const wanted = this.#resolveShards(caller, group, clientId, queues);
     const request = { group, clientId, places: wanted.map(({ place }) => place), requestId: ctx.random.uuid() };
     const held = await ask(group, 'lock', request);
     // the Java client gives up and disconnects after one second, which is shorter than a failover
@@ -123,12 +128,12 @@ export class Groups {
   }
 
   async unlock(caller: Caller, group: string, clientId: string, queues: readonly Queue[]): Promise<void> {
-    const places = this.#places(caller, group, clientId, queues).map(({ place }) => place);
+    const places = this.#resolveShards(caller, group, clientId, queues).map(({ place }) => place);
     await this.#parts.ask(group, 'unlock', { group, clientId, places });
   }
 
   /** Resolves the queues to shards, omitting those that do not exist. */
-  #places(
+  #resolveShards(
     caller: Caller,
     group: string,
     clientId: string,
@@ -141,12 +146,12 @@ export class Groups {
     return queues.flatMap((queue) => {
       callers.requireTopic(caller, 'read', queue.topic);
       const topic = topics.find(queue.topic);
-      const isThere = Number.isInteger(queue.queue) && queue.queue >= 0 && queue.queue < (topic?.shards ?? 0);
-      return topic !== undefined && isThere ? { queue, place: { topicId: topic.id, shard: queue.queue } } : [];
+      const exists = Number.isInteger(queue.queue) && queue.queue >= 0 && queue.queue < (topic?.shards ?? 0);
+      return topic !== undefined && exists ? { queue, place: { topicId: topic.id, shard: queue.queue } } : [];
     });
   }
 
-  get #isUsed(): boolean {
+  get #hasStateTopic(): boolean {
     return this.#parts.ctx.storage.topic(STATE_TOPIC) !== undefined;
   }
 

@@ -5,13 +5,13 @@ import { sizeOf } from '@robustmq/broker-common';
 import { type Clock, deletionTime, expiresAt, Pace, type Shard, type StoredRecord } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { OrderedCalls } from './appends.ts';
+import { clamp, type ModelDependencies } from './dependencies.ts';
 import { TIME_SLICE_MS } from './map-paced.ts';
-import { clamp, type Parts } from './parts.ts';
-import type { Caller, LookupRequest, Stored } from './port.ts';
+import type { Caller, LookupRequest, StoredMessage } from './port.ts';
 import { readAt } from './pulling.ts';
 import { toStored } from './record.ts';
 
-/** As in RocketMQ. */
+/** The maximum number of results, as in RocketMQ. */
 const MAX_FOUND = 64;
 /** The response size limit, excluding its last message. */
 const MAX_FOUND_BYTES = 4 * 1024 * 1024;
@@ -33,15 +33,15 @@ interface Range {
 }
 
 export class Lookup {
-  readonly #parts: Parts;
+  readonly #parts: ModelDependencies;
   /** A user's lookups run one at a time. */
   readonly #order = new OrderedCalls();
 
-  constructor(parts: Parts) {
+  constructor(parts: ModelDependencies) {
     this.#parts = parts;
   }
 
-  async find(caller: Caller, request: LookupRequest): Promise<readonly Stored[]> {
+  async find(caller: Caller, request: LookupRequest): Promise<readonly StoredMessage[]> {
     const { ctx, callers, topics, sent } = this.#parts;
     const topic = topics.require(caller, 'read', request.topic);
     callers.requireQuota(caller, 'bytesOut');
@@ -65,7 +65,7 @@ export class Lookup {
 
 class Search {
   /** Newest first. */
-  readonly found: { readonly message: Stored; readonly size: number }[] = [];
+  readonly found: { readonly message: StoredMessage; readonly size: number }[] = [];
   readonly #clock: Clock;
   readonly #request: LookupRequest;
   readonly #max: number;

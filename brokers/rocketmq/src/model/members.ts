@@ -3,27 +3,27 @@
  * is stored and no member outlives its node.
  */
 import { RocketError } from '../errors.ts';
+import type { ModelDependencies } from './dependencies.ts';
 import type { NodeService } from './other-nodes.ts';
-import type { Parts } from './parts.ts';
 import type { Caller, Member, Membership } from './port.ts';
 
 /** The limit per group on one node. */
 const MAX_MEMBERS = 2000;
-const MAX_ABOUT_LENGTH = 65_536;
+const MAX_METADATA_LENGTH = 65_536;
 
-interface Joined {
+interface LocalMember {
   readonly member: Member;
   readonly changed: () => void;
 }
 
 export class Members {
-  readonly #parts: Parts;
-  readonly #byGroup = new Map<string, Set<Joined>>();
+  readonly #parts: ModelDependencies;
+  readonly #byGroup = new Map<string, Set<LocalMember>>();
   readonly #members: NodeService<{ readonly group: string }, readonly Member[]>;
   readonly #groups: NodeService<object, readonly string[]>;
   readonly #changed: NodeService<{ readonly group: string }, null>;
 
-  constructor(parts: Parts) {
+  constructor(parts: ModelDependencies) {
     this.#parts = parts;
     const { others } = parts;
     this.#members = others.serve('members', ({ group }) => this.#localMembers(group));
@@ -33,10 +33,10 @@ export class Members {
 
   async join(caller: Caller, group: string, member: Member, changed: () => void): Promise<Membership> {
     this.#parts.callers.requireGroup(caller, 'read', group);
-    if (member.about.length + member.clientId.length > MAX_ABOUT_LENGTH)
+    if (member.about.length + member.clientId.length > MAX_METADATA_LENGTH)
       throw new RocketError(
         'BAD_REQUEST',
-        `the consumer's id and metadata have more than ${MAX_ABOUT_LENGTH} characters`,
+        `the consumer's id and metadata have more than ${MAX_METADATA_LENGTH} characters`,
       );
     const all = this.#byGroup.get(group) ?? new Set();
     if (all.size >= MAX_MEMBERS) throw new RocketError('BUSY', `${group} has ${MAX_MEMBERS} consumers on this node`);
@@ -67,7 +67,10 @@ export class Members {
     return [...(this.#byGroup.get(group) ?? [])].map(({ member }) => member);
   }
 
-  /** Best effort, because clients poll the member list every 20 s anyway. */
+  /**
+   * Notifies the group's members on all nodes of a membership change. This is best effort, because clients poll the
+   * member list every 20 s anyway.
+   */
   #notify(group: string): void {
     this.#notifyLocal(group);
     void Promise.allSettled(this.#changed.nodes().map((node) => this.#changed.ask(node, { group })));

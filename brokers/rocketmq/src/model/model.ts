@@ -5,17 +5,17 @@ import { openWhenUsed, retryUntil } from '@robustmq/broker-common/internal';
 import type { BrokerContext } from '@robustmq/core';
 import type { RocketSettings } from '../settings.ts';
 import { Callers } from './callers.ts';
+import { type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { Filters } from './filter.ts';
 import { Groups } from './groups.ts';
 import { Lookup } from './lookup.ts';
 import { Members } from './members.ts';
 import { OtherNodes } from './other-nodes.ts';
-import { type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
 import type { Model } from './port.ts';
-import { Pulling } from './pulling.ts';
-import { Receiving } from './receiving.ts';
+import { PullService } from './pulling.ts';
+import { ReceiveService } from './receiving.ts';
 import { refusalOf } from './refusal.ts';
-import { Sending } from './sending.ts';
+import { SendService } from './sending.ts';
 import { runCleanup } from './state/cleanup.ts';
 import { type Command, STATE_TOPIC, type StateCall } from './state/commands.ts';
 import { rocketMachine } from './state/machine.ts';
@@ -46,7 +46,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     );
   const callers = new Callers(ctx);
   const topics = new Topics(ctx, callers);
-  const parts: Parts = {
+  const parts: ModelDependencies = {
     ctx,
     callers,
     topics,
@@ -60,10 +60,10 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
   const transactions: Transactions = new Transactions(parts);
   const members = new Members(parts);
   const groups = new Groups(parts, members);
-  const pulling = new Pulling(parts);
+  const pulling = new PullService(parts);
   const lookup = new Lookup(parts);
-  const receiving = new Receiving(parts);
-  const sending = new Sending(parts, transactions, groups, pulling);
+  const receiving = new ReceiveService(parts);
+  const sending = new SendService(parts, transactions, groups, pulling);
   const stop = new AbortController();
   void openWhenUsed({
     storage: ctx.storage,
@@ -71,7 +71,7 @@ export function openModel(ctx: BrokerContext<RocketSettings>): OpenModel {
     signal: stop.signal,
     topic: STATE_TOPIC,
     open: () => host.shards(),
-    onError: (err) => ctx.logger.debug({ err }, 'the state of RocketMQ cannot be opened yet'),
+    onError: (err) => ctx.logger.debug({ err }, 'cannot open the RocketMQ state topic yet'),
   }).then(() => runCleanup(ctx, host, stop.signal));
 
   const log = new ClientLog(new LogLimit(clock), ctx.logger, 'rocketmq');

@@ -4,10 +4,10 @@
  */
 import { RocketError } from '../errors.ts';
 
-const RETRY = '%RETRY%';
-const DEAD = '%DLQ%';
-const TOPIC = /^[\w.-]{1,249}$/;
-const PLAIN = /^[\w-]+$/;
+const RETRY_PREFIX = '%RETRY%';
+const DLQ_PREFIX = '%DLQ%';
+const TOPIC_PATTERN = /^[\w.-]{1,249}$/;
+const PLAIN_NAME_PATTERN = /^[\w-]+$/;
 
 /**
  * Converts a RocketMQ name to a topic name. Dots are accepted from clients that can send them.
@@ -37,16 +37,18 @@ export function checkGroup(group: string): void {
 }
 
 export function retryTopicOf(group: string): string {
-  return RETRY + group;
+  return RETRY_PREFIX + group;
 }
 
-export function deadTopicOf(group: string): string {
-  return DEAD + group;
+export function deadLetterTopicOf(group: string): string {
+  return DLQ_PREFIX + group;
 }
 
 /** The group whose retry topic has this RocketMQ name. */
-export function retryingGroupOf(name: string): string | undefined {
-  return name.startsWith(RETRY) && name !== RETRY && !name.includes('.') ? name.slice(RETRY.length) : undefined;
+export function groupOfRetryTopic(name: string): string | undefined {
+  return name.startsWith(RETRY_PREFIX) && name !== RETRY_PREFIX && !name.includes('.')
+    ? name.slice(RETRY_PREFIX.length)
+    : undefined;
 }
 
 export function quoted(text: string): string {
@@ -55,9 +57,9 @@ export function quoted(text: string): string {
 
 function toTopicName(name: string): string | undefined {
   if (name.length > 249) return undefined;
-  if (PLAIN.test(name)) return name;
+  if (PLAIN_NAME_PATTERN.test(name)) return name;
   const stored = name.replaceAll('%', '.').replaceAll('|', '.-.');
-  if (!TOPIC.test(stored) || stored === '.' || stored === '..') return undefined;
+  if (!TOPIC_PATTERN.test(stored) || stored === '.' || stored === '..') return undefined;
   // two names must not map to the same topic
   return stored === name || rocketNameOf(stored) === name.replaceAll('.', '%') ? stored : undefined;
 }

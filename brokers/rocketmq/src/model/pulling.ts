@@ -11,9 +11,9 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
+import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies } from './dependencies.ts';
 import { retryTopicOf } from './names.ts';
-import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type Parts } from './parts.ts';
-import type { Bounds, Caller, Pulled, PullRequest, Queue, Stored } from './port.ts';
+import type { Bounds, Caller, PullRequest, PullResult, Queue, StoredMessage } from './port.ts';
 import { PullReadCache, ReadCursor } from './read-ahead.ts';
 import { parseLocator, toStored } from './record.ts';
 
@@ -22,16 +22,16 @@ const MAX_BYTES = 1024 * 1024;
 /** The size of one read. Records that do not fit in the response are cached for the next pull. */
 const READ_BYTES = 256 * 1024;
 
-export class Pulling {
-  readonly #parts: Parts;
-  readonly #ahead: PullReadCache;
+export class PullService {
+  readonly #parts: ModelDependencies;
+  readonly #readCache: PullReadCache;
 
-  constructor(parts: Parts) {
+  constructor(parts: ModelDependencies) {
     this.#parts = parts;
-    this.#ahead = new PullReadCache(parts.ctx.clock);
+    this.#readCache = new PullReadCache(parts.ctx.clock);
   }
 
-  async pull(caller: Caller, request: PullRequest): Promise<Pulled> {
+  async pull(caller: Caller, request: PullRequest): Promise<PullResult> {
     const { ctx, callers, topics, filters, sent } = this.#parts;
     const { offset, signal } = request;
     callers.requireGroup(caller, 'read', request.group);
@@ -59,7 +59,7 @@ export class Pulling {
       matches: (record) => expiresAt(record, shard.topic.settings) > now && (filter?.(record) ?? true),
     });
     const { next } = found.reading;
-    this.#ahead.keep(shard, found.reading);
+    this.#readCache.keep(shard, found.reading);
     const bounds = boundsOf(found.offsets);
     if (records.length === 0) return { ...bounds, status: next > offset ? 'skipped' : 'none', messages: [], next };
     // a permission may have been revoked during the wait
@@ -81,7 +81,7 @@ export class Pulling {
     return Math.min(found?.offset ?? lastStable, lastStable);
   }
 
-  async find(caller: Caller, topic: string, locator: bigint, group?: string): Promise<Stored> {
+  async find(caller: Caller, topic: string, locator: bigint, group?: string): Promise<StoredMessage> {
     const { shard, record, name } = await this.locate(caller, topic, locator, group);
     return toStored(record, shard, name);
   }
@@ -89,13 +89,13 @@ export class Pulling {
   /** @throws MESSAGE_NOT_FOUND */
   async locate(
     caller: Caller,
-    asked: string,
+    requestedTopic: string,
     locator: bigint,
     group?: string,
   ): Promise<{ readonly shard: Shard; readonly record: StoredRecord; readonly name: string }> {
     const { topics } = this.#parts;
     const { isRetry, queue, offset } = parseLocator(locator);
-    const name = isRetry && group !== undefined ? retryTopicOf(group) : asked;
+    const name = isRetry && group !== undefined ? retryTopicOf(group) : requestedTopic;
     const topic = topics.require(caller, 'read', name);
     const shard = queue >= 0 && queue < topic.shards ? topics.shard(topic, queue) : undefined;
     const read = shard && (await readAt(shard, offset, { maxBytes: 1 }));
@@ -106,15 +106,15 @@ export class Pulling {
     throw new RocketError('MESSAGE_NOT_FOUND', `${name} has no message at offset ${offset} of queue ${queue}`);
   }
 
-  async #resume(shard: Shard, offset: number): Promise<Found | undefined> {
-    const reading = this.#ahead.take(shard, offset);
+  async #resume(shard: Shard, offset: number): Promise<ReadResult | undefined> {
+    const reading = this.#readCache.take(shard, offset);
     if (reading === undefined) return undefined;
     const offsets = await shard.offsets();
     return offset < offsets.logStart ? undefined : { reading, offsets };
   }
 }
 
-interface Found {
+interface ReadResult {
   readonly reading: ReadCursor;
   readonly offsets: ShardOffsets;
 }
@@ -124,7 +124,7 @@ export async function readAt(
   shard: Shard,
   offset: number,
   options: Parameters<Shard['read']>[1],
-): Promise<Found | undefined> {
+): Promise<ReadResult | undefined> {
   if (!Number.isSafeInteger(offset) || offset < 0) return undefined;
   try {
     const read = await shard.read(offset, { ...options, isolation: 'stable' });

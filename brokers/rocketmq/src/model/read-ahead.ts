@@ -32,7 +32,7 @@ export interface TakeOptions {
 export class ReadCursor {
   /** The next offset to return. */
   next: number;
-  isOver = false;
+  isExhausted = false;
   readonly #read: ShardRead;
   readonly #batches: ReturnType<typeof batchesIn>;
   #cursor: RecordCursor | undefined;
@@ -64,7 +64,7 @@ export class ReadCursor {
         const batch = this.#batches.next();
         if (batch.done) {
           this.next = Math.max(this.next, this.#read.next);
-          this.isOver = true;
+          this.isExhausted = true;
           break;
         }
         const opened = openBatch(batch.value.chunk, batch.value.at, batch.value.header);
@@ -75,7 +75,7 @@ export class ReadCursor {
         this.#cursor = undefined;
         continue;
       }
-      // a filter may have thousands of terms
+      // yield regularly, because a filter may have thousands of terms
       const turn = cursor.offset < this.next ? pace.step(cursor.steps) : pace.turn();
       if (turn !== undefined) await turn;
       if (cursor.offset < this.next) continue;
@@ -100,7 +100,7 @@ export class ReadCursor {
 /** Caches the unconsumed rest of reads for up to a second, for the next pull at that offset. */
 export class PullReadCache {
   readonly #clock: Clock;
-  readonly #kept = new Map<string, ReadCursor>();
+  readonly #cursors = new Map<string, ReadCursor>();
   #bytes = 0;
   #timer: Timer | undefined;
 
@@ -110,19 +110,19 @@ export class PullReadCache {
 
   take(shard: Shard, offset: number): ReadCursor | undefined {
     const key = keyOf(shard, offset);
-    const reading = this.#kept.get(key);
-    this.#kept.delete(key);
+    const reading = this.#cursors.get(key);
+    this.#cursors.delete(key);
     this.#bytes -= reading?.bytes ?? 0;
     return reading;
   }
 
   keep(shard: Shard, reading: ReadCursor): void {
     const key = keyOf(shard, reading.next);
-    if (reading.isOver || this.#kept.has(key) || this.#bytes + reading.bytes > MAX_CACHED_BYTES) return;
-    this.#kept.set(key, reading);
+    if (reading.isExhausted || this.#cursors.has(key) || this.#bytes + reading.bytes > MAX_CACHED_BYTES) return;
+    this.#cursors.set(key, reading);
     this.#bytes += reading.bytes;
     this.#timer ??= this.#clock.timer(TTL_MS, () => {
-      this.#kept.clear();
+      this.#cursors.clear();
       this.#bytes = 0;
       this.#timer = undefined;
     });

@@ -6,29 +6,29 @@ import { MAX_VISIBILITY_MS, type Received, type Settlement, sizeOf } from '@robu
 import { retryUntil } from '@robustmq/broker-common/internal';
 import { Pace, type Topic } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
+import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type ModelDependencies, RETRY_TIMEOUT_MS } from './dependencies.ts';
 import { DEFAULT_MAX_RETRIES } from './groups.ts';
 import { isLoading, whenLoaded } from './loading.ts';
-import { deadTopicOf, topicNameOf } from './names.ts';
-import { clamp, MAX_MESSAGES, MAX_WAIT_MS, type Parts, RETRY_TIMEOUT_MS } from './parts.ts';
+import { deadLetterTopicOf, topicNameOf } from './names.ts';
 import type { Caller, Delivery, ReceiveRequest } from './port.ts';
 import { toStored } from './record.ts';
 
 const MAX_BYTES = 1024 * 1024;
 const MAX_HANDLES = 65_536;
-/** Consumer, queue, offset. */
-const HANDLE = /^([0-9a-f]{32})-(\d{1,5})-(\d{1,15})$/;
+/** A receipt handle consists of the consumer id, the queue and the offset. */
+const HANDLE_PATTERN = /^([0-9a-f]{32})-(\d{1,5})-(\d{1,15})$/;
 
-export class Receiving {
-  readonly #parts: Parts;
+export class ReceiveService {
+  readonly #parts: ModelDependencies;
 
-  constructor(parts: Parts) {
+  constructor(parts: ModelDependencies) {
     this.#parts = parts;
   }
 
   async receive(caller: Caller, request: ReceiveRequest): Promise<readonly Delivery[]> {
     const { ctx, callers, topics, filters, queues, sent } = this.#parts;
     const { group, queue = -1, signal } = request;
-    const topic = this.#topic(caller, group, request.topic);
+    const topic = this.#requireReadableTopic(caller, group, request.topic);
     checkInvisible(request.invisibleMs, 1);
     callers.requireQuota(caller, 'bytesOut');
     const shards = queue < 0 ? ctx.storage.shards(topic) : [topics.shard(topic, queue)];
@@ -44,7 +44,7 @@ export class Receiving {
       defaults: {
         from: 'earliest' as const,
         maxDeliveries: DEFAULT_MAX_RETRIES + 1,
-        deadLetterTopic: topicNameOf(deadTopicOf(group)),
+        deadLetterTopic: topicNameOf(deadLetterTopicOf(group)),
       },
     };
     const endsAt = began + clamp(request.maxWaitMs, 0, MAX_WAIT_MS);
@@ -68,7 +68,7 @@ export class Receiving {
     }
     if (received.length === 0) return [];
     // a permission may have been revoked during the wait
-    this.#topic(caller, group, request.topic);
+    this.#requireReadableTopic(caller, group, request.topic);
     let bytesOut = 0;
     const deliveries = received.flatMap(({ shard, messages }) =>
       messages.map(({ record, deliveries: attempt }) => {
@@ -83,27 +83,30 @@ export class Receiving {
   }
 
   async ack(caller: Caller, group: string, topic: string, handles: readonly string[]): Promise<readonly boolean[]> {
-    if (handles.length > MAX_HANDLES) throw new RocketError('BAD_REQUEST', `more than ${MAX_HANDLES} handles at once`);
-    return await this.#settle(group, this.#topic(caller, group, topic), handles, { outcome: 'accept' });
+    if (handles.length > MAX_HANDLES)
+      throw new RocketError('BAD_REQUEST', `a request can acknowledge at most ${MAX_HANDLES} receipt handles`);
+    return await this.#settle(group, this.#requireReadableTopic(caller, group, topic), handles, { outcome: 'accept' });
   }
 
   async changeInvisible(caller: Caller, group: string, topic: string, handle: string, ms: number): Promise<void> {
     checkInvisible(ms, 0);
     const how = { outcome: 'renew', delayMs: Math.ceil(ms) } as const;
-    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
+    requireHeld(await this.#settle(group, this.#requireReadableTopic(caller, group, topic), [handle], how));
   }
 
   async release(caller: Caller, group: string, topic: string, handle: string, ms: number): Promise<void> {
     checkInvisible(ms, 0);
     const how = { outcome: 'release', delayMs: Math.ceil(ms) } as const;
-    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], how));
+    requireHeld(await this.#settle(group, this.#requireReadableTopic(caller, group, topic), [handle], how));
   }
 
   async deadLetter(caller: Caller, group: string, topic: string, handle: string): Promise<void> {
-    requireHeld(await this.#settle(group, this.#topic(caller, group, topic), [handle], { outcome: 'reject' }));
+    requireHeld(
+      await this.#settle(group, this.#requireReadableTopic(caller, group, topic), [handle], { outcome: 'reject' }),
+    );
   }
 
-  #topic(caller: Caller, group: string, name: string): Topic {
+  #requireReadableTopic(caller: Caller, group: string, name: string): Topic {
     this.#parts.callers.requireGroup(caller, 'read', group);
     return this.#parts.topics.require(caller, 'read', name);
   }
@@ -119,7 +122,7 @@ export class Receiving {
     const held = handles.map(() => false);
     const together = new Map<string, { consumer: string; queue: number; all: { at: number; offset: number }[] }>();
     for (const [at, handle] of handles.entries()) {
-      const [, consumer, queue, offset] = HANDLE.exec(handle) ?? [];
+      const [, consumer, queue, offset] = HANDLE_PATTERN.exec(handle) ?? [];
       if (consumer === undefined || Number(queue) >= topic.shards) continue;
       const some = together.get(consumer + queue) ?? { consumer, queue: Number(queue), all: [] };
       some.all.push({ at, offset: Number(offset) });
@@ -140,9 +143,9 @@ export class Receiving {
   }
 }
 
-function checkInvisible(ms: number, least: number): void {
-  if (ms >= least && ms <= MAX_VISIBILITY_MS) return;
-  throw new RocketError('INVISIBLE_TIME_INVALID', `the invisible time must be from ${least} ms to 12 hours`);
+function checkInvisible(ms: number, minMs: number): void {
+  if (ms >= minMs && ms <= MAX_VISIBILITY_MS) return;
+  throw new RocketError('INVISIBLE_TIME_INVALID', `the invisible time must be from ${minMs} ms to 12 hours`);
 }
 
 function requireHeld([isHeld]: readonly boolean[]): void {

@@ -9,28 +9,28 @@ import {
   type StoredRecord,
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
-import { quoted, retryingGroupOf, rocketNameOf } from './names.ts';
-import type { Message, Stored } from './port.ts';
+import { groupOfRetryTopic, quoted, rocketNameOf } from './names.ts';
+import type { Message, StoredMessage } from './port.ts';
 
 /** RocketMQ's name for the tag, which SQL filters also use. */
 export const TAG = 'TAGS';
-const OWN = 'robust.rocketmq.';
-const ID = `${OWN}id`;
+const HEADER_PREFIX = 'robust.rocketmq.';
+const ID = `${HEADER_PREFIX}id`;
 /** Present, even if empty, when the record's key is a message group. */
-const KEYS = `${OWN}keys`;
-const BORN_AT = `${OWN}born-at`;
-const BORN_HOST = `${OWN}born-host`;
-const TRACE = `${OWN}trace`;
-const FLAG = `${OWN}flag`;
-const RETRIES = `${OWN}retries`;
-const DELIVER_AT = `${OWN}deliver-at`;
-const DELAY_LEVEL = `${OWN}delay-level`;
-const PRODUCER_GROUP = `${OWN}producer-group`;
-const ORIGINAL_TOPIC = `${OWN}topic`;
+const KEYS = `${HEADER_PREFIX}keys`;
+const BORN_AT = `${HEADER_PREFIX}born-at`;
+const BORN_HOST = `${HEADER_PREFIX}born-host`;
+const TRACE = `${HEADER_PREFIX}trace`;
+const FLAG = `${HEADER_PREFIX}flag`;
+const RETRIES = `${HEADER_PREFIX}retries`;
+const DELIVER_AT = `${HEADER_PREFIX}deliver-at`;
+const DELAY_LEVEL = `${HEADER_PREFIX}delay-level`;
+const PRODUCER_GROUP = `${HEADER_PREFIX}producer-group`;
+const ORIGINAL_TOPIC = `${HEADER_PREFIX}topic`;
 const DEAD_TOPIC = 'robust.dead.topic';
-const USER = 'robust.user.';
+const USER_PREFIX = 'robust.user.';
 
-const MESSAGE_ID = /^[\x21-\x7e]{1,128}$/;
+const MESSAGE_ID_PATTERN = /^[\x21-\x7e]{1,128}$/;
 /** Remoting stores the length as a signed 16-bit integer, and adds some properties of its own. */
 const MAX_PROPERTY_BYTES = 32_000;
 const NO_BODY = new Uint8Array(0);
@@ -52,7 +52,7 @@ export function toRecord(message: Message, timestamp: number): RecordToWrite {
   const add = (name: string, value: string | number | undefined): void => {
     if (value !== undefined) headers.push(header(name, value));
   };
-  for (const [name, value] of message.properties) add(isReserved(name) ? USER + name : name, value);
+  for (const [name, value] of message.properties) add(isReserved(name) ? USER_PREFIX + name : name, value);
   add(TAG, tag || undefined);
   add(KEYS, messageGroup ? keys : undefined);
   add(TRACE, message.traceContext || undefined);
@@ -77,9 +77,9 @@ export function checkPropertyBytes(bytes: number): void {
 }
 
 /** `topic` is the name that the client uses. */
-export function toStored(record: StoredRecord, shard: Shard, topic: string): Stored {
+export function toStored(record: StoredRecord, shard: Shard, topic: string): StoredMessage {
   const { offset, timestamp } = record;
-  const { own, properties } = textsOf(record);
+  const { own, properties } = decodeHeaders(record);
   const number = (name: string): number | undefined => {
     const text = own.get(name);
     return text !== undefined && /^-?\d{1,15}$/.test(text) ? Number(text) : undefined;
@@ -113,15 +113,17 @@ export function toStored(record: StoredRecord, shard: Shard, topic: string): Sto
 }
 
 /** Decodes the headers into message fields (`own`) and user properties. If a name repeats, the last value wins. */
-export function textsOf({ headers }: Pick<StoredRecord, 'headers'>): Record<'own' | 'properties', Map<string, string>> {
+export function decodeHeaders({
+  headers,
+}: Pick<StoredRecord, 'headers'>): Record<'own' | 'properties', Map<string, string>> {
   const own = new Map<string, string>();
   const properties = new Map<string, string>();
   for (const { key, value } of headers) {
     const text = value === null ? undefined : utf8Text(value);
     if (value === null) properties.set(`robust.null.${key}`, '');
     else if (text === undefined) properties.set(`robust.base64.${key}`, base64(value));
-    else if (key === TAG || key.startsWith(OWN)) own.set(key, text);
-    else properties.set(key.startsWith(USER) ? key.slice(USER.length) : key, text);
+    else if (key === TAG || key.startsWith(HEADER_PREFIX)) own.set(key, text);
+    else properties.set(key.startsWith(USER_PREFIX) ? key.slice(USER_PREFIX.length) : key, text);
   }
   return { own, properties };
 }
@@ -130,13 +132,19 @@ export function textsOf({ headers }: Pick<StoredRecord, 'headers'>): Record<'own
  * Copies a record for redelivery to a group that failed to process it. `topic` is where the record is stored. A dead
  * letter has no `delayLevel`.
  */
-export function retried(record: StoredRecord, message: Stored, topic: string, delayLevel?: number): StoredRecord {
+export function copyForRetry(
+  record: StoredRecord,
+  message: StoredMessage,
+  topic: string,
+  delayLevel?: number,
+): StoredRecord {
   const headers = record.headers.filter(({ key }) => ![ID, RETRIES, DELIVER_AT, DELAY_LEVEL].includes(key));
   if (delayLevel !== undefined) headers.push(header(DELAY_LEVEL, delayLevel));
   headers.push(header(ID, message.id), header(RETRIES, (message.retries ?? 0) + 1));
   const first = headers.findLast(({ key }) => key === ORIGINAL_TOPIC);
   // a consumer of dead letters must see their retries under the topic that it has subscribed to
-  if (first === undefined || retryingGroupOf(message.topic) === undefined) headers.push(header(ORIGINAL_TOPIC, topic));
+  if (first === undefined || groupOfRetryTopic(message.topic) === undefined)
+    headers.push(header(ORIGINAL_TOPIC, topic));
   return { ...record, headers };
 }
 
@@ -146,16 +154,16 @@ export function newId(random: Random): string {
 }
 
 export function isMessageId(id: string): boolean {
-  return MESSAGE_ID.test(id);
+  return MESSAGE_ID_PATTERN.test(id);
 }
 
 /**
- * One bit marks a retry topic, because clients name only the original topic. Then come 14 bits of queue and 48 bits of
- * offset.
+ * Packs a message's position into a locator. One bit marks a retry topic, because clients name only the original topic.
+ * Then come 14 bits of queue and 48 bits of offset.
  */
 export function locatorOf(topic: string, queue: number, offset: number): bigint {
   const place = (BigInt(queue) << OFFSET_BITS) | BigInt(offset);
-  return retryingGroupOf(topic) === undefined ? place : place | IN_RETRY_TOPIC;
+  return groupOfRetryTopic(topic) === undefined ? place : place | IN_RETRY_TOPIC;
 }
 
 export function parseLocator(locator: bigint): { isRetry: boolean; queue: number; offset: number } {

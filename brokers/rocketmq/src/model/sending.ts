@@ -10,14 +10,14 @@ import {
 } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
 import { Appends, OrderedCalls } from './appends.ts';
-import { plainBody, tooLarge } from './body.ts';
+import { decompressBody, tooLarge } from './body.ts';
+import type { ModelDependencies } from './dependencies.ts';
 import type { Groups } from './groups.ts';
 import { mapPaced } from './map-paced.ts';
-import { deadTopicOf, retryingGroupOf, retryTopicOf } from './names.ts';
-import type { Parts } from './parts.ts';
-import type { Caller, Outgoing, SendBackRequest, Sent } from './port.ts';
-import type { Pulling } from './pulling.ts';
-import { checkPropertyBytes, locatorOf, newId, retried, toRecord, toStored } from './record.ts';
+import { deadLetterTopicOf, groupOfRetryTopic, retryTopicOf } from './names.ts';
+import type { Caller, OutgoingMessage, SendBackRequest, SendResult } from './port.ts';
+import type { PullService } from './pulling.ts';
+import { checkPropertyBytes, copyForRetry, locatorOf, newId, toRecord, toStored } from './record.ts';
 import { DEFAULT_QUEUES } from './topics.ts';
 import type { Transactions } from './transactions.ts';
 
@@ -26,8 +26,8 @@ const LEVEL_SECONDS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540,
 const FIRST_RETRY_LEVEL = 3;
 const MAX_MESSAGES_PER_SEND = 65_536;
 
-interface Prepared {
-  readonly message: Outgoing;
+interface PreparedMessage {
+  readonly message: OutgoingMessage;
   readonly id: string;
   readonly shard: Shard;
   readonly record: RecordToWrite;
@@ -36,18 +36,18 @@ interface Prepared {
   readonly dueAt: number | undefined;
 }
 
-type Delayed = Pick<Prepared, 'shard' | 'record'> & { readonly dueAt: number };
+type Delayed = Pick<PreparedMessage, 'shard' | 'record'> & { readonly dueAt: number };
 
-export class Sending {
-  readonly #parts: Parts;
+export class SendService {
+  readonly #parts: ModelDependencies;
   readonly #transactions: Transactions;
   readonly #groups: Groups;
-  readonly #pulling: Pulling;
+  readonly #pulling: PullService;
   readonly #appends: Appends;
   readonly #order = new OrderedCalls();
   #roundRobin = 0;
 
-  constructor(parts: Parts, transactions: Transactions, groups: Groups, pulling: Pulling) {
+  constructor(parts: ModelDependencies, transactions: Transactions, groups: Groups, pulling: PullService) {
     this.#parts = parts;
     this.#transactions = transactions;
     this.#groups = groups;
@@ -55,21 +55,21 @@ export class Sending {
     this.#appends = new Appends(parts.ctx);
   }
 
-  async send(caller: Caller, name: string, outgoing: readonly Outgoing[]): Promise<readonly Sent[]> {
+  async send(caller: Caller, name: string, outgoing: readonly OutgoingMessage[]): Promise<readonly SendResult[]> {
     const { ctx, callers, topics, received } = this.#parts;
     callers.requireTopic(caller, 'write', name);
     callers.requireQuota(caller, 'bytesIn');
     if (outgoing.length === 0 || outgoing.length > MAX_MESSAGES_PER_SEND)
       throw new RocketError('BAD_REQUEST', `a request must have 1 to ${MAX_MESSAGES_PER_SEND} messages`);
     const { ahead, pass } = this.#order.join(`${caller.principal.name}\n${caller.principal.host}\n${name}`);
-    let all: readonly Prepared[];
-    let sent: readonly Sent[];
+    let all: readonly PreparedMessage[];
+    let sent: readonly SendResult[];
     try {
       if (ahead !== undefined) await ahead;
       const topic = topics.find(name) ?? (await topics.autoCreate(caller, name));
       const messages = outgoing.some(({ compression }) => compression) ? await this.#decompress(outgoing) : outgoing;
       const turn = this.#roundRobin++;
-      const prepare = (message: Outgoing): Prepared => this.#prepare(topic, message, turn);
+      const prepare = (message: OutgoingMessage): PreparedMessage => this.#prepare(topic, message, turn);
       all = messages.length === 1 ? messages.map(prepare) : await mapPaced(ctx.clock, messages, prepare);
       const checked = ctx.schemas?.check(
         topic,
@@ -79,7 +79,7 @@ export class Sending {
       if (checked !== undefined) await checked;
       const [one] = all;
       // fast path for a single plain message
-      if (one !== undefined && all.length === 1 && isPlain(one) && retryingGroupOf(name) === undefined) {
+      if (one !== undefined && all.length === 1 && isPlain(one) && groupOfRetryTopic(name) === undefined) {
         const queue = one.shard.index;
         const offset = await this.#appends.append(one.shard, [one.record], pass);
         sent = [{ id: one.id, queue, offset, locator: locatorOf(name, queue, offset) }];
@@ -110,13 +110,13 @@ export class Sending {
     const message = toStored(record, shard, name);
     const retries = Math.max(0, message.retries ?? 0);
     if (delayLevel < 0 || retries >= (await this.#maxRetries(group, maxRetries))) {
-      const letter = retried(record, message, shard.topic.name);
+      const letter = copyForRetry(record, message, shard.topic.name);
       await this.#deadLetter(group, shard, letter, retries + 1, delayLevel < 0 ? 'rejected' : 'released');
       return;
     }
     const target = topics.find(retryTopicOf(group)) ?? (await topics.make(retryTopicOf(group)));
     const level = delayLevel || FIRST_RETRY_LEVEL + retries;
-    const again = retried(record, message, shard.topic.name, Math.min(level, LEVEL_SECONDS.length));
+    const again = copyForRetry(record, message, shard.topic.name, Math.min(level, LEVEL_SECONDS.length));
     const atMs = ctx.clock.wall() + delayOf(level);
     // the retry has no author: it belongs to the group, and the permissions of its next reader are checked
     await this.#delay({ by: caller.principal.name }, [
@@ -130,13 +130,13 @@ export class Sending {
   }
 
   /** Decompresses the bodies. Their total size must not exceed the limit for one message. */
-  async #decompress(messages: readonly Outgoing[]): Promise<Outgoing[]> {
+  async #decompress(messages: readonly OutgoingMessage[]): Promise<OutgoingMessage[]> {
     const { maxMessageBytes } = this.#parts.ctx.config;
-    const plain: Outgoing[] = [];
+    const plain: OutgoingMessage[] = [];
     let bytes = 0;
     for (const message of messages) {
       const { compression } = message;
-      const body = compression ? await plainBody(message.body, compression, maxMessageBytes) : message.body;
+      const body = compression ? await decompressBody(message.body, compression, maxMessageBytes) : message.body;
       bytes += body.length;
       if (bytes > maxMessageBytes) throw tooLarge(maxMessageBytes);
       plain.push({ ...message, body });
@@ -144,7 +144,7 @@ export class Sending {
     return plain;
   }
 
-  #prepare(topic: Topic, message: Outgoing, turn: number): Prepared {
+  #prepare(topic: Topic, message: OutgoingMessage, turn: number): PreparedMessage {
     const { ctx, topics } = this.#parts;
     const { queue = -1, delayLevel = 0, messageGroup, transaction } = message;
     if (message.body.length > ctx.config.maxMessageBytes) throw tooLarge(ctx.config.maxMessageBytes);
@@ -174,9 +174,9 @@ export class Sending {
   }
 
   /** `pass` is called once the messages' position in the shard is fixed. */
-  async #store(caller: Caller, name: string, all: readonly Prepared[], pass: () => void): Promise<Sent[]> {
-    const group = retryingGroupOf(name);
-    const dead = new Set<Prepared>();
+  async #store(caller: Caller, name: string, all: readonly PreparedMessage[], pass: () => void): Promise<SendResult[]> {
+    const group = groupOfRetryTopic(name);
+    const dead = new Set<PreparedMessage>();
     if (group !== undefined)
       for (const one of all)
         if ((one.message.retries ?? 0) >= (await this.#maxRetries(group, one.message.maxRetries))) dead.add(one);
@@ -237,7 +237,7 @@ export class Sending {
     reason: string,
   ): Promise<void> {
     const { ctx, topics } = this.#parts;
-    const target = topics.find(deadTopicOf(group)) ?? (await topics.make(deadTopicOf(group)));
+    const target = topics.find(deadLetterTopicOf(group)) ?? (await topics.make(deadLetterTopicOf(group)));
     const { offset, timestamp } = record;
     const place = { topic: from.topic.name, shard: from.index, offset, timestamp };
     const history = { ...place, kind: 'group', consumer: group, reason, deliveries };
@@ -253,7 +253,7 @@ export class Sending {
   }
 }
 
-function isPlain({ dueAt, message }: Prepared): boolean {
+function isPlain({ dueAt, message }: PreparedMessage): boolean {
   return dueAt === undefined && message.transaction === undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * RocketMQ's part of SQL92. Words are of any case; a property that is missing makes a condition unknown, and only what
- * is true matches.
+ * Parses the subset of SQL92 that RocketMQ supports. Keywords are case-insensitive. A missing property makes a
+ * condition unknown, and a message matches only if the result is true.
  *
  *     or         and { OR and }
  *     and        not { AND not }
@@ -15,7 +15,7 @@ const MAX_DEPTH = 64;
 const TOKEN =
   /\s*(?:'((?:[^']|'')*)'|([+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?)l?|([a-z_$][\w$.]*)|(<>|[<>]=?|[=(),]))/iy;
 const NUMBER = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
-const WORDS: ReadonlySet<string> = new Set(
+const KEYWORDS: ReadonlySet<string> = new Set(
   'AND OR NOT IS NULL TRUE FALSE BETWEEN IN CONTAINS STARTSWITH ENDSWITH'.split(' '),
 );
 
@@ -34,18 +34,18 @@ interface Operand {
   of(properties: Properties): Value;
 }
 
-const ORDERS: ReadonlyMap<string, (order: number) => boolean> = new Map([
+const COMPARISONS: ReadonlyMap<string, (order: number) => boolean> = new Map([
   ['<', (order: number) => order < 0],
   ['<=', (order: number) => order <= 0],
   ['>', (order: number) => order > 0],
   ['>=', (order: number) => order >= 0],
 ]);
 
-const SEARCHES = { CONTAINS: 'includes', STARTSWITH: 'startsWith', ENDSWITH: 'endsWith' } as const;
+const STRING_OPERATORS = { CONTAINS: 'includes', STARTSWITH: 'startsWith', ENDSWITH: 'endsWith' } as const;
 
 /** @throws FILTER_INVALID */
 export function parseSql(text: string): (properties: Properties) => boolean {
-  const condition = new Parser(tokensOf(text.trim())).whole();
+  const condition = new Parser(tokensOf(text.trim())).parse();
   return (properties) => condition(properties) === true;
 }
 
@@ -58,7 +58,7 @@ function tokensOf(text: string): Token[] {
     if (quoted !== undefined) tokens.push({ kind: 'text', text: quoted.replaceAll("''", "'") });
     else if (number !== undefined) tokens.push({ kind: 'number', text: number });
     else if (name === undefined) tokens.push({ kind: 'sign', text: sign });
-    else if (WORDS.has(name.toUpperCase())) tokens.push({ kind: 'sign', text: name.toUpperCase() });
+    else if (KEYWORDS.has(name.toUpperCase())) tokens.push({ kind: 'sign', text: name.toUpperCase() });
     else tokens.push({ kind: 'name', text: name });
   }
   return tokens;
@@ -72,7 +72,7 @@ class Parser {
     this.#tokens = tokens;
   }
 
-  whole(): Condition {
+  parse(): Condition {
     const condition = this.#or(0);
     if (this.#at < this.#tokens.length) throw this.#expected('AND, OR or the end');
     return condition;
@@ -80,33 +80,33 @@ class Parser {
 
   #or(depth: number): Condition {
     const parts = [this.#and(depth)];
-    while (this.#take('OR')) parts.push(this.#and(depth));
-    return decidedBy(true, parts);
+    while (this.#accept('OR')) parts.push(this.#and(depth));
+    return combine(true, parts);
   }
 
   #and(depth: number): Condition {
     const parts = [this.#not(depth)];
-    while (this.#take('AND')) parts.push(this.#not(depth));
-    return decidedBy(false, parts);
+    while (this.#accept('AND')) parts.push(this.#not(depth));
+    return combine(false, parts);
   }
 
   #not(depth: number): Condition {
     if (depth > MAX_DEPTH) throw invalid(`it is nested more than ${MAX_DEPTH} deep`);
-    if (this.#take('NOT')) return not(this.#not(depth + 1));
-    if (!this.#take('(')) return this.#condition();
+    if (this.#accept('NOT')) return not(this.#not(depth + 1));
+    if (!this.#accept('(')) return this.#condition();
     const inner = this.#or(depth + 1);
-    this.#need(')');
+    this.#require(')');
     return inner;
   }
 
   #condition(): Condition {
     const left = this.#value();
-    if (this.#take('=')) return equal(left, this.#value());
-    if (this.#take('<>')) return not(equal(left, this.#value()));
-    for (const sign of ORDERS.keys()) if (this.#take(sign)) return ordered(left, sign, this.#value());
-    const is = this.#take('IS');
-    const isNegated = this.#take('NOT');
-    if (is) this.#need('NULL');
+    if (this.#accept('=')) return equal(left, this.#value());
+    if (this.#accept('<>')) return not(equal(left, this.#value()));
+    for (const sign of COMPARISONS.keys()) if (this.#accept(sign)) return ordered(left, sign, this.#value());
+    const is = this.#accept('IS');
+    const isNegated = this.#accept('NOT');
+    if (is) this.#require('NULL');
     const test: Condition | undefined = is ? (properties) => left.of(properties) === undefined : this.#test(left);
     if (test !== undefined) return isNegated ? not(test) : test;
     if (isNegated || left.kind !== 'sign') throw this.#expected('a comparison');
@@ -120,20 +120,20 @@ class Parser {
         const value = left.of(properties);
         return typeof value === 'string' ? holds(value) : undefined;
       };
-    if (this.#take('BETWEEN')) {
+    if (this.#accept('BETWEEN')) {
       const low = ordered(left, '>=', this.#value());
-      this.#need('AND');
-      return decidedBy(false, [low, ordered(left, '<=', this.#value())]);
+      this.#require('AND');
+      return combine(false, [low, ordered(left, '<=', this.#value())]);
     }
-    if (this.#take('IN')) {
-      this.#need('(');
+    if (this.#accept('IN')) {
+      this.#require('(');
       const texts = new Set([this.#text()]);
-      while (this.#take(',')) texts.add(this.#text());
-      this.#need(')');
+      while (this.#accept(',')) texts.add(this.#text());
+      this.#require(')');
       return ofText((text) => texts.has(text));
     }
-    for (const [word, method] of Object.entries(SEARCHES)) {
-      if (!this.#take(word)) continue;
+    for (const [word, method] of Object.entries(STRING_OPERATORS)) {
+      if (!this.#accept(word)) continue;
       const part = this.#text();
       return ofText((text) => text[method](part));
     }
@@ -141,9 +141,9 @@ class Parser {
   }
 
   #value(): Operand {
-    if (this.#take('TRUE')) return { kind: 'sign', of: () => true };
-    if (this.#take('FALSE')) return { kind: 'sign', of: () => false };
-    if (this.#take('NULL')) return { kind: 'sign', of: () => undefined };
+    if (this.#accept('TRUE')) return { kind: 'sign', of: () => true };
+    if (this.#accept('FALSE')) return { kind: 'sign', of: () => false };
+    if (this.#accept('NULL')) return { kind: 'sign', of: () => undefined };
     const token = this.#tokens[this.#at];
     if (token === undefined || token.kind === 'sign') throw this.#expected('a property or a value');
     this.#at++;
@@ -159,15 +159,15 @@ class Parser {
     return token.text;
   }
 
-  #take(sign: string): boolean {
+  #accept(sign: string): boolean {
     const token = this.#tokens[this.#at];
     if (token?.kind !== 'sign' || token.text !== sign) return false;
     this.#at++;
     return true;
   }
 
-  #need(sign: string): void {
-    if (!this.#take(sign)) throw this.#expected(sign);
+  #require(sign: string): void {
+    if (!this.#accept(sign)) throw this.#expected(sign);
   }
 
   #expected(what: string): RocketError {
@@ -177,7 +177,7 @@ class Parser {
 }
 
 /** Combines conditions: one true part decides an OR, and one false part decides an AND. */
-function decidedBy(deciding: boolean, parts: readonly Condition[]): Condition {
+function combine(deciding: boolean, parts: readonly Condition[]): Condition {
   return (properties) => {
     let result: boolean | undefined = !deciding;
     for (const part of parts) {
@@ -196,7 +196,10 @@ function not(condition: Condition): Condition {
   };
 }
 
-/** Properties are strings, so the other operand's type determines how one is parsed. */
+/**
+ * Builds an equality condition. Properties are strings, so the other operand's type determines how a property is
+ * parsed.
+ */
 function equal(left: Operand, right: Operand): Condition {
   if (left.kind === 'number' || right.kind === 'number') return compared(left, right, (order) => order === 0);
   const read = left.kind === 'sign' || right.kind === 'sign' ? booleanOf : (value: Value) => value;
@@ -207,7 +210,7 @@ function equal(left: Operand, right: Operand): Condition {
 }
 
 function ordered(left: Operand, sign: string, right: Operand): Condition {
-  const holds = ORDERS.get(sign);
+  const holds = COMPARISONS.get(sign);
   if (holds === undefined || [left, right].some(({ kind }) => kind === 'text' || kind === 'sign'))
     throw invalid(`${sign} and BETWEEN compare numbers only`);
   return compared(left, right, holds);

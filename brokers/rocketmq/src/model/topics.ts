@@ -3,7 +3,7 @@ import { type BrokerContext, isStorageError, type Operation, type Shard, type To
 import { RocketError } from '../errors.ts';
 import type { RocketSettings } from '../settings.ts';
 import type { Callers } from './callers.ts';
-import { retryingGroupOf, rocketNameOf, topicNameOf } from './names.ts';
+import { groupOfRetryTopic, rocketNameOf, topicNameOf } from './names.ts';
 import type { Caller, Queue, Route } from './port.ts';
 
 /** The number of queues that 4.x producers assume for a topic that does not exist yet. */
@@ -21,13 +21,17 @@ export class Topics {
 
   async route(caller: Caller, name: string, { create = false }: { readonly create?: boolean } = {}): Promise<Route> {
     this.#callers.requireTopic(caller, 'describe', name);
-    return this.#route(caller, name, this.find(name) ?? (create ? await this.autoCreate(caller, name) : missing(name)));
+    return this.#route(
+      caller,
+      name,
+      this.find(name) ?? (create ? await this.autoCreate(caller, name) : throwTopicNotFound(name)),
+    );
   }
 
   list(caller: Caller): Route[] {
     return [...this.#ctx.storage.topics()].flatMap((topic) => {
       const name = rocketNameOf(topic.name);
-      return !topic.internal && this.#callers.mayTopic(caller, 'describe', name)
+      return !topic.internal && this.#callers.mayAccessTopic(caller, 'describe', name)
         ? this.#route(caller, name, topic)
         : [];
     });
@@ -38,7 +42,7 @@ export class Topics {
     const known = this.find(name);
     if (known === undefined) {
       // permission on a group allows auto-creating its retry topic, but not choosing the queue count
-      this.#callers.requireTopic(caller, retryingGroupOf(name) === undefined ? 'create' : 'alter', name);
+      this.#callers.requireTopic(caller, groupOfRetryTopic(name) === undefined ? 'create' : 'alter', name);
       const made = await this.make(name, queues);
       this.#callers.changed(caller, 'create', { type: 'topic', name: made.name }, `updateTopic with ${queues} queues`);
       return this.#route(caller, name, made);
@@ -61,7 +65,7 @@ export class Topics {
   /** @throws FORBIDDEN, TOPIC_NOT_FOUND, TOPIC_INVALID */
   require(caller: Caller, operation: Operation, name: string): Topic {
     this.#callers.requireTopic(caller, operation, name);
-    return this.find(name) ?? missing(name);
+    return this.find(name) ?? throwTopicNotFound(name);
   }
 
   /** @throws as {@link require}; QUEUE_NOT_FOUND */
@@ -88,9 +92,9 @@ export class Topics {
   /** @throws TOPIC_NOT_FOUND if the settings or the caller's permissions do not allow creating it */
   async autoCreate(caller: Caller, name: string): Promise<Topic> {
     const { config, storage } = this.#ctx;
-    const isRetry = retryingGroupOf(name) !== undefined;
+    const isRetry = groupOfRetryTopic(name) !== undefined;
     const isOn = isRetry || (config.autoCreateTopics && storage.topicDefaults.autoCreate);
-    if (!isOn || !this.#callers.mayTopic(caller, 'create', name)) missing(name);
+    if (!isOn || !this.#callers.mayAccessTopic(caller, 'create', name)) throwTopicNotFound(name);
     const planned = isRetry ? undefined : await this.make(name, undefined, true);
     const shards = planned?.origins.shards === 'default' && planned.shards === 1 ? DEFAULT_QUEUES : undefined;
     return reportAutoCreated(this.#ctx.authorizer, caller.principal, await this.make(name, shards));
@@ -109,12 +113,12 @@ export class Topics {
   }
 
   #route(caller: Caller, name: string, { shards }: Topic): Route {
-    const may = (operation: Operation): boolean => this.#callers.mayTopic(caller, operation, name);
+    const may = (operation: Operation): boolean => this.#callers.mayAccessTopic(caller, operation, name);
     return { topic: name, queues: shards, mayRead: may('read'), mayWrite: may('write') };
   }
 }
 
-function missing(name: string): never {
+function throwTopicNotFound(name: string): never {
   throw new RocketError(
     'TOPIC_NOT_FOUND',
     `there is no topic ${name}: robust-server topic create ${topicNameOf(name)}`,

@@ -5,10 +5,10 @@
 import { createHash } from 'node:crypto';
 import { decodeRecords, encodeBatch, type RecordToWrite, type Shard } from '@robustmq/core';
 import { RocketError } from '../errors.ts';
+import { clamp, type ModelDependencies } from './dependencies.ts';
 import { rocketNameOf } from './names.ts';
 import type { NodeService } from './other-nodes.ts';
-import { clamp, type Parts } from './parts.ts';
-import type { Caller, Outgoing, Producer } from './port.ts';
+import type { Caller, OutgoingMessage, Producer } from './port.ts';
 import { isMessageId, toStored } from './record.ts';
 import { type DueHalf, STATE_TOPIC } from './state/commands.ts';
 
@@ -18,27 +18,27 @@ const MAX_PRODUCER_GROUP_LENGTH = 255;
 const ENVELOPE_BYTES = 4096;
 
 export class Transactions {
-  readonly #parts: Parts;
-  /** Ordered from least to most recently checked. */
+  readonly #parts: ModelDependencies;
+  /** The registered producers, ordered from least to most recently checked. */
   readonly #producers = new Set<Producer>();
   /**
-   * Remoting clients do not wait for a commit or rollback, so a later half message with the same id must wait for it
-   * and count as new.
+   * Commits and rollbacks in progress, by message id. Remoting clients do not wait for them, so a later half message
+   * with the same id must wait here and then count as new.
    */
   readonly #ending = new Map<string, Promise<unknown>>();
   readonly #checking = new Set<string>();
   readonly #check: NodeService<DueHalf, boolean>;
 
-  constructor(parts: Parts) {
+  constructor(parts: ModelDependencies) {
     this.#parts = parts;
-    this.#check = parts.others.serve('check', (due) => this.#checkHere(due));
+    this.#check = parts.others.serve('check', (due) => this.#checkLocally(due));
   }
 
   async begin(
     id: string,
     shard: Shard,
     record: RecordToWrite,
-    how: NonNullable<Outgoing['transaction']>,
+    how: NonNullable<OutgoingMessage['transaction']>,
   ): Promise<void> {
     const { ctx, ask } = this.#parts;
     const { producerGroup, checkAfterMs = ctx.config.transactionCheckMs } = how;
@@ -87,12 +87,12 @@ export class Transactions {
     return () => void this.#producers.delete(producer);
   }
 
-  /** Never rejects, because the state machine reports the message again later. */
+  /** Handles a half message that is due. Never rejects, because the state machine reports the message again later. */
   async due(due: DueHalf): Promise<void> {
     if (this.#checking.has(due.id)) return;
     this.#checking.add(due.id);
     try {
-      await this.#due(due);
+      await this.#handleDue(due);
     } catch (err) {
       this.#parts.ctx.logger.debug({ err, id: due.id }, 'a transaction cannot be checked now');
     } finally {
@@ -109,7 +109,7 @@ export class Transactions {
     await ask(id, 'end', { id, topicId: about.topicId, outcome });
   }
 
-  async #due(due: DueHalf): Promise<void> {
+  async #handleDue(due: DueHalf): Promise<void> {
     const { ctx, ask } = this.#parts;
     const { id, about, verdict } = due;
     const { topicId, topic } = about;
@@ -121,30 +121,33 @@ export class Transactions {
         ctx.logger.warn({ id, topic }, 'appending a committed message to its topic failed and will be retried');
     } else if (verdict === 'rollback') {
       if ((await ask(id, 'end', { id, topicId, outcome: 'rollback' })) === 'ended')
-        ctx.logger.warn({ id, topic, checks: due.checks }, 'a transaction that no producer has ended is rolled back');
-    } else if (await this.#checkAnywhere(due)) await ask(id, 'checked', { id });
+        ctx.logger.warn(
+          { id, topic, checks: due.checks },
+          'rolled back a transaction that no producer committed or rolled back',
+        );
+    } else if (await this.#checkOnAnyNode(due)) await ask(id, 'checked', { id });
   }
 
   /**
    * Each check starts at a different node, so that a producer that never knows the outcome does not keep the others
    * from being asked.
    */
-  async #checkAnywhere(due: DueHalf): Promise<boolean> {
+  async #checkOnAnyNode(due: DueHalf): Promise<boolean> {
     const self = this.#parts.ctx.node.id;
     const nodes = [self, ...this.#check.nodes()];
     const first = due.checks % nodes.length;
     for (const node of [...nodes.slice(first), ...nodes.slice(0, first)])
-      if (node === self ? this.#checkHere(due) : await this.#check.ask(node, due).catch(() => false)) return true;
+      if (node === self ? this.#checkLocally(due) : await this.#check.ask(node, due).catch(() => false)) return true;
     return false;
   }
 
-  #checkHere({ about, batch, checks }: DueHalf): boolean {
+  #checkLocally({ about, batch, checks }: DueHalf): boolean {
     const { ctx, callers } = this.#parts;
     const { producerGroup } = about;
     const name = rocketNameOf(about.topic);
     const topic = ctx.storage.topicById(about.topicId);
     const producer = [...this.#producers].find(
-      (one) => one.serves(name, producerGroup) && callers.mayTopic(one.caller, 'write', name),
+      (one) => one.serves(name, producerGroup) && callers.mayAccessTopic(one.caller, 'write', name),
     );
     if (topic === undefined || producer === undefined) return false;
     const [record] = decodeRecords(batch);
@@ -159,7 +162,7 @@ export class Transactions {
   }
 }
 
-/** A client's retry has a different queue and born timestamp, but the same key and body. */
+/** Hashes a record's key and body to recognize a client's retry, which has a different queue and born timestamp. */
 function digestOf({ key, value }: RecordToWrite): string {
   const hash = createHash('sha256').update(`${key?.length} `);
   return hash

@@ -1,13 +1,13 @@
 /** Handlers for the group commands of `mqadmin`. */
 import type { Caller, GroupSettings, Model, Queue } from '../model/port.ts';
 import { queuesIn } from './admin-topics.ts';
-import { except, malformed, Request, Status } from './codes.ts';
+import { ignoreRefusals, malformed, Request, Status } from './codes.ts';
 import type { Command } from './frame.ts';
 import { storedBefore } from './pull.ts';
 import { metadataOf } from './registrations.ts';
 import {
   type Client,
-  DONE,
+  EMPTY_SUCCESS,
   type Handlers,
   integer,
   json,
@@ -26,12 +26,12 @@ export const groupAdmin: Handlers = {
       ...(typeof consumeMessageOrderly === 'boolean' && { fifo: consumeMessageOrderly }),
       ...(typeof retryMaxTimes === 'number' && { maxRetries: retryMaxTimes }),
     });
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.DELETE_SUBSCRIPTIONGROUP]: async ({ fields }, caller, { model }) => {
     await model.deleteGroup(caller, text(fields, 'groupName'));
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.GET_SUBSCRIPTIONGROUP_CONFIG]: async ({ fields }, caller, { model }) => {
@@ -100,7 +100,9 @@ async function consumeStats({ fields }: Command, caller: Caller, client: Client)
   const group = text(fields, 'consumerGroup');
   const rows: [Queue, object][] = [];
   for (const topic of fields.topic ? [fields.topic] : await topicsOf(model, caller, group)) {
-    const route = await model.route(caller, topic).catch(except('TOPIC_NOT_FOUND', 'TOPIC_INVALID', 'FORBIDDEN'));
+    const route = await model
+      .route(caller, topic)
+      .catch(ignoreRefusals('TOPIC_NOT_FOUND', 'TOPIC_INVALID', 'FORBIDDEN'));
     if (route === undefined) continue;
     const offsets = new Map((await model.offsets(caller, group, topic)).map(({ queue, offset }) => [queue, offset]));
     for (const queue of queuesIn(route)) {

@@ -1,11 +1,11 @@
 /** Handlers for the topic and broker commands of `mqadmin`. */
 import type { Queue, Route } from '../model/port.ts';
-import { except, malformed, Request } from './codes.ts';
+import { ignoreRefusals, malformed, Request } from './codes.ts';
 import { VERSION } from './frame.ts';
 import { queuesOf } from './name-server.ts';
 import { BROKER_NAME, CLUSTER_NAME } from './names.ts';
 import { storedBefore } from './pull.ts';
-import { DONE, type Handlers, integer, json, offsetTable, text } from './request.ts';
+import { EMPTY_SUCCESS, type Handlers, integer, json, offsetTable, text } from './request.ts';
 
 const READ_WRITE = 6;
 
@@ -15,12 +15,12 @@ export const topicAdmin: Handlers = {
       throw malformed('perm must be 6: use access rules to keep clients from reading or writing a topic');
     const queues = Math.max(integer(fields, 'readQueueNums'), integer(fields, 'writeQueueNums'));
     await model.setTopic(caller, text(fields, 'topic'), queues);
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.DELETE_TOPIC_IN_BROKER]: async ({ fields }, caller, { model }) => {
-    await model.deleteTopic(caller, text(fields, 'topic')).catch(except('TOPIC_NOT_FOUND'));
-    return DONE;
+    await model.deleteTopic(caller, text(fields, 'topic')).catch(ignoreRefusals('TOPIC_NOT_FOUND'));
+    return EMPTY_SUCCESS;
   },
 
   [Request.GET_TOPIC_CONFIG]: async ({ fields }, caller, { model }) =>

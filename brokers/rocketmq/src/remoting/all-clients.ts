@@ -22,11 +22,11 @@ export class AllClients {
 
   constructor(ctx: BrokerContext, clients: Iterable<RegisteredClient>) {
     this.#others = new OtherNodes(ctx);
-    this.producers = this.#everywhere('remoting.producers', ({ group }) =>
+    this.producers = this.#broadcast('remoting.producers', ({ group }) =>
       [...clients].flatMap(({ registrations: each }) => (each.isProducerOf(group) && each.info) || []),
     );
-    this.reply = this.#everywhere('remoting.reply', (reply) => this.requesters.deliver(reply));
-    this.reset = this.#everywhere('remoting.reset', ({ group, topic, table }) => {
+    this.reply = this.#broadcast('remoting.reply', (reply) => this.requesters.deliver(reply));
+    this.reset = this.#broadcast('remoting.reset', ({ group, topic, table }) => {
       for (const client of clients)
         if (client.registrations.subscription(group, topic) !== undefined)
           client.sendOneWay(
@@ -42,11 +42,14 @@ export class AllClients {
     this.#others.close();
   }
 
-  #everywhere<Asked, One>(name: string, here: (request: Asked) => One[]): (request: Asked) => Promise<One[]> {
-    const service: NodeService<Asked, One[]> = this.#others.serve(name, here);
+  #broadcast<Payload, Item>(
+    name: string,
+    handleLocally: (request: Payload) => Item[],
+  ): (request: Payload) => Promise<Item[]> {
+    const service: NodeService<Payload, Item[]> = this.#others.serve(name, handleLocally);
     return async (request) => {
-      const asked = service.nodes().map((node) => service.ask(node, request).catch(() => undefined));
-      return [here(request), ...(await Promise.all(asked))].flatMap((answer) => answer ?? []);
+      const calls = service.nodes().map((node) => service.ask(node, request).catch(() => undefined));
+      return [handleLocally(request), ...(await Promise.all(calls))].flatMap((answer) => answer ?? []);
     };
   }
 }

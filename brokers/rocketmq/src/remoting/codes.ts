@@ -88,7 +88,7 @@ export const SysFlag = {
 } as const;
 
 /** An error that is sent to the client with this status. */
-export class Refused extends Error {
+export class RemotingRefusal extends Error {
   readonly status: number;
 
   constructor(status: number, remark: string) {
@@ -98,7 +98,7 @@ export class Refused extends Error {
 }
 
 export function statusOf(error: unknown): number {
-  if (error instanceof Refused) return error.status;
+  if (error instanceof RemotingRefusal) return error.status;
   return STATUS_OF[error instanceof RocketError ? error.refusal : 'INTERNAL'];
 }
 
@@ -124,14 +124,14 @@ const STATUS_OF: Readonly<Record<Refusal, number>> = {
   INTERNAL: Status.SYSTEM_ERROR,
 };
 
-/** For `catch`: these refusals become `undefined`. */
-export function except(...refusals: readonly Refusal[]): (error: unknown) => undefined {
+/** Returns a `catch` handler that turns these refusals into `undefined` and rethrows other errors. */
+export function ignoreRefusals(...refusals: readonly Refusal[]): (error: unknown) => undefined {
   return (error) => {
     if (error instanceof RocketError && refusals.includes(error.refusal)) return undefined;
     throw error;
   };
 }
 
-export function malformed(what: string): Refused {
-  return new Refused(Status.SYSTEM_ERROR, what);
+export function malformed(what: string): RemotingRefusal {
+  return new RemotingRefusal(Status.SYSTEM_ERROR, what);
 }

@@ -6,10 +6,10 @@ import type { Caller, Model, Queue } from '../model/port.ts';
  * The minimum interval between commits carried by pulls. Every pull has one, and clients also commit every five seconds
  * and when they give up a queue.
  */
-const WITH_PULL_EVERY_MS = 1000;
+const PULL_COMMIT_INTERVAL_MS = 1000;
 const MAX_QUEUES = 10_000;
 
-interface Last {
+interface LastCommit {
   readonly offset: number;
   readonly at: number;
   /** Never rejects. */
@@ -22,8 +22,8 @@ interface Last {
 export class Commits {
   readonly #model: Model;
   readonly #clock: Clock;
-  readonly #last = new Map<string, Last>();
-  readonly #open = new Set<Promise<void>>();
+  readonly #last = new Map<string, LastCommit>();
+  readonly #pending = new Set<Promise<void>>();
 
   constructor(model: Model, clock: Clock) {
     this.#model = model;
@@ -35,24 +35,24 @@ export class Commits {
     const key = keyOf(group, queue);
     const before = this.#last.get(key)?.done ?? Promise.resolve();
     const stored = before.then(() => this.#model.commitOffset(caller, group, queue, offset));
-    const forget = (): void => void this.#open.delete(done);
+    const forget = (): void => void this.#pending.delete(done);
     const done: Promise<void> = stored.then(forget, forget);
-    this.#open.add(done);
+    this.#pending.add(done);
     lruSet(this.#last, key, { offset, at: this.#clock.monotonic(), done }, MAX_QUEUES);
     return stored;
   }
 
-  withPull(caller: Caller, group: string, queue: Queue, offset: number): void {
+  commitWithPull(caller: Caller, group: string, queue: Queue, offset: number): void {
     const last = this.#last.get(keyOf(group, queue));
-    const isRecent = last !== undefined && this.#clock.monotonic() - last.at < WITH_PULL_EVERY_MS;
-    if (isRecent || (last !== undefined && (last.offset === offset || this.#open.has(last.done)))) return;
+    const isRecent = last !== undefined && this.#clock.monotonic() - last.at < PULL_COMMIT_INTERVAL_MS;
+    if (isRecent || (last !== undefined && (last.offset === offset || this.#pending.has(last.done)))) return;
     // safe to ignore: the pull fails for the same reason, and the client commits again
     this.commit(caller, group, queue, offset).catch(() => {});
   }
 
   /** Resolves when all commits so far are stored or have failed. */
   async settled(): Promise<void> {
-    await Promise.all(this.#open);
+    await Promise.all(this.#pending);
   }
 }
 

@@ -9,7 +9,7 @@ import { RocketError } from '../errors.ts';
 import type { Services } from '../frontend.ts';
 import type { Caller, Credentials, Model } from '../model/port.ts';
 import type { AllClients } from './all-clients.ts';
-import { Refused, Request, Status, statusOf } from './codes.ts';
+import { RemotingRefusal, Request, Status, statusOf } from './codes.ts';
 import { Commits } from './commits.ts';
 import { credentialsIn } from './credentials.ts';
 import { type Command, encodeHead, type Fields, FrameError, FrameReader, ONE_WAY, RESPONSE } from './frame.ts';
@@ -30,7 +30,7 @@ const FRAME_BYTES = 16_777_216;
 /** The body of a larger frame is read only after a login. */
 const MAX_FRAME_BYTES_BEFORE_LOGIN = 65_536;
 
-export interface Shared extends Services {
+export interface SharedServices extends Services {
   readonly handlers: Handlers;
   readonly cluster: AllClients;
   readonly sweep: DeadlineSweep;
@@ -54,7 +54,7 @@ export class Connection implements Client, Deadline {
   readonly commits: Commits;
   readonly signal: AbortSignal;
   readonly #socket: ClientSocket;
-  readonly #shared: Shared;
+  readonly #shared: SharedServices;
   readonly #log: ClientLog;
   readonly #reader = new FrameReader();
   readonly #reservation: PacketReservation;
@@ -79,10 +79,10 @@ export class Connection implements Client, Deadline {
    * finished.
    */
   #state: 'open' | 'ended' | 'stopped' | 'closed' = 'open';
-  readonly #gone: Promise<void>;
-  #isGone = (): void => {};
+  readonly #closed: Promise<void>;
+  #resolveClosed = (): void => {};
 
-  constructor(stream: Duplex, peer: Peer, log: ClientLog, shared: Shared) {
+  constructor(stream: Duplex, peer: Peer, log: ClientLog, shared: SharedServices) {
     const { ctx, model } = shared;
     this.ctx = ctx;
     this.model = model;
@@ -100,12 +100,12 @@ export class Connection implements Client, Deadline {
     this.#budget = new TimeBudget(ctx.clock);
     this.#maxFrameBytes = Math.max(FRAME_BYTES, ctx.config.maxMessageBytes + 1_048_576);
     this.#openedAt = this.#activeAt = ctx.clock.monotonic();
-    this.#gone = new Promise((resolve) => {
-      this.#isGone = resolve;
+    this.#closed = new Promise((resolve) => {
+      this.#resolveClosed = resolve;
     });
     shared.sweep.add(this);
     stream.on('data', (chunk: Buffer) => this.#received(chunk));
-    stream.on('drain', () => this.#work());
+    stream.on('drain', () => this.#processRequests());
     stream.on('error', (error) => log.debug({ err: error }, 'a RocketMQ connection has failed'));
     stream.on('end', () => this.#ended());
     stream.on('close', () => this.#ended());
@@ -161,8 +161,8 @@ export class Connection implements Client, Deadline {
   stop(): Promise<void> {
     if (this.#state !== 'closed') this.#state = 'stopped';
     this.#polls.abort();
-    this.#work();
-    return this.#gone;
+    this.#processRequests();
+    return this.#closed;
   }
 
   destroy(): void {
@@ -180,18 +180,18 @@ export class Connection implements Client, Deadline {
 
   readonly #resume = (): void => {
     this.#waits--;
-    this.#work();
+    this.#processRequests();
   };
 
   #ended(): void {
     if (this.#state === 'open') this.#state = 'ended';
     this.#polls.abort();
-    this.#work();
+    this.#processRequests();
   }
 
-  #work(): void {
+  #processRequests(): void {
     try {
-      while (this.#mayBegin()) {
+      while (this.#canStartRequest()) {
         const request = this.#reader.next(this.#maxFrameBytes);
         if (request === undefined) {
           this.#awaitMore();
@@ -209,10 +209,10 @@ export class Connection implements Client, Deadline {
       this.destroy();
     }
     if (this.#state === 'stopped' && this.#requests + this.#pulls === 0) this.#close();
-    else if (this.#state === 'open') this.#socket.setPaused(!this.#mayBegin());
+    else if (this.#state === 'open') this.#socket.setPaused(!this.#canStartRequest());
   }
 
-  #mayBegin(): boolean {
+  #canStartRequest(): boolean {
     if (this.#waits > 0 || this.#requests >= MAX_REQUESTS || this.#requestBytes >= MAX_REQUEST_BYTES) return false;
     return this.#state === 'ended' || (this.#state === 'open' && !this.isBehind);
   }
@@ -288,11 +288,14 @@ export class Connection implements Client, Deadline {
     try {
       const handler = this.#shared.handlers[code];
       if (handler === undefined)
-        throw new Refused(Status.REQUEST_CODE_NOT_SUPPORTED, `request type ${code} is not supported`);
+        throw new RemotingRefusal(Status.REQUEST_CODE_NOT_SUPPORTED, `request type ${code} is not supported`);
       if (isPull && this.#pulls >= MAX_PULLS)
-        throw new Refused(Status.SYSTEM_BUSY, `a connection can have at most ${MAX_PULLS} pulls at a time`);
+        throw new RemotingRefusal(Status.SYSTEM_BUSY, `a connection can have at most ${MAX_PULLS} pulls at a time`);
       if (isPull && request.size > MAX_PULL_REQUEST_BYTES)
-        throw new Refused(Status.SYSTEM_ERROR, `a pull request can have at most ${MAX_PULL_REQUEST_BYTES} bytes`);
+        throw new RemotingRefusal(
+          Status.SYSTEM_ERROR,
+          `a pull request can have at most ${MAX_PULL_REQUEST_BYTES} bytes`,
+        );
       response = handler(request, caller, this);
     } catch (error) {
       this.#refuse(request, error);
@@ -310,7 +313,7 @@ export class Connection implements Client, Deadline {
       if (isPull) this.#pulls--;
       else this.#requests--;
       this.#requestBytes -= bytes;
-      if (this.#state !== 'open' || this.#socket.isPaused) this.#work();
+      if (this.#state !== 'open' || this.#socket.isPaused) this.#processRequests();
     };
     response.then(
       (answer) => {
@@ -326,13 +329,13 @@ export class Connection implements Client, Deadline {
 
   #refuse(request: Command, error: unknown): void {
     const { code, flag } = request;
-    const isKnown = error instanceof Refused || error instanceof RocketError;
+    const isKnown = error instanceof RemotingRefusal || error instanceof RocketError;
     const remark = isKnown ? error.message.slice(0, 1000) : 'internal error in the broker: see its log';
     if (!isKnown)
       this.#log.error({ err: error, request: code }, 'a RocketMQ request has failed because of an error in the broker');
-    if ((flag & ONE_WAY) === 0 && !wouldMisread(request, error))
+    if ((flag & ONE_WAY) === 0 && !errorWouldSkipMessages(request, error))
       this.#respond(request, { status: statusOf(error), remark });
-    else this.#log.warn({ request: code, reason: remark }, 'a RocketMQ request is refused without an answer');
+    else this.#log.warn({ request: code, reason: remark }, 'refused a RocketMQ request without sending a response');
   }
 
   #respond({ opaque, flag, isBinary }: Command, { status = Status.SUCCESS, remark, fields, body }: Response): void {
@@ -356,12 +359,12 @@ export class Connection implements Client, Deadline {
     const forget = (): void => {
       this.#shared.sweep.delete(this);
       this.#shared.closed(this);
-      this.#isGone();
+      this.#resolveClosed();
     };
     const { stream } = this.#socket;
     if (stream.destroyed) forget();
     // keep reading, because closing a socket with unread bytes resets it and may lose the last responses
-    else stream.once('close', forget).resume().end(this.#isGone);
+    else stream.once('close', forget).resume().end(this.#resolveClosed);
   }
 }
 
@@ -370,8 +373,8 @@ export class Connection implements Client, Deadline {
  * and retries. Older Java clients treat any error as "the group has no offset" and start at the end of the queue. The
  * Go client treats any response to a send-back as success.
  */
-function wouldMisread({ code, language }: Command, error: unknown): boolean {
+function errorWouldSkipMessages({ code, language }: Command, error: unknown): boolean {
   if (code === Request.CONSUMER_SEND_MSG_BACK) return language === 'GO';
-  if (code !== Request.QUERY_CONSUMER_OFFSET || error instanceof Refused) return false;
+  if (code !== Request.QUERY_CONSUMER_OFFSET || error instanceof RemotingRefusal) return false;
   return !(error instanceof RocketError) || error.retryable || error.refusal === 'INTERNAL';
 }

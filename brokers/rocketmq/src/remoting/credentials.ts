@@ -1,6 +1,6 @@
 import type { Credentials } from '../model/port.ts';
 import type { RocketSettings } from '../settings.ts';
-import { isSigned } from '../signatures.ts';
+import { verifySignature } from '../signatures.ts';
 import type { Command } from './frame.ts';
 
 /** The signature covers the values of all other fields, sorted by name, followed by the body. */
@@ -13,5 +13,5 @@ export function credentialsIn({ fields, body }: Command, settings: RocketSetting
       .map((name) => others[name]);
     return { signature: Buffer.from(signature, 'base64'), signed: [values.join(''), body] };
   };
-  return { accessKey, securityToken, isSigned: isSigned(settings, accessKey, read) };
+  return { accessKey, securityToken, isSigned: verifySignature(settings, accessKey, read) };
 }

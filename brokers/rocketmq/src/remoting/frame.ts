@@ -1,8 +1,8 @@
 /**
- * frame:   length i32 | serialization u8 | header length u24 | header | body
+ *     frame:                   length i32 | serialization u8 | header length u24 | header | body
  *     header, serialization 0: JSON {code, language, version, opaque, flag, remark, extFields}
- *     header, serialization 1: code i16 | language u8 | version i16 | opaque i32 | flag i32 | remark length i32 |
- *     remark |
+ *     header, serialization 1: code i16 | language u8 | version i16 | opaque i32 | flag i32 |
+ *                              remark length i32 | remark |
  *                              fields length i32 | (name length i16 | name | value length i32 | value)*
  */
 import { ChunkBuffer } from '@robustmq/broker-common/internal';

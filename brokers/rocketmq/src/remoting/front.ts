@@ -5,10 +5,10 @@ import type { Frontend, Services } from '../frontend.ts';
 import { groupAdmin } from './admin-groups.ts';
 import { topicAdmin } from './admin-topics.ts';
 import { AllClients } from './all-clients.ts';
-import { Connection, type Shared } from './connection.ts';
-import { grouping } from './groups.ts';
+import { Connection, type SharedServices } from './connection.ts';
+import { groupHandlers } from './groups.ts';
 import { nameServer } from './name-server.ts';
-import { pulling } from './pull.ts';
+import { pullHandlers } from './pull.ts';
 import { sending } from './send.ts';
 
 /** The limit on received bytes processed in one event loop turn. */
@@ -17,10 +17,10 @@ const SWEEP_MS = 1000;
 
 export function openRemoting({ ctx, model }: Services): Frontend {
   const connections = new ConnectionSet<Connection>();
-  const shared: Shared = {
+  const shared: SharedServices = {
     ctx,
     model,
-    handlers: { ...nameServer, ...sending, ...pulling, ...grouping, ...topicAdmin, ...groupAdmin },
+    handlers: { ...nameServer, ...sending, ...pullHandlers, ...groupHandlers, ...topicAdmin, ...groupAdmin },
     cluster: new AllClients(ctx, connections),
     sweep: new DeadlineSweep(ctx.clock, SWEEP_MS),
     reading: new TickBudget(BYTES_PER_TICK),

@@ -5,13 +5,13 @@
 import { Pace } from '@robustmq/core';
 import { TIME_SLICE_MS } from '../model/map-paced.ts';
 import type { Caller, Queue } from '../model/port.ts';
-import { except, malformed, Request, Status } from './codes.ts';
+import { ignoreRefusals, malformed, Request, Status } from './codes.ts';
 import { type Command, isObject } from './frame.ts';
 import { addressOf, RETRY_PREFIX } from './names.ts';
 import { filterOf, type Subscription } from './registrations.ts';
 import {
   type Client,
-  DONE,
+  EMPTY_SUCCESS,
   type Handlers,
   json,
   jsonIn,
@@ -21,17 +21,17 @@ import {
   text,
 } from './request.ts';
 
-const MAX_CLIENT_ID = 255;
+const MAX_CLIENT_ID_LENGTH = 255;
 /** How many groups of one heartbeat are joined concurrently. */
 const MAX_CONCURRENT_JOINS = 64;
 
-export const grouping: Handlers = {
+export const groupHandlers: Handlers = {
   [Request.HEART_BEAT]: heartbeat,
 
   [Request.UNREGISTER_CLIENT]: async ({ fields }, _caller, { registrations }) => {
     if (fields.producerGroup) registrations.removeProducer(fields.producerGroup);
     if (fields.consumerGroup) await registrations.removeConsumer(fields.consumerGroup);
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.CHECK_CLIENT_CONFIG]: (request, _caller, { model }) => {
@@ -39,7 +39,7 @@ export const grouping: Handlers = {
     const subscription = isObject(subscriptionData) ? subscriptionIn(subscriptionData) : undefined;
     const filter = filterOf(subscription?.expressionType, subscription?.subString);
     if (filter !== undefined) model.checkFilter(filter);
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.GET_CONSUMER_LIST_BY_GROUP]: async ({ fields }, caller, { model }) => {
@@ -57,7 +57,7 @@ export const grouping: Handlers = {
   [Request.UNLOCK_BATCH_MQ]: async (request, caller, { model, commits }) => {
     await commits.settled();
     await model.unlock(caller, ...lockIn(request));
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 };
 
@@ -69,7 +69,7 @@ async function heartbeat(request: Command, caller: Caller, client: Client): Prom
   registrations.info = connection;
   for (const { groupName } of objectsIn(body.producerDataSet))
     if (typeof groupName === 'string') registrations.addProducer(caller, groupName);
-  const consumes = async (data: Record<string, unknown>): Promise<void> => {
+  const joinGroup = async (data: Record<string, unknown>): Promise<void> => {
     const group = text(data, 'groupName');
     const subscriptions = objectsIn(data.subscriptionDataSet)
       .map(subscriptionIn)
@@ -82,14 +82,14 @@ async function heartbeat(request: Command, caller: Caller, client: Client): Prom
       subscriptions,
     });
     if (subscriptions.some(({ topic }) => topic === RETRY_PREFIX + group))
-      await model.route(caller, RETRY_PREFIX + group, { create: true }).catch(except('TOPIC_NOT_FOUND'));
+      await model.route(caller, RETRY_PREFIX + group, { create: true }).catch(ignoreRefusals('TOPIC_NOT_FOUND'));
   };
   // one rejected group must not keep the process's other groups from joining
   const pace = new Pace(client.ctx.clock, TIME_SLICE_MS);
-  const join = (data: Record<string, unknown>) => Promise.allSettled([consumes(data)]);
+  const join = (data: Record<string, unknown>) => Promise.allSettled([joinGroup(data)]);
   for (const result of (await pace.map(objectsIn(body.consumerDataSet), join, MAX_CONCURRENT_JOINS)).flat())
     if (result.status === 'rejected') throw result.reason;
-  return DONE;
+  return EMPTY_SUCCESS;
 }
 
 function subscriptionIn(data: Record<string, unknown>): Subscription {
@@ -108,7 +108,8 @@ function enumName(value: unknown, byDefault: string): string {
 
 function clientIdIn(body: Record<string, unknown>, name: string): string {
   const clientId = text(body, name);
-  if (clientId.length > MAX_CLIENT_ID) throw malformed(`a client id can have at most ${MAX_CLIENT_ID} characters`);
+  if (clientId.length > MAX_CLIENT_ID_LENGTH)
+    throw malformed(`a client id can have at most ${MAX_CLIENT_ID_LENGTH} characters`);
   return clientId;
 }
 

@@ -3,7 +3,7 @@
 /** Clients see the whole cluster as one broker, at the address of the node they query. */
 export const BROKER_NAME = 'robustmq';
 export const CLUSTER_NAME = 'DefaultCluster';
-/** Clients address replies to it. Nothing is stored there. */
+/** The topic that clients address replies to. Nothing is stored in it. */
 export const REPLY_TOPIC: string = `${CLUSTER_NAME}_REPLY_TOPIC`;
 export const RETRY_PREFIX = '%RETRY%';
 

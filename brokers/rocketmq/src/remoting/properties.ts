@@ -1,6 +1,6 @@
 /** A message's properties are sent as one string: `name U+0001 value U+0002`, repeated. */
-import type { Outgoing, Stored } from '../model/port.ts';
-import { Refused, Status } from './codes.ts';
+import type { OutgoingMessage, StoredMessage } from '../model/port.ts';
+import { RemotingRefusal, Status } from './codes.ts';
 import { CLUSTER_NAME } from './names.ts';
 
 /** The length of the properties is a signed 16-bit integer. */
@@ -12,13 +12,16 @@ const NO_KEYS: readonly string[] = [];
 const NO_PROPERTIES: ReadonlyMap<string, string> = new Map();
 
 /** The fields of a send request that are not in the properties. */
-export type Envelope = Pick<Outgoing, 'queue' | 'bornAt' | 'bornHost' | 'retries' | 'maxRetries' | 'compression'> & {
+export type Envelope = Pick<
+  OutgoingMessage,
+  'queue' | 'bornAt' | 'bornHost' | 'retries' | 'maxRetries' | 'compression'
+> & {
   readonly nowMs: number;
   readonly producerGroup: string | undefined;
 };
 
-/** @throws Refused */
-export function toOutgoing(text: string, body: Uint8Array, flag: number, envelope: Envelope): Outgoing {
+/** @throws RemotingRefusal */
+export function toOutgoing(text: string, body: Uint8Array, flag: number, envelope: Envelope): OutgoingMessage {
   let properties: Map<string, string> | undefined;
   let id: string | undefined;
   let tag: string | undefined;
@@ -119,7 +122,8 @@ export function toOutgoing(text: string, body: Uint8Array, flag: number, envelop
 }
 
 function numberIn(name: string, value: string): number {
-  if (!/^-?\d{1,15}$/.test(value)) throw new Refused(Status.MESSAGE_ILLEGAL, `the property ${name} must be an integer`);
+  if (!/^-?\d{1,15}$/.test(value))
+    throw new RemotingRefusal(Status.MESSAGE_ILLEGAL, `the property ${name} must be an integer`);
   return Number(value);
 }
 
@@ -127,7 +131,7 @@ function numberIn(name: string, value: string): number {
  * Encodes a message's properties, omitting those from other protocols that this format cannot hold. If a name repeats,
  * clients keep the last value.
  */
-export function propertiesOf(message: Stored, more: string): string {
+export function propertiesOf(message: StoredMessage, more: string): string {
   let own = more + BROKER_PROPERTIES + property('UNIQ_KEY', message.id);
   own = appendIfFits(own, property('TAGS', message.tag));
   own = appendIfFits(own, property('RETRY_TOPIC', message.originalTopic));
@@ -152,7 +156,7 @@ export function propertiesOf(message: Stored, more: string): string {
 }
 
 /** The properties that RocketMQ's broker adds to delayed, transactional, retried and dead-lettered messages. */
-function historyOf(message: Stored): string {
+function historyOf(message: StoredMessage): string {
   const { delayLevel, deliverAt, producerGroup, originalTopic } = message;
   if ((delayLevel ?? deliverAt ?? producerGroup ?? originalTopic) === undefined) return '';
   return (

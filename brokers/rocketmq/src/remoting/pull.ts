@@ -2,13 +2,13 @@
  * Consumer requests: pulling messages, querying queue bounds and group offsets, and sending messages back for
  * redelivery.
  */
-import type { Caller, Filter, Pulled, Queue, Stored } from '../model/port.ts';
-import { except, Refused, Request, Status } from './codes.ts';
+import type { Caller, Filter, PullResult, Queue, StoredMessage } from '../model/port.ts';
+import { ignoreRefusals, RemotingRefusal, Request, Status } from './codes.ts';
 import type { Command, Fields } from './frame.ts';
 import { filterOf, metadataOf } from './registrations.ts';
 import {
   type Client,
-  DONE,
+  EMPTY_SUCCESS,
   type Handlers,
   integer,
   locator,
@@ -19,17 +19,17 @@ import {
 } from './request.ts';
 import { encodeStored } from './stored.ts';
 
-const COMMITS = 1;
-const WAITS = 2;
-const HAS_SUBSCRIPTION = 4;
-/** Clients ask for 15 to 20 s. */
+const FLAG_COMMIT_OFFSET = 1;
+const FLAG_SUSPEND = 2;
+const FLAG_SUBSCRIPTION = 4;
+/** The limit for a long poll. Clients ask for 15 to 20 s. */
 const MAX_WAIT_MS = 60_000;
 /** The Java client accepts frames of up to 16 MiB. */
 const MAX_PULL_BYTES = 1_048_576;
 const MAX_PULL_MESSAGES = 1024;
 /**
  * RocketMQ starts a new group at offset 0, whatever its consumers request, if the queue's first message is likely to be
- * in memory.
+ * in memory. Here that applies to queues of up to this many messages.
  */
 const YOUNG_QUEUE_MESSAGES = 1_000_000;
 
@@ -40,13 +40,13 @@ const STATUS = {
   moved: Status.PULL_OFFSET_MOVED,
 } as const;
 
-export const pulling: Handlers = {
+export const pullHandlers: Handlers = {
   [Request.PULL_MESSAGE]: pull,
   [Request.LITE_PULL_MESSAGE]: pull,
 
   [Request.UPDATE_CONSUMER_OFFSET]: async ({ fields }, caller, { commits }) => {
     await commits.commit(caller, text(fields, 'consumerGroup'), queueIn(fields), integer(fields, 'commitOffset'));
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 
   [Request.QUERY_CONSUMER_OFFSET]: async ({ fields }, caller, { model, commits }) => {
@@ -56,7 +56,7 @@ export const pulling: Handlers = {
     const committed = offsets.find((each) => each.queue === queue.queue);
     if (committed !== undefined) return offset(committed.offset);
     if (fields.setZeroIfNotFound !== 'false') {
-      const bounds = await model.bounds(caller, queue).catch(except('TOPIC_NOT_FOUND', 'QUEUE_NOT_FOUND'));
+      const bounds = await model.bounds(caller, queue).catch(ignoreRefusals('TOPIC_NOT_FOUND', 'QUEUE_NOT_FOUND'));
       if (bounds?.min === 0 && bounds.max > 0 && bounds.max <= YOUNG_QUEUE_MESSAGES) return offset(0);
     }
     return { status: Status.QUERY_NOT_FOUND, remark: 'the group has no offset in this queue' };
@@ -110,7 +110,7 @@ export const pulling: Handlers = {
       delayLevel: integer(fields, 'delayLevel', 0),
       maxRetries: maxRetries < 0 ? undefined : maxRetries,
     });
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 };
 
@@ -120,11 +120,11 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
   const from = integer(fields, 'queueOffset');
   const sysFlag = integer(fields, 'sysFlag', 0);
   const commit = integer(fields, 'commitOffset', -1);
-  if (sysFlag & COMMITS && commit >= 0) client.commits.withPull(caller, group, queue, commit);
+  if (sysFlag & FLAG_COMMIT_OFFSET && commit >= 0) client.commits.commitWithPull(caller, group, queue, commit);
   const filter =
-    sysFlag & HAS_SUBSCRIPTION
+    sysFlag & FLAG_SUBSCRIPTION
       ? filterOf(fields.expressionType, fields.subscription)
-      : await subscribed(fields, caller, client);
+      : await subscribedFilter(fields, caller, client);
   const pulled = await client.model.pull(caller, {
     topic: queue.topic,
     queue: queue.queue,
@@ -133,7 +133,7 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
     filter,
     max: between(1, integer(fields, 'maxMsgNums'), MAX_PULL_MESSAGES),
     maxBytes: between(1, optionalInteger(fields, 'maxMsgBytes') || MAX_PULL_BYTES, MAX_PULL_BYTES),
-    maxWaitMs: sysFlag & WAITS ? between(0, integer(fields, 'suspendTimeoutMillis', 0), MAX_WAIT_MS) : 0,
+    maxWaitMs: sysFlag & FLAG_SUSPEND ? between(0, integer(fields, 'suspendTimeoutMillis', 0), MAX_WAIT_MS) : 0,
     signal: client.signal,
   });
   if (pulled.status !== 'found') return { status: STATUS[pulled.status], fields: position(pulled, pulled.next) };
@@ -144,7 +144,7 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
 }
 
 /** Returns the filter from the consumer's heartbeat to this or another node. */
-async function subscribed(fields: Fields, caller: Caller, client: Client): Promise<Filter | undefined> {
+async function subscribedFilter(fields: Fields, caller: Caller, client: Client): Promise<Filter | undefined> {
   const group = text(fields, 'consumerGroup');
   const version = Number(fields.subVersion ?? 0);
   const own = client.registrations.subscription(group, text(fields, 'topic'));
@@ -156,12 +156,16 @@ async function subscribed(fields: Fields, caller: Caller, client: Client): Promi
     .filter(({ topic }) => topic === fields.topic)
     .sort((a, b) => b.subVersion - a.subVersion);
   if (newest === undefined)
-    throw new Refused(Status.SUBSCRIPTION_NOT_EXIST, 'no heartbeat has named this subscription');
-  if (newest.subVersion < version) throw new Refused(Status.SUBSCRIPTION_NOT_LATEST, 'the subscription has changed');
+    throw new RemotingRefusal(
+      Status.SUBSCRIPTION_NOT_EXIST,
+      'the consumer has not registered this subscription in a heartbeat',
+    );
+  if (newest.subVersion < version)
+    throw new RemotingRefusal(Status.SUBSCRIPTION_NOT_LATEST, 'the subscription has changed');
   return filterOf(newest.expressionType, newest.subString);
 }
 
-function position({ min, max }: Pulled, next: number): Fields {
+function position({ min, max }: PullResult, next: number): Fields {
   return { suggestWhichBrokerId: '0', nextBeginOffset: String(next), minOffset: String(min), maxOffset: String(max) };
 }
 
@@ -175,7 +179,7 @@ function between(min: number, value: number, max: number): number {
 
 /**
  * The store time of the last message before `end`, or 0 if there is none or the caller may not read it. A transaction
- * marker may come between the two.
+ * marker may sit between that message and `end`.
  */
 export async function storedBefore(client: Client, caller: Caller, queue: Queue, end: number): Promise<number> {
   for (const at of [end - 1, end - 2]) {
@@ -185,7 +189,12 @@ export async function storedBefore(client: Client, caller: Caller, queue: Queue,
   return 0;
 }
 
-async function firstFrom({ model }: Client, caller: Caller, queue: Queue, at: number): Promise<Stored | undefined> {
+async function firstFrom(
+  { model }: Client,
+  caller: Caller,
+  queue: Queue,
+  at: number,
+): Promise<StoredMessage | undefined> {
   const request = { ...queue, group: 'TOOLS_CONSUMER', offset: at, max: 1, maxWaitMs: 0 };
-  return (await model.pull(caller, request).catch(except('FORBIDDEN')))?.messages[0];
+  return (await model.pull(caller, request).catch(ignoreRefusals('FORBIDDEN')))?.messages[0];
 }

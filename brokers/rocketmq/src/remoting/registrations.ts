@@ -1,13 +1,13 @@
-import type { Caller, Filter, Member, Membership, Stored } from '../model/port.ts';
+import type { Caller, Filter, Member, Membership, StoredMessage } from '../model/port.ts';
 import type { ClientConnection } from './client-connection.ts';
-import { malformed, Refused, Request, Status } from './codes.ts';
+import { malformed, RemotingRefusal, Request, Status } from './codes.ts';
 import { property } from './properties.ts';
 import { encodeStored } from './stored.ts';
 
 /** Clients send a heartbeat every 30 s. */
 export const SESSION_TIMEOUT_MS = 120_000;
 const MAX_GROUPS = 10_000;
-const MAX_NAME = 255;
+const MAX_GROUP_NAME_LENGTH = 255;
 
 export interface Subscription {
   readonly topic: string;
@@ -44,7 +44,7 @@ export function metadataOf({ about }: Member): ConsumerMetadata {
 export function filterOf(type: string | undefined, expression: string | undefined): Filter | undefined {
   if (type === 'SQL92') return { type: 'sql', expression: expression ?? '' };
   if (type && type !== 'TAG')
-    throw new Refused(Status.SUBSCRIPTION_PARSE_FAILED, 'the filter type must be TAG or SQL92');
+    throw new RemotingRefusal(Status.SUBSCRIPTION_PARSE_FAILED, 'the filter type must be TAG or SQL92');
   return !expression || expression === '*' ? undefined : { type: 'tag', expression };
 }
 
@@ -151,7 +151,7 @@ export class Registrations {
     this.expire(Number.POSITIVE_INFINITY);
   }
 
-  #check(message: Stored, group: string | undefined, checks: number): void {
+  #check(message: StoredMessage, group: string | undefined, checks: number): void {
     const { storeHost } = this.#client;
     const more =
       property('PGROUP', group) + property('TRAN_MSG', 'true') + property('TRANSACTION_CHECK_TIMES', String(checks));
@@ -170,7 +170,8 @@ export class Registrations {
 
 function checkGroupLimits(groups: number, group: string): void {
   if (groups >= MAX_GROUPS) throw malformed(`a connection can be in at most ${MAX_GROUPS} groups`);
-  if (group.length > MAX_NAME) throw malformed(`a group name can have at most ${MAX_NAME} characters`);
+  if (group.length > MAX_GROUP_NAME_LENGTH)
+    throw malformed(`a group name can have at most ${MAX_GROUP_NAME_LENGTH} characters`);
 }
 
 async function leave(consumer: Consumer | undefined): Promise<void> {

@@ -26,7 +26,7 @@ export interface Response {
 export type Handler = (request: Command, caller: Caller, client: Client) => Response | Promise<Response>;
 export type Handlers = Readonly<Record<number, Handler>>;
 
-export const DONE: Response = {};
+export const EMPTY_SUCCESS: Response = {};
 
 export function text(fields: Readonly<Record<string, unknown>>, name: string): string {
   const value = fields[name];

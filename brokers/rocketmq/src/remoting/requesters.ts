@@ -1,5 +1,5 @@
 import { lruSet } from '@robustmq/broker-common/internal';
-import type { Caller, Outgoing } from '../model/port.ts';
+import type { Caller, OutgoingMessage } from '../model/port.ts';
 import { Request } from './codes.ts';
 import type { Fields } from './frame.ts';
 import { addressOf } from './names.ts';
@@ -30,7 +30,7 @@ interface Requester {
 }
 
 /** A request and its reply carry the same two properties. */
-export function replyAddressOf({ properties }: Outgoing): ReplyAddress | undefined {
+export function replyAddressOf({ properties }: OutgoingMessage): ReplyAddress | undefined {
   const clientId = properties.get('REPLY_TO_CLIENT');
   const correlationId = properties.get('CORRELATION_ID');
   if (!clientId || !correlationId || Math.max(clientId.length, correlationId.length) > MAX_ID_LENGTH) return undefined;

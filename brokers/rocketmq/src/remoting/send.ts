@@ -1,11 +1,11 @@
 /** Producer requests: storing messages, forwarding replies and ending transactions. */
 import { mapPaced } from '../model/map-paced.ts';
-import type { Caller, Outgoing, Sent } from '../model/port.ts';
-import { Refused, Request, Status, SysFlag } from './codes.ts';
+import type { Caller, OutgoingMessage, SendResult } from '../model/port.ts';
+import { RemotingRefusal, Request, Status, SysFlag } from './codes.ts';
 import type { Command } from './frame.ts';
 import { addressOf, REPLY_TOPIC } from './names.ts';
 import { type Envelope, property, toOutgoing } from './properties.ts';
-import { type Client, DONE, type Handlers, integer, optionalInteger, type Response, text } from './request.ts';
+import { type Client, EMPTY_SUCCESS, type Handlers, integer, optionalInteger, type Response, text } from './request.ts';
 import { replyAddressOf } from './requesters.ts';
 
 export const sending: Handlers = {
@@ -19,11 +19,11 @@ export const sending: Handlers = {
     const id = fields.transactionId || text(fields, 'msgId');
     if (outcome === SysFlag.TRANSACTION_COMMIT) await model.endTransaction(caller, id, 'commit');
     if (outcome === SysFlag.TRANSACTION_ROLLBACK) await model.endTransaction(caller, id, 'rollback');
-    return DONE;
+    return EMPTY_SUCCESS;
   },
 };
 
-const V1 = {
+const V1_FIELD_NAMES = {
   group: 'producerGroup',
   topic: 'topic',
   queue: 'queueId',
@@ -35,7 +35,7 @@ const V1 = {
   max: 'maxReconsumeTimes',
   batch: 'batch',
 };
-const V2: typeof V1 = {
+const V2_FIELD_NAMES: typeof V1_FIELD_NAMES = {
   group: 'a',
   topic: 'b',
   queue: 'e',
@@ -52,7 +52,7 @@ const V2: typeof V1 = {
  * No further request starts until the model has the messages, so a connection's messages are stored in arrival order.
  */
 function send({ code, fields, body }: Command, caller: Caller, client: Client): Promise<Response> {
-  const names = code === Request.SEND_MESSAGE ? V1 : V2;
+  const names = code === Request.SEND_MESSAGE ? V1_FIELD_NAMES : V2_FIELD_NAMES;
   const topic = text(fields, names.topic);
   const envelope: Envelope = {
     queue: integer(fields, names.queue, -1),
@@ -81,10 +81,15 @@ function send({ code, fields, body }: Command, caller: Caller, client: Client): 
   );
 }
 
-async function sendBatch(topic: string, batch: Iterable<Outgoing>, caller: Caller, client: Client): Promise<Response> {
+async function sendBatch(
+  topic: string,
+  batch: Iterable<OutgoingMessage>,
+  caller: Caller,
+  client: Client,
+): Promise<Response> {
   const { ctx, model, storeHost } = client;
   const release = client.hold();
-  let sending: Promise<readonly Sent[]>;
+  let sending: Promise<readonly SendResult[]>;
   try {
     sending = model.send(caller, topic, await mapPaced(ctx.clock, batch, (message) => message));
   } finally {
@@ -96,7 +101,7 @@ async function sendBatch(topic: string, batch: Iterable<Outgoing>, caller: Calle
 
 /** A reply is not stored. Its properties and body, compressed or not, are forwarded to the requester unchanged. */
 async function sendReply({ code, fields, body }: Command, caller: Caller, client: Client): Promise<Response> {
-  const names = code === Request.SEND_REPLY_MESSAGE ? V1 : V2;
+  const names = code === Request.SEND_REPLY_MESSAGE ? V1_FIELD_NAMES : V2_FIELD_NAMES;
   const nowMs = Math.floor(client.ctx.clock.wall());
   const properties = fields[names.properties] ?? '';
   const address = replyAddressOf(toOutgoing(properties, body, 0, { nowMs, producerGroup: undefined }));
@@ -118,14 +123,14 @@ async function sendReply({ code, fields, body }: Command, caller: Caller, client
   await client.model.admitReply(caller, REPLY_TOPIC, body.length, Buffer.byteLength(properties));
   const outcomes = await client.cluster.reply({ ...address, fields: header, body });
   if (outcomes.every((outcome) => outcome === 'refused'))
-    throw new Refused(
+    throw new RemotingRefusal(
       Status.SYSTEM_ERROR,
       `the requester ${address.clientId} is not connected, or cannot get the reply`,
     );
   return { fields: { msgId: client.storeHost.offsetId(0n), queueId: '0', queueOffset: '0' } };
 }
 
-function compressionOf(sysFlag: number): Outgoing['compression'] {
+function compressionOf(sysFlag: number): OutgoingMessage['compression'] {
   if ((sysFlag & SysFlag.COMPRESSED) === 0) return undefined;
   const type = sysFlag & SysFlag.COMPRESSION_TYPE;
   return type === SysFlag.LZ4 ? 'lz4' : type === SysFlag.ZSTD ? 'zstd' : 'zlib';
@@ -137,7 +142,7 @@ const MAX_BATCH_MESSAGES = 65_536;
 const MAX_BATCH_PROPERTIES = 200_000;
 
 /** `(size i32 | magic i32 | CRC i32 | flag i32 | body length i32 | body | properties length i16 | properties)*` */
-export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<Outgoing> {
+export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<OutgoingMessage> {
   if (envelope.compression !== undefined) throw illegal('a batch cannot be compressed');
   let [messages, entries] = [0, 0];
   const within = (end: number): number => {
@@ -160,11 +165,11 @@ export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<Outgo
   } while (at < bytes.length);
 }
 
-function illegal(what: string): Refused {
-  return new Refused(Status.MESSAGE_ILLEGAL, what);
+function illegal(what: string): RemotingRefusal {
+  return new RemotingRefusal(Status.MESSAGE_ILLEGAL, what);
 }
 
-function receipt(sent: readonly Sent[], offsetIds: readonly string[]): Response {
+function receipt(sent: readonly SendResult[], offsetIds: readonly string[]): Response {
   const [first] = sent;
   return {
     fields: {

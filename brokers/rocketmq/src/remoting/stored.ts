@@ -1,20 +1,20 @@
 /**
  * Messages as consumers decode them: the entries of RocketMQ's commit log.
  *
- *     size i32 | magic i32 | body CRC i32 | queue i32 | flag i32 | queue offset i64 | commit log offset i64 | sysFlag
- *     i32 |
- *     born at i64 | born host 4 + port i32 | stored at i64 | store host 4 + port i32 | reconsume times i32 | prepared
- *     offset i64 |
+ *     size i32 | magic i32 | body CRC i32 | queue i32 | flag i32 | queue offset i64 | commit log offset i64 |
+ *     sysFlag i32 |
+ *     born at i64 | born host 4 + port i32 | stored at i64 | store host 4 + port i32 | reconsume times i32 |
+ *     prepared offset i64 |
  *     body length i32 | body | topic length i8 (version 2: i16) | topic | properties length i16 | properties
  */
 import { isIPv4 } from 'node:net';
 import { crc32 } from 'node:zlib';
-import type { Stored } from '../model/port.ts';
+import type { StoredMessage } from '../model/port.ts';
 import { propertiesOf } from './properties.ts';
 
 const MAGIC_V1 = -626_843_481;
 const MAGIC_V2 = -626_843_477;
-const BODY_AT = 88;
+const BODY_POSITION = 88;
 
 /** The address in stored messages and their offset ids. Tools connect to it to look a message up. */
 export class StoreHost {
@@ -37,7 +37,7 @@ function hex(value: number | bigint, digits: number): string {
   return value.toString(16).toUpperCase().padStart(digits, '0');
 }
 
-/** 0.0.0.0 for names and IPv6. */
+/** Converts an IPv4 address to an integer. Host names and IPv6 addresses become 0.0.0.0. */
 function ipv4(host: string): number {
   const plain = host.replace(/^::ffff:|:\d+$/g, '');
   return isIPv4(plain) ? plain.split('.').reduce((ip, part) => ip * 256 + Number(part), 0) : 0;
@@ -51,11 +51,14 @@ export interface StoredOptions {
 }
 
 /** All messages must belong to one topic. */
-export function encodeStored(messages: readonly Stored[], { storeHost, language, more = '' }: StoredOptions): Buffer {
+export function encodeStored(
+  messages: readonly StoredMessage[],
+  { storeHost, language, more = '' }: StoredOptions,
+): Buffer {
   const topic = Buffer.from(messages[0]?.topic ?? '');
   // Java reads the one-byte topic length as signed. Go reads it as unsigned and does not support version 2.
   const isLong = topic.length > (language === 'GO' ? 255 : 127);
-  const fixed = BODY_AT + (isLong ? 2 : 1) + topic.length + 2;
+  const fixed = BODY_POSITION + (isLong ? 2 : 1) + topic.length + 2;
   const properties = messages.map((message) => propertiesOf(message, more));
   let size = 0;
   for (const [index, { body }] of messages.entries())
@@ -87,8 +90,8 @@ export function encodeStored(messages: readonly Stored[], { storeHost, language,
     view.setInt32(at + 72, message.retries ?? 0);
     setLong(view, at + 76, 0);
     view.setInt32(at + 84, body.length);
-    bytes.set(body, at + BODY_AT);
-    let end = at + BODY_AT + body.length;
+    bytes.set(body, at + BODY_POSITION);
+    let end = at + BODY_POSITION + body.length;
     if (isLong) bytes[end++] = topic.length >> 8;
     bytes[end++] = topic.length;
     bytes.set(topic, end);

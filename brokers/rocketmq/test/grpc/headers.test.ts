@@ -4,22 +4,25 @@ import { expect, onTestFinished, test } from 'vitest';
 import { sanitizeHeaders } from '../../src/grpc/headers.ts';
 
 function server() {
-  const made = new Server();
-  made.createConnectionInjector(ServerCredentials.createInsecure());
-  onTestFinished(() => made.forceShutdown());
-  return made;
+  const grpcServer = new Server();
+  grpcServer.createConnectionInjector(ServerCredentials.createInsecure());
+  onTestFinished(() => grpcServer.forceShutdown());
+  return grpcServer;
 }
 
 test('headers are sanitized before grpc-js sees them', () => {
   const grpc = server();
   sanitizeHeaders(grpc);
   const [http2] = grpc.http2Servers.keys();
-  const [first, ...own] = http2.listeners('stream');
+  const [first, ...grpcListeners] = http2.listeners('stream');
   const headers = { ':path': '/', authorization: 'pässword', other: 'ü', 'grpc-timeout': '8760H' };
   first(undefined, headers);
-  expect([headers, own.length]).toEqual([{ ':path': '/', authorization: 'p?ssword' }, 1]);
+  expect([headers, grpcListeners.length]).toEqual([{ ':path': '/', authorization: 'p?ssword' }, 1]);
 });
 
-test.each([undefined, new Map(), new Map([['a name', {}]])])('a grpc-js whose field is %o is refused', (field) => {
-  expect(() => sanitizeHeaders({ http2Servers: field })).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
-});
+test.each([undefined, new Map(), new Map([['a name', {}]])])(
+  'a grpc-js version whose http2Servers field is %o is refused',
+  (field) => {
+    expect(() => sanitizeHeaders({ http2Servers: field })).toThrow(expect.objectContaining({ code: 'NOT_SUPPORTED' }));
+  },
+);

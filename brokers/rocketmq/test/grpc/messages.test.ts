@@ -4,7 +4,7 @@ import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
 import { decode, encode, msOf, timeOf } from '../../src/grpc/codec.ts';
 import * as ours from '../../src/grpc/messages.ts';
-import { Refused } from '../../src/grpc/status.ts';
+import { GrpcRefusal } from '../../src/grpc/status.ts';
 import { PROTOS, SERVICE } from './apache.ts';
 
 const { MESSAGES, ...ENUMS } = ours;
@@ -51,7 +51,7 @@ test('a corrupted request is either decoded or refused', () => {
     try {
       return Array.isArray(decode('SendMessageRequest', bytes.subarray(0, whole.length - cut)).messages);
     } catch (error) {
-      return error instanceof Refused;
+      return error instanceof GrpcRefusal;
     }
   });
   fc.assert(property, { numRuns: 300 });

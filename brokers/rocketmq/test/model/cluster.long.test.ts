@@ -4,16 +4,16 @@ import { LocalNodes } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { Nodes } from '../../../../core/test/cluster/nodes.ts';
 import { STATE_TOPIC } from '../../src/model/state/commands.ts';
-import { closeSites, modelOn } from './site.ts';
+import { closeTestNodes, modelOn } from './test-node.ts';
 
 let cluster: Nodes;
 
 afterEach(async () => {
-  await closeSites();
+  await closeTestNodes();
   await cluster.close();
 });
 
-/** With `losesAnswers`, every third answer of another node is lost. */
+/** Starts three nodes. With `losesAnswers`, every third response between nodes is lost. */
 async function start({ losesAnswers = false } = {}) {
   cluster = new Nodes();
   const links = new LocalNodes(systemClock);
@@ -21,21 +21,26 @@ async function start({ losesAnswers = false } = {}) {
   let calls = 0;
   for (const id of [1, 2, 3]) {
     const { storage } = await cluster.start(id);
-    const life = { crashed: false };
-    const own = links.of(id);
+    const processState = { crashed: false };
+    const nodeLinks = links.of(id);
     const call = async (...request) => {
-      if (life.crashed) throw new StorageError('NODE_DOWN', 'it is away');
-      const answer = await own.call(...request);
-      if (losesAnswers && ++calls % 3 === 0) throw new StorageError('TIMEOUT', 'no answer', { outcome: 'unknown' });
+      if (processState.crashed) throw new StorageError('NODE_DOWN', 'this node has crashed');
+      const answer = await nodeLinks.call(...request);
+      if (losesAnswers && ++calls % 3 === 0)
+        throw new StorageError('TIMEOUT', 'the response was lost', { outcome: 'unknown' });
       return answer;
     };
     const kill = async () => {
-      life.crashed = true;
+      processState.crashed = true;
       links.stop(id);
       await cluster.kill(id);
     };
     const config = { transactionCheckMs: 20, maxTransactionChecks: 1e6 };
-    all.push({ id, kill, ...(await modelOn({ storage, node: { id }, nodes: { ...own, call }, config }, life)) });
+    all.push({
+      id,
+      kill,
+      ...(await modelOn({ storage, node: { id }, nodes: { ...nodeLinks, call }, config }, processState)),
+    });
   }
   await all[0].model.setTopic(all[0].caller, 't', 1);
   await expect.poll(() => all.every(({ storage }) => storage.topic('t') && storage.nodes().length === 3)).toBe(true);
@@ -59,10 +64,10 @@ test('any node serves any call', async () => {
   expect(await members()).toEqual(['y']);
 }, 120_000);
 
-test('when the node of a half message dies, a producer on another node is checked, and lost responses cause no duplicates', async () => {
+test('when the node with a half message dies, a producer on another node gets the check, and lost responses cause no duplicates', async () => {
   const all = await start({ losesAnswers: true });
   const ids = [...'abcdef'];
-  const patiently = (call) =>
+  const retryUntilSuccess = (call) =>
     expect
       .poll(() =>
         call().then(
@@ -71,7 +76,7 @@ test('when the node of a half message dies, a producer on another node is checke
         ),
       )
       .toBe(true);
-  for (const id of ids) await patiently(() => all[0].half(id));
+  for (const id of ids) await retryUntilSuccess(() => all[0].half(id));
   const { storage } = all[0];
   const owner = storage.ownerOf(storage.topic(STATE_TOPIC), shardOf(Buffer.from('a'), 16)).node;
   const [producer, reader] = all.filter(({ id }) => id !== owner);
@@ -79,8 +84,8 @@ test('when the node of a half message dies, a producer on another node is checke
   const check = ({ id }) => producer.end(id, 'commit').catch(() => {});
   producer.model.addProducer({ caller: producer.caller, serves: () => true, check });
   await expect.poll(() => reader.bodies()).toEqual(expect.arrayContaining(ids));
-  for (const id of ids) await patiently(() => reader.end(id, 'commit'));
-  await patiently(() => reader.send('last'));
+  for (const id of ids) await retryUntilSuccess(() => reader.end(id, 'commit'));
+  await retryUntilSuccess(() => reader.send('last'));
   await expect.poll(() => reader.bodies()).toContain('last');
   expect((await reader.bodies()).sort()).toEqual([...ids, 'last']);
 }, 120_000);

@@ -1,55 +1,58 @@
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeSites, site } from './site.ts';
+import { bodyOf, closeTestNodes, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
 /**
- * The producer's decision for each message, which it returns when checked. It does not end the last two transactions on
- * its own.
+ * The producer's decision for each message, which it returns in a transaction check. The producer does not end the last
+ * two transactions on its own.
  */
-const FATES = { a: 'commit', b: 'rollback', c: 'commit', d: 'commit', e: 'rollback' };
-const IDS = Object.keys(FATES);
+const OUTCOMES = { a: 'commit', b: 'rollback', c: 'commit', d: 'commit', e: 'rollback' };
+const IDS = Object.keys(OUTCOMES);
 
-/** @returns whether the node died before its work was done */
+/**
+ * Runs the transactions with a crash at `step`, and another at `secondStep` of the recovery. Returns whether the first
+ * crash came before the work was done.
+ */
 async function run(step, secondStep) {
-  const first = await site();
+  const first = await openTestNode();
   const { world } = first;
   await first.model.setTopic(first.caller, 't', 1);
   const [stored, ended] = [new Set(), new Set()];
-  const hasCrashed = await crashing(first, step, async (isAlive) => {
+  const hasCrashed = await crashAtStep(first, step, async (isAlive) => {
     for (const some of [IDS.slice(0, 2), IDS.slice(2)])
       await Promise.all(
         some.map(async (id) => {
           await first.half(id, { checkAfterMs: 0 });
           if (isAlive()) stored.add(id);
           if (id > 'c') return;
-          await Promise.all([first.end(id, FATES[id]), first.end(id, FATES[id])]);
+          await Promise.all([first.end(id, OUTCOMES[id]), first.end(id, OUTCOMES[id])]);
           if (isAlive()) ended.add(id);
         }),
       );
   });
   const config = { transactionCheckMs: 5, maxTransactionChecks: 1e6 };
-  // crash again during recovery; afterwards producers end the transactions they are checked for
-  const second = await site({ world, config });
-  await crashing(second, secondStep, async () => {
-    for (const id of stored) if (!ended.has(id)) await second.end(id, FATES[id]);
+  // crash again during recovery; afterwards the producer ends each transaction that the broker checks
+  const second = await openTestNode({ world, config });
+  await crashAtStep(second, secondStep, async () => {
+    for (const id of stored) if (!ended.has(id)) await second.end(id, OUTCOMES[id]);
   });
 
-  const last = await site({ world, config });
-  const asked = [];
-  const check = ({ id }) => asked.push(id) && last.end(id, FATES[id]).catch(() => {});
+  const last = await openTestNode({ world, config });
+  const checked = [];
+  const check = ({ id }) => checked.push(id) && last.end(id, OUTCOMES[id]).catch(() => {});
   last.model.addProducer({ caller: last.caller, serves: () => true, check });
-  const owed = [...stored].filter((id) => FATES[id] === 'commit');
-  await expect.poll(() => last.bodies()).toEqual(expect.arrayContaining(owed));
-  // repeating an end, or contradicting an acknowledged one, has no effect
-  for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : FATES[id]);
+  const mustBeDelivered = [...stored].filter((id) => OUTCOMES[id] === 'commit');
+  await expect.poll(() => last.bodies()).toEqual(expect.arrayContaining(mustBeDelivered));
+  // ending a transaction again has no effect, even with the opposite outcome to an acknowledged one
+  for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : OUTCOMES[id]);
   await last.send('last');
   await expect.poll(() => last.bodies()).toContain('last');
   const bodies = (await last.bodies()).filter((body) => body !== 'last');
   const where = `steps ${step} and ${secondStep}`;
-  expect(bodies, where).toEqual([...new Set(bodies)].filter((id) => FATES[id] === 'commit'));
+  expect(bodies, where).toEqual([...new Set(bodies)].filter((id) => OUTCOMES[id] === 'commit'));
   expect(
-    asked.filter((id) => ended.has(id)),
+    checked.filter((id) => ended.has(id)),
     where,
   ).toEqual([]);
   expect((await last.receive()).map(bodyOf).sort(), where).toEqual([...bodies, 'last'].sort());
@@ -59,7 +62,7 @@ async function run(step, secondStep) {
 /**
  * Each step is tested twice: the node crashes either before it, or after it is applied but before it is acknowledged.
  */
-async function crashing({ host, close }, step, work) {
+async function crashAtStep({ host, close }, step, work) {
   const { steps } = host;
   steps.crashAt = { step: steps.count + 1 + (step >> 1), applied: step % 2 === 1 };
   let outcome: unknown;
@@ -76,26 +79,28 @@ async function crashing({ host, close }, step, work) {
 }
 
 test('after any two crashes, a committed message is stored exactly once and a rolled-back one never', async () => {
-  const AT_A_TIME = 8;
+  const PARALLEL_RUNS = 8;
   let step = 0;
-  for (let crashes = [true]; crashes.includes(true); step += AT_A_TIME) {
-    crashes = await Promise.all(Array.from({ length: AT_A_TIME }, (_, at) => run(step + at, (7 * (step + at)) % 97)));
-    await closeSites();
+  for (let crashes = [true]; crashes.includes(true); step += PARALLEL_RUNS) {
+    crashes = await Promise.all(
+      Array.from({ length: PARALLEL_RUNS }, (_, at) => run(step + at, (7 * (step + at)) % 97)),
+    );
+    await closeTestNodes();
   }
   expect(step).toBeGreaterThan(40);
 }, 300_000);
 
 test('a transaction that has been checked can be committed after a restart', async () => {
   const config = { transactionCheckMs: 5, maxTransactionChecks: 1e6 };
-  const first = await site({ config });
+  const first = await openTestNode({ config });
   await first.model.setTopic(first.caller, 't', 1);
-  const asked = [];
-  first.model.addProducer({ caller: first.caller, serves: () => true, check: (_, { checks }) => asked.push(checks) });
+  const checked = [];
+  first.model.addProducer({ caller: first.caller, serves: () => true, check: (_, { checks }) => checked.push(checks) });
   await first.half('a');
-  await expect.poll(async () => asked).toContain(2);
+  await expect.poll(async () => checked).toContain(2);
   await first.close();
   await first.host.close();
-  const second = await site({ world: first.world, config });
+  const second = await openTestNode({ world: first.world, config });
   await second.end('a', 'commit');
   await expect.poll(() => second.bodies()).toEqual(['a']);
 });

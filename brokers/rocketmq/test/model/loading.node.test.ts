@@ -1,10 +1,10 @@
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeSites, modelOn, site } from './site.ts';
+import { bodyOf, closeTestNodes, modelOn, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
 test('consumers that start while the state is loading wait for it', async () => {
-  const before = await site();
+  const before = await openTestNode();
   await before.send('first');
   await before.ack(...(await before.receive()));
   await before.send('second');
@@ -16,14 +16,14 @@ test('consumers that start while the state is loading wait for it', async () => 
   const { model, caller, receive } = await modelOn({ storage, node: { id: 1 } });
   const offsets = model.offsets(caller, 'g', 't');
   const longPoll = receive({ maxWaitMs: 30_000 });
-  // this poll outlasts the usual retries of the two requests before it
+  // this poll takes longer than the two requests above would normally keep retrying
   const shortPoll = await receive({ maxWaitMs: 3000 }).finally(loaded.resolve);
   expect(shortPoll).toEqual([]);
   expect(await offsets).toEqual([{ topic: 't', queue: 0, offset: 1 }]);
   expect((await longPoll).map(bodyOf)).toEqual(['second']);
 });
 
-/** Reads of internal topics wait for `loaded`. */
+/** Wraps `storage` so that reads of internal topics wait for `loaded`. */
 function withSlowState(storage, loaded) {
   const slow = (shard) =>
     shard.topic.internal ? replacing(shard, { read: (...all) => loaded.then(() => shard.read(...all)) }) : shard;

@@ -1,12 +1,15 @@
 import { encodeBatch } from '@robustmq/core';
 import { afterEach, expect, test } from 'vitest';
-import { bodyOf, closeSites, refused, site } from './site.ts';
+import { bodyOf, closeTestNodes, expectRefusal, openTestNode } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
-/** Creates a topic in which record `n` has the timestamp `n` and the id `id-n`. */
+/**
+ * Creates a topic in which record `n` has the timestamp `n` and the id `id-n`. Returns a function that looks up
+ * messages in it.
+ */
 async function topicOf(count, recordOf) {
-  const { model, caller, storage } = await site();
+  const { model, caller, storage } = await openTestNode();
   await model.setTopic(caller, 't', 1);
   const shard = storage.shard(storage.topic('t'), 0);
   for (let n = 0; n < count; n++) {
@@ -35,7 +38,7 @@ test('a lookup finds the newest 64 unexpired messages in its time range', async 
 test('a lookup fails when it exceeds 64 MiB, and a shorter range then finds the message', async () => {
   const value = Buffer.alloc(1 << 19);
   const find = await topicOf(132, (n) => ({ key: `all k${n}`, value }));
-  await refused(find('k0'), 'BUSY');
+  await expectRefusal(find('k0'), 'BUSY');
   expect(offsetsOf(await find('k0', { to: 5 }))).toEqual([0]);
   expect(offsetsOf(await find('id-0', { by: 'id' }))).toEqual([0]);
   expect(await find('all')).toHaveLength(8);

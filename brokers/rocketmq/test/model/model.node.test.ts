@@ -4,11 +4,11 @@ import { decodeRecords, encodeBatch, silentLogger, systemClock, systemRandom } f
 import { MemoryMeta } from '@robustmq/core/testing';
 import { afterEach, expect, test } from 'vitest';
 import { checkGroup, rocketNameOf, topicNameOf } from '../../src/model/names.ts';
-import { bodyOf, clientOf, closeSites, message, PEER, refused, site } from './site.ts';
+import { bodyOf, clientOf, closeTestNodes, expectRefusal, message, openTestNode, PEER } from './test-node.ts';
 
-afterEach(closeSites);
+afterEach(closeTestNodes);
 
-const LONG = { maxWaitMs: 30_000 };
+const LONG_POLL = { maxWaitMs: 30_000 };
 
 test('RocketMQ names and topic names map to each other', () => {
   expect(['a-b', '%DLQ%g', 'a|b', 'a%b', 'a.b'].map(topicNameOf)).toEqual(['a-b', '.DLQ.g', 'a.-.b', 'a.b', 'a.b']);
@@ -19,7 +19,7 @@ test('RocketMQ names and topic names map to each other', () => {
 });
 
 test('a message round-trips, and a record from another protocol is read as a message', async () => {
-  const { send, pull, storage } = await site();
+  const { send, pull, storage } = await openTestNode();
   const fields = {
     id: 'ID',
     tag: 'a',
@@ -48,7 +48,7 @@ test('a message round-trips, and a record from another protocol is read as a mes
 });
 
 test('sends keep their order across topic creation, decompression and batches, and return their offsets', async () => {
-  const { model, caller, send, bodies } = await site();
+  const { model, caller, send, bodies } = await openTestNode();
   const sent = await Promise.all([
     send('', { body: zlib.gzipSync('0'), compression: 'gzip' }),
     ...[send(1), send(2), model.send(caller, 't', [message(3), message(4)]), send(5)],
@@ -60,22 +60,22 @@ test('sends keep their order across topic creation, decompression and batches, a
 });
 
 test('an invalid send is refused with a specific error, and nothing of it is stored', async () => {
-  const { model, caller, send, bodies } = await site();
-  await refused(send('', { body: zlib.gzipSync(Buffer.alloc(2 << 20)), compression: 'gzip' }), 'BODY_TOO_LARGE');
-  await refused(send('no gzip', { compression: 'gzip' }), 'MESSAGE_INVALID');
-  await refused(send(1, { tag: 'x'.repeat(40_000) }), 'PROPERTIES_TOO_LARGE');
-  await refused(send(1, { queue: 9 }), 'QUEUE_NOT_FOUND');
-  await refused(send(1, { deliverAt: 9e15 }), 'DELIVERY_TIME_INVALID');
-  await refused(send(1, { delayLevel: 1, transaction: {} }), 'MESSAGE_INVALID');
-  await refused(send(1, {}, '__groups'), 'TOPIC_INVALID');
-  await refused(model.send(caller, 't', [message(1), message(2, { id: 'a b' })]), 'MESSAGE_INVALID');
+  const { model, caller, send, bodies } = await openTestNode();
+  await expectRefusal(send('', { body: zlib.gzipSync(Buffer.alloc(2 << 20)), compression: 'gzip' }), 'BODY_TOO_LARGE');
+  await expectRefusal(send('no gzip', { compression: 'gzip' }), 'MESSAGE_INVALID');
+  await expectRefusal(send(1, { tag: 'x'.repeat(40_000) }), 'PROPERTIES_TOO_LARGE');
+  await expectRefusal(send(1, { queue: 9 }), 'QUEUE_NOT_FOUND');
+  await expectRefusal(send(1, { deliverAt: 9e15 }), 'DELIVERY_TIME_INVALID');
+  await expectRefusal(send(1, { delayLevel: 1, transaction: {} }), 'MESSAGE_INVALID');
+  await expectRefusal(send(1, {}, '__groups'), 'TOPIC_INVALID');
+  await expectRefusal(model.send(caller, 't', [message(1), message(2, { id: 'a b' })]), 'MESSAGE_INVALID');
   expect(await bodies()).toEqual([]);
 });
 
 test('a pull waits, skips filtered and expired messages, and reports an out-of-range offset', async () => {
-  const { send, pull } = await site();
+  const { send, pull } = await openTestNode();
   await send('a', { tag: 'a' });
-  const waiting = pull({ offset: 1, ...LONG });
+  const waiting = pull({ offset: 1, ...LONG_POLL });
   await send('b', { tag: 'b', deliverAt: Date.now() + 20 });
   expect((await waiting).messages.map(bodyOf)).toEqual(['b']);
   await send('old', { tag: 'b', properties: new Map([['robust.expires', '1']]) });
@@ -83,13 +83,13 @@ test('a pull waits, skips filtered and expired messages, and reports an out-of-r
   const { status, next, max } = await pull({ filter: { type: 'sql', expression: "TAGS = 'z'" } });
   expect({ status, next }).toEqual({ status: 'skipped', next: max });
   expect(await pull({ offset: max })).toMatchObject({ status: 'none', next: max });
-  expect(await pull({ offset: max, ...LONG, signal: AbortSignal.abort() })).toMatchObject({ status: 'none' });
+  expect(await pull({ offset: max, ...LONG_POLL, signal: AbortSignal.abort() })).toMatchObject({ status: 'none' });
   expect(await pull({ offset: 99 })).toMatchObject({ status: 'moved', next: max });
   expect(await pull({ max: 1 })).toMatchObject({ status: 'found', next: 1 });
 });
 
 test('a handle is valid for one delivery, even across a restart; the last failure dead-letters the message', async () => {
-  const first = await site();
+  const first = await openTestNode();
   await first.model.setGroup(first.caller, 'g', { maxRetries: 1 });
   for (const tag of 'abcx') await first.send(tag, { tag });
   const [a, b, c, ...more] = await first.receive({ filter: { type: 'sql', expression: "TAGS <> 'x'" } });
@@ -97,21 +97,21 @@ test('a handle is valid for one delivery, even across a restart; the last failur
   await first.close();
   await first.host.close();
 
-  const { model, caller, receive, ack, pull, bodies } = await site({ world: first.world });
+  const { model, caller, receive, ack, pull, bodies } = await openTestNode({ world: first.world });
   expect(await ack(a, { handle: 'none' })).toEqual([true, false]);
   await model.deadLetter(caller, 'g', 't', c.handle);
   await expect.poll(() => bodies('%DLQ%g')).toEqual(['c']);
   await model.changeInvisible(caller, 'g', 't', b.handle, 0);
-  const [again] = await receive({ ...LONG, invisibleMs: 1 });
+  const [again] = await receive({ ...LONG_POLL, invisibleMs: 1 });
   expect(again).toMatchObject({ id: b.id, attempt: 2 });
-  await refused(model.changeInvisible(caller, 'g', 't', b.handle, 5), 'HANDLE_INVALID');
+  await expectRefusal(model.changeInvisible(caller, 'g', 't', b.handle, 5), 'HANDLE_INVALID');
   await expect.poll(() => bodies('%DLQ%g')).toEqual(['c', 'b']);
   expect((await pull({ topic: '%DLQ%g' })).messages[1]).toMatchObject({ id: b.id, tag: 'b', originalTopic: 't' });
   expect(await receive()).toEqual([]);
 });
 
 test('a FIFO group gets the next message of a message group when the one before is done', async () => {
-  const { model, caller, send, receive, ack } = await site();
+  const { model, caller, send, receive, ack } = await openTestNode();
   expect(await model.setGroup(caller, 'g', { fifo: true })).toEqual({ fifo: true, maxRetries: 16 });
   for (const body of ['a1', 'a2', 'b1']) await send(body, { messageGroup: body[0] });
   const got = await receive();
@@ -121,7 +121,7 @@ test('a FIFO group gets the next message of a message group when the one before 
 });
 
 test('a message sent back by a pull consumer is delayed to its retry topic, and finally dead-lettered', async () => {
-  const { model, caller, later, send, pull, bodies } = await site();
+  const { model, caller, later, send, pull, bodies } = await openTestNode();
   const back = (locator, maxRetries) =>
     model.sendBack(caller, { group: 'g', topic: 't', locator, delayLevel: 0, maxRetries });
   const before = Date.now();
@@ -133,11 +133,11 @@ test('a message sent back by a pull consumer is delayed to its retry topic, and 
   await send('c', { retries: 16 }, '%RETRY%g');
   expect(await bodies('%DLQ%g')).toEqual(['b', 'c']);
   expect((await pull({ topic: '%DLQ%g' })).messages[0].retries).toBe(2);
-  await refused(back(77n), 'MESSAGE_NOT_FOUND');
+  await expectRefusal(back(77n), 'MESSAGE_NOT_FOUND');
 });
 
 test('offsets and locks survive a restart, and are deleted with their group', async () => {
-  const first = await site();
+  const first = await openTestNode();
   const queue = { topic: 't', queue: 1 };
   await first.send(1);
   await first.model.commitOffset(first.caller, 'g', queue, 7);
@@ -145,7 +145,7 @@ test('offsets and locks survive a restart, and are deleted with their group', as
   await first.close();
   await first.host.close();
 
-  const { model, caller } = await site({ world: first.world });
+  const { model, caller } = await openTestNode({ world: first.world });
   expect(await model.offsets(caller, 'g')).toEqual([{ ...queue, offset: 7 }]);
   expect(await model.groups(caller)).toEqual(['g']);
   await model.unlock(caller, 'g', 'two', [queue]);
@@ -157,7 +157,7 @@ test('offsets and locks survive a restart, and are deleted with their group', as
 
 test('offsets and locks are deleted with their topic, and a recreated topic has none', async () => {
   const clock = { ...systemClock, timer: (ms, run) => systemClock.timer(ms === 600_000 ? 10 : ms, run) };
-  const { model, caller, send, storage } = await site({ clock });
+  const { model, caller, send, storage } = await openTestNode({ clock });
   const [gone, stays] = ['t', 'u'].map((topic) => ({ topic, queue: 0 }));
   for (const { topic } of [gone, stays]) await send(1, {}, topic);
   await model.commitOffset(caller, 'g', gone, 1);
@@ -171,18 +171,18 @@ test('offsets and locks are deleted with their topic, and a recreated topic has 
 });
 
 test('a full disk accepts offsets, but not half messages', async () => {
-  const { model, caller, send, half, storage } = await site();
+  const { model, caller, send, half, storage } = await openTestNode();
   await send(1);
   storage.isFull = () => true;
-  await refused(half('A'), 'BUSY');
+  await expectRefusal(half('A'), 'BUSY');
   await model.commitOffset(caller, 'g', { topic: 't', queue: 0 }, 1);
   expect(await model.offsets(caller, 'g')).toEqual([{ topic: 't', queue: 0, offset: 1 }]);
 });
 
 test('a client that disconnects before a lock is confirmed blocks no one, and keeps its confirmed locks', async () => {
-  const { model, caller, send } = await site();
-  const [known, unheard, retried] = [0, 1, 2].map((queue) => ({ topic: 't', queue }));
-  const all = [known, unheard, retried];
+  const { model, caller, send } = await openTestNode();
+  const [known, unconfirmed, retried] = [0, 1, 2].map((queue) => ({ topic: 't', queue }));
+  const all = [known, unconfirmed, retried];
   await send(1);
   await model.lock(caller, 'g', 'one', [known]);
   const [, second] = await Promise.all([
@@ -190,14 +190,14 @@ test('a client that disconnects before a lock is confirmed blocks no one, and ke
     model.lock(caller, 'g', 'one', [retried]),
   ]);
   expect(second).toEqual([retried]);
-  expect(await model.lock(caller, 'g', 'two', all)).toEqual([unheard]);
+  expect(await model.lock(caller, 'g', 'two', all)).toEqual([unconfirmed]);
   expect(await model.lock(caller, 'g', 'one', all)).toEqual([known, retried]);
 });
 
 test('a half message blocks no other message, and the first commit or rollback wins', async () => {
-  const { model, caller, send, half, end, bodies } = await site();
+  const { model, caller, send, half, end, bodies } = await openTestNode();
   for (const id of 'aabc') await half(id);
-  await refused(model.send(caller, 't', [message('other', { id: 'a', transaction: {} })]), 'MESSAGE_INVALID');
+  await expectRefusal(model.send(caller, 't', [message('other', { id: 'a', transaction: {} })]), 'MESSAGE_INVALID');
   await send('plain');
   expect(await bodies()).toEqual(['plain']);
   await Promise.all([end('a', 'commit'), end('a', 'commit'), end('a', 'rollback')]);
@@ -209,7 +209,7 @@ test('a half message blocks no other message, and the first commit or rollback w
 });
 
 test('a commit that the topic temporarily refuses remains a commit', async () => {
-  const { model, caller, storage, end, bodies } = await site({ config: { transactionCheckMs: 10 } });
+  const { model, caller, storage, end, bodies } = await openTestNode({ config: { transactionCheckMs: 10 } });
   await model.send(caller, 't', [message('x'.repeat(5000), { id: 'a', transaction: {} })]);
   await storage.alterTopic('t', { maxMessageBytes: 2000 });
   await end('a', 'commit');
@@ -220,16 +220,16 @@ test('a commit that the topic temporarily refuses remains a commit', async () =>
 });
 
 test('producers are checked only for their own half messages, a limited number of times', async () => {
-  const { model, caller, half, end, bodies } = await site({
+  const { model, caller, half, end, bodies } = await openTestNode({
     config: { transactionCheckMs: 10, maxTransactionChecks: 2 },
   });
   await half('unknown', { producerGroup: 'p' });
   await half('unasked', { producerGroup: 'q' });
-  const asked = [];
+  const checksReceived = [];
   model.addProducer({
     caller,
     serves: (_, group) => group === 'p',
-    check: ({ id }, { checks }) => asked.push(id + checks),
+    check: ({ id }, { checks }) => checksReceived.push(id + checks),
   });
   // while the half message exists, another message with its id is refused
   const other = message('other', { id: 'unknown', transaction: {} });
@@ -241,7 +241,7 @@ test('producers are checked only for their own half messages, a limited number o
       ),
     )
     .toBe(true);
-  expect(asked).toEqual(['unknown1', 'unknown2']);
+  expect(checksReceived).toEqual(['unknown1', 'unknown2']);
   await end('unasked', 'commit');
   await expect.poll(() => bodies()).toEqual(['unasked']);
 });
@@ -252,10 +252,10 @@ test('a password is required when anonymous clients are refused, and each call c
   await access.open(new MemoryMeta());
   await access.setUser('w', { role: 'write', password: 'a:b' });
   await access.setUser('n', { role: 'none', password: 'c' });
-  const { model, caller: nobody } = await site({ authenticator: access, authorizer: access });
+  const { model, caller: nobody } = await openTestNode({ authenticator: access, authorizer: access });
   expect(nobody).toBeUndefined();
   const writer = clientOf(model, await model.login({ accessKey: 'w:a:b' }, PEER));
-  for (const accessKey of ['w', 'w:a']) await refused(model.login({ accessKey }, PEER), 'UNAUTHENTICATED');
+  for (const accessKey of ['w', 'w:a']) await expectRefusal(model.login({ accessKey }, PEER), 'UNAUTHENTICATED');
   const { locator } = await writer.send(1);
   await writer.half('a');
 
@@ -272,12 +272,12 @@ test('a password is required when anonymous clients are refused, and each call c
     ...[model.setGroup(caller, 'g', {}), model.deleteGroup(caller, 'g')],
   ];
   const onGroup = [model.group(caller, 'g'), model.members(caller, 'g'), model.join(caller, 'g', {}, () => {})];
-  await Promise.all([...onTopic(), ...onGroup].map((call) => refused(call, 'FORBIDDEN')));
+  await Promise.all([...onTopic(), ...onGroup].map((call) => expectRefusal(call, 'FORBIDDEN')));
   await access.addRule({ effect: 'allow', user: 'n', host: '*', operation: 'read', resource: 'group', name: 'g' });
-  await Promise.all(onTopic().map((call) => refused(call, 'FORBIDDEN')));
+  await Promise.all(onTopic().map((call) => expectRefusal(call, 'FORBIDDEN')));
   expect(await model.route(caller, '%RETRY%g', { create: true })).toMatchObject({ mayRead: true, mayWrite: false });
   expect(model.topics(caller).map(({ topic }) => topic)).toEqual(['%RETRY%g']);
   await access.deleteUser('n');
-  await refused(model.login({ accessKey: 'n', securityToken: 'c' }, PEER), 'UNAUTHENTICATED');
+  await expectRefusal(model.login({ accessKey: 'n', securityToken: 'c' }, PEER), 'UNAUTHENTICATED');
   await access.close();
 });

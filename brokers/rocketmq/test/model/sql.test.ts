@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { parseSql } from '../../src/model/sql.ts';
 
 const PROPERTIES = new Map(Object.entries({ a: '5', s: "it's", yes: 'true', id: '9007199254740993', 'x.y': '1.5' }));
-const holds = (text) => parseSql(text)((name) => PROPERTIES.get(name));
+const matches = (text) => parseSql(text)((name) => PROPERTIES.get(name));
 
 test('conditions are true, false or unknown, and only true ones match', () => {
   const matching = [
@@ -36,7 +36,7 @@ test('conditions are true, false or unknown, and only true ones match', () => {
     's > 1',
     '(a = 5 OR a = 1) AND a = 2',
   ];
-  expect([...matching, ...others].filter(holds)).toEqual(matching);
+  expect([...matching, ...others].filter(matches)).toEqual(matching);
 });
 
 test('invalid conditions are refused', () => {
@@ -57,28 +57,28 @@ test('invalid conditions are refused', () => {
 
 test('seeded: mutated filters are parsed or refused, and NOT NOT changes nothing', () => {
   let seed = 27;
-  const below = (n) => {
+  const randomBelow = (n) => {
     seed = (seed * 48_271) % 2_147_483_647;
     return seed % n;
   };
   const words =
     "( a >= 5 AND NOT s IN ( 'x' , 'y' ) ) OR no IS NOT NULL OR x.y BETWEEN -1 AND 2e3 AND yes = TRUE".split(' ');
   const pieces = [...words, "'", '\0', '😀', '1e999', '.', '<>', 'constructor', 'CONTAINS'];
-  let read = 0;
+  let parsedCount = 0;
   for (let round = 0; round < 3000; round++) {
     const mutated = [...words];
-    for (let left = 1 + below(2); left > 0; left--)
-      mutated.splice(below(words.length), below(3), pieces[below(pieces.length)]);
+    for (let left = 1 + randomBelow(2); left > 0; left--)
+      mutated.splice(randomBelow(words.length), randomBelow(3), pieces[randomBelow(pieces.length)]);
     const text = mutated.join(' ');
     let result: unknown;
     try {
-      result = holds(text);
+      result = matches(text);
     } catch (error) {
       expect(error.refusal, text).toBe('FILTER_INVALID');
       continue;
     }
-    expect(holds(`NOT NOT (${text})`), text).toBe(result);
-    read++;
+    expect(matches(`NOT NOT (${text})`), text).toBe(result);
+    parsedCount++;
   }
-  expect(read).toBeGreaterThan(50);
+  expect(parsedCount).toBeGreaterThan(50);
 });

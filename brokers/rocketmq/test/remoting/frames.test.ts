@@ -1,7 +1,9 @@
-/** Longer, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/rocketmq/test/remoting`. */
+/**
+ * To run more frames, or with another seed: `FUZZ_FRAMES=1000000 SEED=7 npm test -- brokers/rocketmq/test/remoting`.
+ */
 import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
-import { Refused } from '../../src/remoting/codes.ts';
+import { RemotingRefusal } from '../../src/remoting/codes.ts';
 import { type Command, FrameError, FrameReader } from '../../src/remoting/frame.ts';
 import { decodeBatch } from '../../src/remoting/send.ts';
 import { encodeStored, StoreHost } from '../../src/remoting/stored.ts';
@@ -18,7 +20,7 @@ function read(chunks: readonly Buffer[]): Command[] {
   const commands: Command[] = [];
   for (const [index, chunk] of chunks.entries()) {
     reader.push(chunk);
-    // chunks accumulate while a connection is waiting
+    // skip some reads, because chunks accumulate while a real connection is waiting
     if (index % 3 === 1 && index < chunks.length - 1) continue;
     for (let command = reader.next(4096); command !== undefined; command = reader.next(4096)) commands.push(command);
   }
@@ -42,10 +44,10 @@ test('frames parse the same however the bytes are split', () => {
   expect(whole).toMatchObject(Array(4).fill({ code: 320, opaque: -7, remark: 'ß', fields: FIELDS, body: BODY }));
   const flat = (commands: Command[]): string =>
     JSON.stringify(commands.map((one) => ({ ...one, body: `${one.body}` })));
-  for (const most of [1, 3, 9, 50, 200, 300, 500, 700]) {
+  for (const maxChunkBytes of [1, 3, 9, 50, 200, 300, 500, 700]) {
     const chunks = [];
     for (let at = 0; at < bytes.length; at += chunks.at(-1)?.length ?? 0)
-      chunks.push(bytes.subarray(at, at + 1 + Math.floor(random.next() * most)));
+      chunks.push(bytes.subarray(at, at + 1 + Math.floor(random.next() * maxChunkBytes)));
     expect(flat(read(chunks)), `seed ${SEED}`).toBe(flat(whole));
   }
 });
@@ -62,13 +64,14 @@ test('corrupted frames and batches are parsed or refused, and cause no other err
         [0, 1, 2, 0x7f, 0x80, 0xff][Math.floor(random.next() * 12)] ?? Math.floor(random.next() * 256);
     try {
       for (const { fields, body } of read([bytes])) {
-        if (Object.values(fields).some((value) => typeof (value ?? '') !== 'string')) throw new Error('not a text');
+        if (Object.values(fields).some((value) => typeof (value ?? '') !== 'string'))
+          throw new Error('a header field is not a string');
         Array.from(decodeBatch(body, { nowMs: 0, producerGroup: undefined }));
         outcomes.read++;
       }
     } catch (cause) {
       if (cause instanceof FrameError) outcomes.FrameError++;
-      else if (cause instanceof Refused) outcomes.Refused++;
+      else if (cause instanceof RemotingRefusal) outcomes.Refused++;
       else throw new Error(`seed ${SEED}: ${bytes.toString('hex')}`, { cause });
     }
   }

@@ -57,7 +57,7 @@ export function messagesIn(bytes: Buffer) {
 
 export class Wire {
   /** Requests received from the broker. */
-  readonly told: Command[] = [];
+  readonly brokerRequests: Command[] = [];
   readonly socket: Socket;
   readonly closed: Promise<unknown>;
   isBinary = false;
@@ -73,7 +73,7 @@ export class Wire {
       reader.push(chunk);
       for (let command = reader.next(2 ** 24); command !== undefined; command = reader.next(2 ** 24))
         if (command.flag & RESPONSE) this.#waiting.get(command.opaque)?.(command);
-        else this.told.push(command);
+        else this.brokerRequests.push(command);
     });
   }
 
@@ -83,7 +83,10 @@ export class Wire {
     return new Promise((resolve) => this.#waiting.set(opaque, resolve));
   }
 
-  /** @throws if the response status is not success */
+  /**
+   * Sends a request and returns its JSON body, or its header fields if the body is empty.
+   * @throws if the response status is not success
+   */
   async json(code: number, values?: Values, body?: Body) {
     const response = await this.ask(code, values, body);
     if (response.code !== 0) throw new Error(`status ${response.code}: ${response.remark}`);

@@ -14,7 +14,7 @@ import { decompressSnappyAsync } from './snappy.ts';
  * zlib collects its output in small chunks and joins them on the event loop, which doubles the memory used. Output
  * larger than this is written into a single chunk instead.
  */
-const JOINED_BYTES = 4 * 1024 * 1024;
+const MAX_CHUNKED_OUTPUT_BYTES = 4 * 1024 * 1024;
 
 const gzip = promisify<Uint8Array, Uint8Array>(zlib.gzip);
 const zstdCompress = promisify<Uint8Array, Uint8Array>(zlib.zstdCompress);
@@ -36,9 +36,9 @@ export async function decompressAsync(codec: Codec, compressed: Uint8Array, maxB
   const run = codec === 'gzip' ? gunzip : zstdDecompress;
   let result: unknown;
   try {
-    result = await run(compressed, { info: true, maxOutputLength: Math.min(maxBytes, JOINED_BYTES) }).catch(
+    result = await run(compressed, { info: true, maxOutputLength: Math.min(maxBytes, MAX_CHUNKED_OUTPUT_BYTES) }).catch(
       (error: unknown) => {
-        if (maxBytes <= JOINED_BYTES || !isTooLarge(error)) throw error;
+        if (maxBytes <= MAX_CHUNKED_OUTPUT_BYTES || !isTooLarge(error)) throw error;
         const chunkSize = Math.min(maxBytes, MAX_DECOMPRESSED_BYTES) + 1;
         return run(compressed, { info: true, maxOutputLength: maxBytes, chunkSize });
       },

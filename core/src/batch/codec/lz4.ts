@@ -16,19 +16,19 @@ import { DecodeYielder } from './decode-yielder.ts';
 import { xxh32 } from './xxh32.ts';
 
 const MAGIC = 0x184d2204;
-const STORED = 0x80000000;
+const UNCOMPRESSED_FLAG = 0x80000000;
 /**
  * An upper bound on a run of literals or a match with one extra length byte, including the token and the overrun of a
  * word-sized copy.
  */
-const SHORT_BYTES = 288;
+const MAX_SHORT_RUN_BYTES = 288;
 /**
  * Beyond this size the output grows in one large step, because pages that are never written use no memory, whereas
  * copies do.
  */
-const DOUBLING_BYTES = 4 * 1024 * 1024;
+const MAX_DOUBLING_BYTES = 4 * 1024 * 1024;
 
-/** Independent blocks, no checksums: Java's reader refuses linked ones. */
+/** Writes independent blocks without checksums. The Java client rejects linked blocks. */
 export function compressLz4(plain: Uint8Array): Uint8Array {
   return compressFrameSync(Buffer.from(plain.buffer, plain.byteOffset, plain.byteLength));
 }
@@ -42,10 +42,10 @@ export function decompressLz4(frame: Uint8Array, maxBytes: number, isStrict = fa
 /** Like `decompressLz4`, but a large frame does not block the event loop. */
 export async function decompressLz4Async(frame: Uint8Array, maxBytes: number, isStrict = false): Promise<Uint8Array> {
   const blocks = decompressBlocks(frame, maxBytes, isStrict);
-  const breaks = new DecodeYielder();
+  const yielder = new DecodeYielder();
   for (let step = blocks.next(); ; step = blocks.next()) {
     if (step.done === true) return step.value;
-    await breaks.after(step.value);
+    await yielder.after(step.value);
   }
 }
 
@@ -62,14 +62,14 @@ function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolea
     const word = view.getUint32(at, true);
     at += 4;
     if (word === 0) break;
-    const length = word & ~STORED;
+    const length = word & ~UNCOMPRESSED_FLAG;
     if (length > maxBlock || length > frame.length - at - blockChecksum) throw invalid('a block reaches past the end');
     if (isStrict && blockChecksum > 0)
       verifyChecksum(frame.subarray(at, at + length), view.getUint32(at + length, true));
     if (isStrict) output.floor = output.length;
     const before = output.length;
     const limit = before + maxBlock;
-    if ((word & STORED) !== 0) output.copy(frame, at, length);
+    if ((word & UNCOMPRESSED_FLAG) !== 0) output.copy(frame, at, length);
     else decompressBlock(frame, view, at, at + length, output, limit);
     if (output.length > limit) throw invalid(`a block holds more than its frame's ${maxBlock} bytes`);
     at += length + blockChecksum;
@@ -87,7 +87,8 @@ function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolea
 function checkFrameHeader(header: Uint8Array): void {
   if ((byteAt(header, 0) & 0x20) === 0) throw invalid('linked blocks, which Java clients cannot read');
   if ((byteAt(header, 0) & 0x02) !== 0 || (byteAt(header, 1) & 0x8f) !== 0) throw invalid('reserved bits are set');
-  if (((xxh32(header.subarray(0, -1)) >>> 8) & 0xff) !== header.at(-1)) throw invalid('a wrong checksum of the header');
+  if (((xxh32(header.subarray(0, -1)) >>> 8) & 0xff) !== header.at(-1))
+    throw invalid('a wrong checksum in the frame header');
 }
 
 function verifyChecksum(bytes: Uint8Array, expected: number): void {
@@ -95,14 +96,14 @@ function verifyChecksum(bytes: Uint8Array, expected: number): void {
 }
 
 function readFrameHeader(frame: Uint8Array, view: DataView) {
-  if (frame.length < 7 || view.getUint32(0, true) !== MAGIC) throw invalid('no frame');
+  if (frame.length < 7 || view.getUint32(0, true) !== MAGIC) throw invalid('no valid frame header');
   const flags = view.getUint8(4);
   const blockSize = (view.getUint8(5) >> 4) & 0x7;
   if (flags >> 6 !== 1) throw invalid(`version ${flags >> 6}`);
   if ((flags & 0x01) !== 0) throw invalid('needs a dictionary');
-  if (blockSize < 4) throw invalid(`block size ${blockSize}`);
+  if (blockSize < 4) throw invalid(`invalid block size code ${blockSize}`);
   const hasSize = (flags & 0x08) !== 0;
-  if (hasSize && frame.length < 15) throw invalid('cut off');
+  if (hasSize && frame.length < 15) throw invalid('the frame header is truncated');
   return {
     blocksAt: hasSize ? 15 : 7,
     blockChecksum: (flags & 0x10) === 0 ? 0 : 4,
@@ -125,12 +126,12 @@ function decompressBlock(
   limit: number,
 ): void {
   for (let at = start; at < end; ) {
-    at = shortSequences(view, at, end, output, limit);
+    at = decodeShortSequences(view, at, end, output, limit);
     const token = byteAt(from, at++);
     let literals = token >> 4;
     if (literals === 15) {
       for (let more = 255; more === 255; literals += more) {
-        if (at >= end) throw invalid('cut off in a length');
+        if (at >= end) throw invalid('truncated inside a literal length');
         more = byteAt(from, at++);
       }
     }
@@ -138,18 +139,18 @@ function decompressBlock(
     output.copy(from, at, literals);
     at += literals;
     if (at === end) return;
-    if (end - at < 2) throw invalid('cut off in a match');
+    if (end - at < 2) throw invalid('truncated inside a match offset');
     const distance = byteAt(from, at) | (byteAt(from, at + 1) << 8);
     at += 2;
     let match = (token & 0xf) + 4;
     if ((token & 0xf) === 15) {
       for (let more = 255; more === 255; match += more) {
-        if (at >= end) throw invalid('cut off in a length');
+        if (at >= end) throw invalid('truncated inside a match length');
         more = byteAt(from, at++);
       }
     }
     if (distance === 0 || distance > output.length - output.floor)
-      throw invalid('a match reaches before the beginning');
+      throw invalid('a match refers to data before the start of the output');
     if (output.length + match > limit) throw invalid('a block holds more than its frame allows');
     output.repeat(distance, match);
   }
@@ -161,10 +162,10 @@ function decompressBlock(
  * words, and the next sequence overwrites the excess.
  * @returns the position of the first sequence that does not qualify or is invalid; always before `end`
  */
-function shortSequences(from: DataView, start: number, end: number, output: Output, limit: number): number {
+function decodeShortSequences(from: DataView, start: number, end: number, output: Output, limit: number): number {
   const { view: to, floor } = output;
-  const lastAt = end - SHORT_BYTES;
-  const lastLength = Math.min(limit, to.byteLength) - 2 * SHORT_BYTES;
+  const lastAt = end - MAX_SHORT_RUN_BYTES;
+  const lastLength = Math.min(limit, to.byteLength) - 2 * MAX_SHORT_RUN_BYTES;
   let at = start;
   let { length } = output;
   while (at < lastAt && length < lastLength) {
@@ -237,7 +238,7 @@ class Output {
     const needed = this.length + count;
     if (needed <= this.bytes.length) return;
     if (needed > this.#maxBytes) throw invalid(`holds more than ${this.#maxBytes} bytes`);
-    const size = needed > DOUBLING_BYTES ? 16 * needed : Math.max(needed, this.bytes.length * 2);
+    const size = needed > MAX_DOUBLING_BYTES ? 16 * needed : Math.max(needed, this.bytes.length * 2);
     const larger = Buffer.allocUnsafe(Math.min(size, this.#maxBytes));
     larger.set(this.bytes.subarray(0, this.length));
     this.bytes = larger;

@@ -37,11 +37,11 @@ export function decompressSnappy(compressed: Uint8Array, maxBytes: number): Uint
 
 /** Like `decompressSnappy`, but large data does not block the event loop. */
 export async function decompressSnappyAsync(compressed: Uint8Array, maxBytes: number): Promise<Uint8Array> {
-  const breaks = new DecodeYielder();
+  const yielder = new DecodeYielder();
   let total = 0;
   for (const { length } of blocksOf(compressed, maxBytes)) {
     total += length;
-    await breaks.after(0);
+    await yielder.after(0);
   }
   let plain: Uint8Array | undefined;
   let at = 0;
@@ -54,7 +54,7 @@ export async function decompressSnappyAsync(compressed: Uint8Array, maxBytes: nu
     // otherwise the garbage collector would let as much garbage accumulate as the size of the whole result
     if (total > BYTES_PER_TICK && length <= BYTES_PER_TICK) free(piece);
     at += length;
-    await breaks.after(length);
+    await yielder.after(length);
   }
   return plain ?? Buffer.alloc(0);
 }
@@ -111,7 +111,7 @@ async function decompressBlockAsync(block: Uint8Array): Promise<Uint8Array> {
 }
 
 function free({ buffer }: Uint8Array): void {
-  // Node 22 has it, but the types of ES2023 do not
+  // Node 22 has `ArrayBuffer.transfer`, but the ES2023 types do not declare it
   (buffer as ArrayBuffer & { transfer(length: number): ArrayBuffer }).transfer(0);
 }
 

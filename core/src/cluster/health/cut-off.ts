@@ -1,6 +1,6 @@
 export interface Connectivity {
   readonly node: number;
-  /** The nodes whose data port it cannot reach. */
+  /** The nodes whose data port this node cannot reach. */
   readonly unreachable: readonly number[];
   readonly isBroker: boolean;
   readonly isImpaired: boolean;

@@ -2,11 +2,14 @@ import type { Clock } from '../../world.ts';
 
 /** A disk is slow when most probes in this period were slow. */
 const WINDOW_MS = 3000;
-/** A probe is slow when it takes this many times as long as on the other nodes, */
+/** A probe is slow only if it takes this many times as long as on the other nodes. */
 const PEER_FACTOR = 30;
-/** and this many times as long as this node's timers are late, since it waits for the same event loop, */
+/**
+ * A slow probe must also take this many times as long as this node's timers are late, since both wait for the same
+ * event loop.
+ */
 const LATENESS_FACTOR = 10;
-/** and at least this long. */
+/** A probe faster than this is never slow. */
 const MIN_SLOW_MS = 100;
 
 interface Sample {

@@ -4,7 +4,7 @@ export const DEFAULT_FAILURE_TIMEOUT_MS = 2000;
 /** The timeout never exceeds this multiple of the setting, so that a failover stays quick. */
 export const MAX_TIMEOUT_FACTOR = 3;
 /** How long a late heartbeat keeps the timeout raised. */
-const MEMORY_MS = 60_000;
+const GAP_RETENTION_MS = 60_000;
 
 /**
  * How long the other nodes should wait for this node's next heartbeat: the setting, or twice the longest recent gap
@@ -29,12 +29,12 @@ export class FailureTimeout {
     return Math.min(Math.max(wanted, this.settingMs), MAX_TIMEOUT_FACTOR * this.settingMs);
   }
 
-  /** Meta has stored a heartbeat. */
+  /** Call this when Meta has stored a heartbeat. */
   beat(): void {
     const now = this.#clock.monotonic();
     const ms = now - (this.#lastHeartbeatAt ?? now);
     // longest first: a gap that is older and shorter than this one can never be the longest again
-    this.#gaps = [...this.#gaps.filter((gap) => gap.ms > ms && now - gap.at < MEMORY_MS), { at: now, ms }];
+    this.#gaps = [...this.#gaps.filter((gap) => gap.ms > ms && now - gap.at < GAP_RETENTION_MS), { at: now, ms }];
     this.#lastHeartbeatAt = this.#isStarting() ? undefined : now;
   }
 }

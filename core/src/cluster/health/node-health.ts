@@ -58,7 +58,7 @@ export class NodeHealth {
     return this.#slowDisk.isOn || this.#refusesWrites() ? 'disk' : undefined;
   }
 
-  /** This node reaches Meta, but it and other nodes do not reach each other. */
+  /** This node can reach Meta, but its connections to or from other nodes are broken. */
   get isCutOff(): boolean {
     return this.#cutOff.isOn;
   }
@@ -76,7 +76,7 @@ export class NodeHealth {
     return this.#stale.isOn;
   }
 
-  /** For the next heartbeat. */
+  /** The health data to include in the next heartbeat. */
   report(): HealthReport {
     const unreachable = this.#unreachable();
     return {
@@ -86,13 +86,13 @@ export class NodeHealth {
     };
   }
 
-  /** Meta has stored a heartbeat of this node. */
+  /** Call this when Meta has stored a heartbeat of this node. */
   beat(): void {
     this.#timeout.beat();
     this.#heartbeatTick = this.#ticks;
   }
 
-  /** A heartbeat of any node has arrived. */
+  /** Call this when a heartbeat of any node arrives. */
   onHeartbeat(node: number, row: HeartbeatRow): void {
     this.#heartbeats.set(node, { row, tick: this.#ticks });
   }
@@ -161,16 +161,16 @@ export class NodeHealth {
 class Symptom {
   isOn = false;
   readonly #recoverTicks: number;
-  #contrary = 0;
+  #contraryTicks = 0;
 
   constructor(recoverTicks: number) {
     this.#recoverTicks = recoverTicks;
   }
 
   observe(isSeen: boolean): void {
-    this.#contrary = isSeen === this.isOn ? 0 : this.#contrary + 1;
-    if (this.#contrary < (this.isOn ? this.#recoverTicks : CONFIRM_TICKS)) return;
+    this.#contraryTicks = isSeen === this.isOn ? 0 : this.#contraryTicks + 1;
+    if (this.#contraryTicks < (this.isOn ? this.#recoverTicks : CONFIRM_TICKS)) return;
     this.isOn = isSeen;
-    this.#contrary = 0;
+    this.#contraryTicks = 0;
   }
 }

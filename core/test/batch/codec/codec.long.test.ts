@@ -8,7 +8,7 @@ import { compress, decompress } from '../../../src/batch/codec/codec.ts';
 import { CODECS, type Codec, isStorageError } from '../../../src/index.ts';
 import { JAVA_SNAPPY, LZ4_FRAMES, PLAIN } from './foreign.ts';
 
-const COMPRESSING = CODECS.filter((codec) => codec !== 'none');
+const COMPRESSION_CODECS = CODECS.filter((codec) => codec !== 'none');
 /** 4 MiB that compress to almost nothing. */
 const BOMB = Buffer.alloc(4 * 1024 * 1024, 'boom');
 
@@ -45,14 +45,14 @@ describe('codecs', () => {
 });
 
 describe('decompression is bounded', () => {
-  it.each(COMPRESSING)('%s rejects a decompression bomb and accepts output exactly at the limit', (codec) => {
+  it.each(COMPRESSION_CODECS)('%s rejects a decompression bomb and accepts output exactly at the limit', (codec) => {
     const packed = compress(codec, BOMB);
     expect(decompress(codec, packed, BOMB.length)).toHaveLength(BOMB.length);
     expectInvalid(() => decompress(codec, packed, BOMB.length - 1));
     expectInvalid(() => decompress(codec, packed, 1000));
   });
 
-  it.each(COMPRESSING)('%s allocates little for a bomb of 256 MiB and more', (codec) => {
+  it.each(COMPRESSION_CODECS)('%s allocates little for a bomb of 256 MiB and more', (codec) => {
     const packed = hugeBomb(codec);
     const before = process.memoryUsage();
     expectInvalid(() => decompress(codec, packed, 1024 * 1024));
@@ -67,7 +67,7 @@ describe('decompression is bounded', () => {
 });
 
 describe('damaged compressed bytes', () => {
-  it.each(COMPRESSING)('%s: truncated input, trailing bytes and other formats throw BATCH_INVALID', (codec) => {
+  it.each(COMPRESSION_CODECS)('%s: truncated input, trailing bytes and other formats throw BATCH_INVALID', (codec) => {
     const packed = compress(codec, PLAIN);
     for (const length of [0, 1, 3, 10, packed.length >> 1, packed.length - 1])
       expectInvalid(() => decompress(codec, packed.subarray(0, length)));
@@ -75,7 +75,7 @@ describe('damaged compressed bytes', () => {
     expectInvalid(() => decompress(codec, Buffer.from('these are plain bytes and nothing else')));
   });
 
-  it.each(COMPRESSING)('%s: changing any byte yields output within the limit or BATCH_INVALID', (codec) => {
+  it.each(COMPRESSION_CODECS)('%s: changing any byte yields output within the limit or BATCH_INVALID', (codec) => {
     const packed = Buffer.from(compress(codec, PLAIN.subarray(0, 3000)));
     fc.assert(
       fc.property(fc.nat(packed.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {

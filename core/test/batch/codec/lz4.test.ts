@@ -6,18 +6,18 @@ const SEED = Number(process.env.SEED ?? 1);
 
 test('literals and matches of any length and overlap round-trip, and corrupt input is rejected or stays within the limit', () => {
   const random = new SeededRandom(SEED);
-  const below = (most: number): number => Math.floor(random.next() * most);
+  const randomBelow = (limit: number): number => Math.floor(random.next() * limit);
   for (let round = 0; round < 300; round++) {
     const bytes = [0];
-    for (const size = below(6000); bytes.length < size; ) {
-      const distance = below(2) * (1 + below(Math.min(bytes.length, below(2) ? 9 : 3000)));
-      for (let left = below(below(5) ? 30 : 600); left >= 0; left--)
-        bytes.push(distance === 0 ? below(256) : bytes.at(-distance));
+    for (const size = randomBelow(6000); bytes.length < size; ) {
+      const distance = randomBelow(2) * (1 + randomBelow(Math.min(bytes.length, randomBelow(2) ? 9 : 3000)));
+      for (let left = randomBelow(randomBelow(5) ? 30 : 600); left >= 0; left--)
+        bytes.push(distance === 0 ? randomBelow(256) : bytes.at(-distance));
     }
     const plain = Buffer.from(bytes);
     const frame = Buffer.from(compressLz4(plain));
     expect(plain.equals(decompressLz4(frame, plain.length, true)), `seed ${SEED}, round ${round}`).toBe(true);
-    frame[below(frame.length)] = below(256);
+    frame[randomBelow(frame.length)] = randomBelow(256);
     let length = 0;
     try {
       length = decompressLz4(frame, plain.length).length;

@@ -10,9 +10,9 @@ export const SCENARIOS = {
   'the journal disk hangs': (world, node) => world.withSlowDisk(node, Number.POSITIVE_INFINITY),
   'the journal disk is a hundred times slower': (world, node) =>
     world.withSlowDisk(node, 150 + world.cluster.random.next() * 300),
-  'the data port is cut both ways': (world, node) =>
+  'the data port is blocked in both directions': (world, node) =>
     world.withCuts(
-      world.others(node).flatMap((other) => between(node, other)),
+      world.others(node).flatMap((other) => linksBetween(node, other)),
       [node],
     ),
   'the data port receives nothing': (world, node) =>
@@ -25,12 +25,12 @@ export const SCENARIOS = {
       world.others(node).map((other) => `${node}>${other}`),
       [node],
     ),
-  'two nodes do not reach each other': (world, node) => {
+  'two nodes cannot reach each other': (world, node) => {
     const other = world.cluster.pick(world.others(node));
-    return world.withCuts(between(node, other), [Math.max(node, other)]);
+    return world.withCuts(linksBetween(node, other), [Math.max(node, other)]);
   },
   'a node is isolated, but clients reach it': (world, node) => world.isolated(node),
-  'a node fails again and again': (world, node) => world.flapping(node),
+  'a node fails repeatedly': (world, node) => world.flapping(node),
   'all nodes are overloaded': (world) => world.overloaded(),
   'a node is slow to start': (world, node) => world.slowStart(node),
   'the journal disk is restored from a backup': (world, node) => world.restored(node),
@@ -60,16 +60,16 @@ export class HalfDeadWorld {
 
   run() {
     const { cluster } = this;
-    const [name, play] = this.#scenario;
+    const [name, runScenario] = this.#scenario;
     return cluster.run(async () => {
       await cluster.found(this.#size);
       await this.#load.add(TOPIC, { shards: 2 * this.#size });
       await cluster.pause(3000 + cluster.random.next() * 3000);
       const node = cluster.pick(cluster.ids);
       cluster.say(`${name}: node ${node}`);
-      await play(this, node);
+      await runScenario(this, node);
       await this.#load.finish();
-      const isWell = () =>
+      const isHealthy = () =>
         cluster
           .status()
           .then(
@@ -77,7 +77,7 @@ export class HalfDeadWorld {
               replicas.underReplicated === 0 &&
               nodes.every(({ state, impaired }) => state === 'up' && impaired === undefined),
           );
-      if (!(await cluster.within(60_000, isWell)))
+      if (!(await cluster.within(60_000, isHealthy)))
         cluster.violation(`the cluster does not recover: ${JSON.stringify(await cluster.status())}`);
     });
   }
@@ -99,7 +99,8 @@ export class HalfDeadWorld {
     await this.#expectFailover(losers, 'network');
     for (const { storage } of this.cluster.machines.values()) {
       const cutOff = storage.nodes().flatMap(({ id, isCutOff }) => (isCutOff ? id : []));
-      if (`${cutOff}` !== `${losers}`) this.cluster.violation(`brokers are told that nodes [${cutOff}] are cut off`);
+      if (`${cutOff}` !== `${losers}`)
+        this.cluster.violation(`brokers see nodes [${cutOff}] as cut off, which is not the expected set`);
     }
     network.cuts.clear();
   }
@@ -108,14 +109,14 @@ export class HalfDeadWorld {
     const { cluster } = this;
     const machine = cluster.machines.get(node);
     machine.isCutOffFromMeta = true;
-    for (const cut of this.others(node).flatMap((other) => between(node, other))) cluster.network.cuts.add(cut);
+    for (const cut of this.others(node).flatMap((other) => linksBetween(node, other))) cluster.network.cuts.add(cut);
     await this.#expectFailover([node], undefined);
-    if (machine.storage.status().ready) cluster.violation(`node ${node} is isolated, and says that it is ready`);
+    if (machine.storage.status().ready) cluster.violation(`node ${node} is isolated but reports that it is ready`);
     machine.isCutOffFromMeta = false;
     cluster.network.cuts.clear();
   }
 
-  /** After three failures, a node waits four minutes for shards instead of one. */
+  /** After three failures, a node is assigned no shards for four minutes instead of the usual one minute. */
   async flapping(node) {
     const { cluster } = this;
     const via = this.others(node)[0];
@@ -130,7 +131,7 @@ export class HalfDeadWorld {
     await cluster.ask(via, (storage) => storage.createTopic('wide', { overrides: { shards: 40 * this.#size } }));
     const hasShards = async () => (await cluster.nodeStatus(node, via)).shards > 0;
     await cluster.pause(200_000);
-    if (await hasShards()) cluster.violation(`node ${node} has failed three times, and has shards again too soon`);
+    if (await hasShards()) cluster.violation(`node ${node} failed three times but was assigned shards again too soon`);
     await cluster.pause(45_000);
     if (!(await hasShards())) cluster.violation(`node ${node} never gets shards again`);
   }
@@ -169,7 +170,7 @@ export class HalfDeadWorld {
     machine.process.pause();
     await cluster.pause(5000);
     const { state } = await cluster.nodeStatus(node, this.others(node)[0]);
-    if (state !== 'up') cluster.violation(`node ${node} is starting, and was declared ${state}`);
+    if (state !== 'up') cluster.violation(`node ${node} was declared ${state} while it was starting`);
     machine.process.resume();
     machine.isStarting = false;
     this.#expectAvailable();
@@ -192,7 +193,8 @@ export class HalfDeadWorld {
     await cluster.pause(15_000);
     await cluster.start(owner);
     const isTrusted = async () => !disk.marker.isCopy;
-    if (!(await cluster.within(90_000, isTrusted))) cluster.violation(`the disk of node ${node} never counts again`);
+    if (!(await cluster.within(90_000, isTrusted)))
+      cluster.violation(`the restored disk of node ${node} is never trusted again`);
   }
 
   /** Exactly the `losers` give up their shards, the other nodes keep theirs, and writes resume in time. */
@@ -204,9 +206,9 @@ export class HalfDeadWorld {
     const after = this.#owners(via);
     await cluster.pause(FAULT_MS - MAX_OUTAGE_MS);
     this.#expectAvailable();
-    const isRight = (owner, index) =>
+    const isExpectedOwner = (owner, index) =>
       losers.includes(before[index]) ? !losers.includes(owner) : owner === before[index];
-    if (!after.every(isRight) || this.#owners(via).join() !== after.join())
+    if (!after.every(isExpectedOwner) || this.#owners(via).join() !== after.join())
       cluster.violation(`owners were ${before}, after 10 s ${after}, and then ${this.#owners(via)}`);
     for (const node of (await cluster.status(via)).nodes)
       if (node.impaired !== (losers.includes(node.id) ? impaired : undefined))
@@ -216,7 +218,7 @@ export class HalfDeadWorld {
   #expectAvailable() {
     const { ms, what } = this.#load.takeOutage([TOPIC]);
     this.cluster.say(`longest outage: ${ms} ms`);
-    if (ms > MAX_OUTAGE_MS) this.cluster.violation(`${what} took no records for ${ms} ms`);
+    if (ms > MAX_OUTAGE_MS) this.cluster.violation(`${what} accepted no records for ${ms} ms`);
   }
 
   #owners(via) {
@@ -226,6 +228,6 @@ export class HalfDeadWorld {
   }
 }
 
-function between(one, other) {
+function linksBetween(one, other) {
   return [`${one}>${other}`, `${other}>${one}`];
 }

@@ -5,8 +5,8 @@ const PAUSE_MS = 400;
 const RECOVERY_MS = 60_000;
 
 /**
- * One idempotent producer per shard. Like a Kafka client, it looks up the owner on the same node until that node fails
- * or reports no owner.
+ * Runs one idempotent producer per shard. Like a Kafka client, each producer keeps asking the same node for the shard's
+ * owner until that node fails or reports no owner.
  */
 export class Load {
   readonly #cluster;
@@ -63,7 +63,7 @@ export class Load {
         });
         return true;
       });
-      if (!isRead || writer.isWaiting) cluster.violation(`${name}/${index} is not served: ${writer.refusal}`);
+      if (!isRead || writer.isWaiting) cluster.violation(`${name}/${index} is unavailable: ${writer.refusal}`);
       else if (found.join() !== acknowledged.join())
         cluster.violation(`${name}/${index} has ${found.length} records, not the ${acknowledged.length} acknowledged`);
       if (cluster.violations.length > 0) return;

@@ -5,7 +5,7 @@ export const OPERATOR_MUTANTS = [
   mutant(
     'remove ignores the replicas of the journal',
     'departure.ts',
-    'verifiedOn(segment, up) < segment.minimum',
+    'countVerifiedReplicas(segment, up) < segment.minimum',
     'false',
   ),
   mutant("remove ignores the node's own disk", 'departure.ts', 'if (isDurable) lost.add(id);', ';'),
@@ -27,18 +27,13 @@ export const HALF_DEAD_MUTANTS = [
     'false',
   ),
   mutant(
-    'an impaired node is asked to hand its shards over',
+    'an impaired node is asked to hand over its shards',
     'controller.ts',
     '(node) => cluster.canServe(node)',
     '() => true',
   ),
-  mutant(
-    'an isolated node names the owners that it knew',
-    'member.ts',
-    'isStale = this.health.isStale',
-    'isStale = false',
-  ),
-  mutant('earlier failures do not count', 'cluster.ts', '?.failures ?? 0', '?.none ?? 0'),
+  mutant('an isolated node reports stale owners', 'member.ts', 'isStale = this.health.isStale', 'isStale = false'),
+  mutant('earlier failures are ignored', 'cluster.ts', '?.failures ?? 0', '?.none ?? 0'),
   mutant('late heartbeats do not raise the timeout', 'health/failure-timeout.ts', 'Math.ceil(2 * longest)', '0'),
-  mutant('a starting node gets no more time', 'health/failure-timeout.ts', 'Number.POSITIVE_INFINITY', '0'),
+  mutant('a starting node gets no extra time', 'health/failure-timeout.ts', 'Number.POSITIVE_INFINITY', '0'),
 ];

@@ -5,8 +5,14 @@ const STEPS = 16;
 const MAX_NODES = 6;
 const MAX_OUTAGE_MS = 10_000;
 /** While all nodes run, a drain that was accepted finishes within this time. */
-const DRAIN_MS = 90_000;
-const REPLICATIONS = [{ replicas: 1 }, { replicas: 2 }, { replicas: 3 }, { replicas: 3, quorum: 3 }, { replicas: 5 }];
+const DRAIN_TIMEOUT_MS = 90_000;
+const REPLICATION_SETTINGS = [
+  { replicas: 1 },
+  { replicas: 2 },
+  { replicas: 3 },
+  { replicas: 3, quorum: 3 },
+  { replicas: 5 },
+];
 
 /**
  * An operator runs random commands under load, never with a flag that accepts data loss, and no record may be lost. A
@@ -36,7 +42,7 @@ export class OperatorWorld {
     const cluster = this.#cluster;
     await cluster.found(3);
     await this.#load.add('usual', { shards: 3 });
-    await this.#load.add('altered', { shards: 2, engineSettings: cluster.pick(REPLICATIONS) });
+    await this.#load.add('altered', { shards: 2, engineSettings: cluster.pick(REPLICATION_SETTINGS) });
     await this.#load.add('local', { shards: 2, engine: cluster.pick(['disk', 'journal', 'journal']) });
     const common = [
       this.#join,
@@ -47,8 +53,8 @@ export class OperatorWorld {
       this.#retire,
       this.#move,
       this.#alter,
-      this.#toJournal,
-      this.#toJournal,
+      this.#switchEngine,
+      this.#switchEngine,
     ];
     const steps = this.#isCareful
       ? [...common, this.#leaveStopped]
@@ -59,7 +65,7 @@ export class OperatorWorld {
       await cluster.pick(steps).call(this);
       await cluster.pause(cluster.random.next() * 2000);
       const { ms, what } = this.#load.takeOutage(['usual', 'altered']);
-      if (this.#isCareful && ms > MAX_OUTAGE_MS) cluster.violation(`${what} took no records for ${ms} ms`);
+      if (this.#isCareful && ms > MAX_OUTAGE_MS) cluster.violation(`${what} accepted no records for ${ms} ms`);
     }
     await this.#startStopped();
     // a topic with a quorum of three needs three nodes
@@ -67,7 +73,7 @@ export class OperatorWorld {
     await this.#load.finish();
   }
 
-  /** @returns whether it was accepted */
+  /** @returns whether the cluster accepted the command */
   async #command(what, run) {
     const cluster = this.#cluster;
     try {
@@ -104,13 +110,13 @@ export class OperatorWorld {
     // a hasty operator mistakes "can be stopped" for "can be removed", or does not wait at all
     const goal = decommission && this.#isCareful ? 'canRemove' : 'canStop';
     const mustFinish = this.#stopped().length === 0;
-    const waitMs = this.#isCareful || cluster.random.next() < 0.5 ? (mustFinish ? DRAIN_MS : 15_000) : 0;
+    const waitMs = this.#isCareful || cluster.random.next() < 0.5 ? (mustFinish ? DRAIN_TIMEOUT_MS : 15_000) : 0;
     let drain: object | undefined;
     const isDone = await cluster.within(waitMs, async () => {
       ({ drain } = await cluster.nodeStatus(node));
       return drain[goal];
     });
-    if (!isDone && waitMs === DRAIN_MS && drain?.risks.length === 0)
+    if (!isDone && waitMs === DRAIN_TIMEOUT_MS && drain?.risks.length === 0)
       cluster.violation(`${what} does not finish: ${JSON.stringify(drain)}`);
     if (!isDone && this.#isCareful) {
       await this.#command(`undo ${what}`, (storage) => storage.cluster.undrain(node));
@@ -137,7 +143,7 @@ export class OperatorWorld {
     const mustSucceed = this.#isCareful;
     if (!(await this.#drainAndStop(node, this.#isCareful || cluster.random.next() < 0.5))) return;
     if (!(await this.#remove(node)) && mustSucceed)
-      cluster.violation(`node ${node} was decommissioned, and cannot be removed`);
+      cluster.violation(`node ${node} was decommissioned but cannot be removed`);
   }
 
   async #stopAny() {
@@ -173,7 +179,7 @@ export class OperatorWorld {
 
   async #alter() {
     const cluster = this.#cluster;
-    const { replicas, quorum = null } = cluster.pick(REPLICATIONS);
+    const { replicas, quorum = null } = cluster.pick(REPLICATION_SETTINGS);
     // a quorum larger than the number of running nodes would be a self-inflicted outage
     if (this.#isCareful && (quorum ?? Math.floor(replicas / 2) + 1) > cluster.running.length) return;
     const engineSettings = { replicas, ...(quorum !== null && { quorum }) };
@@ -182,7 +188,7 @@ export class OperatorWorld {
     );
   }
 
-  async #toJournal() {
+  async #switchEngine() {
     const engine = this.#cluster.pick(['journal', 'journal', 'journal', 'disk']);
     await this.#command(`alter local to ${engine}`, (storage) => storage.alterTopic('local', { engine }));
   }

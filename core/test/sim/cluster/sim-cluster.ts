@@ -6,8 +6,8 @@ import { openOn } from '../../../../engines/journal/src/open.ts';
 import { SimDisk } from '../../../../engines/journal/test/sim/disk.ts';
 import { SimNetwork } from '../../../../engines/journal/test/sim/network.ts';
 import { DEFAULTS } from '../../storage/harness.ts';
-import { lastingEngine } from '../disks.ts';
-import { MetaWeather } from '../faulty-meta.ts';
+import { persistentEngine } from '../disks.ts';
+import { MetaFaults } from '../faulty-meta.ts';
 import { Process } from '../process.ts';
 
 const { silentLogger, sleep, StorageError, noopMetrics } = coreSource;
@@ -26,7 +26,7 @@ export class SimCluster {
   /** Keyed by node id. Excludes removed nodes. */
   readonly machines = new Map();
   readonly #meta = new MemoryMeta();
-  readonly #weather;
+  readonly #metaFaults;
   readonly #core;
   #lastId = 0;
 
@@ -34,8 +34,8 @@ export class SimCluster {
   constructor(seed, core = coreSource) {
     this.#core = core;
     this.random = new SeededRandom(seed);
-    this.#weather = new MetaWeather(this.random, this.clock);
-    this.#weather.calm = true;
+    this.#metaFaults = new MetaFaults(this.random, this.clock);
+    this.#metaFaults.calm = true;
     this.network = new SimNetwork(this);
     this.network.losesAtRandom = false;
   }
@@ -85,7 +85,7 @@ export class SimCluster {
     return this.ids.filter((node) => this.machines.get(node).storage !== undefined);
   }
 
-  /** The oldest one, three or five nodes. */
+  /** The Meta voters: the oldest one, three or five nodes. */
   get voters() {
     const { ids } = this;
     return ids.slice(0, Math.min(5, ids.length - ((ids.length + 1) % 2)));
@@ -122,11 +122,11 @@ export class SimCluster {
       random,
       logger: silentLogger,
       metrics: readableMetrics(machine),
-      meta: this.#weather.of(this.#meta, process),
+      meta: this.#metaFaults.of(this.#meta, process),
     };
     const definitions = [
       { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process)) },
-      lastingEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
+      persistentEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
     ];
     const engines = new Map();
     for (const definition of definitions) {
@@ -138,10 +138,13 @@ export class SimCluster {
         config: {},
         signal: new AbortController().signal,
       };
-      engines.set(definition.name, await this.#onceMetaAnswers(() => this.#core.openInstance(definition, options)));
+      engines.set(
+        definition.name,
+        await this.#retryUntilMetaAvailable(() => this.#core.openInstance(definition, options)),
+      );
     }
     const defaults = { ...DEFAULTS, engine: 'journal', segment: { bytes: 1500, ms: 3_600_000 } };
-    const storage = await this.#onceMetaAnswers(() =>
+    const storage = await this.#retryUntilMetaAvailable(() =>
       this.#core.openStorage({
         ...world,
         nodeId: node,
@@ -155,7 +158,7 @@ export class SimCluster {
         tuning: { deleteGraceMs: 1000 },
       }),
     );
-    await this.#onceMetaAnswers(() => storage.announce([{ setting: 'cluster.port', host: 'sim', port: node }]));
+    await this.#retryUntilMetaAvailable(() => storage.announce([{ setting: 'cluster.port', host: 'sim', port: node }]));
     machine.storage = storage;
   }
 
@@ -190,10 +193,10 @@ export class SimCluster {
       return result;
     })();
     let timer: coreSource.Timer | undefined;
-    const late = new Promise((_, reject) => {
+    const timeout = new Promise((_, reject) => {
       timer = this.clock.timer(REQUEST_TIMEOUT_MS, () => reject(new StorageError('TIMEOUT', 'no answer')));
     });
-    return await Promise.race([answer, late]).finally(() => timer?.cancel());
+    return await Promise.race([answer, timeout]).finally(() => timer?.cancel());
   }
 
   /** Runs `cluster status` on the given node, or on a random one. */
@@ -210,7 +213,7 @@ export class SimCluster {
     return 2 * voters.filter((node) => this.machines.get(node).process?.isDead === false).length > voters.length;
   }
 
-  async #onceMetaAnswers(open) {
+  async #retryUntilMetaAvailable(open) {
     for (;;)
       try {
         return await open();

@@ -14,10 +14,10 @@ import { FileWrite } from './file-write.ts';
 import { type Method, NameNodes, type Parameters, parentOf } from './name-nodes.ts';
 import type { WebHdfsOptions } from './options.ts';
 import {
+  booleanResult,
   errorOf,
   type FileStatus,
   isAttribute,
-  isDone,
   isEmpty,
   isNotFound,
   isStatus,
@@ -74,12 +74,12 @@ export class WebHdfs {
   }
 
   async makeDirectory(path: string, options: CallOptions): Promise<void> {
-    await this.#json('PUT', 'MKDIRS', path, {}, options, isDone);
+    await this.#json('PUT', 'MKDIRS', path, {}, options, booleanResult);
   }
 
   /** @returns false if the source is missing, the destination exists, or the destination's directory is missing */
   async rename(from: string, to: string, options: CallOptions): Promise<boolean> {
-    return await this.#json('PUT', 'RENAME', from, { destination: to }, options, isDone);
+    return await this.#json('PUT', 'RENAME', from, { destination: to }, options, booleanResult);
   }
 
   /**
@@ -90,7 +90,7 @@ export class WebHdfs {
    */
   async replace(from: string, to: string, options: CallOptions): Promise<boolean> {
     const parameters = { destination: to, renameoptions: 'OVERWRITE' };
-    return await this.#json('PUT', 'RENAME', from, parameters, options, (answer) => isEmpty(answer) ?? isDone(answer));
+    return await this.#json('PUT', 'RENAME', from, parameters, options, (json) => isEmpty(json) ?? booleanResult(json));
   }
 
   /** @returns false if the path did not exist */
@@ -98,7 +98,7 @@ export class WebHdfs {
     path: string,
     { recursive, ...options }: CallOptions & { readonly recursive: boolean },
   ): Promise<boolean> {
-    return await this.#json('DELETE', 'DELETE', path, { recursive }, options, isDone);
+    return await this.#json('DELETE', 'DELETE', path, { recursive }, options, booleanResult);
   }
 
   async setAttribute(path: string, name: string, value: string, options: CallOptions): Promise<void> {
@@ -128,14 +128,14 @@ export class WebHdfs {
       abort.addEventListener('abort', giveUp, { once: true });
       const body = await bodyOf(response, bytes, what);
       if (body.length === bytes) return body;
-      throw new StoreError('truncated', `${what}: ${body.length} bytes from ${at}, not ${bytes}`, {
+      throw new StoreError('truncated', `${what}: got ${body.length} bytes from ${at}, not ${bytes}`, {
         mayBeApplied: false,
       });
     };
     try {
       return await withDeadline(this.#options.clock, this.#options.requestTimeoutMs, { what, signal }, fetch);
     } catch (error) {
-      if (dataNode !== undefined) this.#failedAt(dataNode, error);
+      if (dataNode !== undefined) this.#excludeOnFailure(dataNode, error);
       throw error;
     }
   }
@@ -178,7 +178,7 @@ export class WebHdfs {
         mayBeApplied: true,
       });
     }
-    // HttpFS, which redirects to itself, would also create the directory
+    // HttpFS, recognizable because it redirects to itself, would create a missing directory, so check that it exists
     if (op === 'CREATE' && found.searchParams.get('data') === 'true') {
       const directory = parentOf(path);
       if ((await this.status(directory, options)) === undefined)
@@ -195,11 +195,11 @@ export class WebHdfs {
       agent: false,
       what: `${what} at ${found.host}`,
     });
-    return new FileWrite(exchange, what, { ...this.#options, failed: (error) => this.#failedAt(found, error) });
+    return new FileWrite(exchange, what, { ...this.#options, failed: (error) => this.#excludeOnFailure(found, error) });
   }
 
-  #failedAt(location: URL, error: unknown): void {
-    // HttpFS redirects to itself
+  #excludeOnFailure(location: URL, error: unknown): void {
+    // HttpFS redirects to itself, and must not be excluded as if it were a DataNode
     if (!this.#options.nameNodes.some(({ host }) => host === location.host)) this.#excluded.failed(location, error);
   }
 
@@ -214,7 +214,11 @@ export class WebHdfs {
     parameters: Parameters,
     options: CallOptions,
   ): Promise<URL | IncomingMessage> {
-    const ask = async (base: URL, signal: AbortSignal, excludedatanodes?: string): Promise<URL | IncomingMessage> => {
+    const requestLocation = async (
+      base: URL,
+      signal: AbortSignal,
+      excludedatanodes?: string,
+    ): Promise<URL | IncomingMessage> => {
       const url = this.#nameNodes.url(base, op, path, { ...parameters, excludedatanodes });
       const response = await this.#nameNodes.request(method, url, `${op} ${path}`, signal);
       const { statusCode = 0, headers } = response;
@@ -232,11 +236,11 @@ export class WebHdfs {
     };
     return this.#nameNodes.tryEach(`${op} ${path}`, options, (base, signal) => {
       const excluded = this.#excluded.parameter;
-      return ask(base, signal, excluded).catch((error: unknown) => {
+      return requestLocation(base, signal, excluded).catch((error: unknown) => {
         if (excluded === undefined || !(error instanceof StoreError) || error.trouble !== 'server') throw error;
         // the NameNode has no other DataNode, and the excluded ones may have recovered
         this.#excluded.clear();
-        return ask(base, signal);
+        return requestLocation(base, signal);
       });
     });
   }
@@ -248,7 +252,7 @@ export class WebHdfs {
     path: string,
     parameters: Parameters,
     options: CallOptions,
-    pick: (answer: JsonResponse) => T | undefined,
+    pick: (json: JsonResponse) => T | undefined,
   ): Promise<T> {
     const what = `${op} ${path}`;
     return this.#nameNodes.tryEach(what, options, async (base, signal) => {

@@ -26,7 +26,7 @@ export class Exchange {
   readonly #response: Promise<IncomingMessage>;
   readonly #what: string;
   #failure: StoreError | undefined;
-  #early: IncomingMessage | undefined;
+  #receivedResponse: IncomingMessage | undefined;
   #isSent = false;
   #wasAnsweredEarly = false;
 
@@ -36,7 +36,7 @@ export class Exchange {
     this.#request = url.protocol === 'https:' ? httpsRequest(url, { ...options, ...tls }) : httpRequest(url, options);
     this.#response = new Promise((resolve, reject) => {
       this.#request.once('response', (response) => {
-        this.#early = response;
+        this.#receivedResponse = response;
         this.#wasAnsweredEarly = !this.#isSent;
         resolve(response);
       });
@@ -50,7 +50,7 @@ export class Exchange {
 
   /** Whether the request used a pooled connection that the server had already closed, so that it had no effect. */
   get hitClosedConnection(): boolean {
-    return this.#request.reusedSocket && this.#failure !== undefined && this.#early === undefined;
+    return this.#request.reusedSocket && this.#failure !== undefined && this.#receivedResponse === undefined;
   }
 
   /** The server did not wait for the end of the body. */
@@ -60,14 +60,14 @@ export class Exchange {
 
   /** The caller may reuse the chunk once this resolves. Does nothing if the server has already responded. */
   async write(chunk: Uint8Array): Promise<void> {
-    if (this.#early !== undefined || chunk.length === 0) return;
+    if (this.#receivedResponse !== undefined || chunk.length === 0) return;
     await new Promise<void>((resolve, reject) => {
       // a response in the middle of the body is a rejection, which `end` reports
       const stop = (): void => resolve();
       this.#request.once('response', stop);
       this.#request.write(chunk, (error) => {
         this.#request.off('response', stop);
-        if (error === null || error === undefined || this.#early !== undefined) resolve();
+        if (error === null || error === undefined || this.#receivedResponse !== undefined) resolve();
         else reject(this.#failure ?? connectionError(this.#what, error));
       });
     });
@@ -83,7 +83,7 @@ export class Exchange {
   destroy(): void {
     this.#request.on('error', () => {}); // errors caused by destroying the request are expected
     this.#request.destroy();
-    this.#early?.destroy();
+    this.#receivedResponse?.destroy();
   }
 }
 
@@ -91,7 +91,7 @@ export function connectionError(what: string, error: NodeJS.ErrnoException): Sto
   // if several addresses were tried, the first error is enough
   const first = error instanceof AggregateError ? (error.errors[0] as NodeJS.ErrnoException | undefined) : error;
   const code = first?.code ?? error.code;
-  // these TLS errors also occur in the middle of a request
+  // these TLS errors also occur in the middle of a request, so they mean a broken connection, not bad credentials
   const isBroken = /BAD_RECORD_MAC|UNEXPECTED_EOF/.test(code ?? '');
   const isTls =
     !isBroken && code !== undefined && /^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|ERR_SSL)/.test(code);

@@ -14,7 +14,7 @@ const MAX_EXCLUDED = 32;
 export class ExcludedDataNodes {
   readonly #clock: Clock;
   /** Keyed by IPv4 address, because a NameNode ignores host names and HTTP ports in the exclusion list. */
-  readonly #until = new Map<string, number>();
+  readonly #excludedUntil = new Map<string, number>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -23,8 +23,8 @@ export class ExcludedDataNodes {
   /** The value of the `excludedatanodes` parameter. */
   get parameter(): string | undefined {
     const now = this.#clock.monotonic();
-    for (const [address, until] of this.#until) if (until <= now) this.#until.delete(address);
-    return this.#until.size === 0 ? undefined : [...this.#until.keys()].join();
+    for (const [address, until] of this.#excludedUntil) if (until <= now) this.#excludedUntil.delete(address);
+    return this.#excludedUntil.size === 0 ? undefined : [...this.#excludedUntil.keys()].join();
   }
 
   failed({ hostname }: URL, error: unknown): void {
@@ -38,10 +38,11 @@ export class ExcludedDataNodes {
   }
 
   clear(): void {
-    this.#until.clear();
+    this.#excludedUntil.clear();
   }
 
   #add(address: string): void {
-    if (this.#until.size < MAX_EXCLUDED) this.#until.set(address, this.#clock.monotonic() + EXCLUDED_MS);
+    if (this.#excludedUntil.size < MAX_EXCLUDED)
+      this.#excludedUntil.set(address, this.#clock.monotonic() + EXCLUDED_MS);
   }
 }

@@ -3,7 +3,7 @@ import type { Exchange } from './exchange.ts';
 import type { WebHdfsOptions } from './options.ts';
 import { errorOf } from './responses.ts';
 
-const WRITE_BYTES = 4 * 1024 * 1024;
+const WRITE_CHUNK_BYTES = 4 * 1024 * 1024;
 
 interface FileWriteOptions extends Pick<WebHdfsOptions, 'clock' | 'requestTimeoutMs'> {
   failed(error: unknown): void;
@@ -23,8 +23,8 @@ export class FileWrite {
 
   /** The caller may reuse the chunk once this resolves. */
   async write(chunk: Uint8Array, options: CallOptions): Promise<void> {
-    for (let at = 0; at < chunk.length; at += WRITE_BYTES)
-      await this.#withTimeout(options, () => this.#exchange.write(chunk.subarray(at, at + WRITE_BYTES)));
+    for (let at = 0; at < chunk.length; at += WRITE_CHUNK_BYTES)
+      await this.#withTimeout(options, () => this.#exchange.write(chunk.subarray(at, at + WRITE_CHUNK_BYTES)));
   }
 
   /** Resolves when the file is closed and contains everything that was written. */

@@ -201,8 +201,8 @@ const TOKEN_ERRORS: ReadonlySet<string> = new Set(['expired', 'credentials']);
 const FAILOVER_ERRORS: ReadonlySet<string> = new Set(['not-active', 'unreachable', 'timeout', 'server']);
 
 /**
- * Ranks errors by how informative they are: a standby lowest, then an unreachable NameNode, then one that reports the
- * cause.
+ * Ranks errors by how informative they are. From lowest to highest: a standby NameNode, an unreachable one, and one
+ * that reports the cause.
  */
 function errorRank({ trouble }: StoreError): number {
   if (trouble === 'not-active') return 0;

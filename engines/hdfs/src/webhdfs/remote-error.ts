@@ -75,7 +75,7 @@ function errorKindOf({ exception, message }: RemoteException, status: number): S
   if (/Cannot obtain block length/.test(message)) return 'unclosed';
   if (/Offset=\d+ out of the range|Premature EOF from inputStream after skipping/.test(message)) return 'truncated';
   if (/could only be written to \d+ of the|No space left|not enough space|out of space/i.test(message))
-    // a DataNode without space is reported as excluded; no DataNodes at all is an outage
+    // with no DataNodes at all this is an outage; otherwise they are full, which the NameNode reports as "excluded"
     return /There are 0 datanode/.test(message) ? 'server' : 'full';
   if (/safe mode/i.test(message)) return 'read-only';
   if (/can't be moved (from|into) .*encryption zone/.test(message)) return 'refused';
@@ -92,7 +92,7 @@ function byStatus(status: number): StoreErrorKind {
   if (status === 403) return 'denied';
   if (status === 429 || status === 503) return 'slow-down';
   if (status === 507) return 'full';
-  // this includes 404, because WebHDFS reports a missing file with a RemoteException
+  // a plain 404 also counts as refused, because WebHDFS reports a missing file with a RemoteException
   return status >= 500 ? 'server' : 'refused';
 }
 

@@ -35,7 +35,7 @@ export function parseResponse(body: Buffer): JsonResponse {
   }
 }
 
-export function isDone({ boolean }: JsonResponse): boolean | undefined {
+export function booleanResult({ boolean }: JsonResponse): boolean | undefined {
   return typeof boolean === 'boolean' ? boolean : undefined;
 }
 
@@ -67,10 +67,10 @@ export function isAttribute(entry: unknown): entry is Attribute {
 export async function errorOf(response: IncomingMessage, what: string): Promise<StoreError> {
   const { statusCode = 0 } = response;
   const body = await bodyOf(response, MAX_RESPONSE_BYTES, what).catch(() => Buffer.alloc(0));
-  return remoteError(what, statusCode, remoteOf(body));
+  return remoteError(what, statusCode, parseRemoteException(body));
 }
 
-function remoteOf(body: Buffer): RemoteException | undefined {
+function parseRemoteException(body: Buffer): RemoteException | undefined {
   try {
     const { RemoteException: found } = JSON.parse(body.toString('utf8')) as {
       RemoteException?: Partial<RemoteException>;

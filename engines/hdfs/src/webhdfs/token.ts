@@ -55,7 +55,7 @@ export class TokenFile implements DelegationToken {
     try {
       this.current = await readToken(this.#path);
     } catch (cause) {
-      // the file may be in the middle of a rewrite, and the current token has not been rejected
+      // keep the current token, which has not been rejected: the file may be in the middle of a rewrite
       if (this.current !== '') return;
       throw new StoreError('credentials', errorMessage(cause), { mayBeApplied: false, cause });
     }

@@ -1,4 +1,4 @@
 import { startHdfsContainer } from '../../../../test/support/servers/hdfs-container.ts';
-import { conformOn } from '../native/conform.ts';
+import { runConformanceOn } from '../native/conform.ts';
 
-conformOn(startHdfsContainer);
+runConformanceOn(startHdfsContainer);

@@ -3,24 +3,24 @@ import { afterAll, beforeAll, describe, it } from 'vitest';
 import type { HdfsServer } from '../../../../test/support/servers/hdfs-server.ts';
 import engine from '../../src/index.ts';
 
-const START_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 
 /**
  * Runs all conformance checks against a real HDFS. Timeouts are short, because the checks test guarantees, not
  * timeouts.
  */
-export function conformOn(start: () => Promise<HdfsServer>): void {
+export function runConformanceOn(start: () => Promise<HdfsServer>): void {
   let server: HdfsServer | undefined;
   // started here so that startup does not count toward a check's timeout
   beforeAll(async () => {
     server = await start();
-  }, START_MS);
+  }, START_TIMEOUT_MS);
   afterAll(async () => await server?.stop());
   serviceConformance({
     describe,
     it,
     engine,
-    // CI does not repeat against a container the long runs it did against a process
+    // when CI runs against a container, it skips the long checks that it already ran against a local process
     quick: process.env.ROBUST_CONFORMANCE_QUICK === 'all',
     service: async () => {
       if (server === undefined) throw new Error('HDFS has not started');

@@ -1,4 +1,4 @@
 import { startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
-import { conformOn } from './conform.ts';
+import { runConformanceOn } from './conform.ts';
 
-conformOn(startHdfs);
+runConformanceOn(startHdfs);

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { systemClock } from '@robustmq/core';
 import type { FileStore } from '@robustmq/engine-objects';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { at, namesBelow } from '../../../../test/support/servers/hdfs-request.ts';
+import { callNameNode, namesBelow } from '../../../../test/support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';
 
-/** One data unit and one parity unit, so that a single DataNode can write it. */
+/** An erasure coding policy with one data unit and one parity unit, so that a single DataNode is enough. */
 const POLICY = `<configuration><layoutversion>1</layoutversion>
   <schemas><schema id="one"><codec>xor</codec><k>1</k><m>1</m></schema></schemas>
   <policies><policy><schema>one</schema><cellsize>65536</cellsize></policy></policies></configuration>`;
@@ -26,7 +26,7 @@ beforeAll(async () => {
   // the NameNode reads the keys at startup
   await server.nameNode.kill();
   await server.nameNode.start();
-  for (const path of ['/coded', '/zone']) await at(server.nameNode, 'PUT', `${path}?op=MKDIRS`);
+  for (const path of ['/coded', '/zone']) await callNameNode(server.nameNode, 'PUT', `${path}?op=MKDIRS`);
   await server.run(EC_ADMIN, '-addPolicies', '-policyFile', join(dir, 'policies.xml'));
   await server.run(EC_ADMIN, '-enablePolicy', '-policy', 'XOR-1-1-64k');
   await server.run(EC_ADMIN, '-setPolicy', '-path', '/coded', '-policy', 'XOR-1-1-64k');
@@ -59,8 +59,8 @@ async function writeAllKinds(store: FileStore): Promise<void> {
 }
 
 async function statusOf(path: string): Promise<Record<string, unknown>> {
-  const { body } = await at(server.nameNode, 'GET', `${path}?op=GETFILESTATUS`);
-  // as WebHDFS documents it
+  const { body } = await callNameNode(server.nameNode, 'GET', `${path}?op=GETFILESTATUS`);
+  // the response format documented by WebHDFS
   return (JSON.parse(body.toString()) as { FileStatus: Record<string, unknown> }).FileStatus;
 }
 

@@ -2,9 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { systemClock } from '@robustmq/core';
 import type { FileStore } from '@robustmq/engine-objects';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { at, put } from '../../../../test/support/servers/hdfs-request.ts';
+import { callNameNode, put } from '../../../../test/support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
-import { storeContract, troubleOf } from '../../../objects/test/store/contract.ts';
+import { errorKindOf, storeContract } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';
 import type { HdfsSettings } from '../../src/settings.ts';
 import { settingsOf } from '../support/settings.ts';
@@ -27,7 +27,7 @@ async function* chunks(...texts: string[]): AsyncGenerator<Uint8Array> {
   for (const text of texts) yield Buffer.from(text);
 }
 
-storeContract('HDFS as a store of objects', { open, folders: false });
+storeContract('HDFS as an object store', { open, folders: false });
 
 describe('HDFS as a file store', () => {
   let store: FileStore;
@@ -45,7 +45,7 @@ describe('HDFS as a file store', () => {
     await store.append('c/log/1', 8, chunks('three', ',', 'four'));
     expect(await text('c/log/1', 18)).toBe('one,two,three,four');
     expect(await store.head('c/log/1')).toMatchObject({ bytes: 18 });
-    expect(await troubleOf(store.append('c/log/none', 4, [Buffer.from('x')]))).toBe('not-found');
+    expect(await errorKindOf(store.append('c/log/none', 4, [Buffer.from('x')]))).toBe('not-found');
   });
 
   test('appends a chunk larger than the send size, and chunks whose buffer is reused', async () => {
@@ -76,7 +76,7 @@ describe('HDFS as a file store', () => {
     await store.deleteFolder('contract/tmp/1-2/');
     await store.deleteFolder('contract/tmp/1-2/');
     await before.putPart('c/ab12/seg/x', upload, 2, [Buffer.from('more')]).catch(() => {});
-    expect(await troubleOf(before.completeUpload('c/ab12/seg/x', upload, ['1', '2']))).not.toBe('none');
+    expect(await errorKindOf(before.completeUpload('c/ab12/seg/x', upload, ['1', '2']))).not.toBe('none');
     expect(await store.head('c/ab12/seg/x')).toBeUndefined();
     before.close();
   });
@@ -95,18 +95,18 @@ describe('HDFS as a file store', () => {
       'names/medium',
     ]);
     expect((await store.list({ prefix: '', limit: 10, delimiter: '/' })).prefixes).toContain('names/');
-    const behind = await store.list({ prefix: '', limit: 10, delimiter: '/', after: 'names0' });
-    expect(behind.prefixes).not.toContain('names/');
+    const laterPage = await store.list({ prefix: '', limit: 10, delimiter: '/', after: 'names0' });
+    expect(laterPage.prefixes).not.toContain('names/');
   });
 
   test.each([
-    ['cut', async (path: string) => await at(server.nameNode, 'POST', `${path}?op=TRUNCATE&newlength=0`)],
-    ['written anew', async (path: string) => await put(server.nameNode, path, 'another', { overwrite: true })],
+    ['cut', async (path: string) => await callNameNode(server.nameNode, 'POST', `${path}?op=TRUNCATE&newlength=0`)],
+    ['overwritten', async (path: string) => await put(server.nameNode, path, 'another', { overwrite: true })],
   ])('reports a conflict on append if the file was %s externally', async (_, change) => {
     const key = `c/log/${randomUUID()}`;
     await store.append(key, 0, [Buffer.from('one,')]);
     await change(`/robust/${key}`);
-    expect(await troubleOf(store.append(key, 4, [Buffer.from('two')]))).toBe('conflict');
+    expect(await errorKindOf(store.append(key, 4, [Buffer.from('two')]))).toBe('conflict');
   });
 
   test('creates nothing while the cluster directory is moved away, and continues when it is back', async () => {
@@ -115,7 +115,7 @@ describe('HDFS as a file store', () => {
     await own.put('moved/medium', [Buffer.from('moved')], { uid: 'u', ifAbsent: true });
     await own.append('moved/ab12/log/x', 0, [Buffer.from('one,')]);
     const move = async (from: string, to: string): Promise<void> => {
-      const answer = await at(server.nameNode, 'PUT', `/robust/${from}?op=RENAME&destination=/robust/${to}`);
+      const answer = await callNameNode(server.nameNode, 'PUT', `/robust/${from}?op=RENAME&destination=/robust/${to}`);
       expect(Buffer.from(answer.body).toString()).toContain('true');
     };
     await move('moved', 'aside');
@@ -127,8 +127,8 @@ describe('HDFS as a file store', () => {
       ];
       for (const write of writes) {
         // the first write to notice the missing folder retries
-        const trouble = await troubleOf(write());
-        expect(trouble === 'conflict' ? await troubleOf(write()) : trouble).toBe('gone');
+        const trouble = await errorKindOf(write());
+        expect(trouble === 'conflict' ? await errorKindOf(write()) : trouble).toBe('gone');
       }
     }
     await move('aside', 'moved');
@@ -140,18 +140,18 @@ describe('HDFS as a file store', () => {
 
   test('writes, tags and reads under paths with special characters', async () => {
     const prefix = "team's +%41&?#;= ü/";
-    const strange = await open({ path: '/some place', prefix });
-    strange.workIn(`${prefix}c/tmp/1-1/`);
-    await strange.put(`${prefix}c/ab12/seg/x`, [Buffer.from('one')], { uid: 'u' });
-    await strange.append(`${prefix}c/ab12/log/x`, 0, [Buffer.from('two')]);
-    await strange.append(`${prefix}c/ab12/log/x`, 3, [Buffer.from('three')]);
-    expect(await strange.head(`${prefix}c/ab12/seg/x`)).toEqual({ bytes: 3, uid: 'u' });
-    const { objects } = await strange.list({ prefix: `${prefix}c/`, limit: 10 });
+    const specialStore = await open({ path: '/some place', prefix });
+    specialStore.workIn(`${prefix}c/tmp/1-1/`);
+    await specialStore.put(`${prefix}c/ab12/seg/x`, [Buffer.from('one')], { uid: 'u' });
+    await specialStore.append(`${prefix}c/ab12/log/x`, 0, [Buffer.from('two')]);
+    await specialStore.append(`${prefix}c/ab12/log/x`, 3, [Buffer.from('three')]);
+    expect(await specialStore.head(`${prefix}c/ab12/seg/x`)).toEqual({ bytes: 3, uid: 'u' });
+    const { objects } = await specialStore.list({ prefix: `${prefix}c/`, limit: 10 });
     expect(objects.map(({ key, bytes }) => [key, bytes])).toEqual([
       [`${prefix}c/ab12/log/x`, 8],
       [`${prefix}c/ab12/seg/x`, 3],
     ]);
-    strange.close();
+    specialStore.close();
   });
 });
 
@@ -166,7 +166,7 @@ test('without extended attributes, everything works except the uid tag of a file
     await store.completeUpload('c/ab12/seg/z', upload, [part]);
     for (const [name, bytes] of Object.entries({ x: 3, y: 3, z: 5 }))
       expect(await store.head(`c/ab12/seg/${name}`)).toEqual({ bytes, uid: undefined });
-    expect(await troubleOf(store.put('c/ab12/seg/y', [Buffer.from('no')], { uid: 'v', ifAbsent: true }))).toBe(
+    expect(await errorKindOf(store.put('c/ab12/seg/y', [Buffer.from('no')], { uid: 'v', ifAbsent: true }))).toBe(
       'exists',
     );
     store.close();

@@ -2,7 +2,7 @@ import { systemClock } from '@robustmq/core';
 import { expect, test, vi } from 'vitest';
 import { clientOf } from '../../../../test/native/hdfs-lake.ts';
 import { startHdfs } from '../../../../test/support/servers/hdfs-server.ts';
-import { troubleOf } from '../../../objects/test/store/contract.ts';
+import { errorKindOf } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';
 import { settingsOf } from '../support/settings.ts';
 
@@ -27,7 +27,7 @@ test('acknowledged data is readable within minutes after HDFS is killed during a
     write.destroy();
     client.close();
     await server.start();
-    expect(await troubleOf(store.getRange('c/log/1', 0, 12))).toBe('unclosed');
+    expect(await errorKindOf(store.getRange('c/log/1', 0, 12))).toBe('unclosed');
     const read = async (): Promise<string> => Buffer.from(await store.getRange('c/log/1', 0, 12)).toString();
     await expect(vi.waitFor(read, { timeout: CLOSED_WITHIN_MS, interval: 2000 })).resolves.toBe('acknowledged');
     store.close();

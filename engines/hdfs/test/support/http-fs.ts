@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers';
-import { type Answer, json, type LittleServer, littleServer, refusal, text } from './little-server.ts';
+import { json, type MockServer, type Responder, remoteException, startMockServer, text } from './mock-server.ts';
 
-interface Stored {
+interface StoredFile {
   body: Buffer;
   readonly isCoded: boolean;
   attribute?: string;
@@ -9,8 +9,8 @@ interface Stored {
 
 /** A mock gateway and the state of the HDFS behind it. */
 export interface HttpFs {
-  readonly server: LittleServer;
-  readonly files: ReadonlyMap<string, Stored>;
+  readonly server: MockServer;
+  readonly files: ReadonlyMap<string, StoredFile>;
   readonly directories: Set<string>;
 }
 
@@ -22,18 +22,18 @@ export interface HttpFs {
  * replicated instead on request, as on a NameNode
  */
 export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no'): Promise<HttpFs> {
-  const files = new Map<string, Stored>();
+  const files = new Map<string, StoredFile>();
   const directories = new Set(['/robust']);
-  const gateway: Answer = async (request, response) => {
-    const { pathname, searchParams: asked } = new URL(request.url ?? '', 'http://gateway');
+  const gateway: Responder = async (request, response) => {
+    const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://gateway');
     const path = pathname.replace('/webhdfs/v1', '');
-    const answer = (one: Answer): void => one(request, response);
+    const answer = (one: Responder): void => one(request, response);
     const found = files.get(path);
-    const notFound = refusal(404, 'FileNotFoundException', `File does not exist: ${path}`);
+    const notFound = remoteException(404, 'FileNotFoundException', `File does not exist: ${path}`);
     const done = (boolean: boolean): void => answer(json(200, { boolean }));
-    const op = asked.get('op');
+    const op = query.get('op');
     if (op === 'CREATE' || op === 'APPEND') {
-      if (asked.get('data') !== 'true') {
+      if (query.get('data') !== 'true') {
         request.resume();
         response.writeHead(307, { location: `${server.address}${request.url}&data=true` }).end();
         return;
@@ -44,13 +44,13 @@ export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no')
       }
       const body = await buffer(request);
       if (op === 'CREATE') {
-        const isAsked = isCoded === 'unless asked' && asked.get('createflag') === 'CREATE,SHOULD_REPLICATE';
-        files.set(path, { body, isCoded: isCoded !== 'no' && !isAsked });
+        const wantsReplication = isCoded === 'unless asked' && query.get('createflag') === 'CREATE,SHOULD_REPLICATE';
+        files.set(path, { body, isCoded: isCoded !== 'no' && !wantsReplication });
         directories.add(path.slice(0, path.lastIndexOf('/')));
         answer(json(201, { Location: path }));
       } else if (found === undefined) answer(notFound);
       else if (found.isCoded)
-        answer(refusal(500, 'RemoteException', 'Append on EC file without new block is not supported.'));
+        answer(remoteException(500, 'RemoteException', 'Append on EC file without new block is not supported.'));
       else {
         found.body = Buffer.concat([found.body, body]);
         response.writeHead(200).end();
@@ -62,7 +62,7 @@ export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no')
       done(true);
     } else if (op === 'DELETE') done(files.delete(path));
     else if (op === 'RENAME') {
-      const to = asked.get('destination') ?? '';
+      const to = query.get('destination') ?? '';
       const isFree = found !== undefined && !files.has(to);
       if (isFree) {
         files.set(to, found);
@@ -74,7 +74,7 @@ export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no')
       answer(json(200, { FileStatus: isCoded === 'no' ? status : { ...status, ecBit: true } }));
     } else if (found === undefined) answer(notFound);
     else if (op === 'SETXATTR') {
-      found.attribute = asked.get('xattr.value') ?? '';
+      found.attribute = query.get('xattr.value') ?? '';
       request.resume();
       response.writeHead(200).end();
     } else if (op === 'GETXATTRS') answer(json(200, { XAttrs: [{ name: 'user.robust.uid', value: found.attribute }] }));
@@ -82,16 +82,16 @@ export async function startHttpFs(isCoded: 'no' | 'yes' | 'unless asked' = 'no')
       const status = { pathSuffix: '', type: 'FILE', length: found.body.length, modificationTime: 7 };
       answer(json(200, { FileStatus: found.isCoded ? { ...status, ecBit: true } : status }));
     } else if (op === 'OPEN') {
-      const at = Number(asked.get('offset'));
+      const at = Number(query.get('offset'));
       if (at > found.body.length) {
         const cause = `java.io.EOFException: Premature EOF from inputStream after skipping ${found.body.length} byte(s).`;
         answer(text(500, `<html><pre>${cause}\n\tat org.apache.hadoop.io.IOUtils</pre></html>`));
         return;
       }
       response.writeHead(200, { 'content-type': 'application/octet-stream' });
-      response.end(found.body.subarray(at, at + Number(asked.get('length'))));
-    } else answer(refusal(400, 'IllegalArgumentException', `${op}`));
+      response.end(found.body.subarray(at, at + Number(query.get('length'))));
+    } else answer(remoteException(400, 'IllegalArgumentException', `${op}`));
   };
-  const server = await littleServer(gateway);
+  const server = await startMockServer(gateway);
   return { server, files, directories };
 }

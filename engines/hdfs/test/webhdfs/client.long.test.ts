@@ -10,41 +10,41 @@ import { WebHdfs } from '../../src/webhdfs/client.ts';
 import type { Authorize, WebHdfsOptions } from '../../src/webhdfs/options.ts';
 import { fixedToken } from '../../src/webhdfs/token.ts';
 import {
-  type Answer,
   byOp,
   CERT_FILE,
   json,
   KEY_FILE,
-  type LittleServer,
-  littleServer,
-  nowhere,
+  type MockServer,
+  type Responder,
   redirectTo,
-  refusal,
+  remoteException,
   STANDBY,
   STARTING,
+  startMockServer,
   text,
-} from '../support/little-server.ts';
+  unreachableAddress,
+} from '../support/mock-server.ts';
 import { settingsOf } from '../support/settings.ts';
 
 const TIMEOUT_MS = 5000;
 const FILE = { pathSuffix: '', type: 'FILE', length: 3, modificationTime: 7 };
-const THERE = json(200, { FileStatus: FILE });
-const NOT_THERE = refusal(404, 'FileNotFoundException', 'File does not exist: /f');
-const silent: Answer = (request) => void request.resume();
+const FILE_FOUND = json(200, { FileStatus: FILE });
+const FILE_NOT_FOUND = remoteException(404, 'FileNotFoundException', 'File does not exist: /f');
+const neverResponds: Responder = (request) => void request.resume();
 
 const clock = new VirtualClock();
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0)) await close();
+  for (const close of cleanups.splice(0)) await close();
 });
 
-async function serve(answer: Answer, tls?: 'server' | 'mutual'): Promise<LittleServer> {
-  const server = await littleServer(answer, tls);
-  closing.push(() => server.close());
+async function serve(answer: Responder, tls?: 'server' | 'mutual'): Promise<MockServer> {
+  const server = await startMockServer(answer, tls);
+  cleanups.push(() => server.close());
   return server;
 }
 
-function clientOf(addresses: readonly string[], own: Partial<WebHdfsOptions> = {}): WebHdfs {
+function clientOf(addresses: readonly string[], overrides: Partial<WebHdfsOptions> = {}): WebHdfs {
   const client = new WebHdfs({
     nameNodes: checkSettings(settingsOf({ nameNodes: addresses })),
     path: '/robust/here',
@@ -55,9 +55,9 @@ function clientOf(addresses: readonly string[], own: Partial<WebHdfsOptions> = {
     nameNodeTimeoutMs: TIMEOUT_MS,
     requestTimeoutMs: TIMEOUT_MS,
     clock,
-    ...own,
+    ...overrides,
   });
-  closing.push(() => client.close());
+  cleanups.push(() => client.close());
   return client;
 }
 
@@ -71,13 +71,13 @@ async function failureOf(running: Promise<unknown>): Promise<StoreError> {
 }
 
 /** Waits until the server has received this many requests. */
-async function heard({ asked }: LittleServer, requests: number): Promise<void> {
+async function waitForRequests({ asked }: MockServer, requests: number): Promise<void> {
   while (asked.length < requests) await turn();
 }
 
 describe('with several NameNodes', () => {
   test('a standby is skipped and not asked again', async () => {
-    const [standby, active] = [await serve(STANDBY), await serve(THERE)];
+    const [standby, active] = [await serve(STANDBY), await serve(FILE_FOUND)];
     const client = clientOf([standby.address, active.address]);
     for (let i = 0; i < 3; i++) expect(await client.status('/f', {})).toEqual(FILE);
     expect(standby.asked).toEqual(['GET GETFILESTATUS /f']);
@@ -85,41 +85,44 @@ describe('with several NameNodes', () => {
   });
 
   test.each([
-    ['that starts', STARTING],
-    ['that knows no DataNode', refusal(403, 'IOException', 'Failed to find datanode, suggest to check cluster health')],
-    ['that answers in its own way', text(500, '<html>')],
+    ['that is starting', STARTING],
+    [
+      'that knows no DataNode',
+      remoteException(403, 'IOException', 'Failed to find datanode, suggest to check cluster health'),
+    ],
+    ['that returns a non-WebHDFS error', text(500, '<html>')],
   ])('one %s is skipped', async (_, answer) => {
-    const [first, active] = [await serve(answer), await serve(THERE)];
+    const [first, active] = [await serve(answer), await serve(FILE_FOUND)];
     const client = clientOf([first.address, active.address]);
     expect(await client.status('/f', {})).toEqual(FILE);
     expect(first.asked).toHaveLength(1);
   });
 
   test('an unreachable one and an unresponsive one are skipped', async () => {
-    const [asleep, active] = [await serve(silent), await serve(THERE)];
-    const client = clientOf([await nowhere(), asleep.address, active.address]);
-    const asking = client.status('/f', {});
-    await heard(asleep, 1);
+    const [unresponsive, active] = [await serve(neverResponds), await serve(FILE_FOUND)];
+    const client = clientOf([await unreachableAddress(), unresponsive.address, active.address]);
+    const pending = client.status('/f', {});
+    await waitForRequests(unresponsive, 1);
     expect(active.asked).toEqual([]);
     await clock.advance(TIMEOUT_MS);
-    expect(await asking).toEqual(FILE);
+    expect(await pending).toEqual(FILE);
   });
 
   // a NameNode that wakes up after a failover believes it is active, and does not know files created since
   test('one that reports a file missing is ignored and not asked again if another has the file', async () => {
-    const [woken, active] = [await serve(NOT_THERE), await serve(THERE)];
-    const client = clientOf([woken.address, active.address]);
+    const [stale, active] = [await serve(FILE_NOT_FOUND), await serve(FILE_FOUND)];
+    const client = clientOf([stale.address, active.address]);
     for (let i = 0; i < 3; i++) expect(await client.status('/f', {})).toEqual(FILE);
-    expect(woken.asked).toHaveLength(1);
+    expect(stale.asked).toHaveLength(1);
   });
 
   test.each([
     ['standby', STANDBY],
-    ['of the same mind', NOT_THERE],
+    ['also missing the file', FILE_NOT_FOUND],
   ])('a file is missing when one says so and the other is %s', async (_, answer) => {
     for (const answers of [
-      [NOT_THERE, answer],
-      [answer, NOT_THERE],
+      [FILE_NOT_FOUND, answer],
+      [answer, FILE_NOT_FOUND],
     ]) {
       const addresses: string[] = [];
       for (const one of answers) addresses.push((await serve(one)).address);
@@ -132,9 +135,9 @@ describe('with several NameNodes', () => {
     ['gone', undefined, 'unreachable'],
     ['starting', STARTING, 'server'],
   ] as const)('when one reports a file missing and the other is %s', (_, answer, trouble) => {
-    const pairs = async (says: Answer): Promise<readonly { client: WebHdfs; asked: LittleServer }[]> => {
-      const one = async () => await serve(says);
-      const other = async () => (answer === undefined ? await nowhere() : (await serve(answer)).address);
+    const pairs = async (responder: Responder): Promise<readonly { client: WebHdfs; asked: MockServer }[]> => {
+      const one = async () => await serve(responder);
+      const other = async () => (answer === undefined ? await unreachableAddress() : (await serve(answer)).address);
       const [first, second] = [await one(), await one()];
       return [
         { client: clientOf([first.address, await other()]), asked: first },
@@ -143,11 +146,11 @@ describe('with several NameNodes', () => {
     };
 
     test.each([
-      ['cannot write', STANDBY],
-      ['ends when it writes', ((request) => void request.socket.destroy()) satisfies Answer],
-      ['may not write', refusal(403, 'AccessControlException', 'Permission denied')],
+      ['refuses writes as a standby', STANDBY],
+      ['drops the connection on a write', ((request) => void request.socket.destroy()) satisfies Responder],
+      ['denies permission to write', remoteException(403, 'AccessControlException', 'Permission denied')],
     ])('the request fails while the first one %s', async (_how, writes) => {
-      for (const { client } of await pairs(byOp({ SETTIMES: writes }, NOT_THERE))) {
+      for (const { client } of await pairs(byOp({ SETTIMES: writes }, FILE_NOT_FOUND))) {
         expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble });
         expect(await failureOf(client.list('/d', {}))).toMatchObject({ trouble });
       }
@@ -158,9 +161,9 @@ describe('with several NameNodes', () => {
     });
 
     test('the answer is trusted if a write to the first existing directory succeeds', async () => {
-      const writes: Answer = (request, response) =>
-        (request.url?.includes('/robust/here?') === true ? NOT_THERE : text(200, ''))(request, response);
-      for (const { client, asked } of await pairs(byOp({ SETTIMES: writes }, NOT_THERE))) {
+      const writes: Responder = (request, response) =>
+        (request.url?.includes('/robust/here?') === true ? FILE_NOT_FOUND : text(200, ''))(request, response);
+      for (const { client, asked } of await pairs(byOp({ SETTIMES: writes }, FILE_NOT_FOUND))) {
         expect(await client.status('/f', {})).toBeUndefined();
         expect(asked.asked).toEqual(['GET GETFILESTATUS /f', 'PUT SETTIMES /robust/here', 'PUT SETTIMES /robust']);
       }
@@ -169,7 +172,7 @@ describe('with several NameNodes', () => {
     });
 
     test('the request fails if no directory exists', async () => {
-      for (const { client, asked } of await pairs(NOT_THERE)) {
+      for (const { client, asked } of await pairs(FILE_NOT_FOUND)) {
         expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble });
         expect(asked.asked.at(-1)).toBe('PUT SETTIMES /');
       }
@@ -177,25 +180,25 @@ describe('with several NameNodes', () => {
   });
 
   test('"not found" is not trusted when another one denies access', async () => {
-    const denied = await serve(refusal(403, 'AccessControlException', 'Permission denied'));
-    const client = clientOf([(await serve(NOT_THERE)).address, denied.address]);
+    const denied = await serve(remoteException(403, 'AccessControlException', 'Permission denied'));
+    const client = clientOf([(await serve(FILE_NOT_FOUND)).address, denied.address]);
     expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble: 'denied' });
   });
 
   test('one that finds nothing to delete or rename is ignored if another succeeds', async () => {
-    const [woken, active] = [await serve(json(200, { boolean: false })), await serve(json(200, { boolean: true }))];
-    expect(await clientOf([woken.address, active.address]).delete('/f', { recursive: false })).toBe(true);
-    expect(await clientOf([woken.address, active.address]).rename('/f', '/g', {})).toBe(true);
+    const [stale, active] = [await serve(json(200, { boolean: false })), await serve(json(200, { boolean: true }))];
+    expect(await clientOf([stale.address, active.address]).delete('/f', { recursive: false })).toBe(true);
+    expect(await clientOf([stale.address, active.address]).rename('/f', '/g', {})).toBe(true);
     const standby = await serve(STANDBY);
-    expect(await clientOf([woken.address, standby.address]).delete('/f', { recursive: false })).toBe(false);
+    expect(await clientOf([stale.address, standby.address]).delete('/f', { recursive: false })).toBe(false);
   });
 
   test.each([
-    ['denied', refusal(403, 'AccessControlException', 'Permission denied')],
-    ['read-only', refusal(403, 'SafeModeException', 'Name node is in safe mode.')],
+    ['denied', remoteException(403, 'AccessControlException', 'Permission denied')],
+    ['read-only', remoteException(403, 'SafeModeException', 'Name node is in safe mode.')],
     ['credentials', text(401, 'Authentication required')],
   ] as const)('a refusal (%s) is final, and no other is asked', async (trouble, answer) => {
-    const [first, other] = [await serve(answer), await serve(THERE)];
+    const [first, other] = [await serve(answer), await serve(FILE_FOUND)];
     expect(await failureOf(clientOf([first.address, other.address]).makeDirectory('/d', {}))).toMatchObject({
       trouble,
     });
@@ -203,37 +206,37 @@ describe('with several NameNodes', () => {
   });
 
   test.each([
-    ['unreachable', 'all are gone', false, [undefined, undefined]],
+    ['unreachable', 'all are down', false, [undefined, undefined]],
     ['not-active', 'all are standby', false, [STANDBY, STANDBY]],
-    ['unreachable', 'one is gone, the other one standby', false, [undefined, STANDBY]],
-    ['unreachable', 'one is standby, the other one gone', false, [STANDBY, undefined]],
-    ['server', 'one knows what is wrong, the other one is gone', true, [STARTING, undefined]],
-    ['server', 'one is gone, the other one knows what is wrong', true, [undefined, STARTING]],
-    ['server', 'one knows what is wrong, the other one is standby', true, [STARTING, STANDBY]],
+    ['unreachable', 'the first is down and the second is standby', false, [undefined, STANDBY]],
+    ['unreachable', 'the first is standby and the second is down', false, [STANDBY, undefined]],
+    ['server', 'the first is starting and the second is down', true, [STARTING, undefined]],
+    ['server', 'the first is down and the second is starting', true, [undefined, STARTING]],
+    ['server', 'the first is starting and the second is standby', true, [STARTING, STANDBY]],
   ] as const)('the error is %s when %s', async (trouble, _, mayBeApplied, answers) => {
     const addresses: string[] = [];
     for (const answer of answers)
-      addresses.push(answer === undefined ? await nowhere() : (await serve(answer)).address);
+      addresses.push(answer === undefined ? await unreachableAddress() : (await serve(answer)).address);
     expect(await failureOf(clientOf(addresses).rename('/a', '/b', {}))).toMatchObject({ trouble, mayBeApplied });
   });
 
   test('an unknown outcome is preserved when the next one is asked', async () => {
-    const [asleep, standby] = [await serve(silent), await serve(STANDBY)];
-    const failing = failureOf(clientOf([asleep.address, standby.address]).rename('/a', '/b', {}));
-    await heard(asleep, 1);
+    const [unresponsive, standby] = [await serve(neverResponds), await serve(STANDBY)];
+    const failing = failureOf(clientOf([unresponsive.address, standby.address]).rename('/a', '/b', {}));
+    await waitForRequests(unresponsive, 1);
     await clock.advance(TIMEOUT_MS);
     expect(await failing).toMatchObject({ trouble: 'timeout', mayBeApplied: true });
   });
 
   test('no more are asked after the caller aborts', async () => {
-    const [asleep, other] = [await serve(silent), await serve(THERE)];
-    const giveUp = new AbortController();
-    const failing = failureOf(clientOf([asleep.address, other.address]).status('/f', { signal: giveUp.signal }));
-    await heard(asleep, 1);
-    giveUp.abort();
+    const [unresponsive, other] = [await serve(neverResponds), await serve(FILE_FOUND)];
+    const abort = new AbortController();
+    const failing = failureOf(clientOf([unresponsive.address, other.address]).status('/f', { signal: abort.signal }));
+    await waitForRequests(unresponsive, 1);
+    abort.abort();
     expect(await failing).toMatchObject({ trouble: 'aborted' });
     expect(other.asked).toEqual([]);
-    const late = await failureOf(clientOf([other.address]).status('/f', { signal: giveUp.signal }));
+    const late = await failureOf(clientOf([other.address]).status('/f', { signal: abort.signal }));
     expect(late).toMatchObject({ trouble: 'aborted', mayBeApplied: false });
     expect(other.asked).toEqual([]);
   });
@@ -241,13 +244,13 @@ describe('with several NameNodes', () => {
 
 describe('a connection', () => {
   test('is reused for reads, which are retried if the server has closed it', async () => {
-    const server = await serve(THERE);
+    const server = await serve(FILE_FOUND);
     const client = clientOf([server.address]);
     await client.status('/f', {});
     await client.status('/f', {});
     expect(server.connections).toBe(1);
     server.answer = (request) => {
-      server.answer = THERE;
+      server.answer = FILE_FOUND;
       request.socket.destroy();
     };
     expect(await client.status('/f', {})).toEqual(FILE);
@@ -277,16 +280,16 @@ describe('a connection', () => {
 });
 
 describe('authentication', () => {
-  const query = (server: LittleServer): Record<string, string> =>
+  const query = (server: MockServer): Record<string, string> =>
     Object.fromEntries(new URL(server.requests[0]?.url ?? '', server.address).searchParams);
 
   test.each([
     [{ user: 'robust' }, { 'user.name': 'robust' }],
     [{ token: fixedToken('IAAEcm9v+/=') }, { delegation: 'IAAEcm9v+/=' }],
     [{}, {}],
-  ] as const)('sends the identity: %j', async (own, sent) => {
-    const server = await serve(THERE);
-    await clientOf([server.address], own).status('/a b/ü+%', {});
+  ] as const)('sends the identity: %j', async (overrides, sent) => {
+    const server = await serve(FILE_FOUND);
+    await clientOf([server.address], overrides).status('/a b/ü+%', {});
     expect(query(server)).toEqual({ op: 'GETFILESTATUS', ...sent });
     expect(server.asked).toEqual(['GET GETFILESTATUS /a%20b/%C3%BC%2B%25']);
   });
@@ -302,7 +305,7 @@ describe('authentication', () => {
     const client = clientOf([nameNode.address], { authorize });
     await client.read('/f', 0, 3, {});
     expect(asked).toEqual([nameNode, dataNode].map(({ address }) => `GET ${new URL(address).host}`));
-    const sent = ({ requests }: LittleServer): unknown => requests.at(-1)?.headers.authorization;
+    const sent = ({ requests }: MockServer): unknown => requests.at(-1)?.headers.authorization;
     expect([sent(nameNode), sent(dataNode)]).toEqual(['Negotiate 1', 'Negotiate 2']);
     const write = await client.create('/f', undefined, {});
     await write.write(Buffer.from('abc'), {});
@@ -311,7 +314,7 @@ describe('authentication', () => {
   });
 
   test('reports a failing authorizer, and sends nothing', async () => {
-    const server = await serve(THERE);
+    const server = await serve(FILE_FOUND);
     const authorize: Authorize = () => {
       throw new Error('no ticket');
     };
@@ -322,13 +325,13 @@ describe('authentication', () => {
   });
 
   test.each([
-    ['a line end in it', () => ({ authorization: 'Negotiate a\n' })],
-    ['nothing for a header', () => ({ authorization: undefined })],
-    ['nothing at all', () => undefined],
-  ])('reports an authorizer that returns invalid headers: %s', async (_, gives) => {
-    const server = await serve(THERE);
+    ['a value with a newline', () => ({ authorization: 'Negotiate a\n' })],
+    ['an undefined value', () => ({ authorization: undefined })],
+    ['no result', () => undefined],
+  ])('reports an authorizer that returns invalid headers: %s', async (_, authorizer) => {
+    const server = await serve(FILE_FOUND);
     // the return value of a user's module is not type-checked
-    const client = clientOf([server.address], { authorize: gives as unknown as Authorize });
+    const client = clientOf([server.address], { authorize: authorizer as unknown as Authorize });
     for (const running of [client.status('/f', {}), client.create('/f', undefined, {})])
       expect(await failureOf(running)).toMatchObject({ trouble: 'credentials', mayBeApplied: false });
     expect(server.asked).toEqual([]);
@@ -349,12 +352,12 @@ describe('https', () => {
   const head = async (address: string, files: Partial<Record<'caFile' | 'certFile' | 'keyFile', string>>) => {
     const settings = settingsOf({ nameNodes: [address], ...files });
     const { store } = await backendOf(settings, clock);
-    closing.push(() => store.close());
+    cleanups.push(() => store.close());
     return await store.head('c/medium');
   };
 
   test('rejects an untrusted server', async () => {
-    const server = await serve(THERE, 'server');
+    const server = await serve(FILE_FOUND, 'server');
     const error = await failureOf(head(server.address, {}));
     expect(error).toMatchObject({ trouble: 'credentials', mayBeApplied: false, code: 'DEPTH_ZERO_SELF_SIGNED_CERT' });
   });
@@ -377,8 +380,8 @@ describe('https', () => {
   });
 
   test.each([
-    ['a key that is none', { certFile: CERT_FILE, keyFile: CERT_FILE }],
-    ['a certificate that is none', { certFile: KEY_FILE, keyFile: KEY_FILE }],
+    ['an invalid key', { certFile: CERT_FILE, keyFile: CERT_FILE }],
+    ['an invalid certificate', { certFile: KEY_FILE, keyFile: KEY_FILE }],
   ])('reports a file with invalid content: %s', async (_, files) => {
     await expect(head('https://127.0.0.1:1', files)).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
@@ -420,7 +423,7 @@ describe('a response', () => {
     ['another object', json(200, { status: 'ok' })],
     ['an object with other fields', json(200, { FileStatus: {}, FileStatuses: [], boolean: 'yes', XAttrs: [{}] })],
     [
-      'an object with other fields in it',
+      'an object with invalid nested fields',
       json(200, {
         FileStatus: { ...FILE, length: -0.5 },
         FileStatuses: { FileStatus: [null] },
@@ -430,7 +433,7 @@ describe('a response', () => {
     ],
   ])('containing %s is rejected as not WebHDFS', async (_, answer) => {
     const client = clientOf([(await serve(answer)).address]);
-    for (const asking of [
+    for (const pending of [
       client.status('/f', {}),
       client.list('/f', {}),
       client.makeDirectory('/f', {}),
@@ -438,20 +441,20 @@ describe('a response', () => {
       client.delete('/f', { recursive: false }),
       client.attribute('/f', 'user.a', {}),
     ])
-      expect(await failureOf(asking)).toMatchObject({ trouble: 'refused' });
+      expect(await failureOf(pending)).toMatchObject({ trouble: 'refused' });
   });
 
   test('with a body is rejected where an empty one is expected', async () => {
     const client = clientOf([(await serve(text(200, '<html>It works!</html>'))).address]);
-    for (const asking of [client.replace('/f', '/g', {}), client.setAttribute('/f', 'user.a', 'b', {})])
-      expect(await failureOf(asking)).toMatchObject({ trouble: 'refused' });
+    for (const pending of [client.replace('/f', '/g', {}), client.setAttribute('/f', 'user.a', 'b', {})])
+      expect(await failureOf(pending)).toMatchObject({ trouble: 'refused' });
   });
 
   test.each([
     ['text', text(200, '<html>It works!</html>')],
     ['nothing', text(201, '')],
-    ['a redirect to nowhere', text(307, '', { location: 'http://' })],
-    ['a redirect to something else', text(307, '', { location: 'ftp://dn1/f' })],
+    ['a redirect to an invalid URL', text(307, '', { location: 'http://' })],
+    ['a redirect to a non-HTTP URL', text(307, '', { location: 'ftp://dn1/f' })],
   ])('containing %s is rejected where a DataNode redirect is expected', async (_, answer) => {
     const client = clientOf([(await serve(answer)).address]);
     expect(await failureOf(client.create('/f', 1, {}))).toMatchObject({ trouble: 'refused' });
@@ -459,12 +462,12 @@ describe('a response', () => {
   });
 
   test('that is truncated fails over to the next NameNode', async () => {
-    const cut: Answer = (request, response) => {
+    const cut: Responder = (request, response) => {
       request.resume();
       response.writeHead(200, { 'content-length': 1000 });
       response.write('{"FileStatus":', () => void response.destroy());
     };
-    const [first, second] = [await serve(cut), await serve(THERE)];
+    const [first, second] = [await serve(cut), await serve(FILE_FOUND)];
     expect(await failureOf(clientOf([first.address]).status('/f', {}))).toMatchObject({ trouble: 'unreachable' });
     expect(await clientOf([first.address, second.address]).status('/f', {})).toEqual(FILE);
   });
@@ -475,13 +478,13 @@ describe('a response', () => {
       response.writeHead(200).write('{');
     });
     const failing = failureOf(clientOf([server.address]).status('/f', {}));
-    await heard(server, 1);
+    await waitForRequests(server, 1);
     await clock.advance(TIMEOUT_MS);
     expect(await failing).toMatchObject({ trouble: 'timeout' });
   });
 
   test('that is huge is rejected', async () => {
-    const flood: Answer = (request, response) => {
+    const flood: Responder = (request, response) => {
       request.resume();
       response.on('error', () => {}); // the client has disconnected
       const more = (): void => {
@@ -496,7 +499,7 @@ describe('a response', () => {
   });
 
   test('with a huge error body is classified by its status', async () => {
-    const client = clientOf([(await serve(refusal(403, 'SafeModeException', 'x'.repeat(1 << 20)))).address]);
+    const client = clientOf([(await serve(remoteException(403, 'SafeModeException', 'x'.repeat(1 << 20)))).address]);
     const error = await failureOf(client.makeDirectory('/d', {}));
     expect(error.trouble).toBe('denied');
     expect(error.message.length).toBeLessThan(200);
@@ -504,7 +507,7 @@ describe('a response', () => {
 });
 
 describe('data', () => {
-  async function withDataNode(answer: Answer): Promise<{ client: WebHdfs; dataNode: LittleServer }> {
+  async function withDataNode(answer: Responder): Promise<{ client: WebHdfs; dataNode: MockServer }> {
     const dataNode = await serve(answer);
     const nameNode = await serve(redirectTo(() => dataNode.address));
     return { client: clientOf([nameNode.address]), dataNode };
@@ -519,12 +522,16 @@ describe('data', () => {
   });
 
   test.each([
-    ['fewer bytes than were asked for', 'truncated', text(200, 'ab')],
-    ['more bytes than were asked for', 'refused', text(200, 'abcd')],
-    ['an end that came too early', 'unreachable', cutAfter('ab', 3)],
-    ['nothing any more', 'truncated', refusal(403, 'IOException', 'Offset=7 out of the range [0, 5); OPEN, path=/f')],
-    ['no such file', 'not-found', refusal(404, 'FileNotFoundException', 'File does not exist: /f')],
-    ['no such block', 'server', refusal(403, 'BlockMissingException', 'Could not obtain block')],
+    ['fewer bytes than requested', 'truncated', text(200, 'ab')],
+    ['more bytes than requested', 'refused', text(200, 'abcd')],
+    ['closed the connection early', 'unreachable', truncatedResponse('ab', 3)],
+    [
+      'no data at the offset',
+      'truncated',
+      remoteException(403, 'IOException', 'Offset=7 out of the range [0, 5); OPEN, path=/f'),
+    ],
+    ['no such file', 'not-found', remoteException(404, 'FileNotFoundException', 'File does not exist: /f')],
+    ['no such block', 'server', remoteException(403, 'BlockMissingException', 'Could not obtain block')],
     ['another redirect', 'refused', text(307, '', { location: 'http://127.0.0.1:1/' })],
   ] as const)('read from a DataNode that has %s fails as %s', async (_, trouble, answer) => {
     const { client } = await withDataNode(answer);
@@ -532,7 +539,7 @@ describe('data', () => {
   });
 
   test('cannot be read or written if the DataNode is unreachable', async () => {
-    const gone = await nowhere();
+    const gone = await unreachableAddress();
     const nameNode = await serve(redirectTo(() => gone));
     const client = clientOf([nameNode.address]);
     const host = new URL(gone).host;
@@ -564,14 +571,14 @@ describe('data', () => {
   });
 
   test.each([
-    ['reads on', (request: IncomingMessage) => void request.resume()],
-    ['hears no more', () => {}],
+    ['keeps reading', (request: IncomingMessage) => void request.resume()],
+    ['stops reading', () => {}],
     ['hangs up', (request: IncomingMessage) => void request.socket.destroySoon()],
   ])('refused during upload reports the reason, when the DataNode then %s', async (_, then) => {
     const { client } = await withDataNode((request, response) => {
       request.once('data', () => {
         request.pause();
-        refusal(
+        remoteException(
           403,
           'DSQuotaExceededException',
           'The DiskSpace quota of /q is exceeded',
@@ -612,7 +619,7 @@ describe('data', () => {
         for (let i = 0; i < 64; i++) await write.write(Buffer.alloc(1 << 20), {});
       })(),
     );
-    await heard(dataNode, 1);
+    await waitForRequests(dataNode, 1);
     let isSettled = false;
     void failing.then(() => (isSettled = true));
     while (!isSettled) {
@@ -623,17 +630,17 @@ describe('data', () => {
   });
 
   test('that is not acknowledged times out', async () => {
-    const { client, dataNode } = await withDataNode(silent);
+    const { client, dataNode } = await withDataNode(neverResponds);
     const write = await client.append('/f', {});
     await write.write(Buffer.from('abc'), {});
     const failing = failureOf(write.end({}));
-    await heard(dataNode, 1);
+    await waitForRequests(dataNode, 1);
     await clock.advance(TIMEOUT_MS);
     expect(await failing).toMatchObject({ trouble: 'timeout', mayBeApplied: true });
   });
 });
 
-function cutAfter(body: string, bytes: number): Answer {
+function truncatedResponse(body: string, bytes: number): Responder {
   return (request, response) => {
     request.resume();
     response.writeHead(200, { 'content-length': bytes });
@@ -650,7 +657,7 @@ describe('DataNode selection and stale NameNodes', () => {
     ['read', read, '127.0.0.1'],
     ['append', append, 'localhost'],
   ])('a DataNode that did not answer a %s is temporarily excluded by address', async (_, use, host) => {
-    const [dead, other] = [(await nowhere()).replace('127.0.0.1', host), await serve(text(200, 'def'))];
+    const [dead, other] = [(await unreachableAddress()).replace('127.0.0.1', host), await serve(text(200, 'def'))];
     const nameNode = await serve((request, response) =>
       redirectTo(() => (excludedBy(request) === '127.0.0.1' ? other.address : dead))(request, response),
     );
@@ -668,7 +675,7 @@ describe('DataNode selection and stale NameNodes', () => {
 
   test('an excluded DataNode is asked again when there is no other', async () => {
     const dataNode = await serve((request) => request.socket.destroy());
-    const none = refusal(403, 'IOException', 'No active and not excluded nodes contain this block');
+    const none = remoteException(403, 'IOException', 'No active and not excluded nodes contain this block');
     const nameNode = await serve((request, response) =>
       (excludedBy(request) === null ? redirectTo(() => dataNode.address) : none)(request, response),
     );
@@ -680,7 +687,7 @@ describe('DataNode selection and stale NameNodes', () => {
   });
 
   test('a file is truncated only if every NameNode says so, because an Observer may lag', async () => {
-    const short = refusal(403, 'IOException', 'Offset=3 out of the range [0, 3); OPEN, path=/f');
+    const short = remoteException(403, 'IOException', 'Offset=3 out of the range [0, 3); OPEN, path=/f');
     const dataNode = await serve(text(200, 'def'));
     const [observer, active] = [await serve(short), await serve(redirectTo(() => dataNode.address))];
     const client = clientOf([observer.address, active.address]);

@@ -3,7 +3,7 @@ import { connectionError } from '../../src/webhdfs/exchange.ts';
 import { remoteError } from '../../src/webhdfs/remote-error.ts';
 
 /** Responses of Hadoop 3.5.0, without stack traces. Those of a secured cluster are taken from its source. */
-const ANSWERS = [
+const ERROR_RESPONSES = [
   ['not-found', 404, 'FileNotFoundException', 'File does not exist: /d/none'],
   ['not-found', 404, 'FileNotFoundException', 'Path is not a file: /d'],
   ['refused', 403, 'AccessControlException', '/robust/afile (is not a directory)'],
@@ -156,15 +156,15 @@ const ANSWERS = [
 ] as const;
 
 /** Errors after which the operation may have been applied. */
-const UNSURE = new Set(['server', 'timeout', 'unreachable', 'slow-down']);
+const OUTCOME_UNKNOWN = new Set(['server', 'timeout', 'unreachable', 'slow-down']);
 
 describe('a NameNode or DataNode error', () => {
-  test.each(ANSWERS)('is %s: %d %s: %s', (trouble, status, exception, message) => {
+  test.each(ERROR_RESPONSES)('is %s: %d %s: %s', (trouble, status, exception, message) => {
     const error = remoteError('APPEND /d/f', status, {
       exception,
       message: `${message}\n\tat org.apache.hadoop.Server`,
     });
-    expect(error).toMatchObject({ trouble, status, code: exception, mayBeApplied: UNSURE.has(trouble) });
+    expect(error).toMatchObject({ trouble, status, code: exception, mayBeApplied: OUTCOME_UNKNOWN.has(trouble) });
     expect(error.message).toBe(`APPEND /d/f: ${exception}: ${message.split('\n')[0]}`);
   });
 
@@ -194,7 +194,7 @@ describe('a response without a WebHDFS error body', () => {
     [507, 'full'],
   ] as const)('with status %d is %s', (status, trouble) => {
     const error = remoteError('OPEN /d/f', status, undefined);
-    expect(error).toMatchObject({ trouble, status, code: undefined, mayBeApplied: UNSURE.has(trouble) });
+    expect(error).toMatchObject({ trouble, status, code: undefined, mayBeApplied: OUTCOME_UNKNOWN.has(trouble) });
     expect(error.message).toBe(`OPEN /d/f: status ${status}`);
   });
 });

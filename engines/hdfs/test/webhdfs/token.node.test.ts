@@ -4,29 +4,40 @@ import { join } from 'node:path';
 import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { backendOf } from '../../src/backend.ts';
-import { type Answer, json, type LittleServer, littleServer, refusal, text } from '../support/little-server.ts';
+import {
+  json,
+  type MockServer,
+  type Responder,
+  remoteException,
+  startMockServer,
+  text,
+} from '../support/mock-server.ts';
 import { settingsOf } from '../support/settings.ts';
 
 const FILE = { pathSuffix: '', type: 'FILE', length: 3, modificationTime: 7 };
-const THERE = json(200, { FileStatus: FILE, XAttrs: [], boolean: true });
-const EXPIRED = refusal(403, 'InvalidToken', 'token (token for robust: HDFS_DELEGATION_TOKEN) is expired');
-const UNKNOWN = refusal(403, 'InvalidToken', "token (token for robust: HDFS_DELEGATION_TOKEN) can't be found in cache");
+const FILE_FOUND = json(200, { FileStatus: FILE, XAttrs: [], boolean: true });
+const EXPIRED = remoteException(403, 'InvalidToken', 'token (token for robust: HDFS_DELEGATION_TOKEN) is expired');
+const UNKNOWN = remoteException(
+  403,
+  'InvalidToken',
+  "token (token for robust: HDFS_DELEGATION_TOKEN) can't be found in cache",
+);
 
 let folder: string;
 let file: string;
-let server: LittleServer;
+let server: MockServer;
 let clock: VirtualClock;
 /** The token that the server accepts, and its response to any other. */
-let known: string;
-let refuse: Answer;
+let validToken: string;
+let refuse: Responder;
 beforeEach(async () => {
   folder = await mkdtemp(join(tmpdir(), 'robust-token-'));
   file = join(folder, 'token');
   clock = new VirtualClock();
-  [known, refuse] = ['one', EXPIRED];
-  server = await littleServer((request, response) => {
+  [validToken, refuse] = ['one', EXPIRED];
+  server = await startMockServer((request, response) => {
     const token = new URL(request.url ?? '/', server.address).searchParams.get('delegation');
-    (token === known ? THERE : refuse)(request, response);
+    (token === validToken ? FILE_FOUND : refuse)(request, response);
   });
 });
 afterEach(async () => {
@@ -49,10 +60,10 @@ describe('a token in a file', () => {
   });
 
   test.each([
-    ['is not there', undefined, /cannot be read: ENOENT/],
+    ['is missing', undefined, /cannot be read: ENOENT/],
     ['is empty', ' \n', /is empty/],
     ['holds two lines', 'one\ntwo\n', /does not contain a token/],
-    ["is one of Hadoop's own", 'HDTS\0\u0001\u0007', /does not contain a token/],
+    ["is in Hadoop's binary token format", 'HDTS\0\u0001\u0007', /does not contain a token/],
     ['is huge', 'x'.repeat(20_000), /does not contain a token/],
   ])('that %s is reported, and no request is sent until there is a token', async (_, content, message) => {
     if (content !== undefined) await writeFile(file, content);
@@ -71,11 +82,11 @@ describe('a token in a file', () => {
   test.each([
     ['has expired', () => EXPIRED],
     ['is not known', () => UNKNOWN],
-    ['is no proof', () => text(401, 'Authentication required')],
+    ['does not authenticate the client', () => text(401, 'Authentication required')],
   ])('is reloaded when the server says that it %s, and the request is retried with the new one', async (_, answer) => {
     await writeFile(file, 'one');
     const store = await open();
-    [known, refuse] = ['two', answer()];
+    [validToken, refuse] = ['two', answer()];
     await writeFile(file, 'two');
     await Promise.all([store.delete('c/a'), store.delete('c/b')]);
     expect(sent().toSorted()).toEqual(['one', 'one', 'two', 'two']);
@@ -85,7 +96,7 @@ describe('a token in a file', () => {
   test('that is refused and unchanged is reported, and used again on the next attempt', async () => {
     await writeFile(file, 'one');
     const store = await open();
-    known = 'two';
+    validToken = 'two';
     await expect(store.delete('c/a')).rejects.toMatchObject({ trouble: 'expired', mayBeApplied: false });
     expect(sent()).toEqual(['one']);
     await rm(file);
@@ -104,7 +115,7 @@ describe('a token in a file', () => {
     const store = await open();
     await writeFile(file, 'two');
     await store.delete('c/a');
-    known = 'two';
+    validToken = 'two';
     await clock.advance(1000);
     await store.delete('c/a');
     expect(sent()).toEqual(['one', 'two']);

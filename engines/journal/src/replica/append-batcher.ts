@@ -3,20 +3,20 @@ import { AppendEncoder, type AppendResponse, decodeAppends, type SentAppend } fr
 import type { AppendOptions, Target } from './port.ts';
 
 /**
- * One request that the remote disk is syncing, and one for its next group commit. A full request is sent regardless of
- * this limit.
+ * Allows one request that the remote disk is syncing, and one waiting for its next group commit. A full request is sent
+ * regardless of this limit.
  */
-const IN_FLIGHT = 2;
+const MAX_IN_FLIGHT = 2;
 /**
  * Number of rounds to send appends individually to a node that does not support batching, before trying again in case
  * it was upgraded.
  */
-const SINGLE_ROUNDS = 1000;
+const UNBATCHED_ROUNDS = 1000;
 
-type Synced = { readonly end: number };
+type SyncResult = { readonly end: number };
 
 interface Waiter {
-  resolve(synced: Synced): void;
+  resolve(synced: SyncResult): void;
   reject(error: unknown): void;
 }
 
@@ -24,7 +24,7 @@ export interface AppendSender {
   /** Sends a request in the format of append-message.ts. @throws NOT_SUPPORTED if the node runs an older version */
   many(request: Uint8Array): Promise<Uint8Array>;
   /** Sends one append in the format that all versions support. */
-  one(append: SentAppend): Promise<Synced>;
+  one(append: SentAppend): Promise<SyncResult>;
 }
 
 /**
@@ -37,14 +37,14 @@ export class AppendBatcher {
   /** One waiter per append in the encoder. */
   #waiters: Waiter[] = [];
   #inFlight = 0;
-  #singleRounds = 0;
+  #unbatchedRoundsLeft = 0;
 
   constructor(sender: AppendSender) {
     this.#sender = sender;
   }
 
   /** See `ReplicaPort.append`. The batches are copied before this returns. */
-  append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<Synced> {
+  append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<SyncResult> {
     return new Promise((resolve, reject) => {
       while (!this.#encoder.add(target, options, batches)) void this.#send();
       if (this.#waiters.push({ resolve, reject }) === 1) void this.#sendSoon();
@@ -54,7 +54,7 @@ export class AppendBatcher {
   async #sendSoon(): Promise<void> {
     // let followers that were already woken add their appends first
     await null;
-    if (this.#waiters.length > 0 && this.#inFlight < IN_FLIGHT) void this.#send();
+    if (this.#waiters.length > 0 && this.#inFlight < MAX_IN_FLIGHT) void this.#send();
   }
 
   /** Never rejects. */
@@ -62,8 +62,8 @@ export class AppendBatcher {
     const request = this.#encoder.take();
     const waiters = this.#waiters;
     this.#waiters = [];
-    if (this.#singleRounds > 0) {
-      this.#sendSingly(request, waiters);
+    if (this.#unbatchedRoundsLeft > 0) {
+      this.#sendIndividually(request, waiters);
       return;
     }
     this.#inFlight++;
@@ -71,26 +71,26 @@ export class AppendBatcher {
       settle(waiters, await this.#sender.many(request));
     } catch (error) {
       if (isStorageError(error, 'NOT_SUPPORTED')) {
-        this.#singleRounds = SINGLE_ROUNDS;
-        this.#sendSingly(request, waiters);
+        this.#unbatchedRoundsLeft = UNBATCHED_ROUNDS;
+        this.#sendIndividually(request, waiters);
       } else for (const { reject } of waiters) reject(error);
     }
     this.#inFlight--;
     if (this.#waiters.length > 0) void this.#sendSoon();
   }
 
-  #sendSingly(request: Uint8Array, waiters: readonly Waiter[]): void {
-    this.#singleRounds--;
+  #sendIndividually(request: Uint8Array, waiters: readonly Waiter[]): void {
+    this.#unbatchedRoundsLeft--;
     for (const [at, append] of decodeAppends(request).entries())
       this.#sender.one(append).then(waiters[at]?.resolve, waiters[at]?.reject);
   }
 }
 
-function settle(waiters: readonly Waiter[], answer: Uint8Array): void {
-  const answers = decodeNodeMessage<readonly AppendResponse[]>(answer).json;
-  if (answers.length !== waiters.length)
-    throw new StorageError('IO_ERROR', `a replica returned ${answers.length} results for ${waiters.length} appends`);
-  answers.forEach((end, at) => {
+function settle(waiters: readonly Waiter[], response: Uint8Array): void {
+  const results = decodeNodeMessage<readonly AppendResponse[]>(response).json;
+  if (results.length !== waiters.length)
+    throw new StorageError('IO_ERROR', `a replica returned ${results.length} results for ${waiters.length} appends`);
+  results.forEach((end, at) => {
     if (typeof end === 'number') waiters[at]?.resolve({ end });
     else waiters[at]?.reject(unpackError(end));
   });

@@ -19,7 +19,7 @@ export function splitBatches(bytes: Uint8Array): Uint8Array[] {
 }
 
 /** Keeps only the batches that start below `to`. Later ones may be unacknowledged. */
-export function below(read: SegmentRead, to: number): SegmentRead {
+export function batchesBelow(read: SegmentRead, to: number): SegmentRead {
   if (read.next <= to) return read;
   let length = 0;
   let next = to;

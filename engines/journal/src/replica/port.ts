@@ -31,9 +31,12 @@ export interface FencedCopy {
   readonly bytes: number;
   /** The committed offset last reported by the writer. Some replica has the data up to it. */
   readonly committed: number;
-  /** The replica's WAL was found truncated, so it may have synced more. */
+  /** The replica's WAL was found truncated, so the replica may have synced more than it has now. */
   readonly mayBeShort?: boolean;
-  /** Its disk was restored from a backup, so it may have synced more. `mayBeShort` is set too, for earlier releases. */
+  /**
+   * The replica's disk was restored from a backup, so it may have synced more than it has now. `mayBeShort` is set too,
+   * for nodes on earlier releases.
+   */
   readonly isRestored?: boolean;
 }
 
@@ -54,7 +57,7 @@ export interface FillOptions {
   readonly from: Disk;
 }
 
-export interface Filled {
+export interface FillResult {
   readonly bytes: number;
   readonly crc: number;
 }
@@ -78,15 +81,17 @@ export interface ReplicaPort {
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ readonly end: number }>;
   /** Rejects lower terms from now on, even after a crash. */
   fence(target: Target, options: { readonly term: number }): Promise<FencedCopy>;
-  /** Catches a copy that was fenced in this term up to another replica's end offset. */
+  /**
+   * Catches up a copy that was fenced in this term, by fetching from another replica up to that replica's end offset.
+   */
   raise(target: Target, options: RaiseOptions): Promise<void>;
   /**
-   * Notifies the replica that the row is sealed at this end offset. Data beyond it was never acknowledged and is not
-   * read.
+   * Notifies the replica that the segment's row in Meta is sealed at this end offset. Data beyond it was never
+   * acknowledged and is not read.
    */
   seal(target: Target, options: { readonly term: number; readonly end: number }): Promise<void>;
   /** Creates a complete copy of a segment that is sealed on another node. */
-  fill(target: Target, options: FillOptions): Promise<Filled>;
+  fill(target: Target, options: FillOptions): Promise<FillResult>;
   /** Reads whole batches below `to`, like `SegmentReader.read`. */
   read(target: Target, options: ReadOptions): Promise<SegmentRead>;
   /**

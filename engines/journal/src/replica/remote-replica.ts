@@ -13,8 +13,8 @@ import type {
   AppendOptions,
   Content,
   FencedCopy,
-  Filled,
   FillOptions,
+  FillResult,
   RaiseOptions,
   ReadOptions,
   ReplicaPort,
@@ -77,8 +77,8 @@ export class RemoteReplica implements ReplicaPort {
     await this.#call('seal', target, options, { timeoutMs: READ_TIMEOUT_MS });
   }
 
-  async fill(target: Target, options: FillOptions): Promise<Filled> {
-    return (await this.#call<Filled>('fill', target, options, { timeoutMs: BULK_TIMEOUT_MS })).json;
+  async fill(target: Target, options: FillOptions): Promise<FillResult> {
+    return (await this.#call<FillResult>('fill', target, options, { timeoutMs: BULK_TIMEOUT_MS })).json;
   }
 
   async read(target: Target, options: ReadOptions): Promise<SegmentRead> {

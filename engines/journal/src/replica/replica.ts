@@ -4,13 +4,13 @@ import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
 import { WINDOW_BYTES } from '../limits.ts';
 import type { Disk } from '../rows.ts';
-import { baseOf, below, nextOf, splitBatches } from './batches.ts';
+import { baseOf, batchesBelow, nextOf, splitBatches } from './batches.ts';
 import type {
   AppendOptions,
   Content,
   FencedCopy,
-  Filled,
   FillOptions,
+  FillResult,
   RaiseOptions,
   ReadOptions,
   ReplicaPort,
@@ -20,7 +20,7 @@ import type {
 /** Bytes requested from another replica per read. */
 const READ_BYTES = 1024 * 1024;
 const MAX_READERS = 256;
-const PAGE = 1000;
+const PAGE_SIZE = 1000;
 
 /** The part of the segment store that a replica uses. */
 export type CopyStore = Pick<
@@ -50,7 +50,7 @@ interface WriterEntry {
 
 /** The copies on this node's disk. Each is a gapless prefix of its segment. */
 export class Replica implements ReplicaPort {
-  /** Segments whose local copy upkeep has to check. */
+  /** Segments whose local copy the next maintenance pass (`Upkeep`) has to check. */
   readonly suspects: Set<SegmentId> = new Set();
   readonly #options: ReplicaOptions;
   readonly #writers = new Map<string, WriterEntry>();
@@ -71,19 +71,19 @@ export class Replica implements ReplicaPort {
   }
 
   async create(target: Target, { base, state }: Content): Promise<void> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const mayUseReserve = copyMayUseReserve(target.copy);
     await this.#options.store.create(target.copy, { base, epoch: 1, config: {}, state, mayUseReserve });
   }
 
   /** Direct access for a segment writer on this node, bypassing the network. */
   async writer(target: Target, term: number): Promise<CopyWriter> {
-    this.#check(target);
+    this.#checkStorageId(target);
     return await this.#writerEntryOf(target.copy, term).writer;
   }
 
   async append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<{ end: number }> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const { copy } = target;
     if (this.#options.restored?.has(copy) === true)
       throw new StorageError('IO_ERROR', 'The copy was restored from a backup and does not accept appends', {
@@ -96,7 +96,7 @@ export class Replica implements ReplicaPort {
   }
 
   async fence(target: Target, { term }: { readonly term: number }): Promise<FencedCopy> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const { end, bytes, mayBeShort } = await this.#options.store.copies.fence(target.copy, { epoch: term });
     return {
       end,
@@ -112,31 +112,31 @@ export class Replica implements ReplicaPort {
     { term, end, bytes, from }: RaiseOptions,
     pace: ByteThrottle = noThrottle,
   ): Promise<void> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const { copy } = target;
-    const own = await this.#options.store.copies.fence(copy, { epoch: term });
-    if (own.end >= end) return;
-    let lacking = bytes - own.bytes;
+    const local = await this.#options.store.copies.fence(copy, { epoch: term });
+    if (local.end >= end) return;
+    let lacking = bytes - local.bytes;
     const reached = await this.#withWriter(copy, term, async (writer) => {
-      for (let at = own.end; at < end; ) {
+      for (let at = local.end; at < end; ) {
         const pulled = await this.#pull(copy, from, { at, end, lacking });
         const next = await store(writer, pulled.batches);
-        if (next <= at) throw damaged(target, `no data at offset ${at}`);
+        if (next <= at) throw damagedError(target, `no data at offset ${at}`);
         at = next;
         lacking -= pulled.bytes;
         await pace(pulled.bytes);
       }
       return writer.offsets().committed;
     });
-    if (reached !== end) throw damaged(target, `it ends at ${reached}, the segment at ${end}`);
+    if (reached !== end) throw damagedError(target, `it ends at ${reached}, but the segment ends at ${end}`);
   }
 
   async seal(target: Target, { term, end }: { readonly term: number; readonly end: number }): Promise<void> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const { copy } = target;
     const { store: disk } = this.#options;
     const found = (await disk.copies.reader(copy)).offsets().end;
-    if (found < end) throw damaged(target, `it ends at ${found}, the segment at ${end}`);
+    if (found < end) throw damagedError(target, `it ends at ${found}, but the segment ends at ${end}`);
     await disk.recover(copy, { epoch: term });
     this.#forget(copy);
   }
@@ -146,19 +146,19 @@ export class Replica implements ReplicaPort {
     target: Target,
     { from, term, ...options }: FillOptions,
     pace: ByteThrottle = noThrottle,
-  ): Promise<Filled> {
-    this.#check(target);
+  ): Promise<FillResult> {
+    this.#checkStorageId(target);
     const { copy } = target;
     const source = this.#options.of(from.node);
-    const there = { copy, storage: from.storage };
-    const state = await source.state(there);
+    const sourceTarget = { copy, storage: from.storage };
+    const state = await source.state(sourceTarget);
     const { end } = options;
     const batches = async function* (): AsyncGenerator<Uint8Array> {
       for (let at = options.base; at < end; ) {
-        const { bytes, next } = await source.read(there, { at, to: end, maxBytes: READ_BYTES });
+        const { bytes, next } = await source.read(sourceTarget, { at, to: end, maxBytes: READ_BYTES });
         splitBatches(bytes);
         if (bytes.length > 0) yield bytes;
-        if (next <= at) throw damaged(there, `no data at offset ${at}`);
+        if (next <= at) throw damagedError(sourceTarget, `no data at offset ${at}`);
         at = next;
         await pace(bytes.length);
       }
@@ -178,36 +178,37 @@ export class Replica implements ReplicaPort {
     { base, end }: { readonly base: number; readonly end: number },
     pace: ByteThrottle = noThrottle,
   ): Promise<void> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const reader = await this.#options.store.copies.reader(target.copy);
     const found = reader.offsets();
-    if (found.base !== base || found.end < end) throw damaged(target, `it has offsets ${found.base} to ${found.end}`);
+    if (found.base !== base || found.end < end)
+      throw damagedError(target, `it has offsets ${found.base} to ${found.end}`);
     for (let at = base; at < end; ) {
-      const { bytes, next } = below(await reader.read(at, { maxBytes: READ_BYTES }), end);
+      const { bytes, next } = batchesBelow(await reader.read(at, { maxBytes: READ_BYTES }), end);
       try {
         splitBatches(bytes);
       } catch (error) {
-        throw damaged(target, errorMessage(error));
+        throw damagedError(target, errorMessage(error));
       }
-      if (next <= at) throw damaged(target, `no data at offset ${at}`);
+      if (next <= at) throw damagedError(target, `no data at offset ${at}`);
       at = next;
       await pace(bytes.length);
     }
   }
 
   async read(target: Target, { at, to, maxBytes }: ReadOptions): Promise<SegmentRead> {
-    this.#check(target);
+    this.#checkStorageId(target);
     const reader = await this.#reader(target.copy);
-    return below(await reader.read(at, { maxBytes }), to);
+    return batchesBelow(await reader.read(at, { maxBytes }), to);
   }
 
   async state(target: Target): Promise<Uint8Array> {
-    this.#check(target);
+    this.#checkStorageId(target);
     return await (await this.#reader(target.copy)).state();
   }
 
   async search(target: Target, { timestamp }: { readonly timestamp: number }): Promise<number | undefined> {
-    this.#check(target);
+    this.#checkStorageId(target);
     return await (await this.#reader(target.copy)).offsetForTimestamp(timestamp);
   }
 
@@ -216,7 +217,7 @@ export class Replica implements ReplicaPort {
     await this.#options.store.delete(copy);
   }
 
-  #check(target: Target): void {
+  #checkStorageId(target: Target): void {
     if (target.storage === this.storage) return;
     throw new StorageError('SEGMENT_LOST', 'The disk that had this copy was wiped or replaced', {
       where: `copy ${target.copy}`,
@@ -297,7 +298,7 @@ export class Replica implements ReplicaPort {
     do {
       const maxBytes = lacking > WINDOW_BYTES ? Math.min(READ_BYTES, lacking - WINDOW_BYTES) : READ_BYTES;
       const read = await source.read({ copy, storage: from.storage }, { at: next, to: end, maxBytes });
-      if (read.next <= next) throw damaged({ copy, storage: from.storage }, `no data at offset ${next}`);
+      if (read.next <= next) throw damagedError({ copy, storage: from.storage }, `no data at offset ${next}`);
       batches.push(...splitBatches(read.bytes));
       bytes += read.bytes.length;
       next = read.next;
@@ -309,9 +310,9 @@ export class Replica implements ReplicaPort {
 /** The names of all copies on a disk. */
 export async function allCopies(store: Pick<CopyStore, 'list'>): Promise<Set<string>> {
   const found = new Set<string>();
-  for (let page = await store.list({ prefix: '', limit: PAGE }); page.length > 0; ) {
+  for (let page = await store.list({ prefix: '', limit: PAGE_SIZE }); page.length > 0; ) {
     for (const copy of page) found.add(copy);
-    page = await store.list({ prefix: '', limit: PAGE, after: page.at(-1) ?? '' });
+    page = await store.list({ prefix: '', limit: PAGE_SIZE, after: page.at(-1) ?? '' });
   }
   return found;
 }
@@ -320,7 +321,7 @@ export async function allCopies(store: Pick<CopyStore, 'list'>): Promise<Set<str
 async function store(writer: CopyWriter, batches: readonly Uint8Array[]): Promise<number> {
   for (;;) {
     const { end } = writer.offsets();
-    const lacking = following(batches, end);
+    const lacking = batchesContinuingFrom(batches, end);
     if (lacking.length === 0) break;
     const taken = writer.take(lacking, end);
     if (taken instanceof Promise) return (await taken).next;
@@ -335,7 +336,7 @@ async function store(writer: CopyWriter, batches: readonly Uint8Array[]): Promis
  * The batches that continue from `end`, or none if there is a gap before them.
  * @throws BATCH_INVALID if there is a gap between them
  */
-function following(batches: readonly Uint8Array[], end: number): readonly Uint8Array[] {
+function batchesContinuingFrom(batches: readonly Uint8Array[], end: number): readonly Uint8Array[] {
   const first = batches.findIndex((batch) => baseOf(batch) >= end);
   const lacking = first === 0 ? batches : first < 0 ? [] : batches.slice(first);
   let next = end;
@@ -348,6 +349,6 @@ function following(batches: readonly Uint8Array[], end: number): readonly Uint8A
   return lacking;
 }
 
-function damaged({ copy }: Target, what: string): StorageError {
+function damagedError({ copy }: Target, what: string): StorageError {
   return new StorageError('CORRUPT', `The copy is damaged: ${what}`, { where: `copy ${copy}` });
 }

@@ -20,14 +20,14 @@ type RequestHeader = { readonly what: keyof ReplicaPort; readonly timestamp: num
 
 /** Serves this node's disk to the other nodes. @returns a function that stops serving */
 export function serveReplica(nodes: Nodes, service: string, replica: ReplicaPort): () => void {
-  const ends = [
+  const stopFunctions = [
     nodes.serve(service, (request) => handleRequest(replica, request)),
     nodes.serve(appendsService(service), async (request) =>
       encodeMessage(await Promise.all(decodeAppends(request).map((sent) => append(replica, sent)))),
     ),
   ];
   return () => {
-    for (const end of ends) end();
+    for (const end of stopFunctions) end();
   };
 }
 

@@ -29,42 +29,42 @@ export class Healer {
   }
 
   /**
-   * Performs the next step for the segment, if it is up to this node. `isHere`: the local disk has a full or partial
-   * copy.
+   * Performs the next repair step for the segment, if this node is responsible for it. `hasLocalCopy`: the local disk
+   * has a full or partial copy.
    * @returns whether there was such a step
    */
-  async heal(listed: KnownSegment, isHere: boolean): Promise<boolean> {
-    if (this.#stepFor(listed, isHere) === undefined) return false;
-    // the listing may be hours old
+  async heal(listed: KnownSegment, hasLocalCopy: boolean): Promise<boolean> {
+    if (this.#stepFor(listed, hasLocalCopy) === undefined) return false;
+    // reload the row, because the listing may be hours old
     const known = await this.#options.rows.get(listed.id);
-    if (known?.row.copy === listed.row.copy) await this.#stepFor(known, isHere)?.();
+    if (known?.row.copy === listed.row.copy) await this.#stepFor(known, hasLocalCopy)?.();
     return true;
   }
 
-  #stepFor(known: KnownSegment, isHere: boolean): (() => Promise<void>) | undefined {
+  #stepFor(known: KnownSegment, hasLocalCopy: boolean): (() => Promise<void>) | undefined {
     const { id, row } = known;
     const { self, known: members } = this.#options.members;
     const wanted = this.#options.wanted(id, row);
     const ensemble = ensembleOf(id, { ...row, wanted }, members);
-    const whole = row.replicas.filter((disk) => isAmong(disk, members));
-    const isNamed = isAmong(self, row.replicas);
-    if (isAmong(self, ensemble) ? !isNamed : isHere && whole.length === 0)
+    const completeCopies = row.replicas.filter((disk) => isAmong(disk, members));
+    const isListed = isAmong(self, row.replicas);
+    if (isAmong(self, ensemble) ? !isListed : hasLocalCopy && completeCopies.length === 0)
       return async () => {
-        if ((isHere && (await this.#isIntact(row))) || (await this.#copy(known, whole, isHere)))
-          await this.#join(known);
+        if ((hasLocalCopy && (await this.#isIntact(row))) || (await this.#copy(known, completeCopies, hasLocalCopy)))
+          await this.#addSelfToRow(known);
       };
-    if (isAmong(self, ensemble) || !(isNamed || isHere)) return undefined;
-    const isReplaced = ensemble.every((member) => member.presence === 'up' && isAmong(member, whole));
+    if (isAmong(self, ensemble) || !(isListed || hasLocalCopy)) return undefined;
+    const isReplaced = ensemble.every((member) => member.presence === 'up' && isAmong(member, completeCopies));
     const isFull = ensemble.length >= Math.min(wanted, Math.max(1, members.filter(acceptsCopies).length));
     return isReplaced && isFull ? () => this.#drop(known, ensemble, wanted) : undefined;
   }
 
   /** Deletes the local copy after every remaining replica has verified its own. */
-  async #drop({ id, row, revision }: KnownSegment, staying: readonly Disk[], wanted: number): Promise<void> {
+  async #drop({ id, row, revision }: KnownSegment, remaining: readonly Disk[], wanted: number): Promise<void> {
     const { members, rows, replica, clock, logger, damaged } = this.#options;
     const { copy, base, end } = row;
     const began = clock.monotonic();
-    for (const disk of staying)
+    for (const disk of remaining)
       try {
         await members.of(disk.node).verify({ copy, storage: disk.storage }, { base, end });
       } catch (error) {
@@ -78,7 +78,7 @@ export class Healer {
     if ((await rows.put(id, { ...row, replicas, wanted }, revision)) === undefined) return;
     await replica.delete(this.#localTarget(row));
     logger.info({ segment: id }, 'a surplus copy of a segment was dropped');
-    // the verification was not throttled, so let those disks rest
+    // the verification was not throttled, so pause for as long as it took, to limit the load on those disks
     await sleep(this.#options, tookMs);
   }
 
@@ -94,14 +94,17 @@ export class Healer {
   }
 
   /** Adds this node to the row's replicas once the local copy is complete. */
-  async #join({ id, row }: KnownSegment): Promise<void> {
+  async #addSelfToRow({ id, row }: KnownSegment): Promise<void> {
     const { members, replica, rows, logger, wanted } = this.#options;
     const { copy, end, term } = row;
-    for (let now = await rows.get(id); now?.row.copy === copy; now = await rows.get(id)) {
+    for (let current = await rows.get(id); current?.row.copy === copy; current = await rows.get(id)) {
       // remove disks that are permanently gone
       const others = (await members.refresh()).filter(({ node }) => node !== members.self.node);
-      const replicas = [...now.row.replicas.filter((disk) => isAmong(disk, others)), members.self];
-      if ((await rows.put(id, { ...now.row, replicas, wanted: wanted(id, now.row) }, now.revision)) === undefined)
+      const replicas = [...current.row.replicas.filter((disk) => isAmong(disk, others)), members.self];
+      if (
+        (await rows.put(id, { ...current.row, replicas, wanted: wanted(id, current.row) }, current.revision)) ===
+        undefined
+      )
         continue;
       await replica.seal(this.#localTarget(row), { term, end });
       logger.info({ segment: id }, 'restored the local copy of a segment');
@@ -110,20 +113,22 @@ export class Healer {
   }
 
   /** Creates a local copy from the first replica that has an intact one. @returns false if none has */
-  async #copy({ id, row }: KnownSegment, whole: readonly Disk[], isHere: boolean): Promise<boolean> {
+  async #copy({ id, row }: KnownSegment, completeCopies: readonly Disk[], hasLocalCopy: boolean): Promise<boolean> {
     const { members, replica, damaged } = this.#options;
     const { copy, base, end, term } = row;
-    const here = this.#localTarget(row);
-    for (const from of whole.toSorted((a, b) => Number(members.isAvoided(a.node)) - Number(members.isAvoided(b.node))))
+    const localTarget = this.#localTarget(row);
+    for (const from of completeCopies.toSorted(
+      (a, b) => Number(members.isAvoided(a.node)) - Number(members.isAvoided(b.node)),
+    ))
       try {
-        if (isHere && (await this.#complete(row, from))) return true;
-        if (isHere) {
+        if (hasLocalCopy && (await this.#completePartialCopy(row, from))) return true;
+        if (hasLocalCopy) {
           // keep the local data until another copy is verified, since it may still be useful
           await members.of(from.node).verify({ copy, storage: from.storage }, { base, end });
-          await replica.delete(here);
+          await replica.delete(localTarget);
         }
         const uid = row.ingest?.uid ?? copy;
-        await replica.fill(here, { base, end, term, uid, from }, this.#options.pace);
+        await replica.fill(localTarget, { base, end, term, uid, from }, this.#options.pace);
         return true;
       } catch (error) {
         if (!isDamage(error)) throw error;
@@ -136,7 +141,7 @@ export class Healer {
    * Completes a partial copy left by the writer by fetching the rest.
    * @returns false if that does not yield an intact copy
    */
-  async #complete(row: SegmentRow, from: Disk): Promise<boolean> {
+  async #completePartialCopy(row: SegmentRow, from: Disk): Promise<boolean> {
     const { end, term } = row;
     try {
       // everything is acknowledged, so it can be fetched in chunks of any size

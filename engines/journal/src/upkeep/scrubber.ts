@@ -15,7 +15,7 @@ export class Scrubber {
   readonly #options: UpkeepOptions;
   readonly #pace: ByteThrottle;
   /** Per copy, the time of its next check. */
-  readonly #due = new Map<string, number>();
+  readonly #nextCheckAt = new Map<string, number>();
   readonly #damaged = new Set<string>();
 
   constructor(options: UpkeepOptions, pace: ByteThrottle) {
@@ -27,35 +27,35 @@ export class Scrubber {
   async check({ id, row }: KnownSegment, isSuspect: boolean): Promise<boolean> {
     const { replica, rows, clock, members, random, logger } = this.#options;
     const { copy, base, end, term } = row;
-    const here = { copy, storage: members.self.storage };
+    const localTarget = { copy, storage: members.self.storage };
     const now = clock.monotonic();
-    const due = this.#due.get(copy);
+    const due = this.#nextCheckAt.get(copy);
     if (due !== undefined && now < due && !isSuspect) return true;
     try {
-      if (due === undefined) await replica.seal(here, { term, end });
+      if (due === undefined) await replica.seal(localTarget, { term, end });
       // spread the first checks over the whole interval
-      if (due === undefined && !isSuspect) this.#due.set(copy, now + random.next() * SCRUB_INTERVAL_MS);
+      if (due === undefined && !isSuspect) this.#nextCheckAt.set(copy, now + random.next() * SCRUB_INTERVAL_MS);
       else {
-        await replica.verify(here, { base, end }, this.#pace);
-        this.#due.set(copy, now + SCRUB_INTERVAL_MS);
+        await replica.verify(localTarget, { base, end }, this.#pace);
+        this.#nextCheckAt.set(copy, now + SCRUB_INTERVAL_MS);
       }
       this.#damaged.delete(copy);
       return true;
     } catch (error) {
       if (!isDamage(error)) throw error;
       const known = await rows.get(id);
-      // deleted since it was listed
+      // the segment was deleted after it was listed
       if (known?.row.copy !== copy) return true;
       logger.error({ segment: id, err: error }, 'the copy of a segment on this node is damaged');
-      this.#due.set(copy, now + RETRY_MS);
+      this.#nextCheckAt.set(copy, now + RETRY_MS);
       this.#damaged.add(copy);
       const others = known.row.replicas.filter((disk) => !isSameDisk(disk, members.self));
       // keep this copy until another is known to be intact: part of it may still be useful
-      if (!(await this.#isAnyGood(row, others))) return false;
+      if (!(await this.#isAnyIntact(row, others))) return false;
       if ((await rows.put(id, { ...known.row, replicas: others }, known.revision)) === undefined) return false;
-      this.#due.delete(copy);
+      this.#nextCheckAt.delete(copy);
       this.#damaged.delete(copy);
-      await replica.delete(here);
+      await replica.delete(localTarget);
       return false;
     }
   }
@@ -65,13 +65,13 @@ export class Scrubber {
     return this.#damaged.has(copy);
   }
 
-  /** Forgets all other copies. */
-  keep(copies: ReadonlySet<string>): void {
-    for (const copy of this.#due.keys()) if (!copies.has(copy)) this.#due.delete(copy);
+  /** Discards the state of every copy that is not in `copies`. */
+  retainOnly(copies: ReadonlySet<string>): void {
+    for (const copy of this.#nextCheckAt.keys()) if (!copies.has(copy)) this.#nextCheckAt.delete(copy);
     for (const copy of this.#damaged) if (!copies.has(copy)) this.#damaged.delete(copy);
   }
 
-  async #isAnyGood({ copy, base, end }: SegmentRow, disks: readonly Disk[]): Promise<boolean> {
+  async #isAnyIntact({ copy, base, end }: SegmentRow, disks: readonly Disk[]): Promise<boolean> {
     const { members } = this.#options;
     for (const { node, storage } of disks)
       try {

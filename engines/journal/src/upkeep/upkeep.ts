@@ -16,7 +16,10 @@ const ORPHAN_GRACE_MS = 3_600_000;
 const IDLE_SCAN_INTERVAL_MS = 60_000;
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
 
-/** Moves copies to where they belong: by rolling open segments, and by copying sealed ones. */
+/**
+ * Background replica maintenance. Moves copies to the nodes where they belong, by rolling open segments and by copying
+ * sealed ones.
+ */
 export class Upkeep {
   readonly #options: UpkeepOptions;
   readonly #healer: Healer;
@@ -29,7 +32,7 @@ export class Upkeep {
   /** Number of segments with a copy to create, move or delete. */
   misplaced = 0;
   /** The members and settings that `lacking` and `misplaced` were computed with. */
-  #counted: string | undefined;
+  #countedView: string | undefined;
   #configs: SegmentConfigs | undefined;
   #healing: Promise<void> | undefined;
   /** When, and with which members and settings, a pass last found nothing to do. */
@@ -62,7 +65,7 @@ export class Upkeep {
         { segment: id, node: disk.node, err: error },
         'a copy of a segment cannot be read: using another one',
       );
-      this.#alert(id, copy, disk);
+      this.#requestCheck(id, copy, disk);
     };
     rows
       .get(id)
@@ -75,24 +78,28 @@ export class Upkeep {
    * their next scan.
    */
   sealed(id: SegmentId, row: SegmentRow): void {
-    for (const disk of this.#misplacedMembers(id, row, this.#options.members.known)) this.#alert(id, row.copy, disk);
+    for (const disk of this.#misplacedMembers(id, row, this.#options.members.known))
+      this.#requestCheck(id, row.copy, disk);
   }
 
-  /** Surveys the members and acts on the result. Long-running work continues in the background. */
+  /**
+   * Pings the members, drops dead replicas from open segments, and starts a repair pass if needed. Long-running work
+   * continues in the background.
+   */
   async round(writers: ReadonlyMap<SegmentId, JournalWriter>, { signal, configs }: MaintainOptions): Promise<void> {
     const { members, logger } = this.#options;
     this.#configs = configs;
     const all = await members.survey();
-    const living = all.filter(({ presence }) => presence === 'up');
+    const liveMembers = all.filter(({ presence }) => presence === 'up');
     for (const [id, writer] of writers) {
       if (signal.aborted) return;
-      for (const disk of writer.row.replicas) if (!isAmong(disk, living)) await writer.leaveOut(disk.node);
-      if (this.#misplacedMembers(id, writer.row, living).length > 0) writer.rollSoon();
-      for (const { node, isUnverified } of living) if (isUnverified === true) await writer.rollUnlessIntact(node);
+      for (const disk of writer.row.replicas) if (!isAmong(disk, liveMembers)) await writer.leaveOut(disk.node);
+      if (this.#misplacedMembers(id, writer.row, liveMembers).length > 0) writer.rollSoon();
+      for (const { node, isUnverified } of liveMembers) if (isUnverified === true) await writer.rollUnlessIntact(node);
     }
     const view = JSON.stringify([all, configs?.revision]);
     if (this.#canSkipPass(view)) return;
-    if (view !== this.#counted) await this.#count(view);
+    if (view !== this.#countedView) await this.#count(view);
     this.#healing ??= this.#heal(view)
       .catch((error: unknown) => {
         if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'replica maintenance failed');
@@ -118,7 +125,7 @@ export class Upkeep {
     return members.filter((one) => one.presence === 'up' && isAmong(one, ensemble) !== isAmong(one, row.replicas));
   }
 
-  #alert(id: SegmentId, copy: string, { node, storage }: Disk): void {
+  #requestCheck(id: SegmentId, copy: string, { node, storage }: Disk): void {
     this.#options.members
       .of(node)
       .suspect({ copy, storage }, { id })
@@ -134,13 +141,13 @@ export class Upkeep {
   /** Updates the gauges without waiting for a pass, which may have hours of copying ahead. */
   async #count(view: string): Promise<void> {
     const found = { lacking: 0, misplaced: 0 };
-    for await (const page of this.#options.rows.pages()) this.#addUp(page, found);
+    for await (const page of this.#options.rows.pages()) this.#addToCounts(page, found);
     this.lacking = found.lacking;
     this.misplaced = found.misplaced;
-    this.#counted = view;
+    this.#countedView = view;
   }
 
-  #addUp(page: readonly KnownSegment[], found: { lacking: number; misplaced: number }): void {
+  #addToCounts(page: readonly KnownSegment[], found: { lacking: number; misplaced: number }): void {
     const { known: members } = this.#options.members;
     found.lacking += page.filter((known) => known.row.state === 'SEALED' && this.#isUnderReplicated(known)).length;
     found.misplaced += page.filter(({ id, row }) => this.#misplacedMembers(id, row, members).length > 0).length;
@@ -148,32 +155,34 @@ export class Upkeep {
 
   async #heal(view: string): Promise<void> {
     const { rows, store, members, replica, clock, restored } = this.#options;
-    const here = await allCopies(store);
-    const named = new Set<string>();
+    const localCopies = await allCopies(store);
+    const referenced = new Set<string>();
     const began = clock.monotonic();
     const found = { lacking: 0, misplaced: 0, busy: 0 };
     for await (const page of rows.pages()) {
-      this.#addUp(page, found);
+      this.#addToCounts(page, found);
       // a pass with much to copy takes a long time, so publish partial counts
       this.lacking = Math.max(this.lacking, found.lacking);
       this.misplaced = Math.max(this.misplaced, found.misplaced);
       for (const known of page) {
         if (this.#closing.signal.aborted) return;
-        named.add(known.row.copy);
-        const hadWork = known.row.state === 'SEALED' && (await this.#checkSegment(known, here.has(known.row.copy)));
+        referenced.add(known.row.copy);
+        const hadWork =
+          known.row.state === 'SEALED' && (await this.#checkSegment(known, localCopies.has(known.row.copy)));
         if (hadWork || (await this.#isInDoubt(known))) found.busy++;
       }
     }
     for (const id of [...replica.suspects]) if ((await rows.get(id)) === undefined) replica.suspects.delete(id);
-    this.#scrubber.keep(here);
-    if (view === this.#counted) {
+    this.#scrubber.retainOnly(localCopies);
+    if (view === this.#countedView) {
       this.lacking = found.lacking;
       this.misplaced = found.misplaced;
     }
     this.#lastCleanPass = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
     if (restored?.isUnverified === true && found.busy === 0) await restored.verified(members);
-    // if Meta has no segments at all, it is not the Meta that these copies belong to
-    if (named.size > 0) await this.#sweep(new Set([...here].filter((copy) => !named.has(copy))));
+    // delete nothing if Meta has no segments at all: it is then not the Meta that these copies belong to
+    if (referenced.size > 0)
+      await this.#deleteOrphans(new Set([...localCopies].filter((copy) => !referenced.has(copy))));
   }
 
   /** Whether the row lists this node's restored disk, which may lack the data that the row describes. */
@@ -185,8 +194,8 @@ export class Upkeep {
 
   #isUnderReplicated({ id, row }: KnownSegment): boolean {
     const { known } = this.#options.members;
-    const whole = known.filter((member) => member.presence !== 'away' && isAmong(member, row.replicas));
-    return whole.length < Math.min(this.#wanted(id, row), known.filter(({ isJournal }) => isJournal).length);
+    const holders = known.filter((member) => member.presence !== 'away' && isAmong(member, row.replicas));
+    return holders.length < Math.min(this.#wanted(id, row), known.filter(({ isJournal }) => isJournal).length);
   }
 
   /** @returns whether this node had something to do for the segment */
@@ -204,11 +213,11 @@ export class Upkeep {
     }
   }
 
-  async #sweep(unnamed: ReadonlySet<string>): Promise<void> {
+  async #deleteOrphans(unreferenced: ReadonlySet<string>): Promise<void> {
     const { clock, replica, members, logger } = this.#options;
     const now = clock.monotonic();
-    for (const copy of [...this.#orphans.keys()]) if (!unnamed.has(copy)) this.#orphans.delete(copy);
-    for (const copy of unnamed) {
+    for (const copy of [...this.#orphans.keys()]) if (!unreferenced.has(copy)) this.#orphans.delete(copy);
+    for (const copy of unreferenced) {
       const since = this.#orphans.get(copy) ?? now;
       this.#orphans.set(copy, since);
       if (now - since < ORPHAN_GRACE_MS || this.#closing.signal.aborted) continue;

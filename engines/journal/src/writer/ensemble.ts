@@ -36,14 +36,14 @@ export class Ensemble implements Leader {
   /** The follower being removed. It no longer counts towards acknowledgements. */
   #leaving: Follower | undefined;
   /** Serializes changes to the row. */
-  #changing: Promise<unknown> = Promise.resolve();
-  #isOver = false;
+  #lastChange: Promise<unknown> = Promise.resolve();
+  #isStopped = false;
   /** Enough followers have everything below this offset to form a `quorum` with the local replica. */
-  #othersEnd: number;
+  #followersEnd: number;
   /** The replica on this node, if there is one. */
-  readonly #own: readonly Disk[];
+  readonly #localDisks: readonly Disk[];
   /** Number of followers needed for a quorum. */
-  readonly #needed: number;
+  readonly #followersNeeded: number;
 
   constructor(options: EnsembleOptions) {
     const { row, members } = options;
@@ -60,10 +60,10 @@ export class Ensemble implements Leader {
         const target = { copy: row.copy, storage: disk.storage };
         return new Follower(disk, members.of(disk.node), target, this);
       });
-    this.#own = row.replicas.filter((disk) => isSameDisk(disk, members.self));
-    this.#needed = row.quorum - this.#own.length;
-    this.#othersEnd = row.base;
-    this.#updateOthersEnd();
+    this.#localDisks = row.replicas.filter((disk) => isSameDisk(disk, members.self));
+    this.#followersNeeded = row.quorum - this.#localDisks.length;
+    this.#followersEnd = row.base;
+    this.#updateFollowersEnd();
   }
 
   get row(): SegmentRow {
@@ -88,7 +88,7 @@ export class Ensemble implements Leader {
   }
 
   advanced(): void {
-    this.#updateOthersEnd();
+    this.#updateFollowersEnd();
     this.#options.advanced();
   }
 
@@ -102,7 +102,7 @@ export class Ensemble implements Leader {
   }
 
   stop(): void {
-    this.#isOver = true;
+    this.#isStopped = true;
     for (const follower of this.#followers) follower.stop();
   }
 
@@ -111,7 +111,7 @@ export class Ensemble implements Leader {
    * since reads use it.
    */
   committableOffset(): number {
-    return Math.min(this.localEnd, this.#othersEnd);
+    return Math.min(this.localEnd, this.#followersEnd);
   }
 
   /** The other nodes that have synced everything below `end`. */
@@ -119,10 +119,9 @@ export class Ensemble implements Leader {
     return this.#followers.filter((follower) => follower.end >= end).map(({ disk }) => disk);
   }
 
-  /** Recomputes `#othersEnd`. */
-  #updateOthersEnd(): void {
+  #updateFollowersEnd(): void {
     const ends = this.#followers.flatMap((follower) => (follower === this.#leaving ? [] : [follower.end]));
-    this.#othersEnd = reachedBy(ends, this.#needed);
+    this.#followersEnd = reachedBy(ends, this.#followersNeeded);
   }
 
   isLongDown({ isDown, disk }: Follower): boolean {
@@ -131,14 +130,14 @@ export class Ensemble implements Leader {
 
   silent(follower: Follower): void {
     this.#options.members.avoid(follower.disk.node);
-    if (this.#isOver || this.#leaving !== undefined) return;
+    if (this.#isStopped || this.#leaving !== undefined) return;
     void this.#leaveOut(follower);
   }
 
   /** Removes an unresponsive replica, even while nothing is being written. */
   async leaveOut(node: number): Promise<void> {
     const follower = this.#followers.find(({ disk }) => disk.node === node);
-    if (follower !== undefined && !this.#isOver && this.#leaving === undefined) await this.#leaveOut(follower);
+    if (follower !== undefined && !this.#isStopped && this.#leaving === undefined) await this.#leaveOut(follower);
   }
 
   /** Whether the replica on another node still has everything it acknowledged, and accepts appends. */
@@ -152,47 +151,48 @@ export class Ensemble implements Leader {
 
   /** Seals the row at the acknowledged end offset, listing the replicas that have a complete copy. @returns the row */
   seal(): Promise<SegmentRow> {
-    return this.#change(async () => {
+    return this.#serializeChange(async () => {
       // give replicas that have almost caught up a moment to finish
       const late = this.#followers.map((follower) => follower.reached(this.end));
       await gather(this.clock, late, { enough: 0, graceMs: GRACE_MS });
-      const whole: Disk[] = [...this.#own, ...this.disksSyncedTo(this.end)];
-      return await this.#put({ ...this.#row, state: 'SEALED', end: this.end, replicas: whole });
+      const complete: Disk[] = [...this.#localDisks, ...this.disksSyncedTo(this.end)];
+      return await this.#put({ ...this.#row, state: 'SEALED', end: this.end, replicas: complete });
     });
   }
 
   /** `value` is the encoded checkpoint row. */
   checkpoint(value: Uint8Array): Promise<void> {
     const { id, rows } = this.#options;
-    return this.#change(async () => {
-      if (!(await rows.putCheckpoint({ id, row: this.#row, revision: this.#revision }, value))) throw fencedRow(id);
+    return this.#serializeChange(async () => {
+      if (!(await rows.putCheckpoint({ id, row: this.#row, revision: this.#revision }, value))) throw fencedError(id);
     });
   }
 
   async #leaveOut(follower: Follower): Promise<void> {
     const { id, logger, leftOut } = this.#options;
     const others = this.#followers.filter((other) => other !== follower);
-    if (others.length < this.#needed) {
+    if (others.length < this.#followersNeeded) {
       // the next segment can avoid the dead node if there is a disk that this segment does not use
       const hasSpare =
         this.#options.members.known.filter(({ isJournal }) => isJournal).length > this.#row.replicas.length;
       // another segment has already waited out the timeout for this node
       if (hasSpare && follower.behindSince !== undefined && this.isLongDown(follower))
         this.#failWithTimeout(follower, REPLICA_TIMEOUT_MS);
-      else this.#giveUp(follower, follower.isDown && hasSpare ? REPLICA_TIMEOUT_MS : REQUIRED_REPLICA_TIMEOUT_MS);
+      else
+        this.#failIfBehindFor(follower, follower.isDown && hasSpare ? REPLICA_TIMEOUT_MS : REQUIRED_REPLICA_TIMEOUT_MS);
       return;
     }
     this.#leaving = follower;
-    this.#updateOthersEnd();
+    this.#updateFollowersEnd();
     try {
-      await this.#change(async () => {
+      await this.#serializeChange(async () => {
         // after the row changes, recovery needs fewer responses, so first confirm that enough of the others have
         // everything acknowledged
         const { committed } = this;
-        const asked = await Promise.allSettled(others.map((other) => other.fetchEnd()));
-        const ends = asked.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-        if (reachedBy(ends, this.#needed) < committed) {
-          this.#giveUp(follower, NO_QUORUM_TIMEOUT_MS);
+        const results = await Promise.allSettled(others.map((other) => other.fetchEnd()));
+        const ends = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+        if (reachedBy(ends, this.#followersNeeded) < committed) {
+          this.#failIfBehindFor(follower, NO_QUORUM_TIMEOUT_MS);
           return;
         }
         const replicas = this.#row.replicas.filter((disk) => disk !== follower.disk);
@@ -214,10 +214,10 @@ export class Ensemble implements Leader {
   }
 
   /**
-   * Fails the writer after `afterMs`, since too few replicas are left to acknowledge anything. Recovery may find more,
-   * or reports what is missing.
+   * Fails the writer if the follower has been behind for `afterMs`, since too few replicas are left to acknowledge
+   * anything. Recovery may find more replicas, or reports what is missing.
    */
-  #giveUp(follower: Follower, afterMs: number): void {
+  #failIfBehindFor(follower: Follower, afterMs: number): void {
     const { behindSince: lackingSince } = follower;
     if (lackingSince !== undefined && this.clock.monotonic() - lackingSince >= afterMs)
       this.#failWithTimeout(follower, afterMs);
@@ -232,16 +232,16 @@ export class Ensemble implements Leader {
     );
   }
 
-  #change<T>(run: () => Promise<T>): Promise<T> {
-    const change = this.#changing.then(run);
-    this.#changing = change.catch(() => {});
+  #serializeChange<T>(run: () => Promise<T>): Promise<T> {
+    const change = this.#lastChange.then(run);
+    this.#lastChange = change.catch(() => {});
     return change;
   }
 
   async #put(row: SegmentRow): Promise<SegmentRow> {
     const { id, rows } = this.#options;
     const revision = await rows.put(id, row, this.#revision);
-    if (revision === undefined) throw fencedRow(id);
+    if (revision === undefined) throw fencedError(id);
     this.#row = row;
     this.#revision = revision;
     return row;
@@ -253,7 +253,7 @@ function reachedBy(ends: readonly number[], count: number): number {
   return count === 0 ? Number.POSITIVE_INFINITY : (ends.toSorted((a, b) => b - a)[count - 1] ?? -1);
 }
 
-function fencedRow(id: SegmentId): StorageError {
+function fencedError(id: SegmentId): StorageError {
   return new StorageError('FENCED', 'Another owner has taken the segment over', { where: `segment ${id}` });
 }
 

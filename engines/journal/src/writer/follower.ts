@@ -37,9 +37,9 @@ export class Follower {
   end: number;
   /** End offset of the last request. */
   sent: number;
-  /** The time since which it has been behind without a successful response. */
+  /** The time since which the replica has been behind without a successful response. */
   behindSince: number | undefined;
-  /** Its last request failed for lack of a connection, so it is not merely slow. */
+  /** The last request failed for lack of a connection, so the replica is not merely slow. */
   isDown = false;
   readonly #port: ReplicaPort;
   readonly #target: Target;

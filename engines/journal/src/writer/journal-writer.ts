@@ -15,7 +15,7 @@ import {
 } from '@robustmq/core';
 import type { CopyWriter } from '@robustmq/engine-segment-store';
 import type { Members } from '../members.ts';
-import { below, nextOf, splitBatches } from '../replica/batches.ts';
+import { batchesBelow, nextOf, splitBatches } from '../replica/batches.ts';
 import { checkpointCodec, type SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 import { AppendWindow } from './append-window.ts';
@@ -49,7 +49,10 @@ export class JournalWriter implements SegmentWriter {
   readonly #window = new AppendWindow();
   #failure: StorageError | undefined;
   #sealing: Promise<{ readonly end: number }> | undefined;
-  /** Core keeps reading through a sealed writer, and by then the copies may have moved. */
+  /**
+   * Serves reads once the segment is sealed. Core keeps reading through a sealed writer, and by then the copies may
+   * have moved.
+   */
   #reader: SegmentReader | undefined;
   #isSealed = false;
   #isClosed = false;
@@ -87,7 +90,7 @@ export class JournalWriter implements SegmentWriter {
     { base }: { readonly base: number; readonly signal?: AbortSignal },
   ): Promise<{ readonly next: number }> {
     if (this.#isRolling())
-      return Promise.reject(this.#error('SEGMENT_MUST_ROLL', 'The next segment has other replicas'));
+      return Promise.reject(this.#error('SEGMENT_MUST_ROLL', 'The segment must be rolled to change its replicas'));
     if (this.#isStopped()) return Promise.reject(this.#stoppedError());
     let bytes = 0;
     let next = base;
@@ -146,7 +149,7 @@ export class JournalWriter implements SegmentWriter {
   async read(at: number, options: { readonly maxBytes: number; readonly signal?: AbortSignal }): Promise<SegmentRead> {
     const { committed } = this.#ensemble;
     if (at >= committed) return { bytes: new Uint8Array(0), next: committed };
-    return below(await (this.#reader ?? this.#local).read(at, options), committed);
+    return batchesBelow(await (this.#reader ?? this.#local).read(at, options), committed);
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
@@ -174,11 +177,11 @@ export class JournalWriter implements SegmentWriter {
    * immediately, so that it gets its missing copies and the next append starts a new one.
    */
   rollSoon(): void {
-    // an empty segment is skipped once, since its first append is probably in flight
+    // an empty segment is not sealed on the first call, since its first append is probably in flight
     const isAbandoned = this.#mustRoll && !this.#isStopped();
     this.#mustRoll = true;
     const { committed, end } = this.#ensemble;
-    // the next append gets the error
+    // if sealing fails, the next append gets the error
     if ((this.#isRolling() || isAbandoned) && committed === end) this.seal().catch(() => {});
   }
 

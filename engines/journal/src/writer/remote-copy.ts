@@ -25,7 +25,9 @@ export class RemoteCopy implements LocalCopy {
     const { end, row } = this.#ensemble;
     const last = batches.at(-1);
     if (base === end) return Promise.resolve({ next: last === undefined ? base : nextOf(last) });
-    return new StorageError('OFFSET_MISMATCH', `Base ${base}, the end is ${end}`, { where: `copy ${row.copy}` });
+    return new StorageError('OFFSET_MISMATCH', `The append starts at offset ${base}, but the segment ends at ${end}`, {
+      where: `copy ${row.copy}`,
+    });
   }
 
   ready(): undefined {}

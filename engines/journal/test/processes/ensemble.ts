@@ -33,9 +33,9 @@ class Host {
 
   constructor() {
     this.#child.unref();
-    this.#child.on('message', (message) => this.#heard(message));
+    this.#child.on('message', (message) => this.#onMessage(message));
     this.#child.on('exit', (code, signal) => {
-      throw new Error(`a host of replicas has ended: ${signal ?? code}`);
+      throw new Error(`a replica host process exited: ${signal ?? code}`);
     });
   }
 
@@ -43,22 +43,22 @@ class Host {
     const key = this.#count++;
     this.#metas.set(key, meta);
     return {
-      address: await this.#ask('open', key, { instance, node, dir, config, cluster }),
-      tell: (addresses) => this.#ask('addresses', key, addresses),
-      engine: { maintain: ({ requestBudget }) => this.#ask('maintain', key, requestBudget) },
-      close: () => this.#ask('close', key).finally(() => this.#metas.delete(key)),
+      address: await this.#call('open', key, { instance, node, dir, config, cluster }),
+      tell: (addresses) => this.#call('addresses', key, addresses),
+      engine: { maintain: ({ requestBudget }) => this.#call('maintain', key, requestBudget) },
+      close: () => this.#call('close', key).finally(() => this.#metas.delete(key)),
     };
   }
 
-  #ask(call, key, argument) {
+  #call(call, key, argument) {
     const id = this.#count++;
     this.#child.channel.ref();
     this.#child.send({ id, call, key, argument });
     return new Promise((resolve, reject) => this.#waiting.set(id, { resolve, reject }));
   }
 
-  async #heard({ key, request, id, value, error }) {
-    if (request !== undefined) return await this.#ask('meta', key, await serveMeta(this.#metas.get(key), request));
+  async #onMessage({ key, request, id, value, error }) {
+    if (request !== undefined) return await this.#call('meta', key, await serveMeta(this.#metas.get(key), request));
     const { resolve, reject } = this.#waiting.get(id);
     this.#waiting.delete(id);
     if (this.#waiting.size === 0) this.#child.channel.unref();

@@ -67,7 +67,10 @@ process.on('message', ({ id, call, key, argument }) =>
   ),
 );
 
-/** The host of a killed parent may take a moment to exit. */
+/**
+ * Locks the directory, with retries: the host process of a killed parent may take a moment to exit and release the
+ * lock.
+ */
 async function lockWhenFree(dir) {
   for (let tries = 1; ; tries++)
     try {

@@ -11,7 +11,7 @@ export class SimDisk {
   /** If set, a crash loses the record of which terms are fenced. */
   forgetsFences = false;
   calm = false;
-  /** Added to each sync. `Infinity`: it hangs until this is lowered. */
+  /** Latency added to each sync. With `Infinity`, syncs hang until the value is lowered. */
   delayMs = 0;
   readonly marker = {
     isCopy: false,
@@ -32,8 +32,8 @@ export class SimDisk {
 
   /** Simulates a process crash: a prefix of the unsynced writes may survive. */
   crash() {
-    const lasting = Math.floor(this.#random.next() * (this.#written.length + 1));
-    for (const { apply } of this.#written.slice(0, lasting)) apply();
+    const surviving = Math.floor(this.#random.next() * (this.#written.length + 1));
+    for (const { apply } of this.#written.slice(0, surviving)) apply();
     this.#written = [];
     if (this.forgetsFences) for (const copy of this.copies.values()) copy.fenced = 1;
   }
@@ -81,12 +81,13 @@ export class SimDisk {
     const unsealed = (id, epoch) => {
       const copy = find(id);
       if (copy.sealed) throw new StorageError('SEGMENT_SEALED', `${id} is sealed`);
-      if (epoch < copy.fenced) throw new StorageError('FENCED', `${id} has seen ${copy.fenced}`, { outcome: 'none' });
+      if (epoch < copy.fenced)
+        throw new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`, { outcome: 'none' });
       const now = open.get(id) ?? { dispatched: copy.end, failure: undefined };
       open.set(id, now);
       return { copy, now };
     };
-    const passing = async (run) => {
+    const whileRunning = async (run) => {
       await process.pass();
       const result = await run();
       await process.pass();
@@ -95,20 +96,20 @@ export class SimDisk {
     return {
       incarnation: this.storage,
       create: (id, { base, state }) =>
-        passing(() => {
+        whileRunning(() => {
           if (this.copies.has(id)) throw new StorageError('SEGMENT_EXISTS', id);
           const copy = { base, end: base, bytes: 0, batches: [], state: Buffer.from(state), fenced: 1, sealed: false };
           return write(() => this.copies.set(id, copy));
         }),
       recover: (id, { epoch }) =>
-        passing(async () => {
+        whileRunning(async () => {
           const copy = find(id);
-          if (epoch < copy.fenced) throw new StorageError('FENCED', `${id} has seen ${copy.fenced}`);
+          if (epoch < copy.fenced) throw new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
           await write(() => Object.assign(copy, { sealed: true, fenced: Math.max(epoch, copy.fenced) }));
           return { end: copy.end };
         }),
       ingest: (id, { base, end, epoch, state, uid }, chunks) =>
-        passing(async () => {
+        whileRunning(async () => {
           if (this.copies.has(id)) throw new StorageError('SEGMENT_EXISTS', id);
           const copy = {
             base,
@@ -130,19 +131,19 @@ export class SimDisk {
           await write(() => this.copies.set(id, copy));
           return { bytes: copy.bytes, crc };
         }),
-      openReader: async (id) => readerOf(find(id), passing),
-      delete: (id) => passing(() => write(() => this.copies.delete(id))),
+      openReader: async (id) => readerOf(find(id), whileRunning),
+      delete: (id) => whileRunning(() => write(() => this.copies.delete(id))),
       list: async ({ after = '', limit }) =>
         [...this.copies.keys()]
           .filter((id) => id > after)
           .sort()
           .slice(0, limit),
       close: async () => {},
-      probe: () => passing(() => write(() => {})),
+      probe: () => whileRunning(() => write(() => {})),
       copies: {
-        synced: () => passing(() => {}),
+        synced: () => whileRunning(() => {}),
         fence: (id, { epoch }) =>
-          passing(async () => {
+          whileRunning(async () => {
             const { copy, now } = unsealed(id, epoch);
             if (epoch > copy.fenced || now.failure !== undefined) {
               now.failure = new StorageError('FENCED', `${id} was taken over in ${epoch}`);
@@ -153,27 +154,27 @@ export class SimDisk {
             return { base: copy.base, end: copy.end, bytes: copy.bytes };
           }),
         resume: (id, { epoch }) =>
-          passing(() => {
+          whileRunning(() => {
             const { copy, now } = unsealed(id, epoch);
-            if (epoch !== copy.fenced) throw new StorageError('FENCED', `${id} has seen ${copy.fenced}`);
+            if (epoch !== copy.fenced) throw new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
             if (now.failure !== undefined) throw now.failure;
-            return this.#writer(id, copy, now, { epoch, write, passing });
+            return this.#writer(id, copy, now, { epoch, write, passing: whileRunning });
           }),
-        reader: async (id) => readerOf(find(id), passing),
+        reader: async (id) => readerOf(find(id), whileRunning),
       },
     };
   }
 
-  #writer(id, copy, now, { epoch, write, passing }) {
+  #writer(id, copy, now, { epoch, write, passing: whileRunning }) {
     const refusal = (base) => {
       if (now.failure !== undefined) return now.failure;
-      if (epoch < copy.fenced) return new StorageError('FENCED', `${id} has seen ${copy.fenced}`);
+      if (epoch < copy.fenced) return new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
       if (base !== now.dispatched)
         return new StorageError('OFFSET_MISMATCH', `${id}: ${base} is not ${now.dispatched}`);
       return !this.calm && this.#random.next() < 0.003 ? new StorageError('DISK_FULL', id) : undefined;
     };
     return {
-      ...readerOf(copy, passing),
+      ...readerOf(copy, whileRunning),
       offsets: () => ({ base: copy.base, committed: copy.end, end: now.dispatched, sealed: copy.sealed }),
       ready: () => undefined,
       flush: () => write(() => {}),
@@ -209,7 +210,7 @@ export class SimDisk {
       const group = this.#written.splice(0, count);
       if (this.#written.length > 0) this.#sync();
       if (!this.calm && this.#random.next() < 0.0003)
-        for (const { reject } of group) reject(new StorageError('IO_ERROR', 'the disk says no'));
+        for (const { reject } of group) reject(new StorageError('IO_ERROR', 'simulated disk error'));
       else for (const { apply, done } of group) void done(apply());
     });
   }
@@ -224,12 +225,12 @@ function add(copy, batch) {
   copy.end = nextOffset(readHeader(batch));
 }
 
-function readerOf(copy, passing) {
+function readerOf(copy, whileRunning) {
   return {
     offsets: () => ({ base: copy.base, committed: copy.end, end: copy.end, sealed: copy.sealed }),
-    state: () => passing(() => copy.state),
+    state: () => whileRunning(() => copy.state),
     read: (at, { maxBytes }) =>
-      passing(() => {
+      whileRunning(() => {
         const found = [];
         let bytes = 0;
         let next = copy.end;

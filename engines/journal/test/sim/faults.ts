@@ -1,15 +1,15 @@
 /** Injects a random fault or operator action into the simulated world. */
 
-export async function fault(world) {
+export async function injectFault(world) {
   const machine = world.pick(world.machines);
   const { process, node, disk } = machine;
   const other = world.pick(world.machines.filter((one) => one !== machine)).node;
   const ms = 100 + world.random.next() * 3500;
   const later = (run) => void world.pause(ms).then(() => world.isOver || run());
   const kind = world.random.next();
-  if (world.random.next() < 0.2) operate(world, machine);
+  if (world.random.next() < 0.2) runOperatorAction(world, machine);
   if (world.random.next() < 0.5) machine.backup = { storage: disk.storage, copies: disk.backup() };
-  if (world.random.next() < 0.3) await scheme(world);
+  if (world.random.next() < 0.3) await injectFaultCombination(world);
   else if (kind < 0.2) {
     if (process.isDead) return;
     world.kill(machine);
@@ -18,7 +18,7 @@ export async function fault(world) {
     later(() => world.start(node));
   } else if (kind < 0.35) {
     if (process.isDead) return;
-    world.say(`node ${node} sleeps for ${Math.round(ms)} ms`);
+    world.say(`node ${node} is paused for ${Math.round(ms)} ms`);
     process.pause();
     later(() => process.resume());
   } else if (kind < 0.65) {
@@ -40,11 +40,11 @@ export async function fault(world) {
     });
   } else if (kind < 0.95) {
     if (world.brokers.includes(machine)) world.pick(world.shards).take(machine);
-  } else await flip(world, disk);
+  } else await flipBit(world, disk);
 }
 
 /** Starts or cancels a node's drain, or changes a topic's replication. */
-function operate(world, machine) {
+function runOperatorAction(world, machine) {
   const { configs } = world.layout;
   if (configs.length === 1) return;
   if (world.random.next() < 0.5) {
@@ -59,102 +59,106 @@ function operate(world, machine) {
 }
 
 /** Combinations of faults that are only dangerous together, with random timing. */
-async function scheme(world) {
+async function injectFaultCombination(world) {
   const shard = world.pick(world.shards);
   const owner = shard.machine;
   const open = (await world.rows()).findLast(({ copy, state }) => state === 'OPEN' && copy.startsWith(shard.name));
   const others = world.machines.filter((machine) => machine !== owner);
   const replicas = others.filter(({ node }) => open?.replicas.some((disk) => disk.node === node));
-  const among = replicas.length >= 2 ? replicas : others;
-  const one = world.pick(among);
-  const two = world.pick(among.filter((machine) => machine !== one));
+  const candidates = replicas.length >= 2 ? replicas : others;
+  const one = world.pick(candidates);
+  const two = world.pick(candidates.filter((machine) => machine !== one));
   if ([owner, one, two].some(({ engine }) => engine === undefined)) return;
   const { cuts } = world.network;
-  const soon = (ms) => world.pause(world.random.next() * ms);
-  const until = [owner, one, two].flatMap((a) => [owner, one, two].map((b) => `${a.node}>${b.node}`));
+  const pauseUpTo = (ms) => world.pause(world.random.next() * ms);
+  const allLinks = [owner, one, two].flatMap((a) => [owner, one, two].map((b) => `${a.node}>${b.node}`));
   const kind = world.random.next();
   if (world.losses === 0 && world.random.next() < 0.2) {
-    world.say(`node ${owner.node} loses node ${one.node}, then its power; node ${two.node} goes back to a backup`);
+    world.say(
+      `node ${owner.node} is cut off from node ${one.node}, then crashes; node ${two.node} is restored from a backup`,
+    );
     two.backup = { storage: two.disk.storage, copies: two.disk.backup() };
     cuts.add(`${owner.node}>${one.node}`);
-    await soon(600);
+    await pauseUpTo(600);
     for (const machine of [owner, two]) if (!machine.process.isDead) world.kill(machine);
     restore(world, two);
     await world.start(two.node);
-    await soon(1500);
+    await pauseUpTo(1500);
   } else if (kind < 0.25) {
     world.say(
-      `node ${one.node} takes ${shard.name} over, which node ${owner.node} does not hear; node ${two.node} starts again`,
+      `node ${one.node} takes over ${shard.name} without node ${owner.node} noticing; node ${two.node} restarts`,
     );
     for (const cut of [`${one.node}>${owner.node}`, `${owner.node}>${one.node}`]) cuts.add(cut);
     shard.take(one);
-    await soon(40);
+    await pauseUpTo(40);
     world.kill(two);
-    await soon(100);
+    await pauseUpTo(100);
     await world.start(two.node);
-    await soon(1500);
+    await pauseUpTo(1500);
   } else if (kind < 0.5) {
-    world.say(`node ${owner.node} goes on without node ${one.node}; then one of the rest is down, and another wiped`);
+    world.say(
+      `node ${owner.node} continues without node ${one.node}; then one remaining replica goes down and the other is wiped`,
+    );
     cuts.add(`${owner.node}>${one.node}`);
     await world.pause(1200 + world.random.next() * 1000);
     const [down, wiped] = world.random.next() < 0.7 ? [two, owner] : [owner, two];
     world.kill(down);
-    await soon(100);
+    await pauseUpTo(100);
     if (world.random.next() < 0.7) shard.take(wiped);
-    await soon(world.random.next() < 0.5 ? 30 : 1500);
+    await pauseUpTo(world.random.next() < 0.5 ? 30 : 1500);
     world.kill(wiped);
     await wipe(world, wiped);
     await world.start(wiped.node);
-    await soon(1500);
+    await pauseUpTo(1500);
     await world.start(down.node);
   } else if (kind < 0.75) {
-    world.say(`node ${owner.node} loses node ${one.node}, then node ${two.node}, then its power`);
+    world.say(`node ${owner.node} is cut off from node ${one.node}, then from node ${two.node}, then crashes`);
     cuts.add(`${owner.node}>${one.node}`);
-    await soon(500);
+    await pauseUpTo(500);
     cuts.add(`${owner.node}>${two.node}`);
     void world.maintain(owner);
-    await soon(4000);
+    await pauseUpTo(4000);
     if (!owner.process.isDead) world.kill(owner);
   } else {
     world.say(
-      `node ${owner.node} loses node ${one.node}, and has it back when it loses node ${two.node}; Meta is slow`,
+      `node ${owner.node} is cut off from node ${one.node}, and reconnects as it is cut off from node ${two.node}; Meta is slow`,
     );
     world.weather.slowMs = 1500;
     cuts.add(`${owner.node}>${one.node}`);
     await world.pause(900 + world.random.next() * 600);
     cuts.delete(`${owner.node}>${one.node}`);
     cuts.add(`${owner.node}>${two.node}`);
-    await soon(1500);
+    await pauseUpTo(1500);
     if (!owner.process.isDead) world.kill(owner);
     world.weather.slowMs = 0;
   }
-  for (const cut of until) cuts.delete(cut);
-  await soon(1000);
+  for (const cut of allLinks) cuts.delete(cut);
+  await pauseUpTo(1000);
   if (owner.process.isDead) await world.start(owner.node);
 }
 
 /**
  * How many replicas a row has beyond the required minimum if the disk `without` is lost. Disks of stopped nodes count.
  */
-function left(world, { state, replicas, quorum, copy }, without) {
+function spareReplicas(world, { state, replicas, quorum, copy }, without) {
   const others = world.machines.filter(({ disk }) => disk !== without);
-  const isThere = ({ storage }) =>
+  const isIntact = ({ storage }) =>
     others.some(({ disk }) => disk.storage === storage && !disk.marker.isCopy && !disk.copies.get(copy)?.isBad);
-  return replicas.filter(isThere).length - (state === 'SEALED' ? 1 : replicas.length - quorum + 1);
+  return replicas.filter(isIntact).length - (state === 'SEALED' ? 1 : replicas.length - quorum + 1);
 }
 
 /**
- * A run's first disk loss happens regardless of the rows, because one loss must always be survivable. Later ones happen
- * only if every row can tolerate them.
+ * Wipes a disk. A run's first disk loss happens regardless of the segment rows, because one loss must always be
+ * survivable. Later losses happen only if every segment can tolerate them.
  */
 async function wipe(world, { node, disk }) {
-  if (world.losses > 0 && (await world.rows()).some((row) => left(world, row, disk) < 0)) return;
+  if (world.losses > 0 && (await world.rows()).some((row) => spareReplicas(world, row, disk) < 0)) return;
   world.say(`the disk of node ${node} is wiped`);
   world.losses++;
   disk.wipe();
 }
 
-/** Happens only as a run's first loss, which must always be survivable. */
+/** Restores a disk from its backup, but only as a run's first disk loss, which must always be survivable. */
 function restore(world, { node, disk, backup }) {
   if (world.losses > 0) return;
   world.say(`the disk of node ${node} is restored from a backup`);
@@ -163,12 +167,13 @@ function restore(world, { node, disk, backup }) {
 }
 
 /** Flips a bit in a sealed copy. */
-async function flip(world, disk) {
+async function flipBit(world, disk) {
   for (const row of await world.rows()) {
     const copy = disk.copies.get(row.copy);
-    const isFit = row.state === 'SEALED' && copy?.sealed && copy.batches.length > 0 && left(world, row, disk) >= 0;
-    if (!isFit) continue;
-    world.say(`a bit of ${row.copy} turns`);
+    const canCorrupt =
+      row.state === 'SEALED' && copy?.sealed && copy.batches.length > 0 && spareReplicas(world, row, disk) >= 0;
+    if (!canCorrupt) continue;
+    world.say(`a bit is flipped in ${row.copy}`);
     const [first] = copy.batches;
     copy.batches[0] = Buffer.from(first);
     copy.batches[0][first.length - 1] ^= 1;

@@ -11,23 +11,23 @@ export const MUTANTS = [
     ],
   },
   {
-    name: 'a replica that does not answer counts as one that has nothing',
+    name: 'an unresponsive replica is treated as empty',
     changes: [
       {
         file: 'takeover.ts',
-        from: 'const counted = quorum - (replicas.length - certain.length);',
-        to: 'const counted = Math.max(1, quorum - (replicas.length - certain.length));',
+        from: 'const counted = quorum - (replicas.length - trusted.length);',
+        to: 'const counted = Math.max(1, quorum - (replicas.length - trusted.length));',
       },
     ],
   },
-  { name: 'a replica forgets its fences when it starts again', changes: [], world: { forgetsFences: true } },
+  { name: 'a replica forgets its fences when it restarts', changes: [], world: { forgetsFences: true } },
   {
-    name: 'a disk that was restored from a backup vouches for the end of a segment',
+    name: 'a disk restored from a backup is trusted to determine the end of a segment',
     changes: [{ file: 'takeover.ts', from: 'isRestored === true ? isCompared', to: 'isRestored === true ? true' }],
   },
   { name: 'only the newest segment is fenced', changes: [], world: { fencesNewestOnly: true } },
   {
-    name: 'a disk that was wiped says that there never was such a segment',
+    name: 'a wiped disk reports a lost segment as empty',
     changes: [
       {
         file: 'replica/replica.ts',
@@ -44,51 +44,55 @@ export const MUTANTS = [
     ],
   },
   {
-    name: 'a takeover counts answers of nodes that the row does not name',
+    name: 'a takeover counts responses from nodes that are not replicas of the segment',
     changes: [
       {
         file: 'takeover.ts',
-        from: 'const asked = replicas.map(',
-        to: 'const asked = (await members.all()).map(',
+        from: 'const fenceCalls = replicas.map(',
+        to: 'const fenceCalls = (await members.all()).map(',
       },
     ],
   },
   {
-    name: 'a silent replica is left out before the others were asked',
+    name: 'an unresponsive replica is removed before the others have confirmed the committed data',
     changes: [
       {
         file: 'writer/ensemble.ts',
-        from: 'if (reachedBy(ends, this.#needed) < committed) {',
+        from: 'if (reachedBy(ends, this.#followersNeeded) < committed) {',
         to: 'if (ends.length < 0 && committed < 0) {',
       },
     ],
   },
   {
-    name: 'a replica that is being left out still counts while the row changes',
+    name: 'a replica that is being removed still counts toward the quorum while the row is updated',
     changes: [{ file: 'writer/ensemble.ts', from: 'follower === this.#leaving ? [] : ', to: '' }],
   },
   {
-    name: 'whoever was fenced counts as a whole copy, whether it has the end or not',
+    name: 'every fenced replica counts as a complete copy, even if it lacks the end of the segment',
     changes: [
       {
         file: 'takeover.ts',
         from: "state: 'SEALED', end, replicas: holders };",
-        to: "state: 'SEALED', end, replicas: [...new Set([...holders, ...came.map(({ disk }) => disk)])] };",
+        to: "state: 'SEALED', end, replicas: [...new Set([...holders, ...responded.map(({ disk }) => disk)])] };",
       },
     ],
   },
   {
-    name: 'a takeover seals on the one disk that has answered',
+    name: 'a takeover seals the segment after only one disk has responded',
     changes: [
-      { file: 'takeover.ts', from: 'if (whole.succeeded.length >= quorum)', to: 'if (whole.succeeded.length >= 1)' },
+      {
+        file: 'takeover.ts',
+        from: 'if (complete.succeeded.length >= quorum)',
+        to: 'if (complete.succeeded.length >= 1)',
+      },
     ],
   },
   {
-    name: 'an owner without a replica counts as one',
-    changes: [{ file: 'writer/ensemble.ts', from: 'row.quorum - this.#own.length', to: 'row.quorum - 1' }],
+    name: 'an owner that holds no replica counts toward the quorum',
+    changes: [{ file: 'writer/ensemble.ts', from: 'row.quorum - this.#localDisks.length', to: 'row.quorum - 1' }],
   },
   {
-    name: 'zones are not looked at',
+    name: 'placement ignores zones',
     changes: [{ file: 'placement.ts', from: 'inZone(a) - inZone(b) ||', to: '' }],
   },
 ];

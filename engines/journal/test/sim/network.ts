@@ -1,7 +1,7 @@
 import { StorageError } from '@robustmq/core';
 
 /** A silent connection is closed after this time. */
-const CUT_MS = 5000;
+const IDLE_TIMEOUT_MS = 5000;
 
 /** A network between processes: requests and responses may be delayed, lost, or blocked in one direction. */
 export class SimNetwork {
@@ -37,27 +37,27 @@ export class SimNetwork {
           };
           const timer = process
             .clock(this.#clock, 0)
-            .timer(Math.min(timeoutMs, CUT_MS), () =>
+            .timer(Math.min(timeoutMs, IDLE_TIMEOUT_MS), () =>
               reject(new StorageError('TIMEOUT', `node ${to} has not answered`)),
             );
-          this.#carry(node, to, async () => {
+          this.#deliver(node, to, async () => {
             const target = this.#services.get(`${to}${lane}`);
             const handler = target?.services.get(service);
             if (handler === undefined || target.process.isDead)
-              return this.#carry(to, node, () => settle(() => reject(new StorageError('NODE_DOWN', `node ${to}`))));
+              return this.#deliver(to, node, () => settle(() => reject(new StorageError('NODE_DOWN', `node ${to}`))));
             await target.process.pass();
             const answer = await handler(Uint8Array.from(request), node).then(
               (value) => () => resolve(Uint8Array.from(value)),
               (error) => () => reject(error),
             );
             await target.process.pass();
-            this.#carry(to, node, () => settle(answer));
+            this.#deliver(to, node, () => settle(answer));
           });
         }),
     };
   }
 
-  #carry(from, to, run) {
+  #deliver(from, to, run) {
     const isLost =
       !this.calm && (this.cuts.has(`${from}>${to}`) || (this.losesAtRandom && this.#random.next() < 0.003));
     if (isLost) return;

@@ -5,20 +5,21 @@ import { hasRole } from '@robustmq/core';
  * placement.
  */
 export function misplacements({ copy, replicas, end }, wanted, machines) {
-  const wrong = [];
-  const named = machines.filter(({ disk }) => replicas.some(({ storage }) => storage === disk.storage));
-  const fit = machines.filter(({ traits, isDraining }) => hasRole(traits, 'journal') && !isDraining);
-  const onFit = named.filter((machine) => fit.includes(machine));
-  const where = `${copy} is on nodes ${named.map(({ node }) => node)}`;
-  if (named.length > wanted || onFit.length < Math.min(wanted, fit.length)) wrong.push(`${where}, and wants ${wanted}`);
-  if (zones(onFit) < Math.min(wanted, zones(fit))) wrong.push(`${where}, in too few zones`);
+  const errors = [];
+  const holders = machines.filter(({ disk }) => replicas.some(({ storage }) => storage === disk.storage));
+  const eligible = machines.filter(({ traits, isDraining }) => hasRole(traits, 'journal') && !isDraining);
+  const eligibleHolders = holders.filter((machine) => eligible.includes(machine));
+  const where = `${copy} is on nodes ${holders.map(({ node }) => node)}`;
+  if (holders.length > wanted || eligibleHolders.length < Math.min(wanted, eligible.length))
+    errors.push(`${where}, but should have ${wanted} replicas`);
+  if (zones(eligibleHolders) < Math.min(wanted, zones(eligible))) errors.push(`${where}, in too few zones`);
   for (const { node, disk } of machines) {
     const found = disk.copies.get(copy);
-    const isNamed = replicas.some(({ storage }) => storage === disk.storage);
-    if (isNamed && !(found?.end >= end)) wrong.push(`${copy} on node ${node} ends at ${found?.end}, not ${end}`);
-    if (!isNamed && found !== undefined) wrong.push(`${where}, and is left over on node ${node}`);
+    const isReplica = replicas.some(({ storage }) => storage === disk.storage);
+    if (isReplica && !(found?.end >= end)) errors.push(`${copy} on node ${node} ends at ${found?.end}, not ${end}`);
+    if (!isReplica && found !== undefined) errors.push(`${where}, and is left over on node ${node}`);
   }
-  return wrong;
+  return errors;
 }
 
 function zones(machines) {

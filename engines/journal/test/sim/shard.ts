@@ -1,6 +1,6 @@
 import { encodeBatch, sleep } from '@robustmq/core';
 
-const FOR_A_PERSON = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW'];
+const CODES_NEEDING_OPERATOR = ['CORRUPT', 'SEGMENT_LOST', 'SEGMENT_UNKNOWN', 'FORMAT_TOO_NEW'];
 
 /**
  * A chain of segments with successive owners, modelled on core. An owner has an epoch, registers a segment before
@@ -35,13 +35,13 @@ export class SimShard {
     this.machine = machine;
     this.isSettled = false;
     const epoch = ++this.epoch;
-    this.#world.say(`${this.name} is node ${machine.node}'s, epoch ${epoch}`);
-    this.#own(machine, epoch, isLast).catch((error) =>
+    this.#world.say(`${this.name} is assigned to node ${machine.node}, epoch ${epoch}`);
+    this.#runOwner(machine, epoch, isLast).catch((error) =>
       this.#world.violation(`${this.name}: its owner failed: ${error?.stack ?? error}`),
     );
   }
 
-  async #own(machine, first, isLast) {
+  async #runOwner(machine, first, isLast) {
     const { engine, clock, process } = machine;
     let epoch = first;
     const isOwner = () => this.epoch === epoch;
@@ -62,7 +62,7 @@ export class SimShard {
   async #recoverAll(machine, epoch, isOwner) {
     const open = this.segments.filter(({ state }) => state === 'PREPARED' || state === 'OPEN');
     for (const segment of open) {
-      if (this.fencesNewestOnly && segment !== open.at(-1)) this.#ended(segment, this.#world.longest(segment));
+      if (this.fencesNewestOnly && segment !== open.at(-1)) this.#recordEnd(segment, this.#world.longest(segment));
       else await this.#recover(machine, segment, epoch, isOwner);
       if (!isOwner()) return false;
     }
@@ -73,8 +73,8 @@ export class SimShard {
     while (isOwner())
       try {
         const { end } = await engine.recover(segment.id, { epoch });
-        this.#world.say(`${segment.id} ends at ${end}, says node ${node}`);
-        this.#ended(segment, end);
+        this.#world.say(`${segment.id} ends at ${end}, as recovered by node ${node}`);
+        this.#recordEnd(segment, end);
         return;
       } catch (error) {
         if (!isOwner() || error.code === 'FENCED') return;
@@ -82,7 +82,7 @@ export class SimShard {
           segment.state = 'DROPPED';
           return;
         }
-        if (FOR_A_PERSON.includes(error.code)) {
+        if (CODES_NEEDING_OPERATOR.includes(error.code)) {
           this.#world.violation(`${segment.id} cannot be recovered: ${error}`);
           return;
         }
@@ -111,7 +111,7 @@ export class SimShard {
     if (ended === undefined || random.next() < 0.2) return false;
     try {
       const { end } = await writer.seal();
-      this.#ended(segment, end);
+      this.#recordEnd(segment, end);
       return isOwner();
     } catch {
       return false;
@@ -149,7 +149,7 @@ export class SimShard {
       let isRefused = false;
       writer.append(batches, { base: end }).then(
         () => {
-          this.#acknowledged(segment, append);
+          this.#recordAcknowledgement(segment, append);
           if (random.next() < 0.05) void this.#readBack(segment, writer, append);
         },
         (error) => {
@@ -170,24 +170,27 @@ export class SimShard {
     return hasFailed ? undefined : end;
   }
 
-  #acknowledged(segment, append) {
+  #recordAcknowledgement(segment, append) {
     append.isAcknowledged = true;
     if (segment.end !== undefined && append.next > segment.end)
-      this.#world.violation(`${segment.id} ends at ${segment.end}, and ${append.next} was acknowledged behind that`);
+      this.#world.violation(
+        `${segment.id} ends at ${segment.end}, but an append up to ${append.next} was acknowledged afterwards`,
+      );
   }
 
   /** The read may fail, but must never return wrong data. */
   async #readBack({ id }, writer, { base, bytes }) {
     const read = await writer.read(base, { maxBytes: bytes.length }).catch(() => undefined);
-    if (read !== undefined && !bytes.equals(read.bytes)) this.#world.violation(`${id} is read wrongly at ${base}`);
+    if (read !== undefined && !bytes.equals(read.bytes))
+      this.#world.violation(`${id} returned wrong data at offset ${base}`);
   }
 
-  #ended(segment, end) {
+  #recordEnd(segment, end) {
     if (segment.end !== undefined && segment.end !== end)
       this.#world.violation(`${segment.id} has two ends: ${segment.end} and ${end}`);
     const last = segment.appends.findLast(({ isAcknowledged }) => isAcknowledged);
     if (last !== undefined && last.next > end)
-      this.#world.violation(`${segment.id} ends at ${end}, and ${last.next} was acknowledged`);
+      this.#world.violation(`${segment.id} ends at ${end}, but an append up to ${last.next} was acknowledged`);
     if (end !== segment.base && !segment.appends.some(({ next }) => next === end))
       this.#world.violation(`${segment.id} ends at ${end}, in the middle of an append`);
     segment.end = end;

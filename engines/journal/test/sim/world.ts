@@ -1,11 +1,11 @@
 import { hasRole, noopMetrics, readHeader, silentLogger, sleep } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { MetaWeather } from '../../../../core/test/sim/faulty-meta.ts';
+import { MetaFaults } from '../../../../core/test/sim/faulty-meta.ts';
 import { Process } from '../../../../core/test/sim/process.ts';
 import * as source from '../../src/open.ts';
 import { segmentCodec } from '../../src/rows.ts';
 import { SimDisk } from './disk.ts';
-import { fault } from './faults.ts';
+import { injectFault } from './faults.ts';
 import { LAYOUTS } from './layouts.ts';
 import { SimNetwork } from './network.ts';
 import { misplacements } from './placement-check.ts';
@@ -14,7 +14,7 @@ import { SimShard } from './shard.ts';
 const SHARDS = ['a', 'b'];
 const CHAOS_MS = 12_000;
 /** Within this time after the last fault, every segment must be sealed, readable and correctly placed. */
-const CALM_MS = 150_000;
+const RECOVERY_TIMEOUT_MS = 150_000;
 
 /** Nodes that replicate segments to each other, in one thread on a virtual clock. The same seed gives the same run. */
 export class World {
@@ -40,7 +40,7 @@ export class World {
     this.#source = using;
     this.random = new SeededRandom(seed);
     const { clock, random } = this;
-    this.weather = new MetaWeather(random, clock);
+    this.weather = new MetaFaults(random, clock);
     this.network = new SimNetwork({ clock, random });
     this.layout = LAYOUTS[seed % LAYOUTS.length];
     for (const traits of this.layout.nodes) {
@@ -87,12 +87,12 @@ export class World {
   async #scenario() {
     await Promise.all(this.machines.map(({ node }) => this.start(node)));
     for (const shard of this.shards) shard.take(this.pick(this.brokers));
-    void this.#look();
+    void this.#runController();
     while (this.clock.monotonic() < CHAOS_MS && this.violations.length === 0) {
       await this.pause(this.random.next() * 500);
-      await fault(this);
+      await injectFault(this);
     }
-    await this.#end();
+    await this.#finish();
   }
 
   pause(ms) {
@@ -137,7 +137,7 @@ export class World {
   }
 
   /** Reassigns the shards of dead nodes, and runs maintenance on every node. */
-  async #look() {
+  async #runController() {
     for (let round = 0; !this.isOver; round++) {
       await this.pause(500);
       const running = this.machines.filter(({ engine }) => engine !== undefined);
@@ -164,10 +164,10 @@ export class World {
     if (row?.state !== 'SEALED') return;
     for (const { node, storage } of row.replicas) {
       const { disk, traits } = this.machines[node - 1];
-      if (!hasRole(traits, 'journal')) this.violation(`${id} is on node ${node}, which is no journal`);
+      if (!hasRole(traits, 'journal')) this.violation(`${id} is on node ${node}, which does not have the journal role`);
       const end = disk.copies.get(row.copy)?.end;
       if (disk.storage === storage && !disk.marker.isCopy && !(end >= row.end))
-        this.violation(`${id} ends at ${row.end}, and at ${end} on node ${node}`);
+        this.violation(`${id} ends at ${row.end} in Meta, but at ${end} on node ${node}`);
     }
   }
 
@@ -176,7 +176,7 @@ export class World {
     return entries.map(({ key, value }) => segmentCodec.decode(value, key));
   }
 
-  async #end() {
+  async #finish() {
     this.say('all faults are over');
     const { machines } = this;
     for (const world of [this.weather, this.network]) world.calm = true;
@@ -187,21 +187,21 @@ export class World {
       else machine.process.resume();
     }
     while (machines.some(({ engine }) => engine === undefined)) await this.pause(100);
-    const until = this.clock.monotonic() + CALM_MS;
+    const until = this.clock.monotonic() + RECOVERY_TIMEOUT_MS;
     for (const shard of this.shards) shard.take(this.pick(this.brokers), true);
     while (this.clock.monotonic() < until && this.violations.length === 0) {
       for (const machine of machines) void this.maintain(machine);
       await this.pause(2000);
-      if (this.shards.every(({ isSettled }) => isSettled) && (await this.#wrong()).length === 0) break;
+      if (this.shards.every(({ isSettled }) => isSettled) && (await this.#misplacements()).length === 0) break;
     }
     if (this.violations.length > 0) return;
-    for (const shard of this.shards) if (!shard.isSettled) this.violation(`${shard.name} is not settled`);
-    for (const wrong of await this.#wrong()) this.violation(wrong);
+    for (const shard of this.shards) if (!shard.isSettled) this.violation(`${shard.name} did not finish recovery`);
+    for (const wrong of await this.#misplacements()) this.violation(wrong);
     for (const shard of this.shards) for (const segment of shard.segments) await this.#read(segment);
   }
 
   /** Describes all misplaced copies. */
-  async #wrong() {
+  async #misplacements() {
     const sealed = (await this.rows()).filter(({ state }) => state === 'SEALED');
     return sealed.flatMap((row) => misplacements(row, this.#configOf(row.copy).replicas ?? 3, this.machines));
   }
@@ -220,7 +220,7 @@ export class World {
       const found = Buffer.concat(pieces);
       if (!found.equals(expected))
         this.violation(
-          `${id} on node ${node} has other records than were appended, from ${differs(found, expected)} on`,
+          `${id} on node ${node} differs from the appended records, starting at ${differs(found, expected)}`,
         );
     }
   }

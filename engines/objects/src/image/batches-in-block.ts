@@ -9,21 +9,21 @@ export interface FoundBatch {
 }
 
 /**
- * Returns the first batch in [from, to) for which `holds` is true. The bytes have passed their CRC check, so an invalid
- * batch was already invalid when it was stored.
+ * Returns the first batch in [from, to) for which `matches` is true. The bytes have passed their CRC check, so an
+ * invalid batch was already invalid when it was stored.
  */
 export function findBatch(
   place: Placement,
   bytes: Uint8Array,
   from: number,
   to: number,
-  holds: (header: BatchHeader) => boolean,
+  matches: (header: BatchHeader) => boolean,
 ): FoundBatch | undefined {
   for (let at = from; at < to; ) {
     const header = to - at < BATCH_HEADER_BYTES ? undefined : readHeader(bytes, at);
     if (header === undefined || header.bytes < BATCH_HEADER_BYTES || at + header.bytes > to)
       throw corrupt(place, 'it was stored with bytes that are not a batch');
-    if (holds(header)) return { at, header };
+    if (matches(header)) return { at, header };
     at += header.bytes;
   }
   return undefined;

@@ -74,7 +74,7 @@ export class BlockIndex {
   }
 
   /** Checks that the blocks are contiguous, agree with the footer, and have ascending offsets. */
-  fits(footer: ImageFooter): boolean {
+  isConsistentWith(footer: ImageFooter): boolean {
     let position = HEADER_BYTES;
     let next = footer.base;
     for (let i = 0; i < this.count; i++) {

@@ -89,7 +89,7 @@ export function encodeHeader({ uid, base, epoch }: ImageHeader): Uint8Array {
 export function decodeHeader(bytes: Uint8Array): ImageHeader | FormatProblem {
   if (bytes.length < HEADER_BYTES) return damaged('its header is cut off');
   const view = viewOf(bytes);
-  if (view.getUint32(0, true) !== HEADER_MAGIC) return damaged('it does not begin as a segment');
+  if (view.getUint32(0, true) !== HEADER_MAGIC) return damaged('it does not begin with the magic number of a segment');
   if (view.getUint32(60, true) !== crc32c(bytes.subarray(0, 60))) return damaged('its header is damaged');
   const version = view.getUint32(4, true);
   if (version !== IMAGE_VERSION) return versionProblem(version, 'its header');
@@ -126,7 +126,7 @@ export function encodeFooter(footer: ImageFooter): Uint8Array {
 export function decodeFooter(bytes: Uint8Array): ImageFooter | FormatProblem {
   if (bytes.length !== FOOTER_BYTES) return damaged('its footer is cut off');
   const view = viewOf(bytes);
-  if (view.getUint32(124, true) !== FOOTER_MAGIC) return damaged('it does not end as a segment');
+  if (view.getUint32(124, true) !== FOOTER_MAGIC) return damaged('it does not end with the magic number of a segment');
   const version = view.getUint32(120, true);
   if (version !== IMAGE_VERSION && !hasDamagedVersion(bytes)) return versionProblem(version, 'its footer');
   if (view.getUint32(112, true) !== footerCrc(bytes)) return damaged('its footer is damaged');
@@ -148,7 +148,7 @@ export function decodeFooter(bytes: Uint8Array): ImageFooter | FormatProblem {
     minTs: int64At(view, 96),
     maxTs: int64At(view, 104),
   };
-  return fits(footer) ? footer : damaged('its footer does not add up');
+  return isConsistent(footer) ? footer : damaged('its footer is inconsistent');
 }
 
 export function isFormatProblem(decoded: object | FormatProblem): decoded is FormatProblem {
@@ -156,7 +156,7 @@ export function isFormatProblem(decoded: object | FormatProblem): decoded is For
 }
 
 /** Checks that the parts of the image are contiguous. */
-function fits(footer: ImageFooter): boolean {
+function isConsistent(footer: ImageFooter): boolean {
   const { base, end, batchBytes, stateAt, stateBytes, indexAt, indexBytes, imageBytes, blocks } = footer;
   return (
     [base, end, batchBytes, stateAt, indexAt, indexBytes, imageBytes].every((one) => Number.isSafeInteger(one)) &&

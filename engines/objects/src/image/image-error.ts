@@ -11,7 +11,7 @@ export function formatError(place: Placement, trouble: FormatProblem): StorageEr
   if (trouble.trouble === 'damaged') return corrupt(place, trouble.what);
   return new StorageError(
     'FORMAT_TOO_NEW',
-    `The segment is of format version ${trouble.version}, this release reads 1`,
+    `The segment is of format version ${trouble.version}, but this release reads only version 1`,
     {
       where: whereOf(place),
       hint: 'Start the release that wrote it, or a later one',

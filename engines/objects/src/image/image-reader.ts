@@ -48,7 +48,7 @@ export class ImageReader implements SegmentReader {
   readonly #indexes: IndexCache;
   readonly #place: Placement;
   readonly #image: LoadedImage;
-  readonly #fetch: FetchOptions;
+  readonly #fetchOptions: FetchOptions;
   readonly #cursors: ReadCursors;
   #closed = false;
 
@@ -64,7 +64,7 @@ export class ImageReader implements SegmentReader {
     this.#indexes = indexes;
     this.#place = place;
     this.#image = image;
-    this.#fetch = fetch;
+    this.#fetchOptions = fetch;
     const end = place.at + image.footer.stateAt;
     this.#cursors = new ReadCursors(() => new ReadAhead(pieces, place, end, readAheadPieces, fetch));
   }
@@ -82,7 +82,7 @@ export class ImageReader implements SegmentReader {
     this.#throwIfClosed();
     const { stateAt, stateBytes, stateCrc } = this.#image.footer;
     return await refetchIfCorrupt(this.#pieces, this.#place.key, async () => {
-      const state = await this.#indexes.part(this.#place, stateAt, stateBytes, this.#fetch);
+      const state = await this.#indexes.part(this.#place, stateAt, stateBytes, this.#fetchOptions);
       if (crc32c(state) !== stateCrc) throw corrupt(this.#place, 'its state is damaged');
       return state;
     });
@@ -121,7 +121,7 @@ export class ImageReader implements SegmentReader {
     const { index } = this.#image;
     const number = index.blockOfTimestamp(timestamp);
     if (number === index.count) return undefined;
-    const bytes = await this.#blocks(number, number, undefined);
+    const bytes = await this.#readBlocks(number, number, undefined);
     const found = findBatch(this.#place, bytes, 0, bytes.length, ({ maxTimestamp }) => maxTimestamp >= timestamp);
     if (found === undefined) throw corrupt(this.#place, `its index is wrong about block ${number}`);
     return found.header.baseOffset;
@@ -141,7 +141,7 @@ export class ImageReader implements SegmentReader {
     const { position, bytes: length } = index.block(number);
     const until = index.lastBefore((known ?? position) + most, number);
     const { position: lastAt, bytes: lastBytes } = index.block(until);
-    const fetching = this.#blocks(number, until, signal);
+    const fetching = this.#readBlocks(number, until, signal);
     cursor.ahead.moved(this.#place.at + lastAt + lastBytes, known !== undefined);
     const bytes = await fetching;
     if (known !== undefined) return { bytes, start: known - position, until };
@@ -149,11 +149,11 @@ export class ImageReader implements SegmentReader {
     if (first === undefined) throw corrupt(this.#place, `its index is wrong about block ${number}`);
     const more = index.lastBefore(position + first.at + most, until);
     if (more === until) return { bytes, start: first.at, until };
-    return { bytes: await this.#blocks(number, more, signal), start: first.at, until: more };
+    return { bytes: await this.#readBlocks(number, more, signal), start: first.at, until: more };
   }
 
   /** Returns the CRC-checked bytes of consecutive whole blocks. */
-  #blocks(number: number, until: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
+  #readBlocks(number: number, until: number, signal: AbortSignal | undefined): Promise<Uint8Array> {
     return refetchIfCorrupt(this.#pieces, this.#place.key, () => this.#fetchBlocks(number, until, signal));
   }
 
@@ -167,7 +167,7 @@ export class ImageReader implements SegmentReader {
       this.#place,
       this.#place.at + from,
       last.position + last.bytes - from,
-      signal === undefined ? this.#fetch : { ...this.#fetch, signal },
+      signal === undefined ? this.#fetchOptions : { ...this.#fetchOptions, signal },
     );
     const bytes = joinViews(views);
     for (let i = number; i <= until; i++) {
@@ -178,7 +178,7 @@ export class ImageReader implements SegmentReader {
       if (this.#image.isChecked(i, serials)) continue;
       if (i === 0) this.#checkHeader(bytes);
       if (crc32c(bytes.subarray(position - from, end)) !== crc)
-        throw corrupt(this.#place, `the bytes from ${this.#place.at + position} on are not those that were stored`);
+        throw corrupt(this.#place, `the bytes from ${this.#place.at + position} on fail their CRC check`);
       this.#image.noteChecked(i, serials);
     }
     return bytes.subarray(first.position - from);

@@ -71,7 +71,7 @@ class ImageBuilder {
   readonly #options: ImageOptions;
   readonly #blockBytes: number;
   readonly #blocks: Block[] = [];
-  #open: { -readonly [K in keyof Block]: Block[K] } | undefined;
+  #currentBlock: { -readonly [K in keyof Block]: Block[K] } | undefined;
   #next: number;
   #bytes = 0;
   #digest = 0;
@@ -99,18 +99,18 @@ class ImageBuilder {
           'BATCH_INVALID',
           `A batch of offsets ${base} to ${end} is outside the expected range ${this.#next} to ${this.#options.end}`,
         );
-      const at0 = HEADER_BYTES + this.#bytes;
-      if (this.#open !== undefined && at0 - this.#open.position + bytes > this.#blockBytes) {
+      const batchPosition = HEADER_BYTES + this.#bytes;
+      if (this.#currentBlock !== undefined && batchPosition - this.#currentBlock.position + bytes > this.#blockBytes) {
         this.#updateCrc(chunk, from, at);
-        this.#seal();
+        this.#finishBlock();
         from = at;
       }
-      const open = this.#open;
+      const open = this.#currentBlock;
       if (open === undefined)
-        this.#open = {
+        this.#currentBlock = {
           base,
           end,
-          position: at0,
+          position: batchPosition,
           bytes,
           crc: 0,
           batches: 1,
@@ -133,7 +133,7 @@ class ImageBuilder {
 
   /** Returns the parts that follow the batches: state, index and footer. */
   finish(): readonly Uint8Array[] {
-    this.#seal();
+    this.#finishBlock();
     const { uid, base, end, epoch, state } = this.#options;
     const index = encodeBlocks(this.#blocks);
     const stateAt = HEADER_BYTES + this.#bytes;
@@ -171,11 +171,12 @@ class ImageBuilder {
   }
 
   #updateCrc(chunk: Uint8Array, from: number, to: number): void {
-    if (this.#open !== undefined && to > from) this.#open.crc = crc32c(chunk.subarray(from, to), this.#open.crc);
+    if (this.#currentBlock !== undefined && to > from)
+      this.#currentBlock.crc = crc32c(chunk.subarray(from, to), this.#currentBlock.crc);
   }
 
-  #seal(): void {
-    if (this.#open !== undefined) this.#blocks.push(this.#open);
-    this.#open = undefined;
+  #finishBlock(): void {
+    if (this.#currentBlock !== undefined) this.#blocks.push(this.#currentBlock);
+    this.#currentBlock = undefined;
   }
 }

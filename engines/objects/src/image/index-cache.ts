@@ -40,7 +40,7 @@ export class IndexCache {
 
   /** @throws CORRUPT, FORMAT_TOO_NEW, and the store's errors */
   async load(place: Placement, options: FetchOptions): Promise<LoadedImage> {
-    const name = nameOf(place);
+    const name = cacheKeyOf(place);
     const cached = this.#images.get(name);
     if (cached !== undefined) {
       this.#images.delete(name);
@@ -50,8 +50,8 @@ export class IndexCache {
     const before = this.#loading.get(name);
     if (before !== undefined) return await before;
     // other callers may share this load, so the first caller's signal must not abort it
-    const { signal: _, ...unstoppable } = options;
-    const load = (): Promise<LoadedImage> => this.#load(place, unstoppable);
+    const { signal: _, ...withoutSignal } = options;
+    const load = (): Promise<LoadedImage> => this.#load(place, withoutSignal);
     const loading = refetchIfCorrupt(this.#pieces, place.key, load).finally(() => {
       if (this.#loading.get(name) === loading) this.#loading.delete(name);
     });
@@ -73,8 +73,8 @@ export class IndexCache {
   /** Reads a part of an image that is outside its blocks. */
   async part(place: Placement, at: number, bytes: number, options: FetchOptions): Promise<Uint8Array> {
     if (bytes === 0) return new Uint8Array(0);
-    const kept = this.#pieces.kept(place, place.at + at, bytes);
-    if (kept !== undefined) return joinViews(kept);
+    const cachedViews = this.#pieces.kept(place, place.at + at, bytes);
+    if (cachedViews !== undefined) return joinViews(cachedViews);
     if (place.bytes <= TAIL_BYTES) return joinViews(await this.#pieces.range(place, place.at + at, bytes, options));
     return await this.#store.getRange(place.key, place.at + at, bytes, options);
   }
@@ -85,7 +85,7 @@ export class IndexCache {
     const footer = decodeFooter(tail.subarray(tail.length - FOOTER_BYTES));
     if (isFormatProblem(footer)) throw formatError(place, footer);
     if (footer.imageBytes !== place.bytes)
-      throw corrupt(place, `it says that it has ${footer.imageBytes} bytes, ${place.bytes} were stored`);
+      throw corrupt(place, `its footer gives a size of ${footer.imageBytes} bytes, but ${place.bytes} were stored`);
     const { indexAt, indexBytes, indexCrc } = footer;
     const inTail = Math.min(indexBytes, tail.length - FOOTER_BYTES);
     const rest = await this.part(place, indexAt, indexBytes - inTail, options);
@@ -94,7 +94,7 @@ export class IndexCache {
     const index = Buffer.concat([rest, tail.subarray(end - inTail, end)]);
     if (crc32c(index) !== indexCrc) throw corrupt(place, 'its index is damaged');
     const blocks = new BlockIndex(index);
-    if (!blocks.fits(footer)) throw corrupt(place, 'its index does not add up');
+    if (!blocks.isConsistentWith(footer)) throw corrupt(place, 'its index is inconsistent');
     return new LoadedImage(footer, blocks);
   }
 
@@ -104,11 +104,11 @@ export class IndexCache {
     // a tail read works only if the image is at the end of an object that is not appended to
     if (bytes <= TAIL_BYTES || at + bytes < objectBytes || isAppended(key))
       return await this.part(place, bytes - wanted, wanted, options);
-    const kept = this.#pieces.kept(place, at + bytes - wanted, wanted);
-    if (kept !== undefined) return joinViews(kept);
+    const cachedViews = this.#pieces.kept(place, at + bytes - wanted, wanted);
+    if (cachedViews !== undefined) return joinViews(cachedViews);
     const { bytes: tail, size } = await this.#store.getTail(key, wanted, options);
     if (size !== objectBytes || tail.length !== wanted)
-      throw corrupt(place, `the object has ${size} bytes, ${objectBytes} were stored`);
+      throw corrupt(place, `the object has ${size} bytes, but ${objectBytes} were stored`);
     return tail;
   }
 
@@ -123,13 +123,17 @@ export class IndexCache {
   }
 }
 
-function nameOf({ key, at, bytes, objectBytes }: Placement): string {
+function cacheKeyOf({ key, at, bytes, objectBytes }: Placement): string {
   return `${key}\n${at} ${bytes} ${objectBytes}`;
 }
 
 function checkPlace(place: Placement): void {
   const { at, bytes, objectBytes } = place;
   if (![at, bytes, objectBytes].every((one) => Number.isSafeInteger(one)) || at < 0 || at + bytes > objectBytes)
-    throw new StorageError('INVALID_ARGUMENT', `No ${bytes} bytes from ${at} in ${objectBytes}`, { where: place.key });
+    throw new StorageError(
+      'INVALID_ARGUMENT',
+      `The range of ${bytes} bytes from ${at} is outside the object, which has ${objectBytes} bytes`,
+      { where: place.key },
+    );
   if (bytes < HEADER_BYTES + FOOTER_BYTES) throw corrupt(place, `${bytes} bytes are too few for a segment`);
 }

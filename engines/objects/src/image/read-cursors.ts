@@ -26,12 +26,12 @@ const MAX_CURSORS = 8;
  * another's read-ahead.
  */
 export class ReadCursors {
-  readonly #begin: () => ReadAhead;
+  readonly #createReadAhead: () => ReadAhead;
   /** Ordered from least to most recently used. */
   readonly #cursors: ReadCursor[] = [];
 
   constructor(begin: () => ReadAhead) {
-    this.#begin = begin;
+    this.#createReadAhead = begin;
   }
 
   /**
@@ -40,7 +40,7 @@ export class ReadCursors {
   at(offset: number): { readonly cursor: ReadCursor; readonly position: number | undefined } {
     const index = this.#cursors.findLastIndex(({ began, ended }) => ended.offset === offset || began.offset === offset);
     const [known] = index < 0 ? [] : this.#cursors.splice(index, 1);
-    const cursor = known ?? { ahead: this.#begin(), began: NO_POSITION, ended: NO_POSITION };
+    const cursor = known ?? { ahead: this.#createReadAhead(), began: NO_POSITION, ended: NO_POSITION };
     this.#cursors.push(cursor);
     if (this.#cursors.length > MAX_CURSORS) this.#cursors.shift()?.ahead.close();
     const place = [cursor.ended, cursor.began].find((one) => one.offset === offset);

@@ -24,7 +24,7 @@ export interface GrowingFileOptions {
   closed(object: string): void;
   /** Pins the file after an append. @returns a function to call once rows point to the appended data, or never will */
   pin(object: string): () => void;
-  /** The file may or may not exist, and no row will point to it. */
+  /** Reports that the file may or may not exist after a failed write. No row will point to it. */
   doubt(object: string): void;
 }
 

@@ -1,6 +1,6 @@
 import { StorageError } from '@robustmq/core';
 
-interface Waiting {
+interface Waiter {
   readonly bytes: number;
   readonly owner: object;
   resolve(): void;
@@ -14,7 +14,7 @@ interface Waiting {
 export class Window {
   readonly bytes: number;
   #used = 0;
-  #waiting: Waiting[] = [];
+  #waiting: Waiter[] = [];
 
   constructor(bytes: number) {
     this.bytes = bytes;

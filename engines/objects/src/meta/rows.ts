@@ -65,7 +65,7 @@ export interface SegmentRow {
   readonly life: string;
   readonly base: number;
   readonly epoch: number;
-  /** -1 while open. */
+  /** The end offset, or -1 while the segment is open. */
   readonly end: number;
   /**
    * Core's state in base64 if it is small; a larger state is in `stateObject`. Absent once `place` is set, because the
@@ -114,23 +114,25 @@ export interface ObjectRow {
   readonly strayed?: boolean;
 }
 
-export const mediumCodec: RowCodec<MediumRow> = rowCodec('M', 1, (json) => checked(json, ['cluster'], []));
-export const sessionCodec: RowCodec<SessionRow> = rowCodec('L', 1, (json) => checked(json, ['uid'], ['life']));
+export const mediumCodec: RowCodec<MediumRow> = rowCodec('M', 1, (json) => requireFields(json, ['cluster'], []));
+export const sessionCodec: RowCodec<SessionRow> = rowCodec('L', 1, (json) => requireFields(json, ['uid'], ['life']));
 export const reservationCodec: RowCodec<ReservationRow> = rowCodec('R', 1, (json) =>
-  checked(json, [], ['life', 'reserved', 'settled']),
+  requireFields(json, [], ['life', 'reserved', 'settled']),
 );
 export const deadCodec: RowCodec<DeadRow> = rowCodec('D', 1, (json) =>
-  checked(json, ['uid'], ['reserved', 'settled', 'fencedAt']),
+  requireFields(json, ['uid'], ['reserved', 'settled', 'fencedAt']),
 );
 export const segmentCodec: RowCodec<SegmentRow> = rowCodec('S', 1, (json) =>
-  checked(json, ['uid', 'life'], ['base', 'epoch', 'end']),
+  requireFields(json, ['uid', 'life'], ['base', 'epoch', 'end']),
 );
-export const checkpointCodec: RowCodec<CheckpointRow> = rowCodec('C', 1, (json) => checked(json, ['state'], ['at']));
+export const checkpointCodec: RowCodec<CheckpointRow> = rowCodec('C', 1, (json) =>
+  requireFields(json, ['state'], ['at']),
+);
 export const pointerCodec: RowCodec<PointerRow> = rowCodec('P', 1, (json) =>
-  checked(json, ['object'], ['objectBytes', 'at', 'bytes', 'base', 'next', 'minTs', 'maxTs', 'crc']),
+  requireFields(json, ['object'], ['objectBytes', 'at', 'bytes', 'base', 'next', 'minTs', 'maxTs', 'crc']),
 );
 export const objectCodec: RowCodec<ObjectRow> = rowCodec('O', 1, (json) =>
-  checked(json, ['kind', 'state', 'life'], []),
+  requireFields(json, ['kind', 'state', 'life'], []),
 );
 
 export const MEDIUM_KEY = 'medium';
@@ -173,8 +175,12 @@ export function objectKey(object: string): string {
   return `${OBJECT_PREFIX}${object}`;
 }
 
-function checked<Row>(json: Record<string, unknown>, texts: readonly string[], numbers: readonly string[]): Row {
-  for (const key of texts) if (typeof json[key] !== 'string') throw new Error(`${key} is not a string`);
+function requireFields<Row>(
+  json: Record<string, unknown>,
+  strings: readonly string[],
+  numbers: readonly string[],
+): Row {
+  for (const key of strings) if (typeof json[key] !== 'string') throw new Error(`${key} is not a string`);
   for (const key of numbers) if (!Number.isSafeInteger(json[key])) throw new Error(`${key} is not a whole number`);
   return json as Row; // the required fields were validated above
 }

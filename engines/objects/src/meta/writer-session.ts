@@ -45,21 +45,21 @@ export class WriterSession {
     while (this.#next >= this.#reserved) await this.#reserve();
     // a failure is reported later, when the numbers run out
     if (this.#reserved - this.#next < RESERVE_BELOW) this.#reserve().catch(() => {});
-    const number = this.#next++;
-    this.#unsettled.add(number);
-    return number;
+    const nextLogNumber = this.#next++;
+    this.#unsettled.add(nextLogNumber);
+    return nextLogNumber;
   }
 
   /** Records that a row points to the object with this number. */
-  settled(number: number): void {
-    this.#unsettled.delete(number);
+  settled(nextLogNumber: number): void {
+    this.#unsettled.delete(nextLogNumber);
   }
 
   /** Records that an object was deleted and cannot reappear. */
   gone(object: string): void {
-    const number = Number(object.slice(object.lastIndexOf('/') + 1));
-    if (this.#unsettled.has(number) && object === logObject(this.name, this.uid, number))
-      this.#unsettled.delete(number);
+    const nextLogNumber = Number(object.slice(object.lastIndexOf('/') + 1));
+    if (this.#unsettled.has(nextLogNumber) && object === logObject(this.name, this.uid, nextLogNumber))
+      this.#unsettled.delete(nextLogNumber);
   }
 
   #reserve(): Promise<void> {
@@ -72,14 +72,14 @@ export class WriterSession {
   async #reserveMore(): Promise<void> {
     const { meta, node, random } = this.#options;
     const reserved = this.#reserved + RESERVATION_SIZE;
-    const [settled = this.#next] = this.#unsettled;
-    const value = reservationCodec.encode({ life: this.#sessionNumber, reserved, settled });
+    const [markSettled = this.#next] = this.#unsettled;
+    const value = reservationCodec.encode({ life: this.#sessionNumber, reserved, settled: markSettled });
     const result = await meta.commit({
       id: random.uuid(),
       guards: [this.guard],
       puts: [{ key: reservationKey(node), value }],
     });
-    if (!result.ok) throw fencedSession(this.name);
+    if (!result.ok) throw fencedSessionError(this.name);
     this.#reserved = reserved;
   }
 }
@@ -101,9 +101,12 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
   const { meta, node, random, clock } = options;
   for (;;) {
     const found = await meta.get(sessionKey(node));
-    const room = await meta.get(reservationKey(node));
+    const reservationEntry = await meta.get(reservationKey(node));
     const before = found === undefined ? undefined : sessionCodec.decode(found.value, found.key);
-    const rooms = room === undefined ? undefined : reservationCodec.decode(room.value, room.key);
+    const reservation =
+      reservationEntry === undefined
+        ? undefined
+        : reservationCodec.decode(reservationEntry.value, reservationEntry.key);
     const life = (before?.life ?? 0) + 1;
     const ended =
       before === undefined || before.uid === ''
@@ -113,8 +116,8 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
               key: deadKey(`${node}-${before.life}`),
               value: deadCodec.encode({
                 uid: before.uid,
-                reserved: rooms?.life === before.life ? rooms.reserved : 0,
-                settled: rooms?.life === before.life ? rooms.settled : 0,
+                reserved: reservation?.life === before.life ? reservation.reserved : 0,
+                settled: reservation?.life === before.life ? reservation.settled : 0,
                 fencedAt: Math.floor(timeToStore(clock)),
               }),
             },
@@ -123,7 +126,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
       id: random.uuid(),
       guards: [
         { key: sessionKey(node), revision: found?.revision ?? 0 },
-        { key: reservationKey(node), revision: room?.revision ?? 0 },
+        { key: reservationKey(node), revision: reservationEntry?.revision ?? 0 },
       ],
       puts: [
         { key: sessionKey(node), value: sessionCodec.encode({ life, uid }) },
@@ -135,7 +138,7 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
   }
 }
 
-export function fencedSession(name: string): StorageError {
+export function fencedSessionError(name: string): StorageError {
   return new StorageError('FENCED', `Another process has taken over from session ${name}`, {
     hint: 'Two processes are running with the same node id: give each node a unique id',
   });

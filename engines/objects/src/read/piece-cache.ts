@@ -72,9 +72,13 @@ export class PieceCache {
   async range(object: ReadObject, at: number, bytes: number, options: FetchOptions = {}): Promise<readonly View[]> {
     const to = at + bytes;
     if (!(at >= 0 && bytes >= 0 && to <= object.objectBytes))
-      throw new StorageError('INVALID_ARGUMENT', `No ${bytes} bytes from ${at} in ${object.objectBytes}`, {
-        where: object.key,
-      });
+      throw new StorageError(
+        'INVALID_ARGUMENT',
+        `The range of ${bytes} bytes from ${at} is outside the object, which has ${object.objectBytes} bytes`,
+        {
+          where: object.key,
+        },
+      );
     if (options.signal?.aborted === true) throw new StorageError('ABORTED', 'The read was aborted');
     if (bytes === 0) return [];
     const first = Math.floor(at / this.pieceBytes);
@@ -124,7 +128,7 @@ export class PieceCache {
   }
 
   /** How many pieces each reader may prefetch, so that all read-ahead together uses at most half of the cache. */
-  get aheadShare(): number {
+  get readAheadLimit(): number {
     const since = this.#clock.monotonic() - READER_IDLE_MS;
     for (const [reader, at] of this.#readers) {
       if (at >= since) break;
@@ -147,10 +151,10 @@ export class PieceCache {
   #find(object: ReadObject, first: number, last: number, options: FetchOptions): (Run | Promise<Run>)[] {
     const found: (Run | Promise<Run>)[] = [];
     for (let piece = first; piece <= last; ) {
-      const there = this.#cachedOrPending(object, piece, options.signal);
-      if (there !== undefined) {
+      const existing = this.#cachedOrPending(object, piece, options.signal);
+      if (existing !== undefined) {
         this.#hits++;
-        found.push(there);
+        found.push(existing);
         piece++;
         continue;
       }

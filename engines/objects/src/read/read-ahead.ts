@@ -14,9 +14,9 @@ export class ReadAhead {
   /** How many pieces may be prefetched. 0 after a seek. */
   #window = 0;
   /** The piece that the reader is in. */
-  #piece = -1;
+  #currentPiece = -1;
   /** The last piece requested. */
-  #ahead = -1;
+  #lastRequested = -1;
   #abort = new AbortController();
 
   constructor(pieces: PieceCache, object: ReadObject, end: number, maxPieces: number, options: FetchOptions) {
@@ -30,18 +30,18 @@ export class ReadAhead {
   /** Reports that the reader requests bytes up to `to`. `sequential` means that they follow its previous read. */
   moved(to: number, sequential: boolean): void {
     const piece = this.#pieceOf(to);
-    if (!sequential || piece < this.#piece) {
+    if (!sequential || piece < this.#currentPiece) {
       this.#stop();
-      this.#piece = piece;
-      this.#ahead = piece;
+      this.#currentPiece = piece;
+      this.#lastRequested = piece;
       return;
     }
     if (this.#window === 0) {
       if (this.#maxPieces === 0) return;
       this.#window = 1;
-    } else if (piece > this.#piece) this.#window = Math.min(this.#maxPieces, this.#window * 2);
-    this.#piece = piece;
-    this.#ahead = Math.max(this.#ahead, piece);
+    } else if (piece > this.#currentPiece) this.#window = Math.min(this.#maxPieces, this.#window * 2);
+    this.#currentPiece = piece;
+    this.#lastRequested = Math.max(this.#lastRequested, piece);
     this.#fetch();
   }
 
@@ -52,18 +52,18 @@ export class ReadAhead {
   #fetch(): void {
     const { pieceBytes } = this.#pieces;
     const last = this.#pieceOf(this.#end);
-    // a reader that has fetched everything releases its share
-    if (this.#ahead >= last) {
+    // a reader that has fetched everything releases its share of the cache
+    if (this.#lastRequested >= last) {
       this.#pieces.removeReader(this);
       return;
     }
     this.#pieces.addReader(this);
-    const window = Math.min(this.#window, this.#pieces.aheadShare);
-    const until = Math.min(this.#piece + window, last);
-    const wanted = until - this.#ahead;
+    const window = Math.min(this.#window, this.#pieces.readAheadLimit);
+    const until = Math.min(this.#currentPiece + window, last);
+    const wanted = until - this.#lastRequested;
     if (wanted <= 0 || (wanted < window / 2 && until < last)) return;
-    const at = (this.#ahead + 1) * pieceBytes;
-    this.#ahead = until;
+    const at = (this.#lastRequested + 1) * pieceBytes;
+    this.#lastRequested = until;
     // ignore errors: the actual read fetches the range again and reports them
     this.#pieces
       .range(this.#object, at, Math.min((until + 1) * pieceBytes, this.#end) - at, {

@@ -55,8 +55,8 @@ export class PointerLog {
   async read(from: number, maxBytes: number): Promise<SegmentRead> {
     const pointer = this.#pointers[this.#indexOf(from)];
     if (pointer === undefined) return { bytes: new Uint8Array(0), next: this.end };
-    const marks = await this.#verifiedIndex(pointer);
-    return await this.#readRun(pointer, lastAtOrBelow(marks, from), from, maxBytes);
+    const entries = await this.#verifiedIndex(pointer);
+    return await this.#readRun(pointer, lastAtOrBelow(entries, from), from, maxBytes);
   }
 
   async offsetForTimestamp(timestamp: number): Promise<number | undefined> {
@@ -105,7 +105,7 @@ export class PointerLog {
         const bytes = await this.#range(pointer, at, found.needed);
         return { bytes, next: nextOffset(readHeader(bytes, 0)) };
       }
-      if (found.passed === 0 || at >= until) throw this.#damaged(pointer, `no batch holds offset ${from}`);
+      if (found.passed === 0 || at >= until) throw this.#damagedError(pointer, `no batch holds offset ${from}`);
     }
   }
 
@@ -120,7 +120,7 @@ export class PointerLog {
   }
 
   async #scan(pointer: PointerRow): Promise<readonly IndexEntry[]> {
-    const marks: IndexEntry[] = [{ offset: pointer.base, at: pointer.at }];
+    const entries: IndexEntry[] = [{ offset: pointer.base, at: pointer.at }];
     const until = pointer.at + pointer.bytes;
     let crc = 0;
     for (let at = pointer.at; at < until; ) {
@@ -128,28 +128,28 @@ export class PointerLog {
       crc = crc32c(bytes, crc) >>> 0;
       at += bytes.length;
     }
-    if (crc !== pointer.crc) throw this.#damaged(pointer, `CRC32C is ${crc}, Meta says ${pointer.crc}`);
+    if (crc !== pointer.crc) throw this.#damagedError(pointer, `CRC32C is ${crc}, but Meta says ${pointer.crc}`);
     // the CRC matches, so the batch headers can be trusted from here on
     for (let at = pointer.at; at < until; ) {
       const bytes = await this.#range(pointer, at, Math.min(CHUNK_BYTES, until - at));
       let passed = 0;
       while (bytes.length - passed >= HEADER_BYTES) {
         const header = readHeader(bytes, passed);
-        const last = marks.at(-1)?.at ?? 0;
-        if (at + passed - last >= INDEX_INTERVAL_BYTES) marks.push({ offset: header.baseOffset, at: at + passed });
+        const last = entries.at(-1)?.at ?? 0;
+        if (at + passed - last >= INDEX_INTERVAL_BYTES) entries.push({ offset: header.baseOffset, at: at + passed });
         passed += header.bytes;
       }
-      if (passed === 0) throw this.#damaged(pointer, 'it ends in the middle of a batch');
+      if (passed === 0) throw this.#damagedError(pointer, 'it ends in the middle of a batch');
       at += passed;
     }
-    return marks;
+    return entries;
   }
 
   async #range(pointer: PointerRow, at: number, bytes: number): Promise<Uint8Array> {
     return await this.#read({ name: pointer.object, bytes: pointer.objectBytes, from: pointer.from }, at, bytes);
   }
 
-  #damaged(pointer: PointerRow, what: string): StorageError {
+  #damagedError(pointer: PointerRow, what: string): StorageError {
     return new StorageError(
       'CORRUPT',
       `The run at byte ${pointer.at} of object ${pointer.object} is damaged: ${what}`,
@@ -161,9 +161,9 @@ export class PointerLog {
   }
 }
 
-function lastAtOrBelow(marks: readonly IndexEntry[], offset: number): IndexEntry {
-  let found = marks[0] ?? { offset, at: 0 };
-  for (const mark of marks) {
+function lastAtOrBelow(entries: readonly IndexEntry[], offset: number): IndexEntry {
+  let found = entries[0] ?? { offset, at: 0 };
+  for (const mark of entries) {
     if (mark.offset > offset) break;
     found = mark;
   }

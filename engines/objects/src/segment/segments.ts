@@ -13,12 +13,15 @@ import {
   segmentCodec,
   segmentKey,
 } from '../meta/rows.ts';
-import { fencedSession } from '../meta/writer-session.ts';
+import { fencedSessionError } from '../meta/writer-session.ts';
 import { planObject, putObject } from '../put-object.ts';
 import { PointerLog } from './pointers.ts';
 import { type Content, SegmentView, ViewReader } from './view.ts';
 
-/** A state up to this size is stored in the segment's row, and a larger one in an object. */
+/**
+ * Core's state at the start of a segment is stored in the segment's row up to this size, and in a separate object if it
+ * is larger.
+ */
 const INLINE_STATE_BYTES = 8 * 1024;
 
 export interface FoundSegment {
@@ -77,7 +80,7 @@ export class Segments {
     if (object !== undefined && strayed === true) this.#environment.mayArriveLate(object);
     if (object !== undefined && (result.ok || revision === 0)) objects.stored(object, result.ok ? [row.uid] : []);
     // throw, because a retry would find the segment unchanged and loop forever
-    if (!result.ok && result.key === session.guard.key) throw fencedSession(session.name);
+    if (!result.ok && result.key === session.guard.key) throw fencedSessionError(session.name);
     return result.ok ? result.revision : undefined;
   }
 
@@ -146,14 +149,14 @@ export class Segments {
 
   /** @throws SEGMENT_UNKNOWN, SEGMENT_NOT_SEALED, SEGMENT_LOST, CORRUPT */
   async openReader(id: string): Promise<SegmentReader> {
-    const { row, content } = await this.#located(id);
+    const { row, content } = await this.#locate(id);
     if (row.end < 0)
       throw new StorageError('SEGMENT_NOT_SEALED', 'An open segment is read through its writer', { where: id });
     return new ViewReader({ base: row.base, end: row.end }, this.view(id, content));
   }
 
   view(id: string, content: Content): SegmentView {
-    return new SegmentView(content, async () => (await this.#located(id)).content);
+    return new SegmentView(content, async () => (await this.#locate(id)).content);
   }
 
   content(row: SegmentRow, log: PointerLog): Extract<Content, { readonly kind: 'runs' }> {
@@ -172,7 +175,7 @@ export class Segments {
     return { stateObject: { object, bytes: state.length, ...(mayArriveLate ? { strayed: true } : {}) } };
   }
 
-  async #located(id: string): Promise<{ readonly row: SegmentRow; readonly content: Content }> {
+  async #locate(id: string): Promise<{ readonly row: SegmentRow; readonly content: Content }> {
     for (;;) {
       const found = await this.get(id);
       const { row } = found;

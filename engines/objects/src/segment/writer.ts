@@ -40,7 +40,7 @@ export interface WriterParts {
   dispatch(entry: LogEntry): Promise<void>;
   /** @throws FENCED */
   putCheckpoint(checkpoint: SegmentCheckpoint): Promise<void>;
-  /** Commits the end. @throws FENCED */
+  /** Commits the segment's end offset to Meta. @throws FENCED */
   commitSeal(end: number): Promise<void>;
   closed(): void;
 }
@@ -89,12 +89,12 @@ export class ObjectWriter implements SegmentWriter {
     const entry = this.#entry(batches, base);
     this.#parts.window.take(entry.bytes);
     this.#end = entry.next;
-    const flight = this.#parts.dispatch(entry).finally(() => {
-      this.#inFlight.delete(flight);
+    const dispatched = this.#parts.dispatch(entry).finally(() => {
+      this.#inFlight.delete(dispatched);
       this.#parts.window.give(entry.bytes);
     });
-    this.#inFlight.add(flight);
-    await flight;
+    this.#inFlight.add(dispatched);
+    await dispatched;
     return { next: entry.next };
   }
 

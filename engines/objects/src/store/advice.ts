@@ -58,7 +58,7 @@ const ADVICE: Readonly<Record<StoreErrorKind, Advice>> = {
   denied: {
     code: 'STORE_DENIED',
     retryable: true,
-    hint: 'Allow this user to read, write and delete there',
+    hint: 'Allow this user to read, write and delete in the store',
   },
   credentials: {
     code: 'STORE_DENIED',
@@ -78,7 +78,7 @@ const ADVICE: Readonly<Record<StoreErrorKind, Advice>> = {
   'no-bucket': {
     code: 'STORE_MISCONFIGURED',
     retryable: false,
-    hint: 'Create it, or correct the setting that names it',
+    hint: 'Create the bucket, or correct the setting that names it',
   },
   gone: {
     code: 'STORE_UNAVAILABLE',

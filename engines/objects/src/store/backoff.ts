@@ -1,8 +1,8 @@
 import { type Clock, type Random, sleep } from '@robustmq/core';
 import { Backoff } from '@robustmq/core/internal';
 
-const FIRST_MS = 50;
-const MAX_MS = 3000;
+const FIRST_DELAY_MS = 50;
+const MAX_DELAY_MS = 3000;
 /** The retry timeout for denials that an operator has to fix. It is shorter than the timeout for an outage. */
 export const DENIED_TIMEOUT_MS: number = 5000;
 
@@ -15,7 +15,7 @@ export class RequestBackoff {
   readonly #random: Random;
   readonly #timeoutMs: number;
   readonly #since: number;
-  readonly #backoff = new Backoff(FIRST_MS, MAX_MS);
+  readonly #backoff = new Backoff(FIRST_DELAY_MS, MAX_DELAY_MS);
 
   constructor(clock: Clock, random: Random, timeoutMs: number) {
     this.#clock = clock;

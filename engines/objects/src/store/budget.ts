@@ -14,7 +14,7 @@ const HOUR_MS = 3_600_000;
 /** A request is billed when it arrives, which is at most this long after the budget admitted it. */
 const SLACK_MS = 60_000;
 /** The fraction of an hour's requests that may be made in a burst after an idle period. */
-const BURST = 0.1;
+const BURST_FRACTION = 0.1;
 /**
  * The tokens that a process starts with. It does not know what the previous process spent, so starting with more would
  * give a node in a restart loop a full burst each time. The puts cover the probe, a new store's marker and the first
@@ -23,7 +23,7 @@ const BURST = 0.1;
 export const START_REQUESTS: Readonly<Record<RequestKind, number>> = { put: PROBE_REQUESTS + 2, get: 8 };
 /** Housekeeping leaves this fraction of the burst for other requests. */
 const RESERVED_FROM_HOUSEKEEPING = 0.25;
-const LANES: readonly Priority[] = ['hot', 'cold', 'upkeep'];
+const PRIORITIES: readonly Priority[] = ['hot', 'cold', 'upkeep'];
 
 /**
  * Limits the requests of one process with token buckets. The burst plus one hour's refill equals the configured budget,
@@ -32,11 +32,11 @@ const LANES: readonly Priority[] = ['hot', 'cold', 'upkeep'];
  * data, then housekeeping.
  */
 export class RequestBudget {
-  readonly #buckets: Readonly<Record<RequestKind, Bucket | undefined>>;
+  readonly #buckets: Readonly<Record<RequestKind, TokenBucket | undefined>>;
 
   constructor(settings: BudgetSettings, clock: Clock) {
     const bucket = (perHour: number | undefined, atStart: number) =>
-      perHour === undefined ? undefined : new Bucket(perHour, atStart, clock);
+      perHour === undefined ? undefined : new TokenBucket(perHour, atStart, clock);
     this.#buckets = {
       put: bucket(settings.putsPerHour, START_REQUESTS.put),
       get: bucket(settings.getsPerHour, START_REQUESTS.get),
@@ -68,32 +68,32 @@ export class RequestBudget {
   }
 }
 
-interface Waiting {
+interface Waiter {
   resolve(): void;
   reject(error: StorageError): void;
 }
 
-class Bucket {
+class TokenBucket {
   readonly burst: number;
   readonly #clock: Clock;
   readonly #perMs: number;
-  readonly #waiting: Readonly<Record<Priority, Set<Waiting>>> = { hot: new Set(), cold: new Set(), upkeep: new Set() };
+  readonly #waiting: Readonly<Record<Priority, Set<Waiter>>> = { hot: new Set(), cold: new Set(), upkeep: new Set() };
   #tokens: number;
-  #at: number;
+  #refilledAt: number;
   #timer: Timer | undefined;
   #closed = false;
 
   constructor(perHour: number, atStart: number, clock: Clock) {
     this.#clock = clock;
-    this.burst = Math.max(1, Math.floor(perHour * BURST));
+    this.burst = Math.max(1, Math.floor(perHour * BURST_FRACTION));
     this.#perMs = (perHour - this.burst) / (HOUR_MS + SLACK_MS);
     this.#tokens = Math.min(this.burst, atStart);
-    this.#at = clock.monotonic();
+    this.#refilledAt = clock.monotonic();
   }
 
   take(priority: Priority, signal: AbortSignal | undefined): Promise<void> | undefined {
-    if (this.#closed) return Promise.reject(closed());
-    if (signal?.aborted === true) return Promise.reject(aborted());
+    if (this.#closed) return Promise.reject(closedError());
+    if (signal?.aborted === true) return Promise.reject(abortedError());
     this.#refill();
     if (this.#tokens >= this.#minTokens(priority) && this.#isNext(priority)) {
       this.#tokens--;
@@ -107,10 +107,10 @@ class Bucket {
       };
       const onAbort = (): void => {
         leave();
-        reject(aborted());
+        reject(abortedError());
         this.#arm();
       };
-      const waiting: Waiting = {
+      const waiting: Waiter = {
         resolve: () => {
           leave();
           resolve();
@@ -140,7 +140,8 @@ class Bucket {
   close(): void {
     this.#closed = true;
     this.#timer?.cancel();
-    for (const priority of LANES) for (const waiting of [...this.#waiting[priority]]) waiting.reject(closed());
+    for (const priority of PRIORITIES)
+      for (const waiting of [...this.#waiting[priority]]) waiting.reject(closedError());
   }
 
   /** The tokens that must be available before a request of this priority may take one. */
@@ -149,20 +150,20 @@ class Bucket {
   }
 
   #isNext(priority: Priority): boolean {
-    return LANES.slice(0, LANES.indexOf(priority) + 1).every((before) => this.#waiting[before].size === 0);
+    return PRIORITIES.slice(0, PRIORITIES.indexOf(priority) + 1).every((before) => this.#waiting[before].size === 0);
   }
 
   #refill(): void {
     const now = this.#clock.monotonic();
-    this.#tokens = Math.min(this.burst, this.#tokens + (now - this.#at) * this.#perMs);
-    this.#at = now;
+    this.#tokens = Math.min(this.burst, this.#tokens + (now - this.#refilledAt) * this.#perMs);
+    this.#refilledAt = now;
   }
 
   /** Sets the timer for the first waiter in line. A later request with a higher priority may become the first. */
   #arm(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const priority = LANES.find((one) => this.#waiting[one].size > 0);
+    const priority = PRIORITIES.find((one) => this.#waiting[one].size > 0);
     if (priority === undefined || this.#closed) return;
     this.#refill();
     const delay = Math.max(0, (this.#minTokens(priority) - this.#tokens) / this.#perMs);
@@ -174,7 +175,7 @@ class Bucket {
 
   #serve(): void {
     this.#refill();
-    for (const priority of LANES) {
+    for (const priority of PRIORITIES) {
       for (const waiting of [...this.#waiting[priority]]) {
         // a lower priority never overtakes a higher one
         if (this.#tokens < this.#minTokens(priority)) return;
@@ -185,10 +186,10 @@ class Bucket {
   }
 }
 
-function closed(): StorageError {
+function closedError(): StorageError {
   return new StorageError('CLOSED', 'The engine is closed', { outcome: 'none' });
 }
 
-function aborted(): StorageError {
+function abortedError(): StorageError {
   return new StorageError('ABORTED', 'The request was aborted before the budget allowed it', { outcome: 'none' });
 }

@@ -22,7 +22,7 @@ export async function withDeadline<T>(
       controller.abort();
     };
     timer = clock.timer(timeoutMs, () => end('timeout', `no answer within ${timeoutMs} ms`));
-    giveUp = () => end('aborted', 'given up');
+    giveUp = () => end('aborted', 'aborted by the caller');
   });
   signal?.addEventListener('abort', giveUp, { once: true });
   try {

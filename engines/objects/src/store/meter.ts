@@ -2,10 +2,10 @@ import type { Counter, Histogram, Metrics, SegmentUsage } from '@robustmq/core';
 import type { Prices } from '../settings.ts';
 import type { Shares } from './retrying-store.ts';
 
-export const requestName = ['PUT', 'POST', 'LIST', 'GET', 'HEAD', 'DELETE'] as const;
-type Request = (typeof requestName)[number];
+export const REQUEST_NAMES = ['PUT', 'POST', 'LIST', 'GET', 'HEAD', 'DELETE'] as const;
+type Request = (typeof REQUEST_NAMES)[number];
 
-const SECONDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
+const DURATION_BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 
 /** The price of one request, excluding data transfer. The cost forecast uses this too. */
 export function priceOf(request: Request, prices: Prices): number {
@@ -42,11 +42,11 @@ export class Meter {
     this.#prices = prices;
     this.#usage = usage;
     const histogram = (kind: Request) =>
-      metrics.histogram('robust_objects_request_seconds', 'Duration of a request to the store', SECONDS, {
+      metrics.histogram('robust_objects_request_seconds', 'Duration of a request to the store', DURATION_BUCKETS, {
         instance,
         kind,
       });
-    this.#seconds = new Map(requestName.map((kind) => [kind, histogram(kind)]));
+    this.#seconds = new Map(REQUEST_NAMES.map((kind) => [kind, histogram(kind)]));
     const bytes = (direction: string) =>
       metrics.counter('robust_objects_bytes_total', 'Bytes sent to the store and read from it', {
         instance,

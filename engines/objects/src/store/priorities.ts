@@ -12,11 +12,11 @@ const HOUSEKEEPING_REQUESTS = 4;
 
 /** Limits concurrent requests separately for each priority, so that reads of old data do not delay other requests. */
 export class Priorities {
-  readonly #gates: Readonly<Record<Priority, ConcurrencyLimit>>;
+  readonly #limits: Readonly<Record<Priority, ConcurrencyLimit>>;
   readonly #coldRateLimiter: RateLimiter;
 
   constructor(settings: PrioritySettings, clock: Clock) {
-    this.#gates = {
+    this.#limits = {
       hot: new ConcurrencyLimit(settings.hotRequests),
       cold: new ConcurrencyLimit(settings.coldRequests),
       upkeep: new ConcurrencyLimit(HOUSEKEEPING_REQUESTS),
@@ -26,13 +26,13 @@ export class Priorities {
 
   /** Runs `request` once the priority has a free slot. @throws ABORTED if `signal` fires first */
   async run<T>(priority: Priority, signal: AbortSignal, request: () => Promise<T>): Promise<T> {
-    const gate = this.#gates[priority];
-    await gate.enter(signal);
+    const limit = this.#limits[priority];
+    await limit.enter(signal);
     try {
       if (priority === 'cold') await this.#coldRateLimiter.next(signal);
       return await request();
     } finally {
-      gate.leave();
+      limit.leave();
     }
   }
 }
@@ -47,7 +47,7 @@ class ConcurrencyLimit {
   }
 
   enter(signal: AbortSignal): Promise<void> | undefined {
-    if (signal.aborted) return Promise.reject(aborted());
+    if (signal.aborted) return Promise.reject(abortedError());
     if (this.#active < this.#limit) {
       this.#active++;
       return undefined;
@@ -63,7 +63,7 @@ class ConcurrencyLimit {
       };
       const onAbort = (): void => {
         leave();
-        reject(aborted());
+        reject(abortedError());
       };
       this.#waiting.add(enter);
       signal.addEventListener('abort', onAbort, { once: true });
@@ -82,25 +82,25 @@ class RateLimiter {
   readonly #clock: Clock;
   readonly #intervalMs: number;
   readonly #burstMs: number;
-  #free: number;
+  #nextSlotAt: number;
 
   constructor(perSecond: number, clock: Clock) {
     this.#clock = clock;
     this.#intervalMs = 1000 / perSecond;
     this.#burstMs = 1000;
-    this.#free = clock.monotonic() - this.#burstMs;
+    this.#nextSlotAt = clock.monotonic() - this.#burstMs;
   }
 
   next(signal: AbortSignal): Promise<void> | undefined {
-    if (signal.aborted) return Promise.reject(aborted());
+    if (signal.aborted) return Promise.reject(abortedError());
     const now = this.#clock.monotonic();
-    this.#free = Math.max(this.#free, now - this.#burstMs) + this.#intervalMs;
-    const delay = this.#free - now;
+    this.#nextSlotAt = Math.max(this.#nextSlotAt, now - this.#burstMs) + this.#intervalMs;
+    const delay = this.#nextSlotAt - now;
     if (delay <= 0) return undefined;
     return new Promise((resolve, reject) => {
       const onAbort = (): void => {
         timer.cancel();
-        reject(aborted());
+        reject(abortedError());
       };
       const timer = this.#clock.timer(delay, () => {
         signal.removeEventListener('abort', onAbort);
@@ -111,6 +111,6 @@ class RateLimiter {
   }
 }
 
-function aborted(): StorageError {
+function abortedError(): StorageError {
   return new StorageError('ABORTED', 'The request was aborted before it was sent', { outcome: 'none' });
 }

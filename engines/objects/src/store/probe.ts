@@ -1,9 +1,9 @@
 import { type ObjectStore, StoreError } from './port.ts';
 
-const RACERS = 12;
-const RACES = 2;
+const CONCURRENT_PUTS = 12;
+const PROBE_ROUNDS = 2;
 
-export const PROBE_REQUESTS: number = RACERS * RACES;
+export const PROBE_REQUESTS: number = CONCURRENT_PUTS * PROBE_ROUNDS;
 
 /**
  * Sends several concurrent create-if-absent requests for one object. Unless exactly one succeeds, conditional creates
@@ -12,9 +12,9 @@ export const PROBE_REQUESTS: number = RACERS * RACES;
  * @throws StoreError if the probe is inconclusive because the store is unreachable or denies access
  */
 export async function probeConditionalCreates(store: ObjectStore, keys: readonly string[]): Promise<boolean> {
-  for (const key of keys.slice(0, RACES)) {
+  for (const key of keys.slice(0, PROBE_ROUNDS)) {
     const results = await Promise.allSettled(
-      Array.from({ length: RACERS }, (_, racer) =>
+      Array.from({ length: CONCURRENT_PUTS }, (_, racer) =>
         store.put(key, [Buffer.from(String(racer))], { uid: String(racer), ifAbsent: true }),
       ),
     );

@@ -4,7 +4,7 @@ import type { ObjectSettings } from '../settings.ts';
 import { asStorageError, isTransient } from './advice.ts';
 import { DENIED_TIMEOUT_MS, RequestBackoff } from './backoff.ts';
 import type { RequestBudget, RequestKind } from './budget.ts';
-import type { Meter, requestName } from './meter.ts';
+import type { Meter, REQUEST_NAMES } from './meter.ts';
 import { type ObjectStore, StoreError, type StoreErrorKind } from './port.ts';
 import { Priorities } from './priorities.ts';
 import type { RetryingOptions } from './retrying-store.ts';
@@ -28,7 +28,7 @@ export interface RetryingParts {
 /** A truncated response may be the network's fault once or twice. After this many, the object is considered damaged. */
 const MAX_TRUNCATED_READS = 3;
 
-type Request = (typeof requestName)[number];
+type Request = (typeof REQUEST_NAMES)[number];
 
 interface RequestOptions<T> extends RetryingOptions {
   /** One attempt may take longer than the whole retry timeout, so the timeout starts at the first failure. */
@@ -103,7 +103,7 @@ export class RetriedRequests {
         return result;
       } catch (error) {
         if (!(error instanceof StoreError) && !signal.aborted) throw error;
-        if (error instanceof StoreError && error.mayBeApplied && CHANGES.has(access)) mayBeApplied = true;
+        if (error instanceof StoreError && error.mayBeApplied && MUTATING_ACCESS.has(access)) mayBeApplied = true;
         if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, error);
         if (!(error instanceof StoreError)) throw ended('ABORTED', 'The request was aborted', mayBeApplied, error);
         failure = error;
@@ -113,11 +113,11 @@ export class RetriedRequests {
       // these responses show that the store is reachable and grants access
       if (trouble === 'not-found' || trouble === 'exists') this.#health.recordSuccess(access);
       if (trouble === 'truncated') damaged++;
-      const isOver =
+      const isFinal =
         !isTransient(trouble) ||
         damaged >= MAX_TRUNCATED_READS ||
         (isAuthError(trouble) && backoff.elapsedMs >= Math.min(retryTimeoutMs, DENIED_TIMEOUT_MS));
-      if (!isOver && (await backoff.wait(signal))) continue;
+      if (!isFinal && (await backoff.wait(signal))) continue;
       if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, failure);
       if (signal.aborted) throw ended('ABORTED', 'The request was aborted', mayBeApplied, failure);
       // with fewer truncated responses than the limit, the network may be at fault
@@ -180,7 +180,7 @@ const ACCESS: Readonly<Record<Request, Access>> = {
   POST: 'write',
   DELETE: 'delete',
 };
-const CHANGES: ReadonlySet<Access> = new Set<Access>(['write', 'delete']);
+const MUTATING_ACCESS: ReadonlySet<Access> = new Set<Access>(['write', 'delete']);
 
 function kindOf(request: Request): RequestKind | undefined {
   if (request === 'DELETE') return undefined;

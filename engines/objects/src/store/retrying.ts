@@ -8,10 +8,10 @@ import type { Access } from './store-health.ts';
 import { putStream } from './stream.ts';
 
 export function retryingStore(parts: RetryingParts): RetryingStore {
-  return new Retrying(parts);
+  return new DefaultRetryingStore(parts);
 }
 
-class Retrying implements RetryingStore {
+class DefaultRetryingStore implements RetryingStore {
   readonly where: string;
   readonly #parts: RetryingParts;
   readonly #store: ObjectStore;
@@ -97,7 +97,7 @@ class Retrying implements RetryingStore {
     body: readonly Uint8Array[] | AsyncIterable<Uint8Array>,
     { takesNoMore = () => {}, ...options }: Parameters<RetryingStore['append']>[3] = {},
   ): Promise<void> {
-    const files = this.#files();
+    const files = this.#requireFileStore();
     let sent = 0;
     const counted = async function* (): AsyncGenerator<Uint8Array> {
       for await (const chunk of body) {
@@ -111,12 +111,12 @@ class Retrying implements RetryingStore {
   }
 
   async deleteFolder(folder: string, options: RetryingOptions = {}): Promise<void> {
-    const files = this.#files();
+    const files = this.#requireFileStore();
     await this.#requests.request('DELETE', folder, options, (signal) => files.deleteFolder(folder, { signal }));
   }
 
   async tidyUp(options: RetryingOptions = {}): Promise<boolean> {
-    const files = this.#files();
+    const files = this.#requireFileStore();
     if (files.left === 0) return false;
     await this.#requests.request('DELETE', 'the work folder', options, (signal) => files.tidyUp({ signal }));
     return true;
@@ -162,7 +162,7 @@ class Retrying implements RetryingStore {
     return this.#requests.close();
   }
 
-  #files(): FileStore {
+  #requireFileStore(): FileStore {
     if (isFileStore(this.#store)) return this.#store;
     throw new StorageError('NOT_SUPPORTED', 'This is not a file store', { where: this.where });
   }

@@ -51,7 +51,7 @@ class Part {
   }
 
   /** Resets the part for reuse. */
-  emptied(): this {
+  reset(): this {
     this.#used = 0;
     return this;
   }
@@ -84,7 +84,7 @@ class StreamUpload {
   }
 
   emptyPart(): Part {
-    return this.#freeParts.pop()?.emptied() ?? new Part(this.#target.partBytes);
+    return this.#freeParts.pop()?.reset() ?? new Part(this.#target.partBytes);
   }
 
   async put(part: Part): Promise<void> {
@@ -92,7 +92,7 @@ class StreamUpload {
     const { body } = part;
     const index = this.#parts++;
     this.#bytes += body.length;
-    const flight = this.#target
+    const uploading = this.#target
       .part(this.#upload, index + 1, [body])
       .then(
         (etag) => {
@@ -103,8 +103,8 @@ class StreamUpload {
           this.#failure ??= { error };
         },
       )
-      .finally(() => void this.#inFlight.delete(flight));
-    this.#inFlight.add(flight);
+      .finally(() => void this.#inFlight.delete(uploading));
+    this.#inFlight.add(uploading);
     if (this.#inFlight.size >= this.#target.partsAtOnce) await Promise.race(this.#inFlight);
     if (this.#failure !== undefined) throw this.#failure.error;
   }

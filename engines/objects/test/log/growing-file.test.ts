@@ -52,22 +52,22 @@ const fails =
   (code: 'STORE_UNAVAILABLE' | 'STORE_DENIED' | 'SEGMENT_LOST' | 'STORE_MISCONFIGURED'): Attempt =>
   async () => {
     const retryable = code === 'STORE_UNAVAILABLE' || code === 'STORE_DENIED';
-    throw new StorageError(code, 'as the test wants it', { retryable });
+    throw new StorageError(code, 'injected failure', { retryable });
   };
-const well: Attempt = async (body) => {
+const succeeds: Attempt = async (body) => {
   for await (const _ of body);
 };
 
 async function* chunks(...texts: string[]): AsyncGenerator<Uint8Array> {
   for (const text of texts) yield Buffer.from(text);
 }
-const four = () => [Buffer.from('four')];
+const fourBytes = () => [Buffer.from('four')];
 
 describe('a growing file', () => {
   test('accepts consecutive appends until it is full', async () => {
     const { file, tried, told } = world([]);
     const places = [];
-    for (let i = 0; i < 4; i++) places.push(await file.append(four, {}));
+    for (let i = 0; i < 4; i++) places.push(await file.append(fourBytes, {}));
     expect(tried).toEqual(['file-1 at 0', 'file-1 at 4', 'file-1 at 8', 'file-2 at 0']);
     expect(places.map(({ object, from }) => `${object} ${from}`)).toEqual([
       'file-1 0',
@@ -80,7 +80,7 @@ describe('a growing file', () => {
 
   test('rolls when the store reports that it accepts no more appends', async () => {
     const { file, tried, told } = world([async (_, { takesNoMore }) => takesNoMore?.()]);
-    for (let i = 0; i < 3; i++) await file.append(four, {});
+    for (let i = 0; i < 3; i++) await file.append(fourBytes, {});
     expect(tried).toEqual(['file-1 at 0', 'file-2 at 0', 'file-2 at 4']);
     expect(told).toEqual(['opened file-1', 'closed file-1', 'opened file-2']);
   });
@@ -88,17 +88,17 @@ describe('a growing file', () => {
   test.each(['STORE_UNAVAILABLE', 'SEGMENT_LOST'] as const)(
     'rolls after a transient failure or its deletion: %s',
     async (code) => {
-      const { file, tried, told, settled } = world([well, fails(code)]);
-      await file.append(four, {});
-      expect(await settled(file.append(four, {}))).toMatchObject({ object: 'file-2', number: 2, from: 0 });
+      const { file, tried, told, settled } = world([succeeds, fails(code)]);
+      await file.append(fourBytes, {});
+      expect(await settled(file.append(fourBytes, {}))).toMatchObject({ object: 'file-2', number: 2, from: 0 });
       expect(tried).toEqual(['file-1 at 0', 'file-1 at 4', 'file-2 at 0']);
       expect(told).toEqual(['opened file-1', 'closed file-1', 'opened file-2']);
     },
   );
 
-  test('is marked as doubtful when its creation has an unknown outcome', async () => {
+  test('is reported as possibly existing when its creation has an unknown outcome', async () => {
     const { file, told, settled } = world([fails('STORE_UNAVAILABLE')]);
-    await settled(file.append(four, {}));
+    await settled(file.append(fourBytes, {}));
     expect(told).toEqual(['doubt file-1', 'opened file-2']);
   });
 
@@ -107,26 +107,26 @@ describe('a growing file', () => {
       throw new StorageError('STORE_UNAVAILABLE', 'standby', { outcome: 'none', retryable: true });
     };
     const { file, tried, told, settled } = world([refused, refused]);
-    await settled(file.append(four, {}));
+    await settled(file.append(fourBytes, {}));
     expect(tried).toEqual(['file-1 at 0', 'file-1 at 0', 'file-1 at 0']);
     expect(told).toEqual(['opened file-1']);
   });
 
   test('does not retry permanent errors', async () => {
     const { file, tried, settled } = world([fails('STORE_MISCONFIGURED')]);
-    await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_MISCONFIGURED' });
+    await expect(settled(file.append(fourBytes, {}))).rejects.toMatchObject({ code: 'STORE_MISCONFIGURED' });
     expect(tried).toEqual(['file-1 at 0']);
   });
 
   test('gives up after the timeout', async () => {
     const { file, settled } = world(Array.from({ length: 100 }, () => fails('STORE_UNAVAILABLE')));
-    await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(settled(file.append(fourBytes, {}))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
 
   test('gives up sooner on errors that need an operator than on an outage', async () => {
-    const often = Array.from({ length: 100 }, () => fails('STORE_DENIED'));
-    const { file, settled, clock } = world([...often], 60_000);
-    await expect(settled(file.append(four, {}))).rejects.toMatchObject({ code: 'STORE_DENIED' });
+    const failures = Array.from({ length: 100 }, () => fails('STORE_DENIED'));
+    const { file, settled, clock } = world([...failures], 60_000);
+    await expect(settled(file.append(fourBytes, {}))).rejects.toMatchObject({ code: 'STORE_DENIED' });
     expect(clock.monotonic()).toBeGreaterThan(5000);
     expect(clock.monotonic()).toBeLessThan(10_000);
   });
@@ -136,7 +136,7 @@ describe('a growing file', () => {
     const place = await settled(file.stream(chunks('ab', 'cde'), {}));
     expect(place).toMatchObject({ object: 'file-3', from: 0, bytes: 5 });
     expect(tried).toHaveLength(3);
-    expect(await file.append(four, {})).toMatchObject({ object: 'file-3', from: 5 });
+    expect(await file.append(fourBytes, {})).toMatchObject({ object: 'file-3', from: 5 });
   });
 
   test('does not retry a partly read stream', async () => {
@@ -147,13 +147,13 @@ describe('a growing file', () => {
     ]);
     await expect(settled(file.stream(chunks('ab', 'cde'), {}))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
     expect(tried).toHaveLength(1);
-    expect(await file.append(four, {})).toMatchObject({ object: 'file-2', from: 0 });
+    expect(await file.append(fourBytes, {})).toMatchObject({ object: 'file-2', from: 0 });
   });
 
   test('refuses appends after close', async () => {
     const { file } = world([]);
-    await file.append(four, {});
+    await file.append(fourBytes, {});
     await file.close();
-    await expect(file.append(four, {})).rejects.toMatchObject({ code: 'CLOSED' });
+    await expect(file.append(fourBytes, {})).rejects.toMatchObject({ code: 'CLOSED' });
   });
 });

@@ -47,7 +47,7 @@ export class SegmentLedger {
   check(found: readonly { readonly offset: number; readonly tag: string }[], what: string): void {
     let next = this.base;
     for (const { offset, tag } of found) {
-      if (offset !== next) throw new Violation(`${this.id} ${what}: ${offset} where ${next} should be`);
+      if (offset !== next) throw new Violation(`${this.id} ${what}: found offset ${offset}, expected ${next}`);
       if (this.possible.get(offset)?.has(tag) !== true)
         throw new Violation(`${this.id} ${what}: ${tag} at ${offset} was never written there, or was refused`);
       const acknowledged = this.acknowledged.get(offset);
@@ -56,7 +56,7 @@ export class SegmentLedger {
       next = offset + 1;
     }
     if (this.end !== undefined && next !== this.end)
-      throw new Violation(`${this.id} ${what}: it can be read up to ${next}, and ends at ${this.end}`);
+      throw new Violation(`${this.id} ${what}: readable only up to ${next}, but the segment ends at ${this.end}`);
     for (const [offset, tag] of this.acknowledged)
       if (offset >= next) throw new Violation(`${this.id} ${what}: ${tag} was acknowledged at ${offset} and is lost`);
   }

@@ -59,10 +59,10 @@ class Model {
   readonly #killed: Process[] = [];
   readonly #shards: Shard[] = [];
   /** Writers of former owners that do not know they were replaced. */
-  readonly #former: { readonly ledger: SegmentLedger; readonly writer: SegmentWriter }[] = [];
+  readonly #formerWriters: { readonly ledger: SegmentLedger; readonly writer: SegmentWriter }[] = [];
   readonly #deleted: string[] = [];
   /** The deleted segments whose deletion was acknowledged. */
-  readonly #gone: string[] = [];
+  readonly #confirmedDeleted: string[] = [];
   readonly #running = new Map<Promise<void>, string>();
   #violation: Violation | undefined;
   #tags = 0;
@@ -85,7 +85,7 @@ class Model {
   }
 
   async run(): Promise<ModelResult> {
-    for (const node of NODES) await this.#settled(this.#start(node));
+    for (const node of NODES) await this.#runToCompletion(this.#start(node));
     for (let i = 0; i < SHARDS; i++)
       this.#shards.push({
         name: `s${i}`,
@@ -97,7 +97,7 @@ class Model {
         isBusy: false,
       });
     for (let step = 0; step < STEPS; step++) {
-      this.#act();
+      this.#runRandomAction();
       await this.#clock.advance(this.#random.next() ** 2 * 120);
       this.#check();
     }
@@ -107,23 +107,23 @@ class Model {
     return { acknowledged, objects: this.#bucket.objects.size, inParts: this.#bucket.inParts };
   }
 
-  #act(): void {
+  #runRandomAction(): void {
     const draw = this.#random.next();
     const shard = this.#pick(this.#shards);
     if (shard === undefined) return;
     if (shard.open === undefined && !shard.isBusy && draw < 0.8)
-      this.#do(`takeOver of ${shard.name}`, () => this.#takeOver(shard));
+      this.#spawn(`takeOver of ${shard.name}`, () => this.#takeOver(shard));
     else if (draw < 0.55) this.#append(shard.open);
-    else if (draw < 0.63) this.#append(this.#pick(this.#former));
-    else if (draw < 0.68) this.#do(`takeOver of ${shard.name}`, () => this.#takeOver(shard));
-    else if (draw < 0.73) this.#do(`roll of ${shard.name}`, () => this.#roll(shard));
-    else if (draw < 0.79) this.#do(`copy of ${shard.name}`, () => this.#copy(shard));
-    else if (draw < 0.82) this.#do(`delete of ${shard.name}`, () => this.#delete(shard));
-    else if (draw < 0.87) this.#do(`read of ${shard.name}`, () => this.#read(shard));
-    else if (draw < 0.95) this.#do('maintain', () => this.#maintain());
+    else if (draw < 0.63) this.#append(this.#pick(this.#formerWriters));
+    else if (draw < 0.68) this.#spawn(`takeOver of ${shard.name}`, () => this.#takeOver(shard));
+    else if (draw < 0.73) this.#spawn(`roll of ${shard.name}`, () => this.#roll(shard));
+    else if (draw < 0.79) this.#spawn(`copy of ${shard.name}`, () => this.#copy(shard));
+    else if (draw < 0.82) this.#spawn(`delete of ${shard.name}`, () => this.#delete(shard));
+    else if (draw < 0.87) this.#spawn(`read of ${shard.name}`, () => this.#read(shard));
+    else if (draw < 0.95) this.#spawn('maintain', () => this.#maintain());
     else if (draw < 0.96) this.#outage();
-    else if (draw < 0.985) this.#do('restart', () => this.#restart(true));
-    else this.#do('another process', () => this.#restart(false));
+    else if (draw < 0.985) this.#spawn('restart', () => this.#restart(true));
+    else this.#spawn('another process', () => this.#restart(false));
   }
 
   // ---- actions
@@ -136,7 +136,7 @@ class Model {
     const tag = `t${this.#tags++}`;
     ledger.submit(base, tag);
     const bytes = at(base, encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(tag) }]));
-    this.#do(`append ${tag} to ${ledger.id}`, async () => {
+    this.#spawn(`append ${tag} to ${ledger.id}`, async () => {
       try {
         await writer.append([bytes], { base });
       } catch (error) {
@@ -154,7 +154,7 @@ class Model {
     try {
       const { open } = shard;
       shard.open = undefined;
-      if (open !== undefined) this.#former.push(open);
+      if (open !== undefined) this.#formerWriters.push(open);
       const last = shard.chain.at(-1);
       shard.epoch++;
       if (last !== undefined && last.end === undefined) {
@@ -173,7 +173,7 @@ class Model {
     shard.isBusy = true;
     try {
       shard.open = undefined;
-      this.#former.push(open);
+      this.#formerWriters.push(open);
       const { end } = await open.writer.seal();
       open.ledger.ended(end);
       await this.#openNext(shard, owner);
@@ -213,7 +213,7 @@ class Model {
       shard.chain[shard.chain.indexOf(ledger)] = copy;
       this.#deleted.push(ledger.id);
       await owner.engine.delete(ledger.id);
-      this.#gone.push(ledger.id);
+      this.#confirmedDeleted.push(ledger.id);
     } finally {
       shard.isBusy = false;
     }
@@ -226,7 +226,7 @@ class Model {
     shard.chain.shift();
     this.#deleted.push(oldest.id);
     await owner.engine.delete(oldest.id);
-    this.#gone.push(oldest.id);
+    this.#confirmedDeleted.push(oldest.id);
   }
 
   async #read(shard: Shard): Promise<void> {
@@ -234,7 +234,7 @@ class Model {
     const process = this.#pick(this.#alive());
     if (ledger === undefined || process === undefined) return;
     const reader = await process.engine.openReader(ledger.id);
-    ledger.check(await tagsOf(reader), 'while it runs');
+    ledger.check(await tagsOf(reader), 'during the run');
   }
 
   async #maintain(): Promise<void> {
@@ -271,60 +271,62 @@ class Model {
   async #finish(): Promise<void> {
     for (const process of this.#processes) process.calm();
     // killed processes would wait for Meta forever; none of their requests get through
-    for (const { engine } of this.#killed) this.#do('close', () => engine.close());
-    await this.#settle();
+    for (const { engine } of this.#killed) this.#spawn('close', () => engine.close());
+    await this.#waitForPending();
     // one new process per node, which ends all earlier sessions
     const fresh: Process[] = [];
     for (const node of [...NODES, 3])
-      await this.#settled(Process.start(this.#world, node, true).then((process) => void fresh.push(process)));
+      await this.#runToCompletion(Process.start(this.#world, node, true).then((process) => void fresh.push(process)));
     const last = fresh.at(-1);
     if (last === undefined) throw new Error('no process could be started');
     for (const shard of this.#shards) {
       const open = shard.chain.at(-1);
       if (open !== undefined && open.end === undefined)
-        await this.#settled(
+        await this.#runToCompletion(
           last.engine.recover(open.id, { epoch: shard.epoch + 1 }).then(({ end }) => open.ended(end)),
         );
-      for (const ledger of shard.chain) await this.#settled(this.#readWhole(last, ledger, 'at the end'));
+      for (const ledger of shard.chain) await this.#runToCompletion(this.#checkSegment(last, ledger, 'at the end'));
     }
-    for (const id of this.#gone)
+    for (const id of this.#confirmedDeleted)
       if ((await this.#meta.get(segmentKey(id))) !== undefined)
-        throw new Violation(`${id} was deleted, and is there again`);
-    for (const id of this.#deleted) await this.#settled(last.engine.delete(id));
+        throw new Violation(`${id} was deleted but has reappeared`);
+    for (const id of this.#deleted) await this.#runToCompletion(last.engine.delete(id));
     // let in-flight requests arrive and the sweepers delete garbage; live data must remain
     for (let hours = 0; hours < 8; hours++) {
       for (const { engine } of fresh)
-        await this.#settled(
+        await this.#runToCompletion(
           engine.maintain?.({ requestBudget: 10_000, signal: new AbortController().signal }) ?? Promise.resolve(),
         );
       await this.#clock.advance(HOUR_MS + ORPHAN_GRACE_MS);
       this.#check();
     }
     for (const { chain } of this.#shards)
-      for (const ledger of chain) await this.#settled(this.#readWhole(last, ledger, 'after housekeeping'));
+      for (const ledger of chain) await this.#runToCompletion(this.#checkSegment(last, ledger, 'after housekeeping'));
     const segments = this.#shards.flatMap(({ chain }) => chain.map(({ id }) => id));
     const leaks = await leaksOf(this.#meta, this.#bucket, segments);
-    if (leaks.length > 0) throw new Violation(`left in the store or in Meta, and of no use: ${leaks.join(', ')}`);
+    if (leaks.length > 0) throw new Violation(`leaked in the store or in Meta: ${leaks.join(', ')}`);
     // the marker has the same contents whichever process writes it
     const overwritten = this.#bucket.overwritten.find(({ key }) => !/\/(probe\/.*|medium)$/.test(key));
-    if (overwritten !== undefined) throw new Violation(`an object was put again by another writer: ${overwritten.key}`);
-    for (const { engine } of fresh) await this.#settled(engine.close());
+    if (overwritten !== undefined)
+      throw new Violation(`an object was overwritten by another writer: ${overwritten.key}`);
+    for (const { engine } of fresh) await this.#runToCompletion(engine.close());
   }
 
-  async #readWhole({ engine }: Process, ledger: SegmentLedger, when: string): Promise<void> {
+  async #checkSegment({ engine }: Process, ledger: SegmentLedger, when: string): Promise<void> {
     const reader = await engine.openReader(ledger.id);
     ledger.check(await tagsOf(reader), when);
     await reader.close();
   }
 
-  async #settle(): Promise<void> {
+  async #waitForPending(): Promise<void> {
     for (let waited = 0; this.#running.size > 0 && waited < SETTLE_MS; waited += 500) await this.#clock.advance(500);
     this.#check();
-    if (this.#running.size > 0) throw new Violation(`these did not end: ${[...this.#running.values()].join(', ')}`);
+    if (this.#running.size > 0)
+      throw new Violation(`these operations did not finish: ${[...this.#running.values()].join(', ')}`);
   }
 
   /** Advances the clock until the work is done. */
-  async #settled(work: Promise<void>): Promise<void> {
+  async #runToCompletion(work: Promise<void>): Promise<void> {
     let outcome: { readonly error?: unknown } | undefined;
     work.then(
       () => {
@@ -335,22 +337,22 @@ class Model {
       },
     );
     for (let waited = 0; outcome === undefined && waited < SETTLE_MS; waited += 20) await this.#clock.advance(20);
-    if (outcome === undefined) throw new Violation('a call did not end');
+    if (outcome === undefined) throw new Violation('a call did not finish');
     if (outcome.error !== undefined)
       throw outcome.error instanceof Violation
         ? outcome.error
-        : new Violation(`in calm weather: ${String(outcome.error)}`, { cause: outcome.error });
+        : new Violation(`a call failed with no faults injected: ${String(outcome.error)}`, { cause: outcome.error });
   }
 
-  #do(what: string, action: () => Promise<void>): void {
+  #spawn(what: string, action: () => Promise<void>): void {
     const running = action()
       .catch((error: unknown) => {
         // failures caused by faults are retried later; violations are reported
         if (error instanceof Violation) this.#violation ??= error;
         else if (isStorageError(error, 'CORRUPT', 'SEGMENT_LOST', 'FORMAT_TOO_NEW'))
-          this.#violation ??= new Violation(`while it runs: ${error.message}`, { cause: error });
+          this.#violation ??= new Violation(`during the run: ${error.message}`, { cause: error });
         else if (!isStorageError(error))
-          this.#violation ??= new Violation(`no typed error: ${String(error)}`, { cause: error });
+          this.#violation ??= new Violation(`untyped error: ${String(error)}`, { cause: error });
       })
       .finally(() => void this.#running.delete(running));
     this.#running.set(running, what);

@@ -12,10 +12,10 @@ import type { ObjectBackend } from '../../src/backend.ts';
 import type { ObjectSettings } from '../../src/settings.ts';
 import { backendOf, fileBackendOf } from '../support/backend.ts';
 import type { Bucket } from '../support/bucket.ts';
+import { type FaultProfile, NO_FAULTS } from '../support/fault-profile.ts';
 import { MemoryFiles } from '../support/memory-files.ts';
 import { MemoryStore, type MemoryStoreOptions } from '../support/memory-store.ts';
 import { settingsOf } from '../support/settings.ts';
-import { CALM, type Weather } from '../support/weather.ts';
 
 /** Opens the real engine or a mutant. */
 export type OpenEngine = (ctx: EngineContext<ObjectSettings>, backend: ObjectBackend) => Promise<StorageEngine>;
@@ -23,7 +23,7 @@ export type OpenEngine = (ctx: EngineContext<ObjectSettings>, backend: ObjectBac
 export const ORPHAN_GRACE_MS = 120_000;
 
 /** Late objects arrive up to `lateMs` after their writer gave up, which is less than the orphan grace period. */
-export const WEATHER: Weather = {
+export const FAULT_PROFILE: FaultProfile = {
   delayMs: 60,
   turns: 3,
   lost: 0.03,
@@ -46,8 +46,11 @@ const SETTINGS: Partial<ObjectSettings> = {
   orphanGraceMs: ORPHAN_GRACE_MS,
 };
 
-/** The fraction of processes that upload images in parts, where the others share objects or put them whole. */
-const IN_PARTS = 0.5;
+/**
+ * The fraction of processes that upload images in parts. The other processes share objects or put each image in one
+ * request.
+ */
+const MULTIPART_FRACTION = 0.5;
 export const PART_BYTES = 600;
 
 export interface ProcessWorld {
@@ -77,27 +80,30 @@ export class Process {
     this.#meta = meta;
   }
 
-  static async start(world: ProcessWorld, node: number, isCalm = false): Promise<Process> {
+  static async start(world: ProcessWorld, node: number, withoutFaults = false): Promise<Process> {
     const { clock, bucket, conditionalCreates, fileBytes } = world;
     const connection = {
       bucket,
       clock,
       random: world.fork(),
-      weather: isCalm ? CALM : WEATHER,
+      weather: withoutFaults ? NO_FAULTS : FAULT_PROFILE,
       conditionalCreates,
       requestTimeoutMs: 400,
     };
     const files = fileBytes === undefined ? undefined : new MemoryFiles(connection);
     const store = files ?? new MemoryStore(connection);
     const meta = new FlakyMeta(world.meta, clock, world.fork());
-    if (isCalm) meta.calm();
+    if (withoutFaults) meta.calm();
     const engine = await world.open(
       {
         instance: 'model',
         node,
         dir: '/nowhere',
-        config: settingsOf({ ...SETTINGS, ...(world.fork().next() < IN_PARTS ? { partBytes: PART_BYTES } : {}) }),
-        // it uses no files
+        config: settingsOf({
+          ...SETTINGS,
+          ...(world.fork().next() < MULTIPART_FRACTION ? { partBytes: PART_BYTES } : {}),
+        }),
+        // the engine uses no files
         fs: undefined as never,
         lock: () => Promise.reject(new Error('it locks nothing')),
         clock,
@@ -122,7 +128,7 @@ export class Process {
   }
 
   calm(): void {
-    this.#store.weather = CALM;
+    this.#store.weather = NO_FAULTS;
     this.#meta.calm();
   }
 }
@@ -135,7 +141,7 @@ class FlakyMeta implements Meta {
   readonly #inner: Meta;
   readonly #clock: Clock;
   readonly #random: SeededRandom;
-  #lossy = 0.06;
+  #lossRate = 0.06;
   #isCut = false;
 
   constructor(inner: Meta, clock: Clock, random: SeededRandom) {
@@ -149,27 +155,27 @@ class FlakyMeta implements Meta {
   }
 
   calm(): void {
-    this.#lossy = 0;
+    this.#lossRate = 0;
   }
 
-  get: Meta['get'] = (key) => this.#through(() => this.#inner.get(key));
-  list: Meta['list'] = (options) => this.#through(() => this.#inner.list({ ...options, limit: 7 }));
-  commit: Meta['commit'] = (mutation) => this.#through(() => this.#inner.commit(mutation));
-  commitEach: Meta['commitEach'] = (mutations) => this.#through(() => this.#inner.commitEach(mutations));
+  get: Meta['get'] = (key) => this.#callWithFaults(() => this.#inner.get(key));
+  list: Meta['list'] = (options) => this.#callWithFaults(() => this.#inner.list({ ...options, limit: 7 }));
+  commit: Meta['commit'] = (mutation) => this.#callWithFaults(() => this.#inner.commit(mutation));
+  commitEach: Meta['commitEach'] = (mutations) => this.#callWithFaults(() => this.#inner.commitEach(mutations));
   watch: Meta['watch'] = (options) => this.#inner.watch(options);
 
-  async #through<T>(call: () => Promise<T>): Promise<T> {
-    const fate = this.#random.next();
+  async #callWithFaults<T>(call: () => Promise<T>): Promise<T> {
+    const roll = this.#random.next();
     await this.#pause(this.#random.next() * 12);
-    if (this.#isCut || fate < this.#lossy) throw unavailable('the request was lost');
+    if (this.#isCut || roll < this.#lossRate) throw unavailable('the request was lost');
     // a request may still be applied after its caller gave up
-    if (fate > 1 - this.#lossy / 2) {
+    if (roll > 1 - this.#lossRate / 2) {
       this.#clock.timer(this.#random.next() * 5000, () => void call().catch(() => {}));
       throw unavailable('no answer in time');
     }
     const value = await call();
     await this.#pause(this.#random.next() * 6);
-    if (this.#isCut || fate > 1 - 1.5 * this.#lossy) throw unavailable('the reply was lost');
+    if (this.#isCut || roll > 1 - 1.5 * this.#lossRate) throw unavailable('the reply was lost');
     return value;
   }
 

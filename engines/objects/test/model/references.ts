@@ -31,7 +31,7 @@ export async function leaksOf(meta: Meta, bucket: Bucket, segments: readonly str
     if (!uids.has(key.slice(POINTER_PREFIX.length, key.lastIndexOf('/')))) leaks.push(`row ${key}`);
     needed.add(pointerCodec.decode(value, key).object);
   }
-  // every segment is sealed or deleted
+  // by now every segment is sealed or deleted, so any checkpoint row is a leak
   for (const { key } of await rows(meta, checkpointKey(''))) leaks.push(`row ${key}`);
   for (const { key } of await rows(meta, OBJECT_PREFIX))
     if (!needed.has(key.slice(OBJECT_PREFIX.length))) leaks.push(`row ${key}`);

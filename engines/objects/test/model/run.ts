@@ -18,11 +18,11 @@ const { values } = parseArgs({
 });
 // an unhandled rejection is a failure too
 process.on('unhandledRejection', (reason) => {
-  console.error('a promise was rejected, and nobody heard it:', reason);
+  console.error('unhandled promise rejection:', reason);
   process.exitCode = 1;
 });
 const kind = values.kind === 'files' ? 'files' : 'objects';
-const awake = setInterval(() => {}, 60_000);
+const keepAlive = setInterval(() => {}, 60_000);
 const first = Number(values.seed);
 const until = performance.now() + Number(values.seconds) * 1000;
 let [ran, failed, acknowledged] = [0, 0, 0];
@@ -33,10 +33,10 @@ for (let seed = first; seed < first + Number(values.seeds) && performance.now() 
   } catch (error) {
     failed++;
     console.error(`seed ${seed}: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`);
-    if (error instanceof Error && error.cause !== undefined) console.error('because of', error.cause);
+    if (error instanceof Error && error.cause !== undefined) console.error('caused by', error.cause);
   }
 }
-clearInterval(awake);
+clearInterval(keepAlive);
 console.log(
   `${kind}: ${ran} seeds from ${first}: ${acknowledged} acknowledged appends, ${failed} seeds with a violation`,
 );

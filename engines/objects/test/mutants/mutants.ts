@@ -14,7 +14,7 @@ export interface ObjectMutant {
 
 export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
   {
-    name: 'pointer before data',
+    name: 'commits the pointer before the data is stored',
     incident:
       "Tansu's S3 storage claims offsets in one object and puts the batch after that: a crash in between leaves a hole below the high watermark",
     changes: [
@@ -26,9 +26,9 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'runs without the guard of their segment',
+    name: "commits runs without checking the segment's revision",
     incident:
-      'a paused leader that wakes up after its successor has recovered: its uploads were on the way all the time',
+      'a paused leader resumes after its successor has recovered the segment, and its uploads were still in flight',
     changes: [
       {
         file: 'log/log-writer.ts',
@@ -38,9 +38,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'recovery that finds the end before it fences',
-    incident:
-      'BookKeeper, issue 2614: a recovery read that does not fence lets a write through behind the end it found',
+    name: 'recovery finds the end before it fences',
+    incident: 'BookKeeper, issue 2614: a recovery read that does not fence allows a write past the end that it found',
     changes: [
       {
         file: 'engine.ts',
@@ -55,8 +54,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'acknowledges when the object is there, before a row leads to it',
-    incident: 'an object that nobody is told of is garbage, and a sweeper takes it',
+    name: 'acknowledges once the object is stored, before a row references it',
+    incident: 'an unreferenced object is garbage, so a sweeper deletes it',
     changes: [
       {
         file: 'log/log-writer.ts',
@@ -66,8 +65,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'commits objects as they arrive',
-    incident: 'uploads overtake each other: AutoMQ keeps the contiguous run only, and acknowledges in order',
+    name: 'commits objects in the order that their uploads finish',
+    incident: 'uploads finish out of order: AutoMQ keeps only the contiguous prefix, and acknowledges in order',
     changes: [
       {
         file: 'log/log-writer.ts',
@@ -77,17 +76,17 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'goes on behind an object that could not be put',
-    incident: 'a hole in the log that no reader gets past',
+    name: 'continues after an object could not be put',
+    incident: 'a gap in the log that no reader can get past',
     changes: [
       { file: 'log/log-writer.ts', from: '.filter(({ share }) => share.writer.failure === undefined);', to: ';' },
       { file: 'segment/segments.ts', from: 'if (pointer.base !== next)', to: 'if (pointer.base < 0)' },
     ],
   },
   {
-    name: 'forgets the uploads that it has begun',
+    name: 'does not record the multipart uploads that it starts',
     seed: 672,
-    incident: 'parts of uploads that nobody ended: no listing shows them, and every bill does',
+    incident: 'the parts of incomplete uploads appear in no listing, but are still billed',
     changes: [
       {
         file: 'images.ts',
@@ -97,9 +96,9 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'deletes the object and leaves its upload',
+    name: 'deletes the object but does not abort its upload',
     seed: 672,
-    incident: 'the same, by a sweeper that knows of objects only',
+    incident: 'a sweeper that handles only objects leaves billed parts of incomplete uploads',
     changes: [
       {
         file: 'sweeper.ts',
@@ -111,12 +110,12 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
   {
     name: 'trusts conditional puts',
     incident:
-      'MinIO 21526, SeaweedFS 8800, VersityGW 2288: creates that are checked and then made, or not checked at all',
+      'MinIO 21526, SeaweedFS 8800, VersityGW 2288: conditional creates that are not atomic, or not checked at all',
     changes: [
       {
         file: 'keys.ts',
         // biome-ignore lint/suspicious/noTemplateCurlyInString: a line of source
-        from: '`log/${session}-${short(uid)}/${',
+        from: '`log/${session}-${shortUid(uid)}/${',
         // biome-ignore lint/suspicious/noTemplateCurlyInString: a line of source
         to: '`log/${session.length > 0 && uid.length > 0 ? 0 : 1}/${',
       },
@@ -128,9 +127,9 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'deletes what it put when the reply to the commit is lost',
+    name: 'deletes its object when the reply to the commit is lost',
     incident:
-      'Inkless asks its control plane whether the file may go after a commit that failed: it may have been made',
+      'after a failed commit, Inkless asks its control plane whether the file may be deleted, because the commit may have been applied',
     changes: [
       {
         file: 'open.ts',
@@ -149,13 +148,13 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'images.ts',
-        from: 'async function* joined(',
-        to: 'async function committing<T>(objects: Environment["objects"], object: string, run: () => Promise<T>): Promise<T> {\n  try {\n    return await run();\n  } catch (error) {\n    objects.stored(object, []);\n    throw error;\n  }\n}\n\nasync function* joined(',
+        from: 'async function* concatChunks(',
+        to: 'async function committing<T>(objects: Environment["objects"], object: string, run: () => Promise<T>): Promise<T> {\n  try {\n    return await run();\n  } catch (error) {\n    objects.stored(object, []);\n    throw error;\n  }\n}\n\nasync function* concatChunks(',
       },
     ],
   },
   {
-    name: 'sweeps while a commit is on its way',
+    name: 'sweeps while a commit is in flight',
     incident: 'SlateDB, RFC 29: a garbage collector that races a writer deletes what is about to be referenced',
     changes: [
       {
@@ -165,8 +164,8 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
       },
       {
         file: 'sweeper.ts',
-        from: 'if ((its !== session.name && alive.has(its)) || own.has(object)) continue;',
-        to: 'if (its === "") continue;',
+        from: 'if ((ownerSession !== session.name && alive.has(ownerSession)) || own.has(object)) continue;',
+        to: 'if (ownerSession === "") continue;',
       },
       {
         file: 'sweeper.ts',
@@ -176,40 +175,47 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'drops the runs before the image counts',
-    incident: 'AutoMQ 205: a write-ahead log that was trimmed past what had been made durable elsewhere',
+    name: 'drops the runs before the image is committed',
+    incident: 'AutoMQ 205: a write-ahead log was trimmed past the data that had been made durable elsewhere',
     changes: [
       {
         file: 'compaction.ts',
         from: '    const { committed } = await this.#images.put({',
         to: '    await this.dropRuns(uid, pointers);\n    const { committed } = await this.#images.put({',
       },
-      { file: 'compaction.ts', from: 'SHARE_AFTER_MS: number = 10 * 60 * 1000;', to: 'SHARE_AFTER_MS: number = 0;' },
+      {
+        file: 'compaction.ts',
+        from: 'SMALL_SEGMENT_MAX_WAIT_MS: number = 10 * 60 * 1000;',
+        to: 'SMALL_SEGMENT_MAX_WAIT_MS: number = 0;',
+      },
     ],
   },
   {
-    name: 'an image takes the place of whatever is there',
-    incident: 'a compaction that was slow brings back what was deleted meanwhile, and undoes a fence',
+    name: "commits an image without checking the segment's revision",
+    incident: 'a slow compaction restores data that was deleted in the meantime, and undoes a fence',
     changes: [
       {
         file: 'images.ts',
         from: 'guards: [{ key, revision: request.revision }, session.guard],',
         to: 'guards: [session.guard],',
       },
-      { file: 'compaction.ts', from: 'SHARE_AFTER_MS: number = 10 * 60 * 1000;', to: 'SHARE_AFTER_MS: number = 0;' },
+      {
+        file: 'compaction.ts',
+        from: 'SMALL_SEGMENT_MAX_WAIT_MS: number = 10 * 60 * 1000;',
+        to: 'SMALL_SEGMENT_MAX_WAIT_MS: number = 0;',
+      },
     ],
   },
   {
-    name: 'deletes the orphans of a session the moment it is over',
-    incident: 'what a dead process had sent arrives after that, and stays',
+    name: "deletes a session's orphans as soon as the session ends",
+    incident: "a dead process's puts arrive after the deletion, and their objects are leaked",
     changes: [
       { file: 'sweeper.ts', from: 'if (deletionTime(clock) - row.fencedAt < this.#orphanGraceMs) continue;', to: '' },
     ],
   },
   {
-    name: 'a try that was answered late is forgotten',
-    incident:
-      'found in this engine by its own model: a put that was tried again arrived after the object had been deleted',
+    name: 'forgets that a retried put may still arrive late',
+    incident: 'found in this engine by the model test: a retried put arrived after the object had been deleted',
     changes: [
       {
         file: 'objects.ts',
@@ -219,32 +225,32 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'a fenced process that tries for ever',
-    incident: 'found in this engine by its own model',
+    name: 'a fenced process retries forever',
+    incident: 'found in this engine by the model test',
     changes: [
       {
         file: 'segment/segments.ts',
-        from: '    if (!result.ok && result.key === session.guard.key) throw fencedSession(session.name);\n',
+        from: '    if (!result.ok && result.key === session.guard.key) throw fencedSessionError(session.name);\n',
         to: '',
       },
     ],
   },
   {
-    name: 'settles what was not committed',
-    incident: 'a timeout that was taken for a success',
+    name: 'acknowledges appends that were not committed',
+    incident: 'a timeout was treated as a success',
     changes: [
       {
         file: 'log/log-writer.ts',
-        from: 'if (failure !== undefined && !applied) failShare(share, failure);',
-        to: 'if (failure !== undefined && !applied && share.bytes < 0) failShare(share, failure);',
+        from: 'if (failure !== undefined && !applied) failAppends(share, failure);',
+        to: 'if (failure !== undefined && !applied && share.bytes < 0) failAppends(share, failure);',
       },
     ],
   },
   {
-    name: 'reads half a list of runs as if it were all',
+    name: 'treats a partial list of runs as complete',
     seed: 3553,
     incident:
-      'found in this engine by its own model: a segment that moved into its image between two requests to Meta read as empty',
+      'found in this engine by the model test: a segment that was compacted into its image between two requests to Meta was read as empty',
     changes: [
       {
         file: 'segment/segments.ts',
@@ -254,34 +260,34 @@ export const OBJECT_MUTANTS: readonly ObjectMutant[] = [
     ],
   },
   {
-    name: 'appends behind what it does not know the end of',
+    name: 'keeps appending to a file whose length is unknown',
     kind: 'files',
     incident:
-      'HDFS keeps what had arrived when a connection broke: an offset that is counted and not looked up is wrong from there on',
+      'HDFS keeps the bytes that arrived before a connection broke, so every position that the client computes afterwards is wrong',
     changes: [
       { file: 'log/growing-file.ts', from: '      this.#roll();\n      throw error;', to: '      throw error;' },
     ],
   },
   {
-    name: 'a full file can go before a row leads to what was appended last',
+    name: 'a full file can be deleted before a row references its last append',
     kind: 'files',
-    incident: 'an object that is new to nobody any more, and has no reference yet, looks like garbage',
+    incident: 'a file that is no longer growing and is not yet referenced looks like garbage',
     changes: [
       {
         file: 'objects.ts',
-        from: 'return this.#growing.has(object) || this.#pins.has(object);',
-        to: 'return this.#growing.has(object);',
+        from: 'return this.#openFiles.has(object) || this.#pins.has(object);',
+        to: 'return this.#openFiles.has(object);',
       },
     ],
   },
   {
-    name: 'a file that still grows goes when nothing in it is needed',
+    name: 'a growing file is deleted when none of its data is referenced',
     kind: 'files',
-    incident: 'the next append is acknowledged into a file that a sweeper has taken',
+    incident: 'the next append is acknowledged into a file that a sweeper has deleted',
     changes: [
       {
         file: 'objects.ts',
-        from: 'return this.#growing.has(object) || this.#pins.has(object);',
+        from: 'return this.#openFiles.has(object) || this.#pins.has(object);',
         to: 'return this.#pins.has(object);',
       },
     ],

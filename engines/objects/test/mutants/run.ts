@@ -16,14 +16,14 @@ const { values } = parseArgs({
 });
 // a mutant may leave a rejection unhandled; only its effect on the data counts
 process.on('unhandledRejection', () => {});
-const awake = setInterval(() => {}, 60_000);
-const sound = await catchIt({ name: 'the engine as it is', incident: '', changes: [] }, 100);
-if (sound !== undefined) throw new Error(`a sound copy is caught: seed ${sound.seed}, ${sound.seen}`);
+const keepAlive = setInterval(() => {}, 60_000);
+const sound = await findFailingSeed({ name: 'the unmodified engine', incident: '', changes: [] }, 100);
+if (sound !== undefined) throw new Error(`the unmodified engine fails the model: seed ${sound.seed}, ${sound.seen}`);
 let caught = 0;
-const asked = OBJECT_MUTANTS.filter(({ name }) => name.includes(values.only));
-for (const mutant of asked) {
+const selected = OBJECT_MUTANTS.filter(({ name }) => name.includes(values.only));
+for (const mutant of selected) {
   const began = performance.now();
-  const found = await catchIt(mutant, Number(values.seeds));
+  const found = await findFailingSeed(mutant, Number(values.seeds));
   if (found !== undefined) caught++;
   const seconds = ((performance.now() - began) / 1000).toFixed(1).padStart(5);
   const verdict = found === undefined ? '!! MISSED' : `ok seed ${String(found.seed).padStart(3)}`;
@@ -31,11 +31,11 @@ for (const mutant of asked) {
     `${verdict.padEnd(12)} ${seconds} s  ${mutant.name} (${mutant.incident})${found === undefined ? '' : `\n    ${found.seen}`}`,
   );
 }
-clearInterval(awake);
-console.log(`caught ${caught}/${asked.length}`);
-if (caught < asked.length || asked.length === 0) process.exitCode = 1;
+clearInterval(keepAlive);
+console.log(`caught ${caught}/${selected.length}`);
+if (caught < selected.length || selected.length === 0) process.exitCode = 1;
 
-async function catchIt(
+async function findFailingSeed(
   mutant: ObjectMutant,
   seeds: number,
 ): Promise<{ readonly seed: number; readonly seen: string } | undefined> {

@@ -10,11 +10,11 @@ const HOUR_MS = 3_600_000;
 const MINUTE_MS = 60_000;
 
 /** Takes requests from a budget, and records when each was admitted. */
-class Asking {
+class BudgetClient {
   readonly clock: VirtualClock;
   readonly budget: RequestBudget;
-  readonly passed: { readonly at: number; readonly priority: Priority; readonly number: number }[] = [];
-  #asked = 0;
+  readonly admitted: { readonly at: number; readonly priority: Priority; readonly number: number }[] = [];
+  #requestCount = 0;
 
   constructor(putsPerHour: number, clock: VirtualClock = new VirtualClock()) {
     this.clock = clock;
@@ -22,25 +22,25 @@ class Asking {
   }
 
   /** Starts with the full burst available. */
-  static async rested(putsPerHour: number): Promise<Asking> {
-    const asking = new Asking(putsPerHour);
-    await asking.clock.advance(HOUR_MS);
-    return asking;
+  static async withFullBurst(putsPerHour: number): Promise<BudgetClient> {
+    const client = new BudgetClient(putsPerHour);
+    await client.clock.advance(HOUR_MS);
+    return client;
   }
 
-  async ask(priority: Priority, signal?: AbortSignal): Promise<void> {
-    const number = this.#asked++;
+  async request(priority: Priority, signal?: AbortSignal): Promise<void> {
+    const number = this.#requestCount++;
     const wait = this.budget.take('put', priority, signal);
     // do not await an immediate grant, because the clock may advance before the next microtask
     if (wait !== undefined) await wait;
-    this.passed.push({ at: this.clock.monotonic(), priority, number });
+    this.admitted.push({ at: this.clock.monotonic(), priority, number });
   }
 }
 
 const priorities = fc.constantFrom<Priority>('hot', 'cold', 'upkeep');
 
 test('no one-hour window exceeds the limit, even if each request arrives up to a minute late', async () => {
-  const asks = fc.array(
+  const requestRounds = fc.array(
     fc.record({
       priority: priorities,
       count: fc.integer({ min: 1, max: 80 }),
@@ -50,15 +50,15 @@ test('no one-hour window exceeds the limit, even if each request arrives up to a
   );
   const lateness = fc.infiniteStream(fc.integer({ min: 0, max: MINUTE_MS }));
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 60, max: 400 }), asks, lateness, async (perHour, rounds, late) => {
-      const asking = new Asking(perHour);
+    fc.asyncProperty(fc.integer({ min: 60, max: 400 }), requestRounds, lateness, async (perHour, rounds, late) => {
+      const client = new BudgetClient(perHour);
       for (const { priority, count, pauseMs } of rounds) {
-        for (let i = 0; i < count; i++) void asking.ask(priority);
-        await asking.clock.advance(pauseMs);
+        for (let i = 0; i < count; i++) void client.request(priority);
+        await client.clock.advance(pauseMs);
       }
-      await asking.clock.advance(20 * HOUR_MS);
-      expect(asking.passed).toHaveLength(rounds.reduce((sum, { count }) => sum + count, 0));
-      const arrivals = asking.passed.map(({ at }) => at + (late.next().value ?? 0)).sort((a, b) => a - b);
+      await client.clock.advance(20 * HOUR_MS);
+      expect(client.admitted).toHaveLength(rounds.reduce((sum, { count }) => sum + count, 0));
+      const arrivals = client.admitted.map(({ at }) => at + (late.next().value ?? 0)).sort((a, b) => a - b);
       arrivals.forEach((arrival, i) => {
         const next = arrivals[i + perHour];
         if (next !== undefined) expect(next - arrival).toBeGreaterThanOrEqual(HOUR_MS);
@@ -71,14 +71,14 @@ test('no one-hour window exceeds the limit, even if each request arrives up to a
 test('requests are admitted by priority, then in order', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(priorities, { minLength: 1, maxLength: 60 }), async (asked) => {
-      const asking = new Asking(60);
-      for (let i = 0; i < 6; i++) void asking.ask('hot'); // uses up the burst
-      for (const priority of asked) void asking.ask(priority);
-      await asking.clock.advance(3 * HOUR_MS);
+      const client = new BudgetClient(60);
+      for (let i = 0; i < 6; i++) void client.request('hot'); // uses up the burst
+      for (const priority of asked) void client.request(priority);
+      await client.clock.advance(3 * HOUR_MS);
       const order = ['hot', 'cold', 'upkeep'].flatMap((priority) =>
         asked.flatMap((one, i) => (one === priority ? [i + 6] : [])),
       );
-      expect(asking.passed.slice(6).map(({ number }) => number)).toEqual(order);
+      expect(client.admitted.slice(6).map(({ number }) => number)).toEqual(order);
     }),
     { numRuns: cases(60) },
   );
@@ -86,58 +86,58 @@ test('requests are admitted by priority, then in order', async () => {
 
 describe('an exhausted budget', () => {
   test('admits live data next, even if maintenance has waited longer', async () => {
-    const asking = await Asking.rested(1000);
-    for (let i = 0; i < 100; i++) void asking.ask('hot');
-    void asking.ask('upkeep');
-    await asking.clock.advance(1000);
-    void asking.ask('hot');
+    const client = await BudgetClient.withFullBurst(1000);
+    for (let i = 0; i < 100; i++) void client.request('hot');
+    void client.request('upkeep');
+    await client.clock.advance(1000);
+    void client.request('hot');
     // refills at 900 per hour
-    await asking.clock.advance(4000);
-    expect(asking.passed.slice(100).map(({ priority }) => priority)).toEqual(['hot']);
+    await client.clock.advance(4000);
+    expect(client.admitted.slice(100).map(({ priority }) => priority)).toEqual(['hot']);
   });
 
   test('predicts how long the next request waits', async () => {
-    const asking = await Asking.rested(100);
-    expect(asking.budget.delayMs('put')).toBe(0);
-    for (let i = 0; i < 14; i++) void asking.ask('hot');
-    const delay = asking.budget.delayMs('put');
+    const client = await BudgetClient.withFullBurst(100);
+    expect(client.budget.delayMs('put')).toBe(0);
+    for (let i = 0; i < 14; i++) void client.request('hot');
+    const delay = client.budget.delayMs('put');
     expect(delay).toBeGreaterThan(4 * 36_000);
-    void asking.ask('hot');
-    await asking.clock.advance(delay - 1000);
-    expect(asking.passed).toHaveLength(14);
-    await asking.clock.advance(1002);
-    expect(asking.passed).toHaveLength(15);
+    void client.request('hot');
+    await client.clock.advance(delay - 1000);
+    expect(client.admitted).toHaveLength(14);
+    await client.clock.advance(1002);
+    expect(client.admitted).toHaveLength(15);
   });
 
   test('drops an aborted request immediately, and leaves no timer', async () => {
-    const asking = new Asking(60);
-    for (let i = 0; i < 6; i++) void asking.ask('hot');
-    const giving = new AbortController();
-    const waiting = asking.ask('hot', giving.signal);
-    expect(asking.clock.pending).toBe(1);
-    giving.abort();
+    const client = new BudgetClient(60);
+    for (let i = 0; i < 6; i++) void client.request('hot');
+    const abort = new AbortController();
+    const waiting = client.request('hot', abort.signal);
+    expect(client.clock.pending).toBe(1);
+    abort.abort();
     await expect(waiting).rejects.toSatisfy((error) => isStorageError(error, 'ABORTED'));
-    await expect(asking.ask('hot', giving.signal)).rejects.toSatisfy((error) => isStorageError(error, 'ABORTED'));
-    expect(asking.clock.pending).toBe(0);
+    await expect(client.request('hot', abort.signal)).rejects.toSatisfy((error) => isStorageError(error, 'ABORTED'));
+    expect(client.clock.pending).toBe(0);
   });
 
   test('rejects waiting requests on close', async () => {
-    const asking = new Asking(60);
-    for (let i = 0; i < 6; i++) void asking.ask('hot');
-    const waiting = [asking.ask('hot'), asking.ask('upkeep')];
-    asking.budget.close();
-    for (const one of [...waiting, asking.ask('cold')])
+    const client = new BudgetClient(60);
+    for (let i = 0; i < 6; i++) void client.request('hot');
+    const waiting = [client.request('hot'), client.request('upkeep')];
+    client.budget.close();
+    for (const one of [...waiting, client.request('cold')])
       await expect(one).rejects.toSatisfy((error) => isStorageError(error, 'CLOSED'));
-    expect(asking.clock.pending).toBe(0);
+    expect(client.clock.pending).toBe(0);
   });
 });
 
 test('maintenance leaves a quarter of the burst to others', async () => {
-  const asking = await Asking.rested(400);
-  for (let i = 0; i < 40; i++) void asking.ask('upkeep');
-  await asking.clock.advance(0);
-  expect(asking.passed).toHaveLength(30);
-  expect(asking.budget.left('put')).toBe(10);
+  const client = await BudgetClient.withFullBurst(400);
+  for (let i = 0; i < 40; i++) void client.request('upkeep');
+  await client.clock.advance(0);
+  expect(client.admitted).toHaveLength(30);
+  expect(client.budget.left('put')).toBe(10);
 });
 
 test('puts and gets have separate budgets, and nothing waits without one', () => {
@@ -149,11 +149,11 @@ test('puts and gets have separate budgets, and nothing waits without one', () =>
 });
 
 test('the hourly limit holds even if the burst arrives late and all other requests on time', async () => {
-  const asking = await Asking.rested(400);
-  for (let i = 0; i < 500; i++) void asking.ask('hot');
-  await asking.clock.advance(2 * HOUR_MS);
+  const client = await BudgetClient.withFullBurst(400);
+  for (let i = 0; i < 500; i++) void client.request('hot');
+  await client.clock.advance(2 * HOUR_MS);
   const late = HOUR_MS + MINUTE_MS;
-  const arrivals = asking.passed.map(({ at }) => (at === HOUR_MS ? late : at)).filter((at) => at >= late);
+  const arrivals = client.admitted.map(({ at }) => (at === HOUR_MS ? late : at)).filter((at) => at >= late);
   expect(arrivals.filter((at) => at < late + HOUR_MS).length).toBeLessThanOrEqual(400);
 });
 
@@ -163,35 +163,35 @@ describe('a newly started process', () => {
     [600, START_REQUESTS.put],
     [3600, START_REQUESTS.put],
   ])('with a budget of %i per hour gets %i immediately, and the full burst later', async (perHour, atOnce) => {
-    const asking = new Asking(perHour);
-    expect(asking.budget.left('put')).toBe(atOnce);
-    expect(asking.budget.burst('put')).toBe(perHour / 10);
-    for (let i = 0; i < atOnce + 1; i++) void asking.ask('hot');
-    expect(asking.passed).toHaveLength(atOnce);
-    await asking.clock.advance(2 * HOUR_MS);
-    expect(asking.budget.left('put')).toBe(perHour / 10);
+    const client = new BudgetClient(perHour);
+    expect(client.budget.left('put')).toBe(atOnce);
+    expect(client.budget.burst('put')).toBe(perHour / 10);
+    for (let i = 0; i < atOnce + 1; i++) void client.request('hot');
+    expect(client.admitted).toHaveLength(atOnce);
+    await client.clock.advance(2 * HOUR_MS);
+    expect(client.budget.left('put')).toBe(perHour / 10);
   });
 
   test('exceeds the hourly limit by at most the startup requests, however often it restarts', async () => {
-    const lives = fc.array(fc.integer({ min: 1, max: 20 * MINUTE_MS }), { minLength: 1, maxLength: 20 });
+    const lifetimes = fc.array(fc.integer({ min: 1, max: 20 * MINUTE_MS }), { minLength: 1, maxLength: 20 });
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 60, max: 800 }), lives, async (perHour, livesMs) => {
+      fc.asyncProperty(fc.integer({ min: 60, max: 800 }), lifetimes, async (perHour, lifetimesMs) => {
         const clock = new VirtualClock();
         const starts: number[] = [];
         const passed: number[] = [];
-        const live = async (restMs: number, lifeMs: number): Promise<void> => {
-          const asking = new Asking(perHour, clock);
+        const runProcess = async (idleMs: number, lifeMs: number): Promise<void> => {
+          const client = new BudgetClient(perHour, clock);
           starts.push(clock.monotonic());
-          await clock.advance(restMs);
-          for (let i = 0; i < 2 * perHour; i++) asking.ask('hot').catch(() => {});
+          await clock.advance(idleMs);
+          for (let i = 0; i < 2 * perHour; i++) client.request('hot').catch(() => {});
           await clock.advance(lifeMs);
-          passed.push(...asking.passed.map(({ at }) => at));
-          asking.budget.close();
+          passed.push(...client.admitted.map(({ at }) => at));
+          client.budget.close();
         };
         // one process with its full burst, then a series of restarts
-        await live(HOUR_MS, 1);
-        for (const lifeMs of livesMs) await live(0, lifeMs);
-        await live(0, HOUR_MS);
+        await runProcess(HOUR_MS, 1);
+        for (const lifeMs of lifetimesMs) await runProcess(0, lifeMs);
+        await runProcess(0, HOUR_MS);
         passed.forEach((from, i) => {
           const startsWithin = starts.filter((at) => at >= from && at < from + HOUR_MS).length;
           const count = passed.slice(i).findIndex((at) => at >= from + HOUR_MS);

@@ -5,7 +5,7 @@ import { MIN_PART_BYTES, type ObjectStore, type StoreError } from '../../src/sto
 export interface ContractOptions {
   /** Called once. The bucket must exist; the tests write under their own prefix. */
   readonly open: () => Promise<ObjectStore>;
-  /** Set to false for a real server that does not enforce them. */
+  /** Set to false for a real server that does not enforce conditional creates. */
   readonly conditionalCreates?: boolean;
   /** Set to false for a store whose folders are only listed at its root. */
   readonly folders?: boolean;
@@ -69,13 +69,13 @@ export function storeContract(
         [10, 1],
         [500, 1],
       ] as const)
-        expect(await troubleOf(store.getRange(`${root}short`, at, bytes))).toBe('truncated');
+        expect(await errorKindOf(store.getRange(`${root}short`, at, bytes))).toBe('truncated');
     });
 
     test('reports a missing object', async () => {
       expect(await store.head(`${root}none`)).toBeUndefined();
-      expect(await troubleOf(store.getRange(`${root}none`, 0, 1))).toBe('not-found');
-      expect(await troubleOf(store.getTail(`${root}none`, 1))).toBe('not-found');
+      expect(await errorKindOf(store.getRange(`${root}none`, 0, 1))).toBe('not-found');
+      expect(await errorKindOf(store.getTail(`${root}none`, 1))).toBe('not-found');
       await store.delete(`${root}none`);
     });
 
@@ -151,8 +151,8 @@ export function storeContract(
       const etag = await store.putPart(key, upload, 1, [Buffer.from('x')]);
       await store.abortUpload(key, upload);
       await store.abortUpload(key, upload);
-      expect(await troubleOf(store.putPart(key, upload, 2, [Buffer.from('y')]))).toBe('no-upload');
-      expect(await troubleOf(store.completeUpload(key, upload, [etag]))).toBe('no-upload');
+      expect(await errorKindOf(store.putPart(key, upload, 2, [Buffer.from('y')]))).toBe('no-upload');
+      expect(await errorKindOf(store.completeUpload(key, upload, [etag]))).toBe('no-upload');
       expect(await store.head(key)).toBeUndefined();
     });
 
@@ -167,7 +167,7 @@ export function storeContract(
   });
 }
 
-export async function troubleOf(promise: Promise<unknown>): Promise<string> {
+export async function errorKindOf(promise: Promise<unknown>): Promise<string> {
   return await promise.then(
     () => 'none',
     (error: StoreError) => error.trouble,

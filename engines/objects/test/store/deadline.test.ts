@@ -39,12 +39,12 @@ test('a request that settles leaves no timer or listener', async () => {
 
 test('an abort is distinguished from a timeout, and from an abort before the start', async () => {
   const clock = new VirtualClock();
-  const giving = new AbortController();
+  const abort = new AbortController();
   const hung = (): Promise<never> => new Promise(() => {});
-  const running = withDeadline(clock, 1000, { what, signal: giving.signal }, hung);
-  giving.abort();
+  const running = withDeadline(clock, 1000, { what, signal: abort.signal }, hung);
+  abort.abort();
   await expect(running).rejects.toMatchObject({ trouble: 'aborted', mayBeApplied: true });
-  await expect(withDeadline(clock, 1000, { what, signal: giving.signal }, hung)).rejects.toMatchObject({
+  await expect(withDeadline(clock, 1000, { what, signal: abort.signal }, hung)).rejects.toMatchObject({
     trouble: 'aborted',
     mayBeApplied: false,
   });

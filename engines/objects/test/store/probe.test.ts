@@ -2,15 +2,15 @@ import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { PROBE_REQUESTS, probeConditionalCreates } from '../../src/store/probe.ts';
 import { Bucket } from '../support/bucket.ts';
+import { NO_FAULTS } from '../support/fault-profile.ts';
 import { MemoryStore, type MemoryStoreOptions } from '../support/memory-store.ts';
-import { CALM } from '../support/weather.ts';
 
 /** Runs the probe on a store with these options. */
 async function probe(own: Partial<MemoryStoreOptions>, seed = 1) {
   const clock = new VirtualClock();
   const random = new SeededRandom(seed);
   const bucket = new Bucket({ clock, random });
-  const store = new MemoryStore({ bucket, clock, random, weather: { ...CALM, turns: 8 }, ...own });
+  const store = new MemoryStore({ bucket, clock, random, weather: { ...NO_FAULTS, turns: 8 }, ...own });
   const found = await probeConditionalCreates(store, ['probe/a', 'probe/b']).catch((error: unknown) => error);
   return { found, bucket, store };
 }

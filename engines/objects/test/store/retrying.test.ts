@@ -8,13 +8,13 @@ import { StoreError } from '../../src/store/port.ts';
 import { retryingStore } from '../../src/store/retrying.ts';
 import type { RetryingStore } from '../../src/store/retrying-store.ts';
 import { Bucket } from '../support/bucket.ts';
+import { HEAVY_FAULTS, type RequestOutcome } from '../support/fault-profile.ts';
 import { MemoryStore, type RequestName } from '../support/memory-store.ts';
 import { settingsOf } from '../support/settings.ts';
-import { type Fate, ROUGH } from '../support/weather.ts';
 
-const LOST: Fate = { kind: 'lost', silent: false };
-const REPLY_LOST: Fate = { kind: 'reply-lost', silent: false };
-const answered = (trouble: 'slow-down' | 'server' | 'conflict' | 'truncated' | 'denied'): Fate => ({
+const LOST: RequestOutcome = { kind: 'lost', silent: false };
+const REPLY_LOST: RequestOutcome = { kind: 'reply-lost', silent: false };
+const errorResponse = (trouble: 'slow-down' | 'server' | 'conflict' | 'truncated' | 'denied'): RequestOutcome => ({
   kind: 'answered',
   trouble,
   applied: false,
@@ -24,23 +24,23 @@ interface WorldOptions extends Partial<ObjectSettings> {
   readonly seed?: number;
   readonly conditional?: boolean;
   readonly rough?: boolean;
-  /** The fates of the first requests of each type, in order. Later requests succeed. */
-  readonly fates?: Partial<Record<RequestName, Fate[]>>;
+  /** The injected outcomes of the first requests of each type, in order. Later requests succeed. */
+  readonly fates?: Partial<Record<RequestName, RequestOutcome[]>>;
 }
 
 /** A retrying store on an in-memory bucket, with its usage and health reports. */
 function world(options: WorldOptions = {}) {
-  const { seed = 1, conditional = false, rough = false, fates = {}, ...own } = options;
+  const { seed = 1, conditional = false, rough = false, fates = {}, ...overrides } = options;
   const clock = new VirtualClock();
   const random = new SeededRandom(seed);
-  const settings = settingsOf(own);
+  const settings = settingsOf(overrides);
   const bucket = new Bucket({ clock, random });
   const store = new MemoryStore({
     bucket,
     clock,
     random,
     requestTimeoutMs: settings.requestTimeoutMs,
-    ...(rough ? { weather: ROUGH } : {}),
+    ...(rough ? { weather: HEAVY_FAULTS } : {}),
     interfere: (name) => fates[name]?.shift(),
   });
   const usage: SegmentUsage[] = [];
@@ -61,7 +61,7 @@ function world(options: WorldOptions = {}) {
 }
 
 /** Advances the clock until the promise settles. */
-async function soon<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
+async function advanceUntilSettled<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
   let done = false;
   const finish = (): void => {
     done = true;
@@ -72,7 +72,7 @@ async function soon<T>(clock: VirtualClock, promise: Promise<T>): Promise<T> {
 }
 
 /** Advances the clock in steps, so that requests started by timers are made at the right time. */
-async function pass(clock: VirtualClock, ms: number): Promise<void> {
+async function advanceInSteps(clock: VirtualClock, ms: number): Promise<void> {
   for (let passed = 0; passed < ms; passed += 100) await clock.advance(100);
 }
 
@@ -84,11 +84,14 @@ describe('a put', () => {
     ['lost requests', [LOST, LOST]],
     ['lost replies', [REPLY_LOST, REPLY_LOST]],
     ['a request that arrives after its caller has given up', [{ kind: 'late', byMs: 500 }]],
-    ['SlowDown, errors of the store and conflicts', [answered('slow-down'), answered('server'), answered('conflict')]],
+    [
+      'SlowDown, server errors and conflicts',
+      [errorResponse('slow-down'), errorResponse('server'), errorResponse('conflict')],
+    ],
   ] as const)('survives %s, whether conditional or not', async (_, fates) => {
     for (const conditional of [false, true]) {
       const { clock, bucket, retrying, health } = world({ conditional, fates: { PUT: [...fates] } });
-      await soon(clock, put(retrying, 'a'));
+      await advanceUntilSettled(clock, put(retrying, 'a'));
       await clock.advance(60_000);
       expect(Buffer.from(bucket.get('a').bytes).toString()).toBe('body of a');
       expect(bucket.overwritten).toEqual([]);
@@ -99,18 +102,18 @@ describe('a put', () => {
   test("distinguishes its own object from another writer's when the condition fails", async () => {
     const { clock, bucket, retrying, store } = world({ conditional: true, fates: { PUT: [REPLY_LOST] } });
     bucket.put('strange', Buffer.from('x'), 'theirs');
-    await soon(clock, put(retrying, 'own'));
+    await advanceUntilSettled(clock, put(retrying, 'own'));
     expect(store.counts).toMatchObject({ PUT: 2, HEAD: 1 });
-    await expect(soon(clock, put(retrying, 'strange'))).rejects.toMatchObject({
+    await expect(advanceUntilSettled(clock, put(retrying, 'strange'))).rejects.toMatchObject({
       code: 'SEGMENT_EXISTS',
       outcome: 'none',
     });
     expect(bucket.get('strange').uid).toBe('theirs');
   });
 
-  test('does so with a concurrency limit of one', async () => {
+  test('recognizes its own object with a concurrency limit of one', async () => {
     const { clock, retrying } = world({ conditional: true, hotRequests: 1, fates: { PUT: [REPLY_LOST, REPLY_LOST] } });
-    await soon(clock, Promise.all([put(retrying, 'a'), put(retrying, 'b')]));
+    await advanceUntilSettled(clock, Promise.all([put(retrying, 'a'), put(retrying, 'b')]));
   });
 
   test('reports an unknown outcome if it may have been applied', async () => {
@@ -118,37 +121,42 @@ describe('a put', () => {
     const putting = put(retrying, 'a');
     await clock.advance(1);
     store.down = true;
-    await expect(soon(clock, putting)).rejects.toMatchObject({
+    await expect(advanceUntilSettled(clock, putting)).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       retryable: true,
       outcome: 'unknown',
     });
-    await expect(soon(clock, put(retrying, 'b'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE', outcome: 'none' });
+    await expect(advanceUntilSettled(clock, put(retrying, 'b'))).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+      outcome: 'none',
+    });
   });
 });
 
 describe('a read', () => {
   test('survives lost requests, SlowDown and truncated responses', async () => {
     const { clock, bucket, retrying } = world({
-      fates: { GET: [LOST, answered('slow-down'), answered('truncated'), REPLY_LOST] },
+      fates: { GET: [LOST, errorResponse('slow-down'), errorResponse('truncated'), REPLY_LOST] },
     });
     bucket.put('a', Buffer.from('0123456789'), 'u');
-    expect(Buffer.from(await soon(clock, retrying.getRange('a', 2, 3))).toString()).toBe('234');
+    expect(Buffer.from(await advanceUntilSettled(clock, retrying.getRange('a', 2, 3))).toString()).toBe('234');
   });
 
   test("of a short or missing object fails quickly, without affecting the store's health", async () => {
     const { clock, bucket, retrying, store, health } = world();
     bucket.put('a', Buffer.from('0123456789'), 'u');
-    await expect(soon(clock, retrying.getRange('a', 8, 3))).rejects.toMatchObject({ code: 'CORRUPT' });
-    await expect(soon(clock, retrying.getRange('none', 0, 1))).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
+    await expect(advanceUntilSettled(clock, retrying.getRange('a', 8, 3))).rejects.toMatchObject({ code: 'CORRUPT' });
+    await expect(advanceUntilSettled(clock, retrying.getRange('none', 0, 1))).rejects.toMatchObject({
+      code: 'SEGMENT_LOST',
+    });
     expect(store.counts.GET).toBe(4);
     expect(health).toEqual([]);
   });
 
   test('that times out after a truncated response does not report the object as corrupt', async () => {
-    const { clock, bucket, retrying } = world({ patienceMs: 0, fates: { GET: [answered('truncated')] } });
+    const { clock, bucket, retrying } = world({ patienceMs: 0, fates: { GET: [errorResponse('truncated')] } });
     bucket.put('a', Buffer.from('0123456789'), 'u');
-    await expect(soon(clock, retrying.getRange('a', 0, 1))).rejects.toMatchObject({
+    await expect(advanceUntilSettled(clock, retrying.getRange('a', 0, 1))).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       retryable: true,
       outcome: 'none',
@@ -164,7 +172,7 @@ describe('a read', () => {
     );
     await retrying.getRange('a', 0, 1);
     expect(ended.length).toBeLessThan(11);
-    await soon(clock, Promise.all(cold));
+    await advanceUntilSettled(clock, Promise.all(cold));
     // one second's worth immediately, then ten per second
     expect(ended.at(-1)).toBeGreaterThanOrEqual(2900);
   });
@@ -181,7 +189,7 @@ describe('a multipart upload', () => {
     const { clock, bucket, retrying } = world({ fates: { POST: [REPLY_LOST], PUT: [LOST, REPLY_LOST] } });
     const begun: string[] = [];
     const whole = Buffer.concat(Array.from({ length: 23 }, (_, i) => Buffer.alloc(MiB / 2, i)));
-    const bytes = await soon(
+    const bytes = await advanceUntilSettled(
       clock,
       retrying.putStream('a', chunks(23, MiB / 2), 'u', {
         partBytes,
@@ -195,7 +203,7 @@ describe('a multipart upload', () => {
 
   test('succeeds when the reply to its completion is lost', async () => {
     const { clock, bucket, retrying, store } = world({ fates: { POST: [{ kind: 'served' }, REPLY_LOST] } });
-    await soon(clock, retrying.putStream('a', chunks(12, MiB), 'u', { partBytes }));
+    await advanceUntilSettled(clock, retrying.putStream('a', chunks(12, MiB), 'u', { partBytes }));
     expect(bucket.get('a').bytes.length).toBe(12 * MiB);
     expect(store.counts).toMatchObject({ POST: 3, HEAD: 1 });
   });
@@ -206,10 +214,12 @@ describe('a multipart upload', () => {
       yield* chunks(12, MiB);
       throw new Error('the source is broken');
     };
-    await expect(soon(clock, retrying.putStream('a', chunks(12, MiB), 'u', { partBytes }))).rejects.toMatchObject({
+    await expect(
+      advanceUntilSettled(clock, retrying.putStream('a', chunks(12, MiB), 'u', { partBytes })),
+    ).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
     });
-    await expect(soon(clock, retrying.putStream('a', broken(), 'u', { partBytes }))).rejects.toThrow(
+    await expect(advanceUntilSettled(clock, retrying.putStream('a', broken(), 'u', { partBytes }))).rejects.toThrow(
       'the source is broken',
     );
     expect(bucket.uploads.size).toBe(0);
@@ -225,14 +235,14 @@ describe('a multipart upload', () => {
       throw new StoreError('server', 'it says 200, and then that it has failed', { mayBeApplied: true });
     };
     const stored = retrying.putStream('a', chunks(12, MiB), 'u', { partBytes });
-    await pass(clock, 125_000);
-    expect(await soon(clock, stored)).toBe(12 * MiB);
+    await advanceInSteps(clock, 125_000);
+    expect(await advanceUntilSettled(clock, stored)).toBe(12 * MiB);
     expect(bucket.get('a').bytes.length).toBe(12 * MiB);
   });
 
   test('is a single put if the data fits in one part', async () => {
     const { clock, bucket, retrying, store } = world();
-    expect(await soon(clock, retrying.putStream('a', chunks(3, MiB), 'u', { partBytes }))).toBe(3 * MiB);
+    expect(await advanceUntilSettled(clock, retrying.putStream('a', chunks(3, MiB), 'u', { partBytes }))).toBe(3 * MiB);
     expect(bucket.get('a').bytes.length).toBe(3 * MiB);
     expect(store.counts).toMatchObject({ PUT: 1, POST: 0 });
   });
@@ -241,16 +251,16 @@ describe('a multipart upload', () => {
 describe('cancellation', () => {
   test('rejects in-flight and queued requests immediately, without affecting others', async () => {
     const { clock, retrying, health } = world({ hotRequests: 1, fates: { PUT: [{ kind: 'lost', silent: true }] } });
-    const giving = new AbortController();
-    const options = { signal: giving.signal };
-    const asking = [
+    const abort = new AbortController();
+    const options = { signal: abort.signal };
+    const requests = [
       retrying.put('on its way', [Buffer.from('x')], 'u', options),
       retrying.put('behind it', [Buffer.from('x')], 'u', options),
     ];
     await clock.advance(10);
-    giving.abort();
-    await expect(asking[0]).rejects.toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
-    await expect(asking[1]).rejects.toMatchObject({ code: 'ABORTED', outcome: 'none' });
+    abort.abort();
+    await expect(requests[0]).rejects.toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
+    await expect(requests[1]).rejects.toMatchObject({ code: 'ABORTED', outcome: 'none' });
     expect(health).toEqual([]);
     await put(retrying, 'next');
   });
@@ -262,9 +272,10 @@ describe('cancellation', () => {
       requestBudget: { putsPerHour: 60 },
       fates: { HEAD: [{ kind: 'lost', silent: true }] },
     });
-    const asking: Promise<unknown>[] = [retrying.head('a')];
-    for (let i = 0; i < 10; i++) asking.push(put(retrying, `${i}`), retrying.getRange('a', 0, 1, { priority: 'cold' }));
-    const outcomes = Promise.allSettled(asking);
+    const requests: Promise<unknown>[] = [retrying.head('a')];
+    for (let i = 0; i < 10; i++)
+      requests.push(put(retrying, `${i}`), retrying.getRange('a', 0, 1, { priority: 'cold' }));
+    const outcomes = Promise.allSettled(requests);
     await clock.advance(1);
     await retrying.close();
     for (const outcome of await outcomes)
@@ -283,10 +294,10 @@ describe('the budget', () => {
     bucket.put('a', Buffer.from('0123456789'), 'u');
     bucket.trouble = 'server';
     const failing = put(retrying, 'b').catch(() => {});
-    await pass(clock, 25_000);
+    await advanceInSteps(clock, 25_000);
     expect(store.counts.PUT).toBe(6);
     bucket.trouble = undefined;
-    expect(await soon(clock, retrying.getRange('a', 0, 1))).toHaveLength(1);
+    expect(await advanceUntilSettled(clock, retrying.getRange('a', 0, 1))).toHaveLength(1);
     await clock.advance(100_000);
     await failing;
     expect(store.counts.PUT).toBe(7);
@@ -301,9 +312,9 @@ describe('usage', () => {
       { segment: 'x', share: 0.25 },
       { segment: 'y', share: 0.75 },
     ];
-    await soon(clock, retrying.put('a', [Buffer.alloc(100)], 'u', { for: shares }));
-    await soon(clock, retrying.getTail('a', 1000, { for: [{ segment: 'x', share: 1 }] }));
-    await soon(clock, retrying.list({ prefix: '', limit: 1 }));
+    await advanceUntilSettled(clock, retrying.put('a', [Buffer.alloc(100)], 'u', { for: shares }));
+    await advanceUntilSettled(clock, retrying.getTail('a', 1000, { for: [{ segment: 'x', share: 1 }] }));
+    await advanceUntilSettled(clock, retrying.list({ prefix: '', limit: 1 }));
     const sum = (segment: string) =>
       usage
         .filter((one) => one.segment === segment)
@@ -332,10 +343,12 @@ describe('usage', () => {
 });
 
 describe('health', () => {
-  const down = async (own: WorldOptions = {}) => {
-    const made = world({ patienceMs: 1000, ...own });
+  const down = async (overrides: WorldOptions = {}) => {
+    const made = world({ patienceMs: 1000, ...overrides });
     made.store.down = true;
-    await expect(soon(made.clock, put(made.retrying, 'a'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
+    await expect(advanceUntilSettled(made.clock, put(made.retrying, 'a'))).rejects.toMatchObject({
+      code: 'STORE_UNAVAILABLE',
+    });
     return made;
   };
 
@@ -358,14 +371,17 @@ describe('health', () => {
     const { clock, bucket, retrying, health } = world({ patienceMs: 1000 });
     bucket.put('a', Buffer.from('x'), 'u');
     bucket.limitBytes = 5;
-    await expect(soon(clock, put(retrying, 'b'))).rejects.toMatchObject({ code: 'DISK_FULL', retryable: true });
+    await expect(advanceUntilSettled(clock, put(retrying, 'b'))).rejects.toMatchObject({
+      code: 'DISK_FULL',
+      retryable: true,
+    });
     expect(health.at(-1)).toMatchObject({ status: 'full' });
     bucket.limitBytes = 1;
     await retrying.getRange('a', 0, 1);
     await clock.advance(600_000);
     expect(health.at(-1)).toMatchObject({ status: 'full' });
     bucket.limitBytes = 1000;
-    await soon(clock, put(retrying, 'b'));
+    await advanceUntilSettled(clock, put(retrying, 'b'));
     expect(health.at(-1)).toMatchObject({ status: 'ok' });
   });
 
@@ -380,7 +396,11 @@ describe('health', () => {
   ] as const)('%s is %s with outcome none, and fails sooner than an outage', async (trouble, code, retryable) => {
     const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
     bucket.trouble = trouble;
-    await expect(soon(clock, put(retrying, 'a'))).rejects.toMatchObject({ code, retryable, outcome: 'none' });
+    await expect(advanceUntilSettled(clock, put(retrying, 'a'))).rejects.toMatchObject({
+      code,
+      retryable,
+      outcome: 'none',
+    });
     expect(clock.monotonic()).toBeLessThan(10_000);
     expect(health).toEqual([{ status: 'failed', detail: expect.stringContaining(code) }]);
   });
@@ -391,7 +411,7 @@ describe('health', () => {
     const putting = put(retrying, 'a');
     await clock.advance(3000);
     bucket.trouble = undefined;
-    await soon(clock, putting);
+    await advanceUntilSettled(clock, putting);
     expect(health).toEqual([]);
   });
 });
@@ -400,7 +420,7 @@ test('under faults, every successful put is stored intact, and every failure is 
   for (let seed = 1; seed <= 30; seed++) {
     const { clock, bucket, retrying } = world({ seed, rough: true, conditional: seed % 2 === 0, patienceMs: 60_000 });
     const keys = Array.from({ length: 20 }, (_, i) => `${seed}-${i}`);
-    const outcomes = await soon(clock, Promise.allSettled(keys.map((key) => put(retrying, key))));
+    const outcomes = await advanceUntilSettled(clock, Promise.allSettled(keys.map((key) => put(retrying, key))));
     outcomes.forEach((outcome, i) => {
       const key = keys[i] ?? '';
       if (outcome.status === 'fulfilled')
@@ -410,7 +430,7 @@ test('under faults, every successful put is stored intact, and every failure is 
     // late requests do not change that
     await clock.advance(3_600_000);
     expect(bucket.overwritten, `seed ${seed}`).toEqual([]);
-    const read = await soon(
+    const read = await advanceUntilSettled(
       clock,
       retrying.getRange(keys[0] ?? '', 0, 4).catch(() => undefined),
     );

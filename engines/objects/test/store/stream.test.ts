@@ -2,7 +2,7 @@ import { setImmediate as later } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { putStream } from '../../src/store/stream.ts';
 
-const PART = 1000;
+const PART_BYTES = 1000;
 
 async function* source(chunks: number, bytes: number): AsyncGenerator<Uint8Array> {
   // reuses its buffer, as a source may
@@ -10,7 +10,7 @@ async function* source(chunks: number, bytes: number): AsyncGenerator<Uint8Array
   for (let i = 0; i < chunks; i++) yield chunk.fill(i);
 }
 
-const sent = (chunks: number, bytes: number): Buffer =>
+const expectedBytes = (chunks: number, bytes: number): Buffer =>
   Buffer.concat(Array.from({ length: chunks }, (_, i) => Buffer.alloc(bytes, i)));
 
 /** Returns the part buffers, and a copy of each taken when it was uploaded. */
@@ -18,7 +18,7 @@ async function put(returnsParts: boolean) {
   const bodies: Uint8Array[] = [];
   const copies: Buffer[] = [];
   await putStream(source(37, 270), {
-    partBytes: PART,
+    partBytes: PART_BYTES,
     partsAtOnce: 3,
     returnsParts,
     whole: () => Promise.reject(new Error('it is larger than a part')),
@@ -39,7 +39,7 @@ async function put(returnsParts: boolean) {
 describe('a multipart stream', () => {
   test('reuses only the buffers of uploaded parts', async () => {
     const { bodies, copies } = await put(true);
-    expect(Buffer.concat(copies)).toEqual(sent(37, 270));
+    expect(Buffer.concat(copies)).toEqual(expectedBytes(37, 270));
     const buffers = new Set(bodies.map(({ buffer }) => buffer));
     expect(bodies.length).toBe(10);
     // three in flight, and one being filled
@@ -48,7 +48,7 @@ describe('a multipart stream', () => {
 
   test('reuses no buffer if an earlier attempt may still be sending it', async () => {
     const { bodies } = await put(false);
-    expect(Buffer.concat(bodies)).toEqual(sent(37, 270));
+    expect(Buffer.concat(bodies)).toEqual(expectedBytes(37, 270));
     expect(new Set(bodies.map(({ buffer }) => buffer)).size).toBe(bodies.length);
   });
 });

@@ -64,11 +64,11 @@ export class Bucket {
 
   put(key: string, bytes: Uint8Array, uid: string): void {
     checkKey(key);
-    this.#checkRoom(bytes.length);
+    this.#checkCapacity(bytes.length);
     this.#store(key, bytes, uid);
   }
 
-  /** @throws exists */
+  /** @throws StoreError of kind `exists` if the key is already in use */
   create(key: string, bytes: Uint8Array, uid: string): void {
     this.checkAbsent(key);
     this.put(key, bytes, uid);
@@ -78,30 +78,30 @@ export class Bucket {
   append(key: string, at: number, bytes: Uint8Array): void {
     const object = this.objects.get(key);
     if (at === 0) this.create(key, bytes, key);
-    else if (object === undefined) throw answer('not-found', 'FileNotFoundException', 404);
+    else if (object === undefined) throw errorResponse('not-found', 'FileNotFoundException', 404);
     else {
-      this.#checkRoom(bytes.length);
+      this.#checkCapacity(bytes.length);
       this.objects.set(key, { ...object, bytes: Buffer.concat([object.bytes, bytes]) });
     }
   }
 
   checkAbsent(key: string): void {
-    if (this.objects.has(key)) throw answer('exists', 'PreconditionFailed', 412);
+    if (this.objects.has(key)) throw errorResponse('exists', 'PreconditionFailed', 412);
   }
 
   get(key: string): StoredObject {
     const object = this.objects.get(key);
     if (object !== undefined) return object;
     throw this.#options.hidesMissing === true
-      ? answer('denied', 'AccessDenied', 403)
-      : answer('not-found', 'NoSuchKey', 404);
+      ? errorResponse('denied', 'AccessDenied', 403)
+      : errorResponse('not-found', 'NoSuchKey', 404);
   }
 
   getRange(key: string, at: number, bytes: number): Uint8Array {
     const object = this.get(key);
-    if (!(at >= 0 && bytes >= 1)) throw answer('refused', 'InvalidArgument', 400);
-    if (at >= object.bytes.length) throw answer('truncated', 'InvalidRange', 416);
-    if (at + bytes > object.bytes.length) throw answer('truncated', undefined, 206);
+    if (!(at >= 0 && bytes >= 1)) throw errorResponse('refused', 'InvalidArgument', 400);
+    if (at >= object.bytes.length) throw errorResponse('truncated', 'InvalidRange', 416);
+    if (at + bytes > object.bytes.length) throw errorResponse('truncated', undefined, 206);
     return Buffer.from(object.bytes.subarray(at, at + bytes));
   }
 
@@ -126,13 +126,13 @@ export class Bucket {
   } {
     const objects: ListedObject[] = [];
     const prefixes: string[] = [];
-    const most = Math.min(limit, MAX_LISTED);
+    const pageSize = Math.min(limit, MAX_LISTED);
     for (const [key, { bytes, putAt }] of this.#listed(prefix)) {
       if (Buffer.compare(Buffer.from(key), Buffer.from(after)) <= 0) continue;
       const end = delimiter === undefined ? -1 : key.indexOf(delimiter, prefix.length);
       const folder = end < 0 || delimiter === undefined ? undefined : key.slice(0, end + delimiter.length);
       if (folder !== undefined && folder === prefixes.at(-1)) continue;
-      if (objects.length + prefixes.length === most) return { objects, prefixes, more: true };
+      if (objects.length + prefixes.length === pageSize) return { objects, prefixes, more: true };
       if (folder === undefined) objects.push({ key, bytes: bytes.length, putAt });
       else prefixes.push(folder);
     }
@@ -148,8 +148,9 @@ export class Bucket {
 
   putPart(key: string, upload: string, part: number, bytes: Uint8Array): string {
     const { parts } = this.#upload(key, upload);
-    if (!Number.isSafeInteger(part) || part < 1 || part > MAX_PARTS) throw answer('refused', 'InvalidArgument', 400);
-    this.#checkRoom(bytes.length);
+    if (!Number.isSafeInteger(part) || part < 1 || part > MAX_PARTS)
+      throw errorResponse('refused', 'InvalidArgument', 400);
+    this.#checkCapacity(bytes.length);
     const etag = `"${++this.#etags}"`;
     parts.set(part, { etag, bytes });
     return etag;
@@ -157,14 +158,15 @@ export class Bucket {
 
   completeUpload(key: string, upload: string, etags: readonly string[]): void {
     const { parts, uid } = this.#upload(key, upload);
-    if (etags.length === 0) throw answer('refused', 'MalformedXML', 400);
+    if (etags.length === 0) throw errorResponse('refused', 'MalformedXML', 400);
     const chosen = etags.map((etag, i) => {
       const part = parts.get(i + 1);
-      if (part?.etag !== etag) throw answer('refused', 'InvalidPart', 400);
+      if (part?.etag !== etag) throw errorResponse('refused', 'InvalidPart', 400);
       return part.bytes;
     });
     const { minPartBytes = MIN_PART_BYTES } = this.#options;
-    if (chosen.slice(0, -1).some(({ length }) => length < minPartBytes)) throw answer('refused', 'EntityTooSmall', 400);
+    if (chosen.slice(0, -1).some(({ length }) => length < minPartBytes))
+      throw errorResponse('refused', 'EntityTooSmall', 400);
     this.uploads.delete(upload);
     if (chosen.length > 1) this.inParts++;
     this.#store(key, Buffer.concat(chosen), uid);
@@ -176,7 +178,7 @@ export class Bucket {
 
   #upload(key: string, upload: string): Upload {
     const known = this.uploads.get(upload);
-    if (known?.key !== key) throw answer('no-upload', 'NoSuchUpload', 404);
+    if (known?.key !== key) throw errorResponse('no-upload', 'NoSuchUpload', 404);
     return known;
   }
 
@@ -205,17 +207,17 @@ export class Bucket {
     return staleListMs === 0 ? 0 : random.next() * staleListMs;
   }
 
-  #checkRoom(bytes: number): void {
-    if (this.bytes + bytes > this.limitBytes) throw answer('full', 'XMinioStorageFull', 507);
+  #checkCapacity(bytes: number): void {
+    if (this.bytes + bytes > this.limitBytes) throw errorResponse('full', 'XMinioStorageFull', 507);
   }
 }
 
 function checkKey(key: string): void {
   const bytes = Buffer.byteLength(key);
-  if (bytes === 0 || bytes > MAX_KEY_BYTES) throw answer('refused', 'KeyTooLongError', 400);
+  if (bytes === 0 || bytes > MAX_KEY_BYTES) throw errorResponse('refused', 'KeyTooLongError', 400);
 }
 
 /** An error response from the store; the request was not applied. */
-export function answer(trouble: StoreErrorKind, code: string | undefined, status: number): StoreError {
+export function errorResponse(trouble: StoreErrorKind, code: string | undefined, status: number): StoreError {
   return new StoreError(trouble, `the store answers ${code ?? status}`, { mayBeApplied: false, code, status });
 }

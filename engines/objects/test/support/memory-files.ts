@@ -4,16 +4,16 @@ import type { Bucket } from './bucket.ts';
 import { MemoryStore, type MemoryStoreOptions } from './memory-store.ts';
 
 /** The probabilities that a failed append is partly applied, and that a failed put leaves a file in the work folder. */
-const TORN = 0.3;
-const LEFT = 0.1;
+const TORN_APPEND_PROBABILITY = 0.3;
+const LEFTOVER_PROBABILITY = 0.1;
 
 /** A file store client. With faults enabled, appends can be torn and failed puts can leave files behind. */
 export class MemoryFiles extends MemoryStore implements FileStore {
   readonly #files: Bucket;
   readonly #random: MemoryStoreOptions['random'];
   #folder: string | undefined;
-  #named = 0;
-  readonly #left = new Set<string>();
+  #nextFileNumber = 0;
+  readonly #leftovers = new Set<string>();
 
   constructor(options: MemoryStoreOptions) {
     super(options);
@@ -29,10 +29,10 @@ export class MemoryFiles extends MemoryStore implements FileStore {
     try {
       await super.put(key, body, options);
     } catch (error) {
-      if (this.#folder !== undefined && this.#random.next() < LEFT) {
-        const key = `${this.#folder}${this.#named++}`;
+      if (this.#folder !== undefined && this.#random.next() < LEFTOVER_PROBABILITY) {
+        const key = `${this.#folder}${this.#nextFileNumber++}`;
         this.#files.put(key, new Uint8Array(1), options.uid);
-        this.#left.add(key);
+        this.#leftovers.add(key);
       }
       throw error;
     }
@@ -49,20 +49,21 @@ export class MemoryFiles extends MemoryStore implements FileStore {
     for await (const chunk of body) chunks.push(Uint8Array.prototype.slice.call(chunk));
     const bytes = Buffer.concat(chunks);
     await this.request('PUT', key, options, () => {
-      const isTorn = this.weather.replyLost > 0 && this.#random.next() < this.weather.replyLost * TORN;
+      const isTorn =
+        this.weather.replyLost > 0 && this.#random.next() < this.weather.replyLost * TORN_APPEND_PROBABILITY;
       this.#files.append(key, at, isTorn ? bytes.subarray(0, bytes.length * this.#random.next()) : bytes);
       if (isTorn) throw new StoreError('unreachable', 'the connection was cut', { mayBeApplied: true });
     });
   }
 
   get left(): number {
-    return this.#left.size;
+    return this.#leftovers.size;
   }
 
   tidyUp(options: CallOptions = {}): Promise<void> {
     return this.request('DELETE', this.#folder ?? '', options, () => {
-      for (const key of this.#left) this.#files.delete(key);
-      this.#left.clear();
+      for (const key of this.#leftovers) this.#files.delete(key);
+      this.#leftovers.clear();
     });
   }
 

@@ -1,8 +1,8 @@
 import type { Clock, Random } from '@robustmq/core';
 import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } from '../../src/store/port.ts';
 import { StoreError } from '../../src/store/port.ts';
-import { answer, type Bucket } from './bucket.ts';
-import { CALM, type Fate, fateOf, type Weather } from './weather.ts';
+import { type Bucket, errorResponse } from './bucket.ts';
+import { drawOutcome, type FaultProfile, NO_FAULTS, type RequestOutcome } from './fault-profile.ts';
 
 export type RequestName = 'PUT' | 'POST' | 'LIST' | 'GET' | 'HEAD' | 'DELETE';
 
@@ -10,16 +10,16 @@ export interface MemoryStoreOptions {
   readonly bucket: Bucket;
   readonly clock: Clock;
   readonly random: Random;
-  /** Can be changed while it runs: {@link MemoryStore.weather}. */
-  readonly weather?: Weather;
+  /** The initial fault profile. It can be changed later through {@link MemoryStore.weather}. */
+  readonly weather?: FaultProfile;
   /**
    * `racy`: checks, then puts a moment later regardless of concurrent writes; `ignored`: always puts; `refused`: does
    * not support conditional requests.
    */
   readonly conditionalCreates?: 'atomic' | 'racy' | 'ignored' | 'refused';
   readonly requestTimeoutMs?: number;
-  /** Decides a request's fate, overriding the random faults. */
-  readonly interfere?: (request: RequestName, key: string) => Fate | undefined;
+  /** Chooses a request's outcome, overriding the random faults. */
+  readonly interfere?: (request: RequestName, key: string) => RequestOutcome | undefined;
 }
 
 /**
@@ -28,19 +28,19 @@ export interface MemoryStoreOptions {
  */
 export class MemoryStore implements ObjectStore {
   readonly where = 'memory';
-  weather: Weather;
+  weather: FaultProfile;
   /** While set, new requests are refused; in-flight requests continue. */
   down = false;
   /** Attempts by request type, as they would be billed. */
   readonly counts: Record<RequestName, number> = { PUT: 0, POST: 0, LIST: 0, GET: 0, HEAD: 0, DELETE: 0 };
   readonly #options: MemoryStoreOptions;
   readonly #bucket: Bucket;
-  readonly #cuts = new Set<() => void>();
+  readonly #pendingCalls = new Set<() => void>();
 
   constructor(options: MemoryStoreOptions) {
     this.#options = options;
     this.#bucket = options.bucket;
-    this.weather = options.weather ?? CALM;
+    this.weather = options.weather ?? NO_FAULTS;
   }
 
   get requests(): number {
@@ -49,7 +49,7 @@ export class MemoryStore implements ObjectStore {
 
   /** The number of requests whose callers are waiting. */
   get waiting(): number {
-    return this.#cuts.size;
+    return this.#pendingCalls.size;
   }
 
   async put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void> {
@@ -58,11 +58,11 @@ export class MemoryStore implements ObjectStore {
     const { conditionalCreates = 'atomic' } = this.#options;
     await this.request('PUT', key, options, async () => {
       if (ifAbsent !== true || conditionalCreates === 'ignored') this.#bucket.put(key, bytes, uid);
-      else if (conditionalCreates === 'refused') throw answer('refused', 'NotImplemented', 501);
+      else if (conditionalCreates === 'refused') throw errorResponse('refused', 'NotImplemented', 501);
       else if (conditionalCreates === 'atomic') this.#bucket.create(key, bytes, uid);
       else {
         this.#bucket.checkAbsent(key);
-        await this.#way();
+        await this.#simulateLatency();
         this.#bucket.put(key, bytes, uid);
       }
     });
@@ -124,7 +124,7 @@ export class MemoryStore implements ObjectStore {
 
   /** Rejects pending calls. Requests already sent may still arrive. */
   close(): void {
-    for (const cut of [...this.#cuts]) cut();
+    for (const cut of [...this.#pendingCalls]) cut();
   }
 
   protected request<T>(
@@ -140,53 +140,54 @@ export class MemoryStore implements ObjectStore {
     this.counts[name]++;
     if (this.down)
       return Promise.reject(new StoreError('unreachable', `${what}: connection refused`, { mayBeApplied: false }));
-    const fate = interfere?.(name, key) ?? fateOf(this.weather, random, name === 'GET');
+    const fate = interfere?.(name, key) ?? drawOutcome(this.weather, random, name === 'GET');
     return new Promise<T>((resolve, reject) => {
-      const give = (end: () => void): void => {
-        if (!this.#cuts.delete(cut)) return;
-        signal?.removeEventListener('abort', giveUp);
+      const settle = (end: () => void): void => {
+        if (!this.#pendingCalls.delete(cut)) return;
+        signal?.removeEventListener('abort', onAbort);
         timer.cancel();
         end();
       };
       const fail = (trouble: 'unreachable' | 'timeout' | 'aborted', why: string): void =>
-        give(() => reject(new StoreError(trouble, `${what}: ${why}`, { mayBeApplied: true })));
+        settle(() => reject(new StoreError(trouble, `${what}: ${why}`, { mayBeApplied: true })));
       const cut = (): void => fail('unreachable', 'the connection was cut');
-      const giveUp = (): void => fail('aborted', 'given up');
+      const onAbort = (): void => fail('aborted', 'given up');
       const timer = clock.timer(requestTimeoutMs, () => fail('timeout', `no answer within ${requestTimeoutMs} ms`));
-      this.#cuts.add(cut);
-      signal?.addEventListener('abort', giveUp, { once: true });
-      this.#carryOut(fate, apply).then(
+      this.#pendingCalls.add(cut);
+      signal?.addEventListener('abort', onAbort, { once: true });
+      this.#execute(fate, apply).then(
         (value) => {
-          if (fate.kind === 'served') give(() => resolve(value));
+          if (fate.kind === 'served') settle(() => resolve(value));
           else if (fate.kind !== 'late' && !(fate.kind !== 'answered' && fate.silent)) cut();
         },
         (error: unknown) => {
           // the error is dropped if the caller no longer waits
-          if (fate.kind === 'served' || fate.kind === 'answered') give(() => reject(error));
+          if (fate.kind === 'served' || fate.kind === 'answered') settle(() => reject(error));
           else if (fate.kind !== 'late' && !fate.silent) cut();
         },
       );
     });
   }
 
-  async #carryOut<T>(fate: Fate, apply: () => T | Promise<T>): Promise<T> {
+  async #execute<T>(fate: RequestOutcome, apply: () => T | Promise<T>): Promise<T> {
     if (fate.kind === 'late') await this.#pause((this.#options.requestTimeoutMs ?? 20_000) + fate.byMs);
-    await this.#way();
+    await this.#simulateLatency();
     if (fate.kind === 'lost') throw new Error('lost');
-    if (this.#bucket.trouble !== undefined) throw answer(this.#bucket.trouble, undefined, 400);
+    if (this.#bucket.trouble !== undefined) throw errorResponse(this.#bucket.trouble, undefined, 400);
     if (fate.kind === 'answered') {
-      if (fate.applied) await (async () => await apply())().catch(() => {}); // it fails anyway
-      await this.#way();
+      // the request fails whatever the result of applying it
+      if (fate.applied) await (async () => await apply())().catch(() => {});
+      await this.#simulateLatency();
       const mayBeApplied = fate.trouble === 'server' || fate.applied;
       throw new StoreError(fate.trouble, `the store answers ${fate.trouble}`, { mayBeApplied });
     }
     const value = await apply();
-    await this.#way();
+    await this.#simulateLatency();
     return value;
   }
 
   /** Simulates the one-way latency of a request or response. */
-  async #way(): Promise<void> {
+  async #simulateLatency(): Promise<void> {
     const { random } = this.#options;
     const { delayMs, turns } = this.weather;
     const part = random.next();

@@ -1,8 +1,8 @@
 import { OBJECT_PROPERTIES, type ObjectSettings } from '../../src/settings.ts';
 
 /** The schema's defaults with the given overrides. */
-export function settingsOf(own: Partial<ObjectSettings> = {}): ObjectSettings {
-  return { ...defaultsOf(OBJECT_PROPERTIES), ...own } as ObjectSettings; // the schema guarantees the type
+export function settingsOf(overrides: Partial<ObjectSettings> = {}): ObjectSettings {
+  return { ...defaultsOf(OBJECT_PROPERTIES), ...overrides } as ObjectSettings; // the schema guarantees the type
 }
 
 export function defaultsOf(properties: Readonly<Record<string, unknown>>): Record<string, unknown> {

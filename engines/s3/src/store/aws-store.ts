@@ -20,7 +20,7 @@ import type { LifecycleRule } from './lifecycle.ts';
 import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './s3-store.ts';
-import { wholeOf } from './whole.ts';
+import { toSingleBuffer } from './single-buffer.ts';
 
 type Sdk = typeof import('@aws-sdk/client-s3');
 
@@ -79,7 +79,7 @@ class AwsStore implements S3Store {
 
   async put(key: string, body: readonly Uint8Array[], options: PutOptions): Promise<void> {
     const { PutObjectCommand } = this.#sdk;
-    const input = { ...this.#newObject(key, options), Body: wholeOf(body) };
+    const input = { ...this.#newObject(key, options), Body: toSingleBuffer(body) };
     const output = await this.#bucketTraits.send(input.Body, (ContentMD5) =>
       this.#call(`PUT ${key}`, options, (abortSignal) =>
         this.#client.send(new PutObjectCommand({ ...input, ContentMD5 }), { abortSignal }),
@@ -103,8 +103,8 @@ class AwsStore implements S3Store {
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }> {
     return await this.#get(key, `bytes=-${bytes}`, options, async (output) => {
       const body = await readBody(bodyOf(output), output.ContentLength, bytes, key);
-      const answer = { status: output.$metadata.httpStatusCode, contentRange: output.ContentRange };
-      return { bytes: body, size: checkTail(answer, body.length, key) };
+      const response = { status: output.$metadata.httpStatusCode, contentRange: output.ContentRange };
+      return { bytes: body, size: checkTail(response, body.length, key) };
     });
   }
 
@@ -180,7 +180,7 @@ class AwsStore implements S3Store {
       Key: key,
       UploadId: upload,
       PartNumber: part,
-      Body: wholeOf(body),
+      Body: toSingleBuffer(body),
     };
     const output = await this.#bucketTraits.send(input.Body, (ContentMD5) =>
       this.#call(`PUT part ${part} of ${key}`, options, (abortSignal) =>
@@ -287,16 +287,16 @@ class AwsStore implements S3Store {
       this.#bucketTraits.noteVersion(output.VersionId);
       const body = bodyOf(output);
       // the library stops listening to the signal once it has the headers
-      const cut = (): void => void body.destroy();
-      abortSignal.addEventListener('abort', cut, { once: true });
+      const destroyBody = (): void => void body.destroy();
+      abortSignal.addEventListener('abort', destroyBody, { once: true });
       try {
         return await read(output);
       } catch (error) {
-        // an unread rest of the body would tie up the connection
+        // an unread remainder of the body would tie up the connection
         body.destroy();
         throw error;
       } finally {
-        abortSignal.removeEventListener('abort', cut);
+        abortSignal.removeEventListener('abort', destroyBody);
       }
     });
   }

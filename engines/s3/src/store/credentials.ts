@@ -25,18 +25,18 @@ const REREAD_MS = 60_000;
 export async function credentialsOf(settings: S3Settings, clock: Clock): Promise<CredentialSource> {
   const { accessKeyId, secretAccessKey, sessionToken, profile } = settings;
   if (accessKeyId !== undefined && secretAccessKey !== undefined) {
-    const own = { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
-    return async () => own;
+    const configured = { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
+    return async () => configured;
   }
   const { fromIni, fromNodeProviderChain } = await import('@aws-sdk/credential-providers');
   // create a new provider each time, because the library caches its result
-  return renewed(clock, () =>
+  return autoRenewing(clock, () =>
     profile === undefined ? fromNodeProviderChain({ ignoreCache: true })() : fromIni({ profile, ignoreCache: true })(),
   );
 }
 
 /** Caches the result of `find` until it is stale. Concurrent callers share one call. */
-export function renewed(clock: Clock, find: () => Promise<Credentials>): CredentialSource {
+export function autoRenewing(clock: Clock, find: () => Promise<Credentials>): CredentialSource {
   let current: { readonly credentials: Credentials; readonly until: number } | undefined;
   let finding: Promise<Credentials> | undefined;
 

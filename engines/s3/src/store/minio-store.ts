@@ -22,7 +22,7 @@ import { type ClientOptions, type Exchange, transportOf } from './minio-transpor
 import { type ListResponse, skipEmptyPages } from './pages.ts';
 import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './s3-store.ts';
-import { wholeOf } from './whole.ts';
+import { toSingleBuffer } from './single-buffer.ts';
 import { textOf, textsOf, unescapeXml } from './xml.ts';
 
 /** Size limit of an XML response. The largest one is a listing of a thousand keys. */
@@ -146,7 +146,7 @@ class MinioStore implements S3Store {
   async head(key: string, options: CallOptions = {}): Promise<ObjectInfo | undefined> {
     return await headOrAbsent(
       this.#call(`HEAD ${key}`, options, { method: 'HEAD', key, expected: [200] }, async (response) => {
-        await drained(response);
+        await drain(response);
         const uid = response.headers['x-amz-meta-uid'];
         return {
           bytes: Number(response.headers['content-length'] ?? 0),
@@ -176,24 +176,22 @@ class MinioStore implements S3Store {
     if (!/<\/ListBucket\w*>/.test(xml)) throw noResult(`LIST ${prefix}`);
     // a store that ignores `encoding-type` returns the names unencoded
     const isEncoded = textOf(xml, 'EncodingType') === 'url';
-    const plain = (value: string): string =>
+    const decodeName = (value: string): string =>
       isEncoded ? decodeURIComponent(unescapeXml(value).replaceAll('+', ' ')) : unescapeXml(value);
     return {
       objects: textsOf(xml, 'Contents').map((entry) => ({
-        key: plain(textOf(entry, 'Key') ?? ''),
+        key: decodeName(textOf(entry, 'Key') ?? ''),
         bytes: Number(textOf(entry, 'Size') ?? 0),
         putAt: Date.parse(textOf(entry, 'LastModified') ?? ''),
       })),
-      prefixes: textsOf(xml, 'CommonPrefixes').map((entry) => plain(textOf(entry, 'Prefix') ?? '')),
+      prefixes: textsOf(xml, 'CommonPrefixes').map((entry) => decodeName(textOf(entry, 'Prefix') ?? '')),
       more: textOf(xml, 'IsTruncated') === 'true',
       next: textsOf(xml, 'NextContinuationToken').map(unescapeXml)[0],
     };
   }
 
   async delete(key: string, options: CallOptions = {}): Promise<void> {
-    await ignoreNotFound(
-      this.#call(`DELETE ${key}`, options, { method: 'DELETE', key, expected: [200, 204] }, drained),
-    );
+    await ignoreNotFound(this.#call(`DELETE ${key}`, options, { method: 'DELETE', key, expected: [200, 204] }, drain));
   }
 
   async beginUpload(key: string, options: PutOptions): Promise<string> {
@@ -221,19 +219,19 @@ class MinioStore implements S3Store {
     return await this.#putBody(`PUT part ${part} of ${key}`, options, { key, query }, body);
   }
 
-  /** @returns its ETag */
+  /** @returns the ETag of the object or part */
   #putBody(
     what: string,
     options: CallOptions,
     request: Pick<Request, 'key' | 'query' | 'headers'>,
     body: readonly Uint8Array[],
   ): Promise<string> {
-    const whole = wholeOf(body);
+    const whole = toSingleBuffer(body);
     return this.#bucketTraits.send(whole, (md5) => {
       const headers = { ...request.headers, ...(md5 === undefined ? {} : { 'content-md5': md5 }) };
       const put: Request = { ...request, method: 'PUT', headers, body: whole, expected: [200] };
       return this.#call(what, options, put, async (response) => {
-        await drained(response);
+        await drain(response);
         return response.headers.etag ?? '';
       });
     });
@@ -264,7 +262,7 @@ class MinioStore implements S3Store {
   async abortUpload(key: string, upload: string, options: CallOptions = {}): Promise<void> {
     const query = `uploadId=${uriEncode(upload)}`;
     await ignoreNotFound(
-      this.#call(`abort upload of ${key}`, options, { method: 'DELETE', key, query, expected: [204] }, drained),
+      this.#call(`abort upload of ${key}`, options, { method: 'DELETE', key, query, expected: [204] }, drain),
     );
   }
 
@@ -275,7 +273,7 @@ class MinioStore implements S3Store {
         ? ''
         : `<CreateBucketConfiguration><LocationConstraint>${region}</LocationConstraint></CreateBucketConfiguration>`;
     await ignoreAlreadyOwned(
-      this.#call(`create bucket ${bucket}`, {}, { method: 'PUT', body, expected: [200] }, drained),
+      this.#call(`create bucket ${bucket}`, {}, { method: 'PUT', body, expected: [200] }, drain),
     );
   }
 
@@ -340,15 +338,15 @@ class MinioStore implements S3Store {
       this.#settings.region,
     );
     this.#bucketTraits.noteVersion(versionOf(response));
-    const cut = (): void => void response.destroy();
-    abort.addEventListener('abort', cut, { once: true });
+    const destroyResponse = (): void => void response.destroy();
+    abort.addEventListener('abort', destroyResponse, { once: true });
     try {
       return await read(response);
     } catch (error) {
       response.destroy();
       throw error;
     } finally {
-      abort.removeEventListener('abort', cut);
+      abort.removeEventListener('abort', destroyResponse);
     }
   }
 }
@@ -365,7 +363,7 @@ function versionOf({ headers }: IncomingMessage): string | undefined {
   return typeof version === 'string' ? version : undefined;
 }
 
-async function drained(response: IncomingMessage): Promise<void> {
+async function drain(response: IncomingMessage): Promise<void> {
   for await (const _ of response);
 }
 

@@ -5,7 +5,7 @@ import type { Client } from 'minio';
 export type ClientOptions = ConstructorParameters<typeof Client>[0];
 type Transport = NonNullable<ClientOptions['transport']>;
 
-/** Per-call data that is passed around the library, to and from the transport. */
+/** Per-call data that bypasses the library on its way to and from the transport. */
 export interface Exchange {
   readonly signal: AbortSignal;
   /** The status of the response. */

@@ -1,6 +1,6 @@
 import { StoreError } from '@robustmq/engine-objects';
 
-/** `bytes 5-9/100` */
+/** Matches a Content-Range header such as `bytes 5-9/100`. */
 const CONTENT_RANGE = /^bytes (\d+)-(\d+)\/(\d+)$/;
 
 export interface RangeResponse {
@@ -14,13 +14,13 @@ export interface RangeResponse {
  * @throws wrong-range, truncated
  */
 export function checkRange(
-  answer: RangeResponse,
+  response: RangeResponse,
   requested: { readonly at: number; readonly bytes: number },
   key: string,
 ): number {
-  const parsed = CONTENT_RANGE.exec(answer.contentRange ?? '');
-  if (parsed === null || answer.status !== 206)
-    throw wrongRange(`status ${answer.status}, Content-Range ${answer.contentRange ?? 'none'}`, key);
+  const parsed = CONTENT_RANGE.exec(response.contentRange ?? '');
+  if (parsed === null || response.status !== 206)
+    throw wrongRange(`status ${response.status}, Content-Range ${response.contentRange ?? 'none'}`, key);
   const [from, to, size] = [Number(parsed[1]), Number(parsed[2]), Number(parsed[3])];
   if (from !== requested.at) throw wrongRange(`bytes from ${from}, not ${requested.at}`, key);
   const bytes = to - from + 1;
@@ -31,11 +31,12 @@ export function checkRange(
 }
 
 /** Validates the response to a suffix range. @returns the size of the object */
-export function checkTail(answer: RangeResponse, length: number, key: string): number {
-  const parsed = CONTENT_RANGE.exec(answer.contentRange ?? '');
+export function checkTail(response: RangeResponse, length: number, key: string): number {
+  const parsed = CONTENT_RANGE.exec(response.contentRange ?? '');
   // the store returned the whole object, which is shorter than the requested tail
-  if (parsed === null && answer.status === 200) return length;
-  if (parsed === null) throw wrongRange(`status ${answer.status}, Content-Range ${answer.contentRange ?? 'none'}`, key);
+  if (parsed === null && response.status === 200) return length;
+  if (parsed === null)
+    throw wrongRange(`status ${response.status}, Content-Range ${response.contentRange ?? 'none'}`, key);
   const [from, to, size] = [Number(parsed[1]), Number(parsed[2]), Number(parsed[3])];
   if (to !== size - 1) throw wrongRange(`a tail that ends at ${to} of ${size}`, key);
   if (to - from + 1 !== length) throw truncated(`${length} bytes of ${to - from + 1}`, key);

@@ -1,4 +1,4 @@
 import { startMinioContainer } from '../../../../test/support/servers/s3-container.ts';
-import { conformOn } from '../native/conform.ts';
+import { runConformanceOn } from '../native/conform.ts';
 
-conformOn(startMinioContainer, 'minio');
+runConformanceOn(startMinioContainer, 'minio');

@@ -55,7 +55,7 @@ describe.each(['aws', 'minio'] as const)('The count of real requests to MinIO th
       node: 1,
       dir: '/nowhere',
       config: settingsOf({ endpoint, client, region, accessKeyId, secretAccessKey, partBytes: 5 * 1024 * 1024 }),
-      // it uses no files
+      // the engine uses no files
       fs: undefined as never,
       lock: () => Promise.reject(new Error('it locks nothing')),
       clock: systemClock,
@@ -85,7 +85,7 @@ describe.each(['aws', 'minio'] as const)('The count of real requests to MinIO th
     } finally {
       await engine.close();
     }
-    // its write-ahead objects, and the parts of the image
+    // the segment's write-ahead objects, and the parts of its image
     expect(seen('PUT')).toBeGreaterThan(BATCHES);
     expect(seen('PART')).toBeGreaterThan(1);
     expect(seen('GET')).toBeGreaterThan(0);

@@ -18,7 +18,7 @@ describe.each([
   afterAll(() => server.stop());
 
   for (const client of ['aws', 'minio'] as const)
-    storeContract(`through the client ${client}`, {
+    storeContract(`through the ${client} client`, {
       open: () => {
         const { endpoint, accessKeyId, secretAccessKey, region } = server;
         return openStore(settingsOf({ endpoint, client, region, accessKeyId, secretAccessKey }), systemClock);

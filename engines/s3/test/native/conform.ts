@@ -9,9 +9,13 @@ const QUICK = process.env.ROBUST_CONFORMANCE_QUICK;
 /**
  * Runs all conformance checks against a real server, through one of the client libraries. Timeouts are short, because
  * the checks test guarantees, not timeouts.
- * @param isAgain another test file runs the full checks with a different client or server
+ * @param isCoveredElsewhere whether another test file runs the full checks with a different client or server
  */
-export function conformOn(start: () => Promise<S3Server>, client: 'aws' | 'minio', isAgain = false): void {
+export function runConformanceOn(
+  start: () => Promise<S3Server>,
+  client: 'aws' | 'minio',
+  isCoveredElsewhere = false,
+): void {
   let server: Promise<S3Server> | undefined;
   const started = async (): Promise<S3Server> => {
     const opened = await start();
@@ -24,7 +28,7 @@ export function conformOn(start: () => Promise<S3Server>, client: 'aws' | 'minio
     it,
     engine,
     // CI runs the long checks once per engine: with the default client, against a server process
-    quick: QUICK === 'all' || (QUICK === 'again' && isAgain),
+    quick: QUICK === 'all' || (QUICK === 'again' && isCoveredElsewhere),
     service: () => (server ??= started()),
     settings: ({ host, port, world }) => ({
       bucket: BUCKET,

@@ -1,4 +1,4 @@
 import { startMinio } from '../../../../test/support/servers/s3-server.ts';
-import { conformOn } from './conform.ts';
+import { runConformanceOn } from './conform.ts';
 
-conformOn(startMinio, 'aws');
+runConformanceOn(startMinio, 'aws');

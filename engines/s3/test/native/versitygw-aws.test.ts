@@ -1,4 +1,4 @@
 import { startVersitygw } from '../../../../test/support/servers/s3-server.ts';
-import { conformOn } from './conform.ts';
+import { runConformanceOn } from './conform.ts';
 
-conformOn(startVersitygw, 'aws', true);
+runConformanceOn(startVersitygw, 'aws', true);

@@ -17,7 +17,7 @@ beforeAll(async () => {
 afterAll(() => http.close());
 
 for (const client of ['aws', 'minio'] as const)
-  storeContract(`the client ${client}`, {
+  storeContract(`the ${client} client`, {
     open: () =>
       openStore(
         settingsOf({ endpoint: http.endpoint, client, accessKeyId: 'key', secretAccessKey: 'secret' }),
@@ -25,7 +25,7 @@ for (const client of ['aws', 'minio'] as const)
       ),
   });
 
-storeContract('the store in memory', { open: async () => new MemoryStore({ bucket: new Bucket(world), ...world }) });
+storeContract('the in-memory store', { open: async () => new MemoryStore({ bucket: new Bucket(world), ...world }) });
 
 async function open(own) {
   const store = await openStore(settingsOf({ accessKeyId: 'key', secretAccessKey: 'secret', ...own }), systemClock);

@@ -8,7 +8,7 @@ import { VirtualClock } from '@robustmq/core/testing';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Bucket } from '../../../objects/test/support/bucket.ts';
 import { checkSettings, type S3Settings } from '../../src/settings.ts';
-import { type Credentials, renewed } from '../../src/store/credentials.ts';
+import { autoRenewing, type Credentials } from '../../src/store/credentials.ts';
 import { openStore } from '../../src/store/store.ts';
 import { HttpStore } from '../support/http-store.ts';
 import { settingsOf } from '../support/settings.ts';
@@ -16,10 +16,10 @@ import { settingsOf } from '../support/settings.ts';
 afterEach(() => vi.unstubAllEnvs());
 
 describe('resolved credentials', () => {
-  const counted = (expiresAfterMs?: number) => {
+  const countingSource = (expiresAfterMs?: number) => {
     const clock = new VirtualClock();
     const found = { count: 0, fails: false };
-    const source = renewed(clock, async (): Promise<Credentials> => {
+    const source = autoRenewing(clock, async (): Promise<Credentials> => {
       found.count++;
       await new Promise((resolve) => setImmediate(resolve));
       if (found.fails) throw new Error('no such profile');
@@ -31,32 +31,32 @@ describe('resolved credentials', () => {
   };
 
   test('are resolved once for concurrent callers', async () => {
-    const { key, found } = counted();
+    const { key, found } = countingSource();
     expect(await Promise.all([key(), key(), key()])).toEqual(['key 1', 'key 1', 'key 1']);
     expect(await key()).toBe('key 1');
     expect(found.count).toBe(1);
   });
 
   test('are renewed five minutes before they expire, or after a minute if they have no expiry', async () => {
-    const role = counted(3_600_000);
+    const role = countingSource(3_600_000);
     expect(await role.key()).toBe('key 1');
     await role.clock.advance(54 * 60_000);
     expect(await role.key()).toBe('key 1');
     await role.clock.advance(2 * 60_000);
     expect(await role.key()).toBe('key 2');
-    const file = counted();
+    const file = countingSource();
     expect(await file.key()).toBe('key 1');
     await file.clock.advance(61_000);
     expect(await file.key()).toBe('key 2');
   });
 
   test('are kept when renewal fails, and cause an error if there never were any', async () => {
-    const { clock, key, found, source } = counted();
+    const { clock, key, found, source } = countingSource();
     await key();
     found.fails = true;
     await clock.advance(61_000);
     expect(await key()).toBe('key 1');
-    const none = counted();
+    const none = countingSource();
     none.found.fails = true;
     await expect(none.key()).rejects.toMatchObject({
       trouble: 'credentials',
@@ -93,10 +93,13 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     }
   };
   /** Returns the headers of requests signed with the credentials that these settings resolve to. */
-  const signed = async (own: Partial<S3Settings>, between: (clock: VirtualClock) => Promise<void> = async () => {}) => {
+  const signedHeaders = async (
+    overrides: Partial<S3Settings>,
+    between: (clock: VirtualClock) => Promise<void> = async () => {},
+  ) => {
     const clock = new VirtualClock(systemClock.wall());
     const http = await HttpStore.start({ bucket: new Bucket({ clock, random: systemRandom }) });
-    const store = await openStore(settingsOf({ endpoint: http.endpoint, client, ...own }), clock);
+    const store = await openStore(settingsOf({ endpoint: http.endpoint, client, ...overrides }), clock);
     try {
       await store.head('a');
       await between(clock);
@@ -116,7 +119,7 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     inFolder(async () => {
       vi.stubEnv('AWS_ACCESS_KEY_ID', 'from-environment');
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'x');
-      const [headers] = await signed({ accessKeyId: 'own', secretAccessKey: 'x', sessionToken: 'token' });
+      const [headers] = await signedHeaders({ accessKeyId: 'own', secretAccessKey: 'x', sessionToken: 'token' });
       expect(headers).toMatchObject(signedBy('own', 'token'));
     }));
 
@@ -125,21 +128,21 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
       vi.stubEnv('AWS_ACCESS_KEY_ID', 'from-environment');
       vi.stubEnv('AWS_SECRET_ACCESS_KEY', 'x');
       vi.stubEnv('AWS_SESSION_TOKEN', 'token');
-      const [headers] = await signed({});
+      const [headers] = await signedHeaders({});
       expect(headers).toMatchObject(signedBy('from-environment', 'token'));
     }));
 
   test.each([
     ['a profile', { profile: 'archive' }],
     ['the default profile', {}],
-  ])('signs with the credentials of %s, and picks up changes', (_, own) =>
+  ])('signs with the credentials of %s, and picks up changes', (_, overrides) =>
     inFolder(async (folder) => {
       const write = (key: string): Promise<void> => {
         const profile = `aws_access_key_id = ${key}\naws_secret_access_key = x\naws_session_token = of-${key}\n`;
         return writeFile(join(folder, 'credentials'), `[default]\n${profile}[archive]\n${profile}`);
       };
       await write('first');
-      const [first, second] = await signed(own, async (clock) => {
+      const [first, second] = await signedHeaders(overrides, async (clock) => {
         await write('second');
         await clock.advance(61_000);
       });
@@ -151,9 +154,9 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   /** A mock endpoint for role credentials. It returns a new key each time, and the first is valid for an hour. */
   const withRole = async (
     answer: (path: string, credentials: () => object) => unknown,
-    run: (url: string, asked: IncomingMessage[]) => Promise<void>,
+    run: (url: string, requests: IncomingMessage[]) => Promise<void>,
   ): Promise<void> => {
-    const asked: IncomingMessage[] = [];
+    const requests: IncomingMessage[] = [];
     let keys = 0;
     const credentials = (): object => ({
       Code: 'Success',
@@ -165,31 +168,31 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
       Expiration: new Date(systemClock.wall() + keys * 3_600_000).toISOString(),
     });
     const server = createServer((request, response) => {
-      asked.push(request);
+      requests.push(request);
       const body = answer(request.url ?? '', credentials);
       response.end(typeof body === 'string' ? body : JSON.stringify(body));
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     try {
-      await run(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, asked); // it listens on a port
+      await run(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests); // it listens on a port
     } finally {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));
     }
   };
-  const nearlyAnHour = (clock: VirtualClock): Promise<void> => clock.advance(56 * 60_000);
+  const advanceNearlyAnHour = (clock: VirtualClock): Promise<void> => clock.advance(56 * 60_000);
 
   test("signs with a container role's credentials, and renews them before they expire", () =>
     inFolder(() =>
       withRole(
         (_, credentials) => credentials(),
-        async (url, asked) => {
+        async (url, requests) => {
           vi.stubEnv('AWS_CONTAINER_CREDENTIALS_FULL_URI', `${url}/role`);
           vi.stubEnv('AWS_CONTAINER_AUTHORIZATION_TOKEN', 'let me in');
-          const [first, second] = await signed({}, nearlyAnHour);
+          const [first, second] = await signedHeaders({}, advanceNearlyAnHour);
           expect(first).toMatchObject(signedBy('role-1', 'of-role-1'));
           expect(second).toMatchObject(signedBy('role-2', 'of-role-2'));
-          expect(asked.map((request) => [request.url, request.headers.authorization])).toEqual([
+          expect(requests.map((request) => [request.url, request.headers.authorization])).toEqual([
             ['/role', 'let me in'],
             ['/role', 'let me in'],
           ]);
@@ -204,27 +207,27 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
           if (path === '/latest/api/token') return 'token';
           return path.endsWith('/the-role') ? credentials() : 'the-role';
         },
-        async (url, asked) => {
+        async (url, requests) => {
           vi.stubEnv('AWS_EC2_METADATA_DISABLED', undefined);
           vi.stubEnv('AWS_EC2_METADATA_SERVICE_ENDPOINT', url);
-          const [first, second] = await signed({}, nearlyAnHour);
+          const [first, second] = await signedHeaders({}, advanceNearlyAnHour);
           expect(first).toMatchObject(signedBy('role-1', 'of-role-1'));
           expect(second).toMatchObject(signedBy('role-2', 'of-role-2'));
           // each request carries a session token, as IMDSv2 requires
-          const ofRole = asked.filter((request) => request.url?.endsWith('/the-role'));
-          expect(ofRole.map(({ headers }) => headers['x-aws-ec2-metadata-token'])).toEqual(['token', 'token']);
+          const roleRequests = requests.filter((request) => request.url?.endsWith('/the-role'));
+          expect(roleRequests.map(({ headers }) => headers['x-aws-ec2-metadata-token'])).toEqual(['token', 'token']);
         },
       ),
     ));
 
   test('reports missing credentials', () =>
     inFolder(async () => {
-      await expect(signed({})).rejects.toMatchObject({
+      await expect(signedHeaders({})).rejects.toMatchObject({
         name: 'StoreError',
         trouble: 'credentials',
         mayBeApplied: false,
       });
-      await expect(signed({ profile: 'nobody' })).rejects.toMatchObject({ trouble: 'credentials' });
+      await expect(signedHeaders({ profile: 'nobody' })).rejects.toMatchObject({ trouble: 'credentials' });
     }));
 });
 
@@ -239,9 +242,9 @@ describe('settings', () => {
     ['only one of accessKeyId and secretAccessKey is set', { secretAccessKey: 'a' }],
     ['sessionToken is set without accessKeyId', { sessionToken: 'a' }],
     ['both accessKeyId and profile are set', { accessKeyId: 'a', secretAccessKey: 'b', profile: 'c' }],
-    ['kmsKeyId is set and nothing is encrypted with it', { kmsKeyId: 'a' }],
-  ])('that are invalid are refused: %s', async (message, own) => {
-    await expect(openStore(settingsOf(own), systemClock)).rejects.toMatchObject({
+    ['kmsKeyId is set, but serverSideEncryption is not aws:kms', { kmsKeyId: 'a' }],
+  ])('that are invalid are refused: %s', async (message, overrides) => {
+    await expect(openStore(settingsOf(overrides), systemClock)).rejects.toMatchObject({
       code: 'STORE_MISCONFIGURED',
       message,
       hint: expect.stringMatching(/^(Give|Set) /),
@@ -253,7 +256,7 @@ describe('settings', () => {
     { endpoint: 'http://127.0.0.1:9000' },
     { endpoint: 'https://minio.example.org/' },
     { kmsKeyId: 'a', serverSideEncryption: 'aws:kms' },
-  ])('that are valid are accepted: %j', (own) => {
-    expect(() => checkSettings(settingsOf(own))).not.toThrow();
+  ])('that are valid are accepted: %j', (overrides) => {
+    expect(() => checkSettings(settingsOf(overrides))).not.toThrow();
   });
 });

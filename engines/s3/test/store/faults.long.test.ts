@@ -13,36 +13,40 @@ import { settingsOf } from '../support/settings.ts';
 
 type Interfere = (request: WireRequest, response: ServerResponse) => boolean | Promise<boolean>;
 
-const closing: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const close of closing.splice(0).reverse()) await close();
+  for (const close of cleanups.splice(0).reverse()) await close();
 });
 
 async function open(
   client: 'aws' | 'minio',
   interfere: Interfere = () => false,
-  own: Partial<S3Settings> = {},
+  overrides: Partial<S3Settings> = {},
 ): Promise<{ readonly store: S3Store; readonly http: HttpStore; readonly bucket: Bucket }> {
   const bucket = new Bucket({ clock: systemClock, random: systemRandom });
   const http = await HttpStore.start({ bucket, interfere });
-  closing.push(() => http.close());
-  return { store: await connect(client, http.endpoint, own), http, bucket };
+  cleanups.push(() => http.close());
+  return { store: await connect(client, http.endpoint, overrides), http, bucket };
 }
 
-async function connect(client: 'aws' | 'minio', endpoint: string, own: Partial<S3Settings> = {}): Promise<S3Store> {
+async function connect(
+  client: 'aws' | 'minio',
+  endpoint: string,
+  overrides: Partial<S3Settings> = {},
+): Promise<S3Store> {
   const keys = { accessKeyId: 'key', secretAccessKey: 'secret' };
   const store = await openStore(
-    settingsOf({ endpoint, client, requestTimeoutMs: 30_000, ...keys, ...own }),
+    settingsOf({ endpoint, client, requestTimeoutMs: 30_000, ...keys, ...overrides }),
     systemClock,
   );
-  closing.push(() => store.close());
+  cleanups.push(() => store.close());
   return store;
 }
 
 async function failureOf(promise: Promise<unknown>): Promise<StoreError> {
   return await promise.then(
     () => {
-      throw new Error('it went well');
+      throw new Error('expected the request to fail');
     },
     (error: StoreError) => error,
   );
@@ -56,7 +60,7 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     ['white space', '<?xml version="1.0" encoding="UTF-8"?>\n   '],
     ['an error and a line break', '<Error><Code>InternalError</Code><Message>later</Message></Error>\n'],
     ['half a document', '<ListBucketResult><IsTruncated>false</IsTruncated><Contents><Ke'],
-    ['the page of a proxy', '<html><body>Maintenance</body></html>'],
+    ["a proxy's error page", '<html><body>Maintenance</body></html>'],
   ])('treats status 200 with %s as neither a completed upload nor an empty bucket', async (_, text) => {
     const { store } = await open(client, (_request, response) => {
       response.end(text);
@@ -113,7 +117,7 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     [501, 'NotImplemented', 'refused', false],
     [400, 'BadDigest', 'unreachable', true],
     [400, 'RequestTimeout', 'timeout', true],
-  ] as const)('takes %d %s for %s', async (status, code, trouble, mayBeApplied) => {
+  ] as const)('classifies %d %s as %s', async (status, code, trouble, mayBeApplied) => {
     const { store } = await open(client, (_, response) => {
       sendError(response, status, code);
       return true;
@@ -137,8 +141,8 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
       return true;
     });
     // a bare 400 is all that S3 answers to a HEAD with an expired token
-    const ofHead = status === 400 ? 'expired' : trouble;
-    expect(await failureOf(store.head('a'))).toMatchObject({ name: 'StoreError', trouble: ofHead, status });
+    const headErrorKind = status === 400 ? 'expired' : trouble;
+    expect(await failureOf(store.head('a'))).toMatchObject({ name: 'StoreError', trouble: headErrorKind, status });
     expect(await failureOf(store.put('a', body, { uid: 'u' }))).toMatchObject({ name: 'StoreError', trouble, status });
   });
 
@@ -230,18 +234,18 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
       arrived();
       return true;
     });
-    for (const ask of [
+    for (const send of [
       (signal: AbortSignal) => store.put('a', body, { uid: 'u', signal }),
       (signal: AbortSignal) => store.getRange('body', 0, 10, { signal }),
       (signal: AbortSignal) => store.list({ prefix: '', limit: 1, signal }),
     ]) {
-      const giving = new AbortController();
-      const asked = new Promise<void>((resolve) => {
+      const abort = new AbortController();
+      const requestArrived = new Promise<void>((resolve) => {
         arrived = resolve;
       });
-      const failing = failureOf(ask(giving.signal));
-      await asked;
-      giving.abort();
+      const failing = failureOf(send(abort.signal));
+      await requestArrived;
+      abort.abort();
       expect(await failing).toMatchObject({ trouble: 'aborted', mayBeApplied: true });
     }
     await expect.poll(() => http.connections()).toBe(0);
@@ -250,12 +254,12 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   test.each([
     ['the whole object in place of a range', 200, {}, '0123456789', 'wrong-range'],
     ['a range that begins elsewhere', 206, { 'Content-Range': 'bytes 3-5/10' }, '345', 'wrong-range'],
-    ['no word about the range', 206, {}, '234', 'wrong-range'],
-    ['a range that says nonsense', 206, { 'Content-Range': 'bytes x-y/z' }, '234', 'wrong-range'],
+    ['a response without Content-Range', 206, {}, '234', 'wrong-range'],
+    ['a malformed Content-Range', 206, { 'Content-Range': 'bytes x-y/z' }, '234', 'wrong-range'],
     ['too many bytes', 206, { 'Content-Range': 'bytes 2-5/10' }, '2345', 'wrong-range'],
-    ['more bytes than it says', 206, { 'Content-Range': 'bytes 2-4/10' }, '23456789', 'wrong-range'],
+    ['more bytes than Content-Range states', 206, { 'Content-Range': 'bytes 2-4/10' }, '23456789', 'wrong-range'],
     ['fewer bytes', 206, { 'Content-Range': 'bytes 2-3/4' }, '23', 'truncated'],
-    ['fewer bytes than it says', 206, { 'Content-Range': 'bytes 2-4/10' }, '23', 'truncated'],
+    ['fewer bytes than Content-Range states', 206, { 'Content-Range': 'bytes 2-4/10' }, '23', 'truncated'],
   ] as const)('refuses %s', async (_, status, headers, text, trouble) => {
     const { store } = await open(client, (__, response) => {
       response.writeHead(status, headers).end(text);
@@ -267,7 +271,7 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
   test.each([
     ['the middle in place of the end', 206, { 'Content-Range': 'bytes 2-4/10' }, '234', 'wrong-range'],
     ['the whole object in place of its end', 200, {}, '0123456789', 'wrong-range'],
-    ['fewer bytes than it says', 206, { 'Content-Range': 'bytes 7-9/10' }, '78', 'truncated'],
+    ['fewer bytes than Content-Range states', 206, { 'Content-Range': 'bytes 7-9/10' }, '78', 'truncated'],
   ] as const)('refuses a tail response with %s', async (_, status, headers, text, trouble) => {
     const { store } = await open(client, (__, response) => {
       response.writeHead(status, headers).end(text);
@@ -387,7 +391,7 @@ async function listening(server: Server): Promise<string> {
     socket.on('error', () => {}); // the client hangs up
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  closing.push(() => {
+  cleanups.push(() => {
     for (const socket of sockets) socket.destroy();
     return new Promise<void>((resolve) => server.close(() => resolve()));
   });

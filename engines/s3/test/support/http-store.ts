@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { StoreError } from '../../../objects/src/store/port.ts';
-import { answer, type Bucket } from '../../../objects/test/support/bucket.ts';
+import { type Bucket, errorResponse } from '../../../objects/test/support/bucket.ts';
 
 /** A request as received on the wire. */
 export interface WireRequest {
@@ -110,7 +110,7 @@ export class HttpStore {
     const [, from = '', to = ''] = /^bytes=(\d*)-(\d*)$/.exec(headers.range ?? '') ?? [];
     const at = from === '' ? Math.max(0, bytes.length - Number(to)) : Number(from);
     const end = from === '' ? bytes.length : Math.min(bytes.length, Number(to) + 1);
-    if (at >= bytes.length) throw answer('truncated', 'InvalidRange', 416);
+    if (at >= bytes.length) throw errorResponse('truncated', 'InvalidRange', 416);
     response
       .writeHead(206, { 'Content-Range': `bytes ${at}-${end - 1}/${bytes.length}`, 'Content-Length': end - at })
       .end(bytes.subarray(at, end));

@@ -15,9 +15,9 @@ interface Run {
 }
 
 /** Pieces at most this far apart are fetched in one read, gap included, which is cheaper than one read each. */
-const GAP_BYTES = 16 * 1024;
+const MAX_GAP_BYTES = 16 * 1024;
 /** Maximum size of a read that covers several pieces. */
-const SPAN_BYTES = 256 * 1024;
+const MAX_SPAN_BYTES = 256 * 1024;
 
 /** Maps the part of a segment that is stored in WAL files to the location of each piece. */
 export class Extents {
@@ -70,7 +70,7 @@ export class Extents {
 /** Copies the run's part of [from, to). `intoOffset` in `into` corresponds to `from`. */
 async function readRun(run: Run, into: Uint8Array, intoOffset: number, from: number, to: number): Promise<void> {
   const { file, positions, places } = run;
-  // `to` for an index past the last piece
+  // `startOf` returns `to` for an index past the last piece
   const startOf = (piece: number): number => Math.max(from, positions[piece] ?? to);
   const endOf = (piece: number): number => Math.min(to, positions[piece + 1] ?? run.end);
   const placeOf = (piece: number): number => (places[piece] ?? 0) + startOf(piece) - (positions[piece] ?? 0);
@@ -82,14 +82,14 @@ async function readRun(run: Run, into: Uint8Array, intoOffset: number, from: num
     while (startOf(last + 1) < to) {
       const next = placeOf(last + 1);
       const nextUntil = next + endOf(last + 1) - startOf(last + 1);
-      if (next < until || next - until > GAP_BYTES || nextUntil - place > SPAN_BYTES) break;
+      if (next < until || next - until > MAX_GAP_BYTES || nextUntil - place > MAX_SPAN_BYTES) break;
       until = nextUntil;
       last++;
     }
-    if (last === piece) await readWhole(file, into, intoOffset + startOf(piece) - from, until - place, place);
+    if (last === piece) await readExactly(file, into, intoOffset + startOf(piece) - from, until - place, place);
     else {
-      span ??= Buffer.allocUnsafe(SPAN_BYTES);
-      await readWhole(file, span, 0, until - place, place);
+      span ??= Buffer.allocUnsafe(MAX_SPAN_BYTES);
+      await readExactly(file, span, 0, until - place, place);
       for (let one = piece; one <= last; one++) {
         const at = placeOf(one) - place;
         into.set(span.subarray(at, at + endOf(one) - startOf(one)), intoOffset + startOf(one) - from);
@@ -99,7 +99,7 @@ async function readRun(run: Run, into: Uint8Array, intoOffset: number, from: num
   }
 }
 
-async function readWhole(
+async function readExactly(
   file: LogFile,
   into: Uint8Array,
   intoOffset: number,

@@ -41,7 +41,7 @@ export class OpenSegment {
   synced: SyncedFacts;
   /** The error that ended its writer. */
   failure: StorageError | undefined;
-  /** It already has a durable footer, which only needs rewriting. */
+  /** The segment already has a durable footer, which only needs rewriting. */
   hasFooter = false;
   /** Set when lost WAL data may have belonged to this segment. A seal entry that matches the replayed end clears it. */
   suspicion: string | undefined;
@@ -55,9 +55,9 @@ export class OpenSegment {
   unsynced = 0;
   /** The write-back in progress. */
   writing: Promise<void> | undefined;
-  /** It has bytes in memory that are not in its file. */
+  /** The segment has bytes in memory that are not in its file. */
   unwritten = false;
-  /** Its files lag behind the write-ahead log. */
+  /** The segment's files lag behind the write-ahead log. */
   dirty = false;
   /** Bytes of the tail's memory that are included in the write-back total. */
   counted = 0;

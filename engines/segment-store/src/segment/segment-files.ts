@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { SegmentId } from '@robustmq/core';
 
 export type FileKind = 'log' | 'index' | 'head' | 'footer' | 'snapshot';
-export const KINDS: readonly FileKind[] = ['log', 'index', 'head', 'footer', 'snapshot'];
+export const FILE_KINDS: readonly FileKind[] = ['log', 'index', 'head', 'footer', 'snapshot'];
 
 /** Names of a segment's files. Ids are safe as file names, and every file ends in its kind. */
 export class SegmentPaths {
@@ -33,7 +33,7 @@ export function parseSegmentFile(name: string): FoundFile | undefined {
   const rest = temporary ? name.slice(0, -4) : name;
   const dot = rest.lastIndexOf('.');
   const kind = rest.slice(dot + 1);
-  return dot > 0 && KINDS.includes(kind as FileKind)
+  return dot > 0 && FILE_KINDS.includes(kind as FileKind)
     ? { id: rest.slice(0, dot), kind: kind as FileKind, temporary }
     : undefined;
 }

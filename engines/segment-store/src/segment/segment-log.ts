@@ -9,8 +9,11 @@ import { Tail } from './tail.ts';
 const HEADER_BYTES = 61;
 /** Read size when scanning batch headers. */
 const SCAN_BYTES = 64 * 1024;
-const HINTS = 4;
-/** Shared until the first read. With many segments, most are never read while they are open. */
+const MAX_HINTS = 4;
+/**
+ * One empty array that all segments share until their first read. With many segments, most are never read while they
+ * are open.
+ */
 const NO_HINTS: number[] = [];
 
 export interface LogFacts {
@@ -82,9 +85,9 @@ export class SegmentLog {
   async read(from: number, maxBytes: number): Promise<SegmentRead> {
     const bytes = this.bytes;
     const end = this.end;
-    if (from >= end) return { bytes: NOTHING, next: end };
+    if (from >= end) return { bytes: EMPTY_BYTES, next: end };
     const position = await this.#positionOf(from, bytes);
-    if (position === undefined) return { bytes: NOTHING, next: end };
+    if (position === undefined) return { bytes: EMPTY_BYTES, next: end };
     let read = await this.#readAt(position, Math.min(Math.max(maxBytes, HEADER_BYTES), bytes - position));
     let whole = this.#wholeBatches(read, position, bytes);
     if (whole.length === 0) {
@@ -93,7 +96,7 @@ export class SegmentLog {
       whole = this.#wholeBatches(read, position, bytes);
     }
     const next = nextOffsetAt(read, whole.last);
-    this.#remember(next, position + whole.length);
+    this.#addHint(next, position + whole.length);
     return { bytes: read.subarray(0, whole.length), next };
   }
 
@@ -112,7 +115,7 @@ export class SegmentLog {
 
   /** Loads the index from its file, or rebuilds it from the log if the file is incomplete or corrupt. */
   loadIndex(): Promise<void> {
-    if (this.index.unloaded === 0) return DONE;
+    if (this.index.unloaded === 0) return RESOLVED;
     this.#loading ??= this.#loadIndex().finally(() => {
       this.#loading = undefined;
     });
@@ -150,7 +153,7 @@ export class SegmentLog {
     for (let at = 0; at < this.#hintOffsets.length; at++)
       if (this.#hintOffsets[at] === offset) {
         const position = this.#hintPositions[at] ?? 0;
-        // an offset gap that extends to the end of the segment
+        // a hint at the end of the data means an offset gap that extends to the end of the segment
         return position < bytes ? position : undefined;
       }
     if (offset === this.base) return bytes === 0 ? undefined : 0;
@@ -164,14 +167,14 @@ export class SegmentLog {
     return found;
   }
 
-  #remember(offset: number, position: number): void {
+  #addHint(offset: number, position: number): void {
     if (this.#hintOffsets === NO_HINTS) {
       this.#hintOffsets = [];
       this.#hintPositions = [];
     }
     this.#hintOffsets[this.#hint] = offset;
     this.#hintPositions[this.#hint] = position;
-    this.#hint = (this.#hint + 1) % HINTS;
+    this.#hint = (this.#hint + 1) % MAX_HINTS;
   }
 
   /** Calls `visit` for each batch header, starting at `from`, until it returns false or `to` is reached. */
@@ -186,11 +189,11 @@ export class SegmentLog {
       let at = 0;
       while (at + HEADER_BYTES <= read.length && position + at < to) {
         const size = batchBytesAt(read, at);
-        if (size < HEADER_BYTES || position + at + size > this.bytes) throw this.#damaged(position + at);
+        if (size < HEADER_BYTES || position + at + size > this.bytes) throw this.#damagedError(position + at);
         if (!visit(read, at, position + at)) return;
         at += size;
       }
-      if (at === 0) throw this.#damaged(position);
+      if (at === 0) throw this.#damagedError(position);
       position += at;
     }
   }
@@ -204,12 +207,12 @@ export class SegmentLog {
     let last = 0;
     while (length + HEADER_BYTES <= read.length) {
       const size = batchBytesAt(read, length);
-      if (size < HEADER_BYTES || position + length + size > bytes) throw this.#damaged(position + length);
+      if (size < HEADER_BYTES || position + length + size > bytes) throw this.#damagedError(position + length);
       if (length + size > read.length) return { length, last, needs: size };
       last = length;
       length += size;
     }
-    if (length === 0) throw this.#damaged(position);
+    if (length === 0) throw this.#damagedError(position);
     return { length, last, needs: 0 };
   }
 
@@ -217,12 +220,12 @@ export class SegmentLog {
   async #readAt(position: number, length: number): Promise<Buffer> {
     const into = Buffer.allocUnsafeSlow(length);
     const { tail } = this;
-    const outside = Math.max(0, Math.min(length, tail.memoryStart - position));
-    if (outside < length) tail.copy(into, outside, position + outside, length - outside);
+    const bytesOnDisk = Math.max(0, Math.min(length, tail.memoryStart - position));
+    if (bytesOnDisk < length) tail.copy(into, bytesOnDisk, position + bytesOnDisk, length - bytesOnDisk);
     // retry if write-back moved the data meanwhile; each retry finds more of it in the segment file
-    for (let read = false; !read && outside > 0; ) {
-      const inFile = Math.max(0, Math.min(outside, tail.start - position));
-      read = inFile === outside || (await tail.copyFromLog(into, inFile, position + inFile, outside - inFile));
+    for (let read = false; !read && bytesOnDisk > 0; ) {
+      const inFile = Math.max(0, Math.min(bytesOnDisk, tail.start - position));
+      read = inFile === bytesOnDisk || (await tail.copyFromLog(into, inFile, position + inFile, bytesOnDisk - inFile));
       if (read && inFile > 0) await this.#readFile(into, inFile, position);
     }
     return into;
@@ -240,7 +243,7 @@ export class SegmentLog {
     throw this.#error('CORRUPT', `The file of the segment ends before byte ${position + length}`);
   }
 
-  #damaged(position: number): StorageError {
+  #damagedError(position: number): StorageError {
     return this.#error('CORRUPT', `Expected a batch at byte ${position}, but found none`);
   }
 
@@ -249,5 +252,5 @@ export class SegmentLog {
   }
 }
 
-const NOTHING = new Uint8Array(0);
-const DONE = Promise.resolve();
+const EMPTY_BYTES = new Uint8Array(0);
+const RESOLVED = Promise.resolve();

@@ -7,7 +7,7 @@ import {
 } from '@robustmq/core';
 import type { SegmentLog } from './segment-log.ts';
 
-/** Reads a sealed segment. */
+/** Reads a sealed segment or one that is still open. `offsets` reports `sealed: true` in both cases. */
 export class SealedReader implements SegmentReader {
   readonly #log: SegmentLog;
   readonly #state: () => Promise<SegmentState>;
@@ -27,7 +27,7 @@ export class SealedReader implements SegmentReader {
   }
 
   read(from: number, options: { readonly maxBytes: number; readonly signal?: AbortSignal }): Promise<SegmentRead> {
-    if (options.signal?.aborted === true) return Promise.reject(aborted(this.#log));
+    if (options.signal?.aborted === true) return Promise.reject(abortedError(this.#log));
     return this.#log.read(from, options.maxBytes);
   }
 
@@ -39,6 +39,6 @@ export class SealedReader implements SegmentReader {
   async close(): Promise<void> {}
 }
 
-export function aborted(log: SegmentLog): StorageError {
+export function abortedError(log: SegmentLog): StorageError {
   return new StorageError('ABORTED', 'The read was aborted', { where: `segment ${log.id}` });
 }

@@ -10,7 +10,7 @@ export async function readFooter(fs: FileSystem, paths: SegmentPaths, id: Segmen
   const bytes = await readFile(fs, path, DESCRIPTOR_BYTES);
   if (bytes === undefined) return undefined;
   const found = decodeDescriptor(bytes);
-  if (found === undefined) throw damaged(id, path, 'The footer of the segment is damaged');
+  if (found === undefined) throw damagedError(id, path, 'The footer of the segment is damaged');
   return found;
 }
 
@@ -21,7 +21,7 @@ export async function checkLog(fs: FileSystem, paths: SegmentPaths, id: SegmentI
   const size = await sizeOf(fs, path);
   if (size === undefined)
     throw new StorageError('SEGMENT_LOST', 'The file of the segment is gone', { where: `segment ${id}, ${path}` });
-  if (size < bytes) throw damaged(id, path, `The file of the segment has ${size} bytes, it had ${bytes}`);
+  if (size < bytes) throw damagedError(id, path, `The file of the segment has ${size} bytes, but should have ${bytes}`);
 }
 
 /** Core's state from whichever file has it. @throws CORRUPT, SEGMENT_LOST */
@@ -39,7 +39,7 @@ export async function bodyOf(
     const bytes = await readFile(fs, path);
     if (bytes === undefined) continue;
     const body = decodeDescriptor(bytes) === undefined ? undefined : decodeBody(bytes);
-    if (body === undefined) throw damaged(id, path, 'The state of the segment is damaged');
+    if (body === undefined) throw damagedError(id, path, 'The state of the segment is damaged');
     return body;
   }
   throw new StorageError('SEGMENT_LOST', 'No file with the state of the segment is left', {
@@ -68,7 +68,7 @@ async function readSnapshot(
   return facts && body && { at: facts.end, state: body.state };
 }
 
-/** Encodes a segment's descriptor: its head while it is open, its footer once it is sealed. */
+/** Encodes a segment's descriptor: its head while open, its footer once sealed, or a snapshot of `state` at `end`. */
 export function footerOf(segment: OpenSegment, state: Uint8Array, end: number = segment.log.end): Buffer {
   const { log } = segment;
   return encodeDescriptor(
@@ -102,7 +102,7 @@ export async function exists(fs: FileSystem, path: string): Promise<boolean> {
   }
 }
 
-function damaged(id: SegmentId, path: string, message: string): StorageError {
+function damagedError(id: SegmentId, path: string, message: string): StorageError {
   return new StorageError('CORRUPT', message, {
     where: `segment ${id}, ${path}`,
     hint: 'Restore the file from a copy, or abandon the segment with `topic recover --accept-loss`',

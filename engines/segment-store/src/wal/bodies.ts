@@ -5,7 +5,7 @@ export interface SegmentBody {
   readonly state: Buffer;
 }
 
-export function encodeBody(nonce: number, id: string, state: Uint8Array = NOTHING): Buffer {
+export function encodeBody(nonce: number, id: string, state: Uint8Array = EMPTY_BYTES): Buffer {
   const name = Buffer.from(id);
   const bytes = Buffer.allocUnsafe(8 + name.length + state.length);
   bytes.writeUInt32LE(nonce, 0);
@@ -20,4 +20,4 @@ export function decodeBody(bytes: Buffer): SegmentBody {
   return { nonce: bytes.readUInt32LE(0), id: bytes.toString('utf8', 8, end), state: Buffer.from(bytes.subarray(end)) };
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);

@@ -14,7 +14,7 @@ export interface PreparerOptions {
  * at this size. Smaller pieces would fragment the file in the page cache and slow down every later WAL write.
  */
 const PIECE_BYTES = 1024 * 1024;
-const TEMPORARY = '.new';
+const TEMPORARY_SUFFIX = '.new';
 
 /**
  * Preallocates WAL files so that writes need no new blocks. A write that extends a file waits for the file system's
@@ -60,7 +60,7 @@ export class FilePreparer {
   async #prepare(path: string): Promise<boolean> {
     const { fs, dir, fileBytes, reserveBytes } = this.#options;
     if (this.#stopped || (await fs.freeBytes(dir)) < 2 * fileBytes + reserveBytes) return false;
-    const temporary = path + TEMPORARY;
+    const temporary = path + TEMPORARY_SUFFIX;
     try {
       if (!(await this.#zero(temporary))) {
         await fs.unlink(temporary);
@@ -70,7 +70,7 @@ export class FilePreparer {
       await fs.syncDirectory(dir);
       return true;
     } catch {
-      // remove it under either name: it would stay unused until the next startup, and a retry creates another
+      // remove the file under either name: it would stay unused until the next startup, and a retry creates another
       for (const name of [temporary, path]) await fs.unlink(name).catch(() => {});
       return false;
     }
@@ -98,5 +98,5 @@ export class FilePreparer {
 
 /** Whether the file is a leftover of a preparation that a crash interrupted. */
 export function isUnfinished(name: string): boolean {
-  return name.endsWith(`.wal${TEMPORARY}`);
+  return name.endsWith(`.wal${TEMPORARY_SUFFIX}`);
 }

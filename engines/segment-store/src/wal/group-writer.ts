@@ -8,7 +8,7 @@ import { GROUP_HEADER_BYTES, groupFileBytes, HeaderWriter, SECTOR_BYTES } from '
  */
 export const ZERO_BYTES: number = 1024 * 1024;
 
-const LARGE_BYTES = 64 * 1024;
+const LARGE_GROUP_BYTES = 64 * 1024;
 
 /** No file is available (`detail` is undefined), or the disk is full (`detail` has the reason). Nothing was written. */
 export class NoSpaceError extends Error {
@@ -76,9 +76,9 @@ export class GroupWriter {
 
   /** The file that was completed since the last call, if any. */
   takeCompleted(): CompletedFile | undefined {
-    const left = this.#completed;
+    const completed = this.#completed;
     this.#completed = undefined;
-    return left;
+    return completed;
   }
 
   /**
@@ -101,7 +101,7 @@ export class GroupWriter {
       this.#sequence = next.sequence;
     }
     // a large group extends the file itself: zero-filling first would cost more than the file system's journal commit
-    if (needed < LARGE_BYTES) this.#zeroAhead(this.#offset + needed);
+    if (needed < LARGE_GROUP_BYTES) this.#zeroAhead(this.#offset + needed);
   }
 
   /** Writes the next `bytes` of the ring as one group, which is durable on return. */
@@ -154,7 +154,7 @@ export class GroupWriter {
     try {
       fd = this.#fs.open(grant.path, 'wx+ds');
     } catch (error) {
-      // created before a crash, and empty
+      // the file was created before a crash, and is empty
       if ((error as { code?: string }).code !== 'EEXIST') throw error;
       fd = this.#fs.open(grant.path, 'r+ds');
     }

@@ -19,7 +19,7 @@ export class LogReads {
   /** Returns the file with one reference held for the caller; `undefined` if it does not exist. */
   async file(path: string): Promise<LogFile | undefined> {
     const handle = this.#files.has(path) ? undefined : await this.#open(path);
-    // it may have been opened concurrently
+    // the file may have been opened concurrently
     const known = this.#files.get(path);
     if (known !== undefined) {
       known.hold();

@@ -21,7 +21,7 @@ export class LogWindow {
     this.#file = file;
     this.size = await file.size();
     this.#readable = this.size;
-    this.#show(0, 0);
+    this.#setRange(0, 0);
   }
 
   /** Loads [from, to), limited to the file's size. Returns `undefined` if the range is already loaded. */
@@ -32,7 +32,7 @@ export class LogWindow {
   }
 
   async #load(from: number, to: number): Promise<void> {
-    if (from >= to || this.#file === undefined) return this.#show(from, 0);
+    if (from >= to || this.#file === undefined) return this.#setRange(from, 0);
     const kept = this.bytes.subarray(Math.max(0, Math.min(from - this.base, this.bytes.length)));
     const filled = from < this.base ? 0 : kept.length;
     const memory = Math.max(to - from, Math.min(WINDOW_BYTES, this.size));
@@ -42,10 +42,10 @@ export class LogWindow {
     const count = await this.#file.read(this.#memory, filled, length, from + filled);
     // treat a short read as the end of the file
     if (count < length) this.#readable = from + filled + count;
-    this.#show(from, filled + count);
+    this.#setRange(from, filled + count);
   }
 
-  #show(base: number, length: number): void {
+  #setRange(base: number, length: number): void {
     this.base = base;
     this.bytes = this.#memory.subarray(0, length);
   }

@@ -28,7 +28,7 @@ export interface ReplayVisitor {
   /** Entries were committed in [from, to), but their segments cannot be determined. */
   lost(from: number, to: number): void;
   /** The log ends exactly at the end of this file, with no zeros after it. */
-  ranOut?(path: string): void;
+  onEndOfFile?(path: string): void;
 }
 
 export interface ReplayEnd {
@@ -70,14 +70,14 @@ export async function replay(
     if (source === undefined) continue;
     try {
       await window.use(source);
-      const later = files[at + 1];
-      const follows = later === undefined ? undefined : await firstHeader(reads, later);
-      const bound = Math.min(follows?.previousEnd ?? Number.POSITIVE_INFINITY, stopAt);
+      const nextFile = files[at + 1];
+      const nextHeader = nextFile === undefined ? undefined : await firstHeader(reads, nextFile);
+      const bound = Math.min(nextHeader?.previousEnd ?? Number.POSITIVE_INFINITY, stopAt);
       const walk = new FileWalk(window, source, file, bound, maxGroupBytes, visitor);
       position = await walk.run(position, offset);
       torn = walk.torn;
-      if (walk.endedEarly && later !== undefined && later.sequence > file.sequence + 1)
-        gap ??= { after: file.sequence, before: later.sequence };
+      if (walk.endedEarly && nextFile !== undefined && nextFile.sequence > file.sequence + 1)
+        gap ??= { after: file.sequence, before: nextFile.sequence };
     } finally {
       source.release();
     }
@@ -133,15 +133,15 @@ class FileWalk {
     let at = offset;
     while (position < this.#bound) {
       const header = await this.#headerAt(at, position);
-      const group = header ?? (await this.#damagedGroup(at, position));
+      const group = header ?? (await this.#inferDamagedGroup(at, position));
       // data of a failed write that no group claims is void; data that the next group claims but that is missing is
       // lost
       if (group.previousEnd > position) this.#visitor.lost(position, group.previousEnd);
       const end = Math.min(group.start + group.bytes, this.#bound);
-      const reached = await this.#entries(at, group.start, end, group.next);
+      const reached = await this.#visitEntries(at, group.start, end, group.next);
       if (reached < end) {
         this.torn = header !== undefined || reached > position;
-        if ((header?.next ?? at) >= this.#window.size) this.#visitor.ranOut?.(this.#file.path);
+        if ((header?.next ?? at) >= this.#window.size) this.#visitor.onEndOfFile?.(this.#file.path);
         return reached;
       }
       position = end;
@@ -151,7 +151,7 @@ class FileWalk {
   }
 
   /** Infers a corrupt or missing group header from the groups that follow. */
-  async #damagedGroup(at: number, position: number): Promise<GroupHeader & { readonly next: number }> {
+  async #inferDamagedGroup(at: number, position: number): Promise<GroupHeader & { readonly next: number }> {
     const { generation, sequence: fileSequence } = this.#file;
     const proof = await this.#proofAfter(at + SECTOR_BYTES, position);
     if (proof.end > position && proof.at === this.#window.size) this.endedEarly = true;
@@ -160,7 +160,7 @@ class FileWalk {
   }
 
   /** Visits the entries in [start, end). Returns the position at which to truncate the log, or `end`. */
-  async #entries(group: number, start: number, end: number, next: number): Promise<number> {
+  async #visitEntries(group: number, start: number, end: number, next: number): Promise<number> {
     const window = this.#window;
     let position = start;
     while (position < end) {
@@ -171,8 +171,8 @@ class FileWalk {
       const header = readEntryHeader(window.bytes, at - window.base, position, this.#file.generation);
       const size = header === undefined ? 0 : entryBytes(header.bodyBytes);
       if (header !== undefined && position + size <= end) {
-        const whole = window.load(at, at + size);
-        if (whole !== undefined) await whole;
+        const loading = window.load(at, at + size);
+        if (loading !== undefined) await loading;
         if (isBodyIntact(window.bytes, at - window.base, header)) {
           const body = at + ENTRY_HEADER_BYTES;
           const from = body - window.base;

@@ -1,10 +1,10 @@
 import { CONTROL, CONTROL_INTS } from './channel.ts';
 
 /** Publish early at this many bytes, so that the worker writes while the main thread is still filling the ring. */
-const EARLY_BYTES = 24 * 1024;
+const EARLY_PUBLISH_BYTES = 24 * 1024;
 /** From this size on, {@link Ring} copies misaligned data in two steps. */
-const TWO_STEPS_BYTES = 1024;
-const STEP_BYTES = 64 * 1024;
+const TWO_STEP_COPY_BYTES = 1024;
+const COPY_STEP_BYTES = 64 * 1024;
 
 /** A snapshot of the worker's progress. */
 export interface Progress {
@@ -21,7 +21,7 @@ export class Ring {
   readonly control: SharedArrayBuffer;
   readonly #bytes: Uint8Array;
   readonly #ints: Int32Array;
-  readonly #aligned: Uint8Array = new Uint8Array(STEP_BYTES + 8);
+  readonly #aligned: Uint8Array = new Uint8Array(COPY_STEP_BYTES + 8);
   /** The part of the memory in use. The OS does not back pages that were never written. */
   #size: number;
   #at = 0;
@@ -55,13 +55,13 @@ export class Ring {
     return true;
   }
 
-  /** The caller has made sure that it fits. */
+  /** The caller must have checked with `fits` that there is space. */
   write(from: Uint8Array): void {
-    const room = this.#size - this.#at;
-    if (from.length <= room) this.#copy(from, this.#at);
+    const untilWrap = this.#size - this.#at;
+    if (from.length <= untilWrap) this.#copy(from, this.#at);
     else {
-      this.#copy(from.subarray(0, room), this.#at);
-      this.#copy(from.subarray(room), 0);
+      this.#copy(from.subarray(0, untilWrap), this.#at);
+      this.#copy(from.subarray(untilWrap), 0);
     }
     this.skip(from.length);
   }
@@ -72,12 +72,12 @@ export class Ring {
    */
   #copy(from: Uint8Array, at: number): void {
     const shift = at & 7;
-    if (from.length < TWO_STEPS_BYTES || (from.byteOffset & 7) === shift) {
+    if (from.length < TWO_STEP_COPY_BYTES || (from.byteOffset & 7) === shift) {
       this.#bytes.set(from, at);
       return;
     }
-    for (let done = 0; done < from.length; done += STEP_BYTES) {
-      const piece = from.subarray(done, done + STEP_BYTES);
+    for (let done = 0; done < from.length; done += COPY_STEP_BYTES) {
+      const piece = from.subarray(done, done + COPY_STEP_BYTES);
       this.#aligned.set(piece, shift);
       this.#bytes.set(this.#aligned.subarray(shift, shift + piece.length), at + done);
     }
@@ -92,7 +92,7 @@ export class Ring {
 
   /** True if the worker is idle and enough is unpublished to be worth a write. */
   get isWaitedFor(): boolean {
-    return this.#written - this.#published >= EARLY_BYTES && Atomics.load(this.#ints, CONTROL.sleeping) === 1;
+    return this.#written - this.#published >= EARLY_PUBLISH_BYTES && Atomics.load(this.#ints, CONTROL.sleeping) === 1;
   }
 
   /** Makes everything written so far visible to the worker. */

@@ -29,8 +29,8 @@ export class WalWorker {
     );
     this.#exited = new Promise((resolve) => this.#worker.once('exit', () => resolve()));
     this.#port.on('message', (message: FromWorker) => this.#onMessage(message));
-    this.#worker.on('error', (error: Error) => this.#died(error));
-    this.#worker.once('exit', () => this.#died(new Error('the thread ended')));
+    this.#worker.on('error', (error: Error) => this.#onDied(error));
+    this.#worker.once('exit', () => this.#onDied(new Error('the thread ended')));
   }
 
   listen(listener: (message: FromWorker) => void): void {
@@ -70,7 +70,7 @@ export class WalWorker {
   }
 
   /** The worker died, which is a bug. Nothing more will be written, so waiters must be failed. */
-  #died(error: Error): void {
+  #onDied(error: Error): void {
     if (this.#stopping) return;
     this.#stopping = true;
     this.#listener({ kind: 'failed', code: 'THREAD', detail: error.message, sequence: this.#entered });

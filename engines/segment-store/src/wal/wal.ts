@@ -46,8 +46,11 @@ export interface WalOptions {
 /** Maximum number of entries settled before yielding to the event loop. */
 const MAX_SETTLED_PER_TICK = 1024;
 
-/** The next file is prepared once 1/N of the current one is written, so a nearly idle node writes no zeros. */
-const PREPARE_SHARE = 16;
+/**
+ * The next file is prepared once the file size divided by this number has been written to the current one, so a nearly
+ * idle node writes no zeros.
+ */
+const PREPARE_AFTER_DIVISOR = 16;
 
 /**
  * The main thread's end of the WAL. Copies entries into the ring, and settles them when the worker reports them
@@ -63,8 +66,8 @@ export class Wal {
   #position: number;
   #durable: WalPlace;
   /** The worker's last observed progress. Entries below #durable have also been settled. */
-  readonly #seen: Progress = { turn: 0, behind: 0, sequence: 0, offset: 0 };
-  #seenEnd: number;
+  readonly #lastProgress: Progress = { turn: 0, behind: 0, sequence: 0, offset: 0 };
+  #lastProgressEnd: number;
   #isSettling = false;
   #publishing = false;
   #markTimer: Timer | undefined;
@@ -77,7 +80,7 @@ export class Wal {
   #isDiskFull = false;
   #shutdownError: StorageError | undefined;
   /** The log has moved past its first file. */
-  #moved = false;
+  #hasLeftFirstFile = false;
   /** Preparing a file has failed, so it is not retried immediately. */
   #prepareFailed = false;
 
@@ -86,7 +89,7 @@ export class Wal {
     this.#ring = options.ring;
     this.#position = options.position;
     this.#durable = { position: options.position, sequence: 0, offset: 0 };
-    this.#seenEnd = options.position;
+    this.#lastProgressEnd = options.position;
     this.#ready = new ReadyQueue(options.ring);
     options.worker.listen((message) => this.#onMessage(message));
     this.#grant();
@@ -141,7 +144,7 @@ export class Wal {
   async write(
     kind: Exclude<keyof typeof KIND, 'append'>,
     fields: { readonly number: number; readonly epoch: number; readonly offset: number },
-    body: Uint8Array = NOTHING,
+    body: Uint8Array = EMPTY_BYTES,
     onDurable: () => void = () => {},
   ): Promise<void> {
     let wait = this.room(body.length);
@@ -157,7 +160,7 @@ export class Wal {
   writeNow(
     kind: Exclude<keyof typeof KIND, 'append'>,
     fields: { readonly number: number; readonly epoch: number; readonly offset: number },
-    body: Uint8Array = NOTHING,
+    body: Uint8Array = EMPTY_BYTES,
     onDurable: () => void = () => {},
   ): Promise<void> {
     // an operation started before close may get here after the worker has stopped or stalled, and would never settle
@@ -269,7 +272,7 @@ export class Wal {
     }
     if (message.kind === 'left') {
       files.left(message.sequence, message.zeroedBytes);
-      this.#moved = true;
+      this.#hasLeftFirstFile = true;
       this.#prepareFailed = false;
       this.#grant();
     } else if (message.kind === 'full') {
@@ -295,11 +298,11 @@ export class Wal {
   /** Settles up to `limit` durable entries. @returns true if there are more */
   #advance(limit: number): boolean {
     // finish the observed progress before polling again, or the durable position would never advance under load
-    if (this.#seenEnd === this.#durable.position && !this.#poll()) return false;
-    const settled = this.#settle(this.#seenEnd, limit);
-    const done = settled === this.#seenEnd;
+    if (this.#lastProgressEnd === this.#durable.position && !this.#poll()) return false;
+    const settled = this.#settle(this.#lastProgressEnd, limit);
+    const done = settled === this.#lastProgressEnd;
     if (done) {
-      const { sequence, offset } = this.#seen;
+      const { sequence, offset } = this.#lastProgress;
       if (sequence !== this.#durable.sequence) {
         this.#options.files.entered(sequence);
         this.#options.worker.entered(sequence);
@@ -323,8 +326,8 @@ export class Wal {
 
   /** @returns true if more data has become durable since the last poll */
   #poll(): boolean {
-    if (!this.#ring.look(this.#seen)) return false;
-    this.#seenEnd = this.#position - this.#seen.behind;
+    if (!this.#ring.look(this.#lastProgress)) return false;
+    this.#lastProgressEnd = this.#position - this.#lastProgress.behind;
     return true;
   }
 
@@ -409,7 +412,7 @@ export class Wal {
     const { files, preparer, worker } = this.#options;
     const { offset } = this.#durable;
     if (preparer.busy || this.#prepareFailed || this.#closed || this.#dead !== undefined || files.hasFree) return;
-    if (worker.grantsOut < 2 ? offset < preparer.fileBytes / PREPARE_SHARE : !this.#moved) return;
+    if (worker.grantsOut < 2 ? offset < preparer.fileBytes / PREPARE_AFTER_DIVISOR : !this.#hasLeftFirstFile) return;
     void files.prepare(preparer).then((done) => {
       this.#prepareFailed = !done;
       if (this.#dead !== undefined) return;
@@ -433,4 +436,4 @@ export class Wal {
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);

@@ -15,7 +15,7 @@ const module: { createSyncFileSystem(options: unknown): SyncFileSystem | Promise
 );
 const writer = new GroupWriter(await module.createSyncFileSystem(start.fs.options), start);
 let published = 0;
-let mail = 0;
+let messageCount = 0;
 /** While true, the worker cannot proceed until it receives a message. */
 let waitsForMessage = false;
 /** While true, the file in use has failed, and what is published is void until `resume`. */
@@ -39,8 +39,8 @@ function commit(ready: number): void {
     try {
       writer.ensureSpace(bytes);
     } finally {
-      const left = writer.takeCompleted();
-      if (left !== undefined) post({ kind: 'left', ...left });
+      const completed = writer.takeCompleted();
+      if (completed !== undefined) post({ kind: 'left', ...completed });
     }
     writer.write(bytes);
     published = ready;
@@ -60,8 +60,8 @@ function commit(ready: number): void {
 
 function readMessages(): void {
   const count = Atomics.load(control, CONTROL.mail);
-  if (count === mail) return;
-  mail = count;
+  if (count === messageCount) return;
+  messageCount = count;
   waitsForMessage = false;
   for (let got = receiveMessageOnPort(start.port); got !== undefined; got = receiveMessageOnPort(start.port)) {
     const message: ToWorker = got.message;
@@ -76,17 +76,19 @@ function readMessages(): void {
 }
 
 /**
- * The worker sets the flag before its last check, and the main thread reads the flag after publishing, so no wake-up is
- * lost.
+ * The worker sets `CONTROL.sleeping` before its last check, and the main thread reads that flag after publishing, so no
+ * wake-up is lost.
  */
 function sleep(wake: number): void {
   Atomics.store(control, CONTROL.sleeping, 1);
   const idle = waitsForMessage || failed || Atomics.load(control, CONTROL.published) === published;
-  if (idle && Atomics.load(control, CONTROL.mail) === mail) Atomics.wait(control, CONTROL.wake, wake);
+  if (idle && Atomics.load(control, CONTROL.mail) === messageCount) Atomics.wait(control, CONTROL.wake, wake);
   Atomics.store(control, CONTROL.sleeping, 0);
 }
 
-/** The main thread clears the flag before its last poll, so it is notified of any progress that it has not seen. */
+/**
+ * The main thread clears `CONTROL.told` before its last poll, so it is notified of any progress that it has not seen.
+ */
 function progress(): void {
   Atomics.add(control, CONTROL.turn, 1);
   Atomics.store(control, CONTROL.durable, published);

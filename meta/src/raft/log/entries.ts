@@ -13,7 +13,7 @@ export interface Run<Where> {
 export class EntryIndex<Where> {
   #before: LogPosition = { index: 0, term: 0 };
   #runs: Run<Where>[] = [];
-  /** `index` is the first of its term. */
+  /** The first entry of each term. */
   #terms: LogPosition[] = [];
 
   /** The entry before the first one. */

@@ -36,7 +36,7 @@ interface StoredRecord {
 }
 
 const MIB = 1024 * 1024;
-const NAME = /^\d{16}\.log$/;
+const FILE_NAME_PATTERN = /^\d{16}\.log$/;
 const ZEROS = Buffer.alloc(MIB / 4);
 export const REPLACE_MEMBER_HINT =
   'Remove this member from the cluster, and let it join again with an empty data directory: it gets a new id. It must never continue with a log that has lost entries that others rely on';
@@ -77,13 +77,13 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     );
     const log = new RaftLog(options, await module.createSyncFileSystem(fs.worker.options));
     await fs.mkdir(dir);
-    const names = (await fs.readdir(dir)).filter((name) => NAME.test(name)).sort();
+    const names = (await fs.readdir(dir)).filter((name) => FILE_NAME_PATTERN.test(name)).sort();
     for (const name of names) await log.#replay(fs, name, name === names.at(-1));
     await fs.syncDirectory(dir);
     return log;
   }
 
-  /** Undefined for a log that has never had one. */
+  /** Undefined if no hard state has ever been stored. */
   get hardState(): HardState | undefined {
     return this.#hardState;
   }
@@ -120,11 +120,11 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
   }
 
   /**
-   * The frames replace the log's entries from the first one's index on. Hard state that needs no sync is written with
-   * the next record.
+   * Appends the frames, replacing any existing entries at or after the first one's index. Hard state that needs no sync
+   * is written with the next record.
    */
   append(frames: readonly Frame[], hardState: HardState | undefined, mustSync: boolean): void {
-    this.#check();
+    this.#throwIfFailed();
     this.#hardState = hardState ?? this.#hardState;
     const [first] = frames;
     if (first === undefined && !mustSync) return;
@@ -136,7 +136,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
 
   /** Resets the log to start after this entry, which is the position of a received snapshot. */
   restart(index: number, term: number, hardState: HardState): void {
-    this.#check();
+    this.#throwIfFailed();
     this.#hardState = hardState;
     this.#write({ index, term }, []);
   }
@@ -146,7 +146,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
    * members.
    */
   release(index: number): void {
-    this.#check();
+    this.#throwIfFailed();
     let bytes = this.#files.reduce((sum, file) => sum + file.bytes, 0);
     for (let [oldest] = this.#files; oldest !== undefined && this.#files.length > 1; [oldest] = this.#files) {
       const { runs } = this.#entries;
@@ -184,14 +184,14 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     }
     const { path, bytes: at } = file;
     const end = at + record.length;
-    const isLonger = end > file.zeroedBytes;
+    const extendsFile = end > file.zeroedBytes;
     const ahead = ZEROS.subarray(0, Math.ceil(this.#limits.fileBytes / SECTOR_BYTES) * SECTOR_BYTES);
     this.#io(() => {
       if (isNew) file.fd = this.#disk.open(path, 'wx+ds');
-      this.#disk.writev(this.#open(file), isLonger ? [record, ahead] : [record], at);
+      this.#disk.writev(this.#open(file), extendsFile ? [record, ahead] : [record], at);
       if (isNew) this.#disk.syncDirectory(this.#dir);
     });
-    if (isLonger) file.zeroedBytes = end + ahead.length;
+    if (extendsFile) file.zeroedBytes = end + ahead.length;
     this.#nextNumber++;
     this.#add(file, at, record.length, follows, splitFrames(bodyOf(record)));
   }
@@ -204,7 +204,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
     if (frames.length > 0) this.#cache(stored, frames);
   }
 
-  #check(): void {
+  #throwIfFailed(): void {
     if (this.#failure !== undefined) throw this.#failure;
   }
 
@@ -218,7 +218,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
             cause,
             hint: 'Free space on the disk, but delete nothing under raft/',
           })
-        : new StorageError('IO_ERROR', 'the disk refuses the log of this member', {
+        : new StorageError('IO_ERROR', 'a disk operation on the Raft log of this member failed', {
             where: this.#dir,
             cause,
             hint: 'Check the disk and its mount',

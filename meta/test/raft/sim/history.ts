@@ -16,13 +16,17 @@ export class History {
 
   read(who, floor, key, revision) {
     if (revision < floor.get(key))
-      this.#say(`${who} reads ${key} at ${revision}, and ${floor.get(key)} was known before`);
+      this.#report(
+        `${who} read ${key} at stale revision ${revision}, although revision ${floor.get(key)} had already been seen`,
+      );
     this.#learn(key, revision);
   }
 
   wrote(who, floor, key, revision) {
     if (revision <= floor.get(key))
-      this.#say(`${who} writes ${key} at ${revision}, and ${floor.get(key)} was known before`);
+      this.#report(
+        `${who} wrote ${key} at revision ${revision}, although revision ${floor.get(key)} had already been seen`,
+      );
     this.#learn(key, revision);
   }
 
@@ -30,10 +34,10 @@ export class History {
   event({ key, value, revision }) {
     const text = `${key} ${Buffer.from(value)}`;
     const known = this.#events.get(revision) ?? text;
-    if (known !== text) this.#say(`revision ${revision} is both ${known} and ${text}`);
+    if (known !== text) this.#report(`revision ${revision} is both ${known} and ${text}`);
     this.#events.set(revision, text);
     if ((this.#values.get(text) ?? revision) !== revision)
-      this.#say(`${text} was written at ${this.#values.get(text)} and at ${revision}`);
+      this.#report(`${text} was written at ${this.#values.get(text)} and at ${revision}`);
     this.#values.set(text, revision);
   }
 
@@ -48,7 +52,7 @@ export class History {
     for (const [revision, text] of [...this.#events].sort(([a], [b]) => a - b)) {
       const [key, , guard] = text.split(' ');
       if (guard !== '-' && (last.get(key) ?? 0) > Number(guard))
-        this.#say(`${text}, at ${revision}, replaces ${last.get(key)}`);
+        this.#report(`${text}, at ${revision}, replaces ${last.get(key)}`);
       last.set(key, revision);
     }
   }
@@ -57,7 +61,7 @@ export class History {
     this.#known.set(key, Math.max(this.#known.get(key) ?? 0, revision));
   }
 
-  #say(what) {
+  #report(what) {
     this.violations.push(what);
   }
 }

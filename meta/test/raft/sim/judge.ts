@@ -29,7 +29,7 @@ export class Judge {
     const key = `${index} of term ${term}`;
     const what = `${termBefore} ${crc32(data)}`;
     const known = this.#entries.get(key) ?? what;
-    if (known !== what) this.say(`entry ${key} differs at ${id}`);
+    if (known !== what) this.say(`entry ${key} differs on member ${id}`);
     this.#entries.set(key, what);
   }
 
@@ -37,7 +37,9 @@ export class Judge {
     const known = this.#applied.get(index);
     if (known === undefined) this.#applied.set(index, { term, crc: crc32(data), knownIn });
     else if (known.term !== term || known.crc !== crc32(data))
-      this.say(`${id} applies another entry ${index}, of term ${term}: it was one of term ${known.term}`);
+      this.say(
+        `member ${id} applied a different entry at index ${index}, of term ${term}: the entry first applied there has term ${known.term}`,
+      );
     this.last = Math.max(this.last, index);
   }
 }

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib';
 import { Core, readFrame } from '@robustmq/raft-core';
 import { PowerDisk } from '../power-disk.ts';
 
-const NOBODY = { voters: [], learners: [] };
+const NO_MEMBERS = { voters: [], learners: [] };
 /** Only a few entries per file, so that the log often drops, retains and rereads files. */
 const LIMITS = { fileBytes: 40_960, keepBytes: 40_960, cacheBytes: 8192 };
 
@@ -12,7 +12,7 @@ export class Machine {
   readonly world;
   disk = new PowerDisk();
   /** The state on disk. It is written atomically and lags behind `state`. */
-  saved = { index: 0, term: 0, members: NOBODY, crc: 0 };
+  saved = { index: 0, term: 0, members: NO_MEMBERS, crc: 0 };
   state = this.saved;
   core;
   log;

@@ -11,8 +11,8 @@ const KEYS = ['k/1', 'k/2', 'k/3'];
 const CLIENTS = 3;
 const CHAOS_MS = 20_000;
 /** Every call must be answered within this time after the last fault. */
-const CALM_MS = 20_000;
-const LIMIT_MS = 120_000;
+const FAULT_FREE_MS = 20_000;
+const MAX_RUN_MS = 120_000;
 
 /**
  * Meta clients on three to five members, with simulated clocks, disks and connections. The same seed gives the same
@@ -27,11 +27,14 @@ export class MetaWorld {
   readonly #cuts = new Set();
   /** The state that each node has seen through its watch. */
   readonly #views = new Map();
-  #isCalm = false;
+  #isFaultFree = false;
   #isOver = false;
   #count = 0;
   readonly #lastScenario;
-  /** Only one node is ever restored at random: the backups of a majority may really lack commits. */
+  /**
+   * Random faults restore only this one node from a backup, because restoring a majority could legitimately lose
+   * commits.
+   */
   readonly #restorable;
   #backup;
 
@@ -52,7 +55,7 @@ export class MetaWorld {
     // a failed member answers nothing, so a run may never finish after a violation
     while (!isDone && this.#history.violations.length === 0) {
       await this.clock.advance(20);
-      if (this.clock.monotonic() > LIMIT_MS) this.blame('the run does not end');
+      if (this.clock.monotonic() > MAX_RUN_MS) this.blame('the run did not finish within the time limit');
     }
     for (const node of this.nodes.values()) node.process.kill();
     this.say(`end: ${this.#count} calls, ${[...this.#views.values()].map(({ revision }) => revision)}`);
@@ -70,8 +73,8 @@ export class MetaWorld {
   /** Sends a message over the simulated network, which may drop it. */
   carry(from, to, arrive, afterMs = 0) {
     if (this.#cuts.has(`${from}>${to}`)) return false;
-    if (!this.#isCalm && this.#isLikely(0.01)) return true;
-    const ms = 0.2 + this.random.next() * (!this.#isCalm && this.#isLikely(0.02) ? 1000 : 3);
+    if (!this.#isFaultFree && this.#withProbability(0.01)) return true;
+    const ms = 0.2 + this.random.next() * (!this.#isFaultFree && this.#withProbability(0.02) ? 1000 : 3);
     // a paused process receives it when it resumes
     this.clock.timer(afterMs + ms, () => this.nodes.get(to)?.process.clock(this.clock, 0).timer(0, arrive));
     return true;
@@ -112,7 +115,7 @@ export class MetaWorld {
     node.kill(survivors(Math.floor(this.random.next() * 2 ** 30)));
   }
 
-  #isLikely(chance) {
+  #withProbability(chance) {
     return this.random.next() < chance;
   }
 
@@ -135,7 +138,7 @@ export class MetaWorld {
     this.say(`${node.id} starts`);
     await node.start();
     const { process, client } = node;
-    for (let i = 0; i < CLIENTS; i++) void this.#use(node.id, process, client);
+    for (let i = 0; i < CLIENTS; i++) void this.#runClient(node.id, process, client);
     void this.#watch(node.id, process, client);
   }
 
@@ -147,17 +150,17 @@ export class MetaWorld {
     const until = this.clock.monotonic() + CHAOS_MS;
     while (this.clock.monotonic() < until && this.#history.violations.length === 0) {
       await this.pause(this.random.next() * 1000);
-      await this.#chaos();
+      await this.#injectFault();
     }
     this.say('calm');
-    this.#isCalm = true;
+    this.#isFaultFree = true;
     this.#cuts.clear();
     for (const node of this.nodes.values()) {
       node.process.resume();
       node.disk.cutAt = Number.POSITIVE_INFINITY;
       if (!node.isUp) await this.start(node);
     }
-    await this.pause(CALM_MS / 2);
+    await this.pause(FAULT_FREE_MS / 2);
     if (this.#history.violations.length === 0) {
       await this.expectWrites([...this.nodes.values()], 1000);
       if (this.voters().length % 2 === 0) this.blame('the number of voters is even');
@@ -166,17 +169,17 @@ export class MetaWorld {
       await this.pause(2000);
     }
     this.#isOver = true;
-    await this.pause(CALM_MS / 2);
-    await this.#compare();
+    await this.pause(FAULT_FREE_MS / 2);
+    await this.#compareNodes();
     this.#history.end();
   }
 
-  async #chaos() {
+  async #injectFault() {
     const up = [...this.nodes.values()].filter(({ isUp, process }) => isUp && process.isRunning);
     const down = [...this.nodes.values()].filter(({ isUp }) => !isUp);
     const node = this.#pick(up);
     const dice = this.random.next();
-    if (this.#isLikely(0.15)) await this.#backUpOrRestore(this.nodes.get(this.#restorable));
+    if (this.#withProbability(0.15)) await this.#backUpOrRestore(this.nodes.get(this.#restorable));
     else if (down.length > 0 && dice < 0.3) await this.start(this.#pick(down));
     else if (node === undefined) return;
     else if (dice < 0.4) {
@@ -192,7 +195,7 @@ export class MetaWorld {
     } else if (dice < 0.8) {
       const other = this.#pick([...this.nodes.keys()]);
       this.#cuts.add(`${node.id}>${other}`);
-      if (this.#isLikely(0.5)) this.#cuts.add(`${other}>${node.id}`);
+      if (this.#withProbability(0.5)) this.#cuts.add(`${other}>${node.id}`);
       this.say(`cut: ${[...this.#cuts]}`);
     } else if (dice < 0.95) this.#cuts.clear();
     else if (this.nodes.size < 5) {
@@ -235,7 +238,7 @@ export class MetaWorld {
 
   // ---- clients
 
-  async #use(id, process, client) {
+  async #runClient(id, process, client) {
     while (!process.isDead && !this.#isOver) {
       await this.pause(this.random.next() * 400);
       const who = `${id}/${++this.#count}`;
@@ -243,7 +246,7 @@ export class MetaWorld {
         await this.#call(who, client);
       } catch (error) {
         if (error.code !== 'META_UNAVAILABLE' && error.code !== 'CLOSED') this.blame(`${who}: ${error.stack}`);
-        else if (this.#isOver) this.blame(`${who} has no answer, and nothing is wrong any more: ${error}`);
+        else if (this.#isOver) this.blame(`${who} got no answer, although all faults had ended: ${error}`);
       }
     }
   }
@@ -294,7 +297,8 @@ export class MetaWorld {
       try {
         for await (const events of client.watch({ prefix: 'k/', from: view.revision, signal }))
           for (const event of events) {
-            if (event.revision < view.revision) this.blame(`${id} is told of ${event.revision} late`);
+            if (event.revision < view.revision)
+              this.blame(`the watch of node ${id} received revision ${event.revision} out of order`);
             this.#history.event(event);
             view.rows.set(event.key, event.revision);
             view.revision = event.revision;
@@ -312,7 +316,7 @@ export class MetaWorld {
   }
 
   /** Checks that all nodes read the same rows and that their watches delivered every change. */
-  async #compare() {
+  async #compareNodes() {
     let expected = '';
     for (const { id, client } of this.nodes.values()) {
       const { entries } = await client.list({ prefix: 'k/' });
@@ -320,10 +324,10 @@ export class MetaWorld {
       const seen = JSON.stringify([...this.#views.get(id).rows].sort());
       expected ||= found;
       const { since, told } = this.#views.get(id);
-      const silent = this.#history.revisions().filter((revision) => revision > since && !told.has(revision));
-      if (silent.length > 0) this.blame(`${id} was not told of ${silent}`);
+      const missed = this.#history.revisions().filter((revision) => revision > since && !told.has(revision));
+      if (missed.length > 0) this.blame(`the watch of node ${id} missed revisions ${missed}`);
       if (found !== expected) this.blame(`${id} has ${found}, others ${expected}`);
-      if (seen !== found) this.blame(`${id} has heard of ${seen}, and there is ${found}`);
+      if (seen !== found) this.blame(`the watch of node ${id} saw ${seen}, but the stored rows are ${found}`);
     }
   }
 }

@@ -1,7 +1,7 @@
 /** Each mutant breaks one guarantee of the Raft log, and at least one seed must detect it. */
 export const LOG_MUTANTS = [
   {
-    name: 'others are told of entries and votes that are not on the disk yet',
+    name: 'entries and votes are sent to other members before they are on disk',
     changes: [
       { file: 'raft/log/raft-log.ts', from: "this.#disk.open(path, 'wx+ds')", to: "this.#disk.open(path, 'wx+')" },
       { file: 'raft/log/raft-log.ts', from: "? 'r+ds' : 'r'", to: "? 'r+' : 'r'" },
@@ -18,11 +18,11 @@ export const LOG_MUTANTS = [
     ],
   },
   {
-    name: 'entries that a later leader has replaced come back',
+    name: 'entries that a later leader overwrote reappear',
     changes: [{ file: 'raft/log/entries.ts', from: 'while (this.last > place.index) {', to: 'while (false) {' }],
   },
   {
-    name: 'a member drops entries that it has not made its state of yet',
+    name: 'a member drops entries that its saved state does not include yet',
     changes: [
       { file: 'raft/log/raft-log.ts', from: 'if ((runs[count - 1]?.last ?? 0) > index) return;', to: '' },
       { file: 'raft/log/raft-log.ts', from: 'if (bytes < this.#limits.keepBytes) return;', to: '' },
@@ -30,14 +30,14 @@ export const LOG_MUTANTS = [
   },
 ];
 
-/** The same for Meta's guarantees to its clients. */
+/** Each mutant breaks one of Meta's guarantees to its clients, and at least one seed must detect it. */
 export const META_MUTANTS = [
   {
-    name: 'a read does not ask who leads',
+    name: 'a read does not confirm its read index with the leader',
     changes: [{ file: 'raft/member.ts', from: 'await this.#reads.wait();', to: '' }],
   },
   {
-    name: 'who watches is not told that a copy of the rows has skipped changes',
+    name: 'watchers are not notified that a snapshot skipped changes',
     changes: [{ file: 'raft/member.ts', from: 'this.#options.skipped(this.#replica.revision);', to: '' }],
   },
   {
@@ -66,11 +66,11 @@ export const META_MUTANTS = [
     changes: [{ file: 'raft/address-book.ts', from: 'this.#moved.set(id, address);', to: '' }],
   },
   {
-    name: 'a node that has founded a second cluster ignores the first',
+    name: 'a node that has created a second cluster ignores the first',
     changes: [{ file: 'raft/member.ts', from: ' || this.#rejectsUnknownSender(from)', to: '' }],
   },
   {
-    name: 'a leader keeps leading whatever its disk does',
+    name: 'a leader with a slow or stalled disk does not hand over leadership',
     changes: [{ file: 'raft/member.ts', from: 'this.#duties.watchDisk();', to: '' }],
   },
 ];

@@ -11,8 +11,8 @@ import { PowerDisk } from '../power-disk.ts';
 import { Level } from './memory-level.ts';
 
 const LIMITS = { fileBytes: 32_768, keepBytes: 32_768, cacheBytes: 16_384 };
-const SEARCH_MS = 500;
-const CALL_MS = 2000;
+const SEARCH_INTERVAL_MS = 500;
+const CALL_TIMEOUT_MS = 2000;
 export const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
 /** A node's real Meta member and client, with simulated threads, disks and connections. */
@@ -39,7 +39,7 @@ export class Node {
   #member;
   #addresses;
   /** Set when the member has dialed another member's outdated address. */
-  #missesMember = false;
+  #hasStaleAddress = false;
   #blockedUntil = 0;
   #starts = 0;
 
@@ -88,7 +88,7 @@ export class Node {
       session,
       peers: this.#peers(process),
       directory: this.#directory(),
-      log: this.#slowed(await this.#openLog(), process),
+      log: this.#withSyncLatency(await this.#openLog(), process),
       random: this.world.random,
       logger: silentLogger,
       clock,
@@ -139,7 +139,7 @@ export class Node {
     return RaftLog.open({ ...LIMITS, dir: '/log', fs: this.disk.fs });
   }
 
-  #slowed(log, process) {
+  #withSyncLatency(log, process) {
     const { clock } = this.world;
     const append = log.append.bind(log);
     log.append = (entries, hardState, mustSync) => {
@@ -170,10 +170,10 @@ export class Node {
 
   /** Searches for moved members, as `MemberHost` does. */
   #search(clock) {
-    clock.timer(SEARCH_MS, () => this.#search(clock));
+    clock.timer(SEARCH_INTERVAL_MS, () => this.#search(clock));
     const { leader, members } = this.#member.status();
-    if (leader !== 0 && !this.#missesMember) return;
-    this.#missesMember = false;
+    if (leader !== 0 && !this.#hasStaleAddress) return;
+    this.#hasStaleAddress = false;
     this.#addresses.search(
       members.map(({ id }) => id),
       leader !== 0,
@@ -183,11 +183,11 @@ export class Node {
   /** Returns `undefined` if this node has an outdated address for the member. */
   #dial(to) {
     if (this.#addresses.addressOf(to) === this.world.nodes.get(to)?.address) return to;
-    this.#missesMember = true;
+    this.#hasStaleAddress = true;
     return undefined;
   }
 
-  #call(process, to, handle, timeoutMs = CALL_MS) {
+  #call(process, to, handle, timeoutMs = CALL_TIMEOUT_MS) {
     const { world, id } = this;
     return new Promise((resolve, reject) => {
       const fail = () => reject(new Error('no answer'));
@@ -267,7 +267,7 @@ export class Node {
         await prepare(copy);
         databases.set(this.#path, databases.get(copy));
         databases.delete(copy);
-        this.world.say(`${this.id} goes on from a copy of the rows`);
+        this.world.say(`${this.id} continues from a snapshot of the rows`);
       },
     };
   }

@@ -38,7 +38,10 @@ async function restoredBesideAbsentVoters(world) {
   await startAll(world);
 }
 
-/** With five voters, another one is also dead: the remaining three are enough to compare logs with. */
+/**
+ * A member is restored while the leader keeps running. With five voters, a second voter is also down, and the remaining
+ * three are enough to compare logs with.
+ */
 async function restoredBesideLeader(world) {
   const [copy, dead, ...others] = world.voters();
   const backup = copy.backUp();
@@ -47,7 +50,7 @@ async function restoredBesideLeader(world) {
   copy.restore(backup);
   await world.start(copy);
   await world.expectWrites([copy], RESUME_MS);
-  if (copy.marker.isCopy) world.blame(`${copy.id} serves, and is still not trusted`);
+  if (copy.marker.isCopy) world.blame(`${copy.id} serves requests, but is still marked as a restored copy`);
   await startAll(world);
 }
 

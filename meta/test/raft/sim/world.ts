@@ -9,7 +9,7 @@ import { Machine } from './machine.ts';
 const FOUNDERS = [1, 2, 3];
 const CHAOS_STEPS = 600;
 /** All members must have applied the same entries within this many steps after the last fault. */
-const CALM_STEPS = 300;
+const FAULT_FREE_STEPS = 300;
 const TICK_MS = 100;
 const KILLED = { names: (count) => count, sector: () => true, resized: () => true };
 
@@ -29,7 +29,7 @@ export class World {
   /** Cut links, as `from>to`. */
   readonly #cuts = new Set();
   #step = 0;
-  #isCalm = false;
+  #isFaultFree = false;
   #sent = 0;
   #digest = 0;
 
@@ -44,32 +44,32 @@ export class World {
     try {
       for (const id of FOUNDERS) await this.#add(id, FOUNDERS);
       for (; this.#step < CHAOS_STEPS && this.judge.violations.length === 0; this.#step++) {
-        await this.#chaos();
+        await this.#injectFault();
         this.#propose();
-        this.#turn();
+        this.#runStep();
       }
-      if (this.judge.violations.length === 0) await this.#calm();
+      if (this.judge.violations.length === 0) await this.#checkConvergence();
     } catch (error) {
       this.judge.say(`the run failed: ${error?.stack ?? error}`);
     }
-    this.#say(`end: ${this.judge.last} entries, ${this.#sent} messages, ${this.#digest.toString(16)}`);
+    this.#addTrace(`end: ${this.judge.last} entries, ${this.#sent} messages, ${this.#digest.toString(16)}`);
     return this.judge.violations;
   }
 
-  #say(what) {
+  #addTrace(what) {
     this.trace.push(`${String(this.#step).padStart(5)} ${what}`);
   }
 
-  #isLikely(chance) {
+  #withProbability(chance) {
     return this.random.next() < chance;
   }
 
-  #below(limit) {
+  #randomBelow(limit) {
     return Math.floor(this.random.next() * limit);
   }
 
   #pick(items) {
-    return items[this.#below(items.length)];
+    return items[this.#randomBelow(items.length)];
   }
 
   // ---- machines
@@ -78,7 +78,7 @@ export class World {
     const machine = new Machine(id, this, founders);
     this.#machines.set(id, machine);
     await machine.start();
-    this.#say(`${id} starts`);
+    this.#addTrace(`${id} starts`);
   }
 
   get #running() {
@@ -95,7 +95,7 @@ export class World {
   }
 
   #stop(machine, survives, why) {
-    this.#say(`${machine.id} ${why}`);
+    this.#addTrace(`${machine.id} ${why}`);
     machine.stop(survives);
     const gone = this.#messages.filter(({ to }) => to === machine.id);
     this.#messages = this.#messages.filter((message) => !gone.includes(message));
@@ -103,7 +103,7 @@ export class World {
   }
 
   /** Gives each machine one clock tick and the messages that have arrived. */
-  #turn() {
+  #runStep() {
     const due = this.#messages.filter(({ at }) => at <= this.#step);
     this.#messages = this.#messages.filter(({ at }) => at > this.#step);
     for (const machine of this.#running) {
@@ -119,12 +119,12 @@ export class World {
         for (const { to, give } of due)
           if (to === machine.id) {
             give(machine.core);
-            if (this.#isLikely(0.5)) machine.pump();
+            if (this.#withProbability(0.5)) machine.pump();
           }
         machine.pump();
       } catch (error) {
         if (!machine.disk.isCut) throw error;
-        this.#stop(machine, survivors(this.#below(2 ** 30)), 'loses power while it writes');
+        this.#stop(machine, survivors(this.#randomBelow(2 ** 30)), 'loses power while it writes');
       }
     }
   }
@@ -134,25 +134,25 @@ export class World {
   send(from, { to, bytes, isSnapshot }) {
     this.#sent++;
     this.#digest = crc32(bytes, this.#digest);
-    const tell = (ok) => isSnapshot && this.#post({ to: from, give: (core) => core.snapshotSent(to, ok) });
-    const lose = () => tell(false);
-    const isCut = !this.#isCalm && (this.#cuts.has(`${from}>${to}`) || this.#isLikely(0.02));
+    const reportSnapshot = (ok) => isSnapshot && this.#post({ to: from, give: (core) => core.snapshotSent(to, ok) });
+    const lose = () => reportSnapshot(false);
+    const isCut = !this.#isFaultFree && (this.#cuts.has(`${from}>${to}`) || this.#withProbability(0.02));
     if (isCut || !this.#machines.get(to)?.isRunning) {
       lose();
-      if (this.#isLikely(0.5)) this.#post({ to: from, give: (core) => core.unreachable(to) });
+      if (this.#withProbability(0.5)) this.#post({ to: from, give: (core) => core.unreachable(to) });
       return;
     }
     const give = (core) => {
       core.step(bytes);
-      tell(true);
+      reportSnapshot(true);
     };
-    const isTwice = !this.#isCalm && this.#isLikely(0.02);
-    for (let copies = isTwice ? 2 : 1; copies > 0; copies--)
-      this.#post({ to, give, lose }, !this.#isCalm && this.#isLikely(0.1) ? this.#below(20) : 0);
+    const isDuplicated = !this.#isFaultFree && this.#withProbability(0.02);
+    for (let copies = isDuplicated ? 2 : 1; copies > 0; copies--)
+      this.#post({ to, give, lose }, !this.#isFaultFree && this.#withProbability(0.1) ? this.#randomBelow(20) : 0);
   }
 
-  #post(message, late = 0) {
-    this.#messages.push({ ...message, at: this.#step + 1 + late });
+  #post(message, delaySteps = 0) {
+    this.#messages.push({ ...message, at: this.#step + 1 + delaySteps });
   }
 
   // ---- clients
@@ -161,16 +161,16 @@ export class World {
     const machine = this.#pick(this.#running);
     if (machine === undefined || machine.pausedFor > 0) return;
     const { core, id } = machine;
-    if (this.#isLikely(0.1)) core.readIndex(Buffer.from(`${this.judge.last}`));
+    if (this.#withProbability(0.1)) core.readIndex(Buffer.from(`${this.judge.last}`));
     if (core.status().role !== 'leader') return;
-    const size = 10 + this.#below(this.#isLikely(0.05) ? 20_000 : 300);
-    const entries = Array.from({ length: 1 + this.#below(4) }, (_, i) =>
+    const size = 10 + this.#randomBelow(this.#withProbability(0.05) ? 20_000 : 300);
+    const entries = Array.from({ length: 1 + this.#randomBelow(4) }, (_, i) =>
       Buffer.alloc(size, `${this.#step}/${id}/${i} `),
     );
-    this.#try(() => core.propose(entries));
+    this.#ignoreDropped(() => core.propose(entries));
   }
 
-  #try(propose) {
+  #ignoreDropped(propose) {
     try {
       propose();
     } catch (error) {
@@ -180,27 +180,30 @@ export class World {
 
   /** Checks that a read sees every entry that was applied anywhere before the read started. */
   read(id, index, before) {
-    if (index < before) this.judge.say(`${id} reads at entry ${index}, and ${before} was applied before it asked`);
+    if (index < before)
+      this.judge.say(
+        `member ${id} read at entry ${index}, although entry ${before} was applied before the read started`,
+      );
   }
 
   // ---- scenario
 
-  async #chaos() {
-    if (this.#isLikely(0.1)) await this.#restart();
+  async #injectFault() {
+    if (this.#withProbability(0.1)) await this.#restart();
     const machine = this.#pick(this.#running);
     const dice = this.random.next();
     if (machine === undefined) return;
     if (dice < 0.01) this.#stop(machine, KILLED, 'is killed');
-    else if (dice < 0.02) machine.disk.cutAt = machine.disk.changes + 1 + this.#below(6);
+    else if (dice < 0.02) machine.disk.cutAt = machine.disk.changes + 1 + this.#randomBelow(6);
     else if (dice < 0.03) {
-      machine.pausedFor = this.#below(60);
-      this.#say(`${machine.id} is paused for ${machine.pausedFor} steps`);
+      machine.pausedFor = this.#randomBelow(60);
+      this.#addTrace(`${machine.id} is paused for ${machine.pausedFor} steps`);
     } else if (dice < 0.045) {
       const other = this.#pick([...this.#machines.keys()]);
-      const isBoth = this.#isLikely(0.5);
+      const isBoth = this.#withProbability(0.5);
       this.#cuts.add(`${machine.id}>${other}`);
       if (isBoth) this.#cuts.add(`${other}>${machine.id}`);
-      this.#say(`no way from ${machine.id} to ${other}${isBoth ? ', nor back' : ''}`);
+      this.#addTrace(`the link from ${machine.id} to ${other} is cut${isBoth ? ' in both directions' : ''}`);
     } else if (dice < 0.055) this.#cuts.clear();
     else if (dice < 0.06) {
       const to = this.#pick([...this.#machines.keys()]);
@@ -212,7 +215,7 @@ export class World {
     const down = [...this.#machines.values()].filter(({ isRunning, isLost }) => !isRunning && !isLost);
     const machine = this.#pick(down);
     if (machine === undefined) return;
-    this.#say(`${machine.id} starts again`);
+    this.#addTrace(`${machine.id} starts again`);
     await machine.start();
   }
 
@@ -224,11 +227,11 @@ export class World {
     const { voters, learners } = state.members;
     const { progress, commit } = leader.status;
     const change = (kind, id) => {
-      this.#say(`${kind} ${id}`);
+      this.#addTrace(`${kind} ${id}`);
       // like a real member, transfer leadership first: a leader that removed itself could have the longest log but be
       // unable to lead
       if (kind === 'remove' && id === leader.machine.id) core.transfer(voters.find((other) => other !== id));
-      else this.#try(() => core.change(kind, id));
+      else this.#ignoreDropped(() => core.change(kind, id));
     };
     const lost = [...voters, ...learners].find((id) => this.#machines.get(id).isLost);
     const ready = learners.find((id) => progress.some(({ id: one, match }) => one === id && match > commit - 10));
@@ -238,30 +241,30 @@ export class World {
       const id = this.#machines.size + 1;
       await this.#add(id);
       change('learner', id);
-    } else if (lost === undefined && this.#isLikely(0.5)) {
+    } else if (lost === undefined && this.#withProbability(0.5)) {
       const machine = this.#machines.get(this.#pick(voters));
       machine.isLost = true;
-      if (machine.isRunning) this.#stop(machine, KILLED, 'is gone for good');
+      if (machine.isRunning) this.#stop(machine, KILLED, 'is lost permanently');
     } else if (voters.length > 3) change('remove', this.#pick(voters));
   }
 
   /** Stops the faults and checks that all members converge. */
-  async #calm() {
-    this.#say('calm');
-    this.#isCalm = true;
+  async #checkConvergence() {
+    this.#addTrace('calm');
+    this.#isFaultFree = true;
     this.#cuts.clear();
     for (const machine of this.#machines.values()) {
       machine.pausedFor = 0;
       machine.disk.cutAt = Number.POSITIVE_INFINITY;
       if (!machine.isRunning && !machine.isLost) await machine.start();
     }
-    for (let left = CALM_STEPS; left > 0; left--) {
+    for (let left = FAULT_FREE_STEPS; left > 0; left--) {
       this.#step++;
-      this.#turn();
+      this.#runStep();
     }
     const leader = this.#leader?.machine;
-    if (leader === undefined) return this.judge.say('nobody leads, and nothing is wrong any more');
-    if (leader.state.index !== this.judge.last) this.judge.say(`${leader.id} leads, and lacks entries`);
+    if (leader === undefined) return this.judge.say('there is no leader, although all faults have ended');
+    if (leader.state.index !== this.judge.last) this.judge.say(`leader ${leader.id} lacks committed entries`);
     const { voters, learners } = leader.state.members;
     for (const id of [...voters, ...learners]) {
       const { isLost, state } = this.#machines.get(id);

@@ -2,7 +2,7 @@ import { type Amount, type ManifestStatus, messageWithHint, type ShardArchiveSta
 import { formatUnit } from '@robustmq/core/config';
 import type { ArchiveJson } from '../../admin/archive-routes.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../command.ts';
-import { fetchArchiveStatus, sumOf, untilMoved, WAIT_FLAG } from '../moves.ts';
+import { fetchArchiveStatus, sumOf, WAIT_FLAG, waitForMoves } from '../moves.ts';
 import { roughSize } from '../progress.ts';
 import { table } from '../table.ts';
 
@@ -21,7 +21,7 @@ export const archiveStatus: Command = {
   },
   notes: ['Without TOPIC, shows the shards that have been used or had archive work since the node started.'],
   async run(call) {
-    if (call.flags.has('wait')) await untilMoved(call);
+    if (call.flags.has('wait')) await waitForMoves(call);
     const status = await fetchArchiveStatus(call);
     return printResult(call, status, () => describeStatus(status, call.flags.has('all')));
   },

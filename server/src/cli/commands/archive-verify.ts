@@ -49,7 +49,7 @@ export const archiveVerify: Command = {
         ]);
         if (rows.length > 0) call.io.out(table(['TOPIC', 'SHARD', 'BASE', 'END', 'CODE', 'ERROR'], rows));
         call.io.out(strays.text());
-        for (const line of advice(wrong)) call.io.error(line);
+        for (const line of distinctHints(wrong)) call.io.error(line);
       }
       return wrong.length === 0 ? EXIT.ok : EXIT.failed;
     }),
@@ -84,6 +84,6 @@ async function verify(
 }
 
 /** The distinct hints for these failures. */
-function advice(wrong: readonly FailedSegment[]): Set<string> {
+function distinctHints(wrong: readonly FailedSegment[]): Set<string> {
   return new Set(wrong.map(({ code, hint }) => `${code}: ${hint ?? `see robust-server explain ${code}`}\n`));
 }

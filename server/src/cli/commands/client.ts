@@ -42,9 +42,9 @@ export const clientKick: Command = {
   async run(call) {
     const [id = ''] = call.operands;
     const path = `${CLIENTS}/${encodeURIComponent(id)}`;
-    const answered = await new AdminClient(call).json<{ disconnected: number }>('DELETE', path);
-    return printResult(call, answered, () =>
-      answered.disconnected > 0
+    const result = await new AdminClient(call).json<{ disconnected: number }>('DELETE', path);
+    return printResult(call, result, () =>
+      result.disconnected > 0
         ? `Disconnected ${printable(id)}.\n`
         : `No client has the id ${printable(id)}. List the clients with: robust-server client ls\n`,
     );

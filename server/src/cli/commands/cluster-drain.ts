@@ -41,7 +41,7 @@ export const clusterDrain: Command = {
     });
     const drained = flags.has('no-wait')
       ? undefined
-      : await keepAlive(() => withProgress(io, (showProgress) => untilDrained(call, node, showProgress)));
+      : await keepAlive(() => withProgress(io, (showProgress) => waitUntilDrained(call, node, showProgress)));
     if (drained === undefined)
       return printResult(
         call,
@@ -99,7 +99,11 @@ export const clusterRemove: Command = {
 };
 
 /** @throws ABORTED, NODE_DOWN, ROLE_MISSING, QUORUM_AT_RISK */
-async function untilDrained(call: Call, node: number, showProgress: (text: string) => void): Promise<NodeInCluster> {
+async function waitUntilDrained(
+  call: Call,
+  node: number,
+  showProgress: (text: string) => void,
+): Promise<NodeInCluster> {
   const { signal } = call.io;
   for (; !signal.aborted; await sleep({ clock: systemClock, signal }, POLL_MS)) {
     const cluster = await fetchCluster(call);
@@ -108,9 +112,9 @@ async function untilDrained(call: Call, node: number, showProgress: (text: strin
       throw new RobustError('NODE_DOWN', `node ${node} is ${found?.state ?? 'gone'}, and the drain has not finished`, {
         hint: 'Repeat the command when it is up',
       });
-    if (found.leaving !== 0) refuseLastBroker(cluster, node);
-    else if (found.drain !== undefined) refuseRisks(node, found.drain);
-    // an earlier release reports no progress, and no release does while Meta is unavailable
+    if (found.leaving !== 0) throwIfLastBroker(cluster, node);
+    else if (found.drain !== undefined) throwIfQuorumAtRisk(node, found.drain);
+    // `drain` is undefined on an earlier release, and on any release while Meta is unavailable
     const isDone =
       found.drain === undefined
         ? cluster.onlyCopies !== undefined && !cluster.replicas
@@ -127,14 +131,14 @@ async function untilDrained(call: Call, node: number, showProgress: (text: strin
   });
 }
 
-function refuseLastBroker({ nodes }: ClusterJson, node: number): void {
+function throwIfLastBroker({ nodes }: ClusterJson, node: number): void {
   if (nodes.some((other) => other.state === 'up' && other.impaired === undefined && hasRole(other, 'broker'))) return;
   throw new RobustError('ROLE_MISSING', `no other broker is up to take the shards of node ${node}`, {
     hint: `The shards move as soon as a broker is available. To cancel the drain: robust-server cluster drain ${node} --undo`,
   });
 }
 
-function refuseRisks(node: number, { risks }: DrainProgress): void {
+function throwIfQuorumAtRisk(node: number, { risks }: DrainProgress): void {
   if (risks.length === 0) return;
   throw new RobustError(
     'QUORUM_AT_RISK',

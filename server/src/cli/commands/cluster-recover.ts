@@ -34,11 +34,11 @@ export const clusterRecover: Command = {
       const paths = { dir: data.raftDir, alone: data.metaDir };
       const found = await recoverRaftMember(paths, { random: systemRandom, dryRun });
       const { id, term, index, lost, tokenFile } = found;
-      const has = `Node ${id} has the metadata up to term ${term}, entry ${index}.\n`;
+      const positionText = `Node ${id} has the metadata up to term ${term}, entry ${index}.\n`;
       return printResult(call, found, () =>
         dryRun
-          ? has
-          : `${has}It is now a single-node cluster, without ${lost.length === 0 ? 'others' : `node ${lost.join(', ')}`}. Start it; other nodes join with the token in ${tokenFile}\n`,
+          ? positionText
+          : `${positionText}It is now a single-node cluster, without ${lost.length === 0 ? 'others' : `node ${lost.join(', ')}`}. Start it; other nodes join with the token in ${tokenFile}\n`,
       );
     } finally {
       await data.release();

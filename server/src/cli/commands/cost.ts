@@ -12,7 +12,7 @@ const MANIFEST_INTERVAL_MS = 60_000;
 
 type Load = Omit<ForecastLoad, 'segmentMs' | 'archived'>;
 
-interface Line {
+interface InstanceForecast {
   readonly instance: string;
   readonly use: string;
   /**
@@ -32,9 +32,9 @@ interface Line {
 interface TieredForecast {
   readonly topic: string | undefined;
   readonly localMs: number;
-  readonly local: Line;
+  readonly local: InstanceForecast;
   readonly archiveAfterMs: number;
-  readonly archive: Line;
+  readonly archive: InstanceForecast;
   /** Total of both tiers; an engine without a price adds nothing. */
   readonly perMonth: number;
 }
@@ -76,20 +76,20 @@ export const cost: Command = {
       manifestIntervalMs: config.storage.manifestIntervalMs ?? MANIFEST_INTERVAL_MS,
     };
     const lines = config.engines.flatMap((engine) => [
-      lineOf(engine, { ...load, segmentMs: segment.ms, archived: false }),
+      forecastFor(engine, { ...load, segmentMs: segment.ms, archived: false }),
       // only engines with `openArchive` are archive targets
       ...(engine.definition.openArchive === undefined
         ? []
-        : [lineOf(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
+        : [forecastFor(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
     ]);
-    const kept = tieredForecast(config.engines, name, settings, load);
-    if (call.flags.has('json')) call.io.out(`${JSON.stringify({ load, kept, forecasts: lines })}\n`);
-    else call.io.out(textOf(load, kept, lines));
+    const tiered = tieredForecast(config.engines, name, settings, load);
+    if (call.flags.has('json')) call.io.out(`${JSON.stringify({ load, kept: tiered, forecasts: lines })}\n`);
+    else call.io.out(textOf(load, tiered, lines));
     return EXIT.ok;
   },
 };
 
-function lineOf({ name, use, definition, config }: ConfiguredEngine, load: ForecastLoad): Line {
+function forecastFor({ name, use, definition, config }: ConfiguredEngine, load: ForecastLoad): InstanceForecast {
   const forecast = definition.forecast?.(config, load);
   if (forecast === undefined) return { instance: name, use, how: undefined, forecast };
   const holdsMs = (forecast.storedBytes * 1000) / load.bytesPerSecond;
@@ -98,7 +98,7 @@ function lineOf({ name, use, definition, config }: ConfiguredEngine, load: Forec
     use,
     how: load.archived ? 'archived' : 'written',
     forecast,
-    // a byte may be lost in rounding
+    // allow a second of tolerance, because `storedBytes` is rounded
     ...(holdsMs < load.retentionMs - 1000 ? { holdsOnlyMs: Math.floor(holdsMs) } : {}),
   };
 }
@@ -117,38 +117,42 @@ function tieredForecast(
   // an open segment is sealed by the time it is due for archiving
   const segmentMs = Math.min(segment.ms, archive.after);
   const localMs = Math.min(load.retentionMs, Math.max(archive.after, archive.keepLocal));
-  const local = lineOf(own, { ...load, segmentMs, retentionMs: localMs, archived: false });
+  const local = forecastFor(own, { ...load, segmentMs, retentionMs: localMs, archived: false });
   const archivedMs = load.retentionMs - archive.after;
-  const archived = lineOf(shelf, { ...load, segmentMs, retentionMs: archivedMs, archived: true });
-  const perMonth = pricedOf(local) + pricedOf(archived);
+  const archived = forecastFor(shelf, { ...load, segmentMs, retentionMs: archivedMs, archived: true });
+  const perMonth = monthlyCostOf(local) + monthlyCostOf(archived);
   return { topic, localMs, local, archiveAfterMs: archive.after, archive: archived, perMonth };
 }
 
-function textOf(load: Load, kept: TieredForecast | undefined, lines: readonly Line[]): string {
+function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly InstanceForecast[]): string {
   const { nodes, topics, bytesPerSecond, retentionMs } = load;
-  const loadText = `${counted(nodes, 'node')}, ${counted(topics, 'topic')}, ${formatUnit('bytes', bytesPerSecond)}/s`;
+  const loadText = `${pluralize(nodes, 'node')}, ${pluralize(topics, 'topic')}, ${formatUnit('bytes', bytesPerSecond)}/s`;
   const alone = lines.flatMap(({ instance, how, forecast, holdsOnlyMs }) => {
     if (forecast === undefined) return [];
     const { putsPerHour, isThrottled, perGbRead = 0, leastMs = 0 } = forecast;
     const read = perGbRead > 0 ? `, plus $${perGbRead.toFixed(3)} per GB read` : '';
-    const least = leastMs > retentionMs ? `, since it bills a minimum of ${roughly(leastMs)}` : '';
+    const minimumBillingText = leastMs > retentionMs ? `, since it bills a minimum of ${roughDuration(leastMs)}` : '';
     const wait = isThrottled ? '; its requestBudget is too low, so writers will be throttled' : '';
-    const short = holdsOnlyMs === undefined ? '' : `; it holds only the newest ${roughly(holdsOnlyMs)}`;
+    const short = holdsOnlyMs === undefined ? '' : `; it holds only the newest ${roughDuration(holdsOnlyMs)}`;
     return [
-      `${instance}, ${how}: ${loadText}: ${grouped(putsPerHour)} PUT/h, $${money(totalOf(forecast))} a month${least}${read}${wait}${short}\n`,
+      `${instance}, ${how}: ${loadText}: ${formatCount(putsPerHour)} PUT/h, $${money(totalOf(forecast))} a month${minimumBillingText}${read}${wait}${short}\n`,
     ];
   });
   const rows = [
-    ...(kept === undefined
+    ...(tiered === undefined
       ? []
       : [
-          rowOf(kept.local, `newest ${formatUnit('ms', kept.localMs)}`, kept.localMs),
-          rowOf(kept.archive, `older than ${formatUnit('ms', kept.archiveAfterMs)}`, retentionMs - kept.archiveAfterMs),
+          rowOf(tiered.local, `newest ${formatUnit('ms', tiered.localMs)}`, tiered.localMs),
+          rowOf(
+            tiered.archive,
+            `older than ${formatUnit('ms', tiered.archiveAfterMs)}`,
+            retentionMs - tiered.archiveAfterMs,
+          ),
         ]),
     ...lines.map((line) => rowOf(line, line.how, retentionMs)),
   ];
   return [
-    ...(kept === undefined ? [] : [tieredText(kept, loadText)]),
+    ...(tiered === undefined ? [] : [tieredText(tiered, loadText)]),
     ...alone,
     '\n',
     table(
@@ -164,9 +168,9 @@ function tieredText(
   { topic, localMs, local, archiveAfterMs, archive, perMonth }: TieredForecast,
   loadText: string,
 ): string {
-  const part = (line: Line, what: string): string => {
+  const part = (line: InstanceForecast, what: string): string => {
     const price = line.forecast === undefined ? 'not priced' : `$${money(totalOf(line.forecast))}`;
-    const short = line.holdsOnlyMs === undefined ? '' : ` (which holds only ${roughly(line.holdsOnlyMs)})`;
+    const short = line.holdsOnlyMs === undefined ? '' : ` (which holds only ${roughDuration(line.holdsOnlyMs)})`;
     return `${what} ${line.instance}${short} ${price}`;
   };
   const isThrottled = [local, archive].some(({ forecast }) => forecast?.isThrottled === true);
@@ -181,7 +185,7 @@ function tieredText(
 }
 
 function rowOf(
-  { instance, use, forecast, holdsOnlyMs }: Line,
+  { instance, use, forecast, holdsOnlyMs }: InstanceForecast,
   holds: string | undefined,
   retentionMs: number,
 ): string[] {
@@ -190,17 +194,17 @@ function rowOf(
     instance,
     use,
     holds ?? '',
-    grouped(forecast.putsPerHour),
-    grouped(forecast.getsPerHour),
+    formatCount(forecast.putsPerHour),
+    formatCount(forecast.getsPerHour),
     money(forecast.requestsPerMonth),
     `${money(forecast.storagePerMonth)} (${(forecast.storedBytes / 2 ** 30).toFixed(1)} GiB)`,
     money(totalOf(forecast)),
-    holdsOnlyMs === undefined ? roughly(retentionMs) : `${roughly(holdsOnlyMs)} only`,
+    holdsOnlyMs === undefined ? roughDuration(retentionMs) : `${roughDuration(holdsOnlyMs)} only`,
   ];
 }
 
 /** Formats a duration in the largest unit that fits, rounded down. */
-function roughly(ms: number): string {
+function roughDuration(ms: number): string {
   const units = [
     ['d', 86_400_000],
     ['h', 3_600_000],
@@ -211,7 +215,7 @@ function roughly(ms: number): string {
   return `${Math.floor(ms / length)}${unit}`;
 }
 
-function pricedOf({ forecast }: Line): number {
+function monthlyCostOf({ forecast }: InstanceForecast): number {
   return forecast === undefined ? 0 : totalOf(forecast);
 }
 
@@ -219,11 +223,11 @@ function totalOf({ requestsPerMonth, storagePerMonth }: EngineForecast): number 
   return requestsPerMonth + storagePerMonth;
 }
 
-function counted(count: number, what: string): string {
-  return `${grouped(count)} ${what}${count === 1 ? '' : 's'}`;
+function pluralize(count: number, what: string): string {
+  return `${formatCount(count)} ${what}${count === 1 ? '' : 's'}`;
 }
 
-function grouped(count: number): string {
+function formatCount(count: number): string {
   return count.toLocaleString('en-US');
 }
 

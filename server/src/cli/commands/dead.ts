@@ -3,7 +3,7 @@ import {
   type DeadLetterJson,
   type DeadLettersJson,
   type HandledJson,
-  MAX_LETTERS,
+  MAX_DEAD_LETTERS,
 } from '../../admin/dead-letter-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
@@ -21,7 +21,7 @@ const deadLs: Command = {
   flags: {
     ...FLAGS,
     from: { value: 'ID', help: 'Start at this id' },
-    limit: { value: 'N', help: `Maximum number to list (default 100, up to ${MAX_LETTERS})` },
+    limit: { value: 'N', help: `Maximum number to list (default 100, up to ${MAX_DEAD_LETTERS})` },
   },
   async run(call) {
     if (call.operands.length === 0) return await listTopics(call);
@@ -54,9 +54,9 @@ const deadShow: Command = {
       ['from', `${history.topic}, shard ${history.shard}, offset ${history.offset}, of ${timeOf(history.timestamp)}`],
       ['failed', `${timeOf(letter.at)} by ${history.kind} ${history.consumer}: ${history.reason}`],
       ['deliveries', `${history.deliveries}, after ${history.retries} retries`],
-      ['key', shown(record.key, record.keyBase64)],
-      ...own.map(({ key, value, valueBase64 }) => ['header', `${key}: ${shown(value, valueBase64)}`]),
-      ['value', history.omitted ? '(stored only in the source topic)' : shown(record.value, record.valueBase64)],
+      ['key', displayText(record.key, record.keyBase64)],
+      ...own.map(({ key, value, valueBase64 }) => ['header', `${key}: ${displayText(value, valueBase64)}`]),
+      ['value', history.omitted ? '(stored only in the source topic)' : displayText(record.value, record.valueBase64)],
     ];
     return printResult(call, letter, () =>
       lines.map(([name = '', text = '']) => `${name.padEnd(12)}${printable(text)}\n`).join(''),
@@ -81,16 +81,16 @@ function actionCommand(action: string, done: string, summary: string): Command {
     summary,
     operands: 'TOPIC [ID...]',
     minOperands: 1,
-    maxOperands: 1 + MAX_LETTERS,
+    maxOperands: 1 + MAX_DEAD_LETTERS,
     flags: { ...FLAGS, all: { help: 'All dead letters that exist when the command starts' } },
     async run(call) {
       const ids = call.operands.slice(1);
       if (call.flags.has('all') === ids.length > 0) throw usage(command, 'specify either dead letter ids or --all');
       const result = { done: 0, unknown: [] as string[] };
       await withProgress(call.io, async (showProgress) => {
-        for await (const some of ids.length > 0 ? [ids] : allIds(call)) {
+        for await (const batch of ids.length > 0 ? [ids] : allIds(call)) {
           const handled = await new AdminClient(call).json<HandledJson>('POST', `${pathOf(call)}/${action}`, {
-            ids: some,
+            ids: batch,
           });
           result.done += handled.done.length;
           if (ids.length > 0) result.unknown.push(...handled.unknown);
@@ -111,7 +111,7 @@ function actionCommand(action: string, done: string, summary: string): Command {
 async function* allIds(call: Call): AsyncGenerator<readonly string[]> {
   let until: number | undefined;
   for (let from: string | undefined = '0:0'; from !== undefined && !call.io.signal.aborted; ) {
-    const page = await pageOf(call, from, `${MAX_LETTERS}`);
+    const page = await pageOf(call, from, `${MAX_DEAD_LETTERS}`);
     const before = until ?? page.now;
     until = before;
     const ids = page.letters.filter(({ at }) => at <= before).map(({ id }) => id);
@@ -141,7 +141,7 @@ function pathOf({ operands: [topic = ''] }: Call): string {
   return `${DEAD_LETTERS}/${encodeURIComponent(topic)}`;
 }
 
-function shown(text: string | null | undefined, base64: string | undefined): string {
+function displayText(text: string | null | undefined, base64: string | undefined): string {
   return base64 === undefined ? (text ?? '(null)') : `base64:${base64}`;
 }
 

@@ -1,4 +1,4 @@
-import { LATER, type ScheduledJson, type WaitingJson } from '../../admin/later-routes.ts';
+import { LATER, type ScheduledJson, type WaitingJson } from '../../admin/delayed-message-routes.ts';
 import { TOPICS } from '../../admin/topic-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
@@ -6,8 +6,8 @@ import { usage } from '../parse.ts';
 import { printable, table } from '../table.ts';
 import { recordGroups } from './pub.ts';
 
-const PAGE = 1000;
-const SHOWN_CHARACTERS = 40;
+const PAGE_SIZE = 1000;
+const MAX_KEY_CHARACTERS = 40;
 
 export const laterAdd: Command = {
   name: 'later add',
@@ -62,7 +62,7 @@ export const laterLs: Command = {
     const limit = Number(limitText);
     const client = new AdminClient(call);
     const query = new URLSearchParams({
-      limit: String(topic === undefined ? Math.min(limit, PAGE) : PAGE),
+      limit: String(topic === undefined ? Math.min(limit, PAGE_SIZE) : PAGE_SIZE),
       ...(topic !== undefined && { topic }),
       ...(call.flags.has('cron') && { cron: '' }),
     });
@@ -112,7 +112,7 @@ function rowOf({
   user,
   held,
 }: WaitingJson['messages'][number]): string[] {
-  const key = printable(record?.key?.slice(0, SHOWN_CHARACTERS) ?? '-');
+  const key = printable(record?.key?.slice(0, MAX_KEY_CHARACTERS) ?? '-');
   const repeats = cron === undefined ? '-' : printable(timeZone === undefined ? cron : `${cron} (${timeZone})`);
   const due = held === true ? printable(`held: ${user} may not write`) : timeText(dueAt);
   return [id, due, topic, key, String(bytes), repeats];

@@ -31,7 +31,7 @@ export const pub: Command = {
     const path = `${TOPICS}/${encodeURIComponent(topic)}/records`;
     let published = 0;
     for await (const records of recordGroups(pub, call)) {
-      const { written } = await client.json<{ written: Written[] }>('POST', path, { records });
+      const { written } = await client.json<{ written: WrittenBatch[] }>('POST', path, { records });
       published += records.length;
       if (call.flags.has('json')) for (const each of written) call.io.out(`${JSON.stringify(each)}\n`);
     }
@@ -41,7 +41,7 @@ export const pub: Command = {
   },
 };
 
-interface Written {
+interface WrittenBatch {
   readonly shard: number;
   readonly base: number;
   readonly next: number;

@@ -38,12 +38,14 @@ export const quotaSet: Command = {
     ...ADMIN_FLAG,
     user: { value: 'USER', help: "For this user; '*' for each user without its own quota" },
     'client-id': { value: 'ID', help: "For this client id; '*' for each client without its own quota" },
-    protocol: { value: 'NAME', help: 'Only for this protocol: mqtt or kafka' },
+    protocol: { value: 'NAME', help: 'Only for this protocol: mqtt, kafka, amqp or rocketmq' },
     ...LIMITS,
     json: JSON_FLAG,
   },
   notes: [
     'Clients that exceed their quota are throttled: Kafka clients by the throttle time, MQTT clients by pausing reads.',
+    'AMQP clients are throttled by pausing reads or deliveries.',
+    'RocketMQ clients get delayed responses, and their requests are refused if they are far above the quota.',
   ],
   async run(call) {
     const quota = quotaIn(call);

@@ -42,7 +42,7 @@ const STORE_FLAGS: Readonly<Record<string, Flag>> = {
 };
 const BY_NAME = { operands: 'NAME', minOperands: 1, maxOperands: 1, flags: STORE_FLAGS } as const;
 const STATUS_TIMEOUT_MS = 10_000;
-const WORLD = { clock: systemClock, random: systemRandom, logger: silentLogger } as const;
+const SYSTEM_DEPENDENCIES = { clock: systemClock, random: systemRandom, logger: silentLogger } as const;
 
 const create: Command = {
   name: 'snapshot create',
@@ -60,7 +60,9 @@ const create: Command = {
   async run(call) {
     const body = { name: call.operands[0], full: call.flags.has('full'), progress: true };
     const taken = await interruptible(call, () =>
-      withProgress(call.io, (showProgress) => follow(new AdminClient(call).lines(SNAPSHOTS, body), showProgress)),
+      withProgress(call.io, (showProgress) =>
+        followProgress(new AdminClient(call).lines(SNAPSHOTS, body), showProgress),
+      ),
     );
     const { name, topicCount, bytes, newBytes } = taken;
     const text = `Took snapshot ${name}: ${topicCount} topics, ${roughSize(bytes)}; ${roughSize(newBytes)} stored\n`;
@@ -68,7 +70,10 @@ const create: Command = {
   },
 };
 
-async function follow(lines: AsyncIterable<string>, showProgress: (text: string) => void): Promise<SnapshotJson> {
+async function followProgress(
+  lines: AsyncIterable<string>,
+  showProgress: (text: string) => void,
+): Promise<SnapshotJson> {
   let cause: unknown;
   try {
     for await (const text of lines) {
@@ -169,7 +174,7 @@ const remove: Command = {
   name: 'snapshot delete',
   summary: 'Delete a snapshot, and the data that no other snapshot needs',
   ...BY_NAME,
-  run: (call) => withSnapshot(call, (folder, name) => prunedFrom(folder, [name], call)),
+  run: (call) => withSnapshot(call, (folder, name) => pruneAndPrint(folder, [name], call)),
 };
 
 const prune: Command = {
@@ -192,7 +197,7 @@ const prune: Command = {
       // the age of an unreadable snapshot is unknown
       const dated = (await snapshotsIn([folder])).filter(({ manifest }) => !(manifest instanceof RobustError));
       const names = keep === undefined ? [] : dated.slice(0, -keep).map(({ name }) => name);
-      return prunedFrom(folder, names, call);
+      return pruneAndPrint(folder, names, call);
     });
   },
 };
@@ -207,9 +212,9 @@ export const snapshotCommands: readonly Command[] = [create, ls, verify, restore
 async function runningCluster({ io }: Call, { admin }: Config): Promise<string | undefined> {
   const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[admin.host] ?? admin.host;
   const url = `${admin.tls === undefined ? 'http' : 'https'}://${isIPv6(host) ? `[${host}]` : host}:${admin.port}`;
-  const late = new AbortController();
-  const timer = systemClock.timer(STATUS_TIMEOUT_MS, () => late.abort());
-  const signal = AbortSignal.any([io.signal, late.signal]);
+  const timeout = new AbortController();
+  const timer = systemClock.timer(STATUS_TIMEOUT_MS, () => timeout.abort());
+  const signal = AbortSignal.any([io.signal, timeout.signal]);
   const node = new AdminClient({ flags: new Map([['admin', url]]), io: { ...io, signal } });
   // without a response, the caller requires --cluster
   const status = await node.json<NodeStatus>('GET', '/status.json').catch(() => undefined);
@@ -217,10 +222,10 @@ async function runningCluster({ io }: Call, { admin }: Config): Promise<string |
   return status?.clusterId;
 }
 
-async function prunedFrom(folder: SnapshotFolder, names: readonly string[], call: Call): Promise<number> {
+async function pruneAndPrint(folder: SnapshotFolder, names: readonly string[], call: Call): Promise<number> {
   const files = await withProgress(call.io, (showProgress) =>
     pruneSnapshots(folder, names, {
-      ...WORLD,
+      ...SYSTEM_DEPENDENCIES,
       signal: call.io.signal,
       progress: (done, of) => showProgress(`${done} of ${of} files deleted`),
     }),
@@ -243,9 +248,11 @@ async function withStore<T>(call: Call, run: (store: BlobStore, config: Config) 
   const { flags, io } = call;
   const config = await configure(call);
   const dir = flags.get('dir');
-  const place = dir === undefined ? config : { ...config, snapshots: { dir: resolve(io.cwd, dir) } };
+  const storeConfig = dir === undefined ? config : { ...config, snapshots: { dir: resolve(io.cwd, dir) } };
   return interruptible(call, () =>
-    keepAlive(() => withSnapshotStore(place, { ...WORLD, signal: io.signal }, (store) => run(store, config))),
+    keepAlive(() =>
+      withSnapshotStore(storeConfig, { ...SYSTEM_DEPENDENCIES, signal: io.signal }, (store) => run(store, config)),
+    ),
   );
 }
 

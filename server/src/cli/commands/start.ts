@@ -52,11 +52,11 @@ export const start: Command = {
     io.onHangup?.(() => {
       configure(call)
         .then((now) => {
-          const waiting = node.reload(now);
+          const needRestart = node.reload(now);
           logger.setLevel(now.log.level);
           for (const warning of configWarnings(now)) logger.warn({}, warning);
           logger.info({ file: now.file ?? 'none' }, 'reloaded the configuration: topic rules, defaults and log level');
-          if (waiting.length > 0) logger.warn({ settings: waiting }, 'some changed settings need a restart');
+          if (needRestart.length > 0) logger.warn({ settings: needRestart }, 'some changed settings need a restart');
         })
         .catch((err: unknown) => logger.error({ err }, 'the configuration is invalid; keeping the previous one'));
     });

@@ -4,7 +4,7 @@ import type { RecordJson } from '../../admin/record-json.ts';
 import { type ShardJson, TOPICS } from '../../admin/topic-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, type Flag, JSON_FLAG, printResult } from '../command.ts';
-import { untilMoved, WAIT_FLAG } from '../moves.ts';
+import { WAIT_FLAG, waitForMoves } from '../moves.ts';
 import { usage } from '../parse.ts';
 import { table } from '../table.ts';
 import { topicNotes } from '../topic-notes.ts';
@@ -78,7 +78,7 @@ const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: readonly st
 const DURATION_FLAGS: readonly string[] = ['retention', 'segment-time', 'archive-after', 'keep-local', 'message-ttl'];
 
 /** Hints for the flags whose limit can be switched off. */
-const EXAMPLES: Readonly<Record<string, string>> = {
+const VALUE_HINTS: Readonly<Record<string, string>> = {
   retention: 'Use a duration such as 7d, or never',
   'retention-bytes': 'Use a size such as 10GiB, or unlimited',
   'keep-local': 'Use a duration such as 1h, or never',
@@ -86,15 +86,15 @@ const EXAMPLES: Readonly<Record<string, string>> = {
 };
 
 /** The settings that `--reset` accepts: all except the shard count, which cannot be reduced. */
-const RESETTABLE = Object.values(SETTING_FLAGS)
+const RESETTABLE_SETTINGS = Object.values(SETTING_FLAGS)
   .map(({ path }) => path.join('.'))
   .filter((path) => path !== 'shards')
   .concat('deleteRetentionMs', 'minCompactionLagMs', 'maxCompactionLagMs', 'minDirtyRatio');
 
-const UNITS =
+const UNITS_NOTE =
   'TIME is a duration such as 90s, 10m, 1h30m or 7d. SIZE is a size such as 64KiB or 10GiB. A bare number is milliseconds or bytes.';
 
-const RESET: Flag = {
+const RESET_FLAG: Flag = {
   value: 'SETTING',
   repeatable: true,
   help: 'Remove a setting from the topic: the rule or the default applies again',
@@ -143,7 +143,7 @@ export const topicCreate: Command = {
   name: 'topic create',
   summary: 'Create a topic',
   flags: { ...ADMIN_FLAG, ...SETTING_FLAGS, 'dry-run': DRY_RUN_FLAG, json: JSON_FLAG },
-  notes: ['Settings given here are stored on the topic and override the rules in the configuration.', UNITS],
+  notes: ['Settings given here are stored on the topic and override the rules in the configuration.', UNITS_NOTE],
   async run(call) {
     const [name] = call.operands;
     const body = { name, settings: settingsOf(call, topicCreate), validateOnly: call.flags.has('dry-run') };
@@ -159,13 +159,13 @@ export const topicAlter: Command = {
   flags: {
     ...ADMIN_FLAG,
     ...SETTING_FLAGS,
-    reset: RESET,
+    reset: RESET_FLAG,
     wait: WAIT_FLAG,
     'allow-weaker-durability': { help: 'Required to move to a less durable engine' },
     'dry-run': DRY_RUN_FLAG,
     json: JSON_FLAG,
   },
-  notes: [UNITS],
+  notes: [UNITS_NOTE],
   async run(call) {
     const settings = settingsOf(call, topicAlter);
     if (Object.keys(settings).length === 0) throw usage(topicAlter, 'topic alter needs a setting to change');
@@ -174,7 +174,7 @@ export const topicAlter: Command = {
       allowWeakerDurability: call.flags.has('allow-weaker-durability'),
       validateOnly: call.flags.has('dry-run'),
     });
-    if (call.flags.has('wait') && !call.flags.has('dry-run')) await untilMoved(call);
+    if (call.flags.has('wait') && !call.flags.has('dry-run')) await waitForMoves(call);
     return printTopicChange(call, topic, 'altered');
   },
 };
@@ -230,7 +230,7 @@ export const topicRecover: Command = {
     if (!call.flags.has('accept-loss'))
       throw usage(topicRecover, 'topic recover permanently abandons data', 'Confirm with --accept-loss.');
     const path = `${topicPath(call)}/recover`;
-    const { lost } = await new AdminClient(call).json<{ lost: Lost[] }>('POST', path, { acceptLoss: true });
+    const { lost } = await new AdminClient(call).json<{ lost: LostRange[] }>('POST', path, { acceptLoss: true });
     const rows = lost.map(({ shard, base, end }) => [shard, base, end]);
     return printResult(call, lost, () =>
       rows.length > 0 ? table(['SHARD', 'LOST FROM', 'TO'], rows) : 'No records were lost.\n',
@@ -238,7 +238,7 @@ export const topicRecover: Command = {
   },
 };
 
-interface Lost {
+interface LostRange {
   readonly shard: number;
   readonly base: number;
   readonly end: number;
@@ -255,11 +255,11 @@ function settingsOf(call: Call, command: Command): Record<string, Json> {
     if (text !== undefined) setPath(settings, path, settingFrom(flag, text, command));
   }
   for (const path of call.flags.all('reset')) {
-    if (!RESETTABLE.includes(path))
+    if (!RESETTABLE_SETTINGS.includes(path))
       throw usage(
         command,
         `--reset can't be ${JSON.stringify(path)}`,
-        didYouMean(path, RESETTABLE) ?? `Use one of ${RESETTABLE.toSorted().join(', ')}`,
+        didYouMean(path, RESETTABLE_SETTINGS) ?? `Use one of ${RESETTABLE_SETTINGS.toSorted().join(', ')}`,
       );
     setPath(settings, path.split('.'), null);
   }
@@ -267,7 +267,7 @@ function settingsOf(call: Call, command: Command): Record<string, Json> {
 }
 
 function settingFrom(flag: string, text: string, command: Command): Json {
-  // "none" disables other flags, but here it would be a topic name
+  // "none" disables the setting for other flags, but here it would be taken as a topic name
   if (flag === 'dead-letter-topic' && text === 'none')
     throw usage(
       command,
@@ -286,7 +286,7 @@ function settingFrom(flag: string, text: string, command: Command): Json {
   const isCount = flag === 'shards' || flag === 'max-deliveries';
   const value = isCount ? (/^[0-9]+$/.test(text) ? Number(text) : undefined) : parseUnit(unit, text);
   if (value === undefined)
-    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, ambiguityHint(text, unit) ?? EXAMPLES[flag]);
+    throw usage(command, `--${flag} can't be ${JSON.stringify(text)}`, ambiguityHint(text, unit) ?? VALUE_HINTS[flag]);
   return value;
 }
 

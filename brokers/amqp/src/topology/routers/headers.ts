@@ -15,9 +15,12 @@ interface Pattern {
 }
 
 /** A term that every message has. */
-const ALWAYS = '';
+const UNIVERSAL_TERM = '';
 
-/** A term is a header's name with its value, or the name alone where a binding gives no value. */
+/**
+ * Routes for a headers exchange, with an index of terms. A term is a header's name with its value, or the name alone
+ * where a binding gives no value.
+ */
 export class HeadersRouter implements Router {
   readonly #byTerm = new SetMap<Pattern>();
   readonly #patterns = new Map<Route, Pattern>();
@@ -43,7 +46,7 @@ export class HeadersRouter implements Router {
   }
 
   *match(_keys: readonly string[], headers: FieldTable, found: Set<string>): Steps {
-    const terms = new Set([ALWAYS]);
+    const terms = new Set([UNIVERSAL_TERM]);
     for (const [name, field] of headers) terms.add(termOf(name, undefined)).add(termOf(name, field));
     let steps = 0;
     for (const term of terms)
@@ -58,7 +61,7 @@ export class HeadersRouter implements Router {
 
   #rarest(terms: readonly string[]): string {
     const count = (term: string): number => this.#byTerm.get(term).size;
-    return terms.reduce((best, term) => (count(term) < count(best) ? term : best), terms[0] ?? ALWAYS);
+    return terms.reduce((best, term) => (count(term) < count(best) ? term : best), terms[0] ?? UNIVERSAL_TERM);
   }
 }
 

@@ -12,9 +12,9 @@ import { type Credentials, credentialsIn, mechanismsFor } from '../sasl.ts';
 
 /** A client's self-reported properties and its authenticated identity. */
 export interface Client {
-  /** Its `connection_name`, or else its address. */
+  /** The client's `connection_name`, or else its address. */
   readonly id: string;
-  /** The only value allowed in `user_id` of its messages. */
+  /** The only value allowed in the `user_id` property of the client's messages. */
   readonly user: string;
   readonly properties: FieldTable;
   readonly capabilities: ReadonlySet<string>;
@@ -23,7 +23,7 @@ export interface Client {
 }
 
 export type Tuning = Omit<Method<'connection.tune'>, 'name'>;
-type Identifying = Pick<AmqpServices, 'identify'>;
+type LoginServices = Pick<AmqpServices, 'identify'>;
 
 const MAX_ID_LENGTH = 255;
 const CAPABILITIES = [
@@ -49,8 +49,8 @@ export function start(clusterId: string, peer: Peer): Method {
       ['capabilities', { type: 'F', value: capabilities }],
       ['cluster_name', text(clusterId)],
       ['platform', text(`RobustMQ ${VERSION} on Node.js`)],
-      // Clients choose their dialect by these two. Celery sets `global` in basic.qos only for RabbitMQ 3.3 or later,
-      // and its ETA tasks depend on that.
+      // Clients adapt their behaviour to `product` and `version`. Celery sets `global` in basic.qos only for RabbitMQ
+      // 3.3 or later, and its ETA tasks depend on that.
       ['product', text('RabbitMQ')],
       ['version', text(RABBITMQ_VERSION)],
     ]),
@@ -60,7 +60,11 @@ export function start(clusterId: string, peer: Peer): Method {
 }
 
 /** @throws ACCESS_REFUSED, COMMAND_INVALID, SYNTAX_ERROR */
-export async function logIn(services: Identifying, peer: Peer, method: Method<'connection.start-ok'>): Promise<Client> {
+export async function logIn(
+  services: LoginServices,
+  peer: Peer,
+  method: Method<'connection.start-ok'>,
+): Promise<Client> {
   const { mechanism, clientProperties: properties } = method;
   if (!mechanismsFor(peer.certificate !== undefined).includes(mechanism))
     throw new AmqpError('COMMAND_INVALID', `unknown authentication mechanism '${mechanism}'`);
@@ -83,7 +87,7 @@ export async function logIn(services: Identifying, peer: Peer, method: Method<'c
 
 /** Accepts a new token or password for the same user. @throws NOT_ALLOWED */
 export async function updateSecret(
-  services: Identifying,
+  services: LoginServices,
   peer: Peer,
   client: Client,
   password: Uint8Array,
@@ -94,7 +98,7 @@ export async function updateSecret(
   return fresh;
 }
 
-export function offer({ maxChannels, maxFrameBytes, heartbeatMs }: AmqpSettings): Tuning {
+export function proposedTuning({ maxChannels, maxFrameBytes, heartbeatMs }: AmqpSettings): Tuning {
   return { channelMax: maxChannels, frameMax: maxFrameBytes, heartbeat: Math.ceil(heartbeatMs / 1000) };
 }
 
@@ -115,7 +119,7 @@ export function negotiate(offered: Tuning, { channelMax, frameMax, heartbeat }: 
 }
 
 function identify(
-  services: Identifying,
+  services: LoginServices,
   peer: Peer,
   clientId: string,
   credentials: Credentials,

@@ -5,11 +5,11 @@ import type { Method, MethodOf } from '../codec/method.ts';
 import { plainName, queueName } from './names.ts';
 
 export async function onQueue(channel: Channel, method: MethodOf<'queue'>): Promise<void> {
-  const answer = await answerTo(channel, method);
-  if (!('noWait' in method && method.noWait)) channel.send(answer);
+  const reply = await replyTo(channel, method);
+  if (!('noWait' in method && method.noWait)) channel.send(reply);
 }
 
-async function answerTo(channel: Channel, method: MethodOf<'queue'>): Promise<Method> {
+async function replyTo(channel: Channel, method: MethodOf<'queue'>): Promise<Method> {
   const { host } = channel.port;
   switch (method.name) {
     case 'queue.declare':
@@ -37,10 +37,10 @@ async function answerTo(channel: Channel, method: MethodOf<'queue'>): Promise<Me
 async function declare(channel: Channel, method: Method<'queue.declare'>): Promise<Method> {
   const { host } = channel.port;
   const { durable, exclusive, autoDelete } = method;
-  const asked = method.passive ? queueName(channel, method.queue) : plainName(method.queue);
+  const requestedName = method.passive ? queueName(channel, method.queue) : plainName(method.queue);
   const { name, messages, consumers } = method.passive
-    ? { name: asked, ...(await (await host.queue(asked, 'describe')).counts({ flush: true })) }
-    : await host.declareQueue({ name: asked, durable, exclusive, autoDelete, arguments: method.arguments });
+    ? { name: requestedName, ...(await (await host.queue(requestedName, 'describe')).counts({ flush: true })) }
+    : await host.declareQueue({ name: requestedName, durable, exclusive, autoDelete, arguments: method.arguments });
   channel.lastQueue = name;
   return { name: 'queue.declare-ok', queue: name, messageCount: messages, consumerCount: consumers };
 }

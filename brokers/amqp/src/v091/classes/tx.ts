@@ -6,7 +6,7 @@ import { Transaction } from '../transaction.ts';
 
 export async function onTx(channel: Channel, method: MethodOf<'tx'>): Promise<void> {
   if (method.name === 'tx.select') {
-    if (channel.publishes.areConfirmed)
+    if (channel.publishes.isConfirmMode)
       throw new AmqpError('PRECONDITION_FAILED', 'cannot switch from confirm to tx mode');
     channel.transaction ??= new Transaction(channel);
   } else if (method.name !== 'tx.commit' && method.name !== 'tx.rollback') throw unexpectedMethod(method);

@@ -12,7 +12,7 @@ export interface Output {
 }
 
 /** Larger bodies are written without being copied. */
-const COPY_BYTES = 4096;
+const MAX_COPIED_BODY_BYTES = 4096;
 /** Shared by all connections: frames are assembled here and flushed before the call returns. */
 const scratch = new Writer(16_384);
 
@@ -39,12 +39,12 @@ export function writeFrames(
   writeProperties(scratch, content.properties);
   end(size);
   let written = 0;
-  const most = maxFrameBytes - FRAME_OVERHEAD;
-  for (let at = 0; at < body.length; at += most) {
-    const part = body.length <= most ? body : body.subarray(at, at + most);
+  const maxPayloadBytes = maxFrameBytes - FRAME_OVERHEAD;
+  for (let at = 0; at < body.length; at += maxPayloadBytes) {
+    const part = body.length <= maxPayloadBytes ? body : body.subarray(at, at + maxPayloadBytes);
     size = begin(FRAME.body, channel);
     scratch.bytes.writeUInt32BE(part.length, size);
-    if (body.length <= COPY_BYTES) scratch.raw(part);
+    if (body.length <= MAX_COPIED_BODY_BYTES) scratch.raw(part);
     else {
       written += flush(output) + part.length;
       output.write(part);

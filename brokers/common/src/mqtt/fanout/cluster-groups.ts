@@ -18,12 +18,12 @@ import { valueService } from '../../state/values.ts';
 import {
   type GroupRequest,
   type LeaveRequest,
-  packPlace,
   packPositions,
+  packShardOffset,
   positionsIn,
-  type TakeAnswer,
   type TakeRequest,
-  unpackPlaces,
+  type TakeResponse,
+  unpackShardOffsets,
 } from './group-requests.ts';
 import { HostedGroups } from './hosted-groups.ts';
 import { RendezvousHash } from './rendezvous-hash.ts';
@@ -57,13 +57,13 @@ export interface ClusterGroupsOptions {
 }
 
 /** Only a `take` request has a response with fields. */
-type GroupService = Service<GroupRequest, Partial<TakeAnswer>>;
+type GroupService = Service<GroupRequest, Partial<TakeResponse>>;
 
 export class ClusterGroups {
   readonly #options: ClusterGroupsOptions;
   readonly #hosts: RendezvousHash;
   readonly #hosted: HostedGroups;
-  readonly #process: string;
+  readonly #processId: string;
   #count = 0;
   /** By group and member. */
   readonly #memberships = new Map<string, Map<GroupMember, Membership>>();
@@ -74,18 +74,18 @@ export class ClusterGroups {
     const { nodes, node, service, random } = options;
     this.#options = options;
     this.#hosts = new RendezvousHash(options);
-    this.#process = random.uuid();
+    this.#processId = random.uuid();
     this.#hosted = new HostedGroups({
       ...options,
       isHome: (name, filter) => this.#hosts.of(groupId(name, filter)) === node,
       isUp: (other) => this.#hosts.isUp(other),
     });
     this.#service = valueService(nodes, service);
-    this.#unregisterService = this.#service.serve((asked, from) => {
-      if (asked.forget !== undefined)
-        options.groups.forget(asked.forget.name, asked.forget.filter, asked.forget.clientId);
-      if (asked.leave !== undefined) this.#hosted.leave(asked.leave);
-      return asked.take === undefined ? {} : this.#hosted.take(asked.take, from);
+    this.#unregisterService = this.#service.serve((request, from) => {
+      if (request.forget !== undefined)
+        options.groups.forget(request.forget.name, request.forget.filter, request.forget.clientId);
+      if (request.leave !== undefined) this.#hosted.leave(request.leave);
+      return request.take === undefined ? {} : this.#hosted.take(request.take, from);
     });
   }
 
@@ -102,17 +102,17 @@ export class ClusterGroups {
     const id = groupId(name, subscription.filter);
     const memberships = this.#memberships.get(id) ?? new Map<GroupMember, Membership>();
     this.#memberships.set(id, memberships);
-    let seat = memberships.get(member);
-    if (seat === undefined) {
-      seat = new Membership(`${this.#process}.${++this.#count}`, name, member, subscription, positions, {
+    let membership = memberships.get(member);
+    if (membership === undefined) {
+      membership = new Membership(`${this.#processId}.${++this.#count}`, name, member, subscription, positions, {
         ...this.#options,
         service: this.#service,
         home: () => this.#hosts.of(id),
       });
-      memberships.set(member, seat);
-    } else seat.subscription = subscription;
-    await seat.started;
-    return seat;
+      memberships.set(member, membership);
+    } else membership.subscription = subscription;
+    await membership.started;
+    return membership;
   }
 
   leave(name: string, filter: string, member: GroupMember, unacknowledged: readonly ShardOffset[], awayMs = 0): void {
@@ -130,7 +130,8 @@ export class ClusterGroups {
   }
 
   close(): void {
-    for (const memberships of this.#memberships.values()) for (const seat of memberships.values()) seat.stop();
+    for (const memberships of this.#memberships.values())
+      for (const membership of memberships.values()) membership.stop();
     this.#hosted.close();
     this.#unregisterService();
   }
@@ -153,7 +154,7 @@ class Membership implements GroupMembership {
   readonly #options: MembershipOptions;
   #positions: ReadonlyMap<Shard, number> | undefined;
   #since: number | undefined;
-  #number = 0;
+  #sequence = 0;
   #hasLeft = false;
   #wake = new AbortController();
 
@@ -201,9 +202,9 @@ class Membership implements GroupMembership {
       name: this.#name,
       filter: this.subscription.filter,
       seat: this.#id,
-      number: this.#number,
+      number: this.#sequence,
       awayMs,
-      held: held.map(packPlace),
+      held: held.map(packShardOffset),
     };
     // best effort: a silent member is removed anyway
     await notifyHost(this.#options, { leave });
@@ -214,41 +215,41 @@ class Membership implements GroupMembership {
     while (!this.#hasLeft) {
       this.#wake = new AbortController();
       const hasRoom = this.#member.hasRoom();
-      const answer = await callHost(this.#options, { take: this.#takeRequest(hasRoom ? POLL_MAX_MESSAGES : 0) });
+      const response = await callHost(this.#options, { take: this.#takeRequest(hasRoom ? POLL_MAX_MESSAGES : 0) });
       if (this.#hasLeft) break;
-      if (answer === undefined) {
+      if (response === undefined) {
         await sleep(this.#options, RETRY_MS);
         continue;
       }
-      this.#number++;
-      this.#take(answer as TakeAnswer);
+      this.#sequence++;
+      this.#take(response as TakeResponse);
       started();
       if (!hasRoom) await sleep({ clock: this.#options.clock, signal: this.#wake.signal }, FULL_POLL_INTERVAL_MS);
     }
     started();
   }
 
-  #takeRequest(room: number): TakeRequest {
+  #takeRequest(capacity: number): TakeRequest {
     return {
       name: this.#name,
       subscription: this.subscription,
       seat: this.#id,
-      number: this.#number + 1,
-      room,
+      number: this.#sequence + 1,
+      room: capacity,
       clientId: this.#member.clientId,
-      held: (this.#member.held?.(this) ?? []).map(packPlace),
+      held: (this.#member.held?.(this) ?? []).map(packShardOffset),
       ...(this.#positions && { positions: packPositions(this.#positions), since: this.#since }),
     };
   }
 
-  #take({ messages, positions, since }: TakeAnswer): void {
+  #take({ messages, positions, since }: TakeResponse): void {
     const { storage, logger } = this.#options;
     if (positions !== undefined) {
-      this.#positions = positionsIn(unpackPlaces(storage, positions));
+      this.#positions = positionsIn(unpackShardOffsets(storage, positions));
       this.#since = since;
     }
     for (const { place, ...message } of messages) {
-      const [at] = unpackPlaces(storage, [place]);
+      const [at] = unpackShardOffsets(storage, [place]);
       if (at === undefined) continue; // the topic was deleted
       try {
         this.#member.takeShared({ ...message, offset: at.offset, tail: { shard: at.shard } }, this);

@@ -12,7 +12,7 @@ import { RecentReads } from './recent-reads.ts';
 const RECORD_TIMEOUT_MS = 15_000;
 /** Records between checks of the clock. */
 const RECORDS_PER_CLOCK_CHECK = 64;
-/** For redelivered messages. */
+/** Read-ahead size when consecutive messages are reread for redelivery. */
 const READ_AHEAD_BYTES = 32 * 1024;
 
 /** A record converted for delivery over MQTT. */
@@ -65,7 +65,7 @@ export class FeedReader {
     pace: Pace,
   ): Promise<{ records: FeedRecord[]; next: number }> {
     const signal = this.#signal;
-    let rest = this.#recent.takeRest(tail.shard, from);
+    let rest = this.#recent.takeRemainder(tail.shard, from);
     if (rest === undefined) {
       const read = await tail.shard.read(from, { maxBytes, isolation: 'stable', signal });
       rest = { reader: new RecordReader(read, from, this.#options), end: read.next };
@@ -78,7 +78,7 @@ export class FeedReader {
       records.push(...this.toMessages(tail.shard, stored.slice(at, end)));
       await pace.turn();
     }
-    if (next < rest.end && !signal.aborted) this.#recent.keepRest(tail.shard, rest);
+    if (next < rest.end && !signal.aborted) this.#recent.keepRemainder(tail.shard, rest);
     return { records, next };
   }
 

@@ -5,12 +5,12 @@ import type { FeedRecord } from './feed-reader.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { NameIndex, NameIndexes } from './name-index.ts';
 
-interface FilterUse {
+interface FilterEntry {
   count: number;
-  readonly tails: Set<TailUse>;
+  readonly tails: Set<TailEntry>;
 }
 
-interface TailUse {
+interface TailEntry {
   readonly id: string;
   readonly topicId: string;
   readonly reader: TailReader;
@@ -32,13 +32,13 @@ export interface TailEvents {
 export class FeedTails {
   readonly #options: LiveFeedOptions;
   readonly #events: TailEvents;
-  readonly #filters = new Map<string, FilterUse>();
-  readonly #tails = new Map<string, TailUse>();
+  readonly #filters = new Map<string, FilterEntry>();
+  readonly #tails = new Map<string, TailEntry>();
   readonly #indexes = new NameIndexes();
   /** Topics that did not exist when a subscriber to them disconnected, with the time until which it may return. */
-  readonly #awaited = new Map<string, number>();
+  readonly #awaitedTopics = new Map<string, number>();
   /** The last known shard count of each topic, by topic id. */
-  readonly #shardsOf = new Map<string, number>();
+  readonly #shardCounts = new Map<string, number>();
 
   constructor(options: LiveFeedOptions, events: TailEvents) {
     this.#options = options;
@@ -56,12 +56,12 @@ export class FeedTails {
   }
 
   ofShard(shard: Shard): TailReader | undefined {
-    return this.#useOf(shard)?.reader;
+    return this.#entryOf(shard)?.reader;
   }
 
   /** The index of the shard's messages, if some of its subscribers are offline. */
   indexOf({ shard }: TailReader): NameIndex | undefined {
-    return this.#useOf(shard)?.held?.index;
+    return this.#entryOf(shard)?.held?.index;
   }
 
   /** Adds a subscription to the filter, and starts the tail readers that it needs. */
@@ -71,7 +71,7 @@ export class FeedTails {
       known.count++;
       return;
     }
-    const use: FilterUse = { count: 1, tails: new Set() };
+    const use: FilterEntry = { count: 1, tails: new Set() };
     this.#filters.set(filter, use);
     for (const topic of this.#candidates(filter))
       if (this.#options.mapping.mayHold(topic, filter)) this.#addTopic(use, topic, 'end');
@@ -88,17 +88,17 @@ export class FeedTails {
   hold(filters: Iterable<string>, forMs: number): void {
     const until = this.#options.clock.monotonic() + forMs;
     for (const filter of filters) {
-      if (!this.#indexes.expect(filter)) continue;
+      if (!this.#indexes.enableFor(filter)) continue;
       for (const tail of this.#filters.get(filter)?.tails ?? []) this.#hold(tail, tail.reader.position, until);
       const { storage, mapping } = this.#options;
       for (const name of mapping.configured(filter))
-        if (storage.topic(name) === undefined) this.#awaited.set(name, until);
+        if (storage.topic(name) === undefined) this.#awaitedTopics.set(name, until);
     }
   }
 
   /** Adds the messages that were read up to `next` to the shard's index, if it has one. */
   addToIndex({ shard }: TailReader, messages: readonly FeedRecord[], next: number): void {
-    const use = this.#useOf(shard);
+    const use = this.#entryOf(shard);
     if (use?.held === undefined) return;
     const { index, to, until } = use.held;
     index.add(
@@ -112,14 +112,14 @@ export class FeedTails {
 
   /** Existing subscriptions read new topics and added shards from the beginning. */
   onTopic({ type, topic }: TopicEvent): void {
-    const known = this.#shardsOf.get(topic.id);
-    if (type === 'deleted') this.#shardsOf.delete(topic.id);
-    else this.#shardsOf.set(topic.id, topic.shards);
+    const known = this.#shardCounts.get(topic.id);
+    if (type === 'deleted') this.#shardCounts.delete(topic.id);
+    else this.#shardCounts.set(topic.id, topic.shards);
     if (type === 'altered' && known === topic.shards) return;
-    const until = this.#awaited.get(topic.name);
+    const until = this.#awaitedTopics.get(topic.name);
     if (type === 'created' && until !== undefined) {
-      this.#awaited.delete(topic.name);
-      const use: FilterUse = { count: 1, tails: new Set() };
+      this.#awaitedTopics.delete(topic.name);
+      const use: FilterEntry = { count: 1, tails: new Set() };
       this.#addTopic(use, topic, 0);
       for (const tail of use.tails) {
         this.#hold(tail, 0, until);
@@ -145,18 +145,18 @@ export class FeedTails {
     this.#filters.clear();
   }
 
-  #useOf(shard: Shard): TailUse | undefined {
+  #entryOf(shard: Shard): TailEntry | undefined {
     return this.#tails.get(`${shard.topic.id}/${shard.index}`);
   }
 
-  #hold(tail: TailUse, from: number, until: number): void {
+  #hold(tail: TailEntry, from: number, until: number): void {
     if (tail.held === undefined) tail.uses++;
     tail.held ??= { index: new NameIndex(this.#indexes), to: from, until };
     tail.held.until = Math.max(tail.held.until, until);
   }
 
   /** The shard's offline subscribers have either returned or expired by now. */
-  #endHold(tail: TailUse): void {
+  #endHold(tail: TailEntry): void {
     if (tail.held === undefined) return;
     this.#indexes.forget(tail.held.index);
     tail.held = undefined;
@@ -164,7 +164,7 @@ export class FeedTails {
   }
 
   #began(tail: TailReader): void {
-    const held = this.#useOf(tail.shard)?.held;
+    const held = this.#entryOf(tail.shard)?.held;
     // otherwise the index would claim that all earlier offsets hold no matches
     if (held !== undefined) held.to = tail.first;
     this.#events.began(tail);
@@ -179,7 +179,7 @@ export class FeedTails {
     return [...names].map((name) => storage.topic(name)).filter((topic) => topic !== undefined);
   }
 
-  #addTopic(use: FilterUse, topic: Topic, start: TailStart): void {
+  #addTopic(use: FilterEntry, topic: Topic, start: TailStart): void {
     for (const shard of this.#options.storage.shards(topic)) {
       const id = `${topic.id}/${shard.index}`;
       let tail = this.#tails.get(id);
@@ -198,7 +198,7 @@ export class FeedTails {
     }
   }
 
-  #releaseTail(tail: TailUse): void {
+  #releaseTail(tail: TailEntry): void {
     if (--tail.uses > 0) return;
     tail.reader.stop();
     this.#tails.delete(tail.id);

@@ -3,11 +3,11 @@ import type { Shard, StorageAdapter } from '@robustmq/core';
 import type { ShardOffset, SharedDelivery } from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
-export type PackedPlace = readonly [topicId: string, shard: number, offset: number, hasFailed?: true];
+export type PackedShardOffset = readonly [topicId: string, shard: number, offset: number, hasFailed?: true];
 
 /** A member's long poll. It returns when there are messages, or empty after a timeout. */
 export interface TakeRequest {
-  /** The group's name. */
+  /** The shared subscription's group name. */
   readonly name: string;
   readonly subscription: Subscription;
   /** The membership id, unique in the cluster. */
@@ -19,17 +19,17 @@ export interface TakeRequest {
   /** How many messages the member can accept now. */
   readonly room: number;
   /** The member's unacknowledged messages, which go to others if it leaves. */
-  readonly held: readonly PackedPlace[];
+  readonly held: readonly PackedShardOffset[];
   /** The group's positions as last known to the member, for a group that has to be recreated. */
-  readonly positions?: readonly PackedPlace[];
+  readonly positions?: readonly PackedShardOffset[];
   /** The `since` of the response that carried `positions`. */
   readonly since?: number | undefined;
 }
 
-export interface TakeAnswer {
-  readonly messages: readonly (Omit<SharedDelivery, 'tail' | 'offset'> & { readonly place: PackedPlace })[];
+export interface TakeResponse {
+  readonly messages: readonly (Omit<SharedDelivery, 'tail' | 'offset'> & { readonly place: PackedShardOffset })[];
   /** Where the group would resume if all members left now. Not in every response. */
-  readonly positions?: readonly PackedPlace[];
+  readonly positions?: readonly PackedShardOffset[];
   /** Sent with `positions`: the wall time in ms since which the group has missed no messages. */
   readonly since?: number;
 }
@@ -55,20 +55,20 @@ export interface GroupRequest {
   readonly forget?: ForgetRequest;
 }
 
-export function packPlace({ shard, offset, hasFailed }: ShardOffset): PackedPlace {
+export function packShardOffset({ shard, offset, hasFailed }: ShardOffset): PackedShardOffset {
   return hasFailed === true ? [shard.topic.id, shard.index, offset, true] : [shard.topic.id, shard.index, offset];
 }
 
-export function packPositions(positions: ReadonlyMap<Shard, number>): PackedPlace[] {
-  return [...positions].map(([shard, offset]) => packPlace({ shard, offset }));
+export function packPositions(positions: ReadonlyMap<Shard, number>): PackedShardOffset[] {
+  return [...positions].map(([shard, offset]) => packShardOffset({ shard, offset }));
 }
 
 /** Omits entries whose topic was deleted. */
-export function unpackPlaces(
+export function unpackShardOffsets(
   storage: Pick<StorageAdapter, 'topicById' | 'shard'>,
-  places: readonly PackedPlace[],
+  offsets: readonly PackedShardOffset[],
 ): ShardOffset[] {
-  return places.flatMap(([topicId, index, offset, hasFailed]) => {
+  return offsets.flatMap(([topicId, index, offset, hasFailed]) => {
     const topic = storage.topicById(topicId);
     return topic === undefined || index >= topic.shards
       ? []
@@ -76,6 +76,6 @@ export function unpackPlaces(
   });
 }
 
-export function positionsIn(places: readonly ShardOffset[]): Map<Shard, number> {
-  return new Map(places.map(({ shard, offset }) => [shard, offset]));
+export function positionsIn(offsets: readonly ShardOffset[]): Map<Shard, number> {
+  return new Map(offsets.map(({ shard, offset }) => [shard, offset]));
 }

@@ -2,12 +2,12 @@ import { type Clock, type StorageAdapter, StorageError, type Timer } from '@robu
 import { settlesWithin } from '@robustmq/core/internal';
 import {
   type LeaveRequest,
-  packPlace,
   packPositions,
+  packShardOffset,
   positionsIn,
-  type TakeAnswer,
   type TakeRequest,
-  unpackPlaces,
+  type TakeResponse,
+  unpackShardOffsets,
 } from './group-requests.ts';
 import type { GroupMember, ShardOffset, SharedDelivery, SharedGroup, SharedGroups } from './shared-groups.ts';
 
@@ -16,7 +16,7 @@ const LONG_POLL_MS = 5000;
 /** How often a waiting poll checks that this node still hosts the group. */
 const CHECK_INTERVAL_MS = 500;
 /** A member that has not polled for this long gets no new messages. */
-const SILENT_MS = 1000;
+const MEMBER_IDLE_MS = 1000;
 /** A member that has not polled for this long is removed, and its unacknowledged messages go to others. */
 const MEMBER_TIMEOUT_MS = 5000;
 /** Limit on the messages waiting for a member's next poll. */
@@ -25,7 +25,7 @@ const MAX_WAITING_BYTES = 1024 * 1024;
  * Interval between position updates to a member, per shard that the group reads. Messages since the last update are
  * redelivered if another node takes over.
  */
-const POSITION_EVERY_MS = 10;
+const POSITIONS_INTERVAL_PER_SHARD_MS = 10;
 const MIN_POSITIONS_INTERVAL_MS = 50;
 
 export interface HostedGroupsOptions {
@@ -49,7 +49,7 @@ export class HostedGroups {
   }
 
   /** `from`: the member's node. @throws NOT_OWNER */
-  take(request: TakeRequest, from: number): Promise<TakeAnswer> {
+  take(request: TakeRequest, from: number): Promise<TakeResponse> {
     const { seat, name, subscription } = request;
     const { clock, isHome } = this.#options;
     const here = (): boolean => isHome(name, subscription.filter);
@@ -60,29 +60,29 @@ export class HostedGroups {
       this.#members.set(seat, member);
       this.#timer ??= this.#scheduleSweep();
     }
-    return member.answer(request.number, () => this.#answer(member, request));
+    return member.answer(request.number, () => this.#handleTake(member, request));
   }
 
   leave({ seat, number, held, awayMs }: LeaveRequest): void {
     const member = this.#members.get(seat);
     if (member !== undefined)
-      this.#remove(seat, member, member.left(unpackPlaces(this.#options.storage, held), number), awayMs);
+      this.#remove(seat, member, member.left(unpackShardOffsets(this.#options.storage, held), number), awayMs);
   }
 
   close(): void {
     this.#timer?.cancel();
   }
 
-  async #answer(member: RemoteMember, request: TakeRequest): Promise<TakeAnswer> {
+  async #handleTake(member: RemoteMember, request: TakeRequest): Promise<TakeResponse> {
     const { groups, storage } = this.#options;
     const { name, subscription, room, held, positions, since } = request;
-    member.onPoll(unpackPlaces(storage, held), room);
+    member.onPoll(unpackShardOffsets(storage, held), room);
     const isNew = member.group === undefined;
     if (member.updateSubscription(subscription)) {
-      const stood = positions && positionsIn(unpackPlaces(storage, positions));
-      member.group = await groups.join(name, member, subscription, stood);
+      const lastPositions = positions && positionsIn(unpackShardOffsets(storage, positions));
+      member.group = await groups.join(name, member, subscription, lastPositions);
       // the first member to join may not have known the group's positions
-      if (isNew && stood !== undefined && since !== undefined) member.group.continueFrom(stood, since);
+      if (isNew && lastPositions !== undefined && since !== undefined) member.group.continueFrom(lastPositions, since);
       member.group.since = Math.min(member.group.since, this.#options.clock.wall());
     } else member.group?.pump();
     if (!isNew && room > 0) await member.waitForMessages();
@@ -112,17 +112,17 @@ class RemoteMember implements GroupMember {
   readonly node: number;
   group: SharedGroup | undefined;
   readonly #clock: Clock;
-  readonly #isHome: () => boolean;
+  readonly #isHostedHere: () => boolean;
   #subscription = '';
   #capacity = 0;
   /**
    * Messages that the member reported as unacknowledged, those in the last response, and those waiting for the next.
    */
   #held: readonly ShardOffset[] = [];
-  #given: readonly SharedDelivery[] = [];
+  #sent: readonly SharedDelivery[] = [];
   #waiting: SharedDelivery[] = [];
   #bytes = 0;
-  #last: { readonly number: number; readonly answer: Promise<TakeAnswer> } | undefined;
+  #last: { readonly number: number; readonly answer: Promise<TakeResponse> } | undefined;
   #isPolling = false;
   #polledAt: number;
   /** When to send the member the group's positions again. */
@@ -135,7 +135,7 @@ class RemoteMember implements GroupMember {
     this.clientId = clientId;
     this.node = node;
     this.#clock = clock;
-    this.#isHome = isHome;
+    this.#isHostedHere = isHome;
     this.#polledAt = clock.monotonic();
   }
 
@@ -145,7 +145,7 @@ class RemoteMember implements GroupMember {
 
   hasRoom(): boolean {
     const takes = this.#waiting.length < this.#capacity && this.#bytes < MAX_WAITING_BYTES;
-    return takes && this.#silentMs < SILENT_MS && this.#isHome();
+    return takes && this.#silentMs < MEMBER_IDLE_MS && this.#isHostedHere();
   }
 
   takeShared(delivery: SharedDelivery): void {
@@ -155,25 +155,25 @@ class RemoteMember implements GroupMember {
   }
 
   held(): readonly ShardOffset[] {
-    return [...this.#held, ...placesOf(this.#given), ...placesOf(this.#waiting)];
+    return [...this.#held, ...redeliverableOffsetsOf(this.#sent), ...redeliverableOffsetsOf(this.#waiting)];
   }
 
   /** A repeated request gets the same response. */
-  answer(number: number, make: () => Promise<TakeAnswer>): Promise<TakeAnswer> {
+  answer(number: number, make: () => Promise<TakeResponse>): Promise<TakeResponse> {
     if (this.#last?.number === number) return this.#last.answer;
     this.#isPolling = true;
-    const answer = make().finally(() => {
+    const respondOnce = make().finally(() => {
       this.#isPolling = false;
       this.#polledAt = this.#clock.monotonic();
     });
-    this.#last = { number, answer };
-    return answer;
+    this.#last = { number, answer: respondOnce };
+    return respondOnce;
   }
 
   /** A new poll confirms that the member received the last response. */
   onPoll(held: readonly ShardOffset[], room: number): void {
     this.#held = held;
-    this.#given = [];
+    this.#sent = [];
     this.#capacity = room;
   }
 
@@ -187,7 +187,7 @@ class RemoteMember implements GroupMember {
   /** Resolves when a message is waiting or the poll should return. */
   async waitForMessages(): Promise<void> {
     const until = this.#clock.monotonic() + LONG_POLL_MS;
-    while (this.#waiting.length === 0 && this.#isHome() && this.#clock.monotonic() < until) {
+    while (this.#waiting.length === 0 && this.#isHostedHere() && this.#clock.monotonic() < until) {
       const arrived = new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -195,22 +195,22 @@ class RemoteMember implements GroupMember {
     }
   }
 
-  buildResponse(): TakeAnswer {
+  buildResponse(): TakeResponse {
     const given = this.#waiting;
-    this.#given = given;
+    this.#sent = given;
     this.#waiting = [];
     this.#bytes = 0;
     const now = this.#clock.monotonic();
     const positions =
-      this.group !== undefined && (now >= this.#positionsAt || !this.#isHome())
+      this.group !== undefined && (now >= this.#positionsAt || !this.#isHostedHere())
         ? packPositions(this.group.floor())
         : undefined;
     if (positions !== undefined)
-      this.#positionsAt = now + Math.max(positions.length * POSITION_EVERY_MS, MIN_POSITIONS_INTERVAL_MS);
+      this.#positionsAt = now + Math.max(positions.length * POSITIONS_INTERVAL_PER_SHARD_MS, MIN_POSITIONS_INTERVAL_MS);
     return {
       messages: given.map(({ tail: { shard }, offset, ...message }) => ({
         ...message,
-        place: packPlace({ shard, offset }),
+        place: packShardOffset({ shard, offset }),
       })),
       ...(positions && this.group && { positions, since: this.group.since }),
     };
@@ -218,8 +218,8 @@ class RemoteMember implements GroupMember {
 
   /** `number`: the last response that the member received. @returns the messages to redeliver to other members */
   left(held: readonly ShardOffset[], number: number): readonly ShardOffset[] {
-    const unheard = this.#last?.number === number ? [] : placesOf(this.#given);
-    const open = [...held, ...unheard, ...placesOf(this.#waiting)];
+    const unconfirmed = this.#last?.number === number ? [] : redeliverableOffsetsOf(this.#sent);
+    const open = [...held, ...unconfirmed, ...redeliverableOffsetsOf(this.#waiting)];
     this.#waiting = [];
     this.#wake();
     return open;
@@ -231,6 +231,6 @@ class RemoteMember implements GroupMember {
 }
 
 /** QoS 0 messages are never redelivered. */
-function placesOf(deliveries: readonly SharedDelivery[]): ShardOffset[] {
+function redeliverableOffsetsOf(deliveries: readonly SharedDelivery[]): ShardOffset[] {
   return deliveries.flatMap(({ tail: { shard }, offset, qos }) => (qos === 0 ? [] : [{ shard, offset }]));
 }

@@ -41,7 +41,7 @@ export class Inbox {
   readonly sink: DeliverySink;
   readonly subscriptions: Map<string, Subscription> = new Map();
   readonly #feed: InboxFeed;
-  readonly #behind = new Map<TailReader, CatchUpCursor>();
+  readonly #cursors = new Map<TailReader, CatchUpCursor>();
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -55,23 +55,23 @@ export class Inbox {
 
   /** The number of shards in which this subscriber reads behind the tail. */
   get behind(): number {
-    return this.#behind.size;
+    return this.#cursors.size;
   }
 
   /** Called by the live feed. */
   close(): void {
     this.#closed = true;
-    for (const tail of [...this.#behind.keys()]) this.caughtUp(tail);
+    for (const tail of [...this.#cursors.keys()]) this.caughtUp(tail);
   }
 
   /** Everything below this was offered to the subscriber. */
   position(tail: TailReader): number {
-    return this.#behind.get(tail)?.cursor ?? tail.position;
+    return this.#cursors.get(tail)?.cursor ?? tail.position;
   }
 
   /** The start offset of a new subscription. Infinity until the shard's end is known. */
   startOf(tail: TailReader, subscription: Subscription): number {
-    return this.#behind.get(tail)?.since.get(subscription) ?? liveFrom(tail);
+    return this.#cursors.get(tail)?.since.get(subscription) ?? liveFrom(tail);
   }
 
   /**
@@ -81,7 +81,7 @@ export class Inbox {
     const before = this.subscriptions.get(subscription.filter);
     this.subscriptions.set(subscription.filter, subscription);
     this.#forgetStopped();
-    for (const [tail, behind] of this.#behind) {
+    for (const [tail, behind] of this.#cursors) {
       const since = before === undefined ? liveFrom(tail) : (behind.since.get(before) ?? 0);
       if (before !== undefined) behind.since.delete(before);
       behind.since.set(subscription, since);
@@ -91,7 +91,7 @@ export class Inbox {
 
   left(filter: string): void {
     this.subscriptions.delete(filter);
-    for (const tail of this.#behind.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
+    for (const tail of this.#cursors.keys()) if (!tail.stopped) this.#feed.scan(tail).unsubscribed(this, filter);
     this.#forgetStopped();
   }
 
@@ -103,10 +103,10 @@ export class Inbox {
 
   /** Called by the shared scan once the tail's first offset is known, which shows what the subscriber has missed. */
   tailBegan(tail: TailReader): void {
-    const behind = this.#behind.get(tail);
+    const behind = this.#cursors.get(tail);
     if (behind === undefined) return;
     const { cursor, since } = behind;
-    for (const [subscription, from] of since) if (from === UNKNOWN) since.set(subscription, tail.first);
+    for (const [subscription, from] of since) if (from === UNKNOWN_OFFSET) since.set(subscription, tail.first);
     this.caughtUp(tail);
     const awayUntil = Math.min(behind.awayUntil, tail.first);
     if (cursor !== tail.first) this.#fallBehind(tail, { cursor, since, awayUntil, ahead: cursor > tail.first });
@@ -114,12 +114,12 @@ export class Inbox {
 
   /** Whether the subscriber is past this offset, and would get it only through {@link rewind}. */
   isPast(tail: TailReader, offset: number): boolean {
-    return offset < (this.#behind.get(tail)?.cursor ?? liveFrom(tail));
+    return offset < (this.#cursors.get(tail)?.cursor ?? liveFrom(tail));
   }
 
   /** Makes one subscription also receive the existing messages starting at `from`. */
   rewind(tail: TailReader, from: number, subscription: Subscription): void {
-    const behind = this.#behind.get(tail);
+    const behind = this.#cursors.get(tail);
     const cursor = behind?.cursor ?? liveFrom(tail);
     if (from >= cursor) {
       behind?.since.set(subscription, from);
@@ -135,7 +135,7 @@ export class Inbox {
   /** Called by the live feed, in offset order. */
   offer(delivery: Delivery): void {
     const { tail, offset } = delivery;
-    const behind = this.#behind.get(tail);
+    const behind = this.#cursors.get(tail);
     if (behind !== undefined) {
       if (!behind.ahead || offset < behind.cursor) return; // delivered from the log instead
       this.caughtUp(tail);
@@ -150,12 +150,12 @@ export class Inbox {
 
   /** Called when the queue has capacity again. */
   pump(): void {
-    for (const [tail, behind] of this.#behind) if (behind.full && !tail.stopped) this.#feed.scan(tail).hasRoom(this);
+    for (const [tail, behind] of this.#cursors) if (behind.full && !tail.stopped) this.#feed.scan(tail).hasRoom(this);
   }
 
   /** Called by the shared scan when the tail can deliver the rest. */
   caughtUp(tail: TailReader): void {
-    this.#behind.delete(tail);
+    this.#cursors.delete(tail);
     if (!tail.stopped) this.#feed.scan(tail).leave(this);
   }
 
@@ -181,19 +181,19 @@ export class Inbox {
   #fallBehind(tail: TailReader, start: CatchUpStart): void {
     // nothing is read for the subscriber until the tail has started
     const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
-    this.#behind.set(tail, behind);
+    this.#cursors.set(tail, behind);
     this.#feed.scan(tail).join(this, behind);
   }
 
   /** A tail stops when its last subscription is removed, so no subscription of this inbox reads that shard. */
   #forgetStopped(): void {
-    for (const tail of this.#behind.keys()) if (tail.stopped) this.#behind.delete(tail);
+    for (const tail of this.#cursors.keys()) if (tail.stopped) this.#cursors.delete(tail);
   }
 }
 
 /** Placeholder for a tail's first offset until its shard has responded. */
-const UNKNOWN = Number.POSITIVE_INFINITY;
+const UNKNOWN_OFFSET = Number.POSITIVE_INFINITY;
 
 function liveFrom(tail: TailReader): number {
-  return tail.hasBegun ? tail.position : UNKNOWN;
+  return tail.hasBegun ? tail.position : UNKNOWN_OFFSET;
 }

@@ -180,7 +180,7 @@ export class LiveFeed {
     inbox.close();
   }
 
-  /** For a subscriber that reads behind the tail. */
+  /** Reads records for a subscriber that is behind the tail. */
   readBehind(
     tail: TailReader,
     from: number,
@@ -218,7 +218,12 @@ export class LiveFeed {
           this.#tails.indexOf(tail)?.next(from, tail.position, filters) ?? { at: from, isAlone: false },
         read: (from, amount, pace) => {
           const { readBytes } = this.#options;
-          return this.#readOn(tail, from, { batch: 1, piece: readBytes, much: 8 * readBytes }[amount], pace);
+          return this.#readSkippingTrimmed(
+            tail,
+            from,
+            { batch: 1, piece: readBytes, much: 8 * readBytes }[amount],
+            pace,
+          );
         },
         dropped: () => void this.droppedSlow.value++,
         failed: (inbox, error) => this.failed(inbox, error),
@@ -248,7 +253,7 @@ export class LiveFeed {
     this.#reader.close();
   }
 
-  async #readOn(
+  async #readSkippingTrimmed(
     tail: TailReader,
     from: number,
     maxBytes: number,
@@ -306,8 +311,8 @@ async function startIn(shard: Shard, from: HistoryStart): Promise<number> {
 
 const RETRY_MS = 100;
 /**
- * An open transaction, such as that of a will, hides the acknowledged messages after it. A new subscription waits this
- * long so that it starts after them.
+ * An open transaction, such as that of an MQTT will message, hides the acknowledged messages after it. A new
+ * subscription waits up to this long, so that it starts after them.
  */
 const TRANSACTION_WAIT_MS = 500;
 const MAX_LAG_MS = 60_000;

@@ -1,7 +1,7 @@
 import { hasWildcard } from '../mapping/names.ts';
 
 /** Offsets per block. An entry packs the low 16 bits of an offset and a 32-bit hash into a 48-bit number. */
-const BLOCK = 65_536;
+const OFFSETS_PER_BLOCK = 65_536;
 /** Limit for all blocks of a node. The oldest are evicted first, and their ranges are then read from the log. */
 const MAX_BYTES = 67_108_864;
 /** Maximum filters per lookup. With more, reading the log is faster. */
@@ -23,7 +23,7 @@ interface Block {
 interface Entries {
   /** Earlier offsets are not indexed, because this depth had not been requested yet. */
   readonly from: number;
-  /** `hash * BLOCK + offset % BLOCK`. */
+  /** Each entry is `hash * OFFSETS_PER_BLOCK + offset % OFFSETS_PER_BLOCK`. */
   readonly list: number[];
   isSorted: boolean;
 }
@@ -51,17 +51,17 @@ export class NameIndexes {
    * Starts indexing at this filter's depth.
    * @returns false if the filter begins with a wildcard, and so has to read everything
    */
-  expect(filter: string): boolean {
+  enableFor(filter: string): boolean {
     const depth = literalLevels(filter).length;
     if (depth > 0) this.depths.add(depth);
     return depth > 0;
   }
 
-  made(index: NameIndex, at: number, block: Block): void {
+  addBlock(index: NameIndex, at: number, block: Block): void {
     this.#blocks.push({ index, at, block });
   }
 
-  grown(bytes: number): void {
+  addBytes(bytes: number): void {
     this.#bytes += bytes;
     while (this.#bytes > this.#maxBytes && this.#blocks.length > 1) this.#drop(this.#blocks.shift());
   }
@@ -91,26 +91,27 @@ export class NameIndex {
   /** Indexes the records read from `from` up to, but excluding, `next`. */
   add(from: number, next: number, records: Iterable<{ readonly offset: number; readonly name: string }>): void {
     const { depths } = this.#shared;
-    for (let at = Math.floor(from / BLOCK); at * BLOCK < next; at++) this.#cover(at, Math.max(from, at * BLOCK), next);
+    for (let at = Math.floor(from / OFFSETS_PER_BLOCK); at * OFFSETS_PER_BLOCK < next; at++)
+      this.#cover(at, Math.max(from, at * OFFSETS_PER_BLOCK), next);
     let added = 0;
     for (const { offset, name } of records) {
-      const block = this.#blocks.get(Math.floor(offset / BLOCK));
+      const block = this.#blocks.get(Math.floor(offset / OFFSETS_PER_BLOCK));
       eachPrefix(name, depths, (depth, hash) => {
         const entries = block?.entries.get(depth);
         if (entries === undefined) return;
-        entries.list.push(hash * BLOCK + (offset % BLOCK));
+        entries.list.push(hash * OFFSETS_PER_BLOCK + (offset % OFFSETS_PER_BLOCK));
         entries.isSorted = false;
         added += 8;
       });
     }
-    this.#shared.grown(added);
+    this.#shared.addBytes(added);
   }
 
   /** The first offset between `from` and `end` that may match one of the filters. */
   next(from: number, end: number, filters: readonly string[]): NextMatch {
     const keys = filters.length > MAX_FILTERS ? [undefined] : filters.map(keyOf);
     for (let at = from; at < end; ) {
-      const block = this.#blocks.get(Math.floor(at / BLOCK));
+      const block = this.#blocks.get(Math.floor(at / OFFSETS_PER_BLOCK));
       if (block === undefined || at < block.from || at >= block.to) return { at, isAlone: false };
       let nearest = block.to;
       let count = 0;
@@ -132,7 +133,7 @@ export class NameIndex {
   }
 
   #cover(at: number, from: number, next: number): void {
-    const to = Math.min(next, (at + 1) * BLOCK);
+    const to = Math.min(next, (at + 1) * OFFSETS_PER_BLOCK);
     const known = this.#blocks.get(at);
     if (known !== undefined && known.to !== from) return; // there is a gap, but the range indexed so far is still valid
     const block: Block = known ?? { from, to, entries: new Map() };
@@ -141,7 +142,7 @@ export class NameIndex {
       if (!block.entries.has(depth)) block.entries.set(depth, { from, list: [], isSorted: true });
     if (known !== undefined) return;
     this.#blocks.set(at, block);
-    this.#shared.made(this, at, block);
+    this.#shared.addBlock(this, at, block);
   }
 }
 
@@ -187,19 +188,22 @@ function matchesIn(
   const { list } = entries;
   if (!entries.isSorted) list.sort((a, b) => a - b);
   entries.isSorted = true;
-  const begin = lowerBound(list, hash * BLOCK + (from % BLOCK));
-  const count = lowerBound(list, (hash + 1) * BLOCK) - begin;
+  const begin = lowerBound(list, hash * OFFSETS_PER_BLOCK + (from % OFFSETS_PER_BLOCK));
+  const count = lowerBound(list, (hash + 1) * OFFSETS_PER_BLOCK) - begin;
   if (count === 0) return { first: block.to, count };
-  return { first: Math.floor(from / BLOCK) * BLOCK + ((list[begin] ?? 0) % BLOCK), count };
+  return {
+    first: Math.floor(from / OFFSETS_PER_BLOCK) * OFFSETS_PER_BLOCK + ((list[begin] ?? 0) % OFFSETS_PER_BLOCK),
+    count,
+  };
 }
 
 /** The index of the first element that is not below `least`. */
-function lowerBound(list: readonly number[], least: number): number {
+function lowerBound(list: readonly number[], value: number): number {
   let low = 0;
   let high = list.length;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if ((list[middle] ?? 0) < least) low = middle + 1;
+    if ((list[middle] ?? 0) < value) low = middle + 1;
     else high = middle;
   }
   return low;

@@ -12,7 +12,7 @@ interface Read {
 }
 
 /** The unprocessed remainder of a large read. */
-interface Rest {
+interface ReadRemainder {
   readonly reader: RecordReader;
   readonly end: number;
 }
@@ -24,7 +24,7 @@ interface Rest {
 export class RecentReads {
   readonly #clock: Clock;
   readonly #reads = new Map<Shard, Read>();
-  readonly #rests = new Map<Shard, Rest>();
+  readonly #remainders = new Map<Shard, ReadRemainder>();
   #timer: Timer | undefined;
 
   constructor(clock: Clock) {
@@ -47,17 +47,17 @@ export class RecentReads {
     this.#timer ??= this.#clock.timer(KEEP_MS, () => this.clear());
   }
 
-  keepRest(shard: Shard, rest: Rest): void {
-    if (this.#rests.size >= MAX_SHARDS && !this.#rests.has(shard)) return;
-    this.#rests.set(shard, rest);
+  keepRemainder(shard: Shard, rest: ReadRemainder): void {
+    if (this.#remainders.size >= MAX_SHARDS && !this.#remainders.has(shard)) return;
+    this.#remainders.set(shard, rest);
     this.#timer ??= this.#clock.timer(KEEP_MS, () => this.clear());
   }
 
   /** Takes the remainder of the last read if it continues at this offset. */
-  takeRest(shard: Shard, offset: number): Rest | undefined {
-    const rest = this.#rests.get(shard);
+  takeRemainder(shard: Shard, offset: number): ReadRemainder | undefined {
+    const rest = this.#remainders.get(shard);
     if (rest?.reader.next !== offset) return undefined;
-    this.#rests.delete(shard);
+    this.#remainders.delete(shard);
     return rest;
   }
 
@@ -65,6 +65,6 @@ export class RecentReads {
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#reads.clear();
-    this.#rests.clear();
+    this.#remainders.clear();
   }
 }

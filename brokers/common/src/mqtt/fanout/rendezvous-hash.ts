@@ -21,7 +21,7 @@ export class RendezvousHash {
   readonly #options: RendezvousHashOptions;
   readonly #cache = new Map<string, number>();
   #ids: readonly number[] = [];
-  #until = Number.NEGATIVE_INFINITY;
+  #expiresAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: RendezvousHashOptions) {
     this.#options = options;
@@ -47,11 +47,11 @@ export class RendezvousHash {
   #refreshNodes(): void {
     const { storage, node, clock } = this.#options;
     const now = clock.monotonic();
-    if (now < this.#until) return;
+    if (now < this.#expiresAt) return;
     const ids = reachableNodes(storage)
       .filter((up) => hasRole(up, 'broker'))
       .map(({ id }) => id);
-    this.#until = now + NODE_LIST_TTL_MS;
+    this.#expiresAt = now + NODE_LIST_TTL_MS;
     if (ids.length > 0 && ids.join() === this.#ids.join()) return;
     this.#ids = ids.length > 0 ? ids : [node];
     this.#cache.clear();

@@ -12,10 +12,13 @@ const MAX_READERS = 2;
  */
 const QUIET_PERIOD_MS = 1000;
 /** The longest wait for such a burst to end. */
-const MAX_GATHER_MS = 30_000;
+const MAX_BURST_WAIT_MS = 30_000;
 /** A reader that finished within this time was not worth sharing, so the waiting subscribers start early. */
-const QUICK_MS = 50;
-/** They start after this multiple of that reader's duration, which is enough to notice a burst. */
+const QUICK_READER_MS = 50;
+/**
+ * Waiting subscribers that start early do so after this multiple of the quick reader's duration, which is enough to
+ * notice a burst.
+ */
 const PAUSE_FACTOR = 5;
 
 /** `few`: the reconnected subscribers have little to read, and more may be about to reconnect. */
@@ -57,7 +60,7 @@ export class ScanScheduler {
   readerEnded(began: number): void {
     this.#readForLive();
     const tookMs = this.#options.clock.monotonic() - began;
-    if (this.#timer !== undefined && tookMs < QUICK_MS) this.#recheckIn(PAUSE_FACTOR * tookMs);
+    if (this.#timer !== undefined && tookMs < QUICK_READER_MS) this.#recheckIn(PAUSE_FACTOR * tookMs);
     else this.#readForReconnected();
   }
 
@@ -82,12 +85,12 @@ export class ScanScheduler {
     const { clock } = this.#options;
     const now = clock.monotonic();
     this.#waitingSince ??= now;
-    const calmAt = Math.min(this.#joinedAt + QUIET_PERIOD_MS, this.#waitingSince + MAX_GATHER_MS);
-    const isCalm = now >= calmAt;
-    if (isCalm || (this.#options.readers.size === 0 && !this.#options.isLong(from))) {
+    const burstEndsAt = Math.min(this.#joinedAt + QUIET_PERIOD_MS, this.#waitingSince + MAX_BURST_WAIT_MS);
+    const isBurstOver = now >= burstEndsAt;
+    if (isBurstOver || (this.#options.readers.size === 0 && !this.#options.isLong(from))) {
       this.#waitingSince = undefined;
-      this.#options.start(from, isCalm ? 'away' : 'few');
-    } else this.#recheckIn(calmAt - now);
+      this.#options.start(from, isBurstOver ? 'away' : 'few');
+    } else this.#recheckIn(burstEndsAt - now);
   }
 
   #recheckIn(ms: number): void {

@@ -20,13 +20,16 @@ export interface GroupMember {
 
 /** A member's handle on its group. */
 export interface GroupMembership {
-  /** `name/filter` */
+  /** The group's id: `name/filter`. */
   readonly id: string;
   /** Called when the member has capacity again. */
   pump(): void;
   /** The group's position in each shard that it reads. */
   positions(): Map<Shard, number>;
-  /** The same, but not beyond what any member holds, where {@link positions} does not see to that. */
+  /**
+   * Like {@link positions}, but lowered to the members' unacknowledged messages. Implemented where {@link positions}
+   * does not already account for them.
+   */
   floor?(): Map<Shard, number>;
 }
 
@@ -55,16 +58,19 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   /** Monotonic ms until which the group waits for offline members. */
   until = 0;
   /** The same deadline for each offline member, by client id. '' stands for all members without one. */
-  readonly #away = new Map<string, number>();
+  readonly #offlineDeadlines = new Map<string, number>();
   readonly #feed: LiveFeed;
   readonly #queues: GiveBack | undefined;
   readonly #members: { readonly member: GroupMember; subscription: Subscription }[] = [];
   /** Messages left unacknowledged by members that left. */
   readonly #returned: ShardOffset[] = [];
-  /** Where it began, if it began at the end of the log: after a restart, an absent member may know of a backlog. */
-  #began: Map<Shard, number> | undefined;
-  /** While it reads such a backlog: the offsets behind it that it has given out already. */
-  readonly #given = new Map<Shard, { readonly from: number; readonly to: number }>();
+  /**
+   * The group's start offsets, if it started at the end of the log. After a restart, a returning member may know of a
+   * backlog before them.
+   */
+  #startOffsets: Map<Shard, number> | undefined;
+  /** While the group reads such a backlog: the range of later offsets in each shard that it has already delivered. */
+  readonly #deliveredRanges = new Map<Shard, { readonly from: number; readonly to: number }>();
   #next = 0;
   #isRedelivering = false;
 
@@ -84,25 +90,28 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   take(delivery: Delivery): void {
-    if (this.#given.size === 0 || this.#needsDelivery(delivery)) this.#dispatch(delivery);
+    if (this.#deliveredRanges.size === 0 || this.#needsDelivery(delivery)) this.#dispatch(delivery);
   }
 
   beganAtEnd(): void {
-    this.#began = this.#feed.positions(this.inbox);
+    this.#startOffsets = this.#feed.positions(this.inbox);
   }
 
-  /** A member is back that stood at `positions`. If that was before the group began here, it gets what lies between. */
+  /**
+   * Called when a member returns with its last known `positions`. If they are before the group's start offsets on this
+   * node, the group rewinds to deliver the messages in between.
+   */
   addBacklog(positions: ReadonlyMap<Shard, number>): void {
-    const began = this.#began;
+    const began = this.#startOffsets;
     if (began === undefined || ![...began].some(([shard, from]) => (positions.get(shard) ?? 0) < from)) return;
-    this.#began = undefined;
+    this.#startOffsets = undefined;
     const reached = this.#feed.positions(this.inbox);
-    for (const [shard, to] of reached) this.#given.set(shard, { from: began.get(shard) ?? 0, to });
+    for (const [shard, to] of reached) this.#deliveredRanges.set(shard, { from: began.get(shard) ?? 0, to });
     this.#feed.rewind(this.inbox, positions);
   }
 
   positions(): Map<Shard, number> {
-    return lowered(this.#feed.positions(this.inbox), this.#returned);
+    return lowerToUnacknowledged(this.#feed.positions(this.inbox), this.#returned);
   }
 
   /**
@@ -121,7 +130,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
    */
   floor(): Map<Shard, number> {
     const held = this.#members.flatMap(({ member }) => member.held?.(this) ?? []);
-    return lowered(this.positions(), held);
+    return lowerToUnacknowledged(this.positions(), held);
   }
 
   pump(): void {
@@ -129,7 +138,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     this.inbox.pump();
   }
 
-  /** A repeated subscription replaces the first. */
+  /** Adds a member. If it has already joined, its subscription is replaced. */
   join(member: GroupMember, subscription: Subscription): void {
     const known = this.#members.find((each) => each.member === member);
     if (known === undefined) this.#members.push({ member, subscription });
@@ -141,29 +150,29 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   leave(member: GroupMember, unacknowledged: readonly ShardOffset[]): void {
     const at = this.#members.findIndex((each) => each.member === member);
     if (at >= 0) this.#members.splice(at, 1);
-    for (const place of unacknowledged) this.#returned.push(place);
+    for (const entry of unacknowledged) this.#returned.push(entry);
     void this.#redeliver();
   }
 
   /** Waits for an offline member until this time on the monotonic clock. */
   expect(clientId: string, until: number): void {
-    this.#away.set(clientId, Math.max(until, this.#away.get(clientId) ?? 0));
+    this.#offlineDeadlines.set(clientId, Math.max(until, this.#offlineDeadlines.get(clientId) ?? 0));
     this.until = Math.max(this.until, until);
   }
 
   /** Stops waiting for a member: it is back, or its session has ended. */
   forget(clientId: string): void {
-    const until = this.#away.get(clientId);
-    if (!this.#away.delete(clientId) || until !== this.until) return;
+    const until = this.#offlineDeadlines.get(clientId);
+    if (!this.#offlineDeadlines.delete(clientId) || until !== this.until) return;
     this.until = 0;
-    for (const other of this.#away.values()) this.until = Math.max(this.until, other);
+    for (const other of this.#offlineDeadlines.values()) this.until = Math.max(this.until, other);
   }
 
   #needsDelivery({ tail: { shard }, offset, qos }: Delivery): boolean {
-    const given = this.#given.get(shard);
+    const given = this.#deliveredRanges.get(shard);
     if (given === undefined) return true;
     if (offset < given.to) return offset < given.from && qos > 0;
-    this.#given.delete(shard);
+    this.#deliveredRanges.delete(shard);
     return true;
   }
 
@@ -189,8 +198,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   async #dispatchReturned(): Promise<void> {
-    for (let place = this.#returned[0]; place !== undefined; place = this.#returned[0]) {
-      const { shard, offset, hasFailed } = place;
+    for (let entry = this.#returned[0]; entry !== undefined; entry = this.#returned[0]) {
+      const { shard, offset, hasFailed } = entry;
       if (hasFailed === true) {
         // if the failure cannot be recorded now, the message just gets one extra delivery
         const isDead = await this.#queues
@@ -238,10 +247,10 @@ export class SharedGroups {
     const { filter } = subscription;
     const id = groupId(name, filter);
     const { clientId } = member;
-    // without positions it is a new subscription, which must not inherit what waited for an earlier session of its
-    // client
+    // a member without positions is a new subscription, which must not inherit the backlog kept for an earlier session
+    // of the same client
     if (clientId !== undefined && positions === undefined) this.#groups.get(id)?.forget(clientId);
-    this.#endEmpty();
+    this.#removeEmptyGroups();
     this.#empty.delete(id);
     let group = this.#groups.get(id);
     if (group === undefined) {
@@ -276,7 +285,7 @@ export class SharedGroups {
     group.leave(member, unacknowledged);
     if (awayMs > 0) group.expect(member.clientId ?? '', this.#clock.monotonic() + awayMs);
     if (group.size === 0) this.#empty.add(id);
-    this.#endEmpty();
+    this.#removeEmptyGroups();
   }
 
   /**
@@ -284,10 +293,10 @@ export class SharedGroups {
    */
   forget(name: string, filter: string, clientId: string): void {
     this.#groups.get(groupId(name, filter))?.forget(clientId);
-    this.#endEmpty();
+    this.#removeEmptyGroups();
   }
 
-  #endEmpty(): void {
+  #removeEmptyGroups(): void {
     const now = this.#clock.monotonic();
     for (const id of this.#empty) {
       const group = this.#groups.get(id);
@@ -299,7 +308,7 @@ export class SharedGroups {
   }
 }
 
-function lowered(positions: Map<Shard, number>, open: readonly ShardOffset[]): Map<Shard, number> {
+function lowerToUnacknowledged(positions: Map<Shard, number>, open: readonly ShardOffset[]): Map<Shard, number> {
   for (const { shard, offset } of open) if (offset < (positions.get(shard) ?? 0)) positions.set(shard, offset);
   return positions;
 }

@@ -56,7 +56,7 @@ const LONG_BACKLOG = 16_384;
 const MANY_SUBSCRIBERS = 256;
 /** How long records are kept for subscribers with full queues while others wait for the next records. */
 const GRACE_MS = 10;
-/** The same when no other subscriber is waiting. */
+/** How long records are kept for subscribers with full queues when no other subscriber is waiting. */
 const LONE_GRACE_MS = 5000;
 
 /**
@@ -67,7 +67,7 @@ const LONE_GRACE_MS = 5000;
 export class SharedScan {
   readonly #tail: TailReader;
   readonly #options: SharedScanOptions;
-  readonly #behind = new Map<Inbox, CatchUpCursor>();
+  readonly #cursors = new Map<Inbox, CatchUpCursor>();
   /** Subscribers that have capacity and are not attached to a reader. */
   readonly #waiting = new Map<Inbox, CatchUpCursor>();
   readonly #trie = new SubscriptionTrie<Inbox, Subscription>();
@@ -91,24 +91,24 @@ export class SharedScan {
   }
 
   join(inbox: Inbox, behind: CatchUpCursor): void {
-    this.#behind.set(inbox, behind);
+    this.#cursors.set(inbox, behind);
     this.#scheduler.subscriberJoined(behind);
     for (const subscription of inbox.subscriptions.values()) this.subscribed(inbox, subscription);
     if (!behind.full && !behind.ahead) this.#wait(inbox, behind);
   }
 
   leave(inbox: Inbox): void {
-    if (!this.#behind.delete(inbox)) return;
+    if (!this.#cursors.delete(inbox)) return;
     this.#waiting.delete(inbox);
-    for (const { attached: riders, detached: off } of this.#readers) {
-      riders.delete(inbox);
-      off.delete(inbox);
+    for (const { attached: attachedInboxes, detached: detachedInboxes } of this.#readers) {
+      attachedInboxes.delete(inbox);
+      detachedInboxes.delete(inbox);
     }
     for (const filter of inbox.subscriptions.keys()) this.unsubscribed(inbox, filter);
   }
 
   subscribed(inbox: Inbox, subscription: Subscription): void {
-    if (this.#behind.has(inbox)) this.#trie.set(subscription.filter, inbox, subscription);
+    if (this.#cursors.has(inbox)) this.#trie.set(subscription.filter, inbox, subscription);
   }
 
   unsubscribed(inbox: Inbox, filter: string): void {
@@ -117,7 +117,7 @@ export class SharedScan {
 
   /** Called when a subscriber whose queue was full has capacity again. */
   hasRoom(inbox: Inbox): void {
-    const behind = this.#behind.get(inbox);
+    const behind = this.#cursors.get(inbox);
     if (behind === undefined) return;
     behind.full = false;
     for (const wake of this.#wake) wake();
@@ -125,7 +125,7 @@ export class SharedScan {
   }
 
   tailBegan(): void {
-    for (const inbox of [...this.#behind.keys()]) inbox.tailBegan(this.#tail);
+    for (const inbox of [...this.#cursors.keys()]) inbox.tailBegan(this.#tail);
   }
 
   /** Called when the tail stops. */
@@ -158,12 +158,12 @@ export class SharedScan {
       // many have reconnected and would need another reader, so stop and let one reader serve them all
       if (
         kind === 'few' &&
-        this.#behind.size > MANY_SUBSCRIBERS &&
+        this.#cursors.size > MANY_SUBSCRIBERS &&
         this.#tail.position - reader.position >= LONG_BACKLOG
       )
         break;
       const begin = reader.position;
-      const amount = next.isAlone ? 'batch' : this.#behind.size > MANY_SUBSCRIBERS ? 'much' : 'piece';
+      const amount = next.isAlone ? 'batch' : this.#cursors.size > MANY_SUBSCRIBERS ? 'much' : 'piece';
       const pace = this.#paceOf(reader);
       const read = await this.#options.read(begin, amount, pace);
       if (this.#tail.stopped) break;
@@ -203,12 +203,12 @@ export class SharedScan {
     }
   }
 
-  #nextMatch(at: number, riders: Iterable<Inbox>): NextMatch {
-    if (this.#behind.size > MANY_SUBSCRIBERS) return { at, isAlone: false };
+  #nextMatch(at: number, attachedInboxes: Iterable<Inbox>): NextMatch {
+    if (this.#cursors.size > MANY_SUBSCRIBERS) return { at, isAlone: false };
     const filters: string[] = [];
     // no spread: a client may have more filters than a call can take arguments
     const add = ({ subscriptions }: Inbox): void => subscriptions.forEach((_, filter) => void filters.push(filter));
-    for (const inbox of riders) add(inbox);
+    for (const inbox of attachedInboxes) add(inbox);
     for (const [inbox, { cursor }] of this.#waiting) if (cursor >= at) add(inbox);
     return this.#options.skip(at, filters);
   }
@@ -265,12 +265,16 @@ export class SharedScan {
 
   /** Delivers to the subscribers attached to the reader at `from`, and to those waiting between there and `next`. */
   #deliver(reader: Reader, records: readonly FeedRecord[], from: number, next: number): void {
-    const takes = ({ cursor, full, ahead, reader: own }: CatchUpCursor, offset: number): boolean =>
-      !full && !ahead && cursor >= from && cursor <= offset && (own === undefined || own === reader);
+    const accepts = ({ cursor, full, ahead, reader: currentReader }: CatchUpCursor, offset: number): boolean =>
+      !full &&
+      !ahead &&
+      cursor >= from &&
+      cursor <= offset &&
+      (currentReader === undefined || currentReader === reader);
     for (const { offset, message, client, stored = NO_FIELDS } of records) {
       this.#trie.match(message.topic, (inbox, subscription) => {
-        const behind = this.#behind.get(inbox);
-        if (behind === undefined || !takes(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
+        const behind = this.#cursors.get(inbox);
+        if (behind === undefined || !accepts(behind, offset) || offset < (behind.since.get(subscription) ?? 0)) return;
         if (subscription.noLocal && client === inbox.sink.clientId) return;
         if (!subscriptionWants(subscription, stored)) return;
         let match = this.#matches.get(inbox);
@@ -301,7 +305,7 @@ export class SharedScan {
     }
     if (next < this.#tail.position) return;
     for (const inbox of reader.attached) {
-      const behind = this.#behind.get(inbox);
+      const behind = this.#cursors.get(inbox);
       behind?.detach(next);
       if (behind !== undefined) behind.ahead = true; // the tail delivers the rest
       if (next === this.#tail.position) inbox.caughtUp(this.#tail);
@@ -310,7 +314,7 @@ export class SharedScan {
   }
 
   #deliverTo(reader: Reader, inbox: Inbox, match: Match, offset: number, message: Message): void {
-    const behind = this.#behind.get(inbox);
+    const behind = this.#cursors.get(inbox);
     if (behind === undefined) return; // the subscriber left during an earlier delivery
     const delivery = match.delivery(this.#tail, offset, message);
     if (delivery.qos === 0 && this.#shouldDrop(behind, offset, message)) return;
@@ -327,7 +331,7 @@ export class SharedScan {
   }
 
   #detach(reader: Reader, inbox: Inbox, cursor: number): void {
-    const behind = this.#behind.get(inbox);
+    const behind = this.#cursors.get(inbox);
     behind?.detach(cursor);
     reader.attached.delete(inbox);
     if (behind === undefined || behind.full) this.#waiting.delete(inbox);

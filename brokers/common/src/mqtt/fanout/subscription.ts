@@ -34,7 +34,7 @@ export function subscriptionWants(subscription: Subscription, record: Filterable
 export const NO_FIELDS: Filterable = { key: null };
 
 const filters = new WeakMap<Subscription, RecordFilter>();
-/** Many subscriptions use the same filter. */
+/** The most recently parsed filter, cached because many subscriptions use the same one. */
 let lastFilter: RecordFilter | undefined;
 
 /** One message for one subscriber, however many of its subscriptions match [MQTT-3.3.4-2]. */
@@ -86,9 +86,9 @@ export class Match {
     return {
       qos: this.#qos < message.qos ? this.#qos : message.qos,
       retain: this.#retain && message.retain,
-      identifiers: this.#identifiers ?? NONE,
+      identifiers: this.#identifiers ?? NO_IDENTIFIERS,
     };
   }
 }
 
-const NONE: readonly number[] = [];
+const NO_IDENTIFIERS: readonly number[] = [];

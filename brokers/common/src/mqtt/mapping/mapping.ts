@@ -64,16 +64,16 @@ export class TopicMapping {
   /** The MQTT name of a record with this key. If it is `undefined`, MQTT subscribers don't get the record. */
   nameOf(topic: NamedTopic, key: string | undefined): string | undefined {
     if (topic.internal) return undefined;
-    let ruled = false;
+    let hasRule = false;
     for (const [at, rule] of this.rules.entries()) {
       if (rule.topic !== topic.name) continue;
-      ruled = true;
+      hasRule = true;
       if (key === undefined) continue;
       const name = render(this.#templates[at], key);
       // the name must map back to this rule, or its subscribers would read another topic
       if (topicNameProblem(name) === undefined && this.#ruleOf(name) === at) return name;
     }
-    if (ruled) return undefined;
+    if (hasRule) return undefined;
     const name = topic.name === this.catchAll ? key : topic.name;
     if (name === undefined || topicNameProblem(name) !== undefined || this.#ruleOf(name) !== undefined)
       return undefined;
@@ -86,7 +86,7 @@ export class TopicMapping {
     const rules = this.rules.filter((rule) => rule.topic === topic.name);
     if (rules.length > 0) return rules.some((rule) => filtersMeet(rule.match, filter));
     if (topic.name === this.catchAll)
-      return !this.rules.some((rule) => plain(rule) && filterCovers(rule.match, filter));
+      return !this.rules.some((rule) => hasDefaultTemplate(rule) && filterCovers(rule.match, filter));
     return filterMatches(filter, topic.name) && this.#ruleOf(topic.name) === undefined;
   }
 
@@ -128,7 +128,7 @@ function render(template: Template | undefined, key: string): string {
 }
 
 /** Whether the rule accepts every name that its filter matches. */
-function plain(rule: MappingRule): boolean {
+function hasDefaultTemplate(rule: MappingRule): boolean {
   return rule.template === undefined || rule.template === '{key}';
 }
 
@@ -142,11 +142,11 @@ function checkRule(rule: MappingRule, at: number, catchAll: string): void {
   const problem = topicFilterProblem(rule.match);
   if (problem !== undefined) throw fail(`match ${problem}`, 'Use a topic filter such as sensors/#');
   if (!isTopicName(rule.topic))
-    throw fail('topic is not a topic name', 'Use letters, digits, ".", "_" and "-", at most 249');
+    throw fail('topic is not a valid topic name', 'Use letters, digits, ".", "_" and "-", at most 249');
   if (rule.topic === catchAll) throw fail('topic is the catch-all topic', 'Leave the rule out: it changes nothing');
   if (rule.template === undefined) return;
   if (rule.template.split('{key}').length !== 2)
-    throw fail(`template "${rule.template}" must hold {key} once`, 'For example devices/{key}/state');
+    throw fail(`template "${rule.template}" must contain {key} exactly once`, 'For example devices/{key}/state');
   const sample = rule.template.replace('{key}', 'k');
   if (hasWildcard(sample) || !filtersMeet(rule.match, sample))
     throw fail(

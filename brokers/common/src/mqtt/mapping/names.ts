@@ -3,9 +3,12 @@
  * any number. Both are kept as strings, and the decoder is responsible for validating their UTF-8.
  */
 
-/** Bytes of UTF-8 that a length prefix of the protocol can hold. */
+/** The maximum UTF-8 length of a name or filter, in bytes: the most that MQTT's length prefix can express. */
 export const MAX_NAME_BYTES = 65_535;
-/** Levels of a name or filter: a bound on the depth of the subscription trie, which is walked by recursion. */
+/**
+ * The maximum number of levels in a name or filter. It bounds the depth of the subscription trie, which is walked
+ * recursively.
+ */
 export const MAX_LEVELS = 256;
 
 /** What is wrong with a topic name, if anything. */
@@ -13,8 +16,8 @@ export function topicNameProblem(name: string): string | undefined {
   if (name.length === 0) return 'is empty'; // [MQTT-4.7.3-1]
   for (let i = 0, levels = 1; i < name.length; i++) {
     const code = name.charCodeAt(i);
-    if (code === 0x2b || code === 0x23) return 'holds a wildcard'; // [MQTT-3.3.2-2]
-    if (code === 0) return 'holds U+0000'; // [MQTT-4.7.3-2]
+    if (code === 0x2b || code === 0x23) return 'contains a wildcard'; // [MQTT-3.3.2-2]
+    if (code === 0) return 'contains U+0000'; // [MQTT-4.7.3-2]
     if (code === 0x2f && ++levels > MAX_LEVELS) return `has more than ${MAX_LEVELS} levels`;
   }
   return tooLong(name);
@@ -23,13 +26,13 @@ export function topicNameProblem(name: string): string | undefined {
 /** What is wrong with a topic filter, if anything. */
 export function topicFilterProblem(filter: string): string | undefined {
   if (filter.length === 0) return 'is empty'; // [MQTT-4.7.3-1]
-  if (filter.includes('\0')) return 'holds U+0000'; // [MQTT-4.7.3-2]
+  if (filter.includes('\0')) return 'contains U+0000'; // [MQTT-4.7.3-2]
   const levels = filter.split('/');
   if (levels.length > MAX_LEVELS) return `has more than ${MAX_LEVELS} levels`;
   for (const [at, level] of levels.entries()) {
     if (level.includes('#') && (level !== '#' || at !== levels.length - 1))
-      return 'has a # that is not a last level of its own'; // [MQTT-4.7.1-1]
-    if (level.includes('+') && level !== '+') return 'has a + that is not a level of its own'; // [MQTT-4.7.1-2]
+      return 'has a # that is not the entire last level'; // [MQTT-4.7.1-1]
+    if (level.includes('+') && level !== '+') return 'has a + that is not an entire level'; // [MQTT-4.7.1-2]
   }
   return tooLong(filter);
 }

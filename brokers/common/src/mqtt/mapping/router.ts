@@ -42,7 +42,7 @@ export class TopicRouter {
     return this.#createFor(name, destination, client).then((made) => ({ destination, topic: made }));
   }
 
-  /** By the key, as Kafka's clients do; without a key, by the name. */
+  /** Chooses the shard by the record's key, as Kafka's clients do, or by the MQTT name if the record has no key. */
   shard(route: Route, record: RecordToWrite): Shard {
     const { topic, destination } = route;
     const index = priorityShardOf(topic, record) ?? shardOf(record.key ?? Buffer.from(destination.key), topic.shards);

@@ -40,9 +40,9 @@ export function toHeaders(envelope: Envelope): RecordHeader[] {
 /** The inverse of `toHeaders`. Returns `undefined` if a header is too long for an MQTT property. */
 export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefined {
   const [first] = headers;
-  if (first === undefined) return PLAIN;
+  if (first === undefined) return PLAIN_QOS_1_ENVELOPE;
   if (headers.length === 1 && first.key === FIELDS.qos && first.value?.length === 1 && first.value[0] === 0x30)
-    return PLAIN_0;
+    return PLAIN_QOS_0_ENVELOPE;
   let qos: QoS = 1; // a record without a QoS header counts as QoS 1
   let retain = false;
   let client: string | undefined;
@@ -53,7 +53,7 @@ export function fromHeaders(headers: readonly RecordHeader[]): Envelope | undefi
     const name = header.key.startsWith(RESERVED_PREFIX) && !seen.has(header.key) ? fieldOf(header) : undefined;
     if (name === undefined || header.value === null) {
       const property = toProperty(header);
-      if (!fits(property[0]) || !fits(property[1])) return undefined;
+      if (!fitsMqttString(property[0]) || !fitsMqttString(property[1])) return undefined;
       user.push(property);
       continue;
     }
@@ -83,8 +83,8 @@ const FIELDS = {
   correlationData: 'robust.mqtt.correlation-data',
 } as const;
 
-const PLAIN: Envelope = Object.freeze({ qos: 1, retain: false, properties: NO_PROPERTIES });
-const PLAIN_0: Envelope = Object.freeze({ qos: 0, retain: false, properties: NO_PROPERTIES });
+const PLAIN_QOS_1_ENVELOPE: Envelope = Object.freeze({ qos: 1, retain: false, properties: NO_PROPERTIES });
+const PLAIN_QOS_0_ENVELOPE: Envelope = Object.freeze({ qos: 0, retain: false, properties: NO_PROPERTIES });
 const QOS_0: RecordHeader = { key: FIELDS.qos, value: Buffer.from('0') };
 const QOS_2: RecordHeader = { key: FIELDS.qos, value: Buffer.from('2') };
 const MAX_TEXT_BYTES = 65_535;
@@ -116,10 +116,10 @@ function fieldOf({ key, value }: RecordHeader): keyof typeof FIELDS | undefined 
   }
 }
 
-const USER = 'robust.user.';
-const NULL = 'robust.null.';
-const BASE64 = 'robust.base64.';
-const TEXT = 'robust.text.';
+const USER_PREFIX = 'robust.user.';
+const NULL_PREFIX = 'robust.null.';
+const BASE64_PREFIX = 'robust.base64.';
+const TEXT_PREFIX = 'robust.text.';
 
 /**
  * Converts any header to a user property. Text is kept as it is; other values get a name prefix that identifies their
@@ -129,35 +129,36 @@ function toProperty({ key: name, value }: RecordHeader): UserProperty {
   // a subscriber must disconnect on U+0000 [MQTT-1.5.4-2], and would then get the message again
   const key = name.includes('\0') ? name.replaceAll('\0', '\uFFFD') : name;
   const text = value === null ? undefined : utf8Text(value);
-  if (value === null) return [NULL + key, ''];
-  if (text === undefined || text.includes('\0')) return [BASE64 + key, Buffer.from(value).toString('base64')];
-  if (key.startsWith(USER + RESERVED_PREFIX) && unescaped(key.slice(USER.length), text) === undefined)
-    return [key.slice(USER.length), text];
-  if (key.startsWith(RESERVED_PREFIX)) return [TEXT + key, text];
+  if (value === null) return [NULL_PREFIX + key, ''];
+  if (text === undefined || text.includes('\0')) return [BASE64_PREFIX + key, Buffer.from(value).toString('base64')];
+  if (key.startsWith(USER_PREFIX + RESERVED_PREFIX) && unescaped(key.slice(USER_PREFIX.length), text) === undefined)
+    return [key.slice(USER_PREFIX.length), text];
+  if (key.startsWith(RESERVED_PREFIX)) return [TEXT_PREFIX + key, text];
   return [key, text];
 }
 
 function toHeader([name, value]: UserProperty): RecordHeader {
   if (!name.startsWith(RESERVED_PREFIX)) return { key: name, value: Buffer.from(value) };
-  return unescaped(name, value) ?? { key: USER + name, value: Buffer.from(value) };
+  return unescaped(name, value) ?? { key: USER_PREFIX + name, value: Buffer.from(value) };
 }
 
 /** The header from which {@link toProperty} produced this property, if any. */
 function unescaped(name: string, value: string): RecordHeader | undefined {
   const candidate = candidateOf(name, value);
   if (candidate === undefined || fieldOf(candidate) !== undefined) return undefined;
-  if (candidate.key.startsWith(USER + RESERVED_PREFIX) && name.startsWith(TEXT)) return undefined;
-  const [again, text] = toProperty(candidate);
-  return again === name && text === value ? candidate : undefined;
+  if (candidate.key.startsWith(USER_PREFIX + RESERVED_PREFIX) && name.startsWith(TEXT_PREFIX)) return undefined;
+  const [roundTripName, text] = toProperty(candidate);
+  return roundTripName === name && text === value ? candidate : undefined;
 }
 
 function candidateOf(name: string, value: string): RecordHeader | undefined {
-  if (name.startsWith(NULL)) return { key: name.slice(NULL.length), value: null };
-  if (name.startsWith(BASE64)) return { key: name.slice(BASE64.length), value: Buffer.from(value, 'base64') };
-  if (name.startsWith(TEXT)) return { key: name.slice(TEXT.length), value: Buffer.from(value) };
+  if (name.startsWith(NULL_PREFIX)) return { key: name.slice(NULL_PREFIX.length), value: null };
+  if (name.startsWith(BASE64_PREFIX))
+    return { key: name.slice(BASE64_PREFIX.length), value: Buffer.from(value, 'base64') };
+  if (name.startsWith(TEXT_PREFIX)) return { key: name.slice(TEXT_PREFIX.length), value: Buffer.from(value) };
   return undefined;
 }
 
-function fits(text: string): boolean {
+function fitsMqttString(text: string): boolean {
   return text.length * 3 <= MAX_TEXT_BYTES || Buffer.byteLength(text) <= MAX_TEXT_BYTES;
 }

@@ -3,14 +3,14 @@ const SLOTS = 1024;
 /** Longer strings are not worth comparing. */
 const MAX_BYTES = 128;
 
-interface Known {
+interface CacheEntry {
   readonly bytes: Uint8Array;
   readonly text: string;
 }
 
 /** Caches frequent strings, such as topic names, by their bytes, to avoid decoding and validating them again. */
 export class StringCache {
-  readonly #slots: (Known | undefined)[] = new Array(SLOTS);
+  readonly #slots: (CacheEntry | undefined)[] = new Array(SLOTS);
 
   /** The string for `bytes[from, to)`, if it was {@link add added} and has not been evicted. */
   find(bytes: Uint8Array, from = 0, to: number = bytes.length): string | undefined {

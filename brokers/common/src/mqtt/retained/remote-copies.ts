@@ -7,13 +7,14 @@ import { VALUE_CODEC } from '../../state/values.ts';
  */
 const TIMEOUT_MS = 30_000;
 /**
- * The wait when the owner is down. Data on its disk returns only with it; every other shard has a new owner by then.
+ * The timeout when the shard's owner is down. A shard stored on that node's disk is unavailable until the node returns;
+ * any other shard has a new owner within this time.
  */
 const NODE_DOWN_TIMEOUT_MS = 5000;
 const RETRY_MS = 50;
 
 /** A user topic, and the shards of `__retained` that it is copied to. */
-export interface WantedCopies {
+export interface CopyWaitRequest {
   readonly topicId: string;
   readonly homes: readonly number[];
 }
@@ -24,13 +25,13 @@ export interface RemoteCopiesOptions {
   readonly service: string;
   readonly storage: Pick<StorageAdapter, 'ownerOf'>;
   readonly clock: Clock;
-  /** `__retained` */
+  /** The internal topic `__retained`. */
   readonly topic: Topic;
   /**
    * Serves another node's request: resolves when everything that is stable now has been copied.
    * @throws if this node does not own the copies
    */
-  passedHere(wanted: WantedCopies): Promise<void>;
+  waitForLocalCopies(wanted: CopyWaitRequest): Promise<void>;
 }
 
 /**
@@ -39,19 +40,19 @@ export interface RemoteCopiesOptions {
  */
 export class RemoteCopies {
   readonly #options: RemoteCopiesOptions;
-  readonly #service: Service<readonly WantedCopies[], unknown>;
+  readonly #service: Service<readonly CopyWaitRequest[], unknown>;
   /** The next request to each node. */
-  readonly #pendingCalls = new Map<number, { readonly wanted: WantedCopies[]; readonly answer: Promise<unknown> }>();
+  readonly #pendingCalls = new Map<number, { readonly wanted: CopyWaitRequest[]; readonly answer: Promise<unknown> }>();
   readonly close: () => void;
 
   constructor(options: RemoteCopiesOptions) {
     this.#options = options;
     this.#service = new Service(options.nodes, options.service, { request: VALUE_CODEC, response: EMPTY_CODEC });
-    this.close = this.#service.serve((wanted) => Promise.all(wanted.map((each) => options.passedHere(each))));
+    this.close = this.#service.serve((wanted) => Promise.all(wanted.map((each) => options.waitForLocalCopies(each))));
   }
 
   /** Resolves when everything now stable in the topic has been copied. Gives up on shards that time out. */
-  async caughtUp({ topicId, homes }: WantedCopies): Promise<void> {
+  async caughtUp({ topicId, homes }: CopyWaitRequest): Promise<void> {
     const { clock, storage, topic } = this.#options;
     const since = clock.monotonic();
     const isWithinTimeout = (home: number): boolean => {
@@ -59,28 +60,30 @@ export class RemoteCopies {
       return clock.monotonic() - since < (isDown ? NODE_DOWN_TIMEOUT_MS : TIMEOUT_MS);
     };
     for (let left = homes; left.length > 0; left = left.filter(isWithinTimeout)) {
-      const asked = [...this.#byOwner(left)].map(([node, own]) => this.#call(node, { topicId, homes: own }));
-      left = (await Promise.all(asked)).flat();
+      const calls = [...this.#byOwner(left)].map(([node, ownedShards]) =>
+        this.#call(node, { topicId, homes: ownedShards }),
+      );
+      left = (await Promise.all(calls)).flat();
       if (left.length > 0) await sleep({ clock }, RETRY_MS);
     }
   }
 
   /** @returns the shards whose copies are not confirmed */
-  async #call(node: number, wanted: WantedCopies): Promise<readonly number[]> {
-    let asking = this.#pendingCalls.get(node);
-    if (asking === undefined) {
-      const all: WantedCopies[] = [];
+  async #call(node: number, wanted: CopyWaitRequest): Promise<readonly number[]> {
+    let pendingCall = this.#pendingCalls.get(node);
+    if (pendingCall === undefined) {
+      const all: CopyWaitRequest[] = [];
       // wait a microtask to batch requests: a filter may cover thousands of topics
       const answer = Promise.resolve().then(() => {
         this.#pendingCalls.delete(node);
         return this.#service.call(node, all);
       });
-      asking = { wanted: all, answer };
-      this.#pendingCalls.set(node, asking);
+      pendingCall = { wanted: all, answer };
+      this.#pendingCalls.set(node, pendingCall);
     }
-    asking.wanted.push(wanted);
+    pendingCall.wanted.push(wanted);
     try {
-      await asking.answer;
+      await pendingCall.answer;
       return [];
     } catch {
       return wanted.homes; // the shard is changing owner, or its copy is lagging

@@ -2,7 +2,7 @@ import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter
 import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
 import { ShardOutage } from '../../state/retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
-import { type KeyedRecord, messageRecord, reachedRecord, sourceText } from './retained-records.ts';
+import { checkpointRecord, type KeyedRecord, messageRecord, sourceText } from './retained-records.ts';
 import { RetainedSource, type RetainedSourceOptions } from './retained-source.ts';
 import { maxRecordBytes, smallBatches } from './small-batches.ts';
 
@@ -30,13 +30,13 @@ export interface RetainedCopyOptions extends RetainedSourceOptions {
 }
 
 /** A caller waiting for these sources to be copied up to where they ended at the time of the call. */
-interface Waiting {
+interface Waiter {
   readonly until: readonly { readonly source: RetainedSource; readonly offset: number }[];
   readonly resolve: () => void;
 }
 
 /** The contents of the next append. */
-interface Draft {
+interface PendingAppend {
   /** The latest record of each key. */
   readonly records: Map<string, RecordToWrite>;
   readonly reached: Map<RetainedSource, number>;
@@ -68,7 +68,7 @@ export class RetainedCopy {
   readonly #stop = new AbortController();
   /** Aborted to end a pause. */
   #sleep = new AbortController();
-  #waiting: Waiting[] = [];
+  #waiting: Waiter[] = [];
   #removals: Removal[] = [];
   #isFailing = false;
   readonly #outage: ShardOutage;
@@ -128,7 +128,7 @@ export class RetainedCopy {
       source,
       offset: await source.end(),
     }));
-    const until = ends.filter(isAhead);
+    const until = ends.filter(isNotCopiedYet);
     if (until.length === 0 || this.#isStalled) return;
     await new Promise<void>((resolve) => {
       this.#waiting.push({ until, resolve });
@@ -163,7 +163,7 @@ export class RetainedCopy {
           await this.#waitForWork();
         }
       } catch (error) {
-        if (!signal.aborted) await this.#failed(error);
+        if (!signal.aborted) await this.#onFailure(error);
       }
   }
 
@@ -184,7 +184,7 @@ export class RetainedCopy {
     }
   }
 
-  async #failed(err: unknown): Promise<void> {
+  async #onFailure(err: unknown): Promise<void> {
     const { topic, index } = this.shard;
     if (!this.#isFailing)
       this.#options.logger.warn({ topic: topic.name, shard: index, err }, 'cannot store retained messages; retrying');
@@ -198,18 +198,18 @@ export class RetainedCopy {
   async #waitForWork(): Promise<void> {
     this.#stop.signal.throwIfAborted();
     const sources = [...this.#sources.values()];
-    const able = sources.filter(({ isFailing }) => !isFailing);
+    const readable = sources.filter(({ isFailing }) => !isFailing);
     const { signal } = this.#sleep;
-    if (able.some(({ position }) => position < 0) || this.#removals.length > 0) return;
+    if (readable.some(({ position }) => position < 0) || this.#removals.length > 0) return;
     await this.#options.storage.wait(
-      able.map(({ shard, position }) => ({ shard, from: position, isolation: 'stable' })),
-      { maxWaitMs: able.length < sources.length ? FAILING_WAIT_MS : MAX_WAIT_MS, signal },
+      readable.map(({ shard, position }) => ({ shard, from: position, isolation: 'stable' })),
+      { maxWaitMs: readable.length < sources.length ? FAILING_WAIT_MS : MAX_WAIT_MS, signal },
     );
     if (this.#waiting.length === 0 && !this.#isBehind) await this.#pause(LINGER_MS);
   }
 
   async #round(): Promise<void> {
-    const draft: Draft = { records: new Map(), reached: new Map(), bytes: 0 };
+    const draft: PendingAppend = { records: new Map(), reached: new Map(), bytes: 0 };
     if (this.#removals.length > 0) await this.#remove(draft);
     this.#isBehind = false;
     for (const source of this.#sources.values()) {
@@ -220,7 +220,7 @@ export class RetainedCopy {
     await this.#append(draft);
   }
 
-  async #remove(draft: Draft): Promise<void> {
+  async #remove(draft: PendingAppend): Promise<void> {
     const removals = this.#removals.splice(0);
     try {
       await this.#caughtUp();
@@ -235,7 +235,7 @@ export class RetainedCopy {
   }
 
   /** Copies one read from the source. */
-  async #copy(source: RetainedSource, draft: Draft): Promise<void> {
+  async #copy(source: RetainedSource, draft: PendingAppend): Promise<void> {
     const found = await source.read();
     if (found === undefined) return;
     if (found.hasMore) this.#isBehind = true;
@@ -249,7 +249,7 @@ export class RetainedCopy {
   }
 
   /** Adds a record to the draft, appending the draft first if the record does not fit. */
-  async #put(draft: Draft, record: KeyedRecord): Promise<void> {
+  async #put(draft: PendingAppend, record: KeyedRecord): Promise<void> {
     const bytes = maxRecordBytes(record);
     if (draft.bytes > 0 && draft.bytes + bytes > APPEND_BYTES) await this.#append(draft);
     draft.records.set(nameIn(record.key), record);
@@ -273,19 +273,21 @@ export class RetainedCopy {
   }
 
   /** Appends the draft and empties it. */
-  async #append(draft: Draft): Promise<void> {
+  async #append(draft: PendingAppend): Promise<void> {
     const { records, reached } = draft;
     const moved = [...reached];
     const hasMessages = records.size > 0;
-    const noted = moved.filter(([{ noted }, offset]) => hasMessages || Math.abs(offset - noted) >= CHECKPOINT_EVERY);
+    const noted = moved.filter(
+      ([{ checkpoint: noted }, offset]) => hasMessages || Math.abs(offset - noted) >= CHECKPOINT_EVERY,
+    );
     const now = this.#options.clock.wall();
-    const all = [...records.values(), ...noted.map(([{ id }, offset]) => reachedRecord(id, offset, now))];
+    const all = [...records.values(), ...noted.map(([{ id }, offset]) => checkpointRecord(id, offset, now))];
     if (all.length > 0) {
       for (let credit = this.shard.ready(0); credit !== undefined; credit = this.shard.ready(0)) await credit;
       await this.shard.append(await smallBatches(all, this.#pace));
     }
     for (const [source, offset] of moved) source.position = offset;
-    for (const [source, offset] of noted) source.noted = offset;
+    for (const [source, offset] of noted) source.checkpoint = offset;
     records.clear();
     reached.clear();
     draft.bytes = 0;
@@ -295,7 +297,7 @@ export class RetainedCopy {
   #settle(): void {
     const isOver = this.#isStalled;
     if (isOver) for (const { resolve } of this.#removals.splice(0)) resolve();
-    const isDue = ({ until }: Waiting): boolean => isOver || !until.some(isAhead);
+    const isDue = ({ until }: Waiter): boolean => isOver || !until.some(isNotCopiedYet);
     const due = this.#waiting.filter(isDue);
     this.#waiting = this.#waiting.filter((one) => !isDue(one));
     for (const { resolve } of due) resolve();
@@ -311,6 +313,6 @@ export class RetainedCopy {
   }
 }
 
-function isAhead({ source, offset }: { readonly source: RetainedSource; readonly offset: number }): boolean {
+function isNotCopiedYet({ source, offset }: { readonly source: RetainedSource; readonly offset: number }): boolean {
   return source.position < offset && (!source.isFailing || source.outage.isShort);
 }

@@ -6,7 +6,7 @@ import { toHeaders } from '../message/properties-to-headers.ts';
 import { fromRecord, type RecordAsMessage } from '../message/record.ts';
 
 /** The header key that marks a record with the retain flag. */
-const FLAG = Buffer.from(toHeaders({ qos: 1, retain: true, properties: NO_PROPERTIES })[0]?.key ?? '');
+const RETAIN_HEADER_KEY = Buffer.from(toHeaders({ qos: 1, retain: true, properties: NO_PROPERTIES })[0]?.key ?? '');
 
 export interface FoundMessage extends RecordAsMessage {
   readonly offset: number;
@@ -28,7 +28,7 @@ export async function retainedIn(
     try {
       const cursor = await openBatch(chunk, at, header);
       const { buffer, byteOffset, length } = cursor.bytes;
-      if (!Buffer.from(buffer, byteOffset, length).includes(FLAG)) continue;
+      if (!Buffer.from(buffer, byteOffset, length).includes(RETAIN_HEADER_KEY)) continue;
       while (cursor.next()) {
         await pace.step(cursor.steps);
         if (cursor.offset < from) continue;

@@ -25,12 +25,12 @@ import { waitForTopic } from '../../topics/wait-for-topic.ts';
 import type { TopicMapping } from '../mapping/mapping.ts';
 import { type Message, secondsLeft, withExpiry } from '../message/message.ts';
 import { toRecord } from '../message/record.ts';
-import { RemoteCopies, type WantedCopies } from './remote-copies.ts';
+import { type CopyWaitRequest, RemoteCopies } from './remote-copies.ts';
 import { RetainedCopy } from './retained-copy.ts';
 import {
+  checkpointOffsetOf,
   parseRetainedKey,
   type RetainedMessage,
-  reachedIn,
   retainedMessage,
   type SourceId,
   sourceText,
@@ -43,13 +43,15 @@ const ANNOTATION = 'mqtt.retained';
 const RETRY_MS = 100;
 const SWEEP_MS = 60_000;
 const MAX_NAMES = 1_000_000;
-const SLACK = 1.1;
+const HEADROOM_FACTOR = 1.1;
 const NO_BYTES = new Uint8Array(0);
-/** How long to wait for this node to learn that a topic is enrolled, since other nodes may learn it first. */
+/**
+ * How long to wait for this node to learn that a topic is enrolled for copying, since other nodes may learn it first.
+ */
 const METADATA_LAG_MS = 2000;
 const POLL_INTERVAL_MS = 10;
-/** How long a shard is waited for that another node takes over. */
-const FAILOVER_MS = 15_000;
+/** How long to wait for a shard that another node is taking over. */
+const FAILOVER_TIMEOUT_MS = 15_000;
 
 export interface RetainedMessagesOptions {
   readonly storage: StorageAdapter;
@@ -80,11 +82,11 @@ export class RetainedMessages {
   readonly #remote: RemoteCopies | undefined;
   /** Enrolled topics, by id. */
   readonly #topics = new Map<string, Topic>();
-  readonly #joining = new Map<string, Promise<void>>();
+  readonly #enrolling = new Map<string, Promise<void>>();
   /** By topic id: the running and the next check that the index has caught up. */
   readonly #checks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
   /** How far each source has been copied, according to the log. */
-  readonly #reached = new Map<string, number>();
+  readonly #copiedOffsets = new Map<string, number>();
   /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
   readonly #unfollow: () => void;
@@ -105,7 +107,7 @@ export class RetainedMessages {
       'robust_retained_refused_total',
       'Retained messages refused because too many topic names have one',
     );
-    this.#index = new KeyIndex(storage.shards(topic), { ...options, about: (record) => this.#about(record) });
+    this.#index = new KeyIndex(storage.shards(topic), { ...options, about: (record) => this.#indexRecord(record) });
     const { cluster } = options;
     this.#remote =
       cluster &&
@@ -114,10 +116,10 @@ export class RetainedMessages {
         ...cluster,
         topic,
         service: `${cluster.broker}.retained`,
-        passedHere: (wanted) => this.#waitForLocalCopies(wanted),
+        waitForLocalCopies: (wanted) => this.#waitForLocalCopies(wanted),
       });
     this.#unfollow = storage.follow(topic, {
-      gained: (shard) => this.#gain(shard),
+      gained: (shard) => this.#startCopy(shard),
       lost: ({ index }) => {
         this.#copies.get(index)?.stop();
         this.#copies.delete(index);
@@ -154,12 +156,12 @@ export class RetainedMessages {
       message.payload.length > 0 &&
       !this.#has(message.topic)
     )
-      return Promise.reject(tooMany(this.#maxNames));
+      return Promise.reject(tooManyNamesError(this.#maxNames));
     if (this.#topics.has(topic.id)) return undefined;
-    let joining = this.#joining.get(topic.id);
+    let joining = this.#enrolling.get(topic.id);
     if (joining === undefined) {
-      joining = this.#join(topic).finally(() => this.#joining.delete(topic.id));
-      this.#joining.set(topic.id, joining);
+      joining = this.#enrol(topic).finally(() => this.#enrolling.delete(topic.id));
+      this.#enrolling.set(topic.id, joining);
     }
     return joining;
   }
@@ -180,7 +182,7 @@ export class RetainedMessages {
     after?: string,
   ): AsyncGenerator<readonly RetainedMessage[]> {
     const { mapping, storage, clock } = this.#options;
-    await this.#copied((topic) => mapping.mayHold(topic, filter));
+    await this.#waitUntilIndexed((topic) => mapping.mayHold(topic, filter));
     const pace = new Pace(clock);
     // most records come from the same source as the one before
     let last = { topicId: '', shard: 0, home: 0 };
@@ -215,14 +217,14 @@ export class RetainedMessages {
   }
 
   /**
-   * A message that {@link find} gave, also when it has been replaced or cleared since. `undefined`: compaction has
-   * removed it.
-   * @throws when it cannot be read for now
+   * Rereads a message that {@link find} returned, even if it has been replaced or cleared since. Resolves to
+   * `undefined` if compaction has removed it.
+   * @throws if the message is temporarily unreadable
    */
   async at([home, offset]: NonNullable<RetainedMessage['copy']>): Promise<RetainedMessage | undefined> {
     const { storage, clock } = this.#options;
     const shard = storage.shard(this.#topic, home);
-    for await (const [record] of recordsAt(shard, [offset], { clock, timeoutMs: FAILOVER_MS, gone: () => {} }))
+    for await (const [record] of recordsAt(shard, [offset], { clock, timeoutMs: FAILOVER_TIMEOUT_MS, gone: () => {} }))
       if (record !== undefined) return retainedMessage(record, () => home)?.message;
     return undefined;
   }
@@ -241,7 +243,7 @@ export class RetainedMessages {
   }
 
   /** Resolves when everything now stable in these topics is in the index. */
-  async #copied(isWanted: (topic: Topic) => boolean): Promise<void> {
+  async #waitUntilIndexed(isWanted: (topic: Topic) => boolean): Promise<void> {
     const topics = [...this.#topics.values()].filter(isWanted);
     await Promise.all(topics.map(({ id }) => this.#settled(id)));
   }
@@ -281,7 +283,7 @@ export class RetainedMessages {
   }
 
   /** @throws NOT_OWNER */
-  async #waitForLocalCopies({ topicId, homes }: WantedCopies): Promise<void> {
+  async #waitForLocalCopies({ topicId, homes }: CopyWaitRequest): Promise<void> {
     const wait = { timeoutMs: METADATA_LAG_MS, pollIntervalMs: POLL_INTERVAL_MS };
     await waitForTopic(this.#options.clock, wait, () => this.#topics.get(topicId));
     for (const home of homes) {
@@ -293,15 +295,15 @@ export class RetainedMessages {
   }
 
   /** Called for each record of `__retained`, in order. */
-  #about(record: StoredRecord): RecordIdentity | undefined {
+  #indexRecord(record: StoredRecord): RecordIdentity | undefined {
     const { value } = record;
     const key = nameIn(record.key ?? NO_BYTES);
     const meaning = parseRetainedKey(key);
     if (meaning === undefined) return undefined;
     const { name, source } = meaning;
     if (name === undefined) {
-      if (value === null) this.#reached.delete(source);
-      else this.#reached.set(source, reachedIn(record));
+      if (value === null) this.#copiedOffsets.delete(source);
+      else this.#copiedOffsets.set(source, checkpointOffsetOf(record));
       return undefined;
     }
     if (value?.length === 0) this.#deleted.add(key);
@@ -316,10 +318,10 @@ export class RetainedMessages {
       storage,
       index: this.#index,
       deleted: this.#deleted,
-      sources: this.#reached.keys(),
+      sources: this.#copiedOffsets.keys(),
       copyTo: (source) => this.#copies.get(this.#homeOf(source)),
       settled: async () => {
-        await this.#copied(() => true);
+        await this.#waitUntilIndexed(() => true);
         return ![...this.#copies.values()].some(({ isFailing }) => isFailing);
       },
     }).catch((err: unknown) => {
@@ -332,17 +334,17 @@ export class RetainedMessages {
     return shardOf(Buffer.from(`${topicId}/${shard}`), this.#topic.shards);
   }
 
-  #gain(shard: Shard): void {
-    const reached = (source: SourceId): number | undefined => this.#reached.get(sourceText(source));
-    // the slack keeps messages that were acknowledged just before the limit was reached
-    const isFull = (): boolean => this.#index.size >= SLACK * this.#maxNames;
+  #startCopy(shard: Shard): void {
+    const reached = (source: SourceId): number | undefined => this.#copiedOffsets.get(sourceText(source));
+    // the headroom keeps messages that were acknowledged just before the limit was reached
+    const isFull = (): boolean => this.#index.size >= HEADROOM_FACTOR * this.#maxNames;
     const refused = this.#refused;
     const copy = new RetainedCopy(shard, this.#index, { ...this.#options, reached, isFull, refused });
     this.#copies.set(shard.index, copy);
     for (const topic of this.#topics.values()) this.#addTo(topic, copy);
   }
 
-  async #join({ name }: Topic): Promise<void> {
+  async #enrol({ name }: Topic): Promise<void> {
     const { storage, clock } = this.#options;
     for (;;)
       try {
@@ -375,7 +377,7 @@ export class RetainedMessages {
   }
 }
 
-function tooMany(most: number): StorageError {
+function tooManyNamesError(most: number): StorageError {
   return new StorageError('BACKPRESSURE', `${most} topic names have a retained message, which is the limit`, {
     hint: 'Delete some by publishing an empty message with the retain flag',
   });

@@ -36,7 +36,7 @@ export function sourceText({ topicId, shard }: SourceId): string {
   return `${topicId}\0${shard}`;
 }
 
-export function sourceIn(text: string): SourceId {
+export function parseSource(text: string): SourceId {
   const [topicId = '', shard] = text.split('\0');
   return { topicId, shard: Number(shard) };
 }
@@ -45,7 +45,7 @@ export function messageKey(name: Uint8Array, source: SourceId): Uint8Array {
   return Buffer.concat([Buffer.from('n\0'), name, Buffer.from(`\0${sourceText(source)}`)]);
 }
 
-export function reachedKey(source: SourceId): Uint8Array {
+export function checkpointKey(source: SourceId): Uint8Array {
   return Buffer.from(`r\0${sourceText(source)}`);
 }
 
@@ -55,8 +55,8 @@ export function messageRecord(source: SourceId, { message, client }: RecordAsMes
   return { key: messageKey(Buffer.from(topic), source), value, timestamp, headers };
 }
 
-export function reachedRecord(source: SourceId, offset: number, timestamp: number): KeyedRecord {
-  return { key: reachedKey(source), value: reached.encode({ offset }), timestamp };
+export function checkpointRecord(source: SourceId, offset: number, timestamp: number): KeyedRecord {
+  return { key: checkpointKey(source), value: checkpointCodec.encode({ offset }), timestamp };
 }
 
 /** Parses a key. The key and the returned name have one character per byte. */
@@ -66,8 +66,8 @@ export function parseRetainedKey(key: string): RetainedKey | undefined {
   return key.startsWith('n\0') && end > 0 ? { name: key.slice(2, end), source: key.slice(end + 1) } : undefined;
 }
 
-export function reachedIn({ key, value }: StoredRecord): number {
-  return reached.decode(value ?? new Uint8Array(0), Buffer.from(key ?? '').toString()).offset;
+export function checkpointOffsetOf({ key, value }: StoredRecord): number {
+  return checkpointCodec.decode(value ?? new Uint8Array(0), Buffer.from(key ?? '').toString()).offset;
 }
 
 /** The message and the topic it was published to, or `undefined` if it was deleted. */
@@ -84,7 +84,7 @@ export function retainedMessage(
   return { message: { topic, payload: value, qos, retain: true, timestamp, properties, client, copy }, topicId };
 }
 
-const reached = rowCodec<{ readonly offset: number }>('r', 1, ({ offset, ...rest }) => {
+const checkpointCodec = rowCodec<{ readonly offset: number }>('r', 1, ({ offset, ...rest }) => {
   if (typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0) throw new TypeError('offset');
   return { ...rest, offset };
 });

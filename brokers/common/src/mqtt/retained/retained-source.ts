@@ -13,7 +13,7 @@ export const RETAINED_SINCE = 'mqtt.retained.since';
 const MAX_CLOCK_SKEW_MS = 86_400_000;
 const RETRY_MS = 200;
 
-interface Found {
+interface SourceRead {
   readonly messages: readonly FoundMessage[];
   readonly next: number;
   /** The read did not reach the end of the shard. */
@@ -35,7 +35,7 @@ export class RetainedSource {
   /** Everything below this offset has been copied. -1 if not known yet. */
   position = -1;
   /** The position stored in the log. */
-  noted = -1;
+  checkpoint = -1;
   /** The source is unreadable. */
   isFailing = false;
   readonly outage: ShardOutage;
@@ -53,7 +53,7 @@ export class RetainedSource {
   }
 
   /** Returns `undefined` if there is nothing new or the source is unreadable. */
-  async read(): Promise<Found | undefined> {
+  async read(): Promise<SourceRead | undefined> {
     const { shard } = this;
     try {
       const found = await this.#readNext();
@@ -90,11 +90,11 @@ export class RetainedSource {
       }
   }
 
-  async #readNext(): Promise<Found | undefined> {
+  async #readNext(): Promise<SourceRead | undefined> {
     const { shard } = this;
     const { committed, lastStable } = await shard.offsets();
     if (this.position < 0)
-      this.position = this.noted = this.#options.reached(this.id) ?? (await firstOffset(shard)) ?? lastStable;
+      this.position = this.checkpoint = this.#options.reached(this.id) ?? (await firstOffset(shard)) ?? lastStable;
     const { position } = this;
     if (lastStable <= position && shard.unavailable !== undefined) throw shard.unavailable;
     // the engine lost its last records, so these offsets will be reused

@@ -1,7 +1,7 @@
 import type { StorageAdapter } from '@robustmq/core';
 import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
-import { messageKey, parseRetainedKey, reachedKey, type SourceId, sourceIn } from './retained-records.ts';
+import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';
 
 /** Names examined per batch of removals. */
 const NAMES_PER_BATCH = 4096;
@@ -27,14 +27,14 @@ export async function sweepRetained(options: SweepOptions): Promise<void> {
   const keys = [...options.deleted];
   if (keys.length > 0 && !(await options.settled())) return;
   for (let at = 0; at < keys.length; at += NAMES_PER_BATCH) {
-    const places: Place[] = [];
-    for (const key of keys.slice(at, at + NAMES_PER_BATCH)) places.push(...(await superseded(options, key)));
-    await remove(options, places);
+    const locations: RecordLocation[] = [];
+    for (const key of keys.slice(at, at + NAMES_PER_BATCH)) locations.push(...(await superseded(options, key)));
+    await remove(options, locations);
   }
   await sweepTopics(options);
 }
 
-interface Place {
+interface RecordLocation {
   readonly about: RecordIdentity;
   readonly offset: number;
 }
@@ -43,19 +43,19 @@ interface Place {
  * The obsolete records of the name in a deletion's key. Offsets are looked up first, so that messages published
  * meanwhile are kept.
  */
-async function superseded({ index, deleted }: SweepOptions, key: string): Promise<readonly Place[]> {
+async function superseded({ index, deleted }: SweepOptions, key: string): Promise<readonly RecordLocation[]> {
   const name = parseRetainedKey(key)?.name;
   if (name === undefined || !deleted.has(key)) return [];
-  const abouts = index.sourcesOf(name).map((source) => ({ name, source }));
-  const places = locationsOf(index, abouts);
-  if (places.length === 1) return places;
+  const indexKeys = index.sourcesOf(name).map((source) => ({ name, source }));
+  const locations = locationsOf(index, indexKeys);
+  if (locations.length === 1) return locations;
   const newest = await index.newestOf(name);
   const source = newest?.key && parseRetainedKey(nameIn(newest.key))?.source;
-  return source ? places.filter(({ about }) => about.source !== source) : [];
+  return source ? locations.filter(({ about }) => about.source !== source) : [];
 }
 
-function locationsOf(index: KeyIndex, abouts: readonly RecordIdentity[]): Place[] {
-  return abouts.flatMap((about) => {
+function locationsOf(index: KeyIndex, indexKeys: readonly RecordIdentity[]): RecordLocation[] {
+  return indexKeys.flatMap((about) => {
     const offset = index.offsetOf(about);
     return offset === undefined ? [] : [{ about, offset }];
   });
@@ -64,20 +64,20 @@ function locationsOf(index: KeyIndex, abouts: readonly RecordIdentity[]): Place[
 /** Removes the retained messages of deleted topics. */
 async function sweepTopics(options: SweepOptions): Promise<void> {
   const { storage, index, sources, copyTo } = options;
-  const gone = new Set([...sources].filter((source) => storage.topicById(sourceIn(source).topicId) === undefined));
+  const gone = new Set([...sources].filter((source) => storage.topicById(parseSource(source).topicId) === undefined));
   if (gone.size === 0) return;
-  for await (const abouts of index.namesOf((source) => gone.has(source)))
-    await remove(options, locationsOf(index, abouts));
+  for await (const indexKeys of index.namesOf((source) => gone.has(source)))
+    await remove(options, locationsOf(index, indexKeys));
   for (const source of gone) {
-    const id = sourceIn(source);
-    await copyTo(id)?.remove([{ key: reachedKey(id) }]);
+    const id = parseSource(source);
+    await copyTo(id)?.remove([{ key: checkpointKey(id) }]);
   }
 }
 
-async function remove({ copyTo }: SweepOptions, places: readonly Place[]): Promise<void> {
+async function remove({ copyTo }: SweepOptions, locations: readonly RecordLocation[]): Promise<void> {
   const byCopy = new Map<RetainedCopy, RemovedKey[]>();
-  for (const place of places) {
-    const id = sourceIn(place.about.source);
+  for (const place of locations) {
+    const id = parseSource(place.about.source);
     const copy = copyTo(id);
     if (copy === undefined) continue;
     const keys = byCopy.get(copy) ?? [];

@@ -9,15 +9,15 @@ export async function smallBatches(records: readonly RecordToWrite[], pace: Pace
   let batch: RecordToWrite[] = [];
   let bytes = 0;
   for (const record of records) {
-    const own = maxRecordBytes(record);
-    if (batch.length > 0 && bytes + own > BATCH_BYTES) {
+    const recordBytes = maxRecordBytes(record);
+    if (batch.length > 0 && bytes + recordBytes > BATCH_BYTES) {
       batches.push(encodeBatch(batch));
       await pace.turn();
       batch = [];
       bytes = 0;
     }
     batch.push(record);
-    bytes += own;
+    bytes += recordBytes;
   }
   if (batch.length > 0) batches.push(encodeBatch(batch));
   return batches;

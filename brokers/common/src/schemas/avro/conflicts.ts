@@ -1,8 +1,8 @@
 /** The rules of "Schema Resolution" in Avro's specification. */
-import type { AvroType, Named } from './types.ts';
+import type { AvroType, NamedType } from './types.ts';
 
 /** The types to which a writer's primitive can be promoted. */
-const PROMOTED: Readonly<Record<string, readonly string[]>> = {
+const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
   int: ['long', 'float', 'double'],
   long: ['float', 'double'],
   float: ['double'],
@@ -17,7 +17,7 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
   return conflicts;
 
   function compare(reader: AvroType, writer: AvroType, path: string): void {
-    const say = (what: string): unknown => conflicts.push(path === '' ? what : `${path}: ${what}`);
+    const report = (what: string): unknown => conflicts.push(path === '' ? what : `${path}: ${what}`);
     if (writer.kind === 'union') {
       for (const branch of writer.branches) compare(reader, branch, path);
       return;
@@ -26,14 +26,16 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
     const read =
       branches.find((branch) => nameOf(branch) === nameOf(writer) && matches(branch, writer)) ??
       branches.find((branch) => matches(branch, writer));
-    if (read === undefined) say(`the writer's ${nameOf(writer)} can't be read as ${branches.map(nameOf).join(' or ')}`);
+    if (read === undefined)
+      report(`the writer's ${nameOf(writer)} can't be read as ${branches.map(nameOf).join(' or ')}`);
     else if ('of' in read && 'of' in writer) compare(read.of, writer.of, `${path}[]`);
     else if (read.kind === 'fixed' && writer.kind === 'fixed') {
-      if (read.size !== writer.size) say(`the writer has ${writer.size} bytes, the reader ${read.size}`);
+      if (read.size !== writer.size) report(`the writer has ${writer.size} bytes, the reader ${read.size}`);
     } else if (read.kind === 'enum' && writer.kind === 'enum') {
       const known = new Set(read.symbols);
       const unknown = writer.symbols.filter((symbol) => !known.has(symbol));
-      if (unknown.length > 0 && !read.hasDefault) say(`the reader's enum lacks ${unknown.join(', ')}, and a default`);
+      if (unknown.length > 0 && !read.hasDefault)
+        report(`the reader's enum lacks ${unknown.join(', ')}, and a default`);
     } else if (read.kind === 'record' && writer.kind === 'record') {
       const compared = seen.get(read) ?? new Set();
       if (compared.has(writer)) return;
@@ -42,19 +44,19 @@ export function avroConflicts(readerRoot: AvroType, writerRoot: AvroType): strin
       for (const { name, aliases, type, hasDefault } of read.fields) {
         const field = [name, ...aliases].map((one) => written.get(one)).find((found) => found !== undefined);
         if (field !== undefined) compare(type, field.type, path === '' ? name : `${path}.${name}`);
-        else if (!hasDefault) say(`the reader's field ${name} has no default, and the writer does not have it`);
+        else if (!hasDefault) report(`the reader's field ${name} has no default, and the writer does not have it`);
       }
     }
   }
 }
 
 function matches(reader: AvroType, writer: AvroType): boolean {
-  if (reader.kind !== writer.kind) return PROMOTED[writer.kind]?.includes(reader.kind) === true;
+  if (reader.kind !== writer.kind) return PROMOTIONS[writer.kind]?.includes(reader.kind) === true;
   if (!('name' in reader && 'name' in writer)) return true;
   return unqualified(reader) === unqualified(writer) || reader.aliases.includes(writer.name);
 }
 
-function unqualified({ name }: Named): string {
+function unqualified({ name }: NamedType): string {
   return name.slice(name.lastIndexOf('.') + 1);
 }
 

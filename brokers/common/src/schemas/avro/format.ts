@@ -14,7 +14,7 @@ export const format: Format<{ readonly text: string; readonly type: AvroType }> 
     return exact === `{"type":${short}}` ? { exact: short, normal: short } : { exact, normal };
   },
 
-  misfit({ type }, payload, isFramed) {
+  findMismatch({ type }, payload, isFramed) {
     // Confluent's serializers send the bytes of a schema "bytes" without their length
     if (!(isFramed && type.kind === 'bytes')) checkAvro(type, payload);
     return undefined;

@@ -2,22 +2,22 @@
  * Validates Avro's binary encoding without decoding it, because a decoder would allocate whatever length a payload
  * declares.
  */
-import { Bytes } from '../bytes.ts';
+import { PayloadReader } from '../bytes.ts';
 import { PayloadMismatch } from '../format.ts';
 import { SCHEMA_LIMITS } from '../schema.ts';
 import type { AvroType } from './types.ts';
 
 /**
- * Nulls and empty records take no bytes, so a few bytes can declare any number of them, and readers would have to
- * create them all.
+ * Limits on the number of values in a payload. Nulls and empty records take no bytes, so a few bytes can declare any
+ * number of them, and readers would have to create them all.
  */
-const FREE_VALUES = 100_000;
+const BASE_VALUE_LIMIT = 100_000;
 const VALUES_PER_BYTE = 16;
 
 /** @throws PayloadMismatch */
 export function checkAvro(root: AvroType, payload: Uint8Array): void {
-  const bytes = new Bytes(payload);
-  let values = FREE_VALUES + VALUES_PER_BYTE * payload.length;
+  const bytes = new PayloadReader(payload);
+  let values = BASE_VALUE_LIMIT + VALUES_PER_BYTE * payload.length;
   walk(root, 0);
   if (bytes.left > 0) throw new PayloadMismatch(`${bytes.left} bytes after the value`);
 
@@ -28,9 +28,9 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
       case 'null':
         return undefined;
       case 'boolean':
-        return within(bytes.byte(), 0, 2, 'a boolean');
+        return checkRange(bytes.byte(), 0, 2, 'a boolean');
       case 'int':
-        return within(bytes.zigzag(), -(2 ** 31), 2 ** 31, 'an int');
+        return checkRange(bytes.zigzag(), -(2 ** 31), 2 ** 31, 'an int');
       case 'long':
         return bytes.varint();
       case 'float':
@@ -44,7 +44,7 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
       case 'fixed':
         return bytes.skip(type.size);
       case 'enum':
-        return within(bytes.zigzag(), 0, type.symbols.length, `the index of a symbol of ${type.name}`);
+        return checkRange(bytes.zigzag(), 0, type.symbols.length, `the index of a symbol of ${type.name}`);
       case 'union': {
         const index = bytes.zigzag();
         const branch = type.branches[index];
@@ -53,7 +53,7 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
       }
       case 'array':
       case 'map':
-        return blocks(type.of, type.kind === 'map', depth + 1);
+        return walkBlocks(type.of, type.kind === 'map', depth + 1);
       case 'record':
         for (const field of type.fields)
           try {
@@ -65,8 +65,8 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
     }
   }
 
-  /** { count (negative: a size in bytes follows) | item* }* | 0 */
-  function blocks(item: AvroType, hasKeys: boolean, depth: number): void {
+  /** Validates an array or map, encoded as: { count (negative: a size in bytes follows) | item* }* | 0 */
+  function walkBlocks(item: AvroType, hasKeys: boolean, depth: number): void {
     for (let count = bytes.zigzag(); count !== 0; count = bytes.zigzag()) {
       const size = count < 0 ? bytes.zigzag() : undefined;
       const before = bytes.left;
@@ -81,6 +81,6 @@ export function checkAvro(root: AvroType, payload: Uint8Array): void {
   }
 }
 
-function within(value: number, from: number, below: number, what: string): void {
+function checkRange(value: number, from: number, below: number, what: string): void {
   if (value < from || value >= below) throw new PayloadMismatch(`${value} can't be ${what}`);
 }

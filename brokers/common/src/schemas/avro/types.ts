@@ -7,30 +7,30 @@ export type AvroType =
   | { readonly kind: 'null' | 'boolean' | 'int' | 'long' | 'float' | 'double' | 'bytes' | 'string' }
   | { readonly kind: 'array' | 'map'; readonly of: AvroType }
   | { readonly kind: 'union'; readonly branches: readonly AvroType[] }
-  | (Named & { readonly kind: 'fixed'; readonly size: number })
-  | (Named & { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly hasDefault: boolean })
-  | (Named & { readonly kind: 'record'; readonly fields: readonly AvroField[] });
+  | (NamedType & { readonly kind: 'fixed'; readonly size: number })
+  | (NamedType & { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly hasDefault: boolean })
+  | (NamedType & { readonly kind: 'record'; readonly fields: readonly AvroField[] });
 
-export interface Named {
+export interface NamedType {
   readonly name: string;
   readonly aliases: readonly string[];
 }
 
-export interface AvroField extends Named {
+export interface AvroField extends NamedType {
   readonly type: AvroType;
   readonly hasDefault: boolean;
 }
 
 /** The fields of avsc's types, depending on their kind. Its declarations omit some of them. */
-interface Parsed extends Named {
+interface AvscType extends NamedType {
   readonly typeName: string;
-  readonly itemsType: Parsed;
-  readonly valuesType: Parsed;
-  readonly types: readonly Parsed[];
+  readonly itemsType: AvscType;
+  readonly valuesType: AvscType;
+  readonly types: readonly AvscType[];
   readonly size: number;
   readonly symbols: readonly string[];
   readonly default?: string;
-  readonly fields: readonly (Named & { readonly type: Parsed })[];
+  readonly fields: readonly (NamedType & { readonly type: AvscType })[];
 }
 
 type Options = Partial<avsc.ForSchemaOptions>;
@@ -61,16 +61,16 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
   };
   const options: Options = { registry: Object.create(null), wrapUnions: true, noAnonymousTypes: true, typeHook };
   for (const text of new Set(imports.map((one) => one.schema))) parse(parseJson(text), options);
-  const converted = new Map<Parsed, AvroType>();
+  const converted = new Map<AvscType, AvroType>();
   const root = convert(parse(parseJson(schema), options));
   for (const [field, value] of defaults) {
-    const { name, type } = field as Parsed['fields'][number]; // added by typeHook
+    const { name, type } = field as AvscType['fields'][number]; // added by typeHook
     if (!isDefaultOf(convert(type), value))
       throw new Error(`the default of the field ${name}, ${JSON.stringify(value)}, is not of its type`);
   }
   return root;
 
-  function convert(type: Parsed): AvroType {
+  function convert(type: AvscType): AvroType {
     const known = converted.get(type);
     if (known !== undefined) return known;
     const { typeName: kind, name, aliases } = type;
@@ -94,10 +94,10 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
   }
 }
 
-/** Not `avsc.parse`, which treats a string as a file name. */
-function parse(json: unknown, options: Options): Parsed {
+/** Avoids `avsc.parse`, which treats a string as a file name. */
+function parse(json: unknown, options: Options): AvscType {
   // avsc validates the input and creates the output
-  return avsc.Type.forSchema(json as avsc.Schema, options) as unknown as Parsed;
+  return avsc.Type.forSchema(json as avsc.Schema, options) as unknown as AvscType;
 }
 
 function isDefaultOf(type: AvroType, value: unknown): boolean {

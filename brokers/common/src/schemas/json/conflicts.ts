@@ -11,10 +11,10 @@ import { patternOf, type SchemaNode } from './node.ts';
 type Writer = readonly SchemaNode[];
 type Conflict = string | undefined;
 
-const UNIONS = ['anyOf', 'oneOf'];
+const UNION_KEYWORDS = ['anyOf', 'oneOf'];
 
 /** Keywords that are not analysed: the writer must have the same value, and the same related keywords. */
-const OPAQUE: readonly (readonly [string, ...string[]])[] = [
+const OPAQUE_KEYWORDS: readonly (readonly [string, ...string[]])[] = [
   ['not'],
   ['if', 'then', 'else'],
   ['contains', 'minContains', 'maxContains'],
@@ -44,7 +44,7 @@ class Comparison {
    * kind.
    */
   of(given: Writer, reader: SchemaNode, path: string, split: readonly string[] = [], only?: Kind): Conflict {
-    const writer = flat(given);
+    const writer = withReferencedSchemas(given);
     const pair = JSON.stringify([writer.map(({ at }) => at), split, only, reader.at]);
     if (this.#compatible.has(pair)) return undefined;
     const before = this.#order.push(pair) - 1;
@@ -64,18 +64,20 @@ class Comparison {
       return at < 0 ? undefined : `${path}: the reader does not accept ${JSON.stringify(written[at])}`;
     }
     for (const part of writer)
-      for (const union of UNIONS) {
+      for (const union of UNION_KEYWORDS) {
         const name = `${part.at}/${union}`;
         if (part.keywords[union] === undefined || split.includes(name)) continue;
-        return first(part.members(union).values(), (branch) =>
+        return firstConflict(part.members(union).values(), (branch) =>
           this.of([...writer, branch], reader, path, [...split, name], only),
         );
       }
     const kinds = kindsOf(writer).filter((kind) => only === undefined || kind === only);
-    return first(flat([reader]), (part) => first(kinds, (kind) => this.#keywords(writer, part, kind, path, split)));
+    return firstConflict(withReferencedSchemas([reader]), (part) =>
+      firstConflict(kinds, (kind) => this.#compareKeywords(writer, part, kind, path, split)),
+    );
   }
 
-  #keywords(writer: Writer, reader: SchemaNode, kind: Kind, path: string, split: readonly string[]): Conflict {
+  #compareKeywords(writer: Writer, reader: SchemaNode, kind: Kind, path: string, split: readonly string[]): Conflict {
     if (reader.schema === false) return `${path}: the writer may send it, and the reader does not allow it`;
     if (!kindsOf([reader]).includes(kind))
       return writer.some(({ keywords }) => keywords.type !== undefined)
@@ -88,51 +90,53 @@ class Comparison {
     const limit = limitConflict(writer, reader, kind);
     if (limit !== undefined) return `${path}: ${limit}`;
     return (
-      first(UNIONS, (union) => {
+      firstConflict(UNION_KEYWORDS, (union) => {
         if (reader.keywords[union] === undefined) return undefined;
         const branches = [...reader.members(union).values()];
         if (branches.some((branch) => this.of(writer, branch, path, split, kind) === undefined)) return undefined;
         return `${path}: no branch of the reader's ${union} accepts every ${kind} that the writer may send`;
       }) ??
-      first(OPAQUE, (group) =>
+      firstConflict(OPAQUE_KEYWORDS, (group) =>
         reader.keywords[group[0]] === undefined || writer.some((part) => this.#hasSameKeywords(part, reader, group))
           ? undefined
           : `${path}: the reader's ${group[0]} is new or has changed`,
       ) ??
-      (kind === 'object' ? this.#properties(writer, reader, path) : undefined) ??
-      (kind === 'array' ? this.#items(writer, reader, path) : undefined)
+      (kind === 'object' ? this.#compareProperties(writer, reader, path) : undefined) ??
+      (kind === 'array' ? this.#compareItems(writer, reader, path) : undefined)
     );
   }
 
-  #properties(writer: Writer, reader: SchemaNode, path: string): Conflict {
+  #compareProperties(writer: Writer, reader: SchemaNode, path: string): Conflict {
     const names = new Set([reader, ...writer].flatMap((part) => Object.keys(part.keywords.properties ?? {})));
-    const named = first(names, (name) => {
+    const named = firstConflict(names, (name) => {
       const written = writer.flatMap((part) => schemasOfProperty(part, name));
-      return first(schemasOfProperty(reader, name), (read) => this.of(written, read, `${path}/${name}`));
+      return firstConflict(schemasOfProperty(reader, name), (read) => this.of(written, read, `${path}/${name}`));
     });
     if (named !== undefined) return named;
     const patterns = reader.members('patternProperties');
     const others = (read: SchemaNode, pattern?: string): Conflict => {
-      // it is enough that one part of the writer restricts them to what the reader accepts
+      // it is enough that one part of the writer restricts the unlisted properties to what the reader accepts
       const conflicts = writer.map((part) => {
         const own = part.members('patternProperties');
         const same = pattern === undefined ? undefined : own.get(pattern);
         const rest = [...own].filter(([text]) => pattern !== undefined || !patterns.has(text)).map(([, node]) => node);
         const possible = same === undefined ? [...rest, part.child('additionalProperties')] : [same];
-        return first(possible, (node) => this.of(node === undefined ? [] : [node], read, `${path}/${pattern ?? '*'}`));
+        return firstConflict(possible, (node) =>
+          this.of(node === undefined ? [] : [node], read, `${path}/${pattern ?? '*'}`),
+        );
       });
       if (conflicts.includes(undefined)) return undefined;
       return conflicts[0] ?? this.of([], read, `${path}/${pattern ?? '*'}`);
     };
     const additional = reader.child('additionalProperties');
-    return first(patterns, ([pattern, read]) => others(read, pattern)) ?? (additional && others(additional));
+    return firstConflict(patterns, ([pattern, read]) => others(read, pattern)) ?? (additional && others(additional));
   }
 
-  #items(writer: Writer, reader: SchemaNode, path: string): Conflict {
+  #compareItems(writer: Writer, reader: SchemaNode, path: string): Conflict {
     const listed = Math.max(...[reader, ...writer].map((part) => tupleOf(part).size));
-    const most = Math.min(...writer.map(({ keywords }) => Number(keywords.maxItems ?? Number.POSITIVE_INFINITY)));
+    const maxItems = Math.min(...writer.map(({ keywords }) => Number(keywords.maxItems ?? Number.POSITIVE_INFINITY)));
     // the index after the listed items represents all the rest
-    return first(Array(Math.min(listed + 1, most)).keys(), (index) => {
+    return firstConflict(Array(Math.min(listed + 1, maxItems)).keys(), (index) => {
       const read = schemaOfItem(reader, index);
       const written = writer.flatMap((part) => schemaOfItem(part, index) ?? []);
       return read && this.of(written, read, `${path}/${index < listed ? index : '*'}`);
@@ -140,10 +144,13 @@ class Comparison {
   }
 
   #hasSameKeywords(writer: SchemaNode, reader: SchemaNode, keywords: readonly string[]): boolean {
-    const said = ({ keywords: all }: SchemaNode): unknown[] => keywords.map((keyword) => all[keyword]);
-    if (!isDeepStrictEqual(said(writer), said(reader))) return false;
+    const keywordValues = ({ keywords: all }: SchemaNode): unknown[] => keywords.map((keyword) => all[keyword]);
+    if (!isDeepStrictEqual(keywordValues(writer), keywordValues(reader))) return false;
     // identical references may resolve to different schemas
-    const references = referencesIn([keywords.includes('$ref') && { $ref: reader.keywords.$ref }, said(reader)]);
+    const references = referencesIn([
+      keywords.includes('$ref') && { $ref: reader.keywords.$ref },
+      keywordValues(reader),
+    ]);
     if (this.#reversed === undefined) {
       this.#reversed = new Comparison();
       this.#reversed.#reversed = this;
@@ -157,7 +164,7 @@ class Comparison {
 }
 
 /** Adds all schemas that `$ref` and `allOf` bring in. */
-function flat(nodes: readonly SchemaNode[]): SchemaNode[] {
+function withReferencedSchemas(nodes: readonly SchemaNode[]): SchemaNode[] {
   const all = new Map(nodes.map((node) => [node.at, node]));
   for (const node of all.values()) {
     const { $ref } = node.keywords;
@@ -194,7 +201,7 @@ function referencesIn(value: unknown): string[] {
   );
 }
 
-function first<Item>(items: Iterable<Item>, conflictOf: (item: Item) => Conflict): Conflict {
+function firstConflict<Item>(items: Iterable<Item>, conflictOf: (item: Item) => Conflict): Conflict {
   for (const item of items) {
     const conflict = conflictOf(item);
     if (conflict !== undefined) return conflict;

@@ -39,7 +39,7 @@ const DRAFTS: Readonly<Record<string, () => new (options: Options) => Ajv>> = {
   '2020-12': () => Ajv2020,
 };
 
-/** Cached by draft, because a meta-schema takes longer to compile than most schemas. */
+/** Validators of schemas, cached by draft because a meta-schema takes longer to compile than most schemas. */
 const checkers = new Map<string, Ajv>();
 
 export const format: Format<JsonSchema> = {
@@ -64,7 +64,7 @@ export const format: Format<JsonSchema> = {
 
   forms: ({ root }) => jsonForms(root.schema),
 
-  misfit({ validate }, payload) {
+  findMismatch({ validate }, payload) {
     if (!isUtf8(payload)) return 'not JSON: it is not UTF-8';
     if (validate(parseJson(Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString())))
       return undefined;

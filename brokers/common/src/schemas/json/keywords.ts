@@ -36,7 +36,7 @@ export const KEYWORDS: readonly (FuncKeywordDefinition & { readonly keyword: str
     schemaType: 'boolean',
     errors: false,
     error: { message: 'must NOT have duplicate items' },
-    compile: (isAsked: boolean) => (items: readonly unknown[]) => !isAsked || areUnique(items),
+    compile: (isEnabled: boolean) => (items: readonly unknown[]) => !isEnabled || areUnique(items),
   },
 ];
 

@@ -6,7 +6,11 @@ import type { SchemaNode } from './node.ts';
 export type Kind = 'null' | 'boolean' | 'integer' | 'number' | 'string' | 'array' | 'object';
 const KINDS: readonly Kind[] = ['object', 'array', 'string', 'integer', 'number', 'boolean', 'null'];
 
-const SIZES: { readonly [K in Kind]?: string } = { string: 'Length', array: 'Items', object: 'Properties' };
+const SIZE_KEYWORD_SUFFIXES: { readonly [K in Kind]?: string } = {
+  string: 'Length',
+  array: 'Items',
+  object: 'Properties',
+};
 
 /** The kinds that all of the schemas allow. */
 export function kindsOf(nodes: readonly SchemaNode[]): Kind[] {
@@ -23,8 +27,8 @@ export function kindsOf(nodes: readonly SchemaNode[]): Kind[] {
 export function limitConflict(parts: readonly SchemaNode[], reader: SchemaNode, kind: Kind): string | undefined {
   const read = reader.keywords;
   const writer = parts.map(({ keywords }) => keywords);
-  const unkept = (keyword: string, keeps: (written: unknown) => boolean): string | undefined =>
-    read[keyword] === undefined || writer.some((part) => keeps(part[keyword]))
+  const unmet = (keyword: string, isSatisfiedBy: (written: unknown) => boolean): string | undefined =>
+    read[keyword] === undefined || writer.some((part) => isSatisfiedBy(part[keyword]))
       ? undefined
       : `the reader's ${keyword} of ${read[keyword]} is not guaranteed by the writer`;
   if (kind === 'integer' || kind === 'number') {
@@ -33,17 +37,17 @@ export function limitConflict(parts: readonly SchemaNode[], reader: SchemaNode, 
     return (
       boundConflict(writer, read, 'minimum', 'exclusiveMinimum', 1) ??
       boundConflict(writer, read, 'maximum', 'exclusiveMaximum', -1) ??
-      unkept('multipleOf', divides)
+      unmet('multipleOf', divides)
     );
   }
-  const size = SIZES[kind];
+  const size = SIZE_KEYWORD_SUFFIXES[kind];
   if (size === undefined) return undefined;
   const sized =
-    unkept(`min${size}`, (written) => Number(written ?? 0) >= Number(read[`min${size}`])) ??
-    unkept(`max${size}`, (written) => Number(written) <= Number(read[`max${size}`]));
+    unmet(`min${size}`, (written) => Number(written ?? 0) >= Number(read[`min${size}`])) ??
+    unmet(`max${size}`, (written) => Number(written) <= Number(read[`max${size}`]));
   if (sized !== undefined) return sized;
-  if (kind === 'string') return unkept('pattern', (written) => written === read.pattern);
-  if (kind === 'array') return unkept('uniqueItems', (written) => written === true || read.uniqueItems === false);
+  if (kind === 'string') return unmet('pattern', (written) => written === read.pattern);
+  if (kind === 'array') return unmet('uniqueItems', (written) => written === true || read.uniqueItems === false);
   const required = new Set(writer.flatMap((part) => part.required ?? []));
   const missing = [read.required ?? []].flat().find((name) => !required.has(name));
   return missing === undefined ? undefined : `the reader requires ${missing}, which the writer may leave out`;
@@ -63,8 +67,8 @@ function boundConflict(
     ...(typeof open === 'number' ? [{ at: open * sign, isOpen: true }] : []),
   ];
   const written = writer.flatMap(boundsOf);
-  const unkept = boundsOf(reader).find(
+  const unmet = boundsOf(reader).find(
     (read) => !written.some(({ at, isOpen }) => at > read.at || (at === read.at && (isOpen || !read.isOpen))),
   );
-  return unkept && `the reader's ${inclusive} of ${unkept.at * sign} is not guaranteed by the writer`;
+  return unmet && `the reader's ${inclusive} of ${unmet.at * sign} is not guaranteed by the writer`;
 }

@@ -64,7 +64,7 @@ export class SchemaNode {
   }
 }
 
-/** Many patterns in use, such as `\_`, are invalid with the `u` flag. */
+/** Compiles a pattern, without the `u` flag if necessary: many patterns in use, such as `\_`, are invalid with it. */
 export function patternOf(pattern: string): RegExp {
   try {
     return new RegExp(pattern, 'u');

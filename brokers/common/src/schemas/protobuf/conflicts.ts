@@ -23,7 +23,7 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
   const [from, to] = [scopeOf(writer.file), scopeOf(reader.file)];
   if (from !== to) return [`the writer's package is "${from.slice(1)}", the reader's "${to.slice(1)}"`];
   const conflicts: string[] = [];
-  // grows to include all nested and referenced messages, also in other files
+  // the pairs of messages to compare; the loop adds all nested and referenced messages, including those in other files
   const pairs = new Map<string, readonly [string, string]>();
   const add = (written: string, read = written): unknown => pairs.set(`${written} ${read}`, [written, read]);
   for (const { name } of writer.file.messageType) add(`${from}.${name}`);
@@ -53,14 +53,16 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
 
 function fieldConflict(read: FieldDescriptor, written: FieldDescriptor): string | undefined {
   const [from, to] = [kindOf(written), kindOf(read)];
-  const isAlike =
+  const isCompatible =
     from === 'message' || to === 'message'
       ? typeOf(read) === typeOf(written)
       : from === to || WIRE_COMPATIBLE.some((types) => types.includes(from) && types.includes(to));
-  if (!isAlike) return `is written as ${typeOf(written)} and read as ${typeOf(read)}`;
+  if (!isCompatible) return `is written as ${typeOf(written)} and read as ${typeOf(read)}`;
   // repeated numbers are packed, and a single number is not
-  const isRepeatedOnce = (read.label === LABEL.repeated) !== (written.label === LABEL.repeated);
-  return isRepeatedOnce && !['string', 'bytes', 'message'].includes(from) ? 'is repeated on one side only' : undefined;
+  const isRepeatedOnOneSide = (read.label === LABEL.repeated) !== (written.label === LABEL.repeated);
+  return isRepeatedOnOneSide && !['string', 'bytes', 'message'].includes(from)
+    ? 'is repeated on one side only'
+    : undefined;
 }
 
 function presenceConflicts(read: LinkedMessage, written: LinkedMessage): string[] {

@@ -19,7 +19,7 @@ export const format: Format<LinkedFile & { readonly given: string }> = {
     normal: printProto(file),
   }),
 
-  misfit({ file, messages }, payload, isFramed) {
+  findMismatch({ file, messages }, payload, isFramed) {
     checkProtobuf(file, messages, payload, isFramed);
     return undefined;
   },

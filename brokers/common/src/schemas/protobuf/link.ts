@@ -48,17 +48,17 @@ export function link(root: FileDescriptor, imports: ReadonlyMap<string, FileDesc
   for (const [scope, { descriptor }] of messages)
     for (const field of descriptor.field) {
       const { name, number, typeName, type = 0 } = field;
-      const wrong = (what: string): Error => new Error(`the field ${name} of ${scope.slice(1)} ${what}`);
+      const invalidField = (what: string): Error => new Error(`the field ${name} of ${scope.slice(1)} ${what}`);
       if (!NAME.test(name ?? '') || !(number >= 1 && number <= MAX_FIELD_NUMBER))
-        throw wrong('has a wrong name or number');
-      if (TYPES[type] === 'group') throw wrong('is a group, and those are not supported');
+        throw invalidField('has an invalid name or number');
+      if (TYPES[type] === 'group') throw invalidField('is a group, which is not supported');
       if (typeName === undefined) {
-        if (['', 'message', 'enum'].includes(TYPES[type] ?? '')) throw wrong('has no type');
+        if (['', 'message', 'enum'].includes(TYPES[type] ?? '')) throw invalidField('has no type');
         continue;
       }
       const found = candidatesOf(typeName, scope).find((full) => messages.has(full) || enums.has(full));
       if (found === undefined && !(hasBuiltIns && BUILT_IN_TYPE.test(typeName)))
-        throw wrong(`has the unknown type ${typeName}`);
+        throw invalidField(`has the unknown type ${typeName}`);
       field.typeName = found ?? typeName.replace(/^\.?/, '.');
       const isEnum = found === undefined ? BUILT_IN_ENUM.test(typeName) : enums.has(found);
       field.type = TYPES.indexOf(isEnum ? 'enum' : 'message');
@@ -70,7 +70,7 @@ export function scopeOf(file: FileDescriptor): string {
   return file.package ? `.${file.package}` : '';
 }
 
-/** From the innermost scope outwards. */
+/** The full names that a type name may refer to, from the innermost scope outwards. */
 function candidatesOf(name: string, scope: string): string[] {
   if (name.startsWith('.')) return [name];
   const parts = scope.split('.');

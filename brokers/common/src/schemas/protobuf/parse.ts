@@ -20,19 +20,19 @@ export function parseProto(text: string): FileDescriptor {
   const scope = parsed.package === undefined ? parsed.root : parsed.root.define(parsed.package);
   const dependency = [...(parsed.imports ?? []), ...(parsed.weakImports ?? [])];
   // the parser does not report which imports are public; the tokens are: import | public | " | name
-  const published = tokens.filter((_, at) => tokens[at - 3] === 'import' && tokens[at - 2] === 'public');
+  const publicImports = tokens.filter((_, at) => tokens[at - 3] === 'import' && tokens[at - 2] === 'public');
   return {
     name: 'default',
     ...(parsed.package !== undefined && { package: parsed.package }),
     dependency,
-    publicDependency: dependency.flatMap((name, index) => (published.includes(name) ? index : [])),
+    publicDependency: dependency.flatMap((name, index) => (publicImports.includes(name) ? index : [])),
     messageType: messagesIn(scope),
     enumType: enumsIn(scope),
     ...(tokens[0] === 'syntax' && tokens[3] === 'proto3' && { syntax: 'proto3' }),
   };
 }
 
-/** Without white space and comments. */
+/** Splits the text into tokens, dropping white space and comments. */
 export function tokensOf(text: string): string[] {
   const tokenizer = protobuf.tokenize(text, false);
   const tokens: string[] = [];
@@ -73,7 +73,7 @@ function messageOf(type: protobuf.Type): MessageDescriptor {
     return {
       name,
       number,
-      ...typed(field.type),
+      ...typeFields(field.type),
       label: field.repeated ? LABEL.repeated : isRequired ? LABEL.required : LABEL.optional,
       ...(options?.default !== undefined && { defaultValue: defaultOf(options.default) }),
       ...(partOf !== null && { oneofIndex: oneofs.indexOf(partOf) }),
@@ -96,8 +96,8 @@ function entryOf(field: string, key: string, value: string): MessageDescriptor {
   return {
     name: `${field.replace(/(?:^|_+)(.?)/g, (_, letter: string) => letter.toUpperCase())}Entry`,
     field: [
-      { name: 'key', number: 1, label: LABEL.optional, ...typed(key) },
-      { name: 'value', number: 2, label: LABEL.optional, ...typed(value) },
+      { name: 'key', number: 1, label: LABEL.optional, ...typeFields(key) },
+      { name: 'value', number: 2, label: LABEL.optional, ...typeFields(value) },
     ],
     nestedType: [],
     enumType: [],
@@ -107,7 +107,7 @@ function entryOf(field: string, key: string, value: string): MessageDescriptor {
   };
 }
 
-function typed(name: string): Pick<FieldDescriptor, 'type' | 'typeName'> {
+function typeFields(name: string): Pick<FieldDescriptor, 'type' | 'typeName'> {
   return Object.hasOwn(protobuf.types.basic, name) ? { type: TYPES.indexOf(name) } : { typeName: name };
 }
 

@@ -2,7 +2,7 @@
  * Validates Protobuf's encoding without decoding it, because decoders skip unknown fields and so accept almost any
  * bytes.
  */
-import { Bytes } from '../bytes.ts';
+import { PayloadReader } from '../bytes.ts';
 import { PayloadMismatch } from '../format.ts';
 import { SCHEMA_LIMITS } from '../schema.ts';
 import { type FieldDescriptor, type FileDescriptor, LABEL, type MessageDescriptor, TYPES } from './descriptor.ts';
@@ -18,7 +18,7 @@ const WIRE_OF_TYPE: readonly number[] = TYPES.map((type) => {
 
 /** A plain payload is checked against the file's first message. @throws PayloadMismatch */
 export function checkProtobuf(file: FileDescriptor, messages: Messages, payload: Uint8Array, isFramed: boolean): void {
-  const bytes = new Bytes(payload);
+  const bytes = new PayloadReader(payload);
   walk(messages, messageAt(file, isFramed ? indexesIn(bytes) : [0]), bytes, 0);
 }
 
@@ -26,7 +26,7 @@ export function checkProtobuf(file: FileDescriptor, messages: Messages, payload:
  * Reads the indexes that select the file's message: count | index*, as zigzag varints. A count of 0 means the first
  * message.
  */
-function indexesIn(bytes: Bytes): number[] {
+function indexesIn(bytes: PayloadReader): number[] {
   const count = bytes.zigzag();
   if (count < 0 || count > SCHEMA_LIMITS.depth)
     throw new PayloadMismatch(`${count} message indexes after the schema id`);
@@ -45,8 +45,8 @@ function messageAt(file: FileDescriptor, indexes: readonly number[]): string {
   return name;
 }
 
-/** { number << 3 | wire type, as a varint | value }* */
-function walk(messages: Messages, name: string, bytes: Bytes, depth: number): void {
+/** Validates a message, encoded as: { number << 3 | wire type, as a varint | value }* */
+function walk(messages: Messages, name: string, bytes: PayloadReader, depth: number): void {
   if (depth > SCHEMA_LIMITS.depth) throw new PayloadMismatch(`nested deeper than ${SCHEMA_LIMITS.depth} levels`);
   // undefined for a built-in type
   const message = messages.get(name);
@@ -63,7 +63,7 @@ function walk(messages: Messages, name: string, bytes: Bytes, depth: number): vo
     }
     seen?.add(number);
     try {
-      value(messages, field, wire, bytes, depth);
+      checkField(messages, field, wire, bytes, depth);
     } catch (thrown) {
       throw PayloadMismatch.within(field.name, thrown);
     }
@@ -73,20 +73,27 @@ function walk(messages: Messages, name: string, bytes: Bytes, depth: number): vo
   if (missing !== undefined) throw new PayloadMismatch(`the required field ${missing.name} is missing`);
 }
 
-function value(messages: Messages, field: FieldDescriptor, wire: number, bytes: Bytes, depth: number): void {
+function checkField(
+  messages: Messages,
+  field: FieldDescriptor,
+  wire: number,
+  bytes: PayloadReader,
+  depth: number,
+): void {
   const { type = 0, typeName = '', label } = field;
   const expected = WIRE_OF_TYPE[type] ?? WIRE.varint;
   if (wire === WIRE.sized && expected !== WIRE.sized && label === LABEL.repeated)
-    for (const packed = new Bytes(bytes.take(bytes.varint())); packed.left > 0; ) skip(packed, expected);
+    for (const packed = new PayloadReader(bytes.take(bytes.varint())); packed.left > 0; ) skip(packed, expected);
   else if (wire !== expected) throw new PayloadMismatch(`wire type ${wire} does not match ${TYPES[type]}`);
-  else if (TYPES[type] === 'message') walk(messages, typeName, new Bytes(bytes.take(bytes.varint())), depth + 1);
+  else if (TYPES[type] === 'message')
+    walk(messages, typeName, new PayloadReader(bytes.take(bytes.varint())), depth + 1);
   else if (TYPES[type] === 'string') bytes.text(bytes.varint());
   else skip(bytes, wire);
 }
 
-function skip(bytes: Bytes, wire: number): void {
+function skip(bytes: PayloadReader, wire: number): void {
   if (wire === WIRE.varint) bytes.varint();
   else if (wire === WIRE.sized) bytes.skip(bytes.varint());
   else if (wire === WIRE.eight || wire === WIRE.four) bytes.skip(wire === WIRE.eight ? 8 : 4);
-  else throw new PayloadMismatch(`wire type ${wire}`);
+  else throw new PayloadMismatch(`unsupported wire type ${wire}`);
 }

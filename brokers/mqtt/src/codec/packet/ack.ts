@@ -22,10 +22,10 @@ export function decodeAck(body: Uint8Array, version: Version, packet: string, re
   if (packetId > 0 && body.length === 2) return { packetId, reason: REASON.success };
   if (packetId === 0) throw protocolError(`packet id 0 in a ${packet} [MQTT-2.2.1-3]`);
   let reason = 0;
-  if (version === 5 && reader.left > 0) {
+  if (version === 5 && reader.remaining > 0) {
     reason = reader.u8();
     if (!reasons.has(reason)) throw protocolError(`reason 0x${reason.toString(16)} in a ${packet}`);
-    if (reader.left > 0) readProperties(reader, { ...RULES, packet });
+    if (reader.remaining > 0) readProperties(reader, { ...RULES, packet });
   }
   reader.done();
   return { packetId, reason };

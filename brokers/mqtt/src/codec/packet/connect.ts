@@ -31,7 +31,9 @@ export interface Will {
 }
 
 /**
- * protocol name string | protocol level u8 | connect flags u8 | keep alive u16 | properties (5)
+ * Decodes a CONNECT. Fields marked (5) exist only in MQTT 5.
+ *
+ *     protocol name string | protocol level u8 | connect flags u8 | keep alive u16 | properties (5)
  *       | client id string | will properties (5), will topic string, will payload binary
  *       | user name string | password binary
  *
@@ -87,19 +89,19 @@ function decodeRest(firstByte: number, reader: ByteReader, version: Version): Co
 }
 
 /** Mosquitto's bridges set the top bit of the protocol level, and other brokers do the same. */
-const BRIDGE = 0x80;
+const BRIDGE_FLAG = 0x80;
 
 function readVersion(reader: ByteReader): { version: Version; isBridge: boolean } {
   const name = reader.string();
   const sent = reader.u8();
-  const level = sent & ~BRIDGE;
+  const level = sent & ~BRIDGE_FLAG;
   if (name !== 'MQTT' && name !== 'MQIsdp') throw malformed('a protocol name other than MQTT [MQTT-3.1.2-1]');
   if (level < 3 || level > 5)
     throw new ConnectRefused(5, REASON.unsupportedVersion, 1, `protocol level ${level} [MQTT-3.1.2-2]`);
   if ((name === 'MQIsdp') !== (level === 3))
     throw new ConnectRefused(4, REASON.unsupportedVersion, 1, `protocol level ${level} of ${name} [MQTT-3.1.2-2]`);
   // between 3 and 5, as checked above
-  return { version: level as Version, isBridge: (sent & BRIDGE) !== 0 };
+  return { version: level as Version, isBridge: (sent & BRIDGE_FLAG) !== 0 };
 }
 
 function readClientId(reader: ByteReader, version: Version): string {

@@ -14,9 +14,9 @@ export interface Disconnect {
 export function decodeDisconnect(firstByte: number, body: Uint8Array, version: Version): Disconnect {
   if ((firstByte & 0x0f) !== 0) throw protocolError('flags of a DISCONNECT that are not 0 [MQTT-3.14.1-1]');
   const reader = new ByteReader(body);
-  if (version < 5 && reader.left > 0) throw malformed('a DISCONNECT with a body (section 3.14)');
-  const reason = reader.left > 0 ? reader.u8() : REASON.success;
-  const properties = reader.left > 0 ? readProperties(reader, DISCONNECT_RULES) : {};
+  if (version < 5 && reader.remaining > 0) throw malformed('a DISCONNECT with a body (section 3.14)');
+  const reason = reader.remaining > 0 ? reader.u8() : REASON.success;
+  const properties = reader.remaining > 0 ? readProperties(reader, DISCONNECT_RULES) : {};
   reader.done();
   return { type: 'disconnect', reason, properties };
 }

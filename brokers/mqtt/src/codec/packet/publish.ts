@@ -21,7 +21,11 @@ export interface Publish {
   readonly payload: Uint8Array;
 }
 
-/** `3x: DUP 8, QoS 4 and 2, RETAIN 1 | topic name string | packet id u16 (QoS 1, 2) | properties (5) | payload` */
+/**
+ * `3x | topic name string | packet id u16 (QoS 1, 2) | properties (5) | payload`
+ *
+ * Bit masks of the flags in the first byte: DUP 0x08, QoS 0x06, RETAIN 0x01.
+ */
 export function decodePublish(firstByte: number, body: Uint8Array, version: Version): Publish {
   const qos = (firstByte >> 1) & 0x03;
   const dup = (firstByte & 0x08) !== 0;
@@ -33,7 +37,7 @@ export function decodePublish(firstByte: number, body: Uint8Array, version: Vers
   const topic = aliased ? reader.string() : reader.topicName();
   const packetId = qos === 0 ? 0 : reader.u16();
   if (qos > 0 && packetId === 0) throw protocolError('packet id 0 [MQTT-2.2.1-3]');
-  const properties = version === 5 ? readProperties(reader, PUBLISH_RULES) : NONE;
+  const properties = version === 5 ? readProperties(reader, PUBLISH_RULES) : NO_PROPERTIES;
   if (aliased && properties.topicAlias === undefined)
     throw protocolError('an empty topic name without a topic alias (section 3.3.2.1)');
   return {
@@ -49,7 +53,7 @@ export function decodePublish(firstByte: number, body: Uint8Array, version: Vers
 }
 
 /** Payloads up to this size are copied after their header; larger ones are written without a copy. */
-const COPY_BYTES = 1024;
+const MAX_COPIED_BYTES = 1024;
 
 /** @returns the size of the packet */
 export function writePublish(out: PacketOutput, packet: Publish, version: Version): number {
@@ -66,7 +70,7 @@ export function writePublish(out: PacketOutput, packet: Publish, version: Versio
   }
   const remaining = 2 + topicBytes + (qos > 0 ? 2 : 0) + properties.length + payload.length;
   const bytes = 1 + sizeOfVarint(remaining) + remaining;
-  const joined = payload.length <= COPY_BYTES;
+  const joined = payload.length <= MAX_COPIED_BYTES;
   const start = out.claim(joined ? bytes : bytes - payload.length);
   const { page } = out;
   page[start] = first;
@@ -83,7 +87,7 @@ export function writePublish(out: PacketOutput, packet: Publish, version: Versio
 }
 
 /** A written packet. Its bytes stay unchanged as long as the page is referenced. */
-interface Written extends Pick<Publish, 'topic' | 'payload'> {
+interface WrittenPacket extends Pick<Publish, 'topic' | 'payload'> {
   readonly first: number;
   readonly page: Buffer;
   readonly start: number;
@@ -95,7 +99,7 @@ interface Written extends Pick<Publish, 'topic' | 'payload'> {
  * The last small packet written for a version before MQTT 5. In a fan-out every subscriber gets the same bytes, except
  * for the packet id.
  */
-let last: Written = {
+let last: WrittenPacket = {
   first: 0,
   topic: '',
   payload: new Uint8Array(0),
@@ -113,7 +117,7 @@ function writeAgain(out: PacketOutput, packetId: number): number {
   return bytes;
 }
 
-const NONE: Properties = Object.freeze({});
+const NO_PROPERTIES: Properties = Object.freeze({});
 const NO_BYTES = Buffer.alloc(0);
 
 const PUBLISH_RULES = {

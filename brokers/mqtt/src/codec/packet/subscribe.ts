@@ -25,8 +25,9 @@ export interface SubscribeRequest {
 }
 
 /**
- * `82 | packet id u16 | properties (5) | { filter string | options u8 }+`, options: QoS 3, no local 4, retain as
- * published 8, retain handling 30 (5)
+ * `82 | packet id u16 | properties (5) | { filter string | options u8 }+`
+ *
+ * Option bit masks: QoS 0x03, and in MQTT 5 no local 0x04, retain as published 0x08, retain handling 0x30.
  */
 export function decodeSubscribe(firstByte: number, body: Uint8Array, version: Version): Subscribe {
   checkFlags(firstByte, 2, 'SUBSCRIBE'); // [MQTT-3.8.1-1]
@@ -36,7 +37,7 @@ export function decodeSubscribe(firstByte: number, body: Uint8Array, version: Ve
   const properties = version === 5 ? readProperties(reader, SUBSCRIBE_RULES) : {};
   const requests: SubscribeRequest[] = [];
   const count = new FilterCount();
-  while (reader.left > 0) requests.push(readRequest(reader, version, count));
+  while (reader.remaining > 0) requests.push(readRequest(reader, version, count));
   if (requests.length === 0) throw malformed('a SUBSCRIBE without a filter [MQTT-3.8.3-2]');
   const { subscriptionIdentifiers, user } = properties;
   return { type: 'subscribe', packetId, identifier: subscriptionIdentifiers?.[0], requests, ...(user && { user }) };

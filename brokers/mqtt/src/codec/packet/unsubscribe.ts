@@ -21,7 +21,7 @@ export function decodeUnsubscribe(firstByte: number, body: Uint8Array, version: 
   if (version === 5) readProperties(reader, UNSUBSCRIBE_RULES);
   const filters: string[] = [];
   const count = new FilterCount();
-  while (reader.left > 0) filters.push(count.add(reader.topicFilter()));
+  while (reader.remaining > 0) filters.push(count.add(reader.topicFilter()));
   if (filters.length === 0) throw malformed('an UNSUBSCRIBE without a filter [MQTT-3.10.3-2]');
   return { type: 'unsubscribe', packetId, filters };
 }

@@ -28,42 +28,44 @@ export interface DueHalf {
   readonly verdict: 'ask' | 'commit' | 'rollback';
 }
 
-type OfHalf = { readonly id: string };
-type OfGroup = { readonly group: string };
-type OfLocks = OfGroup & { readonly clientId: string; readonly places: readonly ShardRef[] };
-type OfRequest = { readonly requestId: string };
+type HalfKey = { readonly id: string };
+type GroupKey = { readonly group: string };
+type LocksKey = GroupKey & { readonly clientId: string; readonly places: readonly ShardRef[] };
+type RequestKey = { readonly requestId: string };
 
 interface Commands {
   begin: [
-    OfHalf & { readonly about: HalfMetadata; readonly batch: Uint8Array; readonly checkAfterMs: number },
+    HalfKey & { readonly about: HalfMetadata; readonly batch: Uint8Array; readonly checkAfterMs: number },
     'stored' | 'full' | 'ending' | 'taken',
   ];
-  about: [OfHalf, HalfMetadata | null];
+  about: [HalfKey, HalfMetadata | null];
   /**
    * `drop` also deletes a committed message, because its topic is gone. `postponed` means that the commit is final but
    * the message is not in its topic yet.
    */
   end: [
-    OfHalf & { readonly topicId: string; readonly outcome: 'commit' | 'rollback' | 'drop' },
+    HalfKey & { readonly topicId: string; readonly outcome: 'commit' | 'rollback' | 'drop' },
     'ended' | 'postponed' | 'unknown',
   ];
   /** Records that a check was sent to a producer. */
-  checked: [OfHalf, null];
-  /** Returns false if the offset limit is reached. */
-  commit: [OfGroup & ShardRef & { readonly offset: number }, boolean];
-  offsets: [OfGroup & { readonly topicId?: string | undefined }, readonly (ShardRef & { readonly offset: number })[]];
+  checked: [HalfKey, null];
+  /** Commits an offset. Returns false if the limit on stored offsets is reached. */
+  commit: [GroupKey & ShardRef & { readonly offset: number }, boolean];
+  offsets: [GroupKey & { readonly topicId?: string | undefined }, readonly (ShardRef & { readonly offset: number })[]];
   /** Returns for each queue whether the client holds its lock. */
-  lock: [OfLocks & OfRequest, readonly boolean[]];
+  lock: [LocksKey & RequestKey, readonly boolean[]];
   /** The client did not wait for the response to this `lock`. Returns for each queue whether others may lock it now. */
-  abandon: [OfLocks & OfRequest, readonly boolean[]];
-  unlock: [OfLocks, null];
-  /** Returns false if the command must be repeated. */
-  forget: [OfGroup, boolean];
+  abandon: [LocksKey & RequestKey, readonly boolean[]];
+  unlock: [LocksKey, null];
+  /** Deletes a group's offsets and locks. Returns false if some remain and the command must be repeated. */
+  forget: [GroupKey, boolean];
   /** Lists the groups in one shard. */
   groups: [object, readonly string[]];
   /** Lists the ids of topics that have offsets or locks in one shard. */
   topics: [object, readonly string[]];
-  /** Applies to one shard. Returns false if the command must be repeated. */
+  /**
+   * Deletes a topic's offsets and locks in one shard. Returns false if some remain and the command must be repeated.
+   */
   forgetTopic: [{ readonly topicId: string }, boolean];
 }
 

@@ -1,5 +1,5 @@
 /**
- * The pure state machine for half messages.
+ * The pure state machine for half messages, which are transactional messages that are not yet committed.
  *
  *     open -> rolled back: deleted
  *     open -> publishing -> deleted atomically with the append to its topic: a crash leaves both done or neither
@@ -15,9 +15,15 @@ import { type Half, halfRecord, type Progress, progressRecord } from './records.
 /** The memory limit for each of the 16 shards. Every message counts as its size plus {@link OVERHEAD_BYTES}. */
 const MAX_BYTES = 16 * 1024 * 1024;
 const OVERHEAD_BYTES = 512;
-/** How long a half message waits for a producer to check with. This matches RocketMQ's log retention. */
+/**
+ * How long a half message is kept while no producer is available for a transaction check. This matches RocketMQ's log
+ * retention.
+ */
 const MAX_AGE_MS = 72 * 3_600_000;
-/** A commit often fails only because this node does not know a new topic yet. */
+/**
+ * The first retry of a failed commit comes early, because a commit often fails only because this node does not know a
+ * new topic yet.
+ */
 const FIRST_RETRY_MS = 1000;
 const MAX_DUE_PER_TICK = 16;
 const UNCHECKED: Progress = { checks: 0, isCommitted: false };
@@ -32,7 +38,7 @@ export interface HalfOptions {
   isDiskFull(): boolean;
 }
 
-export class Halves {
+export class HalfMessages {
   readonly due: DueTimes<string> = new DueTimes();
   readonly #options: HalfOptions;
   readonly #halves = new Map<string, Half>();
@@ -74,8 +80,8 @@ export class Halves {
     if (known !== undefined)
       return answer(command, known.topicId === about.topicId && known.digest === about.digest ? 'stored' : 'taken');
     const half = { about, batch, storedAt: now, checkAt: now + checkAfterMs };
-    const isTooMuch = this.#bytes > 0 && this.#bytes + bytesOf(half) > MAX_BYTES;
-    if (isTooMuch || this.#options.isDiskFull()) return answer(command, 'full');
+    const exceedsLimit = this.#bytes > 0 && this.#bytes + bytesOf(half) > MAX_BYTES;
+    if (exceedsLimit || this.#options.isDiskFull()) return answer(command, 'full');
     return answer(command, 'stored', [halfRecord(id, half)]);
   }
 
@@ -115,8 +121,8 @@ export class Halves {
       this.due.set(id, now + checkMs);
       if (this.#publishing.has(id)) continue;
       const { checks, isCommitted } = this.#progressOf(id);
-      const isOver = checks >= maxChecks || now - half.storedAt >= MAX_AGE_MS;
-      const verdict = isCommitted ? 'commit' : isOver ? 'rollback' : 'ask';
+      const shouldRollBack = checks >= maxChecks || now - half.storedAt >= MAX_AGE_MS;
+      const verdict = isCommitted ? 'commit' : shouldRollBack ? 'rollback' : 'ask';
       out.push(answerTo(host, { id, about: half.about, batch: half.batch, checks, verdict }));
     }
     return { records: [], out };

@@ -1,18 +1,18 @@
 /** One state machine per shard of the internal topic. It holds all of the broker's durable state other than queues. */
 import type { Answer, Machine, Step } from '@robustmq/broker-common';
 import type { Command } from './commands.ts';
-import { type HalfOptions, Halves } from './halves.ts';
-import { Positions } from './positions.ts';
+import { HalfMessages, type HalfOptions } from './halves.ts';
+import { OffsetsAndLocks } from './positions.ts';
 import { readRecord } from './records.ts';
 
 export interface State {
-  readonly halves: Halves;
-  readonly positions: Positions;
+  readonly halves: HalfMessages;
+  readonly positions: OffsetsAndLocks;
 }
 
 export function rocketMachine(options: HalfOptions): Machine<State, Command, Answer> {
   return {
-    create: () => ({ halves: new Halves(options), positions: new Positions() }),
+    create: () => ({ halves: new HalfMessages(options), positions: new OffsetsAndLocks() }),
     apply({ halves, positions }, stored) {
       const record = readRecord(stored);
       if (record.kind === 'half') halves.applyHalf(record.id, record.half);

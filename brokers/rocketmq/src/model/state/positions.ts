@@ -1,6 +1,6 @@
 /**
- * The pure state machine for group offsets and queue locks. A lock's holder is stored, but its expiry is not and
- * restarts under a new owner.
+ * The pure state machine for group offsets and queue locks. A lock's holder is stored, but its expiry time is not, so
+ * the lock's timeout restarts when another node takes over the state shard.
  */
 import type { Answer, StateRecord, Step } from '@robustmq/broker-common';
 import { answer, type CommandOf, type ShardRef } from './commands.ts';
@@ -9,17 +9,20 @@ import { lockRecord, offsetRecord, placeKey } from './records.ts';
 /** The limit on offsets, and separately on locks, in each of the 16 shards. */
 const MAX_ENTRIES = 100_000;
 /** RocketMQ's value. Clients renew every 20 s and consider a lock valid for 30 s. */
-const LOCK_MS = 60_000;
+const LOCK_DURATION_MS = 60_000;
 const MAX_DELETES_PER_STEP = 1000;
 
 interface Lock extends ShardRef {
   readonly clientId: string;
   until: number;
-  /** The request that acquired the lock, as long as no other request can have reported it to the client. */
+  /**
+   * The id of the request that acquired the lock. It is cleared once another request may have told the client that it
+   * holds the lock.
+   */
   onlyRequest: string | undefined;
 }
 
-export class Positions {
+export class OffsetsAndLocks {
   readonly #offsets = new ByGroup<ShardRef & { readonly offset: number }>();
   readonly #locks = new ByGroup<Lock>();
   /** The time and request id of the command or load whose records are being applied. */
@@ -31,12 +34,13 @@ export class Positions {
   }
 
   applyLock(group: string, place: ShardRef, clientId: string | null): void {
-    const terms = { until: this.#now + LOCK_MS, onlyRequest: this.#requestId };
+    const terms = { until: this.#now + LOCK_DURATION_MS, onlyRequest: this.#requestId };
     this.#locks.set(group, place, clientId === null ? null : { ...place, clientId, ...terms });
   }
 
   loaded(now: number): void {
-    for (const group of this.#locks.groups()) for (const lock of this.#locks.of(group)) lock.until = now + LOCK_MS;
+    for (const group of this.#locks.groups())
+      for (const lock of this.#locks.of(group)) lock.until = now + LOCK_DURATION_MS;
   }
 
   commit(command: CommandOf<'commit'>): Step<Answer> {
@@ -47,8 +51,8 @@ export class Positions {
   }
 
   offsets(command: CommandOf<'offsets'>): Step<Answer> {
-    const meant = this.#offsets.of(command.group).filter(({ topicId }) => (command.topicId ?? topicId) === topicId);
-    return answer(command, meant);
+    const matching = this.#offsets.of(command.group).filter(({ topicId }) => (command.topicId ?? topicId) === topicId);
+    return answer(command, matching);
   }
 
   lock(command: CommandOf<'lock'>, now: number): Step<Answer> {
@@ -59,7 +63,7 @@ export class Positions {
     const held = command.places.map((place) => {
       const lock = this.#locks.get(group, place);
       if (lock?.clientId === clientId) {
-        lock.until = now + LOCK_MS;
+        lock.until = now + LOCK_DURATION_MS;
         if (lock.onlyRequest !== requestId) lock.onlyRequest = undefined;
       } else if (lock === undefined ? this.#locks.size >= MAX_ENTRIES : lock.until > now) return false;
       else records.push(lockRecord(group, place, clientId));

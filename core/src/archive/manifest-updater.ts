@@ -1,0 +1,292 @@
+/**
+ * Keeps the manifests of one instance in sync with its segments. A document's number is reserved in Meta before the
+ * document is written, so that two processes never write different bytes under one number. The completed write is then
+ * recorded in Meta. A segment may be deleted only if the newest manifest that may be in the store does not list it, so
+ * that a restore from that manifest finds every segment it lists.
+ */
+import { createHash } from 'node:crypto';
+import type { Topic } from '../adapter.ts';
+import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
+import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
+import type { Meta } from '../meta/port.ts';
+import { NEW_HEAD } from '../shard/chain.ts';
+import { asStorageError } from '../shard/failure.ts';
+import type { Clock, Counter, Random } from '../world.ts';
+import { headsOf, segmentsOn, shardsOn } from './chains.ts';
+import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
+import {
+  type DurableManifest,
+  type ManifestRow,
+  manifestKey,
+  manifestRowCodec,
+  NEW_MANIFESTS,
+} from './manifest-row.ts';
+
+export interface ManifestUpdaterOptions {
+  readonly instance: string;
+  readonly shelf: ArchiveShelf;
+  readonly cluster: string;
+  readonly meta: Meta;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** At most one document is written per interval. */
+  readonly intervalMs: number;
+  /** 4 MiB by default. */
+  readonly pageBytes?: number;
+  readonly written: Counter;
+  readonly failures: Counter;
+  topics(): Iterable<Topic>;
+}
+
+/** Shown to operators. */
+export interface ManifestStatus {
+  readonly instance: string;
+  /** The number of the newest manifest known to be in the store; 0: none. */
+  readonly number: number;
+  readonly writtenAt: number;
+  /** Totals of the segments that it lists. */
+  readonly segments: number;
+  readonly bytes: number;
+  /** True if something has changed since it was written. */
+  readonly isBehind: boolean;
+  /** Why the last attempt failed. */
+  readonly error?: ErrorJson;
+}
+
+/** How many manifests are kept, including the newest, so that an operator can inspect older ones. */
+const MANIFESTS_KEPT = 10;
+/** The maximum number of documents deleted in one round. */
+const MAX_DELETES_PER_ROUND = 100;
+
+export class ManifestUpdater {
+  readonly #options: ManifestUpdaterOptions;
+  /** The segments of each shard, as last read from Meta. */
+  readonly #shards = new Map<string, readonly ArchivedSegment[]>();
+  /** The log start offsets of the shards in the last manifest. */
+  readonly #starts = new Map<string, number>();
+  /** Shards changed since they were last read; `all` before the first read, or when changes were missed. */
+  #touched: Set<string> | 'all' = 'all';
+  /** Topics or their settings have changed. */
+  #topicsChanged = false;
+  /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
+  #listed: Set<string> | undefined;
+  #writing = false;
+  #newest: DurableManifest | undefined;
+  #error: StorageError | undefined;
+  /** The earliest time for the next manifest, in monotonic ms. */
+  #dueAt = 0;
+
+  constructor(options: ManifestUpdaterOptions) {
+    this.#options = options;
+  }
+
+  /** Call when a shard has gained or lost a segment on the instance. */
+  touch(shard: string): void {
+    if (this.#touched !== 'all') this.#touched.add(shard);
+  }
+
+  /** Call when a shard's log start has moved, possibly into the middle of a segment. */
+  trimmed(shard: string, logStart: number): void {
+    if (this.#shards.has(shard) && this.#starts.get(shard) !== logStart) this.#topicsChanged = true;
+  }
+
+  /** Call when changes may have been missed. */
+  touchAll(): void {
+    this.#touched = 'all';
+  }
+
+  markTopicsChanged(): void {
+    this.#topicsChanged = true;
+  }
+
+  /** Call when a topic has been deleted. */
+  forget(topicId: string): void {
+    for (const name of this.#shards.keys()) if (name.startsWith(`${topicId}/`)) this.#shards.delete(name);
+    this.#topicsChanged = true;
+  }
+
+  /** True if no manifest is being written and none that may be the newest lists the segment. */
+  mayDelete(id: string): boolean {
+    return !this.#writing && this.#listed !== undefined && !this.#listed.has(id);
+  }
+
+  status(): ManifestStatus {
+    const segments = [...this.#shards.values()].flat();
+    return {
+      instance: this.#options.instance,
+      number: this.#newest?.number ?? 0,
+      writtenAt: this.#newest?.writtenAt ?? 0,
+      segments: segments.length,
+      bytes: segments.reduce((sum, { bytes }) => sum + bytes, 0),
+      isBehind: this.#isOutOfDate,
+      ...(this.#error === undefined ? {} : { error: errorToJson(this.#error) }),
+    };
+  }
+
+  /** The age of the newest manifest in ms if it is out of date, otherwise 0. */
+  get ageMs(): number {
+    const writtenAt = this.#newest?.writtenAt;
+    return this.#isOutOfDate && writtenAt !== undefined ? Math.max(0, this.#options.clock.wall() - writtenAt) : 0;
+  }
+
+  /**
+   * Writes a manifest if something has changed, and either one is due or `now` is set.
+   * @throws the reason why the write failed
+   */
+  async round({ now = false }: { readonly now?: boolean } = {}): Promise<void> {
+    const { clock, failures } = this.#options;
+    if (!this.#isOutOfDate || (!now && clock.monotonic() < this.#dueAt)) return;
+    const touched = this.#touched;
+    const topicsChanged = this.#topicsChanged;
+    this.#touched = new Set();
+    this.#topicsChanged = false;
+    this.#writing = true;
+    try {
+      await this.#write(touched);
+      this.#error = undefined;
+    } catch (error) {
+      this.#restorePending(touched, topicsChanged);
+      this.#error = asStorageError(error, `manifest of ${this.#options.instance}`);
+      failures.value++;
+      throw error;
+    } finally {
+      this.#writing = false;
+    }
+  }
+
+  get #isOutOfDate(): boolean {
+    return this.#topicsChanged || this.#touched === 'all' || this.#touched.size > 0;
+  }
+
+  #restorePending(touched: ReadonlySet<string> | 'all', topicsChanged: boolean): void {
+    this.#topicsChanged ||= topicsChanged;
+    if (touched === 'all') this.#touched = 'all';
+    else for (const shard of touched) this.touch(shard);
+  }
+
+  async #write(touched: ReadonlySet<string> | 'all'): Promise<void> {
+    const { meta, clock, instance, cluster, shelf, written } = this.#options;
+    const writtenAt = Math.floor(clock.wall());
+    await this.#readChains(touched);
+    const topics = await this.#collectTopics();
+    const digest = digestOf(topics);
+    const found = await meta.get(manifestKey(instance));
+    const row = found === undefined ? NEW_MANIFESTS : manifestRowCodec.decode(found.value, found.key);
+    const newest = row.durable.at(-1);
+    // a document after the newest known manifest may have been written without being recorded
+    const isKnown = newest !== undefined && row.next === newest.number + 1 && newest.digest === digest;
+    if (isKnown || (newest === undefined && row.next === 1 && topics.length === 0)) {
+      this.#newest = newest;
+      this.#listed = idsOf(topics);
+      return;
+    }
+    const pages = paginate(topics, this.#options.pageBytes);
+    const number = row.next + pages.length - 1;
+    const taken = await this.#commit({ ...row, next: number + 1 }, found?.revision ?? 0);
+    // from here on this manifest may be the newest, whether or not its write is acknowledged
+    if (this.#listed !== undefined) for (const id of idsOf(topics)) this.#listed.add(id);
+    for (const [index, page] of pages.entries()) {
+      const isLast = index === pages.length - 1;
+      const document = {
+        number: row.next + index,
+        topics: page,
+        pages: pages.length - 1,
+        writtenAt,
+        cluster,
+        instance,
+      };
+      await shelf.putManifest(document.number, encodeDocument({ ...document, kind: isLast ? 'manifest' : 'page' }));
+    }
+    const made: DurableManifest = { number, pages: pages.length - 1, writtenAt, digest };
+    const durable = [...row.durable, made].slice(-MANIFESTS_KEPT);
+    const cleared = await this.#deleteOldManifests(row.cleared, durable);
+    await this.#commit({ next: number + 1, durable, cleared }, taken);
+    this.#newest = made;
+    this.#listed = idsOf(topics);
+    this.#dueAt = clock.monotonic() + pages.length * this.#options.intervalMs;
+    written.value++;
+  }
+
+  /** Reads the chains of shards that have changed. */
+  async #readChains(touched: ReadonlySet<string> | 'all'): Promise<void> {
+    const { meta, instance, shelf } = this.#options;
+    const names = touched === 'all' ? await shardsOn(meta, instance) : touched;
+    if (touched === 'all') for (const name of this.#shards.keys()) if (!names.has(name)) this.#shards.delete(name);
+    for (const name of names) {
+      const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
+      const segments = await segmentsOn(meta, shelf, name, instance, known);
+      if (segments.length > 0) this.#shards.set(name, segments);
+      else this.#shards.delete(name);
+    }
+  }
+
+  /** The topics that have segments on the instance or are configured to archive to it. */
+  async #collectTopics(): Promise<ArchivedTopic[]> {
+    const { meta, instance, topics } = this.#options;
+    const heads = await headsOf(meta);
+    const gathered: ArchivedTopic[] = [];
+    this.#starts.clear();
+    for (const { id, name, shards: shardCount, settings } of topics()) {
+      const shards = Array.from({ length: shardCount }, (_, shard) => {
+        const shardName = `${id}/${shard}`;
+        const { epoch, logStart, reserved, nextSeq } = heads.get(shardName) ?? NEW_HEAD;
+        this.#starts.set(shardName, logStart);
+        const segments = (this.#shards.get(shardName) ?? []).filter(({ end }) => end > logStart);
+        return { shard, epoch, logStart, reserved, nextSeq, segments };
+      });
+      if (settings.archive.to !== instance && shards.every(({ segments }) => segments.length === 0)) continue;
+      gathered.push({ name, id, shardCount, settings, shards: shards.filter(({ nextSeq }) => nextSeq > 1) });
+    }
+    return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  /**
+   * Deletes the documents of manifests that are no longer kept, stopping at the first failure.
+   * @returns the number below which all are deleted
+   */
+  async #deleteOldManifests(from: number, durable: readonly DurableManifest[]): Promise<number> {
+    const oldest = durable[0] as DurableManifest; // there is at least the one just written
+    const to = Math.min(oldest.number - oldest.pages, from + MAX_DELETES_PER_ROUND);
+    for (let number = from; number < to; number++) {
+      try {
+        await this.#options.shelf.deleteManifest(number);
+      } catch {
+        return number; // retried with the next manifest
+      }
+    }
+    return Math.max(from, to);
+  }
+
+  /** @returns the row's revision */
+  async #commit(row: ManifestRow, revision: number): Promise<number> {
+    const { meta, random, instance } = this.#options;
+    const key = manifestKey(instance);
+    const result = await meta.commit({
+      id: random.uuid(),
+      guards: [{ key, revision }],
+      puts: [{ key, value: manifestRowCodec.encode(row) }],
+    });
+    if (result.ok) return result.revision;
+    throw new StorageError('META_GUARD_FAILED', 'another node is writing manifests for this instance', {
+      where: key,
+      retryable: true,
+    });
+  }
+}
+
+function idsOf(topics: readonly ArchivedTopic[]): Set<string> {
+  return new Set(topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments.map(({ id }) => id))));
+}
+
+/** Hashes only the fields that warrant a new manifest, since shard heads change constantly. */
+function digestOf(topics: readonly ArchivedTopic[]): string {
+  const hash = createHash('sha256');
+  for (const { name, id, shardCount, settings, shards } of topics) {
+    hash.update(JSON.stringify([name, id, shardCount, settings]));
+    for (const { shard, logStart, segments } of shards) {
+      hash.update(JSON.stringify([shard, logStart]));
+      for (const segment of segments) hash.update(JSON.stringify(segment));
+    }
+  }
+  return hash.digest('hex');
+}

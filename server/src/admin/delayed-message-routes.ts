@@ -1,0 +1,153 @@
+import { type DelayedMessages, parseWhen, type WaitingMessage } from '@robustmq/broker-common';
+import { type DelayedMessage, type JsonSchema, RobustError, type ScheduledMessage } from '@robustmq/core';
+import type { FastifyInstance } from 'fastify';
+import { allow, mayDo } from './allow.ts';
+import type { AdminContext } from './context.ts';
+import { notReady } from './errors.ts';
+import { documented } from './openapi.ts';
+import { parseLimit } from './query.ts';
+import { fromJson, RECORD_FIELDS, type RecordJson, toJson } from './record-json.ts';
+import { checkBody, TOPICS } from './topic-routes.ts';
+import { topicToWrite } from './topic-to-write.ts';
+
+export const LATER: string = '/api/v1/later';
+
+export interface ScheduleJson {
+  readonly delay?: string | number;
+  readonly at?: string | number;
+  readonly cron?: string;
+  readonly timeZone?: string;
+  readonly records: readonly RecordJson[];
+}
+
+export interface ScheduledJson {
+  readonly scheduled: readonly ScheduledMessage[];
+}
+
+export interface WaitingJson {
+  readonly messages: readonly (Omit<WaitingMessage, 'record'> & { readonly record?: RecordJson })[];
+  readonly next?: string;
+}
+
+const SCHEDULE: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  required: ['records'],
+  properties: {
+    delay: { type: ['string', 'integer'], description: '90s, 1h30m, or milliseconds' },
+    at: { type: ['string', 'integer'], description: 'ISO 8601, or milliseconds since 1970' },
+    cron: { type: 'string', description: 'Five fields, or six with seconds first' },
+    timeZone: { type: 'string', description: 'For cron, such as Europe/Berlin; UTC by default' },
+    records: {
+      type: 'array',
+      minItems: 1,
+      maxItems: 10_000,
+      items: { type: 'object', additionalProperties: false, properties: RECORD_FIELDS },
+    },
+  },
+};
+
+interface ListQuery {
+  readonly topic?: string;
+  readonly cron?: string;
+  readonly limit?: string;
+  readonly after?: string;
+}
+
+const MAX_LIMIT = 1000;
+
+/** Delayed messages from any protocol. Permissions are checked on the target topic. */
+export function delayedMessageRoutes(app: FastifyInstance, context: AdminContext): void {
+  const later = (): DelayedMessages => {
+    const service = context.later?.();
+    if (service === undefined) throw notReady();
+    return service;
+  };
+
+  app.post<{ Params: { name: string } }>(
+    `${TOPICS}/:name/later`,
+    documented({
+      summary: 'Schedules records: after a delay, at a time, or by a cron expression',
+      body: SCHEDULE,
+      responses: { 200: 'id and time of each', 400: 'error', 503: 'error' },
+      config: { isUnaudited: true },
+    }),
+    async (request): Promise<ScheduledJson> => {
+      const { name } = request.params;
+      const { records, delay, at, cron, timeZone } = checkBody<ScheduleJson>(request.body, SCHEDULE);
+      const when = parseWhen({ delay: delay?.toString(), at: at?.toString(), cron, timeZone });
+      const topic = await topicToWrite(request, context.storage(), name);
+      const { client } = request;
+      const messages = records.map(
+        (record): DelayedMessage => ({
+          topic,
+          when,
+          record: fromJson(record, 0),
+          ...(record.shard !== undefined && { shard: record.shard }),
+          ...(client !== undefined && { by: client.name, author: client }),
+        }),
+      );
+      return { scheduled: await later().schedule(messages) };
+    },
+  );
+
+  app.get<{ Querystring: ListQuery }>(
+    LATER,
+    documented({
+      summary: 'Pending delayed messages, earliest first',
+      query: {
+        topic: 'Only messages for this topic; pages may then be short or empty',
+        cron: 'If present, only repeating messages',
+        limit: '1 to 1000; 100 by default',
+        after: '`next` from the previous page',
+      },
+      responses: { 200: 'a page, and `next` if there may be more' },
+    }),
+    async (request): Promise<WaitingJson> => {
+      const { topic, cron, limit = '100', after } = request.query;
+      if (topic !== undefined) allow(request, 'read', topic);
+      const page = await later().list({
+        limit: parseLimit(limit, MAX_LIMIT),
+        after,
+        onlyRepeating: cron !== undefined,
+      });
+      const isShown = ({ topic: name }: WaitingMessage): boolean =>
+        (topic ?? name) === name && mayDo(request, 'read', { type: 'topic', name });
+      return { ...page, messages: page.messages.filter(isShown).map(waitingJson) };
+    },
+  );
+
+  app.delete<{ Params: { name: string; id: string } }>(
+    `${TOPICS}/:name/later/:id`,
+    documented({ summary: 'Cancels a delayed message', responses: { 204: 'it will not be delivered', 404: 'error' } }),
+    async (request, reply) => {
+      const { name, id } = request.params;
+      const mayDelete = mayDo(request, 'delete', { type: 'topic', name });
+      allow(request, mayDelete ? 'delete' : 'write', name);
+      const mayCancel = ({ topic, by }: WaitingMessage): boolean => {
+        // ids can be guessed, so write permission alone must not allow cancelling other users' messages
+        if (topic === name && !mayDelete && by !== request.client?.name) allow(request, 'delete', name);
+        return topic === name;
+      };
+      if (await later().cancel(id, mayCancel)) return reply.code(204).send();
+      throw new RobustError(
+        'MESSAGE_UNKNOWN',
+        `no delayed message ${JSON.stringify(id.slice(0, 40))} is pending for ${name}`,
+        {
+          hint: 'It may have been delivered; robust-server later ls lists the pending messages',
+        },
+      );
+    },
+  );
+}
+
+function waitingJson({ record, ...rest }: WaitingMessage): WaitingJson['messages'][number] {
+  if (record === undefined) return rest;
+  const {
+    shard: _,
+    offset: __,
+    timestamp: ___,
+    ...json
+  } = toJson({ headers: [], ...record, offset: 0, timestamp: 0 }, 0);
+  return { ...rest, record: json };
+}
