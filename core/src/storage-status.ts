@@ -34,7 +34,7 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   if (replaced !== undefined)
     problems.push({ code: replaced.code, where: 'cluster', detail: messageWithHint(replaced) });
   for (const log of parts.logs) {
-    const { error: error } = log;
+    const { error } = log;
     if (error !== undefined) problems.push({ code: error.code, where: log.where, detail: messageWithHint(error) });
   }
   const written = new Set([parts.defaultEngine]);

@@ -3,16 +3,8 @@ import { METHODS } from '../../brokers/amqp/src/v091/codec/methods.ts';
 import * as objects from './amqp-objects.ts';
 import { delayed, Refused } from './row.ts';
 
-const {
-  BIND_EXCHANGE,
-  BIND_QUEUE,
-  enqueue,
-  exchangeOf,
-  IN_HOST: VHOST_ACCESS,
-  isEnqueued,
-  ownExchange: createExchange,
-  ownQueue: createQueue,
-} = objects;
+const { BIND_EXCHANGE, BIND_QUEUE, enqueue, exchangeOf, VHOST_ACCESS, isEnqueued, createExchange, createQueue } =
+  objects;
 const REFUSAL = /ACCESS.REFUSED|NOT.ALLOWED|Expected ConnectionOpenOk|Connection closed/;
 
 async function connectAmqp(ports, login, { vhost = '/', name } = {}) {
@@ -45,7 +37,7 @@ function classify(error) {
 }
 
 function method(way, needs, work, rest) {
-  return { way, needs, given: IN_HOST, ...rest, use: (a) => a.client.run((channel) => work(channel, a)) };
+  return { way, needs, given: VHOST_ACCESS, ...rest, use: (a) => a.client.run((channel) => work(channel, a)) };
 }
 
 function publish(channel, exchange, key, { id }, options) {
@@ -59,7 +51,7 @@ const rows = [
   {
     way: 'connection.open',
     needs: ['read topic amqp-shop.*'],
-    given: IN_HOST,
+    given: VHOST_ACCESS,
     use: (a) => a.site.connect(amqp091, a.login, { vhost: 'shop' }),
   },
   method(
@@ -128,8 +120,8 @@ const rows = [
     ),
     async prepare(a) {
       await Promise.all([
-        ownQueue(a),
-        ownExchange(a, { type: 'x-delayed-message', arguments: { 'x-delayed-type': 'direct' } }),
+        createQueue(a),
+        createExchange(a, { type: 'x-delayed-message', arguments: { 'x-delayed-type': 'direct' } }),
       ]);
       await objects.bind(a.site, exchangeOf(a), 'q', a.topic, 'key');
     },
@@ -137,8 +129,8 @@ const rows = [
   {
     way: 'basic.consume',
     needs: ['read topic'],
-    given: IN_HOST,
-    prepare: ownQueue,
+    given: VHOST_ACCESS,
+    prepare: createQueue,
     async start(a) {
       // a cancelled consumer receives null
       const first = Promise.withResolvers();

@@ -3,7 +3,7 @@ import { amqp091 } from './amqp-091.ts';
 import * as objects from './amqp-objects.ts';
 import { route } from './http-client.ts';
 
-const { BIND_EXCHANGE, BIND_QUEUE, exchangeOf, IN_HOST: VHOST_ACCESS } = objects;
+const { BIND_EXCHANGE, BIND_QUEUE, exchangeOf, VHOST_ACCESS } = objects;
 const [QUEUE, EXCHANGE, ALTER] = [['describe topic t-queue'], ['describe topic e-*'], ['alter cluster']];
 const QUEUE_AND_EXCHANGE = [...QUEUE, ...EXCHANGE];
 const NOT_FOUND = 404;
@@ -14,7 +14,7 @@ const NOT_FOUND = 404;
  */
 function managementRoute(way, needs, { names = [], ...options } = {}) {
   const params = (a) => ['/', ...[typeof names === 'function' ? names(a) : names].flat()];
-  return route(way.replace(' ', ' /api/'), needs, { given: IN_HOST, refusals: [NOT_FOUND], params, ...options });
+  return route(way.replace(' ', ' /api/'), needs, { given: VHOST_ACCESS, refusals: [NOT_FOUND], params, ...options });
 }
 
 async function openConnection(a) {

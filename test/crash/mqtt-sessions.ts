@@ -254,7 +254,7 @@ class RetainedChecker extends Client {
   }
 
   #publish() {
-    const messageId = ++this.#sent % 65_535;
+    const messageId = (this.#sent++ % 65_535) + 1;
     this.send({ cmd: 'publish', topic: RETAINED, payload: `${this.#sent}`, qos: 1, retain: true, messageId });
   }
 

@@ -7,7 +7,7 @@ const records = (...sequences: number[]) => sequences.map(record);
 /** A log with these sequences from offset 0. -1 means that nothing was ever read at that offset. */
 function logOf(sequences: readonly number[], gone: readonly number[] = []): ReadLog {
   const entries = sequences.flatMap((sequence, offset) => (sequence < 0 ? [] : [[offset, record(sequence)] as const]));
-  return { records: new Map(entries), isGone: (offset) => gone.includes(offset), hasGone: gone.length > 0 };
+  return { records: new Map(entries), isGone: (offset) => gone.includes(offset), hasLostRanges: gone.length > 0 };
 }
 
 describe("a subscriber's messages", () => {

@@ -8,7 +8,7 @@ export interface ReadLog {
   /** Whether the offset was in a range lost with its process, so it may have held a record that nobody else read. */
   readonly isGone: (offset: number) => boolean;
   /** Whether there is any such offset. */
-  readonly hasGone: boolean;
+  readonly hasLostRanges: boolean;
 }
 
 /**
@@ -35,7 +35,7 @@ function check(
   const first = delivery.findIndex((payload) => payload !== undefined && offsetsByRecord.has(keyOf(payload)));
   const anchor = delivery[first];
   if (anchor === undefined)
-    return delivery.length === 0 || log.hasGone ? undefined : 'none of its messages was ever in the log';
+    return delivery.length === 0 || log.hasLostRanges ? undefined : 'none of its messages was ever in the log';
   // a resent publish is stored at two offsets, and one of them must fit
   const found = (offsetsByRecord.get(keyOf(anchor)) ?? []).map((offset) => {
     const start = offset - first;

@@ -35,11 +35,11 @@ for (const sequence of sequences) {
   else if (problem !== undefined && exception !== undefined) excepted++;
   else {
     failed++;
-    console.log(`${sequence.id}: ${problem ?? `passes now: remove it from not-yet.ts (${exception})`}`);
+    console.log(`${sequence.id}: ${problem ?? `passes now: remove it from known-differences.ts (${exception})`}`);
   }
 }
 await server.stop();
 await rm(data, { recursive: true });
-if (excepted > 0) console.log(`${excepted} expected differences, listed in not-yet.ts`);
+if (excepted > 0) console.log(`${excepted} expected differences, listed in known-differences.ts`);
 console.log(`${passed} passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);

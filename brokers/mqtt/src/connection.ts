@@ -225,7 +225,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   close(end: SessionEnd): void {
     if (this.#ended) return;
-    const { will, why, isGraceful: isGraceful } = end;
+    const { will, why, isGraceful } = end;
     this.#ended = true;
     const { wills, sessions, clock } = this.#services;
     const fields = { peer: this.#address, why };

@@ -62,7 +62,7 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
   const due = waiting.filter((row) => row.archived !== true).map((row) => row.appendMaxTs + archive.after);
-  const { moving, failure: failure } = moves;
+  const { moving, failure } = moves;
   return {
     topic: topic.name,
     shard: log.index,

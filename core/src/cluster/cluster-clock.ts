@@ -39,9 +39,7 @@ export class ClusterClock implements Clock {
   /** How far the others are ahead of this node, by node. */
   ahead(): Map<string, number> {
     const [own, now] = [this.#clock.wall(), this.#clock.monotonic()];
-    return new Map(
-      [...this.#others].map(([node, { at, receivedAt: receivedAt }]) => [node, at + now - receivedAt - own]),
-    );
+    return new Map([...this.#others].map(([node, { at, receivedAt }]) => [node, at + now - receivedAt - own]));
   }
 
   /**
@@ -92,7 +90,7 @@ export class ClusterClock implements Clock {
 
   #votes(own: number): number[] {
     const now = this.#clock.monotonic();
-    return [own, ...[...this.#others.values()].map(({ at, receivedAt: receivedAt }) => at + now - receivedAt)].sort(
+    return [own, ...[...this.#others.values()].map(({ at, receivedAt }) => at + now - receivedAt)].sort(
       (a, b) => a - b,
     );
   }

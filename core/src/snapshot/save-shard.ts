@@ -34,7 +34,7 @@ export interface ShardInSnapshot {
 
 /** @throws SNAPSHOT_DISTURBED, and what reading and storing throw */
 export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShardOptions): Promise<ShardInSnapshot> {
-  const { withRetries: withRetries, earlier, beforeCut = [] } = options;
+  const { withRetries, earlier, beforeCut = [] } = options;
   let { logStart } = cut;
   if (logStart === cut.end) return { bounds: cut, segments: [] };
   const planned = liveOf(await withRetries(() => shard.segments()));
@@ -98,7 +98,7 @@ async function saveRange(
   known: readonly Chunk[],
   options: SaveShardOptions,
 ): Promise<Chunk[]> {
-  const { blobs, signal, withRetries: withRetries, saved } = options;
+  const { blobs, signal, withRetries, saved } = options;
   const wanted = known.filter((chunk) => chunk.end > from && chunk.end <= end);
   const chunks = blobs.hasAll(wanted) ? wanted : [];
   for (const { bytes } of chunks) saved(bytes);
@@ -148,7 +148,7 @@ async function throwIfCompacted(
   shard: Shard,
   before: readonly SegmentInfo[],
   end: number,
-  { withRetries: withRetries }: SaveShardOptions,
+  { withRetries }: SaveShardOptions,
 ): Promise<void> {
   const now = new Set(liveOf(await withRetries(() => shard.segments())).map(({ id }) => id));
   const { logStart } = await withRetries(() => shard.offsets());

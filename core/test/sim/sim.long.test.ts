@@ -7,7 +7,7 @@ const FIRST = 1;
 
 it('five nodes lose, duplicate and reorder nothing despite shard moves, kills, pauses, clock skew and Meta outages', async () => {
   for (let seed = FIRST; seed < FIRST + SEEDS; seed++)
-    expect(await new World(seed).run(), `seed ${seed}: npm run sim -- --seed ${seed}`).toEqual([]);
+    expect(await new World(seed).run(), `seed ${seed}: npm run sim -- --only nodes --seed ${seed}`).toEqual([]);
 });
 
 it('the same seed gives the same run', async () => {

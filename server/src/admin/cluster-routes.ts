@@ -163,7 +163,10 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
 
   app.get(
     `${CLUSTER}/rules`,
-    documented({ summary: 'Topic rules and defaults of the cluster and of this node', responses: { 200: 'both' } }),
+    documented({
+      summary: 'Topic rules and defaults of the cluster and of this node',
+      responses: { 200: 'the rules of the cluster and of this node' },
+    }),
     async (request) => {
       allow(request, 'describe');
       return operator().rules();
@@ -176,7 +179,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
       summary: "Applies this node's configured topic rules and defaults to all nodes",
       body: APPLY_RULES,
       isBodyOptional: true,
-      responses: { 200: 'both', 409: 'error' },
+      responses: { 200: 'the rules of the cluster and of this node', 409: 'error' },
     }),
     async (request) => {
       allow(request, 'alter');

@@ -81,7 +81,7 @@ export class Publisher {
     else this.#publisherFor(shard).push({ record, bytes, sink: undefined, token: 0, name: '' });
   }
 
-  /** Counts a message that was dropped silently because it is too large for its topic. */
+  /** Counts a message that was refused without notifying its sender, for example because it is too large. */
   tooLarge(): void {
     this.#dropped.value++;
   }

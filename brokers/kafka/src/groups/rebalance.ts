@@ -214,7 +214,7 @@ export function applyTimeouts(group: Group, step: StepContext): void {
   if (expired.length + unsynced.length > 0) rebalance(group, step);
   else completeIfAllJoined(group, step);
   if (group.phase !== 'PreparingRebalance' || group.joinDeadline > now) return;
-  const { initialDelay: initialDelay } = group;
+  const { initialDelay } = group;
   if (initialDelay?.grew && initialDelay.leftMs > 0) {
     const delay = Math.min(step.settings.groupInitialRebalanceDelayMs, initialDelay.leftMs);
     group.joinDeadline = now + delay;
