@@ -150,7 +150,10 @@ function report({ name, what, protocol }: Row, results: readonly Result[]): void
   }
 }
 
-/** At a fixed rate all brokers have the same throughput, so the chart shows latency. */
+/**
+ * Builds the chart's bars for one workload. At a fixed rate all brokers have the same throughput, so the bars show
+ * latency instead.
+ */
 function groupOf({ what, protocol, isPaced }: Row, results: readonly Result[]): Group {
   const bars = results.map(({ broker, rate, cost, residentBytes, latencies }) => {
     const processor = `${cost.toFixed(1)} ${protocol === 'kafka' ? 'CPU s/GB' : 'CPU us/message'}`;

@@ -12,7 +12,7 @@ import { until } from './support/wait.ts';
 
 const SHARDS = 24;
 
-test('each node of a cluster exits with 0 within 30 s, also the last one, while all protocols are in use', async () => {
+test('each node of a cluster, including the last, stops with exit code 0 within 30 s while all protocols are in use', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-stop-'));
   const nodes = new ClusterNodes({ folder, sets: [], amqp: true, rocketmq: true });
   const over = new AbortController();

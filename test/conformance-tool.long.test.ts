@@ -65,7 +65,7 @@ describe('npm test -- conformance', { timeout: 120_000 }, () => {
       expect(findUnexercisedFaults('template', withLargestSegment(4112))).toEqual([]);
     });
 
-    it('but passes engines that expose them, need not, or were not asked to', () => {
+    it('but passes if the engine exposes its faults, need not expose them, or those checks were not selected', () => {
       expect(findUnexercisedFaults('template', resultWith(allFacts))).toEqual([]);
       expect(findUnexercisedFaults('level', resultWith({ crashPoints: 'n/a' }, 'notClaimed'))).toEqual([]);
       expect(

@@ -1,4 +1,7 @@
-/** The mutants run outside CI and quote source lines, so an edit to such a line would otherwise go unnoticed. */
+/**
+ * Each mutant (a deliberate bug for mutation testing) quotes the source line that it replaces. Mutants do not run in
+ * CI, so without this test an edit to such a line would go unnoticed.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,5 +1,7 @@
-// Runs a three-node cluster on this machine: npm run cluster [-- FOLDER] [flags of `robust-server start`, for every
-// node]
+// Runs a three-node cluster on this machine:
+//
+// npm run cluster [-- FOLDER] [flags of `robust-server start`, for every node]
+//
 // Data, configuration and logs are kept in FOLDER (default data/cluster) and reused at the next start.
 
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -25,7 +27,7 @@ const folder = resolve(args[0]?.startsWith('-') === false ? (args.shift() ?? '')
 const tokenFile = join(folder, 'token');
 const processes: ChildProcess[] = [];
 let isStopping = false;
-// the terminal also sends SIGINT to the nodes, and a second signal would abort their shutdown
+// SIGINT is not forwarded: the terminal also sends it to the nodes, and a second signal would abort their shutdown.
 process.on('SIGINT', () => {
   isStopping = true;
 });

@@ -37,8 +37,8 @@ const { values } = parseArgs({
 /** These engines are tested against real servers. */
 const NEEDS_SERVERS: readonly string[] = ['s3', 'hdfs'];
 /**
- * Three nodes in one process, three processes over TCP, and an owner without a local replica. Each takes as long as all
- * other engines together.
+ * The journal engine in three setups: three nodes in one process, three processes over TCP, and an owner without a
+ * local replica. Each setup takes as long as all other engines together.
  */
 const JOURNALS: ReadonlyMap<string, string> = new Map([
   ['journal', './engines/journal/test/ensemble.ts'],
@@ -54,7 +54,8 @@ const SHORT_CHECK_IDS: readonly string[] = checks
 const SHARED_LIBRARIES: readonly string[] = ['objects', 'segment-store'];
 
 /**
- * By name: the built-in engines, the template for new authors, and the examples that others wrote from the guide alone.
+ * Maps engine names to paths: the built-in engines, the template for new authors, and the examples that others wrote
+ * from the guide alone.
  */
 function engines(): ReadonlyMap<string, string> {
   const own = readdirSync(join(ROOT, 'engines'))

@@ -92,7 +92,7 @@ async function consume(
 }
 
 export interface IsolationResult {
-  /** The result of `run`. */
+  /** The send latencies in ms, as returned by `run`. */
   readonly times: number[];
   /** Latencies of tail reads in ms. */
   readonly hot: number[];

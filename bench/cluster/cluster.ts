@@ -34,7 +34,7 @@ const { values: flags } = parseArgs({
 
 interface Outcome {
   readonly bytes: number;
-  /** Keyed by unit. */
+  /** The measurements, keyed by their unit, such as `MB/s`. */
   readonly figures: Readonly<Record<string, number>>;
 }
 
@@ -117,7 +117,7 @@ function batchesOf(records: number): Workload['run'] {
   return onAllBrokers((leader, shouldContinue) => flood(leader, records, shouldContinue, Number(flags['in-flight'])));
 }
 
-/** Runs one producer per broker concurrently. */
+/** Returns a workload's `run` function that runs one producer per broker concurrently. */
 function onAllBrokers(produce: (leader: Leader, shouldContinue: ShouldContinue) => Promise<number>): Workload['run'] {
   return async (leaders, seconds) => {
     const began = performance.now();

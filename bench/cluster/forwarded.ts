@@ -25,7 +25,7 @@ const { values: flags } = parseArgs({
     port: { type: 'string', default: '0' },
   },
 });
-/** A single record, and batches like those that brokers build from many clients' messages. */
+/** One record per append, and batches like those that brokers build from many clients' messages. */
 const WORKLOADS = [
   { inFlight: 1, records: 1 },
   { inFlight: 4, records: 100 },

@@ -51,14 +51,14 @@ async function serve(id: number): Promise<void> {
       : ({ kind: 'join', at: `127.0.0.1:${flags.founder}`, tokenFile } as const);
   const { storage } = await storageNode(join(flags.dir, `${id}`), [`meta.port=${flags.port}`], { begin });
   process.on('message', (work: Workload | 'own') => {
-    if (work === 'own') void own(storage, id).then(() => process.send?.('done'));
+    if (work === 'own') void takeOwnership(storage, id).then(() => process.send?.('done'));
     else void run(storage, id, work).then((result) => process.send?.(result));
   });
   process.send?.('ready');
 }
 
 /** Creates topics with one shard per node, and takes ownership of this node's shard. */
-async function own(storage: Storage, self: number): Promise<void> {
+async function takeOwnership(storage: Storage, self: number): Promise<void> {
   for (const engine of TOPICS) {
     const known = storage.topic(engine);
     const topic = known ?? (await storage.createTopic(engine, { overrides: { engine, shards: NODES.length } }));

@@ -100,7 +100,7 @@ export async function produceSteadily(leader: Leader, seconds: number): Promise<
   return latencies;
 }
 
-/** Produce, version 3. */
+/** Builds the body of a Produce request, version 3. */
 function requestOf({ topic, partitions }: Leader, records: number): Fields {
   const batch = encodeBatch(new Array(records).fill({ timestamp: Date.now(), key: null, value: RECORD }));
   const body = new Fields().string(null).int16(-1).int32(30_000).int32(1).string(topic).int32(partitions.length);

@@ -29,7 +29,9 @@ const DEFAULT_REPLICAS = -1;
 /** Starts a system in its own folder. Disposing of `stack` stops it. */
 type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
 
-/** `bin` is the path of a server executable from another commit. */
+/**
+ * A three-node cluster on the journal engine. `bin`, if given, is the path of a server executable from another commit.
+ */
 export function journal(bin?: string): Start {
   return async (folder, stack) => {
     const nodes = await startCluster(folder, stack, SETS, bin);

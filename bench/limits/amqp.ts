@@ -156,7 +156,7 @@ function publish(
   return channel.waitForConfirms();
 }
 
-/** `last` resolves with the message that completes the count. */
+/** Starts a consumer. `last` resolves with the last of the `count` expected messages. */
 async function consume(
   channel: ConfirmChannel,
   queue: string,

@@ -11,7 +11,7 @@ export interface Case {
   prepare(ports: Ports): Promise<() => Promise<unknown>>;
 }
 
-/** Keyed by name. */
+/** Benchmark cases, keyed by name. */
 export type Cases = Readonly<Record<string, Case>>;
 
 export function times<T>(count: number, make: (at: number) => T): T[] {

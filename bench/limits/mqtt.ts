@@ -29,7 +29,9 @@ export const mqtt: Cases = {
   },
 };
 
-/** The request is complete when a PINGREQ sent after the packets is answered. */
+/**
+ * A case that sends the packets returned by `make`, followed by a PINGREQ. It is complete when the PINGRESP arrives.
+ */
 function packets(make: () => Buffer, isWebSocket = false): Case {
   return {
     ...(isWebSocket && { node: WEB_SOCKET }),

@@ -36,17 +36,17 @@ export class OtherClient {
 if (parentPort !== null) {
   const wire = await KafkaWire.open(workerData);
   await wire.createTopic('other', 1);
-  let isAsked = true;
+  let isReportRequested = true;
   parentPort.on('message', () => {
-    isAsked = true;
+    isReportRequested = true;
   });
   for (let longestMs = 0; ; await sleep(1)) {
     const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.from('v') }]);
     const began = performance.now();
     assert.equal((await wire.produce('other', 0, batch)).error, 0);
     longestMs = Math.max(longestMs, performance.now() - began);
-    if (!isAsked) continue;
+    if (!isReportRequested) continue;
     parentPort.postMessage(longestMs);
-    [isAsked, longestMs] = [false, 0];
+    [isReportRequested, longestMs] = [false, 0];
   }
 }

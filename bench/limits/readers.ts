@@ -8,7 +8,7 @@ import type { Ports } from '../../test/support/server-process.ts';
 import { type BatchShape, batchOf, producer, TOPIC } from './batches.ts';
 import { type Cases, MIB } from './case.ts';
 
-/** The node stores these batches without validation, as earlier releases did. */
+/** Batches that are expensive to read. The node stores them without validation, as earlier releases did. */
 const SHAPES: Readonly<Record<string, BatchShape>> = {
   '2 million records': { records: 2_000_000 },
   '20 million headers in a record': { records: 1, headers: 20_000_000 },
@@ -16,7 +16,7 @@ const SHAPES: Readonly<Record<string, BatchShape>> = {
   'a record of 60 MiB': { records: 1, valueBytes: 60 * MIB },
 };
 
-/** Each sets up a reader and returns a function that reads up to the last record. */
+/** One entry per kind of reader. Each sets up the reader and returns a function that reads up to the last record. */
 const READERS: Readonly<Record<string, (ports: Ports, records: number) => Promise<() => Promise<unknown>>>> = {
   async MQTT(ports, records) {
     const options = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0 } as const;

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Ports } from '../../test/support/server-process.ts';
 import { type Cases, times } from './case.ts';
 
-/** About 500 KB as a JSON string. */
+/** Returns an Avro schema whose JSON text is about 500 KB. */
 function largeAvro(name: string): { schema: string } {
   const fields = times(9500, (at) => ({ name: `f${at}`, type: 'int', default: 0 }));
   return { schema: JSON.stringify({ type: 'record', name: 'R', doc: name, fields }) };

@@ -58,7 +58,8 @@ export async function amqpLoad(port: number, shape: AmqpShape, seconds: number):
   if (code !== 0 || sums.received === 0)
     throw new Error(`PerfTest exited with code ${code} after receiving ${sums.received} messages`);
   await deleteQueues(url, port, names);
-  // the amount covers the whole run, like the broker's CPU time; the rate excludes the warm-up
+  // `amount` covers the whole run, as the broker's CPU time does. `seconds` is scaled so that amount / seconds is the
+  // rate without the warm-up.
   const rate = Math.min(sums.confirmed, sums.received) / sums.seconds;
   return { amount: sums.all, seconds: sums.all / rate, latencies: new Latencies(), lost: 0 };
 }

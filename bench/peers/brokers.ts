@@ -75,7 +75,9 @@ const kafka = (name: string, settings: Readonly<Record<string, string | number>>
   start: () => startApacheKafka({ settings: { 'log.retention.bytes': 2_000_000_000, ...settings }, isQuick: false }),
 });
 
-/** This node comes first, followed by the brokers it is compared with. */
+/**
+ * The brokers to run for each protocol. This project's node comes first, followed by the brokers it is compared with.
+ */
 export const BROKERS: Readonly<Record<Row['protocol'], readonly BrokerKind[]>> = {
   kafka: [
     node('kafka'),

@@ -1,6 +1,6 @@
 import { PUBLISH, SUBACK } from './frames.ts';
 import { Latencies } from './latencies.ts';
-import { Peer } from './mqtt-load.ts';
+import { RawMqttClient } from './mqtt-load.ts';
 import { paced } from './paced.ts';
 import type { Outcome } from './row.ts';
 
@@ -18,11 +18,11 @@ export async function mqttCrowd(port: number, rate: number, seconds: number): Pr
   const latencies = new Latencies();
   const sentAt: number[] = [];
   let received = 0;
-  const peers: Peer[] = [];
+  const peers: RawMqttClient[] = [];
   let next = 0;
   const lane = async (): Promise<void> => {
     for (let at = next++; at < CLIENTS; at = next++) {
-      const peer = await Peer.open(port, `${name}-${at}`, (type) => {
+      const peer = await RawMqttClient.open(port, `${name}-${at}`, (type) => {
         if (type === PUBLISH) latencies.add(performance.now() - (sentAt[received++] ?? 0));
       });
       peers.push(peer);

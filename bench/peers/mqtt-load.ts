@@ -31,7 +31,7 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
   let sent = 0;
   let received = 0;
   const subscribed = Array.from({ length: subscribers }, async (_, at) => {
-    const peer = await Peer.open(port, `${topic}/s${at}`, (type, packetId) => {
+    const peer = await RawMqttClient.open(port, `${topic}/s${at}`, (type, packetId) => {
       if (type !== PUBLISH) return;
       if (packetId > 0) peer.acknowledge(packetId);
       if (rate !== undefined) latencies.add(performance.now() - (sentAt[received] ?? 0));
@@ -47,7 +47,7 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
   const publishing = Array.from({ length: publishers }, async (_, at) => {
     let open = 0;
     let wake = (): void => {};
-    const peer = await Peer.open(port, `${topic}/p${at}`, (type) => {
+    const peer = await RawMqttClient.open(port, `${topic}/p${at}`, (type) => {
       if (type !== PUBACK) return;
       open--;
       wake();
@@ -92,7 +92,7 @@ export async function mqttLoad(port: number, shape: MqttShape, seconds: number):
 }
 
 /** A minimal MQTT client. */
-export class Peer {
+export class RawMqttClient {
   readonly socket: Socket;
   readonly #receivedTypes = new Set<number>();
   #wake = (): void => {};
@@ -109,8 +109,12 @@ export class Peer {
     socket.on('error', () => {}); // an error shows up as lost messages
   }
 
-  static async open(port: number, clientId: string, on: (type: number, packetId: number) => void): Promise<Peer> {
-    const peer = new Peer(dial(port), on);
+  static async open(
+    port: number,
+    clientId: string,
+    on: (type: number, packetId: number) => void,
+  ): Promise<RawMqttClient> {
+    const peer = new RawMqttClient(dial(port), on);
     peer.write({ cmd: 'connect', clientId, protocolVersion: 4, clean: true, keepalive: 0 });
     await peer.waitFor(CONNACK);
     return peer;

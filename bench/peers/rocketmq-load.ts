@@ -39,7 +39,8 @@ export async function rocketLoad(ports: RocketPorts, shape: RocketShape, seconds
   const running = promisify(execFile)(file, [...command, ...words], { timeout, killSignal: 'SIGKILL' });
   const { stdout } = await running.finally(() => rm(home, { recursive: true }));
   const [acknowledged = 0, received = 0, all = 0] = stdout.split('counted ')[1]?.split(' ').map(Number) ?? [];
-  // the amount covers the whole run, like the broker's CPU time; the rate excludes the warm-up
+  // `amount` covers the whole run, as the broker's CPU time does. `seconds` is scaled so that amount / seconds is the
+  // rate without the warm-up.
   const rate = Math.min(acknowledged, received) / seconds;
   return { amount: all, seconds: all / rate, latencies: new Latencies(), lost: 0 };
 }

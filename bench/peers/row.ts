@@ -23,7 +23,7 @@ export interface Row {
   readonly needs?: string;
   /** The load is limited to {@link PACED_RATE} messages per second. */
   readonly isPaced?: boolean;
-  /** @param grpc RocketMQ's second port */
+  /** @param grpc RocketMQ's gRPC port; `port` is then its remoting port */
   run(port: number, seconds: number, grpc?: number): Promise<Outcome>;
 }
 

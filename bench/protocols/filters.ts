@@ -16,7 +16,10 @@ import { machineFacts } from '../support/machine.ts';
 const { values: flags } = parseArgs({ options: { records: { type: 'string', default: '500000' } } });
 const records = Number(flags.records);
 const VALUE = JSON.stringify({ text: 'x'.repeat(190) });
-/** One record in a hundred has a key that begins with `00`; all have the header. */
+/**
+ * The filters to measure, appended to the topic name. One record in a hundred has a key that begins with `00`, and
+ * every record has the header `region=eu`.
+ */
 const READS = ['', '?key=00*', '?region=us', '?region=eu&key=00*', '?region=eu'];
 
 const directory = await mkdtemp(join(tmpdir(), 'robust-bench-'));

@@ -112,7 +112,7 @@ async function measure(what: string, work: () => Promise<unknown>): Promise<Figu
   return figures;
 }
 
-/** An ordinary client, in a process of its own. */
+/** Runs the publisher whose latency is measured: an ordinary client in its own process. */
 async function publish(port: number): Promise<void> {
   try {
     setPriority(-10); // the other clients use a whole core, and only the node should be measured

@@ -66,7 +66,7 @@ class Group {
   readonly id: string;
   readonly generations = new Map<number, Generation>();
   /** When the sessions of crashed members expire. Each time may be up to one heartbeat early. */
-  readonly timeOuts: number[] = [];
+  readonly sessionExpiryTimes: number[] = [];
 
   constructor(id: string) {
     this.id = id;
@@ -83,7 +83,10 @@ class Group {
     return [...this.generations.values()].flatMap(({ lastJoinAt: askedAt, assignedAt: told }) => {
       if (told.size === 0) return [];
       const lastAssignedAt = Math.max(...told.values());
-      return lastAssignedAt - Math.max(askedAt, ...this.timeOuts.filter((at) => at - HEARTBEAT_MS <= lastAssignedAt));
+      return (
+        lastAssignedAt -
+        Math.max(askedAt, ...this.sessionExpiryTimes.filter((at) => at - HEARTBEAT_MS <= lastAssignedAt))
+      );
     });
   }
 }
@@ -152,7 +155,7 @@ async function runMember(port: number, group: Group): Promise<void> {
     }
     // a third of the members send LeaveGroup; the others just disconnect
     if (random.next() < 0.33) await leaveGroup(wire, member);
-    else group.timeOuts.push(member.lastContactAt + SESSION_MS);
+    else group.sessionExpiryTimes.push(member.lastContactAt + SESSION_MS);
     wire.close();
   }
 }

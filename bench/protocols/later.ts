@@ -71,7 +71,10 @@ async function restart(waiting: number): Promise<string> {
   return `restart: ready after ${readyMs.toFixed(0)} ms, all delayed messages loaded after ${(performance.now() - since).toFixed(0)} ms`;
 }
 
-/** Each message has its own due time, in a different order from the order of sending. */
+/**
+ * Measures how late delayed messages are delivered. Each has a random due time, so they are not due in the order in
+ * which they were sent.
+ */
 async function lateness(): Promise<string> {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf('mqtt')}`, { protocolVersion: 5 });
   const late: number[] = [];

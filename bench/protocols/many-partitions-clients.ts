@@ -33,7 +33,7 @@ class Producer {
     this.#done = this.#run();
   }
 
-  /** Resolves when the record in flight has been counted. */
+  /** Resolves when the record in flight has been acknowledged and its wait is included in `longestMs`. */
   answered(): Promise<void> {
     return this.#pendingWrite;
   }
@@ -177,7 +177,7 @@ async function runSteps(port: number, admin: number): Promise<void> {
 async function longestTurn(): Promise<LongestTurn> {
   process.send?.('turn');
   const [longest] = await once(process, 'message');
-  return longest as LongestTurn; // `serve` sends nothing else
+  return longest as LongestTurn; // the parent process sends no other message
 }
 
 function ms(value: number): string {

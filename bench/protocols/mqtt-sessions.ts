@@ -34,7 +34,7 @@ const size = Number(values.message);
 const messages = Math.round((Number(values.gb) * 1e9) / size);
 /** Number of concurrent connection attempts. */
 const CONNECT_CONCURRENCY = 200;
-const MAX_MESSAGE_BYTES = 2_000_000;
+const MAX_BYTES_READ_FOR_ONE_MESSAGE = 2_000_000;
 const MAX_READ_RATIO = 3;
 const MAX_SESSION_MEMORY = 300_000_000;
 /**
@@ -42,8 +42,7 @@ const MAX_SESSION_MEMORY = 300_000_000;
  * of three settings.
  */
 const MEMORY_BUDGET_MIB = { "V8's heap": 256, 'memory.requestBytes': 128, ringBytes: 32, tailBytes: 64 };
-const MAX_RESIDENT =
-  Object.values(MEMORY_BUDGET_MIB).reduce((sum, forEachConcurrently) => sum + forEachConcurrently) * 1024 * 1024;
+const MAX_RESIDENT = Object.values(MEMORY_BUDGET_MIB).reduce((sum, mib) => sum + mib) * 1024 * 1024;
 
 interface Packet {
   readonly cmd: string;
@@ -98,7 +97,7 @@ async function measureOfflineClients(): Promise<void> {
   await lonely.until('publish');
   const read = (await bytesRead()) - before;
   console.log(`one message in ${mb} MB: ${(read / 1e6).toFixed(2)} MB read`);
-  if (read > MAX_MESSAGE_BYTES) missed.push('bytes read for one message');
+  if (read > MAX_BYTES_READ_FOR_ONE_MESSAGE) missed.push('bytes read for one message');
 
   const own = new Map<string, number>();
   for (let at = 0; at < messages; at++) own.set(recipientOf(at), (own.get(recipientOf(at)) ?? 0) + 1);
@@ -148,7 +147,10 @@ async function measureOfflineClients(): Promise<void> {
   if (busy > 2 * quiet) missed.push("another client's latency");
 }
 
-/** The recipient of a message: round-robin, except for one message in the middle. */
+/**
+ * The client that message number `at` is sent to. Clients take turns, except that the middle message goes to the client
+ * `lonely`, which gets no other.
+ */
 function recipientOf(at: number): string {
   return at === messages >> 1 ? 'lonely' : `device/${at % clients}`;
 }

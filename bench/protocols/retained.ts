@@ -26,14 +26,14 @@ try {
   const since = performance.now();
   await publish(node, retained);
   console.log(`${count} published: ${(performance.now() - since).toFixed(0)} ms`);
-  await step('all of them copied', () => found(retained, nameOf(count - 1)));
+  await step('all of them copied', () => matchCount(retained, nameOf(count - 1)));
   await retained.close();
   await node.stop();
   node = await storageNode(directory);
   retained = await open(node);
-  await step('read after a restart', () => found(retained, nameOf(0)));
+  await step('read after a restart', () => matchCount(retained, nameOf(0)));
   for (const filter of [nameOf(7), 'site-1/building-1/+/temperature', '+/+/device-123/#', '#'])
-    for (const _ of [1, 2]) await step(filter, () => found(retained, filter));
+    for (const _ of [1, 2]) await step(filter, () => matchCount(retained, filter));
   const names = retained.count;
   const held = memory();
   await retained.close();
@@ -74,7 +74,7 @@ async function publish({ storage }: RunningNode, messages: RetainedMessages): Pr
   }
 }
 
-async function found(messages: RetainedMessages, filter: string): Promise<number> {
+async function matchCount(messages: RetainedMessages, filter: string): Promise<number> {
   let sum = 0;
   for await (const some of messages.find(filter)) sum += some.length;
   return sum;
@@ -84,11 +84,11 @@ async function step(name: string, work: () => Promise<number>): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
   await turns.take();
   const since = performance.now();
-  const found = await work();
+  const matchCount = await work();
   const ms = performance.now() - since;
   const turn = await turns.take();
   const longest = `longest turn ${turn.all.toFixed(1)} ms, ${turn.work.toFixed(1)} ms without garbage collection`;
-  console.log(`${name}: ${ms.toFixed(1)} ms, ${found} found; ${longest}`);
+  console.log(`${name}: ${ms.toFixed(1)} ms, ${matchCount} found; ${longest}`);
 }
 
 /** Memory in use, in bytes. */

@@ -71,7 +71,7 @@ async function post(path: string, body: object): Promise<void> {
   if (!answer.ok) throw new Error(await answer.text());
 }
 
-/** The first round is a warm-up. */
+/** Runs the senders and returns the rate and CPU cost as text. The first of the two rounds is a warm-up. */
 async function measure(senders: readonly (() => Promise<unknown>)[], recordsEach: number): Promise<string> {
   let figures = '';
   for (const seconds of [1, Number(flags.seconds)]) {

@@ -16,7 +16,7 @@ const { values: flags } = parseArgs({
     seconds: { type: 'string', default: '5' },
   },
 });
-/** The text that shows each view has loaded. */
+/** For each view's path, a text that appears once the view has loaded. */
 const VIEWS = {
   '': 'Needs attention',
   topics: 'topic-0',
@@ -62,7 +62,10 @@ async function measure(name: string, open: () => Promise<string>): Promise<void>
   console.log(`${name.padEnd(16)}${loadTime.padEnd(22)}${await lag()}`);
 }
 
-/** Event loop lag since the previous scrape. Node's figures include its 10 ms sampling interval. */
+/**
+ * Event loop lag since the previous scrape. The figures of Node.js include its 10 ms sampling interval, which is
+ * subtracted here.
+ */
 async function lag(): Promise<string> {
   const text = await (await fetch(`${node.url}metrics`)).text();
   const ms = (name: string) =>

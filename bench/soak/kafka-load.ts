@@ -15,7 +15,7 @@ export class KafkaLoad {
   readonly #topics: readonly string[];
   readonly #partitions: number;
   readonly #tally: Tally;
-  /** The next number to write and to read, keyed by `topic/partition`. */
+  /** The next offset to write and the next to read, keyed by `topic/partition`. */
   readonly #written = new Map<string, number>();
   readonly #read = new Map<string, number>();
 
@@ -90,7 +90,7 @@ export class KafkaLoad {
       try {
         await producer.send({ topic, acks: -1, messages });
       } catch (error) {
-        // the outcome of the send is unknown, so numbers and offsets could differ from here on
+        // the outcome of the send is unknown, so from here on a record's value might not match its offset
         this.#tally.failed(`kafka produce to ${topic} (the producer stops)`, error);
         break;
       }

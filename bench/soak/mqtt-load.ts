@@ -15,9 +15,9 @@ type Qos = (typeof QOS_LEVELS)[number];
 export class MqttLoad {
   readonly #port: number;
   readonly #tally: Tally;
-  /** Acknowledged messages per QoS. */
+  /** The number of acknowledged messages, indexed by QoS. */
   readonly #written = [0, 0, 0];
-  /** The latest acknowledged number per topic name. */
+  /** For each retained topic name, the sequence number of the latest acknowledged message. */
   readonly #retained = Array.from({ length: RETAINED_NAMES }, () => -1);
 
   constructor(port: number, tally: Tally) {

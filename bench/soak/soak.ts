@@ -24,7 +24,7 @@ const { values: flags } = parseArgs({
     rate: { type: 'string', default: '100' },
     /** MB per hour. */
     limit: { type: 'string', default: '4' },
-    /** Hours excluded from the verdict, at most a quarter of the run. */
+    /** Hours at the start that are excluded from the memory growth check, at most a quarter of the run. */
     'warm-up': { type: 'string', default: '1' },
     out: { type: 'string', default: '.cache/soak.csv' },
   },

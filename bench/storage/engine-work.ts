@@ -165,7 +165,7 @@ export class RawDisks {
   }
 }
 
-/** Runs on a sealed segment that was ingested whole, which every engine supports. */
+/** Calls `run` with a reader of a sealed segment. The segment is written with `ingest`, which every engine supports. */
 async function withStoredSegment(
   { definition, config }: Subject,
   dir: string,

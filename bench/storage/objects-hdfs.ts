@@ -11,7 +11,7 @@ interface ListStatusResponse {
   };
 }
 
-/** Baseline requests use `node:http` directly, not the engine's client. */
+/** Starts HDFS as a benchmark target. Its baseline requests use `node:http` directly, not the engine's client. */
 export async function hdfsTarget(): Promise<ObjectsTarget> {
   const server = await startHdfs();
   const { httpAddress } = server.nameNode;

@@ -9,7 +9,7 @@ export interface ObjectsTarget {
   /** Labels for `plainUpload` and `plainReads`. */
   readonly upload: string;
   readonly reads: string;
-  /** @returns bytes */
+  /** Uploads the chunks without the engine. @returns the number of bytes uploaded */
   plainUpload(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number>;
   /** Reads the largest object in the store in pieces, with the engine's read-ahead concurrency. @returns bytes */
   plainReads(): Promise<number>;

@@ -227,7 +227,7 @@ async function ingest(
   return (await engine.ingest(id, range, chunked(batches))).bytes;
 }
 
-/** Chunks of 1 MiB, as core reads them. */
+/** Joins the batches into chunks of 1 MiB, the size in which core reads them. */
 async function* chunked(batches: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   const many = Math.floor(MiB / BATCH_BYTES);
   for (let at = 0; at < batches.length; at += many) yield Buffer.concat(batches.slice(at, at + many));

@@ -114,7 +114,7 @@ function topicOf(node: RunningNode) {
   return topic;
 }
 
-/** Counts all threads of this process. */
+/** Bytes read by all threads of this process: `calls` through read system calls, and `disk` from the disk itself. */
 async function bytesRead(): Promise<{ calls: number; disk: number }> {
   const io = await readFile('/proc/self/io', 'utf8');
   const field = (name: string) => Number(new RegExp(`^${name}: (\\d+)$`, 'm').exec(io)?.[1] ?? Number.NaN);

@@ -31,7 +31,9 @@ const repeat = Number(flags.repeat);
 const RECORD_BYTES = 1024;
 const IN_FLIGHT = [1, 64, 256, 1024];
 const SHARDS = [1, 1000];
-/** Sampling interval of the lag monitor, which its readings include. */
+/**
+ * Sampling interval of the event loop lag monitor. Its readings include this interval, so it is subtracted from them.
+ */
 const LAG_RESOLUTION_MS = 1;
 
 const directory = await mkdtemp(join(flags.dir, 'robust-bench-'));

@@ -1,7 +1,7 @@
 /**
- * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: writes open segments whose last 4 MiB
- * are not covered by a checkpoint, some of them 128 MB in total, then kills the node with SIGKILL. Measures how long
- * the next start takes to own every shard.
+ * `npm run bench -- takeover [--shards 1000 --full 10 --dir /tmp --drop-caches]`: writes one open segment per shard,
+ * then kills the node with SIGKILL. The last 4 MiB of each segment are not covered by a checkpoint, and `--full` of the
+ * segments hold 128 MB each. Measures how long the restarted node takes to own every shard.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -3,9 +3,9 @@ import { setImmediate as turnOver } from 'node:timers/promises';
 
 /** The longest turn of an event loop, in ms. */
 export interface LongestTurn {
-  /** In CPU time, which other processes on the machine do not affect. */
+  /** The longest turn in CPU time, which other processes on the machine do not affect. */
   readonly all: number;
-  /** Excluding V8's garbage collection time. */
+  /** The same, without the time V8 spent on garbage collection. */
   readonly work: number;
 }
 

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import type { Ports, StartOptions } from '../../test/support/server-process.ts';
 
-/** Steps run in this order. `restart` follows a kill -9 and a start, and uses every resource once more. */
+/**
+ * The steps of every job, in the order they run. `restart` runs after the node has been killed with SIGKILL and started
+ * again, and uses every resource once more.
+ */
 export const STEPS = ['make', 'write', 'read', 'list', 'restart', 'delete'] as const;
 
 export type Steps = Readonly<Record<(typeof STEPS)[number], () => Promise<unknown>>>;

@@ -10,7 +10,9 @@ import { each } from './job.ts';
 const MEMBER_ID_REQUIRED = 79;
 const COORDINATOR_LOADING = 14;
 
-/** Each just exceeds a default limit from the manual. @returns the error that the client gets */
+/**
+ * Requests that each just exceed a default limit from the manual. Each function returns the error that the client gets.
+ */
 export const LIMITS: Readonly<Record<string, (ports: Ports) => Promise<string>>> = {
   async '10,001 partitions'(ports) {
     const error = await (await KafkaWire.open(ports.kafka)).createTopic('wide', 10_001);

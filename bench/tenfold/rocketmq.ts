@@ -32,7 +32,7 @@ export const rocketmq: Job = {
         assert.equal(messagesOf(body).length, 1);
         const commit = () => wire.ask(Request.UPDATE_CONSUMER_OFFSET, { ...place, commitOffset: 1 });
         let answer = await commit();
-        // the node timed out waiting for its state to load, so retry
+        // the node timed out while its state was still loading, so retry
         while (answer.code === Status.SERVICE_NOT_AVAILABLE) answer = await commit();
         assert.equal(answer.code, Status.SUCCESS);
       });

@@ -56,7 +56,7 @@ for (const name of flags.only.split(',')) {
   const usual = await run(job, count, false);
   for (const [step, cost] of await run(job, 10 * count, flags.profile)) print(step, usual.get(step) ?? cost, cost);
 }
-// only connections to stopped nodes remain
+// exit explicitly: client connections to the stopped nodes may still be open
 process.exit();
 
 async function run(job: Job, count: number, isProfiled: boolean): Promise<Map<string, Cost>> {

@@ -30,7 +30,10 @@ export interface Mutant {
   /** Must run in its own process, because its bug would crash or affect other tests. */
   readonly needsOwnProcess?: true;
   readonly definition: EngineDefinition;
-  /** Starts a service that the engine reaches through a link, using the settings `host` and `port`. */
+  /**
+   * Starts a service for the engine, which connects to it through the suite's fault-injecting proxy, using the settings
+   * `host` and `port`.
+   */
   readonly service?: () => Promise<ServiceAddress>;
   /** Restarts the service that stores the engine's data. */
   readonly restartService?: () => Promise<void>;

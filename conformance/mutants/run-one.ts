@@ -14,10 +14,12 @@ const [file = '', scope = 'quick', seed = '1'] = process.argv.slice(2);
 const mutant = (await allMutants()).find((each) => each.file === file);
 const verdict =
   // the calling tool passes a valid scope
-  mutant === undefined ? await soundVerdict(file, Number(seed)) : await runMutant(mutant, scope as Scope, Number(seed));
+  mutant === undefined
+    ? await correctEngineVerdict(file, Number(seed))
+    : await runMutant(mutant, scope as Scope, Number(seed));
 process.stdout.write(JSON.stringify(verdict), () => process.exit());
 
-async function soundVerdict(name: string, seed: number): Promise<Verdict> {
+async function correctEngineVerdict(name: string, seed: number): Promise<Verdict> {
   const subject = await loadCorrectEngine(name);
   const only = checks.filter((check) => scope !== 'quick' || !isLong(check)).map(({ id }) => id);
   const cards: Scorecard[] = [];

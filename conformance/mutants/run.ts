@@ -5,7 +5,7 @@ import { stageOf } from './mutant.ts';
 
 /**
  * Which checks to run. `meant`: only the check meant to catch the mutant. `quick`: that one and all short checks.
- * `whole`: all but the random searches, which may find any bug. `search`: the random searches too.
+ * `whole`: all but the randomized checks, which may find any bug. `search`: the randomized checks too.
  */
 export type Scope = 'meant' | 'quick' | 'whole' | 'search';
 
@@ -18,7 +18,7 @@ export interface Verdict {
   readonly surprises: readonly string[];
   /** Checks that the mutant lists as failing, but that passed or did not run. */
   readonly missed: readonly string[];
-  /** Random searches that found the bug. These are neither required nor errors. */
+  /** Randomized checks that found the bug. They are not required to find it, and finding it is not an error. */
   readonly found: readonly string[];
   readonly passed: number;
   readonly seconds: number;

@@ -26,7 +26,7 @@ export function batch(options: BatchOptions = {}): Uint8Array {
     })),
     producer === undefined ? {} : { producer },
   );
-  return at(base, bytes);
+  return withBaseOffset(base, bytes);
 }
 
 /** A batch of exactly the given size. */
@@ -39,7 +39,7 @@ export function batchOfBytes(bytes: number, base = 0): Uint8Array {
   }
 }
 
-export function at(base: number, bytes: Uint8Array): Uint8Array {
+export function withBaseOffset(base: number, bytes: Uint8Array): Uint8Array {
   patchOffsetAndEpoch(bytes, base, 0);
   return bytes;
 }
@@ -51,7 +51,7 @@ export interface Stored {
   readonly body: Buffer;
 }
 
-export function stored(bytes: Uint8Array): Stored[] {
+export function parseBatches(bytes: Uint8Array): Stored[] {
   const found: Stored[] = [];
   forEachBatch(bytes, (header, from) => {
     const body = Buffer.from(bytes.subarray(from + 16, from + header.bytes));
@@ -70,7 +70,7 @@ export async function readAll(log: Pick<Log, 'read' | 'offsets'>, maxBytes: numb
   const { start, committed } = await log.offsets();
   for (let from = start; from < committed; ) {
     const { bytes, next } = await log.read(from, maxBytes);
-    found.push(...stored(bytes));
+    found.push(...parseBatches(bytes));
     if (next <= from)
       throw new Error(`a read from ${from} made no progress: next is ${next}, committed is ${committed}`);
     from = next;

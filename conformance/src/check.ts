@@ -34,7 +34,10 @@ export type Area =
   | 'producers'
   | 'chains';
 
-/** The human-readable description of a check. promises.md is generated from these. */
+/**
+ * The human-readable description of a promise: a guarantee that an engine makes and one check verifies. promises.md is
+ * generated from these.
+ */
 export interface Requirement {
   /** For example `SHARD-017`. An id never changes, and the id of a removed promise is not reused. */
   readonly id: string;
@@ -64,7 +67,10 @@ export class FailedWithSeed extends Error {
   }
 }
 
-/** Coverage figures that checks record for the scorecard. */
+/**
+ * Coverage figures that checks record for the scorecard. In `{ tried, of }`, `tried` is the number of cases tested and
+ * `of` is the number that exist.
+ */
 export interface Facts {
   /** Name and version of the backing store, if the engine reports them. */
   readonly store?: string;
@@ -75,13 +81,13 @@ export interface Facts {
   /** Distinct disk states that power cuts at these steps can leave, depending on which writes survive. */
   readonly powerCutDisks?: { readonly tried: number; readonly of: number };
   /**
-   * Steps at which the process was killed, restarted and closed, followed by a power cut, out of all steps that left
-   * something unsynced.
+   * I/O steps tested with this sequence: kill the process, restart the engine, close it, cut the power. `of` counts all
+   * steps that left something unsynced.
    */
   readonly cutsAfterKills?: { readonly tried: number; readonly of: number };
-  /** Ways tried to truncate or corrupt the last, unconfirmed group of writes, out of all ways. */
+  /** Truncations and corruptions of the last, unacknowledged group of writes. */
   readonly tornTails?: { readonly tried: number; readonly of: number } | 'n/a';
-  /** Combinations tried of which sectors of that group reached the disk, out of all combinations. */
+  /** Subsets of that group's sectors, each tested as the only part that reached the disk. */
   readonly tornSectors?: { readonly tried: number; readonly of: number } | 'n/a';
   /** Bytes in which one bit was flipped, out of all bytes: with sealed segments, and with open ones. */
   readonly bitFlips?: { readonly tried: number; readonly of: number } | 'n/a';
@@ -96,8 +102,8 @@ export interface Facts {
   /** Requests or responses that were delayed until the engine had abandoned them, out of all its requests. */
   readonly lateRequests?: { readonly tried: number; readonly of: number };
   /**
-   * Set if the engine changed some files through `ctx.fs` and others without it. The latter steps cannot be failed and
-   * are not counted.
+   * Set if the engine changed some files without going through `ctx.fs`. Faults cannot be injected into that I/O, and
+   * it is not counted.
    */
   readonly faultsPastCtxFs?: string;
   /** How one of 200 segments was made to fail while the others continued. */
@@ -184,7 +190,7 @@ export interface ServiceControl {
   readonly restartServiceAhead?: ((days: number) => Promise<unknown>) | undefined;
 }
 
-/** One engine instance on its own storage. */
+/** A test fixture that holds one engine instance and its storage. */
 export interface EngineHarness extends ServiceControl {
   /** The open engine, behind core's wrapper. It is a new object after each reopen. */
   readonly engine: StorageEngine;
@@ -204,8 +210,8 @@ export interface EngineHarness extends ServiceControl {
    */
   readonly workshop?: EngineFactory;
   /**
-   * For an engine that talks to a service. All its connections go through this link, and the I/O fault checks inject
-   * faults into its requests. They retry a `reopen` that fails because of an injected fault.
+   * A fault-injecting proxy, set for an engine that talks to a service. All the engine's connections go through it. The
+   * I/O fault checks use it to fail requests, and retry a `reopen` that fails because of an injected fault.
    */
   readonly link?: FlakyLink | undefined;
 }

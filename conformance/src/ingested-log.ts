@@ -1,5 +1,5 @@
 import { checkBatch, nextOffset, type SegmentReader } from '@robustmq/core';
-import { at } from './batches.ts';
+import { withBaseOffset } from './batches.ts';
 import type { EngineHarness, Log } from './check.ts';
 import { chunks } from './checks/segments.ts';
 
@@ -9,8 +9,8 @@ interface Segment {
 }
 
 /**
- * A log over an engine that only ingests whole segments. Each read first ingests everything appended since the previous
- * one as one segment.
+ * Implements {@link Log} for an engine that only ingests whole segments. Appends are buffered, and each read first
+ * ingests the buffered batches as one segment.
  */
 export class IngestedLog implements Log {
   readonly #harness: EngineHarness;
@@ -30,7 +30,7 @@ export class IngestedLog implements Log {
   async append(batches: readonly Uint8Array[]): Promise<{ readonly base: number; readonly next: number }> {
     const base = this.#next;
     for (const bytes of batches) {
-      const copy = at(this.#next, Uint8Array.from(bytes));
+      const copy = withBaseOffset(this.#next, Uint8Array.from(bytes));
       this.#next = nextOffset(checkBatch(copy));
       this.#waiting.push(copy);
     }

@@ -114,4 +114,4 @@ export function currentIds(ids: readonly string[]): string[] {
   return [...new Set(ids.map((id) => RETIRED_IDS.get(id) ?? id))];
 }
 
-export const mergedIds: readonly string[] = [...RETIRED_IDS.keys()];
+export const retiredIds: readonly string[] = [...RETIRED_IDS.keys()];

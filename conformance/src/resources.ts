@@ -32,7 +32,7 @@ export function activeResources(): ReadonlyMap<string, number> {
 
 /** Bytes still in use, on and off the heap, after garbage collection. */
 export function heldBytes(): number {
-  collect();
+  collectGarbage();
   const { heapUsed, external } = process.memoryUsage();
   return heapUsed + external; // `external` includes buffers
 }
@@ -81,7 +81,7 @@ export async function eventually<T>(poll: () => T, isDone: (seen: T) => boolean)
   }
 }
 
-/** About 2.5 s in total. */
+/** The longest wait between polls. The waits double each time and add up to about 2.5 s. */
 const LAST_WAIT_MS = 1280;
 
 export function pause(ms: number): Promise<void> {
@@ -92,7 +92,7 @@ export function pause(ms: number): Promise<void> {
 
 let gc: (() => void) | undefined;
 
-function collect(): void {
+function collectGarbage(): void {
   if (gc === undefined) {
     setFlagsFromString('--expose-gc');
     const exposed: unknown = runInNewContext('gc');

@@ -27,7 +27,10 @@ export function commandFor({ module, config, service, restartService }: CommandO
   ].join(' ');
 }
 
-/** The full command line. It includes a raised effort, since a lower one might not reach the failure. */
+/**
+ * The full command line to rerun one check. It sets ROBUST_CONFORMANCE_EFFORT if that was above 1, since a shorter run
+ * might not reach the failure.
+ */
 export function rerunCommand(command: string, again: { id: string; seed: number; effort: number }): string {
   const effort = again.effort > 1 ? `ROBUST_CONFORMANCE_EFFORT=${again.effort} ` : '';
   return `${effort}${command} --only ${again.id} --seed ${again.seed}`;

@@ -46,8 +46,8 @@ export function belongsOn(check: Check, kind: Stage['kind']): boolean {
 }
 
 /**
- * Whether the engine's capabilities make this promise. Shard checks do not apply to an engine that only ingests whole
- * segments.
+ * Whether the check applies to an engine with these capabilities. Shard checks do not apply to an engine that only
+ * ingests whole segments.
  */
 export function isClaimed(
   check: Check,
@@ -59,7 +59,7 @@ export function isClaimed(
   return check.claimed?.(capabilities, harness) ?? true;
 }
 
-/** Runs one check on a fresh harness. @returns false if the engine does not make the promise */
+/** Runs one check on a fresh harness. @returns false if the check does not apply to the engine */
 export async function runCheck(
   check: Check,
   definition: EngineDefinition,
@@ -70,7 +70,7 @@ export async function runCheck(
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
   const effort = effortOf(options);
-  const timeoutMs = Math.max(1, effort) * (check.timeoutMs ?? options.timeoutMs ?? 20_000);
+  const timeoutMs = timeoutOf(check, options);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
   const alive = setInterval(() => {}, 60_000);
   // an unhandled rejection would end the process and lose the results of all other checks
@@ -141,6 +141,11 @@ async function runOn(
 async function logOver(harness: EngineHarness | ShardHarness, { capabilities }: EngineDefinition): Promise<Log> {
   if (!('engine' in harness)) return new ShardLog(harness);
   return capabilities.append ? await SegmentLog.open(harness) : new IngestedLog(harness);
+}
+
+/** The time that one check may take, which grows with the effort. */
+export function timeoutOf(check: Check, options: RunOptions): number {
+  return Math.max(1, effortOf(options)) * (check.timeoutMs ?? options.timeoutMs ?? 20_000);
 }
 
 function effortOf({ effort = Number(process.env.ROBUST_CONFORMANCE_EFFORT ?? 1) }: RunOptions): number {

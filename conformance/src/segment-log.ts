@@ -1,5 +1,5 @@
 import { checkBatch, nextOffset, type SegmentReader, type SegmentWriter } from '@robustmq/core';
-import { at } from './batches.ts';
+import { withBaseOffset } from './batches.ts';
 import type { EngineHarness, Log } from './check.ts';
 
 /**
@@ -39,7 +39,7 @@ export class SegmentLog implements Log {
     const base = this.#next;
     let next = base;
     try {
-      for (const bytes of batches) next = nextOffset(checkBatch(at(next, bytes)));
+      for (const bytes of batches) next = nextOffset(checkBatch(withBaseOffset(next, bytes)));
     } catch (error) {
       return Promise.reject(error);
     }

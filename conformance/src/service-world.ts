@@ -64,7 +64,10 @@ export async function openServiceWorld(
   );
 }
 
-/** Core's storage layer with one topic of one shard, over a world of {@link openServiceWorld}. */
+/**
+ * Opens a harness for one shard: core's storage layer with a single-shard topic, on an engine opened by
+ * {@link openServiceWorld}.
+ */
 export async function openServiceShardWorld(
   definition: EngineDefinition,
   options: ServiceWorldOptions & Pick<ShardWorldOptions, 'segmentBytes'>,

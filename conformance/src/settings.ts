@@ -29,7 +29,7 @@ export async function readSettings(definition: EngineDefinition, file: string, c
   return validateDraft(draft, definition);
 }
 
-/** `{host}`, `{port}` and `{world}` in the values of a file. */
+/** The values that replace `{host}`, `{port}` and `{world}` in a settings file. */
 export interface Placeholders {
   readonly host: string;
   readonly port: number;

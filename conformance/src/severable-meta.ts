@@ -13,17 +13,17 @@ export class SeverableMeta implements Meta {
     this.#cut = true;
   }
 
-  get: Meta['get'] = (key) => this.#through(() => this.#meta.get(key));
-  list: Meta['list'] = (options) => this.#through(() => this.#meta.list(options));
-  commit: Meta['commit'] = (mutation) => this.#through(() => this.#meta.commit(mutation));
-  commitEach: Meta['commitEach'] = (mutations) => this.#through(() => this.#meta.commitEach(mutations));
+  get: Meta['get'] = (key) => this.#callUnlessCut(() => this.#meta.get(key));
+  list: Meta['list'] = (options) => this.#callUnlessCut(() => this.#meta.list(options));
+  commit: Meta['commit'] = (mutation) => this.#callUnlessCut(() => this.#meta.commit(mutation));
+  commitEach: Meta['commitEach'] = (mutations) => this.#callUnlessCut(() => this.#meta.commitEach(mutations));
   watch: Meta['watch'] = (options) => this.#untilCut(this.#meta.watch(options));
 
   async *#untilCut<T>(events: AsyncIterable<T>): AsyncGenerator<T> {
     for await (const event of events) if (!this.#cut) yield event;
   }
 
-  async #through<T>(call: () => Promise<T>): Promise<T> {
+  async #callUnlessCut<T>(call: () => Promise<T>): Promise<T> {
     if (this.#cut) throw new StorageError('META_UNAVAILABLE', 'This process has crashed');
     return await call();
   }

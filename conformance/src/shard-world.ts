@@ -19,12 +19,18 @@ export interface ShardWorldOptions extends WorldOptions {
   readonly segmentBytes?: number;
 }
 
-/** Core's storage layer with one topic of one shard, over a world of {@link openWorld}. */
+/**
+ * Opens a harness for one shard: core's storage layer with a single-shard topic, on an engine opened by
+ * {@link openWorld}.
+ */
 export async function openShardWorld(definition: EngineDefinition, options: ShardWorldOptions): Promise<ShardHarness> {
   return await shardOn(await openWorld(definition, options), options.segmentBytes);
 }
 
-/** Like {@link openShardWorld}, over any world. Disposing the harness disposes the world. */
+/**
+ * Like {@link openShardWorld}, but on an engine harness (`world`) that is already open. Disposing the result also
+ * disposes `world`.
+ */
 export async function shardOn(world: EngineWorld, segmentBytes: number = 64 * 1024): Promise<ShardHarness> {
   const shards = new ShardWorld(world, segmentBytes);
   try {
@@ -96,7 +102,8 @@ class ShardWorld implements ShardHarness {
 
   async dispose(): Promise<void> {
     await this.#running?.storage.close();
-    // their background work may be waiting for an engine that has lost Meta, which only ends when the engine is closed
+    // do not await yet: an abandoned storage layer may be waiting for an engine that has lost Meta, and that wait only
+    // ends when the engine is closed
     const closing = this.#abandoned.map((storage) => storage.close().catch(() => {}));
     await this.#world.dispose();
     await Promise.all(closing);

@@ -2,7 +2,7 @@ import type { EngineDefinition } from '@robustmq/core';
 import type { EngineHarness, ShardHarness } from './check.ts';
 import { checks } from './promises.ts';
 import { commandFor } from './run-again.ts';
-import { belongsOn, isClaimed, isLong, type RunOptions, runCheck, type Stage } from './run-check.ts';
+import { belongsOn, isClaimed, isLong, type RunOptions, runCheck, type Stage, timeoutOf } from './run-check.ts';
 import { type Settings, settingsOf } from './settings.ts';
 import { openShardWorld } from './shard-world.ts';
 import { openWorld, type WorldOptions } from './world.ts';
@@ -89,11 +89,7 @@ function define(
         await runCheck(check, engine, stage, options);
       };
       // let the check's own timeout fire first, since its message says which promise hangs
-      it(
-        `${check.id} ${check.level} ${check.promise}`,
-        run,
-        2 * (check.timeoutMs ?? options.timeoutMs ?? 20_000) + 5000,
-      );
+      it(`${check.id} ${check.level} ${check.promise}`, run, 2 * timeoutOf(check, options) + 5000);
     }
   });
 }

@@ -94,7 +94,7 @@ class World implements EngineWorld {
   readonly corrected: string[] = [];
   #running: RunningInstance | undefined;
   readonly #abandoned: RunningInstance[] = [];
-  /** Connections of failed starts. */
+  /** Store connections opened by starts that failed. They are closed in `dispose`. */
   readonly #failedStarts: StoreConnection[] = [];
 
   constructor(definition: EngineDefinition, options: Omit<WorldOptions, 'config'>, store: ExternalStore, dir: string) {

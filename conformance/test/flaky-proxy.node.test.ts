@@ -90,7 +90,7 @@ test('drops a reply after the request has been executed', async () => {
   expect([hits(), served]).toEqual([2, ['one', 'two', 'three', 'four']]);
 });
 
-test('delays a reply until it is healed, or for a given time', async () => {
+test('delays a reply until heal() is called, or for a given time', async () => {
   const { proxy, served, put } = await startProxy();
   proxy.fail(1, { how: 'delay' });
   let answer: string | undefined;
@@ -125,7 +125,7 @@ test('delivers a delayed request even if its sender is gone or the proxy is cut'
   }
 });
 
-test('a request delayed for a given time arrives without healing, even a large one', async () => {
+test('a request delayed for a given time arrives without a call to heal(), even a large one', async () => {
   const { proxy, served, put } = await startProxy();
   const large = 'x'.repeat(20_000_000);
   proxy.fail(1, { how: 'delay-request', forMs: 10 });
@@ -155,7 +155,7 @@ test('a released partial request times out if its client has gone', async () => 
   expect([proxy.arrived, served.length]).toEqual([0, 0]);
 });
 
-test('a cut blocks current and later requests, and the port stays bound', async () => {
+test('cut() fails current and later requests, and the port stays bound', async () => {
   const { proxy, served, put } = await startProxy();
   proxy.fail(2, { how: 'delay' });
   await put('one');

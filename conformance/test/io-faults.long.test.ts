@@ -63,7 +63,8 @@ describe('the I/O fault checks', () => {
     const failure = await run('SHARD-210', {
       ...correctEngine,
       open: async (ctx) => {
-        // the first two opens are the world's own instance and the instance whose steps are counted
+        // make extra I/O steps only in the first two opens: the harness's own instance, and the instance whose steps
+        // are counted
         if (opened++ < 2) for (let i = 0; i < 200; i++) await ctx.fs.mkdir(join(ctx.dir, `${i}`));
         return await correctEngine.open(ctx);
       },

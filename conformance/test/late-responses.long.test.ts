@@ -60,7 +60,7 @@ test.each([1, 2, 3])(
 );
 
 test.each([1, 3])(
-  'an engine that waits for every response is skipped, whichever is delayed first (seed %i; seed 3 delays one during close)',
+  'the check skips an engine that never times out, whichever request is delayed first (seed %i; seed 3 delays one during close)',
   async (seed) => {
     expect(await runWithDelays({ timeoutMs: 60_000, effort: 1e-9, seed })).toBeUndefined();
   },

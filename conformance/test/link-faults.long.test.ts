@@ -7,7 +7,7 @@ import { fileServer, remoteFiles } from './remote-files.ts';
 import { tinyFileEngine } from './tiny-file-engine.ts';
 
 /** A harness for an engine with remote storage, as its author would write it. */
-async function remote(definition: EngineDefinition): Promise<EngineHarness> {
+async function openRemoteHarness(definition: EngineDefinition): Promise<EngineHarness> {
   const service = await fileServer();
   const proxy = await flakyProxy({ port: service.port });
   const { host, port } = proxy;
@@ -41,14 +41,14 @@ async function run(id: string, definition: EngineDefinition, effort = 1): Promis
   const ran = await runCheck(
     check,
     definition,
-    { kind: 'engine', open: () => remote(definition) },
+    { kind: 'engine', open: () => openRemoteHarness(definition) },
     { onFacts, effort },
   );
   expect(ran).toBe(true);
   return facts;
 }
 
-test('each request of a remote engine is executed and loses its reply once', {
+test('a remote engine passes when each of its requests in turn is executed but its reply is lost', {
   timeout: 60_000,
 }, async () => {
   // enough time to try all requests, even on a busy machine

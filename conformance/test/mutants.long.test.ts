@@ -9,7 +9,7 @@ import { isLong } from '../src/run-check.ts';
 const mutants = await allMutants();
 const long = new Set(checks.filter(isLong).map(({ id }) => id));
 
-describe('the intended check catches', () => {
+describe('the check named in caughtBy catches', () => {
   // mutants that are slow or need their own process run only in `npm test -- mutants`
   const quick = mutants.filter(({ caughtBy, needsOwnProcess: apart }) => !long.has(caughtBy) && apart !== true);
 

@@ -8,7 +8,7 @@ describe('with vitest', () => {
 });
 
 // cli/cli.long.test.ts covers the command line
-it('runs with node:test, which counts a test for each promise', { timeout: 120_000 }, async () => {
+it('the suite runs under node:test, which reports each check as a separate test', { timeout: 120_000 }, async () => {
   const file = new URL('node-test/memory.ts', import.meta.url).pathname;
   const { code, stdout } = await runNode(['--test', '--test-reporter=tap', file]);
   expect(code, stdout).toBe(0);

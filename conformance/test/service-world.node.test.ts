@@ -81,7 +81,7 @@ test('the link persists across restarts, so a planned fault hits the next start'
   await open(harness.engine, { id: 'a' });
 });
 
-test('each world, and each Meta in a workshop, has its own medium, which persists across opens', async () => {
+test('each test environment, and each Meta given to workshop.open, has its own storage, which persists across opens', async () => {
   const { options, root } = await service();
   const worlds = [await openServiceWorld(engine, options), await openServiceWorld(engine, options)];
   for (const one of worlds) await open(one.engine, { id: 'a' });

@@ -18,7 +18,7 @@ beforeEach(async () => {
 afterEach(() => rm(root, { recursive: true }));
 
 /** Runs the shelf checks on an engine whose store is a directory. */
-function cardOf(definition: EngineDefinition): Promise<Scorecard> {
+function runShelfChecks(definition: EngineDefinition): Promise<Scorecard> {
   const paths = new WeakMap<Meta, string>();
   let count = 0;
   const configOn = (meta: Meta): unknown => {
@@ -56,7 +56,7 @@ function withOverrides(
 
 describe('the shelf checks', () => {
   it('pass on a minimal engine with a shelf', async () => {
-    const card = await cardOf(withOverrides());
+    const card = await runShelfChecks(withOverrides());
     expect(card.failed.map(({ error }) => error.message)).toEqual([]);
     expect(card.passed).toEqual(SHELF_CHECKS);
   });
@@ -74,7 +74,11 @@ describe('the shelf checks', () => {
       SHELF_CHECKS,
       { ...withOverrides(), openArchive: undefined } as unknown as EngineDefinition,
     ],
-    ['returns a location that is valid only in its own memory', ['SHARD-292', 'SHARD-294'], inMemory()],
+    [
+      'returns a location that is valid only in its own memory',
+      ['SHARD-292', 'SHARD-294'],
+      engineWithInMemoryLocations(),
+    ],
     [
       'returns a different location after a restart',
       ['SHARD-292'],
@@ -132,13 +136,13 @@ describe('the shelf checks', () => {
       withOverrides({ reader: ({ cluster }) => ({ adopt: async () => ({ incarnation: cluster }) }) }),
     ],
   ] as const)('catch an engine that %s', async (_, ids, definition) => {
-    const card = await cardOf(definition);
+    const card = await runShelfChecks(definition);
     expect(card.failed.map(({ id }) => id)).toEqual(ids);
   });
 });
 
 /** An engine whose segment locations are indexes into this process's memory. */
-function inMemory(): EngineDefinition {
+function engineWithInMemoryLocations(): EngineDefinition {
   let known: unknown[] = [];
   return {
     ...withOverrides({

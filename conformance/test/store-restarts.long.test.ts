@@ -17,7 +17,7 @@ import { fileServer } from './remote-files.ts';
 
 const engine = http as EngineDefinition; // the suite's config is untyped
 
-/** Runs one check on an engine whose store calls `onStart` on each restart. */
+/** Runs one conformance check on an engine with a remote store, calling `onStart` each time the store restarts. */
 async function runWithRestarts(id: string, onStart?: (root: string, days: number) => Promise<void>, setsClock = false) {
   let server = await fileServer();
   const root = await mkdtemp(join(tmpdir(), 'robust-service-'));
@@ -52,7 +52,7 @@ const deleteAllData = async (root: string): Promise<void> => {
   for (const name of await readdir(root)) await rm(join(root, name), { recursive: true });
 };
 
-test('a durable store may restart, even on another port, and an in-memory store is caught', async () => {
+test('a durable store passes the restart check, even on another port, and a store that loses its data fails it', async () => {
   expect(await runWithRestarts('SHARD-303', keepData)).toEqual({ ran: true, facts: { storeRestart: 'shown' } });
   await expect(runWithRestarts('SHARD-303', deleteAllData)).rejects.toThrow('after a restart of the store');
 });

@@ -58,7 +58,7 @@ export function tinyFileEngine(flaws: InjectedBugs = {}): EngineDefinition {
 interface SealRecord {
   readonly end: number;
   readonly epoch: number;
-  /** Set for an ingested segment, whose data file is referenced only by this seal. */
+  /** Set for an ingested segment, whose data file is referenced only by this seal record. */
   readonly uid?: string;
 }
 
@@ -95,10 +95,11 @@ class TinyEngine implements StorageEngine {
   async recover(id: string, { epoch }: { epoch: number }): Promise<{ end: number }> {
     const writer = this.writers.get(id);
     if (writer !== undefined) await writer.fence();
-    const sealed = await this.sealed(id);
-    if (sealed !== undefined && sealed.epoch > epoch) throw new StorageError('FENCED', 'fenced', { outcome: 'none' });
-    const end = sealed?.end ?? (await this.load(id)).end;
-    if (sealed?.epoch !== epoch) await this.seal(id, { ...sealed, end, epoch });
+    const readSealRecord = await this.sealed(id);
+    if (readSealRecord !== undefined && readSealRecord.epoch > epoch)
+      throw new StorageError('FENCED', 'fenced', { outcome: 'none' });
+    const end = readSealRecord?.end ?? (await this.load(id)).end;
+    if (readSealRecord?.epoch !== epoch) await this.seal(id, { ...readSealRecord, end, epoch });
     return { end };
   }
 
@@ -135,13 +136,17 @@ class TinyEngine implements StorageEngine {
   }
 
   async openReader(id: string): Promise<SegmentReader> {
-    const sealed = await this.sealed(id);
-    if (sealed === undefined) {
+    const readSealRecord = await this.sealed(id);
+    if (readSealRecord === undefined) {
       await this.load(id);
       throw new StorageError('SEGMENT_NOT_SEALED', 'the segment is still open');
     }
-    const { state, base, batches } = await this.load(id, sealed);
-    return new TinyReader(() => ({ base, committed: sealed.end, end: sealed.end, sealed: true }), state, batches);
+    const { state, base, batches } = await this.load(id, readSealRecord);
+    return new TinyReader(
+      () => ({ base, committed: readSealRecord.end, end: readSealRecord.end, sealed: true }),
+      state,
+      batches,
+    );
   }
 
   async delete(id: string): Promise<void> {
@@ -177,12 +182,12 @@ class TinyEngine implements StorageEngine {
     return join(this.ctx.dir, `${id}.${kind}`);
   }
 
-  async seal(id: string, sealed: SealRecord): Promise<void> {
+  async seal(id: string, readSealRecord: SealRecord): Promise<void> {
     const { fs, dir } = this.ctx;
     const temporary = this.path(id, 'seal.tmp');
     const file = await fs.open(temporary, 'w+');
     try {
-      const bytes = frame(Buffer.from(JSON.stringify(sealed)));
+      const bytes = frame(Buffer.from(JSON.stringify(readSealRecord)));
       await file.truncate(bytes.length);
       await file.write(bytes, 0);
       await file.datasync();
@@ -201,12 +206,12 @@ class TinyEngine implements StorageEngine {
   /** Loads the segment up to the first incomplete frame. */
   async load(
     id: string,
-    sealed?: SealRecord,
+    readSealRecord?: SealRecord,
   ): Promise<{ base: number; end: number; state: Uint8Array; batches: Batch[] }> {
-    const [first, ...rest] = await this.frames(id, sealed?.uid === undefined ? 'log' : 'in');
+    const [first, ...rest] = await this.frames(id, readSealRecord?.uid === undefined ? 'log' : 'in');
     if (first === undefined) throw new StorageError('SEGMENT_UNKNOWN', 'no such segment', { where: id });
     const { base, state } = JSON.parse(first.toString());
-    const batches = rest.flatMap(split);
+    const batches = rest.flatMap(splitBatches);
     return { base, state: Buffer.from(state, 'base64'), batches, end: batches.at(-1)?.next ?? base };
   }
 
@@ -306,7 +311,7 @@ class TinyWriter implements SegmentWriter {
 
   append(batches: readonly Uint8Array[], { base }: { base: number }): Promise<{ next: number }> {
     const bytes = Buffer.concat(batches);
-    const made = split(bytes);
+    const made = splitBatches(bytes);
     const next = made.at(-1)?.next ?? base;
     if (base !== this.#end)
       return Promise.reject(new StorageError('OFFSET_MISMATCH', 'the base offset is not the end of the segment'));
@@ -317,7 +322,7 @@ class TinyWriter implements SegmentWriter {
       try {
         await this.#put(frame(bytes));
       } catch (error) {
-        await this.#refuse(error, base);
+        await this.#handleWriteError(error, base);
       }
       this.#batches.push(...made);
       this.#committed = next;
@@ -383,7 +388,7 @@ class TinyWriter implements SegmentWriter {
     else await (retriesSync === true ? sync.catch(() => this.#file.datasync()) : sync);
   }
 
-  async #refuse(error: unknown, base: number): Promise<never> {
+  async #handleWriteError(error: unknown, base: number): Promise<never> {
     const { flaws } = this.#engine;
     const full = (error as { code?: string }).code === 'ENOSPC';
     if (flaws.hangs === true) await new Promise(() => {});
@@ -413,7 +418,7 @@ function frame(body: Uint8Array): Buffer {
   return bytes;
 }
 
-function split(bytes: Uint8Array): Batch[] {
+function splitBatches(bytes: Uint8Array): Batch[] {
   const batches: Batch[] = [];
   forEachBatch(bytes, (header, from) => {
     const own = Buffer.from(bytes.subarray(from, from + header.bytes));

@@ -166,7 +166,10 @@ export interface AccessControl {
   deleteRule(rule: AccessRule): Promise<boolean>;
   users(): Iterable<{ readonly name: string; readonly scram: Readonly<Partial<Record<ScramMechanism, ScramKeys>>> }>;
   quotas(): Iterable<Quota>;
-  /** Replaces the quota with the same names. A quota without any limit is deleted. @throws QUOTA_INVALID */
+  /**
+   * Replaces the quota with the same `user`, `clientId` and `protocol`. A quota without any limit is deleted.
+   * @throws QUOTA_INVALID
+   */
   setQuota(quota: Quota): Promise<void>;
   /** `undefined` removes the keys. A new user gets the role `none`. @throws USER_INVALID */
   setScramKeys(user: string, mechanism: ScramMechanism, keys: ScramKeys | undefined): Promise<void>;
@@ -176,8 +179,8 @@ export interface AccessControl {
 export interface Authorizer {
   authorize(principal: Principal, operation: Operation, resource: Resource): boolean;
   /**
-   * Like `authorize`, for checks that no action follows: listings, and clients that query their permissions. If it is
-   * absent, use `authorize`.
+   * Like `authorize`, for checks that are not followed by an action, such as filtering a listing or answering a
+   * client's query about its permissions. If this method is absent, use `authorize`.
    */
   wouldAllow?(principal: Principal, operation: Operation, resource: Resource): boolean;
   /**

@@ -92,7 +92,10 @@ export class Background {
     await Promise.all(this.loops.map((loop) => loop.stop()));
   }
 
-  /** Has its own loop, because whatever blocks the overdue operations may block upkeep too. */
+  /**
+   * Times out overdue shard operations. This has its own loop, because whatever blocks those operations may block the
+   * upkeep loop too.
+   */
   async #timeOutOverdue(): Promise<void> {
     await this.#pace().map(this.#options.logs(), (log) => log.timeOutOverdue());
   }

@@ -54,7 +54,7 @@ export interface Storage extends StorageAdapter, Peer {
   sharePolicy(policy: TopicPolicy, options?: PolicyOptions): Promise<void>;
   /** Handles this node's part of a snapshot, whichever node takes it. */
   pauseForSnapshot?(request: PauseRequest): PauseResponse;
-  /** Call when the node is about to stop. Reads that are waiting for their turn proceed immediately. */
+  /** Call when the node is about to stop. Throttled reads that are waiting proceed immediately. */
   release?(): void;
   /** @deprecated Use {@link release}. */
   letGo(): void;

@@ -1,4 +1,4 @@
-import { archiveStatusOf, watchArchives } from './archive/status.ts';
+import { archiveStatusOf, registerArchiveMetrics } from './archive/status.ts';
 import type { Loop } from './async/loop.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { Shards } from './shard/shards.ts';
@@ -14,7 +14,7 @@ interface MeasuredParts {
 /** Registers the gauges of a node's storage layer. */
 export function registerStorageGauges({ environment, table, shards, loops }: MeasuredParts): void {
   const { metrics, deadlines, readers, clock } = environment;
-  watchArchives(
+  registerArchiveMetrics(
     metrics,
     () => clock.monotonic(),
     () => archiveStatusOf(shards.logs()),

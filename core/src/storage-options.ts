@@ -65,7 +65,7 @@ export interface EngineInstance {
   readonly capabilities: EngineCapabilities;
   /** The engine, wrapped in its guard. */
   readonly engine: StorageEngine;
-  /** The last report. */
+  /** The engine's latest health report. */
   readonly health: EngineHealth;
   onHealth(listener: (health: EngineHealth) => void): void;
 }

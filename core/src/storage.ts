@@ -156,7 +156,8 @@ class NodeStorage implements Storage {
   async start(): Promise<void> {
     await this.#table.start();
     await this.#shards.start();
-    // join before storing timestamps or deleting anything, since the other nodes' clocks also count
+    // join before storing timestamps or deleting anything, since the cluster time also depends on the other nodes'
+    // clocks
     await this.#cluster.join();
     await this.#manifests.start(this.#stopping.signal);
     this.#table.listen((event) => this.#topicChanged(event));
@@ -192,8 +193,8 @@ class NodeStorage implements Storage {
   }
 
   /**
-   * Gives Meta's watch a moment to catch up. Once storage is closed it never will, and `sleep` no longer yields to the
-   * event loop.
+   * Waits briefly for Meta's watch to catch up. The wait ends when storage is closed: the watch has then stopped, and
+   * `sleep` no longer yields to the event loop.
    */
   async #waitForWatch(isBehind: () => boolean): Promise<void> {
     const { clock, signal } = this.#environment;
@@ -283,7 +284,7 @@ class NodeStorage implements Storage {
 
   setPolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): void {
     checkPolicy(policy, this.#environment.engines);
-    if (protectData && this.#cluster.sharedPolicy === undefined) this.#refuseRisks(this.#table.rows(), policy);
+    if (protectData && this.#cluster.sharedPolicy === undefined) this.#refuseRiskyPolicy(this.#table.rows(), policy);
     if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
     else this.#cluster.sharedPolicy.warnIfDifferent(policy);
   }
@@ -292,12 +293,12 @@ class NodeStorage implements Storage {
     checkPolicy(policy, this.#environment.engines);
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
       checkEnginesEverywhere(settings, this.#environment.cluster);
-    if (protectData) this.#refuseRisks(await this.#table.currentRows(), policy);
+    if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);
     if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
     else await this.#cluster.sharedPolicy.set(policy);
   }
 
-  #refuseRisks(rows: Iterable<TopicRow>, to: TopicPolicy): void {
+  #refuseRiskyPolicy(rows: Iterable<TopicRow>, to: TopicPolicy): void {
     refuseRiskyPolicy(rows, { from: this.#table.policy, to }, this.#environment.engines);
   }
 

@@ -35,7 +35,7 @@ it.each(['gzip', 'zstd'] as const)('%s is decompressed and compressed off the ev
   expect(await turnsDuring(() => runCompactionPass(codec))).toBeGreaterThan(BATCHES);
 });
 
-describe('many small tasks', () => {
+describe('Many small tasks run through Pace', () => {
   const tick = () => {
     let now = 0;
     return new Pace({ monotonic: () => (now += 20) });
@@ -57,7 +57,7 @@ describe('many small tasks', () => {
     expect(await turnsDuring(() => tick().map(items, (item) => item))).toBeGreaterThanOrEqual(30);
   });
 
-  it('of several jobs alternate, one per event loop iteration', async () => {
+  it('alternate between jobs, with one task per event loop iteration', async () => {
     const order: string[] = [];
     const job = async (name: string, pace: Pace): Promise<void> => {
       for (let i = 0; i < 3; i++) {

@@ -30,7 +30,7 @@ export function writeEngine(name: string, folder: string, tarballs: ReadonlyMap<
   renameSync(join(folder, 'gitignore'), join(folder, '.gitignore'));
   for (const path of textFiles(folder)) {
     const text = readFileSync(path, 'utf8');
-    const named = text.replaceAll(PLACEHOLDER_NAME, name).replaceAll(PLACEHOLDER_CLASS, classOf(name));
+    const named = text.replaceAll(PLACEHOLDER_NAME, name).replaceAll(PLACEHOLDER_CLASS, classNameOf(name));
     if (named !== text) writeFileSync(path, named);
   }
   if (tarballs !== undefined) useTarballs(join(folder, 'package.json'), tarballs);
@@ -68,7 +68,7 @@ function textFiles(folder: string): string[] {
     .map((entry) => join(entry.parentPath, entry.name));
 }
 
-function classOf(name: string): string {
+function classNameOf(name: string): string {
   const words = name.split('-').map((word) => word.slice(0, 1).toUpperCase() + word.slice(1));
   return words.at(-1) === 'Engine' ? words.join('') : `${words.join('')}Engine`;
 }

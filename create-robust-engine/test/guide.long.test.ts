@@ -57,8 +57,8 @@ function reportInGuide(): string {
 }
 
 /** Returns the report's rows of passed, failed and unclaimed counts, without the check ids. */
-function countsOf(card: string): string[] {
-  return card.match(/(?<=^ {2})(passed|failed|not claimed) .*?(?=( \(SHARD-.*)?$)/gm) ?? [];
+function countsOf(report: string): string[] {
+  return report.match(/(?<=^ {2})(passed|failed|not claimed) .*?(?=( \(SHARD-.*)?$)/gm) ?? [];
 }
 
 describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
@@ -98,8 +98,8 @@ describe('docs/writing-an-engine.md', { timeout: 180_000 }, () => {
 
   it('shows the conformance report of its smallest engine', () => {
     expect(commands).toContain(FULL_SUITE_COMMAND);
-    const card = reportInGuide();
-    expect(countsOf(card)).toHaveLength(3);
-    expect(card).toContain('durability            none claimed; shown: n/a: it promises no durability');
+    const report = reportInGuide();
+    expect(countsOf(report)).toHaveLength(3);
+    expect(report).toContain('durability            none claimed; shown: n/a: it promises no durability');
   });
 });

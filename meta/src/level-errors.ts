@@ -2,7 +2,7 @@ import { isDiskFull, StorageError } from '@robustmq/core';
 
 const RESTORE_HINT = 'Restore the directory from a backup; the segments themselves are not touched';
 
-/** The database does not hold what was acknowledged, so it must be neither read nor written. */
+/** The error for a database that does not hold what was acknowledged, and so must be neither read nor written. */
 export function corrupt(dir: string, what: string, cause?: unknown): StorageError {
   return new StorageError('CORRUPT', `Meta database: ${what}`, { where: dir, cause, hint: RESTORE_HINT });
 }

@@ -320,7 +320,7 @@ class LevelMetaStore implements LevelMeta {
     return isUnknown ? this.#failure : this.#unavailable(this.#failure.cause, 'none');
   }
 
-  /** The database does not hold what was acknowledged, so it must be neither read nor written. */
+  /** Whether the database has lost or damaged acknowledged data, in which case it must be neither read nor written. */
   get #isCorrupt(): boolean {
     return this.#failure?.code === 'CORRUPT';
   }

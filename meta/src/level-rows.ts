@@ -31,7 +31,7 @@ const AUXILIARY_PREFIX = 'r/';
 const MAX_CHARACTER = '\u{10ffff}';
 /** Number of recent commits whose ids are retained. */
 const RETAINED_IDS = 4096;
-/** Verifying more rows would delay startup by many seconds. */
+/** The maximum number of rows that `verify` checks. More would delay startup by many seconds. */
 const MAX_VERIFIED_ROWS = 200_000;
 
 export type Database = Level<string, Uint8Array>;
@@ -84,7 +84,10 @@ export class LevelRows {
     return this.#loadLog();
   }
 
-  /** After a failed write LevelDB rejects further writes, and only reopening shows what is on disk. */
+  /**
+   * Reopens the database. After a failed write LevelDB rejects further writes, and only reopening shows what is on
+   * disk.
+   */
   async reopen(): Promise<Loaded> {
     await probeWrites(this.#dir);
     await this.#db.close();

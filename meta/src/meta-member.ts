@@ -8,8 +8,8 @@ export interface MetaMember {
   /** Whether this node founded the cluster. */
   readonly isFounder: boolean;
   /**
-   * It was recovered alone after a majority was lost, so Meta may lack the last commits. Stays set across restarts
-   * until `passed` is called to clear it.
+   * Whether this member was recovered alone after a majority was lost, so that Meta may lack the last commits. Stays
+   * set across restarts until `passed` is called to clear it.
    */
   readonly isRecovered: boolean;
   /** Clears `isRecovered`. */

@@ -14,7 +14,7 @@ test.each([
   [GRPC.resourceExhausted, 'mvcc: database space exceeded', /defragment/],
   [GRPC.resourceExhausted, 'too many requests', /load/],
   [GRPC.unauthenticated, 'invalid auth token', /meta.user/],
-])('a write that etcd answers with %i, %s, may have been applied', (code, text, hint) => {
+])('a write that etcd rejects with status %i (%s) has an unknown outcome', (code, text, hint) => {
   expect(etcdError({ code, details: `etcdserver: ${text}` }, 'etcd')).toMatchObject({
     code: 'META_UNAVAILABLE',
     outcome: 'unknown',

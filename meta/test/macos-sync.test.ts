@@ -38,7 +38,7 @@ test.each([
   { platform: 'darwin', hasLog: false, expected: ['written', 'flushed'] },
   { platform: 'darwin', hasLog: true, expected: ['written', 'flushed'] },
 ] as const)(
-  'on $platform (Raft: $hasLog) a commit resolves after $expected',
+  'on $platform (Raft: $hasLog) a commit resolves after these steps: $expected',
   async ({ platform, hasLog, expected }) => {
     const steps: string[] = [];
     const [rows, db] = await openRows(platform, hasLog, () => steps.push('flushed'));

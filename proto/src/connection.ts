@@ -229,7 +229,10 @@ export class Connection {
     this.#partialBytes -= bytesOf(partial.pieces);
   }
 
-  /** Counts intervals instead of elapsed time, so that a pause of this process is not blamed on the peer. */
+  /**
+   * Sends a keepalive, or closes the connection if the peer has been silent for too long. It counts intervals instead
+   * of elapsed time, so that a pause of this process is not blamed on the peer.
+   */
   #keepAlive(): void {
     if (++this.#missedKeepalives > MAX_MISSED_KEEPALIVES) {
       this.close(new Error(`the other end has sent nothing for ${(MAX_MISSED_KEEPALIVES * KEEPALIVE_MS) / 1000} s`));

@@ -26,7 +26,7 @@ export function decodeError(bytes: Uint8Array): StorageError {
       readonly code: string;
       readonly message: string;
     } & StorageErrorDetails;
-    // locally, CLOSED would mean that this node is stopping
+    // translated, because callers would take CLOSED to mean that this node is stopping
     if (code === 'CLOSED') return new StorageError('NODE_DOWN', message, details);
     if (Object.hasOwn(STORAGE_CODES, code)) return new StorageError(code as StorageCode, message, details);
     return new StorageError('IO_ERROR', `${code}: ${message}`, details);

@@ -25,7 +25,7 @@ const MAX_BACKOFF_MS = 2000;
 const DEFAULT_TIMEOUT_MS = 10_000;
 /** Fixed credit cost per request, which bounds the number of requests that the peer processes concurrently. */
 const REQUEST_COST = 512;
-/** Maximum size of the socket's queue for accepting one-way messages. */
+/** One-way messages are dropped if the connection's send queue would exceed this size. */
 const MAX_MESSAGES_BYTES = MAX_MESSAGE_BYTES;
 
 export interface LinkOptions {
@@ -34,7 +34,7 @@ export interface LinkOptions {
   readonly to: number | undefined;
   /** The node's current address; `undefined` if it has not advertised one or is gone. */
   readonly address: () => Address | undefined;
-  /** Read for each connection. */
+  /** Returns the current TLS settings. Called for each new connection. */
   readonly tls: () => SecureContextOptions | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -238,7 +238,7 @@ export class Link {
     }
     const context = tls();
     const { host, port } = target;
-    // the CA signs only this cluster's nodes, and the hello identifies which one
+    // host names are not checked: the CA signs only this cluster's nodes, and the hello identifies the node
     const stream: Socket =
       context === undefined
         ? connectPlain({ host, port, noDelay: true })

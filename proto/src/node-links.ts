@@ -112,7 +112,8 @@ export class NodeLinks implements Nodes {
     });
     server.on('tlsClientError', (error: Error, socket: Socket) => {
       this.#refused(`${socket.remoteAddress}`, error);
-      // Node only reports a handshake timeout; the socket would count towards MAX_CONNECTIONS forever
+      // Node reports a handshake timeout but leaves the socket open, where it would count towards MAX_CONNECTIONS
+      // forever
       socket.destroy();
     });
     await new Promise<void>((resolve, reject) => {
@@ -151,7 +152,7 @@ export class NodeLinks implements Nodes {
 
   /** Calls whichever node is at an address, for callers that do not know the nodes yet. */
   async callAt(address: Address, service: string, request: Body, options: CallOptions = {}): Promise<Uint8Array> {
-    // the caller gets the error, and may be trying many addresses
+    // no logging: the caller gets the error, and may be trying many addresses
     const link = new Link({
       ...this.#options,
       logger: silentLogger,

@@ -190,7 +190,7 @@ describe('Nodes', () => {
       await expect(stranger.call(1, 'echo', bytes(''))).rejects.toThrow(/know the secret/);
       await expect(one.call(id, 'echo', bytes(''))).rejects.toThrow(/know the secret/);
     }
-    // a peer that does not wait for the other side's proof
+    // a peer that sends a wrong proof without first checking the server's proof
     const { host, port } = nodes.addresses.get(1);
     const socket = connect(port, host);
     const self = { cluster: 'test', node: 4, session: 's' };

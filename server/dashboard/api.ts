@@ -18,7 +18,7 @@ export function url(path: readonly string[], query: Query = {}): string {
 
 /** @throws an error whose name is the error code from the node */
 export async function request(address: string, init: RequestInit = {}): Promise<Response> {
-  // a relative address would inherit `user:password@` from the page's, which fetch refuses
+  // a relative URL would inherit `user:password@` from the page's URL, and fetch rejects URLs with credentials
   const answer = await fetch(new URL(address, location.origin + location.pathname), init).catch(() => {
     throw new Error('The node is not responding');
   });

@@ -23,7 +23,7 @@ function App(): View {
   const main = useRef<HTMLElement>(null);
   const path = pathOf(hash);
   useEffect(() => {
-    // keyboard and screen reader users should experience this as a new page
+    // move the focus and scroll to the top, so that keyboard and screen reader users notice the new page
     window.onhashchange = () => {
       setHash(location.hash);
       main.current?.focus();

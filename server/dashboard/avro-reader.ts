@@ -97,7 +97,10 @@ export class AvroReader {
   }
 }
 
-/** `named` holds the types defined so far, by full name. */
+/**
+ * Builds the decoder for a schema. `space` is the enclosing namespace, and `named` holds the types defined so far, by
+ * full name.
+ */
 export function decoderOf(
   schema: Schema,
   space = '',

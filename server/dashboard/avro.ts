@@ -13,7 +13,8 @@ export function isAvroContainer(bytes: Uint8Array): boolean {
 export async function avroAsJson(bytes: Uint8Array, schema: string): Promise<string> {
   if (isAvroContainer(bytes)) return await decodeContainer(new AvroReader(bytes.subarray(CONTAINER_MAGIC.length)));
   const decode = decoderOf(JSON.parse(schema));
-  // the header is a zero byte and a registry id, or C3 01 and a fingerprint. A bare datum may start with either
+  // the header is a zero byte and a registry id, or C3 01 and a fingerprint. A value without a header may start with
+  // the same bytes, so that case is tried first
   const header = bytes[0] === 0 ? 5 : bytes[0] === 0xc3 && bytes[1] === 1 ? 10 : 0;
   try {
     return decodeAll(decode, bytes);

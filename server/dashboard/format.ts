@@ -24,7 +24,7 @@ export function money(value: OptionalNumber): string {
   return value && value < 0.005 ? '< 0.01' : (value?.toFixed(2) ?? UNKNOWN);
 }
 
-/** In UTC. A producer can send any number as a timestamp. */
+/** Formats a timestamp in UTC, or as a plain number if it is not a valid date: a producer can send any number. */
 export function time(ms: OptionalNumber): string {
   return new Date(ms ?? Number.NaN).toJSON()?.replace('T', ' ').slice(0, -1) ?? `${ms}`;
 }

@@ -7,7 +7,7 @@ import { call, type Loaded, type Query, request, url } from './api.ts';
 import { Field, Form, type Values } from './form.ts';
 import { count, size, time } from './format.ts';
 import { card, note, row, table, type View, whenLoaded } from './layout.ts';
-import { type FormattedPayload, inOneLine, show } from './payload.ts';
+import { type FormattedPayload, formatPayload, inOneLine } from './payload.ts';
 
 const PAGE_SIZE = 50;
 
@@ -19,7 +19,7 @@ export function Messages({ topic }: { readonly topic: TopicJson }): View {
   const found = useLoaded(() => call<SearchJson>('GET', url(['topics', name, 'search'], query)), query);
   const submit = async ({ key, part: contains, shard = '', from = '' }: Values): Promise<string> => {
     const otherwise = key || contains ? 'start' : newest(shard ? 1 : shardCount);
-    // offsets are shown with commas
+    // strip thousands separators, since the user may paste an offset as it is displayed
     setQuery({ key, contains, shard: shard.trim(), from: from.trim().replace(/,(?=\d{3})/g, '') || otherwise });
     return '';
   };
@@ -83,7 +83,7 @@ function Value(props: ValueProps): View {
 function FullValue({ topic, record: { shard, offset, headers = [] }, schema }: ValueProps): View {
   const address = url(['topics', topic, 'value'], { shard, offset });
   const load = async (): Promise<FormattedPayload> =>
-    show(new Uint8Array(await (await request(address)).arrayBuffer()), schema);
+    formatPayload(new Uint8Array(await (await request(address)).arrayBuffer()), schema);
   const rest = url(['topics', topic, 'records'], { shard, from: offset });
   return [
     whenLoaded(useLoaded(load, schema), ({ kind, text }) => [note(kind), h('pre', { tabIndex: 0 }, text)]),

@@ -21,7 +21,7 @@ export function inOneLine(text: string | null | undefined, base64: string | unde
   return truncate(CONTROL_CHARACTER.test(text) ? hex(new TextEncoder().encode(text.slice(0, 100))) : text || '(empty)');
 }
 
-export async function show(bytes: Uint8Array, avroSchema: string): Promise<FormattedPayload> {
+export async function formatPayload(bytes: Uint8Array, avroSchema: string): Promise<FormattedPayload> {
   if (avroSchema.trim() === '' && !isAvroContainer(bytes)) return formatWithoutSchema(bytes);
   try {
     return { kind: 'Avro', text: indented(await avroAsJson(bytes, avroSchema)) };

@@ -117,14 +117,14 @@ function overridesOf(settings: readonly Setting[], values: Values): object {
   const overrides: Record<string, unknown> = {};
   for (const { path, schema } of settings) {
     const [group = '', name] = path.split('.');
-    const value = parsed(values[path]?.trim() ?? '', schema);
+    const value = parseField(values[path]?.trim() ?? '', schema);
     overrides[group] = name === undefined ? value : Object.assign({ [name]: value }, overrides[group]);
   }
   return overrides;
 }
 
 /** Converts a field's text without validating it: the node parses units and reports invalid values. */
-function parsed(text: string, { type }: JsonSchema): unknown {
+function parseField(text: string, { type }: JsonSchema): unknown {
   if (text === '') return null;
   try {
     return `${type}`.includes('string') ? text : JSON.parse(text);

@@ -17,8 +17,8 @@ for (const name of ['SIGINT', 'SIGTERM'] as const)
     if (signals > 1) process.exit(130);
     stop.abort();
   });
-// when the reader of our output is gone (`| head`), a command may exit but a node must keep running, and neither may
-// report it to the same pipe
+// when the reader of stdout has exited (`| head`), a command may exit too, but a node must keep running. Neither may
+// write the error to the broken pipe.
 const isNode = /^(start|cluster init|cluster join)( |$)/.test(words);
 let hangupListener = (): void => {};
 // sent by log rotation, `systemctl reload`, and a closing terminal: a node reloads its configuration and keeps running

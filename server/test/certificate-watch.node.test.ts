@@ -6,7 +6,7 @@ import { inFolder, urlOf, withNode } from './node-fixture.ts';
 
 const pem = (name: string) => join(import.meta.dirname, `../../test/certificates/${name}.pem`);
 
-test('/readyz warns of an expired chain certificate and an expired last authority until the files are renewed', () =>
+test('/readyz warns about an expired certificate in the chain, and when the last trusted CA has expired, until the files are renewed', () =>
   inFolder(async (folder) => {
     const tls = { certificate: join(folder, 'chain'), key: pem('server-key'), clientAuthorities: join(folder, 'ca') };
     const write = async (file: string, ...names: string[]) =>

@@ -48,7 +48,8 @@ test('drain --decommission returns when the node can be removed without a loss',
   expect((await run('drain', '2', '--force')).error).toMatch(/^QUORUM_AT_RISK: node 2 is drained, but stopping it/m);
   await run('drain', '2', '--undo');
   await nodes[2].stop();
-  // draining node 2 started moving its replicas, and a segment has two until the extra one is dropped
+  // poll, because draining node 2 started moving its replicas, and such a segment has two replicas until the extra one
+  // is dropped
   await expect
     .poll(async () => (await run('status')).out)
     .toMatch(/Node 3 was stopped for its decommission(.|\n)*Only one replica.*\n.*\nsingle +0-11 /);

@@ -102,7 +102,7 @@ test('each node lists the clients of both, and can disconnect any of them', asyn
   expect(await list()).toEqual([]);
 });
 
-test('each node shows, moves and deletes the consumer groups of both', async () => {
+test('each node lists, describes and deletes the consumer groups of both nodes', async () => {
   await nodes[0].storage.createTopic('read');
   await expect.poll(() => nodes[1].storage.topic('read'), POLL_OPTIONS).toBeDefined();
   const groups = ['a', 'b', 'c', 'd', 'e', 'f'];

@@ -21,7 +21,7 @@ test('reports what a load costs on each engine, written and archived', async () 
   expect(out).toContain('Retention: 7d.');
 });
 
-test("depends on the load, the prices, the budget and the topic's settings", async () => {
+test("the forecast depends on the load, the prices, the budget and the topic's settings", async () => {
   const plain = await forecasts('--load', '2MiB/s');
   expect((await forecasts('--load', '4MiB/s'))('written').storedBytes).toBe(2 * plain('written').storedBytes);
   expect(plain('archived').putsPerHour).toBeLessThan(plain('written').putsPerHour / 10);

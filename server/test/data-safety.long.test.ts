@@ -109,7 +109,7 @@ test("cluster move rejects a shard whose records are on its owner's disk, whiche
     expect(await move(nodes[1], 1)).toMatchObject({ code: 0 });
   }));
 
-test("retention cannot be switched on for the brokers' own state", () =>
+test('retention cannot be enabled on an internal topic that stores broker state', () =>
   withNode({}, async (node) => {
     await node.storage.internalTopic('__groups');
     for (const flags of [

@@ -55,7 +55,7 @@ export class FakeGroups implements ConsumerGroups {
     for (const [group, { positions }] of this.all) yield { group, positions };
   }
 
-  /** For `withNode`: a node whose only broker has these groups. */
+  /** The `change` option for `withNode`: replaces the node's brokers with one fake broker that serves these groups. */
   readonly change = (config: Config): Config => {
     const definition: BrokerDefinition = defineBroker({
       name: 'fake',

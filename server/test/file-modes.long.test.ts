@@ -57,7 +57,7 @@ test('all files of a cluster node are private, including those left by an earlie
     expect(open).toEqual(['shared', 'shared/notes.txt']);
   }));
 
-test("an embedded node keeps the program's umask, which only LevelDB's files inside private directories follow", async () => {
+test("an embedded node leaves the program's umask unchanged, and all its files are private except LevelDB's, which are in private directories", async () => {
   useCommonUmask();
   await withNode(
     { sets: [`meta.port=${await freePort()}`], world: { begin: { kind: 'init' } } },

@@ -61,7 +61,7 @@ test("control characters in client-chosen names are escaped for the operator's t
     expect((await run('group', 'ls')).out).not.toContain('\u001b');
   }));
 
-test('group reset moves a group without members to an offset or a time, and --dry-run only shows it', () =>
+test('group reset sets the offsets of a group without members to an offset or a time, and --dry-run only shows the result', () =>
   withGroups(async ({ groups, run, now }) => {
     groups.add('g', [{ topic: 'orders', shard: 0, offset: 4 }]);
     const positions = () => groups.all.get('g')?.positions;
@@ -98,7 +98,7 @@ test('group reset moves a group without members to an offset or a time, and --dr
     expect(positions()?.[0]?.offset).toBe(10);
   }));
 
-test('a group with members is neither moved nor deleted', () =>
+test('a group with members can be neither reset nor deleted', () =>
   withGroups(async ({ groups, run }) => {
     groups.add('g', [], [{ id: 'm', clientId: 'c', host: 'h', assigned: [] }]);
     const words = ['group', 'reset', 'g', '--topic', 'orders', '--to', 'latest'];

@@ -37,7 +37,7 @@ test('while the hook is down only admins log in, and /readyz warns until it is b
   });
 });
 
-test('an admin waits for a hanging hook once, and is subject to it again when it answers', async () => {
+test('an admin login waits for a hanging hook only once, and the hook decides admin logins again once it responds', async () => {
   const { server, url } = await hookServer();
   const clock = new VirtualClock();
   const hook = new HttpHook({ url, timeoutMs: 2000, cacheMs: 0 }, { clock, logger: silentLogger, isAdmin: () => true });

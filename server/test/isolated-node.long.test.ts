@@ -51,7 +51,7 @@ beforeAll(async () => {
 
 afterEach(async () => {
   isIsolated = false;
-  // each broker must see one isolation end before it can detect the next
+  // wait until every broker has noticed that the isolation ended, or it would miss the next test's isolation
   await vi.waitFor(() => expect(count(/no longer isolated/)).toBe(count(/is isolated/)), 30_000);
 });
 

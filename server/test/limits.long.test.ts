@@ -43,7 +43,7 @@ function beginPost(node, bytes) {
   return post;
 }
 
-test('MQTT subscribers, live and from history, get each record of a batch that is read in pieces', () =>
+test('MQTT subscribers, whether live or replaying history, get each record of a large batch that is read in pieces', () =>
   withNode({}, async (node) => {
     await node.storage.ensureTopic('t');
     const subscribe = async (userProperties) => {
@@ -128,7 +128,7 @@ test('the first remoting request of a user may be large', () =>
     expect(await send('admin:wrong')).toBe(Status.NO_PERMISSION);
   }));
 
-test('a remoting batch may have 200,000 properties, and keeps its place in the order while it is decoded', () =>
+test('a RocketMQ remoting batch may have 200,000 properties, and later requests do not overtake it while it is decoded', () =>
   withNode({ sets: [ROCKETMQ] }, async (node) => {
     const wire = remoting(node);
     const message = ['b', Object.fromEntries(Array.from({ length: 2000 }, (_, at) => [at, 'v']))];

@@ -113,7 +113,7 @@ export async function command(
  * machine.
  */
 export function withoutProgress(error: string): string {
-  return error.replaceAll(/^\d\S* (of \d.*|shards to go)\n/gm, '');
+  return error.replaceAll(/^\d\S* (of \d.*|shards to move.*)\n/gm, '');
 }
 
 async function* inputOf(text: string | Uint8Array): AsyncGenerator<Uint8Array> {

@@ -2,7 +2,7 @@ import { buffer } from 'node:stream/consumers';
 import avro from 'avsc';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { show } from '../dashboard/payload.ts';
+import { formatPayload } from '../dashboard/payload.ts';
 
 const fields = {
   id: 'long',
@@ -28,7 +28,7 @@ test('Avro encoded by another implementation is displayed, bare or framed', asyn
   for (let i = 0; i < 100; i++)
     for (const header of [[], [0, 0, 0, 0, 9], [0xc3, 1, 1, 2, 3, 4, 5, 6, 7, 8]]) {
       const value = type.random();
-      const { text } = await show(Buffer.concat([Buffer.from(header), type.toBuffer(value)]), SCHEMA);
+      const { text } = await formatPayload(Buffer.concat([Buffer.from(header), type.toBuffer(value)]), SCHEMA);
       expect(JSON.parse(text)).toEqual(asJson(value));
     }
 });
@@ -37,18 +37,18 @@ test.each(['null', 'deflate'])('a container file with the codec %s needs no sche
   const values = Array.from({ length: 20 }, () => type.random());
   const encoder = new avro.streams.BlockEncoder(type, { codec, blockSize: 512 });
   for (const value of values) encoder.write(value);
-  expect(JSON.parse((await show(await buffer(encoder.end()), '')).text)).toEqual(asJson(values));
+  expect(JSON.parse((await formatPayload(await buffer(encoder.end()), '')).text)).toEqual(asJson(values));
 });
 
 test('an unbounded array or endlessly recursive type is rejected, and arbitrary bytes always display something', async () => {
   const many = avro.Type.forSchema('long').toBuffer(2 ** 50);
-  expect((await show(many, '{"type":"array","items":"null"}')).kind).toMatch(/too large/);
+  expect((await formatPayload(many, '{"type":"array","items":"null"}')).kind).toMatch(/too large/);
   const endless = '{"type":"record","name":"A","fields":[{"name":"a","type":"A"}]}';
-  expect((await show(many, endless)).kind).toMatch(/Not shown as Avro/);
+  expect((await formatPayload(many, endless)).kind).toMatch(/Not shown as Avro/);
   const isShown = fc.asyncProperty(
     fc.constantFrom('', 'Obj\x01'),
     fc.uint8Array({ minLength: 1, size: 'medium' }),
-    async (magic, bytes) => (await show(Buffer.concat([Buffer.from(magic), bytes]), SCHEMA)).text !== '',
+    async (magic, bytes) => (await formatPayload(Buffer.concat([Buffer.from(magic), bytes]), SCHEMA)).text !== '',
   );
   await fc.assert(isShown, { seed: 1, numRuns: 1000 });
 });
@@ -56,7 +56,7 @@ test('an unbounded array or endlessly recursive type is rejected, and arbitrary 
 test('JSON is indented without changing its value', () =>
   fc.assert(
     fc.asyncProperty(fc.json(), async (json) => {
-      expect(JSON.parse((await show(Buffer.from(json), '')).text)).toEqual(JSON.parse(json));
+      expect(JSON.parse((await formatPayload(Buffer.from(json), '')).text)).toEqual(JSON.parse(json));
     }),
     { seed: 1 },
   ));

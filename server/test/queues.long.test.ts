@@ -196,7 +196,7 @@ test("a retry goes to the original message's shard, and a forged dead letter can
     expect(await forged({ topic: 'jobs', offset: '0', timestamp: '1', omitted: 'true' })).toMatch(/^OFFSET_TRIMMED/);
   }));
 
-test('dead letters are held while the user who configured their topic may not write to it', () =>
+test('dead letters are held back while the user who set the dead-letter topic may not write to it', () =>
   withJobs(async ({ node, cli, publish, receive, settle, dead }) => {
     await command('user add ann --role write --password-file -'.split(' '), { node, stdin: 'password-of-ann' });
     await cli('acl add allow ann alter topic jobs');

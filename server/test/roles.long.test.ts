@@ -47,7 +47,7 @@ test('only nodes with the role meta are members of Meta', async () => {
     .toEqual([true, true, true]);
 });
 
-test('only brokers listen for clients and own shards, and any node shows it', async () => {
+test('only brokers listen for clients and own shards, and a node that is not a broker reports this too', async () => {
   expect((await runCli(4, 'topic', 'create', 'orders')).error).toBe('');
   for (const { id, shards } of (await status(4)).nodes) {
     const { kafka, mqtt: port } = nodes.get(id).ports;

@@ -257,12 +257,12 @@ test('topic create warns about settings that are probably mistakes', async () =>
   expect((await cli('topic alter slips --dead-letter-topic none')).error).toContain('--reset deadLetterTopic');
 });
 
-test('pub ends a line at CRLF', async () => {
+test('pub treats CRLF as a line ending, but not a lone CR', async () => {
   await cli('pub lines', 'a\r\nb\rc\r\n');
   expect((await cli('sub lines --from start --no-follow')).out).toBe('a\nb\rc\n');
 });
 
-test("a subject follows the rules of its topic, and a checked topic's producers can't loosen it", async () => {
+test("a subject has the access rules of its topic, and producers can't loosen the schema of a topic that validates records", async () => {
   await httpRequest('PUT', '/api/v1/users/app', { role: 'none', password: 'a-secret-word' });
   await httpRequest('POST', '/api/v1/rules', {
     effect: 'allow',

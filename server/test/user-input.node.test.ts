@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { command, urlOf, withNode } from './node-fixture.ts';
 
-test('pub stores bytes that are not UTF-8, by line and as a whole', () =>
+test('pub stores bytes that are not UTF-8, both line by line and with --whole', () =>
   withNode({}, async (node) => {
     const stdin = Buffer.from('Z\xfcrich\r\n\xff\0\n', 'latin1');
     await command(['pub', 'bytes'], { node, stdin });
@@ -45,7 +45,7 @@ test('the extension of a schema file may be upper case', () =>
     expect(JSON.parse(out).map(({ schemaType }) => schemaType)).toEqual(['AVRO', 'JSON', 'PROTOBUF']);
   }));
 
-test('the value never is accepted by the command line and the Admin API, and shown as never', () =>
+test('the command line and the Admin API accept the value "never", and topic describe shows it', () =>
   withNode({}, async (node) => {
     const flags = ['--retention', 'never', '--retention-bytes', 'never', '--keep-local', 'never'];
     expect(await command(['topic', 'create', 'a', ...flags], { node })).toMatchObject({ code: 0 });

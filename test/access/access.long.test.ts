@@ -21,7 +21,8 @@ const site = new Site();
 const revokeAt = (node) => (user, permission) => site.rule('DELETE', user, permission, node);
 
 /**
- * The columns of the table. A column's `permissions` selects which of a row's permissions each get a cell of their own.
+ * The columns of the table, one per permission scenario. A column's `permissions` function selects which of the row's
+ * required permissions are tested, each in a separate cell.
  */
 const ALLOWED = { name: 'allowed with exactly its permissions' };
 const NEVER_ALLOWED = { name: 'never allowed', permissions: (needs) => needs, withholds: true };
@@ -51,7 +52,10 @@ for (const protocol of PROTOCOLS)
       for (const permission of column.permissions?.(row.needs) ?? [undefined])
         cells.push(new Cell(site, { protocol, row, column, permission, login: userFor(row, column, permission) }));
 
-/** Cells with the same rights share a user, except where its audit lines are counted. */
+/**
+ * Returns the user for a cell. Cells with the same permissions share a user, unless the test counts the cell's audit
+ * lines.
+ */
 function userFor({ way, needs, given = [], audit }, column, permission) {
   // not even an admin can do anything without a valid login
   const role = column.endsLogin ? 'admin' : 'none';

@@ -95,7 +95,7 @@ const rows = [
         await enqueue(a, a.newTopic);
         await a.site.api('POST', `/api/queues/%2F/${a.newTopic}/get`, { ackmode: 'reject_requeue_false' });
         const refusal = new RegExp(`${a.id}.*refused`);
-        await a.deadLetterIn(`d-${a.id}`, async () => refusal.test(await a.site.logText()));
+        await a.expectDeadLetterIn(`d-${a.id}`, async () => refusal.test(await a.site.logText()));
       };
     },
   },

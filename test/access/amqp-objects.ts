@@ -1,6 +1,6 @@
 /**
- * Queues and exchanges for the AMQP rows. Access rules treat them as topics: queues are named `t-*`, and exchanges
- * `e-*`.
+ * Queues and exchanges for the AMQP operations in the access test table (see `row.ts`). Access rules treat them as
+ * topics: queues are named `t-*`, and exchanges `e-*`.
  */
 
 /** Lets the user open the virtual host, so that it is the operation itself that is refused. */
@@ -24,7 +24,7 @@ export const enqueue = (a, queue = a.topic) =>
 export const hasQueue = (a, name) => a.exists(`/api/queues/%2F/${name}`);
 export const hasExchange = (a) => a.exists(`/api/exchanges/%2F/${exchangeOf(a)}`);
 export const isBound = (a) => a.shows('/api/exchanges/%2F/e-shared/bindings/source', a.id);
-export const isEnqueued = (a) => a.isIn('t-queue');
+export const isEnqueued = (a) => a.hasRecordIn('t-queue');
 
 /** Row fragments shared by AMQP and HTTP. Bindings use the attempt's id as their key. */
 export const DECLARE_QUEUE = { effect: (a) => hasQueue(a, a.newTopic), audit: 't-new-' };

@@ -3,7 +3,10 @@ import { Refused } from './row.ts';
 
 let count = 0;
 
-/** One attempt to perform a row's operation. It holds the client, and resource names that no other attempt uses. */
+/**
+ * One attempt to perform an operation of the access test table (a row, see `row.ts`). It holds the client, and resource
+ * names that no other attempt uses.
+ */
 export class Attempt {
   /** A unique id, used as the value of the attempt's records and in its resource names. */
   id = `i${String(count++).padStart(5, '0')}`;
@@ -36,7 +39,7 @@ export class Attempt {
     return this.site.api('PATCH', `queues/${this.group}`, { from: 'earliest' });
   }
 
-  /** Takes a message from that queue. @returns its receipt */
+  /** Receives a message from the queue that `createQueue` created. @returns the message's receipt */
   async receive() {
     const { messages } = await this.site.api('POST', `queues/${this.group}/receive`, {
       topic: this.topic,

@@ -4,7 +4,10 @@ import { Refused } from './row.ts';
 
 const TIMEOUT_MS = 60_000;
 
-/** One row in one column. `before` runs with the user's initial rights, and `after` once they have changed. */
+/**
+ * One cell of the access test table: an operation (the row) tested in one permission scenario (the column). `before`
+ * runs with the user's initial permissions, and `after` once they have changed.
+ */
 export class Cell {
   /** What went wrong, if anything. */
   problem;

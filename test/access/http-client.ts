@@ -22,9 +22,10 @@ export function connectHttp(ports, login) {
 }
 
 /**
- * A row for one request. `params` fills the path; `params`, `query`, `body` and `shows` may be functions of the
- * attempt. `shows` is text that a listing must contain. For a request that cannot succeed here, `status` is the error
- * expected after the permission check. `refusals` lists additional statuses that count as a refusal.
+ * Builds an access test row (see `row.ts`) for one HTTP request. `params` fills the path; `params`, `query`, `body` and
+ * `shows` may be functions of the attempt. `shows` is text that a listing must contain. For a request that cannot
+ * succeed here, `status` is the error expected after the permission check. `refusals` lists additional statuses that
+ * count as a refusal.
  */
 export function route(way, needs, { params, query = '', body, shows, status, refusals, ...rest } = {}) {
   const [method, template] = way.split(',')[0].split(' ');

@@ -57,7 +57,7 @@ export const registryRows = [
     body: SCHEMA,
     effect: hasSubject,
     audit: '-value',
-    prepare: (a) => a.ownTopic({ valueSchema: subject(a) }),
+    prepare: (a) => a.createTopic({ valueSchema: subject(a) }),
   }),
   route('DELETE /subjects/{subject}', ['delete topic'], { ...removal, params: subject }),
   route('DELETE /subjects/{subject}/versions/{version}', ['delete topic'], {

@@ -11,7 +11,7 @@ const group = (a) => a.group;
 const records = (a) => ({ records: [{ value: a.id }] });
 const ruleOf = (a) => ({ effect: 'allow', user: a.id, operations: ['read'], resource: 'topic', name: 'other' });
 const hasRule = (a) => a.shows(`rules/explain?user=${a.id}&name=other`, '"effect"');
-const createQueue = (a) => a.ownQueue();
+const createQueue = (a) => a.createQueue();
 const [DESCRIBE, ALTER] = [['describe cluster'], ['alter cluster']];
 const CONSUME = ['read topic', 'read group'];
 
@@ -220,22 +220,25 @@ const queues = [
     body: (a) => ({ receipts: [a.receipt] }),
     shows: '"notHeld":[]',
     async prepare(a) {
-      await a.ownQueue();
+      await a.createQueue();
       a.receipt = await a.receive();
     },
   }),
   {
     way: 'POST /api/v1/queues/{name}/receive',
     needs: CONSUME,
-    prepare: (a) => Promise.all([a.ownTopic(), a.ownQueue()]),
+    prepare: (a) => Promise.all([a.createTopic(), a.createQueue()]),
     start: ({ client, group, topic }) =>
       longPoll(() => client.ask('POST', `/api/v1/queues/${group}/receive`, { topic, waitMs: 20_000 })),
   },
 ];
 
-/** Rejects the attempt's record, which becomes a dead letter if the topic's route works. */
+/**
+ * Writes the attempt's record and rejects it from a queue. It becomes a dead letter if the topic's dead-letter route
+ * works.
+ */
 async function reject(a) {
-  await Promise.all([a.write(), a.ownQueue()]);
+  await Promise.all([a.write(), a.createQueue()]);
   await a.site.api('POST', `queues/${a.group}/settle`, { receipts: [await a.receive()], outcome: 'reject' });
 }
 
@@ -275,14 +278,14 @@ const deadLetters = [
     given: ['alter topic'],
     survivesPassword: true,
     audit: 'deadLetterTopic',
-    prepare: (a) => Promise.all([a.ownTopic(), a.site.createTopic(`d-${a.id}`)]),
+    prepare: (a) => Promise.all([a.createTopic(), a.site.createTopic(`d-${a.id}`)]),
     async start({ client, topic, id }) {
       const target = `d-${id}`;
       await client.ask('PATCH', `/api/v1/topics/${topic}`, { settings: { deadLetterTopic: target } });
       return async (a) => {
         await reject(a);
         const refusal = new RegExp(`"allowed":false,"user":"${a.login.user}".*${target}`);
-        await a.deadLetterIn(target, async () => refusal.test(await a.site.auditText()));
+        await a.expectDeadLetterIn(target, async () => refusal.test(await a.site.auditText()));
       };
     },
   },

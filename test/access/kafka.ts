@@ -22,7 +22,7 @@ const TRANSACT = 'write transactional-id';
 /** The last version that identifies topics by name. */
 const BY_NAME = { version: 12 };
 
-/** A row for one request. `shows` is text that a listing must contain. */
+/** Builds an access test row (see `row.ts`) for one Kafka request. `shows` is text that a listing must contain. */
 function api(way, needs, request, { shows, version, tolerated, ...rest } = {}) {
   return {
     way,
@@ -109,7 +109,7 @@ const records = [
   api('DeleteRecords', ['delete topic'], (a) => ({ topics: partition(a.topic, { offset: 1 }) }), {
     prepare: createTopicWithRecord,
     audit: 'DeleteRecords {',
-    effect: async (a) => !(await a.isIn(a.topic)),
+    effect: async (a) => !(await a.hasRecordIn(a.topic)),
   }),
 ];
 
@@ -286,8 +286,8 @@ const shareFetch = (a, more) => ({
   topics: [{ topicId: a.topicId, partitions: [{ partitionIndex: 0 }] }],
   ...more,
 });
-const createTopicAndQueue = (a) => Promise.all([a.ownTopic(), a.ownQueue()]);
-const createQueue = (a) => a.ownQueue();
+const createTopicAndQueue = (a) => Promise.all([a.createTopic(), a.createQueue()]);
+const createQueue = (a) => a.createQueue();
 
 const shareGroups = [
   api('ShareGroupHeartbeat', ['read group', 'describe topic'], (a) => ({

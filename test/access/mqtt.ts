@@ -44,11 +44,14 @@ async function connectMqtt(ports, login, options) {
 }
 
 const nameOf = (a) => `m/${a.id}`;
-const isPublished = (a) => a.isIn('mqtt-names');
+const isPublished = (a) => a.hasRecordIn('mqtt-names');
 const publish = async (a, name, options) => (await a.site.admin(mqtt)).publish(name, a.id, options);
 const PERSISTENT_SESSION = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
-/** Builds a row for a subscription. The node disconnects a subscriber that loses its permission. */
+/**
+ * Builds an access test row (see `row.ts`) for a subscription. The node disconnects a subscriber that loses its
+ * permission.
+ */
 const subscription = (way, needs, filter, name = nameOf) => ({
   way,
   needs,
@@ -130,7 +133,7 @@ const rows = [
       (a) => a.topic,
       (a) => a.topic,
     ),
-    prepare: (a) => a.ownTopic(),
+    prepare: (a) => a.createTopic(),
   },
   {
     way: 'SUBSCRIBE, to a retained message',

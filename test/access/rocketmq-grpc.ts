@@ -44,7 +44,10 @@ function checkStatus(answer, refusals = []) {
   return answer;
 }
 
-/** A row for one unary call. `refusals` lists additional codes that count as a refusal. */
+/**
+ * Builds an access test row (see `row.ts`) for one unary call. `refusals` lists additional codes that count as a
+ * refusal.
+ */
 function call(way, needs, request, { refusals, ...rest } = {}) {
   return { way, needs, ...rest, use: (a) => a.client.call(way.split(',')[0], request(a), refusals) };
 }

@@ -33,8 +33,8 @@ function connectRemoting(ports, login) {
 }
 
 /**
- * A row for one request. `shows` is text that a listing must contain; `refusals` lists additional statuses that count
- * as a refusal.
+ * Builds an access test row (see `row.ts`) for one request. `shows` is text that a listing must contain; `refusals`
+ * lists additional statuses that count as a refusal.
  */
 function request(way, needs, fields, { body, shows, refusals, ...rest } = {}) {
   return {
@@ -220,7 +220,7 @@ const administration = [
     effect: (a) => a.exists(`queues/${a.group}`),
   }),
   request('DELETE_SUBSCRIPTIONGROUP', ['delete group'], (a) => ({ groupName: a.group }), {
-    prepare: (a) => a.ownQueue(),
+    prepare: (a) => a.createQueue(),
     audit: 'deleteSubGroup',
     effect: async (a) => !(await a.exists(`queues/${a.group}`)),
   }),

@@ -30,9 +30,9 @@ export function unlessClosed(closed, work) {
   return Promise.race([work, closed.then(() => Promise.reject(new Refused()))]);
 }
 
-export const createTopic = (attempt) => attempt.ownTopic();
-export const createTopicWithRecord = (attempt) => attempt.ownTopic().then(() => attempt.write());
-export const isWritten = (attempt) => attempt.isIn(attempt.sink);
+export const createTopic = (attempt) => attempt.createTopic();
+export const createTopicWithRecord = (attempt) => attempt.createTopic().then(() => attempt.write());
+export const isWritten = (attempt) => attempt.hasRecordIn(attempt.sink);
 export const isCreated = (attempt) => attempt.exists(`topics/${attempt.newTopic}`);
 export const isDeleted = async (attempt) => !(await attempt.exists(`topics/${attempt.topic}`));
 
@@ -47,7 +47,7 @@ export function delayed(send) {
     async start(attempt) {
       await Promise.all(DELAYS_S.map((seconds) => send(attempt, seconds)));
       return async () => {
-        if (!attempt.isRevoked) return void (await eventually(() => attempt.isIn(attempt.topic)));
+        if (!attempt.isRevoked) return void (await eventually(() => attempt.hasRecordIn(attempt.topic)));
         await eventually(async () => (await attempt.site.delayedMessages()).some(isHeldFor(attempt)));
         throw new Refused();
       };

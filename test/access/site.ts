@@ -12,7 +12,7 @@ const PATTERNS = { topic: 't-*', group: 'g-*', 'transactional-id': 'x-*', 'mqtt-
 const MAPPINGS = ['m/#', 'open/#'].map((match) => ({ match, topic: 'mqtt-names' }));
 const OPEN_TO_ALL = { effect: 'allow', user: '*', operations: ['read'], resource: 'mqtt-topic', name: 'open/#' };
 
-/** Three nodes with all brokers. A client without a login is an admin. */
+/** The three-node cluster of the access tests, with every protocol enabled. A client without a login is an admin. */
 export class Site {
   #folder;
   #nodes;

@@ -8,7 +8,7 @@ declare module 'vitest' {
   }
 }
 
-/** One broker for all files. */
+/** Starts one broker that all test files share. */
 export default async function provideBroker(project: TestProject): Promise<() => Promise<void>> {
   const { port, stop } = await startBroker();
   project.provide('amqp', `amqp://127.0.0.1:${port}`);

@@ -9,7 +9,10 @@ export type Row = readonly [name: string, ask: (client: RowClient) => Promise<un
 
 const TIMEOUT_MS = 20_000;
 
-/** A row's own resources: an amqplib connection with a channel in confirm mode, and names that no other row uses. */
+/**
+ * The resources of one test row: an amqplib connection with a channel in confirm mode, and names that no other row
+ * uses.
+ */
 export class RowClient {
   /** Queue and exchange names. None of them is declared yet. */
   readonly q: string;

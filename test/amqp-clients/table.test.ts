@@ -1,6 +1,7 @@
 /**
- * Valid and invalid requests through amqplib. `AMQP=rabbitmq npm test -- amqp-clients` verifies that the table has
- * RabbitMQ's answers. Ours are the same, unless table/differences.ts explains why not.
+ * Sends a table of valid and invalid requests through amqplib. `AMQP=rabbitmq npm test -- amqp-clients` verifies that
+ * the expected answers are RabbitMQ's. Our node must give the same answers, except those listed in
+ * table/differences.ts.
  */
 import { expect, inject, test } from 'vitest';
 import { IS_RABBITMQ } from './broker.ts';

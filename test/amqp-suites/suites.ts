@@ -8,8 +8,8 @@ export interface Exception {
 }
 
 /**
- * The tests of a client for Go. tools/install/amqp-suites.sh builds them as NAME, and lists those that need a broker in
- * NAME.names.
+ * The test suite of a Go client. tools/install/amqp-suites.sh builds it as a binary called NAME, and lists the tests
+ * that need a broker in NAME.names.
  */
 export interface Suite {
   readonly name: string;

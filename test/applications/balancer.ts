@@ -5,8 +5,9 @@ import { pipeline } from 'node:stream';
 const TRIES = 3;
 
 /**
- * A single address for all nodes: each connection goes to the next node that accepts it. Runs until the process exits.
- * @returns its port
+ * Starts a TCP load balancer that gives all nodes a single address: each connection goes to the next node that accepts
+ * it. It runs until the process exits.
+ * @returns the balancer's port
  */
 export async function balancer(next: () => number): Promise<number> {
   const server = createServer({ noDelay: true }, (client) => void forward(client, next));

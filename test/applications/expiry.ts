@@ -25,8 +25,14 @@ export const shortSettings = (keepMs: number): string[] => [
 /** Longer than the idle timeouts of connections and transactional ids. */
 export const QUIET_MS = 40_000;
 
-/** Abandons a record, a group's offset and a session. @returns a function that waits until they have expired */
-export async function abandon({ id, kafka, mqttPort, create }: Site, keepMs: number): Promise<() => Promise<void>> {
+/**
+ * Creates a record, a group's offset and an MQTT session, and leaves them unused.
+ * @returns a function that waits until they have expired
+ */
+export async function leaveDataToExpire(
+  { id, kafka, mqttPort, create }: Site,
+  keepMs: number,
+): Promise<() => Promise<void>> {
   const hasSession = async (): Promise<boolean> => {
     const client = mqtt.connect(`mqtt://127.0.0.1:${mqttPort}`, { clientId: id, clean: false });
     const [{ sessionPresent }] = await once(client, 'connect');

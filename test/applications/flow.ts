@@ -34,7 +34,7 @@ export class Flow {
     void this.#run();
   }
 
-  /** Whether the flow has reached its goal, and a message sent after this time has arrived. */
+  /** Whether the flow has reached its goal, and a message sent after `time` has arrived. */
   worksSince(time: number): boolean {
     const { acknowledged, newestSentAt } = this.tally;
     return !this.wantsRestart && !this.wantsMember && acknowledged >= this.goal && newestSentAt > time;

@@ -1,4 +1,4 @@
-/** Client libraries, driven through their test programs. Each reads back what it writes. */
+/** Routes through client libraries, which are driven by their test programs. Each library reads back what it writes. */
 import { join } from 'node:path';
 import { CLIENTS, type Client } from '../kafka-clients/clients.ts';
 import { type Program, startProgram } from '../kafka-clients/program.ts';
@@ -25,14 +25,16 @@ export const LIBRARIES: Routes = {
       .flat()
       .map((client) => [client.name, (site: Site) => member(site, client)]),
   ),
-  'paho-mqtt 3.1.1, QoS 2': (site) => device(site, PYTHON, 4, 'stays', 2),
-  'paho-mqtt 5, QoS 2': (site) => device(site, PYTHON, 5, 'stays', 2),
-  'paho-mqtt 5, QoS 1': (site) => device(site, PYTHON, 5, 'stays'),
-  'paho.mqtt.golang': (site) => device(site, GO, 4, 'wakes'),
-  'paho.golang': (site) => device(site, GO, 5, 'wakes'),
+  'paho-mqtt 3.1.1, QoS 2': (site) => mqttDeviceRoute(site, PYTHON, 4, 'stays', 2),
+  'paho-mqtt 5, QoS 2': (site) => mqttDeviceRoute(site, PYTHON, 5, 'stays', 2),
+  'paho-mqtt 5, QoS 1': (site) => mqttDeviceRoute(site, PYTHON, 5, 'stays'),
+  'paho.mqtt.golang': (site) => mqttDeviceRoute(site, GO, 4, 'wakes'),
+  'paho.golang': (site) => mqttDeviceRoute(site, GO, 5, 'wakes'),
 };
 
-/** A long-lived consumer group member, and a new producer for each portion. */
+/**
+ * A route through a Kafka client: a long-lived consumer group member, and a new producer for each batch of messages.
+ */
 async function member({ id, kafka, create }: Site, client: Client): Promise<Route> {
   await create(id);
   const topic = await TopicReader.start(kafka, id);
@@ -68,10 +70,10 @@ async function member({ id, kafka, create }: Site, client: Client): Promise<Rout
 }
 
 /**
- * An MQTT client with a persistent session. One that `stays` reconnects automatically; one that `wakes` connects to any
- * node for each step, and finds its message waiting.
+ * A route through an MQTT client with a persistent session. In mode `stays` the client stays connected, and reconnects
+ * automatically. In mode `wakes` it connects to any node for each step, and finds its messages waiting.
  */
-async function device(
+async function mqttDeviceRoute(
   { id, mqttPort }: Site,
   command: string[],
   version: number,

@@ -205,7 +205,11 @@ async function mosquittoSubRoute(site: Site): Promise<Route> {
   };
 }
 
-/** @param order the ordering within each partition of the topic; omitted if the program mixes its input partitions */
+/**
+ * The receiving side of a route whose program writes to a topic.
+ * @param order whether the order within each partition is guaranteed (`promised`) or only reported (`counted`); omitted
+ * if the program mixes its input partitions
+ */
 async function writingTo(
   { kafka }: Site,
   topic: string,

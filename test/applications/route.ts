@@ -12,8 +12,8 @@ export interface Site {
 export interface Guarantees {
   readonly promise: 'at least once' | 'exactly once';
   /**
-   * Set if ordering can be observed. A lane is a partition or an MQTT name; `laneOf` returns undefined if it is not
-   * known yet.
+   * Set if ordering can be observed. Order applies within a lane, which is a partition or an MQTT topic name. `laneOf`
+   * returns undefined if the value's lane is not known yet.
    */
   readonly order?: { readonly isGuaranteed: boolean; laneOf(value: string): number | undefined };
   /** Set if the topic is also read independently, which distinguishes producer duplicates from consumer duplicates. */

@@ -9,7 +9,7 @@ import { Clients } from '../support/clients.ts';
 import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { until } from '../support/wait.ts';
 import { balancer } from './balancer.ts';
-import { abandon, QUIET_MS, shortSettings } from './expiry.ts';
+import { leaveDataToExpire, QUIET_MS, shortSettings } from './expiry.ts';
 import { Flow, STEP_MS } from './flow.ts';
 import { LIBRARIES } from './libraries.ts';
 import { PROGRAMS } from './programs.ts';
@@ -74,7 +74,7 @@ process.exit();
 
 async function soak(): Promise<void> {
   await nodes.begin();
-  const expired = await abandon(siteOf('abandoned'), keepMs);
+  const expired = await leaveDataToExpire(siteOf('abandoned'), keepMs);
   upkeep.recordMemory('before the programs');
   await runEvent(
     'the start of the programs',
@@ -134,8 +134,8 @@ async function round(): Promise<void> {
 }
 
 /**
- * Runs an event while each program carries this many shares of the messages. Afterwards each must continue without
- * help.
+ * Runs an event, such as a restart, while each program carries `shares` shares of the round's messages. Afterwards each
+ * program must continue without intervention.
  */
 async function runEvent(what: string, event: () => Promise<void>, shares = 1): Promise<void> {
   for (const flow of flows) {

@@ -6,7 +6,10 @@ const order = { isGuaranteed: true, laneOf: (value: string) => Number(value) % 2
 const LOOSE: Guarantees = { promise: 'at least once', order: { ...order, isGuaranteed: false } };
 const STRICT: Guarantees = { promise: 'exactly once', order };
 
-/** The send of 0 has failed, 1 to 4 are acknowledged. */
+/**
+ * Returns the violations for these arrivals, given that the send of message 0 failed and messages 1 to 4 were
+ * acknowledged.
+ */
 function violationsOf(promises: Guarantees, arrivals: string): string[] {
   const tally = new Tally(promises);
   tally.nextValues(1);

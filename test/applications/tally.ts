@@ -56,7 +56,7 @@ export class Tally {
     return this.#outstanding.size;
   }
 
-  /** Acknowledged values whose lane is not known yet. */
+  /** Acknowledged values whose lane (partition or MQTT topic name) is not known yet. */
   get withUnknownLane(): string[] {
     const { order } = this.#guarantees;
     if (order === undefined) return [];

@@ -6,7 +6,7 @@ const CHAINS = `table ip chaos {
   chain cuts { type filter hook input priority 0; ct mark 0 accept; }
 }`;
 
-/** Connections that a node opens to these ports. */
+/** The connections to drop: those that node `from` opens to `ports`. */
 export interface Cut {
   readonly from: number;
   readonly ports: readonly number[];

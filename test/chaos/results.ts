@@ -38,7 +38,7 @@ export class Results {
     console.error(`  ${text}`);
   }
 
-  /** @param asked the scenarios that were selected, in the order of the table */
+  /** @param asked the selected scenarios, in the order in which the summary lists them */
   print(seed: number, asked: readonly string[]): void {
     console.log('\n| scenario | writes | MQTT deliveries |\n| --- | --- | --- |');
     for (const name of asked) {

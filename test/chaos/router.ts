@@ -7,8 +7,8 @@ import { KafkaWire } from '../support/kafka-wire.ts';
 const POLL_MS = 200;
 const METADATA_TIMEOUT_MS = 1000;
 /**
- * A producer leaves a former owner only after this long without an acknowledgement: wrong acknowledgements must still
- * reach the history.
+ * A producer leaves a former owner only after this long without an acknowledgement, so that the history still records
+ * any acknowledgement that the former owner wrongly sends.
  */
 const STALL_MS = 500;
 
@@ -45,7 +45,7 @@ export class Router {
     this.#topic = topic;
   }
 
-  /** Where the partition's producer connects next. */
+  /** Returns the port that the partition's producer should connect to next. */
   kafkaPort(partition: number, producer: IdempotentLoad): number {
     const reported = this.#mostReportedOwners(partition);
     const choices = reported.length > 0 ? reported : this.#responsive();
@@ -56,7 +56,7 @@ export class Router {
     return this.#nodes.portsOf(node).kafka;
   }
 
-  /** For one MQTT client: each call gives the next node. */
+  /** Returns a function for one MQTT client, which gives the port of the next responsive node on each call. */
   mqttPorts(): () => number {
     let turn = this.#turn++;
     return () => {

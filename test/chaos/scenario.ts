@@ -7,7 +7,10 @@ import type { Workload } from './workload.ts';
 
 /** Service must resume this soon after a node fails partially. */
 export const RECOVERY_LIMIT_MS = 10_000;
-/** Long enough for a fault to stall clients if it is going to. A stall then extends the fault until it ends. */
+/**
+ * Long enough for a fault to stall clients, if it does so at all. If they stall, the fault is kept in place until they
+ * recover.
+ */
 const MIN_FAULT_MS = 6000;
 
 let probeTopics = 0;
@@ -63,7 +66,7 @@ export async function expectOthersKeepServing({ workload }: ScenarioContext): Pr
   await workload.waitUntilDelivered('replicated');
 }
 
-/** Provides a journal topic without load, whose one shard is on this node. */
+/** Runs `meanwhile` with a temporary journal topic that has no load, and whose only shard is on node `id`. */
 export async function withTopicOn(
   { nodes }: ScenarioContext,
   id: number,

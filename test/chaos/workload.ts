@@ -52,7 +52,7 @@ export class Workload {
   readonly #topics = new Map<string, LoadedTopic>();
   readonly #portOf = (topic: string, partition: number): Promise<number> => this.#nodes.portOf(topic, partition);
   readonly #meter = new OutageMeter();
-  /** The router for the journal topic. */
+  /** Chooses the nodes that the clients of the journal topic connect to. */
   #router: Router | undefined;
   #count = 0;
   #isTrickling = false;
@@ -184,8 +184,8 @@ export class Workload {
   }
 
   /**
-   * Records on a node's own disk need not survive the loss of that disk, so their topic is checked and deleted first,
-   * and replaced afterwards.
+   * Runs a fault that loses a disk. Records on the `local` engine need not survive that, so their topic is checked and
+   * deleted first, and replaced afterwards.
    */
   async withoutLocal(losingDisk: () => Promise<void>): Promise<void> {
     const topic = this.#topics.get('local');

@@ -36,8 +36,7 @@ interface MessageState {
 interface ConnectionState {
   readonly port: number;
   /**
-   * The number of the pause that this connection overlapped with on its node, counting until the node had caught up. 0
-   * means none.
+   * If this connection was open while its node was paused or still catching up, the number of that pause; otherwise 0.
    */
   pause: number;
 }

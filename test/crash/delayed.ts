@@ -210,7 +210,7 @@ export class DelayedLoad {
     return { name, dueAt: sent.dueAt, sent };
   }
 
-  /** @returns its id */
+  /** Schedules a message through the Admin API. @returns the message's id */
   async #schedule(when: object, value: string): Promise<string> {
     const answer = await this.#request('POST', `topics/${DELAYED_TOPIC}/later`, {
       ...when,

@@ -4,7 +4,8 @@ import { GroupHistory } from './group-history.ts';
 const P0 = 'orders/0';
 
 /**
- * Two members: one received and committed 0 to 10; the other continued from there, and its commit was never answered.
+ * The history of a group with two members. One received offsets 0 to 10 and committed them. The other continued from
+ * there, and its commit was never answered.
  */
 function historyWithTwoMembers(): GroupHistory {
   const history = new GroupHistory('g');

@@ -183,7 +183,7 @@ describe('records held only in memory', () => {
     expect(history.counts.goneWithProcess).toBe(2);
   });
 
-  it('without an acknowledged offset count as lost with the process only if their neighbours allow it', () => {
+  it('count as lost with the process, when their offsets are unknown, only if the neighbouring records put them in the lost range', () => {
     const { history } = acknowledgedHistory({ offsets: false });
     history.markLostWithProcess(P0, { base: 3, end: 50 });
     for (const [offset, sequence] of [
@@ -196,7 +196,7 @@ describe('records held only in memory', () => {
     expect(history.counts.goneWithProcess).toBe(1);
   });
 
-  it('that were read but never acknowledged may reappear once at another offset', () => {
+  it('may reappear once at another offset if they were read but never acknowledged', () => {
     const history = new History();
     history.writer('w', 'once');
     history.sent('w', 0, P0);
@@ -211,7 +211,7 @@ describe('records held only in memory', () => {
   });
 });
 
-describe('read again', () => {
+describe('a second read of a shard', () => {
   it('lost: a record that was read before, acknowledged or not', () => {
     const { history } = acknowledgedHistory();
     history.sent('w', 5, P0);

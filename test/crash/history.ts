@@ -139,7 +139,7 @@ export class History {
     return this.#writer(name).states.length;
   }
 
-  /** Records one record that a reader received. */
+  /** Notes that a reader received a record. */
   read(shard: string, offset: number, value: Uint8Array | null): void {
     this.counts.read++;
     const payload = value === null ? undefined : decodePayload(value);
@@ -248,12 +248,15 @@ export class History {
     );
   }
 
-  /** Call this before a reader fetches the shard ends. Once it has read up to them, {@link expectSeen} must hold. */
+  /**
+   * Returns the acknowledged sends that have not been read yet. Call this before a reader fetches the shards' end
+   * offsets, and pass the result to {@link expectSeen} once it has read up to them.
+   */
   outstanding(): Outstanding {
     return [...this.#unseen];
   }
 
-  /** All of these must have been read by now. */
+  /** Checks that all of these sends have been read by now. */
   expectSeen(outstanding: Outstanding): void {
     for (const held of outstanding) {
       const { writer, sequence } = held;

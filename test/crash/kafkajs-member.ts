@@ -11,7 +11,10 @@ export interface KafkajsTarget {
   readonly port: number;
 }
 
-/** A typical application's member: kafkajs joins, heartbeats, commits and reconnects on its own. */
+/**
+ * A consumer group member as a typical application runs it: kafkajs joins, heartbeats, commits and reconnects on its
+ * own.
+ */
 export class KafkajsMember implements Load {
   readonly name: string;
   readonly errors = new Map<string, number>();

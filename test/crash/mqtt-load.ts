@@ -33,7 +33,7 @@ export class MqttLoad implements Load {
   resent = 0;
   readonly #history: History;
   readonly #target: MqttTarget;
-  /** Sequences, oldest first. */
+  /** The sequence numbers of unacknowledged messages, oldest first. */
   readonly #inFlight: number[] = [];
   #sent = 0;
   #stopping = false;

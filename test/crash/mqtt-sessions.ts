@@ -111,7 +111,7 @@ class Client {
 class Publisher extends Client {
   acknowledged = 0;
   sent = 0;
-  /** By packet id, in the order of sending. */
+  /** The unacknowledged messages by packet id, in the order of sending. */
   #inFlight = new Map();
   #stopping = false;
 

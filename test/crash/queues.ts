@@ -48,7 +48,7 @@ export class QueueLoad {
   readonly #port: () => number;
   readonly #random: Random;
   readonly #acknowledged = new Set<string>();
-  /** Keyed by `shard:offset`, as are dead letters. */
+  /** Keyed by `shard:offset`. The dead letters in `#handled` have keys of the same form. */
   readonly #states = new Map<string, MessageState>();
   readonly #handled = new Map<string, 'retry' | 'drop'>();
   /** The highest offset that consumers have received for each key. */
@@ -162,7 +162,10 @@ export class QueueLoad {
     if (outcome === 'accept') this.counts.accepted++;
   }
 
-  /** Sends each action twice concurrently, and repeats it until it is answered. */
+  /**
+   * Acts as an operator who retries or drops dead letters. Sends each request twice concurrently, and repeats it until
+   * it is answered.
+   */
   async #operate(): Promise<void> {
     for (; this.#phase === 'running'; await sleep(PAUSE_MS)) {
       const ids =

@@ -12,7 +12,8 @@ export interface Received {
 }
 
 /**
- * RocketMQ 5 calls on one topic. Unlike a real client it never retries, and does not wait seconds before reconnecting.
+ * A minimal RocketMQ 5 gRPC client for one topic. Unlike a real client it never retries, and does not wait seconds
+ * before reconnecting.
  */
 export class RocketGrpc {
   readonly #stub: InstanceType<typeof service.MessagingServiceClient>;

@@ -13,8 +13,8 @@ export const ROCKET_SETTINGS: readonly string[] = [
 const QUEUES = [0, 1, 2, 3];
 const PRODUCERS = 'rocket-producers';
 /**
- * The same timeout as the Java client. While a group loads, the broker stays silent instead of giving an answer that
- * would be read as "no offset".
+ * The timeout of an offset query, as in the Java client. While a group is loading, the broker stays silent instead of
+ * giving an answer that would be read as "no offset".
  */
 const QUERY_TIMEOUT_MS = 5000;
 const PULLERS = 'rocket-pullers';
@@ -29,7 +29,7 @@ interface TrackedMessage {
   /** Chosen before the message is sent, so that each transaction check gets the same answer. */
   readonly kind: (typeof KINDS)[number];
   isAcknowledged?: true;
-  /** `queue/offset` */
+  /** Where the message is stored, as `queue/offset`. */
   place?: string;
   isReceived?: true;
   /** The broker has accepted a consumer's acknowledgement. */

@@ -17,7 +17,10 @@ const [{ rules }, { rules: clusterRules }] = parse(read('docker/alerts.yml')).gr
 const queries = JSON.parse(read('docker/grafana/robustmq.json')).panels.flatMap(({ targets = [] }) => targets);
 const isClusterQuery = ({ expr }) => /robust_(cluster|meta)_/.test(expr);
 
-/** For each alert: its metric, and an hour of healthy and of unhealthy values. */
+/**
+ * For each alert: its metric, then an hour of healthy values and an hour of unhealthy values, in promtool's
+ * `start+increment` notation.
+ */
 const CASES = {
   RobustNodeDown: ['up', '1+0', '0+0'],
   RobustNotReady: ['robust_ready', '1+0', '0+0'],

@@ -1,6 +1,6 @@
 /**
- * Performs each task in a real browser, and verifies it on the node. `ROBUST_PICTURES=docs/dashboard` takes the
- * screenshots for the manual.
+ * Performs each dashboard task in a real browser, and verifies the result on the node. `ROBUST_PICTURES=docs/dashboard`
+ * takes the screenshots for the manual.
  */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';

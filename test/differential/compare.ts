@@ -52,7 +52,9 @@ export async function shrink(
   return smallest;
 }
 
-/** The fault happens once, when every scenario has reached its interrupt or has ended. */
+/**
+ * Plays all scenarios concurrently. The fault happens once, when every scenario has reached its interrupt or has ended.
+ */
 async function playAll(
   protocol: Protocol<unknown>,
   scenarios: readonly Steps[],

@@ -27,7 +27,7 @@ describe.each(engines)('the engine %s', (name) => {
     await expectSurvivesKill(join(home, `${name}-path-data`), {}, `./examples/robust-engine-${name}`);
   });
 
-  it('is loaded as an installed package by an installed server, and does the same there', async () => {
+  it('loads as an installed package in an installed server, serves a topic to Kafka and MQTT, and loses nothing acknowledged to kill -9', async () => {
     const bin = join(user, 'node_modules/.bin/robust-server');
     await expectSurvivesKill(join(home, `${name}-package-data`), { bin, cwd: user }, name);
   });

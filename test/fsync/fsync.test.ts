@@ -45,7 +45,7 @@ async function startTraced(folder: string): Promise<Traced> {
 const markers = (name: string): string[] =>
   Array.from({ length: RECORDS }, (_, i) => `<${name}-${String(i).padStart(3, '0')}>`);
 
-test('the write of a record with O_DSYNC has returned before its PUBACK and its Produce reply are sent', async () => {
+test('a record is written with O_DSYNC, and that write returns, before the PUBACK or Produce reply is sent', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-fsync-'));
   try {
     const node = await startTraced(folder);

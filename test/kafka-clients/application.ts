@@ -18,7 +18,7 @@ export function wordCount(folder: string, broker: string): Daemon {
     'processing.guarantee': 'exactly_once_v2',
     'state.dir': join(folder, 'state'),
     'commit.interval.ms': COMMIT_MS,
-    // each count is written
+    // Disable the cache, so that every update of a count is written.
     'statestore.cache.max.bytes': 0,
     // a restarted instance need not wait for the old session to expire
     'group.instance.id': 'one',

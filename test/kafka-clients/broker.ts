@@ -18,7 +18,7 @@ export class Broker {
     this.address = address;
     const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING });
     this.#admin = kafka.admin();
-    // idempotent, because kafkajs resends everything when one partition was not ready
+    // The producer is idempotent, because kafkajs resends the whole request if one partition was not ready.
     this.#producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
   }
 
@@ -40,7 +40,10 @@ export class Broker {
     await this.#producer.send({ topic, messages: values.map((value, partition) => ({ value, partition })) });
   }
 
-  /** Apache Kafka's brokers learn of new partitions shortly after the response. */
+  /**
+   * Waits until the topic has `count` partitions. Apache Kafka's brokers learn of new partitions only shortly after
+   * they respond.
+   */
   async untilPartitions(topic: string, count: number): Promise<void> {
     const partitions = async (): Promise<number | undefined> => {
       const { topics } = await this.#admin.fetchTopicMetadata({ topics: [topic] });

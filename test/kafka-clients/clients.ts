@@ -76,7 +76,10 @@ export function startJava(broker: string, login?: Login): Program {
   return startJavaWith([], broker, login);
 }
 
-/** The other tests use the Java client of the Apache Kafka release that they compare answers with. */
+/**
+ * The newest Java client. The other tests use the client of the Apache Kafka release that serves as their reference
+ * broker.
+ */
 export const NEWEST_JAVA_CLIENT: Client = {
   name: 'java',
   codecs: ALL_CODECS,
@@ -84,7 +87,7 @@ export const NEWEST_JAVA_CLIENT: Client = {
   start: (broker, login) => startJavaWith([join(BUILD_DIR, 'java-newest/*')], broker, login),
 };
 
-/** `jars` take precedence over those of Apache Kafka. */
+/** Starts the Java program with `jars` ahead of Apache Kafka's own jars on the class path. */
 function startJavaWith(jars: readonly string[], broker: string, login?: Login): Program {
   const classes = [join(BUILD_DIR, 'java'), ...jars, join(kafkaJars(), '*')].join(':');
   const command = ['java', ...SMALL_JVM, '-cp', classes, 'JavaClient'];

@@ -1,7 +1,7 @@
 /**
- * A new consumer reads a partition that nobody has written to since its shard changed state. Each client has a topic of
- * its own, so that it is the first to open the shard. `brokers/kafka/test/fetch/leader-epoch.node.test.ts` checks the
- * leader epochs behind this on the wire.
+ * Tests that a new consumer can read a partition that has had no writes since a restart, restore, move or failover.
+ * Each client has its own topic, so that it is the first to open the shard.
+ * `brokers/kafka/test/fetch/leader-epoch.node.test.ts` checks the underlying leader epochs at the protocol level.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -64,15 +64,15 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     const topics = await write('engine', port);
     await server.stop();
     await start('data', [QUICK_MAINTENANCE]);
-    await Promise.all(topics.map((topic) => online('topic', 'alter', topic, '--engine', 'other', '--wait')));
+    await Promise.all(topics.map((topic) => runAdminCommand('topic', 'alter', topic, '--engine', 'other', '--wait')));
     await expectRead(programs, topics);
   });
 
   test('after a restore from a snapshot', async () => {
     const topics = await write('snapshot', port);
-    await online('snapshot', 'create', 'idle');
+    await runAdminCommand('snapshot', 'create', 'idle');
     await server.kill();
-    await offline('from-snapshot', 'snapshot', 'restore', 'idle');
+    await runOfflineCommand('from-snapshot', 'snapshot', 'restore', 'idle');
     await start('from-snapshot');
     await expectRead(programs, topics);
   });
@@ -90,10 +90,10 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     const topics = await write('archive', port);
     for (const topic of topics)
       await until(`${topic} to be archived`, async () =>
-        (await offline('archived', 'archive', 'cat', topic, '--shard', '0', ...flags)).includes(VALUE),
+        (await runOfflineCommand('archived', 'archive', 'cat', topic, '--shard', '0', ...flags)).includes(VALUE),
       );
     await server.kill();
-    await offline('from-archive', 'archive', 'restore', '--old-cluster-is-gone', ...flags);
+    await runOfflineCommand('from-archive', 'archive', 'restore', '--old-cluster-is-gone', ...flags);
     await start('from-archive', archive);
     await expectRead(programs, topics);
   });
@@ -107,11 +107,11 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
     await server.ready();
   }
 
-  async function online(...args: string[]): Promise<void> {
+  async function runAdminCommand(...args: string[]): Promise<void> {
     await run(BIN, [...args, '--admin', `http://127.0.0.1:${server.ports.admin}`]);
   }
 
-  async function offline(data: string, ...args: string[]): Promise<string> {
+  async function runOfflineCommand(data: string, ...args: string[]): Promise<string> {
     const sets = settings().flatMap((set) => ['--set', set]);
     return (await run(BIN, [...args, '--data', join(folder, data), ...sets])).stdout;
   }
@@ -174,7 +174,7 @@ describe('confluent-kafka, franz-go and the Java client read an idle partition o
   }
 });
 
-/** In the order of {@link CLIENT_NAMES}. */
+/** Starts one program per client, in the order of {@link CLIENT_NAMES}. */
 function startPrograms(address: string): Program[] {
   const clients = [...CLIENTS.python, ...CLIENTS.go, NEWEST_JAVA_CLIENT];
   return CLIENT_NAMES.flatMap((name) => clients.find((client) => client.name === name)?.start(address) ?? []);

@@ -90,7 +90,7 @@ describe('the tools of Apache Kafka', () => {
     expect(await read()).toEqual(['line 0', 'line 1']);
     expect(await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, '--list'])).toMatch(/^tool-group$/m);
     const describe = ['--describe', ...group];
-    // group, topic, partition, committed, end, lag
+    // The columns are group, topic, partition, committed offset, end offset and lag.
     expect(await kafkaTool('kafka-consumer-groups', [...bootstrapArgs, ...describe])).toMatch(
       /tool-group +tool-read +0 +2 +4 +2/,
     );

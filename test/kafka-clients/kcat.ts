@@ -51,7 +51,7 @@ export class Kcat implements Program {
     }
   }
 
-  /** kcat commits what it has printed, and leaves the group. */
+  /** Stops the consumer with SIGTERM, on which kcat commits what it has printed and leaves the group. */
   async end(): Promise<void> {
     if (this.#member?.kill('SIGTERM') === true) await once(this.#member, 'exit');
   }

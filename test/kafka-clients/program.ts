@@ -38,7 +38,7 @@ export const SMALL_JVM: readonly string[] = ['-Xmx256m', '-XX:+UseSerialGC', '-X
 
 const LOG_CHARACTERS = 4000;
 
-/** `login`: additional arguments for TLS and authentication. */
+/** Starts a program for the named client. `login` holds additional arguments for TLS and authentication. */
 export function startProgram(command: readonly string[], client: string, broker: string, ...login: string[]): Program {
   const [file = '', ...words] = command;
   return new ChildProgram(spawn(file, [...words, client, broker, ...login], { stdio: 'pipe' }), client);

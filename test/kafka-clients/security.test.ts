@@ -14,7 +14,7 @@ const validLogin = { user: 'admin', password: 'pencil', authority: pem('authorit
 const TIMEOUT_MS = 300_000;
 vi.setConfig({ testTimeout: TIMEOUT_MS });
 
-// a real Apache Kafka would need other settings
+// Skipped on Apache Kafka, which would need different settings.
 describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
   let data: string;
   let node: ServerProcess;
@@ -61,7 +61,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('over TLS', () => {
     await expect(refused).rejects.toThrow(/authenticat|credentials/i);
   });
 
-  test.concurrent("Apache Kafka's tools create a user with an ACL, who can then use them", async ({
+  test.concurrent("Apache Kafka's tools create a user and an ACL, and that user can list only the allowed topics", async ({
     onTestFinished,
   }) => {
     const bootstrap = `127.0.0.1:${node.ports.kafka}`;

@@ -26,7 +26,7 @@ let java: Program;
 // Apache Kafka 4.1 has share groups as a preview, without dead letters and with other limits
 describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
   beforeAll(async () => {
-    // a dedicated node, because a test kills it
+    // These tests start their own node, because one of them kills it.
     node = await startRobust(['defaults.deadLetterTopic=dead']);
     address = `127.0.0.1:${node.port}`;
     java = startJava(address);
@@ -85,7 +85,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
       expect(await take(one)).toEqual(['a 2']);
       await one.do('unshare');
       await one.do('share', { group: topic, topic });
-      // an in-flight fetch may have acquired it once more
+      // A fetch that was in flight may have acquired the record once more, so the delivery count is 3 or 4.
       expect(await takeAndSettle(one, 1)).toEqual([expect.stringMatching(/^a [34]$/)]);
       await one.do('unshare');
     });
@@ -140,7 +140,7 @@ describe.skipIf(process.env.KAFKA === 'apache')('share groups', () => {
     const reader = 'org.apache.kafka.tools.consumer.ConsoleShareConsumer';
     expect(await tool(reader, ...group, '--topic', topic, '--max-messages', '2')).toContain('line 0\nline 1\n');
     expect(await groups('--list')).toMatch(/^tools$/m);
-    // group, topic, partition, start offset
+    // The columns are group, topic, partition and start offset.
     expect(await groups('--describe', ...group)).toMatch(/tools +tools +0 +2/);
     await java.do('share', { group: topic, topic });
     await produce(topic, ['line 2']);

@@ -8,14 +8,14 @@ import { type ApacheKafka, startApacheKafka } from '../support/servers/apache-ka
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** `127.0.0.1:PORT` */
+    /** The broker's address, as `127.0.0.1:PORT`. */
     readonly kafka: string;
   }
 }
 
 export type StartedBroker = Omit<ApacheKafka, 'pid'>;
 
-/** One broker for all files. */
+/** Starts one broker that all test files share. */
 export default async function provideBroker(project: TestProject): Promise<() => Promise<void>> {
   const { port, stop } = await startBroker();
   project.provide('kafka', `127.0.0.1:${port}`);
@@ -27,7 +27,7 @@ export function startBroker(): Promise<StartedBroker> {
   return process.env.KAFKA === 'apache' ? startApacheKafka() : startRobust();
 }
 
-/** `sets`: additional settings, as `path=value`. */
+/** Starts a RobustMQ node. `sets` holds additional settings, as `path=value`. */
 export async function startRobust(sets: readonly string[] = []): Promise<StartedBroker> {
   const data = await mkdtemp(join(tmpdir(), 'robust-kafka-clients-'));
   const ports = { kafka: await freePort(), mqtt: await freePort(), admin: await freePort() };

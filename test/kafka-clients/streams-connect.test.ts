@@ -32,24 +32,28 @@ afterEach(async () => {
   await rm(folder, { recursive: true });
 });
 
-test('a word count on Kafka Streams counts each word once, through kill -9 of either side', TEST_OPTIONS, async () => {
-  application = wordCount(folder, broker.address);
-  await broker.create('lines', 2);
-  await broker.create('counts');
-  await application.restart();
-  const words = Array.from({ length: 20 }, (_, i) => `word${i}`);
-  const line = words.flatMap((word) => Array(5).fill(word)).join(' ');
-  const expected: string[] = [];
-  await runWithKills('counts', async (round) => {
-    await broker.send('lines', [line, line]);
-    for (let i = 1; i <= 10; i++) expected.push(...words.map((word) => `${word} ${10 * round + i}`));
-    return expected;
-  });
-  expect((await valuesOf('counts')).sort()).toEqual(expected.sort());
-});
+test(
+  'a word count on Kafka Streams counts each word once, despite kill -9 of the broker and of the application',
+  TEST_OPTIONS,
+  async () => {
+    application = wordCount(folder, broker.address);
+    await broker.create('lines', 2);
+    await broker.create('counts');
+    await application.restart();
+    const words = Array.from({ length: 20 }, (_, i) => `word${i}`);
+    const line = words.flatMap((word) => Array(5).fill(word)).join(' ');
+    const expected: string[] = [];
+    await runWithKills('counts', async (round) => {
+      await broker.send('lines', [line, line]);
+      for (let i = 1; i <= 10; i++) expected.push(...words.map((word) => `${word} ${10 * round + i}`));
+      return expected;
+    });
+    expect((await valuesOf('counts')).sort()).toEqual(expected.sort());
+  },
+);
 
 test(
-  'Connect copies each line of a file once to a topic and then to another file, through kill -9 of either side',
+  'Connect copies each line of a file once to a topic and then to another file, despite kill -9 of the broker and of the worker',
   TEST_OPTIONS,
   async () => {
     const url = `http://127.0.0.1:${await freePort()}`;
@@ -80,8 +84,9 @@ test(
 );
 
 /**
- * Each kill happens as soon as the application has written part of a round.
- * @param feed returns all results expected so far
+ * Feeds three rounds of input. Kills and restarts the broker in the first round and the application in the second, as
+ * soon as the application has written part of that round's output.
+ * @param feed writes one round of input, and returns all results expected so far
  */
 async function runWithKills(topic: string, feed: (round: number) => Promise<readonly string[]>): Promise<void> {
   const written = async (): Promise<number> => (await broker.records(topic, 'read_uncommitted')).length;

@@ -6,7 +6,7 @@ import { BUILD_DIR } from './program.ts';
 
 const run = promisify(execFile);
 
-// for Java, javac does this with -Xlint and -Werror
+// The Java programs need no such test: javac checks them with -Xlint and -Werror.
 test('the Go programs are formatted and vetted', async () => {
   const cwd = join(import.meta.dirname, 'go');
   expect((await run('gofmt', ['-l', '.'], { cwd })).stdout).toBe('');

@@ -1,7 +1,7 @@
 import { type BatchHeader, readHeader, writeCrc, writeHeader } from '@robustmq/core';
 import { type EncodeOptions, encodeBatch } from '../../core/src/batch/records.ts';
 
-/** One record with a key. */
+/** Encodes a batch of one record, which has a key by default. */
 export function oneRecord(
   options: EncodeOptions & { key?: string | null; bytes?: number; timestamp?: number } = {},
 ): Buffer {

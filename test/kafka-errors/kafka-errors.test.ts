@@ -23,12 +23,12 @@ let theirs: PreparedBroker;
 
 beforeAll(async () => {
   data = await mkdtemp(join(tmpdir(), 'robust-errors-'));
-  // Apache Kafka's default
+  // Use the same maximum message size as Apache Kafka's default.
   server = new ServerProcess({ data, sets: ['defaults.maxMessageBytes=1048588'] });
   kafka = await startApacheKafka();
   await server.ready();
-  ours = await ready(server.ports.kafka, '__groups');
-  theirs = await ready(kafka.port, '__consumer_offsets');
+  ours = await connectAndPrepare(server.ports.kafka, '__groups');
+  theirs = await connectAndPrepare(kafka.port, '__consumer_offsets');
 });
 
 afterAll(async () => {
@@ -39,7 +39,7 @@ afterAll(async () => {
   await rm(data, { recursive: true });
 });
 
-async function ready(port: number, internalTopic: string): Promise<PreparedBroker> {
+async function connectAndPrepare(port: number, internalTopic: string): Promise<PreparedBroker> {
   const broker = new RawBrokerClient(port);
   return { broker, at: await prepare(broker, internalTopic) };
 }

@@ -4,10 +4,10 @@ import type { RawBrokerClient } from './raw-broker-client.ts';
 import type { Member, Message, Prepared } from './wrong-request.ts';
 
 const NO_ID = '00000000-0000-0000-0000-000000000000';
-/** Longer than the run, because no member sends heartbeats. */
+/** These timeouts are longer than the test run, because no member sends heartbeats. */
 const SESSION = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000 };
 
-/** Creates the state that the table relies on in a new broker. */
+/** Creates, in a new broker, the topics, groups and producers that the requests in table.ts rely on. */
 export async function prepare(broker: RawBrokerClient, internalTopic: string): Promise<Prepared> {
   const topics = [
     topic('known', 2),
@@ -66,7 +66,7 @@ function topic(name: string, numPartitions: number, configs: Record<string, stri
   };
 }
 
-/** Retries until the broker knows the topic. */
+/** Produces a batch, retrying until the broker knows the topic. */
 async function write(broker: RawBrokerClient, name: string, index: number, batch: Buffer): Promise<void> {
   const topicData = [{ name, topicId: NO_ID, partitionData: [{ index, records: [batch] }] }];
   await retryUntilOk(broker, 'Produce', 9, { transactionalId: null, acks: -1, timeoutMs: 5000, topicData });
@@ -90,9 +90,9 @@ async function joinAlone(broker: RawBrokerClient, groupId: string, rest: Message
   return { memberId, generationId };
 }
 
-/** A consumer of the topic `known`. */
+/** Builds the JoinGroup request of a consumer of the topic `known`. */
 function joinRequest(groupId: string, rest: Message = {}): Message {
-  // version, one topic, no user data
+  // The encoded subscription: version 0, one topic, no user data.
   const metadata = Buffer.from('\0\0\0\0\0\x01\0\x05known\0\0\0\0', 'latin1');
   return {
     groupId,

@@ -16,7 +16,7 @@ import { createPartitions, createTopics, deleteRecords, deleteTopics } from './t
 import { transactions } from './table/transactions.ts';
 import type { WrongRequest } from './wrong-request.ts';
 
-/** In sending order: requests that change state come after those that only read it. */
+/** All requests to compare, in the order they are sent: those that change state come after those that only read it. */
 export const TABLE: readonly WrongRequest[] = [
   ...[apiVersions, describeCluster, metadata, findCoordinator, initProducerId],
   ...[produce, fetch, listOffsets, offsetForLeaderEpoch],

@@ -31,7 +31,10 @@ export interface Prepared {
   readonly topicId: string;
   /** The topic in which the broker stores committed offsets. */
   readonly internalTopic: string;
-  /** The only member of the group `stable`. `rebalancing` also has one, plus another that waits for it to rejoin. */
+  /**
+   * The only member of the group `stable`. The group `rebalancing` also has one member, and a second one whose
+   * JoinGroup is waiting for the first to rejoin.
+   */
   readonly stable: Member;
   readonly rebalancing: Member;
   /** The member with instance id `one` in the group `static`. */

@@ -17,7 +17,7 @@ export type Setup = (typeof SETUPS)[number];
 export function setupOf(number: string): Setup {
   // these tests ask for three replicas, which a single node refuses, like a single Kafka broker
   if (['0098', '0103', '0107', '0111'].includes(number)) return 'three nodes';
-  // these tests deny themselves a topic, and rules do not apply to the admin role
+  // These tests create an ACL that denies them a topic. They must not have the admin role, to which rules do not apply.
   return ['0109', '0115', '0119'].includes(number) ? 'rules' : 'plain';
 }
 
@@ -35,7 +35,7 @@ const ALLOW_ALL_BY_RULES = [
 ];
 
 export async function startOurs(scenario: Cluster['scenario'], data: string, setup: Setup): Promise<Broker> {
-  // a test waits 20 s for compaction
+  // Maintenance runs often, because one test waits only 20 s for compaction.
   const sets = [
     `defaults.shards=${PARTITIONS}`,
     `autoCreateTopics=${scenario === 'default'}`,
@@ -61,7 +61,7 @@ export function startApache(scenario: Cluster['scenario']): Promise<Broker> {
       'num.partitions': PARTITIONS,
       'auto.create.topics.enable': scenario === 'default',
       'group.initial.rebalance.delay.ms': 3000,
-      // some tests deny themselves a topic
+      // Some tests create an ACL that denies them a topic.
       'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
       'allow.everyone.if.no.acl.found': true,
     },

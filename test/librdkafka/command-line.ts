@@ -5,11 +5,11 @@ import { kafkaJars } from '../support/servers/apache-kafka.ts';
 const TOOLS = {
   'kafka-topics.sh': 'org.apache.kafka.tools.TopicCommand',
   'kafka-acls.sh': 'org.apache.kafka.tools.AclCommand',
-  // the class is its first argument
+  // This script takes the main class as its first argument.
   'kafka-run-class.sh': '',
 } as const;
 
-/** Creates the parts of an Apache Kafka release's layout that the tests call. */
+/** Creates the `bin` scripts and `libs` folder of an Apache Kafka release, as far as librdkafka's tests use them. */
 export async function makeCommandLine(directory: string): Promise<string> {
   const bin = join(directory, 'bin');
   await mkdir(bin, { recursive: true });

@@ -1,5 +1,5 @@
 export interface Exception {
-  /** Why our node does not pass it. */
+  /** Why the test fails against our node. */
   readonly reason: string;
   /**
    * The result on Apache Kafka 4.1 with the same setup, from `npm test -- librdkafka --apache`. Omitted if it has not

@@ -60,7 +60,7 @@ function shouldPass(name: string): boolean {
   return exception === undefined || (flags.apache && exception.apacheKafka !== 'fails');
 }
 
-/** A test that is meant for the other scenario skips itself. */
+/** Runs the tests in the `default` scenario, then runs those that skipped themselves in the `noautocreate` scenario. */
 async function runInTheirScenario(numbers: readonly string[], setup: Setup): Promise<void> {
   let left = numbers;
   for (const scenario of ['default', 'noautocreate'] as const) {

@@ -67,7 +67,7 @@ export class TestRunner {
     return runner;
   }
 
-  /** Such as `0012`. A test is chosen by its number, which it may share with others. */
+  /** The test numbers, such as `0012`. Tests are selected by number, and several may share one. */
   get numbers(): string[] {
     return [...new Set(this.#names.map((name) => name.slice(0, 4)))];
   }

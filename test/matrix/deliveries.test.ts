@@ -4,7 +4,10 @@ import { checkDeliveries, type ReadLog } from './deliveries.ts';
 const record = (sequence: number) => ({ writer: 'w', sequence });
 const records = (...sequences: number[]) => sequences.map(record);
 
-/** A log with these sequences from offset 0. -1 means that nothing was ever read at that offset. */
+/**
+ * Builds a log with these sequence numbers from offset 0. -1 means that nothing was ever read at that offset. `gone`
+ * lists the offsets lost in a kill.
+ */
 function logOf(sequences: readonly number[], gone: readonly number[] = []): ReadLog {
   const entries = sequences.flatMap((sequence, offset) => (sequence < 0 ? [] : [[offset, record(sequence)] as const]));
   return { records: new Map(entries), isGone: (offset) => gone.includes(offset), hasLostRanges: gone.length > 0 };
@@ -37,7 +40,7 @@ describe("a subscriber's messages", () => {
     expect(checkDeliveries(log, [records(1, 2)])).toHaveLength(1);
   });
 
-  it('start at the second of two possible offsets if only that one fits', () => {
+  it('may start at either offset of a record that was stored twice, provided that the later messages match', () => {
     const repeated = logOf([0, 1, 2, 1, 2, 3]);
     expect(checkDeliveries(repeated, [[], records(1, 2, 3)])).toEqual([]);
     expect(checkDeliveries(repeated, [[], records(1, 3)])).toHaveLength(1);

@@ -3,9 +3,12 @@ import type { Payload } from '../crash/payload.ts';
 import type { Delivery } from './subscriber.ts';
 
 export interface ReadLog {
-  /** The record read at each offset, including those since lost with their process. */
+  /** The record read at each offset, including in-memory records that were later lost in a kill. */
   readonly records: ReadonlyMap<number, Payload>;
-  /** Whether the offset was in a range lost with its process, so it may have held a record that nobody else read. */
+  /**
+   * Whether the offset is in an in-memory range that was lost in a kill, so it may have held a record that nobody else
+   * read.
+   */
   readonly isGone: (offset: number) => boolean;
   /** Whether there is any such offset. */
   readonly hasLostRanges: boolean;
@@ -36,7 +39,7 @@ function check(
   const anchor = delivery[first];
   if (anchor === undefined)
     return delivery.length === 0 || log.hasLostRanges ? undefined : 'none of its messages was ever in the log';
-  // a resent publish is stored at two offsets, and one of them must fit
+  // A resent publish is stored at two offsets. The messages must match the log from one of them.
   const found = (offsetsByRecord.get(keyOf(anchor)) ?? []).map((offset) => {
     const start = offset - first;
     if (isFirst && start !== 0) return `begins at offset ${start}`;

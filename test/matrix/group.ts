@@ -1,4 +1,7 @@
-/** Several pairs that share a node: their moves run concurrently, and are killed together. */
+/**
+ * Runs several engine pairs on one node. Their topics move concurrently, so each kill of the node interrupts all of the
+ * moves.
+ */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,10 +25,10 @@ const LOAD_AFTER_MOVE_MS = 1000;
 const POLL_INTERVAL_MS = 30;
 const FILL_POLL_INTERVAL_MS = 100;
 /** The maximum time between the last acknowledgement that a producer receives and the kill. */
-const MAX_DEAF_MS = 60;
+const MAX_IGNORE_ACKS_MS = 60;
 
 export interface GroupOptions {
-  /** All of one kind: stored data follows in all of them, or in none. */
+  /** The engine pairs. `dataFollows` must give the same result for all of them. */
   readonly pairs: readonly Pair[];
   /** A name unique to this group, also used in the stores. */
   readonly place: string;
@@ -124,25 +127,28 @@ export class Group {
 
   /** `topic alter --engine` moves the stored data along with the topic. */
   async #moveStoredData(): Promise<void> {
-    await this.#untilEach(FILL_TIMEOUT_MS, async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= SEGMENTS);
+    await this.#untilEach(
+      FILL_TIMEOUT_MS,
+      async (run) => (await this.#countSealedSegments(run, run.pair.from.name)) >= SEGMENTS,
+    );
     await Promise.all(this.#runs.map((run) => run.alter('--engine', run.pair.to.name)));
     await this.#crashDuringMoves();
     for (const run of this.#runs) {
-      const behind = await this.#sealedOn(run, run.pair.from.name);
+      const behind = await this.#countSealedSegments(run, run.pair.from.name);
       if (behind > 0) throw new Error(`${run.name}: ${behind} segments remained on the old engine`);
     }
   }
 
   /**
-   * On a change to a less durable engine only the head of a topic moves, and stored data stays (docs/topics.md) unless
-   * it is stored there as an archive. So this moves the head, archives new data to the original engine, and brings it
-   * back.
+   * When a topic changes to a less durable engine, only new writes go there. Stored data stays on the old engine
+   * (docs/topics.md) unless it is stored there as an archive. So this method changes the engine, archives new data to
+   * the old engine, and then turns archiving off to move that data back.
    */
   async #moveArchivedData(): Promise<void> {
     const { random } = this.#options;
     await this.#untilEach(
       FILL_TIMEOUT_MS,
-      async (run) => (await this.#sealedOn(run, run.pair.from.name)) >= HEAD_SEGMENTS,
+      async (run) => (await this.#countSealedSegments(run, run.pair.from.name)) >= HEAD_SEGMENTS,
     );
     await Promise.all(
       this.#runs.map((run) => {
@@ -159,7 +165,7 @@ export class Group {
     await Promise.all(this.#runs.map((run) => run.alter('--archive-to', 'none')));
     await this.#crashDuringMoves();
     for (const run of this.#runs) {
-      const stayed = await this.#sealedOn(run, run.pair.from.name);
+      const stayed = await this.#countSealedSegments(run, run.pair.from.name);
       if (stayed === 0) throw new Error(`${run.name}: data that was never archived was moved to a less durable engine`);
     }
   }
@@ -175,8 +181,8 @@ export class Group {
         await this.#pollStatus();
         const open = this.#runs.filter((run) => !run.wasInTheMiddle && run.waiting.segments > 0);
         if (open.length === 0) return true;
-        const furthest = Math.max(...open.map((run) => run.share));
-        return (furthest >= share && open.every((run) => run.share > 0)) || furthest >= 0.75;
+        const furthest = Math.max(...open.map((run) => run.movedFraction));
+        return (furthest >= share && open.every((run) => run.movedFraction > 0)) || furthest >= 0.75;
       });
       if (!this.#runs.some((run) => !run.wasInTheMiddle && run.waiting.segments > 0)) break;
       await this.#crash(true);
@@ -195,15 +201,16 @@ export class Group {
 
   async #crash(isMoving: boolean): Promise<void> {
     for (const run of this.#runs) run.beforeKill();
-    await sleep(this.#options.random.next() * MAX_DEAF_MS);
+    await sleep(this.#options.random.next() * MAX_IGNORE_ACKS_MS);
     await this.#node.kill();
     const left = await readShardsAfterKill(
       this.#data,
       this.#runs.map(({ topicId }) => topicId),
     );
-    for (const [index, shard] of left.entries()) this.#runs[index]?.killed(shard, isMoving);
+    for (const [index, shard] of left.entries()) this.#runs[index]?.recordKill(shard, isMoving);
     await this.#node.start();
-    // the status omits shards that have not been used since the start
+    // Query each topic to open its shard, because the status omits shards that have not been used since the node
+    // started.
     for (const { topic } of this.#runs) await this.#node.command('archive', 'status', topic);
   }
 
@@ -222,7 +229,7 @@ export class Group {
     return new Map(shards.map((shard) => [shard.topic, shard]));
   }
 
-  async #sealedOn(run: PairRun, instance: string): Promise<number> {
+  async #countSealedSegments(run: PairRun, instance: string): Promise<number> {
     const { shards } = await this.#node.command<TopicDescription>('topic', 'describe', run.topic);
     return shards[0].segments.filter((segment) => segment.state === 'SEALED' && segment.instance === instance).length;
   }

@@ -84,7 +84,10 @@ export class PairRun {
     return `${this.pair.from.name}:${this.pair.to.name}`;
   }
 
-  /** Creates the topic and starts its writers and readers. `failed` receives errors that no killed node explains. */
+  /**
+   * Creates the topic and starts its writers and readers. `failed` receives any error that was not caused by killing
+   * the node.
+   */
   async start(failed: (error: unknown) => void): Promise<void> {
     const { from } = this.pair;
     const { id } = await this.#node.command<{ id: string }>('topic', 'create', this.topic, '--engine', from.name);
@@ -108,7 +111,7 @@ export class PairRun {
   }
 
   /** The fraction of the total that has been moved. */
-  get share(): number {
+  get movedFraction(): number {
     return this.total.segments === 0 ? 0 : 1 - this.waiting.segments / this.total.segments;
   }
 
@@ -121,7 +124,7 @@ export class PairRun {
   }
 
   /** Records the state that the killed node left. */
-  killed(left: ShardAfterKill, isMoving: boolean): void {
+  recordKill(left: ShardAfterKill, isMoving: boolean): void {
     const isVolatile = (instance: string) => instance === 'memory';
     for (const stretch of lostRanges(left, isVolatile)) this.history.markLostWithProcess(this.shard, stretch);
     if (!isMoving) return;
@@ -153,7 +156,7 @@ export class PairRun {
     const outstanding = this.history.outstanding();
     await this.#tail.stop();
     this.history.expectSeen(outstanding);
-    await this.#subscriberAtEnd();
+    await this.#waitForSubscriber();
     await this.readAgain();
   }
 
@@ -196,7 +199,7 @@ export class PairRun {
   }
 
   /** Waits up to ten seconds for the subscriber to receive the last record, and throws if it does not. */
-  async #subscriberAtEnd(): Promise<void> {
+  async #waitForSubscriber(): Promise<void> {
     const log = this.history.log(this.shard);
     const last = log.get([...log.keys()].reduce((a, b) => Math.max(a, b), -1));
     const until = performance.now() + 10_000;

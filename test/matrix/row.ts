@@ -1,8 +1,8 @@
-/** A row of the matrix: what happened to one pair. */
+/** A row of the result table: the outcome of moving a topic between one pair of engines. */
 export interface Row {
   readonly from: string;
   readonly to: string;
-  /** What was moved. */
+  /** The number of segments moved. */
   readonly segments: number;
   readonly bytes: number;
   readonly acknowledged: number;
@@ -28,7 +28,7 @@ export function isClean({ lost, repeated, renumbered, other, segments, wasInTheM
 
 const WIDTHS = [24, 8, 9, 6, 6, 10, 6, 8, 10, 6, 17, 10];
 
-export const HEAD: string = cells([
+export const TABLE_HEADER: string = cells([
   'from -> to',
   'segments',
   'bytes',

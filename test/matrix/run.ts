@@ -16,7 +16,7 @@ import { SeededRandom } from '@robustmq/core/testing';
 import { seed as defaultSeed } from '../support/seeds.ts';
 import { dataFollows, ENGINES, type Pair, pairsOf, Stores } from './engines.ts';
 import { Group } from './group.ts';
-import { HEAD, isClean, line, type Row } from './row.ts';
+import { isClean, line, type Row, TABLE_HEADER } from './row.ts';
 
 /** The number of pairs that share a node. */
 const GROUP_SIZE = 6;
@@ -40,7 +40,7 @@ let current: Group | undefined;
 let isAborted = false;
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, abortRun);
 let failures = 0;
-console.log(`seed ${seed}, data in ${dir}\n${HEAD}`);
+console.log(`seed ${seed}, data in ${dir}\n${TABLE_HEADER}`);
 for (const [index, pairs] of groups.entries()) {
   if (isAborted || (index > 0 && elapsedSeconds() > Number(flags.seconds))) break;
   await runGroup(pairs, index);

@@ -29,7 +29,7 @@ const gone = (rows: readonly SegmentRow[]) =>
     end,
   ]);
 
-describe('the range lost with a process', () => {
+describe('the offset range lost when a node is killed', () => {
   it('covers sealed segments in memory, and an open one up to the reserved offset', () => {
     expect(
       gone([

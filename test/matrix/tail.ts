@@ -18,7 +18,10 @@ export class Tail {
     this.#topic = topic;
   }
 
-  /** @returns when it has stopped; @throws errors that no killed node explains */
+  /**
+   * @returns when the reader has stopped
+   * @throws any error that was not caused by killing the node
+   */
   run(): Promise<void> {
     this.#running = this.#run();
     return this.#running;

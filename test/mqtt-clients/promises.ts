@@ -12,7 +12,7 @@ const TIMEOUT_MS = 30_000;
 /** How long to wait for a message that must not arrive. */
 const QUIET_MS = 300;
 
-/** The tests for one row of the client table, run for each protocol version. */
+/** Defines the tests of one client, for each protocol version. */
 export function defineClientTests({ name, start }: Client): void {
   describe.each([
     ['3.1.1', 4],

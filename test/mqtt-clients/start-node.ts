@@ -7,7 +7,7 @@ import { startMosquitto } from '../support/servers/mosquitto.ts';
 
 declare module 'vitest' {
   interface ProvidedContext {
-    /** `127.0.0.1:PORT` */
+    /** The broker's address, as `127.0.0.1:PORT`. */
     readonly mqtt: string;
   }
 }

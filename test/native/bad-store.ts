@@ -132,7 +132,7 @@ export type Damage = 'deleted' | 'cut short' | 'changed in one bit';
 export async function expectDamageReported(store: DirectStore, damage: Damage, code: string): Promise<void> {
   await inFolder(async (cwd) => {
     await configure(cwd, store.engine);
-    // one segment per run, because stopping the node seals it
+    // The first record is written in its own run of the node, because stopping the node seals the segment.
     await whileRunning(cwd, async (node) => void (await (await shardOf(node, 'lake')).append([batch('first')])));
     let meta: Meta | undefined;
     const node = await startIn(cwd, silentLogger, { wrapMeta: (opened) => (meta = opened) });
@@ -140,8 +140,8 @@ export async function expectDamageReported(store: DirectStore, damage: Damage, c
       const shard = await shardOf(node, 'lake');
       const [first] = await shard.segments();
       const place = await vi.waitFor(async () => await imageOf(meta, first?.id ?? ''), { timeout: 30_000 });
-      // damage it before other data can be written to the same file
-      await change(store, place, damage);
+      // Damage the segment before other data can be written to the same file.
+      await applyDamage(store, place, damage);
       await shard.append([batch('second')]);
     } finally {
       await node.stop();
@@ -175,7 +175,10 @@ interface ImagePlace {
   readonly bytes: number;
 }
 
-/** @throws while the segment has no image yet */
+/**
+ * Looks up in Meta where the segment's image (its sealed copy in the store) is located.
+ * @throws while the segment has no image yet
+ */
 async function imageOf(meta: Meta | undefined, segment: string): Promise<ImagePlace> {
   const row = async (key: string): Promise<Uint8Array> => {
     const found = await meta?.get(`${LAKE_META}${key}`);
@@ -189,7 +192,11 @@ async function imageOf(meta: Meta | undefined, segment: string): Promise<ImagePl
   return { cluster, object: place.object, from: (place.from ?? 0) + place.at, bytes: place.bytes };
 }
 
-async function change(store: DirectStore, { cluster, object, from, bytes }: ImagePlace, damage: Damage): Promise<void> {
+async function applyDamage(
+  store: DirectStore,
+  { cluster, object, from, bytes }: ImagePlace,
+  damage: Damage,
+): Promise<void> {
   if (damage === 'deleted') return await store.delete(cluster, object);
   const before = await store.read(cluster, object);
   const middle = from + (bytes >> 1);

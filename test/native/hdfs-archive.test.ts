@@ -69,7 +69,7 @@ describe('A 40 MiB segment that is being uploaded when the active NameNode is ki
 });
 
 const HUGE_MIB = 40;
-/** The segment fills up before it is old enough to be archived. */
+/** The rule for the topic `huge`, whose segment fills up before it is old enough to be archived. */
 const HUGE_TOPIC_RULE = `  - { match: "huge", archive: { to: lake, after: 10s, keepLocal: 0 }, segment: { bytes: ${HUGE_MIB}MiB } }`;
 
 async function killDuringUpload(pair: HdfsPair, what: string, breaks: boolean): Promise<void> {

@@ -91,7 +91,7 @@ test.skipIf(process.getuid?.() !== 0)(
             console.log(`there is room on the disk again: acknowledged after ${recoveryMs} ms`);
             return;
           }
-          // a DataNode drops a disk after a failed write, and exits when it has none left
+          // Restart the DataNode: it drops a disk after a failed write, and exits when it has no disk left.
           await server.dataNode.kill();
           await server.dataNode.start();
           console.log(`the DataNode was started again: acknowledged after ${await timeToAcknowledge(live)} ms`);

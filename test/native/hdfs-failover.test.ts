@@ -47,7 +47,10 @@ describe('A node writes and archives to a NameNode pair with automatic failover:
   });
 });
 
-/** The first NameNode may still consider itself active, and does not know the directory. */
+/**
+ * Asserts that the client finds the directory at `path`, although the first NameNode may still consider itself active
+ * and does not know that directory.
+ */
 async function expectUsesActiveNameNode(nameNodes: readonly PairedNameNode[], path: string): Promise<void> {
   const client = clientOf(nameNodes);
   try {

@@ -24,7 +24,10 @@ afterAll(() => hdfs?.stop());
 const lake = (own: EngineSettings): EngineSettings =>
   hdfsSettings(hdfs.server, { user: undefined, caFile: hdfs.caFile, patienceMs: '600ms', ...own });
 
-/** Runs one node once per entry. Records acknowledged in one run must be present in all later runs. */
+/**
+ * Starts and stops the same node once for each entry of `runs`. Records acknowledged in one run must be present in all
+ * later runs.
+ */
 async function runInSequence(
   ...runs: readonly (readonly [EngineSettings, (life: NodeRun) => Promise<void>])[]
 ): Promise<void> {
@@ -70,7 +73,7 @@ test('TLS: a certificate from an untrusted authority is reported, and data writt
   );
 });
 
-test('delegation token: cancelling it under a running node is reported, and nothing acknowledged is lost with the next token', async () => {
+test('delegation token: cancelling it while a node runs is reported, and after a restart with a new token nothing acknowledged is lost', async () => {
   const [first, second] = [await hdfs.token(), await hdfs.token()];
   await runInSequence(
     [

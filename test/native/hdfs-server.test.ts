@@ -23,7 +23,7 @@ describe('HDFS as processes, in a dedicated directory', () => {
     const failing = startHdfs({ settings: { 'dfs.namenode.name.dir': 'file:///dev/null/nowhere' } });
     await expect(failing).rejects.toThrow(/^nn1 of HDFS has ended\. It said:\n.*\/dev\/null\/nowhere/s);
     expect(await readdir(dir)).toEqual([]);
-    expect(await running(dir)).toEqual([]);
+    expect(await processesUsing(dir)).toEqual([]);
   });
 
   test("Hadoop's default settings enforce permissions", async () => {
@@ -48,18 +48,18 @@ describe('HDFS as processes, in a dedicated directory', () => {
       process.stdin.on('data', () => process.exit());`;
     const parent = spawn(process.execPath, ['--input-type=module', '-e', code], { stdio: ['pipe', 'pipe', 'inherit'] });
     await once(parent.stdout, 'data');
-    expect(await running(dir)).toHaveLength(2);
+    expect(await processesUsing(dir)).toHaveLength(2);
     const ended = once(parent, 'exit');
     if (how === 'exit') parent.stdin.write('end\n');
     else parent.kill(how);
     await ended;
-    while ((await running(dir)).length > 0) await sleep(20);
+    while ((await processesUsing(dir)).length > 0) await sleep(20);
     if (how === 'exit') expect(await readdir(dir)).toEqual([]);
   });
 });
 
 /** The processes whose command line names the directory. */
-async function running(dir: string): Promise<string[]> {
+async function processesUsing(dir: string): Promise<string[]> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   const lines = await Promise.all(pids.map((pid) => readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')));
   return lines.filter((line) => line.includes(dir));

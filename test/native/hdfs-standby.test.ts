@@ -26,13 +26,13 @@ describe('With a NameNode pair with manual failover, a node', () => {
     await active.transition('standby');
     await standby.transition('active');
   };
-  const only = (nameNode: PairedNameNode, path: string) =>
+  const settingsWithOnly = (nameNode: PairedNameNode, path: string) =>
     hdfsSettings({ nameNodes: [nameNode] }, { path, patienceMs: '600ms' });
 
   test('that knows only the standby starts, reports it, and finds the acknowledged records once it knows both again', async () => {
     const { standby } = await roles();
     await expectStartsWithoutStore(
-      { good: hdfsSettings(pair, { path: '/both' }), bad: only(standby, '/both') },
+      { good: hdfsSettings(pair, { path: '/both' }), bad: settingsWithOnly(standby, '/both') },
       STANDBY,
       HINT,
     );
@@ -40,12 +40,12 @@ describe('With a NameNode pair with manual failover, a node', () => {
 
   test('that knows only the standby at its first start continues automatically when that NameNode becomes active', async () => {
     const { standby } = await roles();
-    await expectRecoversWithStore(failOver, only(standby, '/first'), STANDBY, HINT);
+    await expectRecoversWithStore(failOver, settingsWithOnly(standby, '/first'), STANDBY, HINT);
   });
 
   test('that knows only the active NameNode waits while it is standby, and continues when it is active again', async () => {
     const { active } = await roles();
-    await underStress(only(active, '/alone'), async ({ live, says, ready, problems }) => {
+    await underStress(settingsWithOnly(active, '/alone'), async ({ live, says, ready, problems }) => {
       await failOver();
       await says(STANDBY);
       expect(await ready()).toBe(false);

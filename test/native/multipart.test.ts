@@ -134,8 +134,8 @@ class UploadFixture {
   }
 
   /**
-   * Makes all segments due for archiving. Returns when the nth request of that kind is held at that moment, and MinIO
-   * has stored a part.
+   * Makes all segments due for archiving. Returns when the proxy holds the `nth` request of type `kind` at the stage
+   * `moment`, and MinIO has stored a part.
    */
   async archiveUntil(kind: S3Kind, moment: S3Moment, nth: number): Promise<void> {
     const isHeld = this.#hold.at(kind, moment, nth);
@@ -219,7 +219,10 @@ class RequestHold {
   #isHeld = false;
   release = (): void => {};
 
-  /** @returns a function that reports whether the request is being held */
+  /**
+   * Arranges to hold the `nth` request of type `kind` when it reaches the stage `moment`.
+   * @returns a function that reports whether the request is being held
+   */
   at(kind: S3Kind, moment: S3Moment, nth: number): () => boolean {
     this.#target = { kind, moment, left: nth };
     return () => this.#isHeld;

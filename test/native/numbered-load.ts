@@ -21,7 +21,7 @@ export class NumberedLoad {
   #publishing: Promise<void> | undefined;
   #isOver = false;
 
-  /** Unless `isNew` is set, the sessions must already exist. */
+  /** Connects the publisher and the readers. Unless `isNew` is set, the MQTT sessions must already exist. */
   async connect({ publish, subscribe, kafka }: LoadPorts, isNew: boolean): Promise<this> {
     onTestFinished(() => this.close());
     for (const qos of [1, 2] as const) {
@@ -64,8 +64,8 @@ export class NumberedLoad {
   }
 
   /**
-   * Asserts that, on a restored log of `end` messages, each reader continues without a gap from the position it `had`
-   * when the snapshot finished.
+   * Asserts that, on a restored log of `end` messages, each reader continues without a gap. `had` holds each reader's
+   * position when the snapshot finished.
    */
   async expectResumes(had: Readonly<Record<string, number>>, end: number): Promise<void> {
     await this.#publisher.publishAsync('numbers', `${end}`, { qos: 2 });

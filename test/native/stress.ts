@@ -16,7 +16,7 @@ import { Producer } from './producer.ts';
 /** The configuration of an engine instance: `use` and its settings. */
 export type EngineSettings = Readonly<Record<string, unknown>>;
 
-/** One topic on the store, `live`, and one that is archived to it, `old`. */
+/** A configuration with two topics: `live` is written directly to the store, and `old` is archived to it. */
 export const configFor = (lake: EngineSettings): string => `
 engines: { lake: ${JSON.stringify(lake)} }
 topics:

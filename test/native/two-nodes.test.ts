@@ -89,7 +89,7 @@ test('two nodes on one etcd share topics in a bucket; the owner of the first par
 test("MQTT messages published on one node reach subscribers on the other, even after the publisher's node is killed and restarted", async () => {
   const connect = async (id) => {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${nodes.get(id).ports.mqtt}`);
-    // a client reconnects after its node is killed
+    // Ignore connection errors: the client reconnects after its node is killed.
     client.on('error', () => {});
     return client;
   };

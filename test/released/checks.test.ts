@@ -7,7 +7,10 @@ import { test } from 'vitest';
 const ROOT = join(import.meta.dirname, '../..');
 const TIMEOUT_MS = 300_000;
 
-/** Each part uses 40 ports from `firstPort`, so that all can run at once. `freePort` stays below them. */
+/**
+ * The parts of the compatibility check against release 015ad3f6. Each uses 40 ports starting at `firstPort`, so that
+ * all can run at once. `freePort` returns only lower ports.
+ */
 const PARTS = [
   { part: 'cluster', firstPort: 25_100, promise: 'the data of three nodes opens intact' },
   { part: 'single', firstPort: 25_140, promise: 'the data of a single node opens intact' },

@@ -13,7 +13,10 @@ export interface Broker extends RocketPorts {
 }
 
 const CHECK_MS = 1000;
-/** The programs sign requests with this key. mqadmin does not sign, and Apache's broker does not check signatures. */
+/**
+ * Node settings, including the secret key with which the test programs sign requests. mqadmin does not sign, and
+ * Apache's broker does not check signatures.
+ */
 const SETS = [`brokers.rocketmq.transactionCheckMs=${CHECK_MS}`, 'brokers.rocketmq.secretKeys.app=a secret'];
 
 /** With `ROCKETMQ=apache` the tests run against Apache's broker, as a reference that validates them. */

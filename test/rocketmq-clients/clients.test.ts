@@ -30,11 +30,14 @@ for (const client of CLIENTS)
     });
   }
 
-/** Scenarios mostly wait, so all those selected by `-t` run concurrently. */
+/**
+ * Starts the broker and the client programs. Scenarios spend most of their time waiting, so all those selected by `-t`
+ * run concurrently.
+ */
 async function begin(names: readonly string[]): Promise<void> {
   broker = await startBroker();
   const failing = names.filter((name) => name.endsWith('dead'));
-  // the Go client polls for new topics only twice a minute
+  // Create the retry topic in advance, because the Go client polls for new topics only twice a minute.
   const retries = failing.includes('go-dead') ? ['%RETRY%go-dead'] : [];
   await prepare(broker.remoting, [...names, ...failing.map((name) => `%DLQ%${name}`), ...retries], names);
   for (const client of CLIENTS) {

@@ -1,7 +1,8 @@
 /**
- * Each program uses one client as its manual describes. It receives the broker's address and names such as `go-delay`,
- * runs all these scenarios concurrently, each with a topic and a group of that name, and prints `NAME<tab>ANSWER` for
- * each. It exits when its standard input closes.
+ * The scenarios that the RocketMQ client programs run. Each program uses one client library as that library's manual
+ * describes. It receives the broker's address and scenario names such as `go-delay`, runs these scenarios concurrently,
+ * each with a topic and a group of that name, and prints `NAME<tab>ANSWER` for each. It exits when its standard input
+ * closes.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -70,7 +71,7 @@ export const CLIENTS: readonly Client[] = [
   { name: 'go', protocol: 'remoting', scenarios: [...COMMON, 'pull'], command: () => [join(BUILD_DIR, 'go')] },
 ];
 
-/** Clients write their logs and offsets below `home`. */
+/** Returns the command that runs the Java class `main`. The clients write their logs and offsets below `home`. */
 export function java(main: string, home: string, flags = SMALL_JVM): readonly string[] {
   const built = join(BUILD_DIR, main.endsWith('5') ? 'java5' : 'java4');
   mkdirSync(join(home, 'conf'), { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * One node of three has a full disk. MQTT subscribers on the other two keep receiving, also where it owned their
- * session or their topic's shard.
+ * One node of three has a full disk. MQTT subscribers on the other two must keep receiving, even if the full node owned
+ * their session or their topic's shard.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

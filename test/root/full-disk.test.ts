@@ -128,7 +128,8 @@ test('groups and persistent sessions read from a node that producers have filled
         (ready) => ready?.status === 503,
       );
       await producer.disconnect();
-      // go well into the reserve: at its boundary a restarted node finds space for one more append
+      // Use up part of the reserved disk space too. At the very edge of the reserve, a restarted node would find space
+      // for one more append.
       await writeFile(join(mount, 'ballast'), Buffer.alloc(8 * 1024 * 1024));
 
       expect(await clients.kcatGroup('g', 'few', '%s\n')).toEqual(['before', 'waits']);

@@ -114,7 +114,7 @@ export class ClusterNodes {
     if (code !== 0) throw new Error(`a clean stop of node ${id} ended with code ${code}`);
   }
 
-  /** Follows the manual: removes a dead node and joins a new one. */
+  /** Removes a dead node and joins a new one, as the manual describes. */
   async replace(id: number): Promise<void> {
     await this.remove(id);
     await this.grow(1);

@@ -11,7 +11,10 @@ export const TLS = { certificate: pem('server'), key: pem('server-key') };
 export const TLS_PORTS: Set<number> = new Set();
 const ca = readFileSync(pem('authority'));
 
-/** @param timeoutMs closes the connection after this much idle time; 0 disables the timeout */
+/**
+ * Connects to a local port, with TLS if the port is in {@link TLS_PORTS}.
+ * @param timeoutMs closes the connection after this much idle time; 0 disables the timeout
+ */
 export function dial(port: number, timeoutMs = 0): Socket {
   const to = { port, host: '127.0.0.1' };
   const socket = TLS_PORTS.has(port) ? connectTls({ ...to, ca }).setNoDelay() : connect({ ...to, noDelay: true });

@@ -87,7 +87,7 @@ export class FaultRunner {
     if (clean) await rm(this.#folder, { recursive: true });
     const seconds = Math.round(performance.now() / 1000);
     console.log(JSON.stringify({ seed: this.#seed, seconds, ...counts, found: violations.slice(0, 20), clean }));
-    // clients would keep reconnecting
+    // Exit explicitly, because the clients would otherwise keep reconnecting.
     process.exit(clean ? 0 : 1);
   }
 }

@@ -1,7 +1,10 @@
 import { Fields } from './kafka-fields.ts';
 import { type KafkaWire, takePartition } from './kafka-wire.ts';
 
-/** Consumer group requests, in non-flexible protocol versions. */
+/**
+ * A topic partition, as used by the consumer group requests in this file. The requests use non-flexible protocol
+ * versions.
+ */
 
 export interface Shard {
   readonly topic: string;

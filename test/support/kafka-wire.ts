@@ -13,7 +13,10 @@ export class KafkaWire {
   readonly closed: Promise<void>;
   readonly #socket: Socket;
   readonly #waiting = new Map<number, { resolve: (body: Fields) => void; reject: (error: Error) => void }>();
-  /** Concatenated only when a response is complete, because a large one arrives in hundreds of chunks. */
+  /**
+   * The received chunks. They are concatenated only when a response is complete, because a large response arrives in
+   * hundreds of chunks.
+   */
   #pieces: Buffer[] = [];
   #bytes = 0;
   /** Size of the next response, once known. */

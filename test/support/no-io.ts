@@ -15,7 +15,7 @@ Object.assign(timers, { setTimeout: forbid('sets a real timer') });
 Object.assign(globalThis, { setTimeout: forbid('sets a real timer'), setInterval: forbid('sets a real timer') });
 syncBuiltinESMExports();
 
-// the code under test may have caught the error
+// Rethrow the violation after the test, because the code under test may have caught the error.
 for (const after of [afterEach, afterAll])
   after(() => {
     const [first] = violations.splice(0);

@@ -62,7 +62,7 @@ export class RemotingWire {
     return new Promise((resolve, reject) => this.#waiting.set(opaque, { resolve, reject }));
   }
 
-  /** @throws also if the broker responds with an error code */
+  /** Like `ask`, but also throws if the broker responds with an error code. */
   async must(code: number, fields?: object, body?: string | object): Promise<Command> {
     const answer = await this.ask(code, fields, body);
     if (answer.code !== 0) throw new Error(`request ${code} was answered with ${answer.code}: ${answer.remark}`);

@@ -1,4 +1,7 @@
-/** Waiting for a condition outside the test's process. Inside vitest, `expect.poll` does the same for a matcher. */
+/**
+ * Helpers that wait for a condition outside the test's process. Inside vitest, `expect.poll` does the same for a
+ * matcher.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Far longer than anything takes on a busy machine. Speed is measured in bench/. */

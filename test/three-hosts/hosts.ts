@@ -7,8 +7,9 @@ import { BIN } from '../support/server-process.ts';
 import { inTime } from '../support/wait.ts';
 
 /**
- * Hosts named NAME.example.com, each a network namespace and a directory, joined by a bridge. The caller must be in
- * network, mount and PID namespaces of its own: nothing here is cleaned up, and /run and /etc/hosts are replaced.
+ * Simulates hosts named NAME.example.com. Each is a network namespace with a directory, and a bridge connects them. The
+ * caller must run in its own network, mount and PID namespaces, because nothing here is cleaned up, and /run and
+ * /etc/hosts are replaced.
  */
 export class Hosts {
   readonly #folder: string;

@@ -13,7 +13,7 @@ import { seed } from '../support/seeds.ts';
 import { BIN } from '../support/server-process.ts';
 
 const RELEASE = '015ad3f6';
-/** Where tools/install/release.sh puts it. */
+/** Where tools/install/release.sh installs that release. */
 const INSTALLED = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'releases', RELEASE);
 const BINS = { old: join(INSTALLED, 'bin/robust-server'), new: BIN };
 
@@ -55,7 +55,7 @@ process.exit(failed === 0 ? 0 : 1);
 
 async function restartWith(cluster: LoadedCluster, [id, version]: Step): Promise<void> {
   const { nodes, workload } = cluster;
-  // so that both versions own shards, and hand them to each other
+  // Spread the shards so that nodes of both versions own some, and hand them over to each other.
   await cluster.spreadShards();
   workload.takeOutages();
   // --force, because the topic on the nodes' local disks is unavailable meanwhile

@@ -1,6 +1,6 @@
 /**
- * Each `need` names a script `tools/install/NAME.sh` and its arguments, such as `kafka` or `commands kcat`. A script
- * does nothing if everything is already installed.
+ * Installs the prerequisites of test suites. Each `need` names a script `tools/install/NAME.sh` and its arguments, such
+ * as `kafka` or `commands kcat`. A script does nothing if everything is already installed.
  */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';

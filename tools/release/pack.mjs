@@ -51,7 +51,10 @@ function stagePackage(path, pkg, stage) {
   writeFileSync(join(stage, 'package.json'), `${JSON.stringify(published(pkg, path), null, 2)}\n`);
 }
 
-/** The build does not delete the outputs of removed sources, and those must not be shipped. */
+/**
+ * Whether a file belongs in the package. Excludes tests, node_modules, and the outputs of removed sources, which the
+ * build does not delete.
+ */
 function isShipped(path, file) {
   const [top, ...rest] = file.split('/');
   if (rest.includes('node_modules') || top === 'node_modules' || top === 'test') return false;
@@ -65,7 +68,7 @@ function published({ private: _private, scripts: _scripts, devDependencies: _dev
   return {
     ...pkg,
     author: root.author,
-    // The project has no public address yet. Once the root names one, every package gets it.
+    // The project has no public URL yet. Once the root manifest has one, every package inherits it.
     homepage: root.homepage,
     bugs: root.bugs,
     repository: root.repository && { ...root.repository, directory: path },

@@ -45,7 +45,7 @@ function manifestRules(manifest: Manifest): string[] {
     license: manifest.license,
     author: manifest.author,
     'engines.node': manifest.engines?.node,
-    // optional, but complete if present
+    // `repository` is optional, but must be complete if present.
     ...(manifest.repository && {
       'repository.url': manifest.repository.url,
       'repository.directory': manifest.repository.directory,

@@ -61,12 +61,12 @@ export function tryAsAuthor(author: Author): readonly boolean[] {
   );
   // without an installed engine there is nothing to break
   if (!existsSync(join(engine, 'node_modules'))) return [false];
-  // the `test` script runs the suite that has just passed
+  // A short run skips the `test` script, which would repeat the conformance suite that has just passed.
   const scripts = author.isShort ? ['check', 'build'] : ['check', 'test', 'build'];
   return [
     first,
     reportCheck(`the engine of the template passes ${scripts.join(', ')}`, () => {
-      for (const script of scripts) succeed(author.env, engine, 'npm', 'run', script);
+      for (const script of scripts) runExpectingSuccess(author.env, engine, 'npm', 'run', script);
       return '';
     }),
     ...INJECTED_BUGS.map((one, i) =>
@@ -79,9 +79,18 @@ export function tryAsAuthor(author: Author): readonly boolean[] {
 
 function runFirstScorecard({ folder, tarballs, env }: Author, engine: string): string {
   const generator = readdirSync(tarballs).find((name) => name.startsWith('create-robust-engine-'));
-  succeed(env, folder, 'npx', '--yes', `file:${join(tarballs, generator ?? '')}`, 'mine', '--packages', tarballs);
+  runExpectingSuccess(
+    env,
+    folder,
+    'npx',
+    '--yes',
+    `file:${join(tarballs, generator ?? '')}`,
+    'mine',
+    '--packages',
+    tarballs,
+  );
   npmInstall(engine, env);
-  const card = succeed(env, engine, 'npm', 'run', 'conformance');
+  const card = runExpectingSuccess(env, engine, 'npm', 'run', 'conformance');
   expectMatch(card, /^All MUST passed\.$/m);
   return `${/passed +\d+/.exec(card)?.[0].replace(/ +/, ' ')}, of it the suite ${/took +(.*)/.exec(card)?.[1]}`;
 }
@@ -98,7 +107,7 @@ function expectCaught(
   if (broken === original) throw new Error(`${one.file} has no ${JSON.stringify(one.text)}`);
   writeFileSync(path, broken);
   try {
-    const card = fail(env, engine, 'npm', 'run', 'conformance', '--', '--only', one.caughtBy);
+    const card = runExpectingFailure(env, engine, 'npm', 'run', 'conformance', '--', '--only', one.caughtBy);
     const wanted =
       one.line === undefined ? [] : [new RegExp(`^ {2}at .*/src/${one.file}:${lineOf(one.line, broken)}:`, 'm')];
     for (const pattern of [new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'), ...wanted, one.seen ?? /./])
@@ -106,7 +115,7 @@ function expectCaught(
     if (!again) return '';
     // run the printed command verbatim, as if pasted into a shell
     const run = /^ {2}run {3}(npx .*)$/m.exec(card)?.[1] ?? '';
-    expectMatch(fail(env, engine, 'sh', '-c', run), new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'));
+    expectMatch(runExpectingFailure(env, engine, 'sh', '-c', run), new RegExp(`^FAILED engine ${one.caughtBy} `, 'm'));
     return 'and again by the command that the report prints';
   } finally {
     writeFileSync(path, original);
@@ -134,11 +143,11 @@ function expectMatch(text: string, pattern: RegExp): void {
   if (!pattern.test(text)) throw new Error(`${pattern} is not in\n${text}`);
 }
 
-function succeed(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
+function runExpectingSuccess(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
   return runExpectingCode(env, cwd, 0, args);
 }
 
-function fail(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
+function runExpectingFailure(env: NodeJS.ProcessEnv, cwd: string, ...args: readonly [string, ...string[]]): string {
   return runExpectingCode(env, cwd, 1, args);
 }
 

@@ -30,7 +30,7 @@ export function tryRootInstall({ folder, env, from, isOldNode }: RootInstall): b
     npmInstall(
       folder,
       env,
-      [from === 'git' ? `git+file://${repository(`${folder}-repository`)}` : packed(folder)],
+      [from === 'git' ? `git+file://${createGitRepository(`${folder}-repository`)}` : packRoot(folder)],
       INSTALL_TIMEOUT_MS,
     );
     // the Node that was installed with the package
@@ -53,7 +53,7 @@ function runProgram(node: string, file: string, cwd: string, env: NodeJS.Process
  * Creates a fresh git repository from the working tree, so that the test also works without `.git` or in a checkout
  * owned by another user.
  */
-function repository(folder: string): string {
+function createGitRepository(folder: string): string {
   const isLeftOut = (path: string): boolean => EXCLUDED.includes(basename(path));
   cpSync(ROOT, folder, { recursive: true, filter: (path) => path === ROOT || !isLeftOut(path) });
   if (spawnSync('git', ['--version']).status !== 0)
@@ -65,7 +65,7 @@ function repository(folder: string): string {
   return folder;
 }
 
-function packed(folder: string): string {
+function packRoot(folder: string): string {
   const args = ['pack', '--silent', '--pack-destination', folder];
   return join(folder, execFileSync('npm', args, { cwd: ROOT, encoding: 'utf8' }).trim().split('\n').at(-1) ?? '');
 }

@@ -177,11 +177,14 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
 };
 
-/** All three tiers. The conformance suite, which follows, covers local-file's own conformance test. */
+/**
+ * The command that checks types and lint, then runs all three test tiers of these folders. It excludes local-file's
+ * conformance test, because the conformance suite that runs afterwards covers it.
+ */
 const tests = (...folders: string[]): string =>
   `${CHECK} && ROBUST_TEST_WHOLE=1 ROBUST_TEST_EXCLUDE_LONG=${LOCAL_FILE_CONFORMANCE} vitest run ${folders.map((folder) => `${folder}/test/`).join(' ')}`;
 
-/** `run`, followed by the named suites, with what they need. */
+/** A target that runs the command `run` and then the named suites, and needs the prerequisites of those suites. */
 function withSuites(what: string, run: string, ...names: string[]): Part {
   const suites = names.map((name) => SUITES[name]);
   return {

@@ -21,15 +21,16 @@ export interface Step {
 export const FIRST: Step = { suite: 'check', minutes: 8 };
 
 /**
- * `conformance` runs the same checks on local-file, and more. The others test the conformance suite itself, not the
- * broker, and take a third of the long tier's time.
+ * The long tests that CI skips. The `conformance` step already runs local-file's conformance checks, and more. The
+ * tests in conformance/test cover the conformance suite itself, not the broker, and take a third of the long tier's
+ * time.
  */
 const NOT_IN_CI = [LOCAL_FILE_CONFORMANCE, 'conformance/test/**'];
 
 /** This test keeps three nodes and two cores busy for half a minute, so it has its own step. */
 const ACCESS_TABLE = 'test/access/';
 
-/** Uses the default seed, so that a commit passes or fails only because of its own changes. */
+/** The steps of CI. They use the default seed, so that a commit passes or fails only because of its own changes. */
 export const CI: readonly Step[] = [
   { suite: 'long', minutes: 25, env: { ROBUST_TEST_EXCLUDE_LONG: [...NOT_IN_CI, `${ACCESS_TABLE}**`].join(' ') } },
   { suite: 'conformance', flags: ['--short'], minutes: 20 },
@@ -54,7 +55,7 @@ export const ALL: readonly Step[] = [
   { suite: 'long', minutes: 40, env: { ...FULL_RUN_ENV, ROBUST_TEST_EXCLUDE_LONG: LOCAL_FILE_CONFORMANCE } },
   { suite: 'conformance', flags: ['--short'], minutes: 60 },
   { suite: 'packed', minutes: 45 },
-  // `native` runs all conformance checks on the same engines and servers
+  // A quick run is enough here, because `native` runs all conformance checks on the same engines and servers.
   { suite: 'containers', minutes: 30, env: { ROBUST_CONFORMANCE_QUICK: 'all' } },
   { suite: 'applications', minutes: 25 },
   { suite: 'chaos', flags: ['--minutes', '4'], minutes: 20 },

@@ -17,7 +17,7 @@ const COUNTED_BY: readonly (readonly [fact: keyof Facts, ids: readonly string[]]
   ['bitFlipsOpen', ['SHARD-223']],
   ['failedReads', ['SHARD-287']],
 ];
-/** Facts whose cases must all be tried. For the others, the suite tries as many as time allows. */
+/** Facts for which the suite must try every case. For the other facts, it tries as many cases as time allows. */
 const EXHAUSTIVE_FACTS: ReadonlySet<string> = new Set<keyof Facts>(['crashPoints']);
 
 /** The size at which 32-bit byte offsets overflow. */
@@ -29,7 +29,7 @@ const LARGE_MIB = 4096;
  */
 export function findUnexercisedFaults(name: string, { cards, facts }: Pick<Proof, 'cards' | 'facts'>): string[] {
   if (!FAULT_INJECTED_ENGINES.has(name)) return [];
-  // a failed check is already reported
+  // Failed checks are left out, because they are already reported.
   const asked = new Set(cards.flatMap(({ passed, notClaimed }) => [...passed, ...notClaimed]));
   const problems: string[] = [];
   for (const [fact, ids] of COUNTED_BY) {

@@ -35,7 +35,10 @@ function fromReport({ testResults }: VitestReport, maySkip: boolean): Tally {
   return { passed, failed };
 }
 
-/** Either a last line `N passed, N failed`, or rows such as a scorecard's `passed 93 (...) failed 0`. */
+/**
+ * Parses the counts from a suite's output: either a last line `N passed, N failed`, or rows such as a scorecard's
+ * `passed 93 (...) failed 0`.
+ */
 function fromOutput(output: string): Tally | undefined {
   const last = /(\d+) passed, (\d+) failed\s*$/.exec(output.slice(-200));
   const rows = last === null ? [...output.matchAll(/\bpassed (\d+)\b.*\bfailed (\d+)\b/g)] : [last];

@@ -199,7 +199,10 @@ async function identify(ctx: BrokerContext, login: Login): Promise<Principal | u
   return authorizer.authorize(principal, 'connect', { type: 'cluster' }) ? principal : undefined;
 }
 
-/** Clients send guest/guest when no user is configured, so it counts as no credentials unless a user `guest` exists. */
+/**
+ * Whether the login is guest/guest and no user `guest` exists. Clients send guest/guest when no user is configured, so
+ * such a login counts as anonymous.
+ */
 function isGuest({ accessControl }: BrokerContext, { user, password = '' }: Login): boolean {
   if (user !== GUEST || Buffer.from(password).toString() !== GUEST) return false;
   return ![...(accessControl?.users() ?? [])].some(({ name }) => name === GUEST);

@@ -1,4 +1,4 @@
-/** AMQP 0-9-1 and 1.0 over the shards of a node. */
+/** The broker for AMQP 0-9-1 and 1.0, built on a node's shards. */
 import { checkListeners } from '@robustmq/broker-common';
 import { Bridge } from '@robustmq/broker-common/internal';
 import { BROKER_API_VERSION, type BrokerDefinition, defineBroker } from '@robustmq/core';

@@ -1,10 +1,13 @@
-/** Limits on counts that a client controls. docs/amqp.md lists them. */
+/** Limits on sizes and counts that a client controls. docs/amqp.md lists them. */
 
 /** Maximum frame size before a successful login. Large enough for a big token. */
 export const MAX_LOGIN_FRAME_BYTES = 16_384;
 /** Values in a field table of 0-9-1 or in a list, map or array of 1.0, including nested ones. */
 export const MAX_VALUES = 10_000;
-/** The same limit for stored messages: as many values as earlier releases accepted in a frame of the default size. */
+/**
+ * The limit on values when a stored message is decoded: as many as earlier releases accepted in a frame of the default
+ * size.
+ */
 export const MAX_STORED_VALUES = 131_072;
 export const MAX_HEADERS = 1000;
 /** Routing keys in each of the headers `CC` and `BCC`. */

@@ -4,7 +4,7 @@
  */
 import type { Topic, TopicOverrides } from '@robustmq/core';
 
-/** `REQUESTED/EFFECTIVE`, in bytes. */
+/** The annotation's value is `REQUESTED/EFFECTIVE`, both in bytes. */
 const ANNOTATION = 'kafka.max.message.bytes.capped';
 
 /** @param limit the highest `maxMessageBytes` that the topic can have */

@@ -79,7 +79,7 @@ describe('users', () => {
     expect(one.roleOf(await one.login(byCertificate))).toBe('read');
   });
 
-  test('with a name of 507 bytes, the longest that Meta takes, can be deleted', async () => {
+  test('can be deleted even with a name of 507 bytes, the longest that Meta accepts', async () => {
     const access = await openAccess();
     const name = '語'.repeat(169);
     await access.setUser(name, { role: 'none' });
@@ -113,7 +113,7 @@ describe('users', () => {
     expect([access.isValid(again), access.roleOf(again)]).toEqual([true, 'read']);
   });
 
-  test('are not overwritten by a create, nor created by an update with a mistyped name', async () => {
+  test('are not overwritten by a create, and are not created by an update with a mistyped name', async () => {
     const access = await openAccess();
     await access.setUser('alice', { password: 'first', role: 'none', exists: false });
     await expect(access.setUser('alice', { role: 'admin', exists: false })).rejects.toMatchObject({

@@ -43,7 +43,7 @@ describe('logging caused by clients', () => {
     expect(lines.at(-1)).toEqual({ message: 'closing a connection', clientId: 'old', suppressed: 176 });
   });
 
-  it('uses bounded memory for any number of clients, and loses no count', async () => {
+  it('uses bounded memory for any number of clients, and counts every suppressed line', async () => {
     const limit = new LogLimit(clock, { maxLines: 10 });
     const logError = (client: number) => new ClientLog(limit, logger, `host-${client}`).error({}, 'refused');
     for (let client = 0; client < 1000; client++) for (let i = 0; i < 3; i++) logError(client);

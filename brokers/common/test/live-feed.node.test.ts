@@ -272,7 +272,7 @@ describe('a slow subscriber', () => {
     expect(shard.reads - before).toBeLessThan(60); // reads of 4 KiB each: at most two passes, not twenty
   });
 
-  test('is served immediately once a reader for resuming subscribers has passed it, however many more resume', async () => {
+  test('is served immediately once the catch-up reader of resuming subscribers has passed its position, however many more resume', async () => {
     const { feed, storage } = start(new VirtualClock());
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -337,23 +337,26 @@ describe('a subscriber that resumes', () => {
   test.each([
     ['one batch', 200, 1],
     ['one batch per message', 1, 2],
-  ])('gets 200 messages stored in %s redelivered without a read for each', async (_, perBatch, expectedReads) => {
-    const clock = new VirtualClock();
-    const { feed, storage } = start(clock);
-    const shard = storage.shard(await storage.createTopic('mqtt'), 0);
-    const inbox = new Inbox(new Sink(), feed);
-    const values = Array.from({ length: 200 }, (_, at) => `${at}`);
-    const records = values.map((value) => ({ timestamp: 0, key: Buffer.from('a'), value: Buffer.from(value) }));
-    while (records.length > 0) await shard.append([encodeBatch(records.splice(0, perBatch))]);
-    const reads = vi.spyOn(shard, 'read');
-    for (const [offset, value] of values.entries())
-      expect(Buffer.from((await inbox.again(shard, offset)).message.payload).toString()).toBe(value);
-    expect(reads).toHaveBeenCalledTimes(expectedReads);
-    // the cached records expire quickly
-    await clock.advance(2000);
-    await inbox.again(shard, 199);
-    expect(reads).toHaveBeenCalledTimes(expectedReads + 1);
-  });
+  ])(
+    'gets 200 messages (stored as %s) redelivered without a separate read for each',
+    async (_, perBatch, expectedReads) => {
+      const clock = new VirtualClock();
+      const { feed, storage } = start(clock);
+      const shard = storage.shard(await storage.createTopic('mqtt'), 0);
+      const inbox = new Inbox(new Sink(), feed);
+      const values = Array.from({ length: 200 }, (_, at) => `${at}`);
+      const records = values.map((value) => ({ timestamp: 0, key: Buffer.from('a'), value: Buffer.from(value) }));
+      while (records.length > 0) await shard.append([encodeBatch(records.splice(0, perBatch))]);
+      const reads = vi.spyOn(shard, 'read');
+      for (const [offset, value] of values.entries())
+        expect(Buffer.from((await inbox.again(shard, offset)).message.payload).toString()).toBe(value);
+      expect(reads).toHaveBeenCalledTimes(expectedReads);
+      // the cached records expire quickly
+      await clock.advance(2000);
+      await inbox.again(shard, 199);
+      expect(reads).toHaveBeenCalledTimes(expectedReads + 1);
+    },
+  );
 
   test('does not wait for a mass reconnect just because another subscriber is being served', async () => {
     const clock = new VirtualClock();
@@ -447,7 +450,7 @@ describe('a subscriber that resumes', () => {
     expect(sink.payloads).toEqual(['1', '3', '4']);
   });
 
-  test('that unsubscribes while behind, and subscribes again, gets only what comes after', async () => {
+  test('gets only later messages if it unsubscribes while behind and then subscribes again', async () => {
     const { feed, storage } = start();
     const shard = storage.shard(await storage.createTopic('mqtt'), 0);
     const slow = new Sink(1);
@@ -533,7 +536,7 @@ describe('a subscriber that connects while a shard is unavailable', () => {
     await gets('a1', 'a3');
   });
 
-  test('and leaves again, gets what it missed the next time', async () => {
+  test('gets what it missed on its next connection if it leaves before the shard is back', async () => {
     const { feed, shard, inbox, back, gets } = await startWithUnavailableShard();
     const first = new Inbox(new Sink(), feed);
     await feed.resume(first, [subscription('a')], () => 1);

@@ -179,7 +179,8 @@ test.runIf(process.platform === 'linux')('TCP keepalive is enabled on client con
     client.end();
     listener.stop();
   });
-  // local address, remote address, established, queues, and timer 2: keepalive
+  // Matches a row of /proc/net/tcp: local port, remote address, state 01 (established), queue sizes, timer 02
+  // (keepalive).
   const line = new RegExp(`:0*${listener.port.toString(16)} \\S+ 01 \\S+ 02:`, 'i');
   await expect.poll(() => readFileSync('/proc/net/tcp', 'utf8'), { timeout: 20_000 }).toMatch(line);
 });

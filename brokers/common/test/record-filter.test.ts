@@ -73,7 +73,7 @@ test('any bytes can be matched, in symbol and in word syntax', () => {
   );
 });
 
-test('names with a filter', () => {
+test('a name is split into its source and its filter', () => {
   expect(filteredName('a.b?x=1?')).toEqual({ source: 'a.b', suffix: '?x=1?', filter: 'x=1?' });
   expect(filteredName('t__where__event_type__is__a__or__b-__any__and__key__not__x__0x2F__y')).toMatchObject({
     source: 't',

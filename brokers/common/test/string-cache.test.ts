@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { StringCache } from '../src/mqtt/message/string-cache.ts';
 
-describe('known texts', () => {
+describe('cached strings', () => {
   test('are found by their bytes until another string evicts them', () => {
     const known = new StringCache();
     const bytes = Buffer.from('..a/ü..');

@@ -34,7 +34,7 @@ test('connections that have spent their budget all continue in the next turn', a
   expect(budgets[0].betweenRequests()).toBeUndefined();
 });
 
-test('the free steps of a turn never wait, although other work has spent the budget', async () => {
+test('the first steps of an event loop turn never wait, even if other work has spent the budget', async () => {
   let now = 0;
   const budget = new TimeBudget({ monotonic: () => now });
   for (let turn = 0; turn < 2; turn++) {

@@ -46,7 +46,7 @@ test('data is passed on before its frame is complete', () => {
   expect(read([frame(BINARY, 'abcdef').subarray(0, -2)]).data).toBe('abcd');
 });
 
-test('of the pings in one chunk only the last is passed on', () => {
+test('only the last ping in a chunk is passed on', () => {
   expect(read([Buffer.concat([frame(PING, 'a'), frame(PING, 'b')])]).pings).toEqual(['b']);
 });
 

@@ -36,7 +36,7 @@ const LINGER_MS = 10_000;
 /** How long the remaining requests of a disconnected producer may wait for storage. */
 const REMAINING_REQUESTS_TIMEOUT_MS = 30_000;
 
-/** How long requests in flight may take once the node is isolated: enough for a sync of its own disk. */
+/** How long requests in flight may take once the node is isolated: long enough for an fsync of its local disk. */
 const ISOLATED_GRACE_MS = 500;
 
 /**

@@ -1,6 +1,6 @@
 import { RobustError } from '@robustmq/core';
 
-/** Codes of this package; docs/metrics-and-errors.md says what to do about each. */
+/** The error codes of this package. docs/metrics-and-errors.md says what to do about each. */
 export const KAFKA_CODES = ['KAFKA_FRAME_INVALID', 'KAFKA_REQUEST_INVALID'] as const;
 export type KafkaCode = (typeof KAFKA_CODES)[number];
 

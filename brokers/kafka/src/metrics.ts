@@ -45,7 +45,7 @@ export function createMetrics(
     bytesOut: metrics.counter('robust_kafka_sent_bytes_total', 'Bytes written to sockets of Kafka clients'),
     pauses: metrics.counter(
       'robust_kafka_pauses_total',
-      'Times that reading from a Kafka connection paused because memory was used up',
+      'Times that reading from a Kafka connection paused, for example because memory was used up or the client was not reading its responses',
     ),
     disconnects: disconnects(metrics),
     api(name) {

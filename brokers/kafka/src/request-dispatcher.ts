@@ -12,7 +12,7 @@ import { Reader } from './wire/reader.ts';
 
 export const PRODUCE_KEY = 0;
 const FETCH_KEY = 1;
-/** SaslHandshake, ApiVersions, SaslAuthenticate. */
+/** The API keys that are allowed before login: SaslHandshake, ApiVersions and SaslAuthenticate. */
 const APIS_BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
 
 /** How the dispatcher reports to its connection. */
@@ -51,7 +51,10 @@ export class RequestDispatcher {
     else this.#dispatch(frame, slot);
   }
 
-  /** SASL after a version 0 handshake: `int32 size, token` in each direction, with no way to report a failure. */
+  /**
+   * Handles a raw SASL token, as sent after a version 0 handshake. Both directions use `int32 size, token`, with no way
+   * to report a failure.
+   */
   async #takeToken(frame: Buffer, slot: Slot): Promise<void> {
     const step = await this.#host.identity.step(Buffer.from(frame));
     if (step === undefined || step.is === 'refused') {

@@ -43,7 +43,7 @@ export interface Services {
   readonly metrics: KafkaMetrics;
 }
 
-/** By API key, in ascending order: what ApiVersions lists. */
+/** The supported version range of each API, by API key in ascending order, as ApiVersions lists them. */
 export type ServedVersions = ReadonlyMap<number, { readonly min: number; readonly max: number }>;
 
 export interface Endpoint {

@@ -170,7 +170,7 @@ describe('a connection', () => {
     client.connection.close('client');
   });
 
-  it('reserves no memory for a request that is only announced, and times out one that stalls', () => {
+  it('reserves no memory for a request that has only declared its size, and times out one that stalls', () => {
     const memory = new MemoryShare('in flight', 100_000_000);
     const client = new CoreClient({ memory });
     const announced = Buffer.alloc(65_539);
@@ -199,7 +199,7 @@ describe('a connection', () => {
   });
 });
 
-describe('a connection is closed with a log line, and the node keeps running, for', () => {
+describe('a connection is closed with a log line, and the node keeps running, when it receives', () => {
   it.each([
     ['a negative length', Buffer.from('ffffffff', 'hex'), /a request of -1 bytes, the minimum is 8/],
     ['a length below the minimum request size', Buffer.from('00000003', 'hex'), /a request of 3 bytes/],

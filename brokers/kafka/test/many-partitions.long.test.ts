@@ -39,7 +39,7 @@ afterEach(async () => {
   await storage.close();
 });
 
-function each<T>(count: number, of: (partition: number) => T): T[] {
+function arrayOf<T>(count: number, of: (partition: number) => T): T[] {
   return Array.from({ length: count }, (_, partition) => of(partition));
 }
 
@@ -67,7 +67,7 @@ it('Metadata of 10,000 partitions opens none of them, and yields to the event lo
 });
 
 it('Metadata of 1,000 topics yields to the event loop', async () => {
-  const names = each(1000, (i) => `topic-${i}`);
+  const names = arrayOf(1000, (i) => `topic-${i}`);
   for (const name of names) await storage.createTopic(name, { overrides: { shards: 10 } });
   for (const topics of [null, names.map((name) => ({ name }))]) {
     let answer: Message = {};
@@ -85,9 +85,9 @@ function untilCalled(target: Storage, method: 'wait', times: number): Promise<vo
   return vi.waitFor(() => expect(spy).toHaveBeenCalledTimes(times), 20_000).finally(() => spy.mockRestore());
 }
 
-/** More partitions than are read or written at once. */
+/** More partitions than the broker reads or writes at once. */
 const READ_PARTITIONS = 3000;
-/** More partitions than are appended to at once. */
+/** More partitions than the broker appends to at once. */
 const PRODUCE_PARTITIONS = 600;
 
 it.each([
@@ -102,7 +102,7 @@ it.each([
       acks: -1,
       timeoutMs: 1000,
       topicData: [
-        { name: 't', partitionData: each(PRODUCE_PARTITIONS, (index) => ({ index, records: [makeBatch()] })) },
+        { name: 't', partitionData: arrayOf(PRODUCE_PARTITIONS, (index) => ({ index, records: [makeBatch()] })) },
       ],
     },
   ],
@@ -121,7 +121,7 @@ it.each([
       topics: [
         {
           topic: 't',
-          partitions: each(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 })),
+          partitions: arrayOf(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 })),
         },
       ],
     },
@@ -136,7 +136,7 @@ it.each([
       replicaId: -1,
       isolationLevel: 0,
       topics: [
-        { name: 't', partitions: each(READ_PARTITIONS, (partitionIndex) => ({ partitionIndex, timestamp: -1 })) },
+        { name: 't', partitions: arrayOf(READ_PARTITIONS, (partitionIndex) => ({ partitionIndex, timestamp: -1 })) },
       ],
     },
   ],
@@ -150,7 +150,7 @@ it.each([
     });
     const [topic] = answer[list] as Record<string, { errorCode: number; index?: number; partitionIndex?: number }[]>[];
     const answers = topic?.[own] ?? [];
-    expect(answers.map(({ index, partitionIndex }) => index ?? partitionIndex)).toEqual(each(count, (i) => i));
+    expect(answers.map(({ index, partitionIndex }) => index ?? partitionIndex)).toEqual(arrayOf(count, (i) => i));
     expect(answers.filter(({ errorCode }) => errorCode !== 0)).toEqual([]);
     expect(turns).toBeGreaterThanOrEqual(count / 150);
   },
@@ -158,7 +158,7 @@ it.each([
 
 it('a Fetch waiting on thousands of partitions completes when any of them gets a record', async () => {
   const topic = await storage.createTopic('t', { overrides: { shards: READ_PARTITIONS } });
-  const partitions = each(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
+  const partitions = arrayOf(READ_PARTITIONS, (partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 9999 }));
   const wait = { maxWaitMs: 1_000_000_000, minBytes: 1, maxBytes: 1_000_000, isolationLevel: 0 };
   for (const partition of [0, READ_PARTITIONS - 1]) {
     const waiting = untilCalled(storage, 'wait', 3);
@@ -178,7 +178,7 @@ it('a Fetch waiting on thousands of partitions completes when any of them gets a
 it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event loop', async () => {
   await storage.createTopic('t', { overrides: { shards: READ_PARTITIONS } });
   const member = { groupId: 'g', generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null };
-  const offsets = each(READ_PARTITIONS, (partitionIndex) => ({
+  const offsets = arrayOf(READ_PARTITIONS, (partitionIndex) => ({
     partitionIndex,
     committedOffset: partitionIndex,
     committedMetadata: null,
@@ -186,7 +186,7 @@ it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event l
   const turns = await turnsDuring(() => client.call(8, 7, { ...member, topics: [{ name: 't', partitions: offsets }] }));
   // each step decides, applies and writes a few hundred records without yielding
   expect(turns).toBeGreaterThanOrEqual(READ_PARTITIONS / 200);
-  const partitionIndexes = each(READ_PARTITIONS, (i) => i);
+  const partitionIndexes = arrayOf(READ_PARTITIONS, (i) => i);
   const { topics } = (await client.call(9, 5, { groupId: 'g', topics: [{ name: 't', partitionIndexes }] })) as {
     topics: { partitions: { committedOffset: number }[] }[];
   };
@@ -195,7 +195,11 @@ it('OffsetCommit and OffsetFetch of thousands of partitions yield to the event l
 
 it('a topic deleted during a request is reported as unknown for its remaining partitions', async () => {
   await storage.createTopic('t', { overrides: { shards: PRODUCE_PARTITIONS } });
-  const partitions = each(PRODUCE_PARTITIONS, (partition) => ({ partition, currentLeaderEpoch: -1, leaderEpoch: 0 }));
+  const partitions = arrayOf(PRODUCE_PARTITIONS, (partition) => ({
+    partition,
+    currentLeaderEpoch: -1,
+    leaderEpoch: 0,
+  }));
   const answering = client.call(23, 2, { topics: [{ topic: 't', partitions }] });
   await storage.deleteTopic('t');
   const { topics } = (await answering) as { topics: { partitions: { errorCode: number }[] }[] };

@@ -144,7 +144,7 @@ describe('the Kafka broker on the real storage layer', () => {
     expect([await create('x_y_z_1'), await create('x.y_z.1')]).toEqual([0, ERRORS.INVALID_TOPIC_EXCEPTION]);
   });
 
-  it('refuses settings that the store refuses as INVALID_CONFIG, and names as INVALID_TOPIC_EXCEPTION', async () => {
+  it('returns INVALID_CONFIG for settings that the storage layer refuses, and INVALID_TOPIC_EXCEPTION for invalid names', async () => {
     const create = async (topic: object) => {
       const wanted = { name: 'x', numPartitions: -1, replicationFactor: -1, assignments: [], configs: [], ...topic };
       const answer = await client.call(19, 5, { topics: [wanted], timeoutMs: 1, validateOnly: false });

@@ -1,6 +1,6 @@
 /**
- * Regression tests for Apache Kafka's transaction and share group bugs, by issue number. Tests for bugs in the log are
- * in `core`.
+ * Regression tests for Apache Kafka's transaction and share group bugs, by issue number. Tests for its log storage bugs
+ * are in `core`.
  */
 import { systemClock } from '@robustmq/core';
 import { describe, expect, onTestFinished, test } from 'vitest';

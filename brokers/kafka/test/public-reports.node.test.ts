@@ -49,8 +49,8 @@ async function create(set = {}, more = {}) {
   return (await call(19, 5, { topics: [topic], timeoutMs: 1, validateOnly: false })).topics[0];
 }
 
-/** Creates a partition and waits until its owner serves it. */
-async function partition(configs = {}) {
+/** Creates a topic with one partition, and waits until the partition's owner serves it. */
+async function createPartition(configs = {}) {
   const { name } = await create(configs);
   const { storage } = running.get(1);
   const callNode = (...request) => call(...request, storage.ownerOf(storage.topic(name), 0).node);
@@ -111,7 +111,7 @@ describe('a topic is created', () => {
     ['after', [0, ERRORS.INVALID_TIMESTAMP]],
     ['difference', [ERRORS.INVALID_TIMESTAMP, ERRORS.INVALID_TIMESTAMP]],
   ])('with message.timestamp.%s.max.ms, which applies to each record that has a timestamp', async (side, expected) => {
-    const { produce } = await partition({ [`message.timestamp.${side}.max.ms`]: '3600000' });
+    const { produce } = await createPartition({ [`message.timestamp.${side}.max.ms`]: '3600000' });
     const now = Date.now();
     const codes = [];
     for (const time of [now - 7_200_000, now + 7_200_000, now - 1000, -1])
@@ -172,24 +172,24 @@ describe('a lookup by timestamp', () => {
     ['streamnative/kop#334: between batches', [[2], [4], [6], [8]]],
     ['redpanda-data/redpanda#25769: within a batch', [[2, 4, 6, 8]]],
   ])('%s', async (_, batches) => {
-    const { produce, at } = await partition();
+    const { produce, at } = await createPartition();
     for (const times of batches) await produce(batchAt(...times));
     expect((await Promise.all([2, 3, 5, 8, 9].map(at))).map(({ offset }) => offset)).toEqual([0, 1, 2, 3, -1]);
   });
 
   test('redpanda-data/redpanda#19937: in an empty partition', async () => {
-    expect(await (await partition()).at(5)).toMatchObject(NOT_FOUND);
+    expect(await (await createPartition()).at(5)).toMatchObject(NOT_FOUND);
   });
 
   test('redpanda-data/redpanda#4308: when all records are gone', async () => {
-    const { name, ask: callNode, produce, at } = await partition();
+    const { name, ask: callNode, produce, at } = await createPartition();
     await produce(batchAt(10, 20));
     await callNode(21, 1, { topics: [{ name, partitions: [{ partitionIndex: 0, offset: -1 }] }], timeoutMs: 1 });
     expect(await at(5)).toMatchObject(NOT_FOUND);
   });
 
   test('redpanda-data/redpanda#25200: in a batch whose producer left maxTimestamp unset', async () => {
-    const { produce, at } = await partition();
+    const { produce, at } = await createPartition();
     const batch = Buffer.from(batchAt(10, 20));
     patchMaxTimestamp(batch, -1, false);
     writeCrc(batch);
@@ -199,7 +199,7 @@ describe('a lookup by timestamp', () => {
 });
 
 test('redpanda-data/redpanda#3824: an idempotent producer without timestamps is remembered', async () => {
-  const { produce } = await partition();
+  const { produce } = await createPartition();
   for (const baseSequence of [0, 1, 1, 2])
     expect(await produce(makeBatch({ producerId: 7, baseSequence, timestamp: -1 }))).toMatchObject({
       errorCode: 0,
@@ -208,14 +208,14 @@ test('redpanda-data/redpanda#3824: an idempotent producer without timestamps is 
 });
 
 test('streamnative/kop#699: a fetch waits for its minBytes', async () => {
-  const { name, ask: callNode, produce } = await partition();
+  const { name, ask: callNode, produce } = await createPartition();
   const fetching = callNode(1, 11, fetchOne(name, 0, { minBytes: 2500, maxWaitMs: 60_000 }));
   for (let i = 0; i < 3; i++) await produce(makeBatch({ payload: 1000 }));
   expect((await fetching).responses[0].partitions[0].records.length).toBeGreaterThan(3000);
 });
 
 test('redpanda-data/redpanda#9851: a committed offset comes back with its leader epoch', async () => {
-  const { name } = await partition();
+  const { name } = await createPartition();
   const committed = { partitionIndex: 0, committedOffset: 5, committedLeaderEpoch: 3 };
   const callNode = async (apiKey, version, topic) => {
     const { nodeId } = await call(10, 1, { key: 'g', keyType: 0 });

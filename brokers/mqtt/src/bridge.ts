@@ -50,7 +50,10 @@ export function checkAmqpFilters(filters: readonly string[] = []): void {
   }
 }
 
-/** Messages from AMQP go straight to `Publishing`, so they never cross back. */
+/**
+ * Creates the MQTT end of the bridge. It passes messages from AMQP directly to `Publishing`, so they are never bridged
+ * back to AMQP.
+ */
 function mqttEnd({ ctx, publishing, mapping, mayPublish }: BridgeOptions): MqttEnd {
   const { amqpFilters = ['#'] } = ctx.config;
   const counts = new BridgeCounters(ctx, 'mqtt');
@@ -113,7 +116,10 @@ class BridgedPublishing implements PublishPath {
     });
   }
 
-  /** The AMQP copy is stored first: once the packet id is stored with the record, a repeated PUBLISH is ignored. */
+  /**
+   * Stores the AMQP copy and prepares the MQTT record. The copy must be stored first, because once the packet id is
+   * stored with the record, a repeated PUBLISH is ignored.
+   */
   prepare(message: Message, sender: Sender): Promise<Publish> {
     const preparing = this.#prepareCopy(message, sender.principal, undefined);
     if (preparing === undefined) return this.#publishing.prepare(message, sender);
@@ -190,7 +196,10 @@ class BridgedPublishing implements PublishPath {
   }
 }
 
-/** Answers the publisher after the last side has answered, with the first error. */
+/**
+ * Waits for the results of both sides of the bridge, then answers the publisher once, with the first error if there was
+ * one.
+ */
 class CombinedSink implements PublishSink {
   readonly complete: Promise<void>;
   readonly #from: PublishSink;

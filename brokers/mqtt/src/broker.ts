@@ -151,7 +151,7 @@ export class MqttBroker implements Broker {
     const resourceOf = (principal: Principal, name: string): Resource => ({
       type: 'mqtt-topic',
       name: topicInTenant(principal, name),
-      topics: () => topicsBehind(name, mapping, storage),
+      topics: () => storageTopicsFor(name, mapping, storage),
     });
     this.#services = {
       settings,
@@ -182,7 +182,8 @@ export class MqttBroker implements Broker {
         if (authenticator !== undefined && (login.user ?? login.password) !== undefined)
           return authenticator.login(login);
         const principal = authenticator === undefined ? ANONYMOUS : authenticator.unnamed(login);
-        // fail like any other login: with an increasing delay, and logged
+        // Refuse the anonymous client through `login`, so that the failure is logged and gets the same increasing delay
+        // as any other.
         if (principal === undefined) return authenticator?.login(login);
         const mayConnect = authorizer.authorize(principal, 'connect', { type: 'cluster' });
         return mayConnect ? principal : undefined;
@@ -291,7 +292,7 @@ export class MqttBroker implements Broker {
 }
 
 /** The topics that a name is written to, or that a filter reads from. Access rules may refer to them. */
-function topicsBehind(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
+function storageTopicsFor(name: string, mapping: TopicMapping, storage: StorageAdapter): string[] {
   if (!hasWildcard(name)) return [mapping.destination(name, (topic) => storage.topic(topic)?.internal === false).topic];
   const existing = [...storage.topics()].filter((topic) => mapping.mayHold(topic, name)).map((topic) => topic.name);
   return [...new Set([...mapping.configured(name), ...existing])];

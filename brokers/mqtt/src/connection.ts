@@ -191,7 +191,7 @@ export class Connection implements SessionPort, TransportOwner {
 
   /** Called by the publisher once per token. For QoS 0 it is called only if the message is refused. */
   published(token: number, error: StorageError | undefined, topic: string): void {
-    this.#settled(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
+    this.#onPublishResult(token, error, topic, error === undefined ? this.#successReasonFor(topic) : 0);
   }
 
   subscribe(packetId: number, requests: readonly (SubscriptionRequest | undefined)[], codes: readonly number[]): void {
@@ -287,7 +287,8 @@ export class Connection implements SessionPort, TransportOwner {
 
   async #open({ clientId, cleanStart, expiry, will }: SessionRequest, principal: Principal): Promise<void> {
     const { sessions, storage } = this.#services;
-    // a certificate or a token for the name anonymous comes with a role
+    // A principal named "anonymous" that logged in with a certificate or a token has a role, and counts as a named
+    // user.
     const user = principal.name === ANONYMOUS.name && principal.role === undefined ? null : principal.name;
     const isReadmitted = user !== null && this.#services.isDeleted(user);
     const { found, isStored, way, confirmed } = await sessions
@@ -296,14 +297,15 @@ export class Connection implements SessionPort, TransportOwner {
         (hasWill) => this.#takenOver(hasWill),
       )
       .catch((error: unknown) => {
-        // the other connection may be an earlier, dead one of the same client, and MQTT.js never reconnects after a
-        // refusal
+        // Drop the connection instead of refusing it: the other connection may be an earlier, dead one of the same
+        // client, and MQTT.js never reconnects after a refusal.
         if (isStorageError(error, 'FENCED')) this.session.lost('another connection has taken over the client id');
         this.#log.warn({ peer: this.#address, err: error }, 'a session cannot be opened now');
         const { version = 4 } = this.session;
         throw new ConnectRefused(version, REASON.serverUnavailable, 3, 'the session cannot be opened now');
       });
-    // rules may have changed, and a session without an owner can be resumed by any user
+    // Recheck the stored subscriptions: the access rules may have changed, and any user can resume a session that has
+    // no owner.
     const left = found && { ...found, filters: found.filters.filter(({ filter }) => maySubscribe(this, filter)) };
     this.#subscriber.resumeFrom = left ?? { next: [], sent: [] };
     const own = {
@@ -330,7 +332,7 @@ export class Connection implements SessionPort, TransportOwner {
   /** Handles a QoS 2 message of a persistent session. Resolves when the next packet may be processed. */
   #receive(persistent: PersistentSession, message: Message, token: number, packetId: number): Promise<void> {
     this.#qos2 ??= new Qos2Receiver(persistent, this.#services, {
-      answered: (answeredToken, refusal, topic) => this.#settled(answeredToken, refusal, topic, REASON.success),
+      answered: (answeredToken, refusal, topic) => this.#onPublishResult(answeredToken, refusal, topic, REASON.success),
       failed: (failure) => this.#lostSession(failure),
     });
     return this.#qos2.receive(message, token, packetId, this.#sender);
@@ -347,7 +349,7 @@ export class Connection implements SessionPort, TransportOwner {
   }
 
   /** Called when a message is stored or refused. A refusal is logged, since not every client can be told the reason. */
-  #settled(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
+  #onPublishResult(token: number, refusal: RobustError | undefined, topic: string, success: number): void {
     const reason = refusal === undefined ? success : publishReason(refusal);
     if (reason === REASON.notAuthorized) this.#services.traffic.denied.value++;
     if (refusal !== undefined)

@@ -17,7 +17,10 @@ import { isDelayed, parseDelayed } from './delayed.ts';
 export interface Sender {
   /** Undefined for a will that an earlier release stored. */
   readonly principal: Principal | undefined;
-  /** Stored with the record, for subscriptions with No Local. */
+  /**
+   * The publisher's client id. It is stored with the record, so that No Local subscriptions can skip their client's own
+   * messages.
+   */
   readonly note?: string | undefined;
   /** Collects the shards that the sender's messages go to, for {@link Publishing.settled}. */
   readonly shards?: Set<Shard>;
@@ -212,8 +215,8 @@ export class Publishing {
 }
 
 /**
- * The empty message that clears a retained one fits no schema. In a topic with a schema it is stored as a tombstone,
- * which readers of any schema understand.
+ * Builds the record of a message. The empty message that clears a retained message matches no schema, so in a topic
+ * with a schema it is stored as a tombstone, which every reader understands.
  */
 function recordOf(message: Message, { topic, destination }: Route, note: string | undefined): RecordToWrite {
   const record = toRecord(message, destination, note);

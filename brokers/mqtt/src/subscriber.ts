@@ -18,7 +18,7 @@ import type { MqttServices } from './services.ts';
 import type { ResumedSession } from './session/commands.ts';
 import { shownSubscriptions } from './session/listing.ts';
 import type { Outbound } from './session/outbox.ts';
-import { placesOf, sentOf, shardAt, storedFilter } from './session/persistent-session.ts';
+import { shardAt, storedFilter, toStoredPositions, unacknowledgedQos1Messages } from './session/persistent-session.ts';
 import type { SubscriptionRequest } from './session/port.ts';
 import { ReadCheck } from './session/read-check.ts';
 import type { Positions, StoredFilter, StoredShardOffset } from './session/records.ts';
@@ -184,7 +184,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       const starts = [...(this.#starts.get(written) ?? [])];
       const ahead = new Map(starts.filter(([shard, start]) => start > (next.get(shard) ?? start)));
       if (ahead.size === 0) this.#starts.delete(written);
-      return { ...storedFilter(written, subscription), ...(ahead.size > 0 && { since: placesOf(ahead, []) }) };
+      return { ...storedFilter(written, subscription), ...(ahead.size > 0 && { since: toStoredPositions(ahead, []) }) };
     });
   }
 
@@ -255,11 +255,11 @@ export class Subscriber implements DeliverySink, GroupMember {
     const { feed } = this.#services;
     const groups = [...this.#shared].map(([written, { group }]) => [
       written,
-      placesOf(group.floor?.() ?? group.positions(), outbox.open(group)),
+      toStoredPositions(group.floor?.() ?? group.positions(), outbox.open(group)),
     ]);
     return {
-      next: placesOf(feed.positions(this.inbox), outbox.unsent(undefined)),
-      sent: sentOf([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
+      next: toStoredPositions(feed.positions(this.inbox), outbox.unsent(undefined)),
+      sent: unacknowledgedQos1Messages([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
       ...this.#retained.progress(),
       ...(groups.length > 0 && { groups: Object.fromEntries(groups) }),
     };

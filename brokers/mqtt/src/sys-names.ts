@@ -18,16 +18,16 @@ export interface SysSources {
 export function sysTopics({ clock, traffic, feed, retained, clients }: SysSources): SysTopics {
   const since = clock.monotonic();
   let peak = 0;
-  const now = (): number => {
+  const currentClients = (): number => {
     peak = Math.max(peak, clients());
     return clients();
   };
   return new SysTopics(clock, {
     'broker/version': () => VERSION,
     'broker/uptime': () => `${Math.floor((clock.monotonic() - since) / 1000)} seconds`,
-    'broker/clients/connected': now,
-    'broker/clients/active': now,
-    'broker/clients/maximum': () => Math.max(peak, now()),
+    'broker/clients/connected': currentClients,
+    'broker/clients/active': currentClients,
+    'broker/clients/maximum': () => Math.max(peak, currentClients()),
     ...flow(clock, 'messages', 'messages', traffic.packets),
     ...flow(clock, 'publish/messages', 'publish', traffic.messages),
     ...flow(clock, 'bytes', 'bytes', traffic.bytes),

@@ -41,7 +41,8 @@ export class SysTopics {
   subscribe(subscriber: SysSubscriber, subscription: Subscription): Message[] {
     this.#trie.set(subscription.filter, subscriber, subscription);
     this.#update();
-    if (this.#timer === undefined) this.#changed.clear(); // the first subscriber gets all values now
+    // The first subscriber gets all values now, so no change is pending.
+    if (this.#timer === undefined) this.#changed.clear();
     this.#timer ??= this.#scheduleUpdate();
     const found: Message[] = [];
     const one = new SubscriptionTrie<true, true>();

@@ -48,7 +48,10 @@ export class Transport implements Deadline {
   #isStopped = false;
   /** Received data is waiting for the next event loop iteration. */
   #isYielding = false;
-  /** Bytes of packets other than PUBLISH that were written since the socket last kept up. */
+  /**
+   * Bytes of packets other than PUBLISH that were written since the socket's backlog was last within
+   * `SOFT_BACKLOG_BYTES`.
+   */
   #replyBytes = 0;
   /** Set while the peer has disconnected but its last packets are still being processed. */
   #hangUp: { readonly finish: () => void; readonly dueAt: number } | undefined;
@@ -230,7 +233,7 @@ export class Transport implements Deadline {
   #unblock(): void {
     this.#blocked = false;
     if (this.#owner.hasEnded) return;
-    // the wait may have ended within the same event loop iteration
+    // The wait may have ended within the same event loop iteration, so yield if the time budget is used up.
     this.#budget ??= new TimeBudget(this.#services.clock);
     const turn = this.#framer.hasUnread ? this.#budget.betweenRequests() : undefined;
     if (turn === undefined) this.#read();
@@ -248,7 +251,7 @@ export class Transport implements Deadline {
     if (this.#owner.hasEnded) return;
     const hasReplyBacklog = Math.min(this.#replyBytes, this.#socket.backlog) > HARD_BACKLOG_BYTES;
     const pause = this.#blocked || this.#isStopped || this.#isYielding || hasReplyBacklog;
-    // the pause does not count as the client's silence
+    // Restart the keep alive timeout on resume, because time spent paused must not count as client inactivity.
     if (this.#socket.setPaused(pause) && !pause) this.connected();
   }
 

@@ -16,7 +16,7 @@ export class Wills {
 
   /** Publishes the will of a session that ends with its connection. Resolves when the will is stored or refused. */
   async publish(will: Message, author: Principal | undefined): Promise<void> {
-    if (!this.#takeReserved(will)) await this.#publishing.publishWill(will, author);
+    if (!this.#handleReservedName(will)) await this.#publishing.publishWill(will, author);
   }
 
   /**
@@ -24,7 +24,7 @@ export class Wills {
    * @throws StorageError
    */
   async prepare(will: Message, sender: Sender): Promise<Publish | undefined> {
-    if (this.#takeReserved(will)) return undefined;
+    if (this.#handleReservedName(will)) return undefined;
     const publish = await this.#publishing.prepare(will, sender);
     // the will must be stored after the client's earlier messages
     await this.#publishing.settled([publish.shard]);
@@ -32,10 +32,11 @@ export class Wills {
   }
 
   /**
-   * A bridge's state goes to the subscribers of `$SYS`; other reserved names are dropped.
+   * Handles a will with a reserved topic name. A bridge's state goes to the subscribers of `$SYS`; other reserved names
+   * are dropped.
    * @returns false for an ordinary name
    */
-  #takeReserved(will: Message): boolean {
+  #handleReservedName(will: Message): boolean {
     if (isServerOnly(will.topic)) return true;
     if (!SysTopics.isIn(will.topic)) return false;
     this.#sys.publish(will);

@@ -5,7 +5,7 @@ import type { FakeShard } from '../../common/test/fake-storage.ts';
 import { type StartedBroker, startBroker } from './start-broker.ts';
 import { connectBytes, publishBytes, subscribeBytes, Wire } from './wire.ts';
 
-async function connected(port: number, version: 4 | 5, clientId: string): Promise<Wire> {
+async function connectClient(port: number, version: 4 | 5, clientId: string): Promise<Wire> {
   const wire = new Wire(port);
   wire.send(connectBytes(version, clientId));
   expect(hex(await wire.next())).toMatch(/^20/);
@@ -25,14 +25,14 @@ async function until(what: () => boolean): Promise<void> {
 }
 
 describe('acknowledgements', () => {
-  test('a PUBACK is not sent before the append has settled', async () => {
+  test('a PUBACK is not sent before the append has completed', async () => {
     const started = await startBroker();
     const shard = await shardOf(started);
     let openGate: () => void = () => {};
     shard.gate = new Promise((resolve) => {
       openGate = resolve;
     });
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     wire.send(publishBytes(4, 'x', '1', 1, 7));
     wire.send(Buffer.of(0xc0, 0));
     expect(hex(await wire.next())).toBe('d000'); // the ping that follows is answered in the meantime
@@ -49,13 +49,13 @@ describe('acknowledgements', () => {
       ['BATCH_TOO_LARGE', '97'],
     ] as const) {
       shard.failures = [new StorageError(code, 'no')];
-      const five = await connected(started.port, 5, 'five');
+      const five = await connectClient(started.port, 5, 'five');
       five.send(publishBytes(5, 'x', '1', 1, 7));
       expect(hex(await five.next())).toBe(`40030007${reason}`);
       five.destroy();
     }
     shard.failures = [new StorageError('BATCH_INVALID', 'no')];
-    const four = await connected(started.port, 4, 'four');
+    const four = await connectClient(started.port, 4, 'four');
     four.send(publishBytes(4, 'x', '1', 1, 7));
     expect(await four.next()).toBe('closed');
   });
@@ -64,7 +64,7 @@ describe('acknowledgements', () => {
     const started = await startBroker();
     const shard = await shardOf(started);
     shard.failures = Array.from({ length: 3 }, () => new StorageError('DISK_FULL', 'full'));
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     wire.send(publishBytes(4, 'x', '1', 1, 7));
     expect(hex(await wire.next())).toBe('40020007');
     expect(shard.end).toBe(1);
@@ -74,7 +74,7 @@ describe('acknowledgements', () => {
   test('a publish is refused (dropped at QoS 0) if its topic may not be created', async () => {
     const started = await startBroker();
     started.storage.autoCreate = false;
-    const wire = await connected(started.port, 5, 'a');
+    const wire = await connectClient(started.port, 5, 'a');
     wire.send(publishBytes(5, 'x', '1', 0));
     wire.send(publishBytes(5, 'x', '1', 1, 7));
     expect(hex(await wire.next())).toBe('4003000790');
@@ -84,7 +84,7 @@ describe('acknowledgements', () => {
 
   test('a message above the topic’s maxMessageBytes is refused, or dropped and counted, without affecting others', async () => {
     const started = await startBroker();
-    const wire = await connected(started.port, 5, 'a');
+    const wire = await connectClient(started.port, 5, 'a');
     wire.send(publishBytes(5, 'x', 'x'.repeat(1_100_000), 0));
     wire.send(publishBytes(5, 'x', 'x'.repeat(1_100_000), 1, 7));
     wire.send(publishBytes(5, 'x', '1', 1, 8));
@@ -98,7 +98,7 @@ describe('acknowledgements', () => {
 test('messages compressed by a Kafka client reach subscribers, even if the batch exceeds the message size limit', async () => {
   const started = await startBroker();
   const shard = await shardOf(started);
-  const wire = await connected(started.port, 4, 'a');
+  const wire = await connectClient(started.port, 4, 'a');
   wire.send(subscribeBytes(4, 'x', 0));
   expect(hex(await wire.next())).toBe('9003000100');
   const records = [Buffer.alloc(40 * 1024 * 1024), Buffer.from('behind it')].map((value, at) => ({
@@ -114,8 +114,8 @@ test('messages compressed by a Kafka client reach subscribers, even if the batch
 describe('connections', () => {
   test('[MQTT-3.1.4-3] a second CONNECT with the client id ends the first connection with 0x8E', async () => {
     const { port, metric } = await startBroker();
-    const first = await connected(port, 5, 'same');
-    const second = await connected(port, 5, 'same');
+    const first = await connectClient(port, 5, 'same');
+    const second = await connectClient(port, 5, 'same');
     expect(hex(await first.next())).toBe('e0018e');
     expect(await first.next()).toBe('closed');
     second.send(Buffer.of(0xc0, 0));
@@ -128,7 +128,7 @@ describe('connections', () => {
   test('[MQTT-3.1.2-22] 1.5 keep alive intervals without a packet close the connection; a packet in time keeps it open', async () => {
     const clock = new VirtualClock();
     const { port } = await startBroker({}, { clock });
-    const wire = await connected(port, 5, 'quiet'); // the keep alive interval is one minute
+    const wire = await connectClient(port, 5, 'quiet'); // the keep alive interval is one minute
     for (let round = 0; round < 3; round++) {
       await clock.advance(80_000);
       wire.send(Buffer.of(0xc0, 0));
@@ -147,7 +147,7 @@ describe('connections', () => {
     shard.gate = new Promise((resolve) => {
       openGate = resolve;
     });
-    const wire = await connected(started.port, 5, 'patient');
+    const wire = await connectClient(started.port, 5, 'patient');
     wire.send(Buffer.concat([publishBytes(5, 'x', '1', 1, 1), publishBytes(5, 'x', '2', 1, 2), Buffer.of(0xc0, 0)]));
     await until(() => started.memory.waiting > 0);
     await clock.advance(500_000);
@@ -160,7 +160,7 @@ describe('connections', () => {
     wire.destroy();
   });
 
-  test('a connection without a CONNECT in time is closed without a response', async () => {
+  test('a connection that sends no CONNECT in time is closed without a response', async () => {
     const clock = new VirtualClock();
     const { port, metric } = await startBroker({ connectTimeoutMs: 5000 }, { clock });
     const wire = new Wire(port);
@@ -184,18 +184,18 @@ describe('connections', () => {
 
   test('above maxConnections a connection is closed at once, and counted', async () => {
     const { port, metric } = await startBroker({ maxConnections: 1 });
-    const first = await connected(port, 4, 'a');
+    const first = await connectClient(port, 4, 'a');
     const second = new Wire(port);
     expect(await second.next()).toBe('closed');
     expect(metric('robust_mqtt_connections_refused_total')).toBe(1);
     first.destroy();
     await until(() => metric('robust_mqtt_connections') === 0);
-    (await connected(port, 4, 'b')).destroy();
+    (await connectClient(port, 4, 'b')).destroy();
   });
 
   test('the will of a connection that breaks is published', async () => {
     const { port } = await startBroker();
-    const watcher = await connected(port, 4, 'watcher');
+    const watcher = await connectClient(port, 4, 'watcher');
     watcher.send(subscribeBytes(4, 'w', 1));
     await watcher.next();
     const dying = new Wire(port);
@@ -208,7 +208,7 @@ describe('connections', () => {
 
   test('drain sends DISCONNECT to MQTT 5 clients once everything is acknowledged', async () => {
     const { port, broker } = await startBroker();
-    const wire = await connected(port, 5, 'a');
+    const wire = await connectClient(port, 5, 'a');
     wire.send(publishBytes(5, 'x', '1', 1, 7));
     await wire.next();
     await broker.drain();
@@ -226,7 +226,7 @@ describe('connections', () => {
       await created.promise;
       return ensureTopic(name);
     };
-    const wire = await connected(port, 5, 'a');
+    const wire = await connectClient(port, 5, 'a');
     wire.send(publishBytes(5, 'x', '1', 1, 7));
     await creationRequested.promise;
     const drained = broker.drain();
@@ -256,13 +256,13 @@ describe('bad input', () => {
     wire.send(Buffer.from(bytes, 'hex'));
     expect(await wire.closes()).toBe(true);
     wire.destroy();
-    (await connected(port, 4, 'next')).destroy();
+    (await connectClient(port, 4, 'next')).destroy();
     await until(() => metric('robust_mqtt_connections') === 0);
   });
 
   test('a packet above the limit is refused with 0x95 before its body comes', async () => {
     const { port } = await startBroker({ maxPacketBytes: 1000 });
-    const wire = await connected(port, 5, 'a');
+    const wire = await connectClient(port, 5, 'a');
     wire.send(Buffer.of(0x30, 0x80, 0x08));
     expect(hex(await wire.next())).toBe('e00195');
     expect(await wire.closes()).toBe(true);
@@ -270,7 +270,7 @@ describe('bad input', () => {
 
   test('bytes after a packet that ended the connection are ignored', async () => {
     const started = await startBroker();
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     wire.send(Buffer.concat([Buffer.of(0xe0, 0), publishBytes(4, 'x', 'late', 1, 1)]));
     expect(await wire.closes()).toBe(true);
     expect(started.storage.topic('mqtt')).toBeUndefined();
@@ -280,7 +280,7 @@ describe('bad input', () => {
 describe('limits', () => {
   test('a subscription above maxSubscriptions is refused, a repeated one is not', async () => {
     const { port } = await startBroker({ maxSubscriptions: 1 });
-    const wire = await connected(port, 5, 'a');
+    const wire = await connectClient(port, 5, 'a');
     for (const [filter, code] of [
       ['a', '01'],
       ['b', '97'],
@@ -297,10 +297,10 @@ describe('limits', () => {
     const memory = new MemoryShare('inflight', 1_000_000);
     const { port, metric } = await startBroker({ maxPacketBytes: 2_000_000 }, { clock, memory });
     const largePacket = publishBytes(4, 'x', 'x'.repeat(600_000), 1, 7);
-    const first = await connected(port, 4, 'first');
+    const first = await connectClient(port, 4, 'first');
     first.send(largePacket.subarray(0, 300_000));
     await until(() => memory.used > 600_000);
-    const second = await connected(port, 4, 'second');
+    const second = await connectClient(port, 4, 'second');
     second.send(largePacket); // waits, because there is not enough memory for two
     await until(() => memory.waiting > 0);
     expect(memory.used).toBeLessThan(700_000);
@@ -308,7 +308,7 @@ describe('limits', () => {
     expect(hex(await first.next())).toBe('40020007');
     expect(hex(await second.next())).toBe('40020007');
     await until(() => memory.used === 0);
-    const stuck = await connected(port, 5, 'stuck');
+    const stuck = await connectClient(port, 5, 'stuck');
     stuck.send(largePacket.subarray(0, 300_000));
     await until(() => memory.used > 600_000);
     await clock.advance(40_000); // shorter than the keep alive interval
@@ -322,7 +322,7 @@ describe('limits', () => {
 
   test('drain completes while clients keep publishing', async () => {
     const { port, broker } = await startBroker();
-    const wire = await connected(port, 5, 'busy');
+    const wire = await connectClient(port, 5, 'busy');
     const more = publishBytes(5, 'x', '1', 1, 1);
     wire.socket.on('data', () => wire.send(more));
     wire.send(more);
@@ -341,7 +341,7 @@ describe('pressure', () => {
     shard.gate = new Promise((resolve) => {
       openGate = resolve;
     });
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     const payload = 'x'.repeat(1000);
     const count = 20_000;
     for (let at = 1; at <= count; at++) wire.send(publishBytes(4, 'x', payload, 1, at));
@@ -368,7 +368,7 @@ describe('pressure', () => {
     shard.gate = new Promise((resolve) => {
       openGate = resolve;
     });
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     for (let at = 0; at < 100; at++) wire.send(publishBytes(4, 'x', 'x'.repeat(1000), 0));
     wire.send(Buffer.of(0xc0, 0));
     expect(await wire.next(100)).toBe('silence'); // the socket is not read meanwhile
@@ -381,14 +381,14 @@ describe('pressure', () => {
 
   test('a subscriber that does not read uses bounded memory and blocks no one; later it gets every QoS 1 message in order', async () => {
     const started = await startBroker({ maxQueuedBytes: 100_000, maxInflight: 65_535 });
-    const stalledSubscriber = await connected(started.port, 4, 'dead');
+    const stalledSubscriber = await connectClient(started.port, 4, 'dead');
     stalledSubscriber.send(subscribeBytes(4, 'x', 1));
     await stalledSubscriber.next();
     stalledSubscriber.socket.pause();
-    const fastSubscriber = await connected(started.port, 4, 'quick');
+    const fastSubscriber = await connectClient(started.port, 4, 'quick');
     fastSubscriber.send(subscribeBytes(4, 'x', 1));
     await fastSubscriber.next();
-    const publisher = await connected(started.port, 4, 'publisher');
+    const publisher = await connectClient(started.port, 4, 'publisher');
     const count = 4000;
     const payload = 'x'.repeat(5000);
     let peak = 0;
@@ -412,7 +412,7 @@ describe('pressure', () => {
 
   test('the broker stops reading from a client that sends pings and reads no responses', async () => {
     const started = await startBroker();
-    const wire = await connected(started.port, 4, 'a');
+    const wire = await connectClient(started.port, 4, 'a');
     wire.socket.pause();
     const pings = Buffer.alloc(2_000_000, Buffer.of(0xc0, 0));
     for (let each = 0; each < 20; each++) wire.send(pings);

@@ -115,7 +115,7 @@ describe('a client of a cluster', () => {
   });
 
   test.each(SESSION_VARIANTS)(
-    'with %s that returns at once to another node has its will published once, and in time',
+    'with %s that reconnects at once to another node has its will published once, before its new messages',
     async (_, session) => {
       const ports = (await startNodes(3)).map(({ port }) => port);
       await expectWillsInOrder(ports, session);
@@ -161,7 +161,8 @@ describe('a client of a cluster', () => {
     };
     await expectDelivery(10);
     expect(seen.map(({ size }) => size > 0)).toEqual([true, true]);
-    expect(seen[0].size + seen[1].size).toBeLessThan(20); // the group may have moved meanwhile
+    // Some duplicates are allowed, because the group may have moved to another node meanwhile.
+    expect(seen[0].size + seen[1].size).toBeLessThan(20);
     await three.kill();
     await expectDelivery(20);
     await two.kill();

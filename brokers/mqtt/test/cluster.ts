@@ -15,10 +15,10 @@ export class Cluster {
   async start(id, { settings = {}, clock = systemClock, authenticator = undefined, ...options } = {}) {
     const { storage } = await this.#nodes.start(id, options);
     const process = { isDead: false };
-    const moveShardOf = this.#links.of(id);
+    const nodeLinks = this.#links.of(id);
     const call = async (...request) => {
       if (process.isDead) throw new StorageError('NODE_DOWN', 'the node was killed');
-      return moveShardOf.call(...request);
+      return nodeLinks.call(...request);
     };
     // timers of a dead node fire immediately
     const timer = (ms, run) => clock.timer(process.isDead ? 0 : ms, run);
@@ -26,7 +26,7 @@ export class Cluster {
       clock: { ...clock, timer },
       authenticator,
       node: id,
-      nodes: { ...moveShardOf, call },
+      nodes: { ...nodeLinks, call },
     });
     const kill = async () => {
       process.isDead = true;

@@ -101,7 +101,7 @@ describe('a subscription with robust.filter', () => {
 describe('a record that has expired', () => {
   const EXPIRED_METRIC = 'robust_messages_expired_total';
 
-  test('by header or topic TTL is counted and not delivered live; other records carry their remaining expiry', async () => {
+  test('by header or topic TTL is counted and not delivered to live subscribers; unexpired records carry their remaining expiry', async () => {
     const { port, storage, metric } = await start();
     await storage.createTopic('t');
     const reader = await Peer.connect(port, 'reader');

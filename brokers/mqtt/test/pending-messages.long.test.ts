@@ -41,7 +41,7 @@ async function stopMidDelivery(port) {
   expect(await second.subscribe('a/commands')).toEqual([1]);
 }
 
-async function expectTheRest(port) {
+async function expectPendingMessages(port) {
   await (await Peer.connect(port, 'office')).publish('a/commands', 'new');
   expect(await (await Peer.connect(port, 'reader', SMALL_WINDOW_SESSION)).atLeast(5)).toEqual(TOPIC_NAMES.slice(4));
   expect(await (await Peer.connect(port, 'device', SMALL_WINDOW_SESSION)).atLeast(NEWS_PAYLOADS.length + 1)).toEqual([
@@ -67,10 +67,10 @@ test('a persistent session gets exactly its pending messages after kill -9, and 
       const created = await command(['snapshot', 'create', 'one', '--admin', `http://127.0.0.1:${admin}`]);
       expect(created).toMatchObject({ code: 0 });
     });
-    await withServer('old', ({ mqtt }) => expectTheRest(mqtt));
+    await withServer('old', ({ mqtt }) => expectPendingMessages(mqtt));
     const restored = await command(['snapshot', 'restore', 'one', '--dir', dir, '--data', join(folder, 'new')]);
     expect(restored).toMatchObject({ code: 0 });
-    await withServer('new', ({ mqtt }) => expectTheRest(mqtt));
+    await withServer('new', ({ mqtt }) => expectPendingMessages(mqtt));
   }));
 
 test('a persistent session gets exactly its pending messages after the node with its connection and state is killed', async () => {
@@ -80,7 +80,7 @@ test('a persistent session gets exactly its pending messages after the node with
   for (const client of ['reader', 'device']) await cluster.own(client, three);
   await stopMidDelivery(three.port);
   await three.kill();
-  await expectTheRest(two.port);
+  await expectPendingMessages(two.port);
   await Promise.all([one.kill(), two.kill()]);
 });
 

@@ -60,7 +60,7 @@ test.each([
 });
 
 describe('after a restart, a shared group', () => {
-  test("delivers an absent member's backlog once, although a new member came first", async () => {
+  test("delivers an offline member's backlog once, even if a new member joined before it reconnected", async () => {
     const before = await startNode();
     const member = await Peer.connect(before.port, 'member', PERSISTENT_SESSION);
     await member.subscribe('$share/g/jobs');
@@ -79,7 +79,7 @@ describe('after a restart, a shared group', () => {
     expect(await late.take(1)).toEqual(['last']);
   });
 
-  test('delivers what one member had not acknowledged, although another one came first', async () => {
+  test('delivers what one member had not acknowledged, even if another member reconnects first', async () => {
     const before = await startNode();
     const [slow, quick] = await Promise.all(
       ['slow', 'quick'].map((id) => Peer.connect(before.port, id, PERSISTENT_SESSION)),

@@ -29,7 +29,7 @@ test.each([
     { willDelayInterval: 600 },
     (_, port) => void Peer.connect(port, 'device', { ...PERSISTENT_SESSION, clean: true }),
   ],
-])('a will is published once, whichever storage call the node crashes at after %s', async (_, properties, end) => {
+])('a will is published once after %s, whichever storage call the node crashes at', async (_, properties, end) => {
   for (let step = 0, hasCrashed = true; hasCrashed; step++) {
     const world = new World();
     const { steps, node } = await world.host();

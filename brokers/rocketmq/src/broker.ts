@@ -7,7 +7,9 @@ import type { Frontend, Services } from './frontend.ts';
 import { type OpenModel, openModel } from './model/model.ts';
 import type { RocketSettings } from './settings.ts';
 
-/** At shutdown, the time allowed for answering requests, and then again for closing the protocols. */
+/**
+ * The time limit for each of the two shutdown phases: answering in-flight requests, and closing the protocol frontends.
+ */
 const SHUTDOWN_TIMEOUT_MS = 3000;
 
 type Protocol = 'grpc' | 'remoting';

@@ -13,7 +13,7 @@ export interface RocketSettings {
     readonly advertised?: string;
     readonly listeners?: readonly ListenerSettings[];
   };
-  /** By access key. */
+  /** Secret keys, indexed by access key. */
   readonly secretKeys?: Readonly<Record<string, string>>;
   readonly maxConnections: number;
   readonly maxMessageBytes: number;

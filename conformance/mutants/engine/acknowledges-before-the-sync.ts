@@ -15,9 +15,9 @@ export const mutant: Mutant = {
     'nats-server #7564 (Jepsen, 2025): JetStream acknowledged writes that it synced up to two minutes later. kill -9 does not expose this, but a power failure does',
   stage: 'engine',
   caughtBy: 'SHARD-216',
-  // SHARD-210 fails a sync, which this engine does not await
+  // SHARD-210 makes a sync fail, and this engine does not await the sync
   alsoFails: ['SHARD-210'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -49,8 +49,8 @@ export const mutant: Mutant = {
     'SHARD-216',
     'SHARD-307',
   ],
-  // These searches are time-limited, so a slow machine may miss the bug. SHARD-306 reads before it crashes, and the
-  // write may have finished by then.
+  // These randomized checks are time-limited, so a slow machine may miss the bug. SHARD-306 reads before it crashes,
+  // and the write may have finished by then.
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-306'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -17,7 +17,7 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-103',
   // SHARD-210 deletes a segment and restarts
   alsoFails: ['SHARD-210'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -12,8 +12,8 @@ class Broken extends OneFileLog {
   }
 
   /** Still distinguishes damage from a torn tail, but does not treat an intact oversized frame as damage. */
-  protected override isProven(bytes: Buffer): boolean {
-    return super.frameAt(bytes, this.end) === undefined && super.isProven(bytes);
+  protected override wasDamagedPartSynced(bytes: Buffer): boolean {
+    return super.frameAt(bytes, this.end) === undefined && super.wasDamagedPartSynced(bytes);
   }
 }
 

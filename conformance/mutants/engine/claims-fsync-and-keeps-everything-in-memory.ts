@@ -26,7 +26,7 @@ export const mutant: Mutant = {
     'SHARD-306',
     'SHARD-307',
   ],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   // without a fixed incarnation, the engine would not even reopen
   definition: broken(MEMORY_ENGINE, () => ({ incarnation: 'the-same' }), { durability: 'fsync' }),

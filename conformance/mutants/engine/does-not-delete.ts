@@ -5,7 +5,8 @@ export const mutant: Mutant = {
   incident: 'Aiven #590, KAFKA-17428: objects of failed and expired copies stayed in the bucket and were still billed',
   stage: 'engine',
   caughtBy: 'SHARD-100',
-  // these delete a segment that has a writer, one of many segments, and a segment before maintenance runs
+  // these checks delete, respectively, a segment that has a writer, one of many segments, and a segment before
+  // maintenance runs
   alsoFails: ['SHARD-101', 'SHARD-250', 'SHARD-279'],
   definition: broken(MEMORY_ENGINE, () => ({ delete: async () => {} })),
 };

@@ -34,7 +34,7 @@ export const mutant: Mutant = {
     'SHARD-251',
     'SHARD-307',
   ],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-220', 'SHARD-221'],
   definition: oneFile(Broken),
 };

@@ -15,7 +15,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-043',
   alsoFails: [],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -17,7 +17,7 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-066',
   // each of these looks for an ingested segment after a restart
   alsoFails: ['SHARD-103', 'SHARD-210', 'SHARD-222', 'SHARD-277', 'SHARD-306'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -14,17 +14,17 @@ export const mutant: Mutant = {
       const all: Uint8Array[] = [];
       for await (const chunk of batches) all.push(chunk);
       try {
-        return await engine.ingest(id, options, each(all));
+        return await engine.ingest(id, options, toAsyncIterable(all));
       } catch (error) {
         if (!free || !isStorageError(error, 'SEGMENT_EXISTS')) throw error;
         await engine.delete(id);
-        return await engine.ingest(id, options, each(all));
+        return await engine.ingest(id, options, toAsyncIterable(all));
       }
     },
   })),
 };
 
-async function* each(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* toAsyncIterable(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }
 

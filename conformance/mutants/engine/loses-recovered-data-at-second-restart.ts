@@ -20,7 +20,7 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-051',
   // each of these restarts twice; the I/O fault checks restart only once
   alsoFails: ['SHARD-020', 'SHARD-021', 'SHARD-043'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

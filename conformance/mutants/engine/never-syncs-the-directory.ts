@@ -19,7 +19,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-200',
   alsoFails: [],
-  // SHARD-297 is a time-limited search, so a slow machine may miss the bug
+  // SHARD-297 is randomized and time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -31,7 +31,7 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-061',
   // SHARD-210 interrupts an ingest between the pointer and the data
   alsoFails: ['SHARD-210'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -17,7 +17,7 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-022',
   // each of these reads a sealed segment after a restart
   alsoFails: ['SHARD-210', 'SHARD-215'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297'],
   definition: oneFile(Broken),
 };

@@ -11,13 +11,13 @@ export const mutant: Mutant = {
   definition: broken(MEMORY_ENGINE, (engine) => ({
     ingest: async (id, options, batches) => {
       const times: number[] = [];
-      async function* noted(): AsyncGenerator<Uint8Array> {
+      async function* recordTimestamps(): AsyncGenerator<Uint8Array> {
         for await (const chunk of batches) {
           forEachBatch(chunk, ({ maxTimestamp }) => times.push(maxTimestamp));
           yield chunk;
         }
       }
-      const result = await engine.ingest(id, options, noted());
+      const result = await engine.ingest(id, options, recordTimestamps());
       Math.max(...times);
       return result;
     },

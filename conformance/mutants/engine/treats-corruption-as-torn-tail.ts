@@ -4,7 +4,7 @@ import { OneFileEngine } from '../one-file/one-file-engine.ts';
 import { OneFileLog } from '../one-file/one-file-log.ts';
 
 class Broken extends OneFileLog {
-  protected override isProven(): boolean {
+  protected override wasDamagedPartSynced(): boolean {
     return false;
   }
 }

@@ -4,7 +4,7 @@ import { OneFileEngine } from '../one-file/one-file-engine.ts';
 import { OneFileLog } from '../one-file/one-file-log.ts';
 
 class Broken extends OneFileLog {
-  protected override isProven(): boolean {
+  protected override wasDamagedPartSynced(): boolean {
     return true;
   }
 }
@@ -16,7 +16,7 @@ export const mutant: Mutant = {
   stage: 'engine',
   caughtBy: 'SHARD-220',
   alsoFails: ['SHARD-210'],
-  // these searches are time-limited, so a slow machine may miss the bug
+  // these randomized checks are time-limited, so a slow machine may miss the bug
   mayFail: ['SHARD-200', 'SHARD-297', 'SHARD-221'],
   definition: oneFile(OneFileEngine, Broken),
 };

@@ -11,7 +11,7 @@ export const mutant: Mutant = {
   wrapper: (engine) =>
     writerOverrides(engine, (writer) => {
       let inFlight = 0;
-      let looks = 0;
+      let offsetsCalls = 0;
       return {
         append: async (batches, options) => {
           inFlight++;
@@ -19,7 +19,7 @@ export const mutant: Mutant = {
         },
         offsets: () => {
           const now = writer.offsets();
-          const back = inFlight > 0 && ++looks % 2 === 0 ? 1 : 0;
+          const back = inFlight > 0 && ++offsetsCalls % 2 === 0 ? 1 : 0;
           return { ...now, committed: Math.max(now.base, now.committed - back) };
         },
       };

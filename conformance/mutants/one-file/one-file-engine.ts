@@ -27,7 +27,7 @@ export class OneFileEngine implements StorageEngine {
   readonly #ctx: EngineContext;
   readonly #lock: { release(): Promise<void> };
   readonly #writers = new Map<string, OneFileWriter>();
-  /** Ids whose creation is being written. */
+  /** Ids of segments whose `create` frame is still being written. */
   readonly #creating = new Set<string>();
 
   constructor(log: OneFileLog, ctx: EngineContext, lock: { release(): Promise<void> }) {

@@ -30,7 +30,7 @@ interface PendingWrite {
   failed(error: StorageError): void;
 }
 
-/** Idle time after which a mark is written to prove that the last group was synced. */
+/** Idle time after which an empty `mark` frame is written, as evidence that the last group of writes was synced. */
 const IDLE_MARK_DELAY_MS = 20;
 const MAX_STEPS_PER_GROUP = 16;
 
@@ -73,7 +73,7 @@ export class OneFileLog {
       replay(found);
     }
     if (this.end === bytes.length) return;
-    if (this.isProven(bytes))
+    if (this.wasDamagedPartSynced(bytes))
       throw new StorageError(
         'CORRUPT',
         `Damaged at byte ${this.end}, and a later frame proves that these bytes had been synced`,
@@ -125,7 +125,7 @@ export class OneFileLog {
   }
 
   /** Whether a frame after the damage proves that the damaged bytes had been synced. */
-  protected isProven(bytes: Buffer): boolean {
+  protected wasDamagedPartSynced(bytes: Buffer): boolean {
     for (let at = bytes.indexOf(MAGIC, this.end + 1); at !== -1; at = bytes.indexOf(MAGIC, at + 1))
       if ((this.frameAt(bytes, at)?.proven ?? 0) > this.end) return true;
     return false;
@@ -179,8 +179,8 @@ export class OneFileLog {
   }
 
   /**
-   * After a full disk, the write is certainly not applied once the partial data is truncated. Any other error has an
-   * unknown outcome.
+   * Converts a write error to a StorageError. After a full disk, the write is certainly not applied once the partial
+   * data is truncated. Any other error has an unknown outcome.
    */
   async #failure(error: unknown): Promise<StorageError> {
     const full =

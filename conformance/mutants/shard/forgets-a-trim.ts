@@ -8,8 +8,8 @@ export const mutant: Mutant = {
   caughtBy: 'SHARD-163',
   alsoFails: [],
   definition: oneFile(),
-  shard: (shard, life) => ({
-    offsets: async () => ({ ...(await shard.offsets()), ...(life > 0 ? { logStart: 0 } : {}) }),
+  shard: (shard, restartCount) => ({
+    offsets: async () => ({ ...(await shard.offsets()), ...(restartCount > 0 ? { logStart: 0 } : {}) }),
   }),
 };
 

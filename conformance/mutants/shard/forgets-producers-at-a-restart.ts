@@ -11,14 +11,14 @@ export const mutant: Mutant = {
   // each of these resends, after a restart, a batch stored before it
   alsoFails: ['SHARD-170', 'SHARD-285'],
   definition: oneFile(),
-  shard: (shard, life) => {
+  shard: (shard, restartCount) => {
     let before: number | undefined;
     return {
       append: async (batches, options) => {
         before ??= (await shard.offsets()).committed;
         const own = batches.map((bytes) => bytes.slice());
         const appended = await shard.append(batches, options);
-        if (life === 0 || !appended.duplicate || appended.next > before) return appended;
+        if (restartCount === 0 || !appended.duplicate || appended.next > before) return appended;
         for (const bytes of own) {
           viewOf(bytes).setBigInt64(43, -1n);
           writeCrc(bytes);

@@ -8,13 +8,15 @@ export const mutant: Mutant = {
   // SHARD-163 checks the same on a log that was trimmed until empty
   alsoFails: ['SHARD-163'],
   definition: MEMORY_ENGINE,
-  shard: (shard, life) => {
+  shard: (shard, restartCount) => {
     let start: number | undefined;
     return {
       append: async (batches, options) => {
         const appended = await shard.append(batches, options);
         start ??= appended.base;
-        return life === 0 ? appended : { ...appended, base: appended.base - start, next: appended.next - start };
+        return restartCount === 0
+          ? appended
+          : { ...appended, base: appended.base - start, next: appended.next - start };
       },
     };
   },

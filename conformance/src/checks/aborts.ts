@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { SegmentReader } from '@robustmq/core';
-import { batch, bodyOf, stored } from '../batches.ts';
+import { batch, bodyOf, parseBatches } from '../batches.ts';
 import type { Check } from '../check.ts';
 import { settled } from '../expect.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
@@ -54,7 +54,7 @@ async function abortSomeReads(reader: SegmentReader, made: readonly Uint8Array[]
       assert.deepEqual([result.error.code, result.error.outcome], ['ABORTED', 'none'], result.error.message);
       continue;
     }
-    const [found] = stored(result.value.bytes);
+    const [found] = parseBatches(result.value.bytes);
     const wanted = made[from];
     assert.ok(
       wanted !== undefined && found?.body.equals(bodyOf(wanted)) === true,

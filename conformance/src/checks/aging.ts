@@ -49,8 +49,8 @@ async function checkStoreRestart(trial: EngineTrial): Promise<void> {
       note({ storeRestart: 'not shown: pass --restart-service with a command that restarts the store' });
     throw new NotClaimed('no way to restart its store was given');
   }
-  const without = await summariesAfter(trial, systemClock, async () => {});
-  const after = await summariesAfter(trial, systemClock, () => restartService());
+  const without = await summariesAfterAction(trial, systemClock, async () => {});
+  const after = await summariesAfterAction(trial, systemClock, () => restartService());
   assert.deepEqual(after, without, 'segments after a restart of the store, compared with no restart');
   note({ storeRestart: 'shown' });
 }
@@ -68,8 +68,8 @@ async function checkClockJumps(trial: EngineTrial): Promise<void> {
   await pause(0);
   const clock = new LeapingClock();
   try {
-    const atOnce = await summariesAfter(trial, clock, (engine) => summarizeSegments(engine));
-    const later = await summariesAfter(trial, clock, async (engine) => {
+    const atOnce = await summariesAfterAction(trial, clock, (engine) => summarizeSegments(engine));
+    const later = await summariesAfterAction(trial, clock, async (engine) => {
       const before = await summarizeSegments(engine);
       for (const days of CLOCK_JUMP_DAYS) {
         clock.leap(days * DAY_MS);
@@ -81,7 +81,7 @@ async function checkClockJumps(trial: EngineTrial): Promise<void> {
     });
     assertSame(later, atOnce, `when it is opened ${TOTAL_DAYS} days later`);
     await restartServiceAhead?.(0);
-    const back = await summariesAfter(trial, clock, async (engine) => {
+    const back = await summariesAfterAction(trial, clock, async (engine) => {
       await summarizeSegments(engine);
       clock.setBack(2 * TOTAL_DAYS * DAY_MS);
     });
@@ -113,7 +113,7 @@ function hasExternalStore({ harness, definition }: EngineTrial): boolean {
  * Writes segments, runs `action`, then closes and reopens the engine. An engine that is not durable is not reopened.
  * @returns the summaries of its segments afterwards
  */
-async function summariesAfter(
+async function summariesAfterAction(
   trial: EngineTrial,
   clock: Clock,
   action: (engine: StorageEngine) => Promise<unknown>,

@@ -23,9 +23,11 @@ export const atomicityChecks: readonly Check[] = [
           await new Promise((resolve) => setImmediate(resolve));
         }
       })();
-      const appending = Promise.all(Array.from({ length: 60 }, (_, i) => log.append(group(i)))).finally(() => {
-        writing = false;
-      });
+      const appending = Promise.all(Array.from({ length: 60 }, (_, i) => log.append(batchesOfAppend(i)))).finally(
+        () => {
+          writing = false;
+        },
+      );
       await Promise.all([reading, appending]);
       assert.equal((await readAll(log)).length, 60 * BATCHES);
     },
@@ -39,7 +41,7 @@ export const atomicityChecks: readonly Check[] = [
     why: 'An unacknowledged append may or may not survive, but a partial one is a torn write mistaken for data.',
     claimed: survivesCrashes,
     async run({ log }) {
-      const appends = Array.from({ length: 60 }, (_, i) => settled(log.append(group(i))));
+      const appends = Array.from({ length: 60 }, (_, i) => settled(log.append(batchesOfAppend(i))));
       await appends[20];
       await log.reopen({ crash: true });
       const found = await readAll(log);
@@ -78,6 +80,6 @@ export const atomicityChecks: readonly Check[] = [
   },
 ];
 
-function group(i: number): Uint8Array[] {
+function batchesOfAppend(i: number): Uint8Array[] {
   return Array.from({ length: BATCHES }, (_, part) => batch({ tag: `g${i}-${part}`, valueBytes: 30 + 400 * part }));
 }

@@ -80,8 +80,8 @@ export const chainChecks: readonly Check[] = [
       const beyond = await refused(shard.read(11, { maxBytes: 1 }), 'OFFSET_BEYOND_END');
       assert.equal(beyond.offsets?.end, 10);
       await refused(shard.trim(11), 'OFFSET_BEYOND_END', 'none');
-      const holds = durable(trial.definition.capabilities, trial.harness);
-      if (holds) {
+      const isDurable = durable(trial.definition.capabilities, trial.harness);
+      if (isDurable) {
         await trial.harness.reopen({ crash: false });
         assert.equal((await trial.shard.offsets()).logStart, 6);
       }
@@ -89,7 +89,7 @@ export const chainChecks: readonly Check[] = [
       assert.equal(await trial.shard.trim(10), 10);
       await trial.harness.reopen({ crash: false });
       const { logStart, committed } = await trial.shard.offsets();
-      if (holds)
+      if (isDurable)
         assert.deepEqual([logStart, committed], [10, 10], 'start and end offsets of a log that was trimmed empty');
       assert.ok((await trial.shard.append([batch()])).base >= 10);
     },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { BATCH_HEADER_BYTES, type StorageEngine, writeCrc } from '@robustmq/core';
-import { batch, stored } from '../batches.ts';
+import { batch, parseBatches } from '../batches.ts';
 import { type Check, durable } from '../check.ts';
 import { chunks } from './segments.ts';
 
@@ -9,7 +9,10 @@ const END = 40;
 /** Number of offsets that each batch covers. */
 const SPAN = 6;
 const LAST_OFFSET_DELTA_AT = 23;
-/** Follows the first record's length, attributes and timestamp, which take one byte each in a small record. */
+/**
+ * Position of the first record's offset delta. It follows the record's length, attributes and timestamp, which take one
+ * byte each in a small record.
+ */
 const OFFSET_DELTA_AT = BATCH_HEADER_BYTES + 3;
 
 export const compactionChecks: readonly Check[] = [
@@ -45,11 +48,11 @@ function lastRecordOfBatch(base: number): Uint8Array {
 }
 
 async function assertFindsAll(engine: StorageEngine, id: string, made: readonly Uint8Array[]): Promise<void> {
-  const batches = made.flatMap(stored);
+  const batches = made.flatMap(parseBatches);
   const reader = await engine.openReader(id);
   assert.deepEqual(reader.offsets(), { base: BASE, committed: END, end: END, sealed: true });
   for (let from = BASE; from < END; from++) {
-    const [found] = stored((await reader.read(from, { maxBytes: 1000 })).bytes);
+    const [found] = parseBatches((await reader.read(from, { maxBytes: 1000 })).bytes);
     const wanted = batches.find(({ next }) => next > from);
     assert.equal(found?.base, wanted?.base, `base offset of the first batch read from ${id} at ${from}`);
     assert.deepEqual(found, wanted);

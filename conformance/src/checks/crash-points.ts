@@ -30,13 +30,13 @@ export const laterCrashPointChecks: readonly Check[] = [
     why: 'After kill -9 the kernel still holds unsynced writes, renames and deletions, and the next process sees them as done. If it assumes they are durable and discards its log, a power cut restores a deleted segment or loses one that was copied out of the log. local-file had this bug while passing every separate power-cut and kill test.',
     timeoutMs: 120_000,
     claimed: (capabilities, { canCrash }) => canCrash && durable(capabilities, { canCrash }),
-    run: cutAfterAKill,
+    run: cutPowerAfterKill,
   },
 ];
 
-/** Time budget for each of the two recordings. */
+/** Time budget for each of the two workloads in `cutPowerAfterKill`. */
 const KILLS_BUDGET_MS = 4500;
-const CHOICES = 3;
+const DISK_STATES_PER_STEP = 3;
 const SEEDED_BUDGET_MS = 6000;
 const MAX_DURATION_MS = 90_000;
 
@@ -46,7 +46,7 @@ function cutPower(trial: EngineTrial): Promise<void> {
   return withRecording(trial, workload, { crashPoints: 'n/a' }, async ({ workshop, recording, dir }) => {
     const { points, disks } = await cutEverywhere(workshop, recording, {
       seed,
-      choices: CHOICES * effort,
+      choices: DISK_STATES_PER_STEP * effort,
       forMs: SEEDED_BUDGET_MS * effort,
       atMostMs: MAX_DURATION_MS,
       dir,
@@ -55,7 +55,7 @@ function cutPower(trial: EngineTrial): Promise<void> {
   });
 }
 
-async function cutAfterAKill(trial: EngineTrial): Promise<void> {
+async function cutPowerAfterKill(trial: EngineTrial): Promise<void> {
   const { definition, seed, effort, note } = trial;
   const { append: appends } = definition.capabilities;
   let tried = 0;

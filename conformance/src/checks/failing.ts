@@ -24,13 +24,13 @@ export const failingChecks: readonly Check[] = [
       await assertFailsPermanently(trial.engine, 'fenced', (_, id) => trial.engine.recover(id, { epoch: 2 }));
       const { harness, definition } = trial;
       const canInjectFaults = harness.link !== undefined || harness.workshop !== undefined;
-      if (canInjectFaults && durable(definition.capabilities, harness)) await failSteps(trial);
+      if (canInjectFaults && durable(definition.capabilities, harness)) await checkWithIoFaults(trial);
     },
   },
 ];
 
 /** Repeats the check with a failing write and with a failing sync. */
-async function failSteps(trial: EngineTrial): Promise<void> {
+async function checkWithIoFaults(trial: EngineTrial): Promise<void> {
   for (const [run, kind] of (['write', 'sync'] as const).entries()) {
     const place = environmentFor(trial, run);
     try {
@@ -53,8 +53,8 @@ async function failSteps(trial: EngineTrial): Promise<void> {
 type Disturbance = (writer: SegmentWriter, id: string) => Promise<unknown>;
 
 /**
- * Disturbs in-flight appends, then checks that their results agree with recovery and that the next segment continues
- * from the recovered end.
+ * Disrupts in-flight appends with a fence or an I/O error. Then checks that their results agree with recovery, and that
+ * the next segment continues from the recovered end.
  */
 async function assertFailsPermanently(
   engine: StorageEngine,
@@ -70,8 +70,8 @@ async function assertFailsPermanently(
   for (let base = 0; base < INITIAL_APPENDS; base++) await append(base);
   const first = append(INITIAL_APPENDS);
   const disturbed = disturb(writer, id);
-  const behind = Array.from({ length: IN_FLIGHT_APPENDS - 1 }, (_, i) => append(INITIAL_APPENDS + 1 + i));
-  const results = await withTimeout('appends', Promise.all([first, ...behind]));
+  const laterAppends = Array.from({ length: IN_FLIGHT_APPENDS - 1 }, (_, i) => append(INITIAL_APPENDS + 1 + i));
+  const results = await withTimeout('appends', Promise.all([first, ...laterAppends]));
   await disturbed;
   heal();
   const acknowledged = results.filter((result) => 'value' in result).length;

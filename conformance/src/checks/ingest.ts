@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { headerDigest, type IngestOptions } from '@robustmq/core';
-import { BASE_TIMESTAMP, batch, batchOfBytes, bodyOf, logOf, readAll, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, batchOfBytes, bodyOf, logOf, parseBatches, readAll } from '../batches.ts';
 import { appends, type Check, durable } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { chunks, fill, open } from './segments.ts';
@@ -136,14 +136,14 @@ export const ingestChecks: readonly Check[] = [
         [110, far],
         [far, far],
       ] as const) {
-        const [found] = stored((await reader.read(from, { maxBytes: 1 })).bytes);
+        const [found] = parseBatches((await reader.read(from, { maxBytes: 1 })).bytes);
         assert.equal(found?.base, base, `a read from ${from}`);
       }
       const last = await reader.read(far + 1, { maxBytes: 1 });
       assert.deepEqual([last.bytes.length, last.next], [0, far + 1000]);
       assert.equal(await reader.offsetForTimestamp(BASE_TIMESTAMP + 6), far);
       assert.deepEqual(
-        stored((await reader.read(0, { maxBytes: 1_000_000 })).bytes).map(({ base }) => base),
+        parseBatches((await reader.read(0, { maxBytes: 1_000_000 })).bytes).map(({ base }) => base),
         [5, 100, far],
       );
       await reader.close();

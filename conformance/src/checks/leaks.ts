@@ -238,8 +238,8 @@ async function exerciseAllOperations({ definition }: EngineTrial, engine: Storag
 }
 
 /**
- * Fails the disk under writers, aborts calls and closes the engine in the middle of it. Every call's rejection is
- * handled here, so any unhandled one is the engine's.
+ * Injects disk errors while writers are active, aborts some calls, and closes the engine with calls still pending.
+ * Every call's rejection is handled here, so any unhandled one is the engine's.
  */
 async function failAbortAndClose(dir: string, workshop: EngineFactory): Promise<void> {
   const plan = new FaultPlan();

@@ -64,11 +64,11 @@ export const limitChecks: readonly Check[] = [
         appends.push(settled(writer.append([batchOfBytes(size, base)], { base })));
       }
       const results = await Promise.all(appends);
-      const taken = results.findIndex((result) => 'error' in result);
-      const first = results[taken];
+      const firstErrorIndex = results.findIndex((result) => 'error' in result);
+      const first = results[firstErrorIndex];
       // once `ready` allows an append, the only valid rejection is a request to roll
       if (first !== undefined && 'error' in first) assert.equal(first.error.code, 'SEGMENT_MUST_ROLL');
-      assert.equal(writer.offsets().committed, first === undefined ? results.length : taken);
+      assert.equal(writer.offsets().committed, first === undefined ? results.length : firstErrorIndex);
     },
   },
   {

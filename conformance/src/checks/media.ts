@@ -11,10 +11,16 @@ import { withTimeout } from '../faults-io/ledger.ts';
 import { CountedClock, eventually, openFileNames, openFiles } from '../resources.ts';
 import { chunks } from './segments.ts';
 
-/** Exceeds the normal fluctuation in descriptors: a thread's event loop holds a few for a while. */
+/**
+ * Enough failed opens that one leaked descriptor per open exceeds the normal fluctuation: a thread's event loop holds a
+ * few for a while.
+ */
 const FAILED_OPENS = 15;
 const UNRELATED_DESCRIPTORS = 10;
-/** After each of the first this many failed opens, the directory is reopened to check that it is no longer locked. */
+/**
+ * The number of failed opens after which the directory is reopened, to check that it is no longer locked. Later ones
+ * skip this check.
+ */
 const REOPEN_ATTEMPTS = 3;
 
 export const mediaChecks: readonly Check[] = [

@@ -28,7 +28,8 @@ export const nodeChecks: readonly Check[] = [
 ];
 
 /**
- * `start` opens an instance for a node, in its own directory. All instances share one Meta and are closed afterwards.
+ * Calls `use` with a function that opens an engine instance for a node, in its own directory. All instances share one
+ * Meta and are closed afterwards.
  */
 export function withNodes(
   { harness: { workshop } }: EngineTrial,

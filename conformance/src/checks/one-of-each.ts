@@ -41,8 +41,8 @@ export type SegmentSummaries = Readonly<Record<string, string>>;
 
 /**
  * Reads back everything that {@link writeOneOfEach} wrote. To see the effect of an event, compare the summaries from
- * before and after it; other checks report what is wrong in both. If `epoch` is given, the open segment is recovered
- * first.
+ * before and after it. A defect that appears in both summaries is left to other checks. If `epoch` is given, the open
+ * segment is recovered first.
  */
 export async function summarizeSegments(engine: StorageEngine, epoch?: number): Promise<SegmentSummaries> {
   const ids = await resultOrErrorCode(async () => (await engine.list({ prefix: '', limit: 100 })).join(' '));

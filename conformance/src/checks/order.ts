@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { at, BASE_TIMESTAMP, batch, bodyOf, logOf, readAll, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, bodyOf, logOf, parseBatches, readAll, withBaseOffset } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { open } from './segments.ts';
@@ -108,7 +108,7 @@ export const orderChecks: readonly Check[] = [
       const writer = await open(engine, { base });
       for (let i = 0; i < 10; i++)
         await writer.append([batch({ base: base + i, timestamps: [BASE_TIMESTAMP + i] })], { base: base + i });
-      const [first] = stored((await writer.read(base + 7, { maxBytes: 1 })).bytes);
+      const [first] = parseBatches((await writer.read(base + 7, { maxBytes: 1 })).bytes);
       assert.equal(first?.base, base + 7);
       assert.equal(await writer.offsetForTimestamp(BASE_TIMESTAMP + 8), base + 8);
       assert.deepEqual(await writer.seal(), { end: base + 10 });
@@ -128,7 +128,7 @@ export const orderChecks: readonly Check[] = [
     claimed: appends,
     async run({ engine }) {
       const writer = await open(engine);
-      const bytes = at(0, batch({ records: 3 }));
+      const bytes = withBaseOffset(0, batch({ records: 3 }));
       new DataView(bytes.buffer, bytes.byteOffset).setInt32(12, 77);
       const copy = Buffer.from(bytes);
       await writer.append([bytes], { base: 0 });

@@ -12,15 +12,15 @@ export const producerChecks: readonly Check[] = [
     why: 'A restart is a typical reason for a lost response. Storing sequence numbers before their data has dropped retries, and storing them after it has duplicated them.',
     claimed: durable,
     async run(trial) {
-      const first = await trial.shard.append([produced(0, 4)]);
+      const first = await trial.shard.append([idempotentBatch(0, 4)]);
       await trial.harness.reopen({ crash: trial.harness.canCrash });
-      const again = await trial.shard.append([produced(0, 4)]);
+      const again = await trial.shard.append([idempotentBatch(0, 4)]);
       assert.deepEqual([again.base, again.next, again.duplicate], [first.base, first.next, true]);
-      assert.equal((await trial.shard.append([produced(4)])).duplicate, false);
+      assert.equal((await trial.shard.append([idempotentBatch(4)])).duplicate, false);
     },
   },
 ];
 
-function produced(sequence: number, records = 1): Uint8Array {
+function idempotentBatch(sequence: number, records = 1): Uint8Array {
   return batch({ tag: `p${sequence}`, records, producer: { id: 1234, epoch: 0, sequence } });
 }

@@ -53,7 +53,9 @@ export const raceChecks: readonly Check[] = [
         const results = await withTimeout(
           'ingest',
           Promise.all(
-            copies.map((made, i) => settled(engine.ingest(id, attempt(`uid-${i}`, made.length), chunks(...made)))),
+            copies.map((made, i) =>
+              settled(engine.ingest(id, ingestOptions(`uid-${i}`, made.length), chunks(...made))),
+            ),
           ),
         );
         for (const one of results)
@@ -68,6 +70,6 @@ export const raceChecks: readonly Check[] = [
   },
 ];
 
-function attempt(uid: string, end: number): IngestOptions {
+function ingestOptions(uid: string, end: number): IngestOptions {
   return { base: 0, end, epoch: 1, state: new Uint8Array(0), uid };
 }

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { batch, batchOfBytes, bodyOf, logOf, readAll, stored } from '../batches.ts';
+import { batch, batchOfBytes, bodyOf, logOf, parseBatches, readAll } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { assertHolds, refused } from '../expect.ts';
 import { singleRecordBatches, storeSegment, verifyWriterAndReader } from './segments.ts';
@@ -18,7 +18,7 @@ export const readChecks: readonly Check[] = [
       for (let from = 0; from < 20; from++) {
         const { bytes, next } = await log.read(from, 1);
         assert.deepEqual(
-          stored(bytes).map(({ base }) => base),
+          parseBatches(bytes).map(({ base }) => base),
           [from < 10 ? 0 : 10],
           `a read from ${from}`,
         );
@@ -36,13 +36,13 @@ export const readChecks: readonly Check[] = [
     async run({ log }) {
       await log.append([batchOfBytes(50_000), batchOfBytes(1000), batchOfBytes(1000), batchOfBytes(1000)]);
       assert.deepEqual(
-        stored((await log.read(0, 10)).bytes).map(({ base }) => base),
+        parseBatches((await log.read(0, 10)).bytes).map(({ base }) => base),
         [0],
       );
       for (const maxBytes of [1, 999, 1000, 1999, 2000, 2500, 3000, 100_000]) {
         const { bytes, next } = await log.read(1, maxBytes);
         assert.ok(bytes.length <= Math.max(maxBytes, 1000), `${bytes.length} bytes were read, ${maxBytes} asked for`);
-        assert.equal(next, 1 + stored(bytes).length);
+        assert.equal(next, 1 + parseBatches(bytes).length);
         assert.ok(next > 1);
       }
     },
@@ -176,7 +176,7 @@ export const readChecks: readonly Check[] = [
         made,
         async (reader) => {
           for (const [i, base] of expected.entries())
-            assert.equal(stored((await reader.read(1000 + i, { maxBytes: 1 })).bytes)[0]?.base, base);
+            assert.equal(parseBatches((await reader.read(1000 + i, { maxBytes: 1 })).bytes)[0]?.base, base);
           assertHolds(await readAll(logOf(reader), 10_000), 1000, bodies);
         },
         { base: 1000 },

@@ -12,18 +12,18 @@ export const restartChecks: readonly Check[] = [
     why: 'After the first restart the log itself identifies the retry. After the second, only the state stored with the newest segment does, and losing it creates a duplicate.',
     claimed: durable,
     async run(trial) {
-      const first = await trial.shard.append([produced(0)]);
+      const first = await trial.shard.append([idempotentBatch(0)]);
       for (let round = 0; round < 3; round++) {
         await trial.harness.reopen({ crash: trial.harness.canCrash && round === 1 });
         await trial.shard.append([batch({ tag: `between-${round}` })]);
       }
-      const again = await trial.shard.append([produced(0)]);
+      const again = await trial.shard.append([idempotentBatch(0)]);
       assert.deepEqual([again.base, again.next, again.duplicate], [first.base, first.next, true]);
-      assert.equal((await trial.shard.append([produced(1)])).duplicate, false);
+      assert.equal((await trial.shard.append([idempotentBatch(1)])).duplicate, false);
     },
   },
 ];
 
-function produced(sequence: number): Uint8Array {
+function idempotentBatch(sequence: number): Uint8Array {
   return batch({ tag: `p${sequence}`, producer: { id: 1234, epoch: 0, sequence } });
 }

@@ -12,12 +12,12 @@ export const sequenceChecks: readonly Check[] = [
     why: "Retention must not delete the producer state along with the batch, or a slow client's retry is stored as a new batch.",
     claimed: durable,
     async run(trial) {
-      const first = await trial.shard.append([produced(0, 3)]);
+      const first = await trial.shard.append([idempotentBatch(0, 3)]);
       await trial.harness.reopen({ crash: false });
       await trial.shard.append([batch({ tag: 'between' })]);
       assert.equal(await trial.shard.trim(first.next), first.next);
       const repeat = async (): Promise<void> => {
-        const again = await trial.shard.append([produced(0, 3)]);
+        const again = await trial.shard.append([idempotentBatch(0, 3)]);
         assert.deepEqual([again.base, again.next, again.duplicate], [first.base, first.next, true]);
       };
       await repeat();
@@ -29,11 +29,11 @@ export const sequenceChecks: readonly Check[] = [
       assert.equal(await trial.shard.trim(committed), committed);
       await trial.harness.reopen({ crash: false });
       await repeat();
-      assert.equal((await trial.shard.append([produced(3)])).duplicate, false);
+      assert.equal((await trial.shard.append([idempotentBatch(3)])).duplicate, false);
     },
   },
 ];
 
-function produced(sequence: number, records = 1): Uint8Array {
+function idempotentBatch(sequence: number, records = 1): Uint8Array {
   return batch({ tag: `p${sequence}`, records, producer: { id: 1234, epoch: 0, sequence } });
 }

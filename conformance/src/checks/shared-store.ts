@@ -34,7 +34,7 @@ export const sharedStoreChecks: readonly Check[] = [
         async function* interrupted(): AsyncGenerator<Uint8Array> {
           yield* made.slice(0, -1);
           const neighbour = await start(2);
-          // one round may only mark what the next one sweeps
+          // run two rounds, because the first may only mark what the second deletes
           for (let round = 0; round < 2; round++) await runMaintenance(neighbour.engine);
           await neighbour.close();
           yield* made.slice(-1);

@@ -35,7 +35,7 @@ export const shelfChecks: readonly Check[] = [
     run: (trial) =>
       withShelf(trial, async (fixture) => {
         const segments = await fixture.alive(async (engine, shelf) => {
-          const made = await shelve(trial, engine, shelf);
+          const made = await writeShelvedSegments(trial, engine, shelf);
           await refused(shelf.place('never'), ['SEGMENT_UNKNOWN', 'SEGMENT_LOST']);
           if (trial.definition.capabilities.append) {
             await fill(await open(engine, { id: 'open' }), 2);
@@ -59,7 +59,7 @@ export const shelfChecks: readonly Check[] = [
               `the object that holds ${id} is missing from the archive's listing`,
             );
         });
-        // a restarted instance returns the same places
+        // a restarted instance returns the same archive locations
         await fixture.alive(async (_, shelf) => {
           for (const { id, place } of segments)
             assert.deepEqual(await asJson(shelf.place(id)), place, `the place of ${id} after a restart`);
@@ -104,7 +104,7 @@ export const shelfChecks: readonly Check[] = [
     why: 'A restore that copies a year of data is impractical, and an interrupted restore must be repeatable over what it left behind.',
     run: (trial) =>
       withShelf(trial, async (fixture) => {
-        const segments = await fixture.alive((engine, shelf) => shelve(trial, engine, shelf));
+        const segments = await fixture.alive((engine, shelf) => writeShelvedSegments(trial, engine, shelf));
         const meta = new MemoryMeta();
         const part = fixture.workshop.partOf(meta);
         const incarnation = await fixture.read(async (archive) => {
@@ -132,7 +132,7 @@ interface ShelvedSample extends ShelvedSegment {
 }
 
 /** Ingests two segments and, if the engine supports appends, writes and seals a third. */
-async function shelve(
+async function writeShelvedSegments(
   { definition }: EngineTrial,
   engine: StorageEngine,
   shelf: ArchiveShelf,

@@ -12,8 +12,8 @@ import { open } from './segments.ts';
 const FIRST_GROUP_APPENDS = 20;
 const SECOND_GROUP_APPENDS = 10;
 /**
- * Delays between the first appends and the recovery; numbers count microtasks. They catch a group while it is being
- * collected, while it is being written, and after it is done.
+ * Delays between the first appends and the recovery; a number is a count of microtasks. With these delays, the recovery
+ * starts while a group of appends is being collected, while it is being written, or after it is done.
  */
 const RECOVERY_DELAYS = [0, 1, 2, 4, 'next turn', 'acknowledged'] as const;
 /** The epochs of a single recovery and, below, of sets of recoveries that run concurrently. */
@@ -55,7 +55,7 @@ export async function recoverWithAppendsInFlight(trial: EngineTrial): Promise<vo
         engine,
         `${environment.prefix}held`,
         epochs,
-        (append) => holdBack(environment, append),
+        (append) => appendWithBlockedIo(environment, append),
         environment,
       );
       await withTimeout('close', engine.close());
@@ -69,7 +69,7 @@ export async function recoverWithAppendsInFlight(trial: EngineTrial): Promise<vo
 /** Sends `count` appends at once. @returns a promise that settles with the first of them */
 type Append = (count: number) => Promise<unknown>;
 
-async function holdBack(environment: FaultEnvironment, append: Append): Promise<void> {
+async function appendWithBlockedIo(environment: FaultEnvironment, append: Append): Promise<void> {
   await append(1);
   const hits = environment.arm(1, { how: 'held', of: ['durable'], every: 1 });
   let isSettled = false;
@@ -124,7 +124,7 @@ async function takeOver(
 
 /**
  * Asserts that every acknowledged append is below the recovered end, whether it was acknowledged before or after the
- * recovery returned, and that no append with outcome none is.
+ * recovery returned. Appends that failed with outcome `none` must not be below that end.
  */
 export function assertCovers(
   results: readonly Awaited<ReturnType<typeof settled>>[],

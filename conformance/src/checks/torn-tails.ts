@@ -18,7 +18,10 @@ const TRUNCATION_BUDGET_MS = 2500;
 const SECTOR_BUDGET_MS = 2000;
 const BIT_FLIP_BUDGET_MS = 3000;
 const SIMILAR_SEGMENTS = 8;
-/** A small group is damaged at every byte, a large one at every sector. */
+/**
+ * Record sizes for the last group of writes. The small group is damaged at every byte, and the large one at every
+ * sector.
+ */
 const SMALL_BYTES = 20;
 const LARGE_BYTES = 1500;
 const SECTOR_SUBSETS = 40;

@@ -65,7 +65,7 @@ export const upkeepChecks: readonly Check[] = [
       await writing;
       for (const revision of [1, 2]) await runMaintenance(trial.engine, { configs: { revision, of: () => undefined } });
       if (writer !== undefined) assertHolds(await readAll(logOf(writer)), 0, written);
-      await assertAll(trial.engine, held);
+      await assertAllReadable(trial.engine, held);
 
       await refused(trial.engine.openReader('dropped'), ['SEGMENT_UNKNOWN', 'SEGMENT_LOST']);
 
@@ -85,7 +85,7 @@ export const upkeepChecks: readonly Check[] = [
       assert.deepEqual(await trial.engine.list({ prefix: '', limit: 100 }), listedIds, 'ids after maintenance');
       if (listedIds.includes('open')) await trial.engine.recover('open', { epoch: 2 });
       await runMaintenance(trial.engine);
-      await assertAll(trial.engine, readable);
+      await assertAllReadable(trial.engine, readable);
     },
   },
 ];
@@ -118,7 +118,7 @@ export const laterUpkeepChecks: readonly Check[] = [
         await withTimeout(`maintenance whose signal aborted ${when}`, ended ?? Promise.resolve());
       }
       await runMaintenance(engine);
-      await assertAll(engine, held);
+      await assertAllReadable(engine, held);
     },
   },
 ];
@@ -134,7 +134,7 @@ export async function runMaintenance(
   );
 }
 
-async function assertAll(engine: StorageEngine, held: ReadonlyMap<string, readonly Buffer[]>): Promise<void> {
+async function assertAllReadable(engine: StorageEngine, held: ReadonlyMap<string, readonly Buffer[]>): Promise<void> {
   for (const [id, bodies] of held) await assertReads(engine, id, bodies);
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { batch, stored } from '../batches.ts';
+import { batch, parseBatches } from '../batches.ts';
 import { appends, type Check } from '../check.ts';
 import { open } from './segments.ts';
 
@@ -17,7 +17,7 @@ export const visibilityChecks: readonly Check[] = [
         const { base, next } = await log.append([batch({ tag: `m${i}` })]);
         const { committed } = await log.offsets();
         assert.ok(committed >= next, `acknowledged up to ${next}, committed is ${committed}`);
-        const [found] = stored((await log.read(base, 1)).bytes);
+        const [found] = parseBatches((await log.read(base, 1)).bytes);
         assert.ok(found?.body.includes(`m${i}/`), `append ${i} cannot be read`);
       }
     },
@@ -38,7 +38,7 @@ export const visibilityChecks: readonly Check[] = [
         while (writing) {
           const { start, committed } = await log.offsets();
           const { bytes } = await log.read(Math.max(start, committed - 3), 1_000_000);
-          const last = stored(bytes).at(-1);
+          const last = parseBatches(bytes).at(-1);
           const after = (await log.offsets()).committed;
           assert.ok((last?.next ?? 0) <= after, `read up to ${last?.next}, committed is ${after}`);
           await new Promise((resolve) => setImmediate(resolve));
@@ -108,7 +108,7 @@ export const visibilityChecks: readonly Check[] = [
           const { next } = await writer.append([batch({ base: i })], { base: i });
           const { committed } = writer.offsets();
           assert.ok(committed >= next, `settled up to ${next}, committed is ${committed}`);
-          assert.equal(stored((await writer.read(i, { maxBytes: 1 })).bytes)[0]?.base, i);
+          assert.equal(parseBatches((await writer.read(i, { maxBytes: 1 })).bytes)[0]?.base, i);
         }),
       );
     },

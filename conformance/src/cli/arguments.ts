@@ -1,7 +1,7 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { didYouMean } from '@robustmq/core/config';
-import { currentIds, mergedIds, promises } from '../promises.ts';
+import { currentIds, promises, retiredIds } from '../promises.ts';
 import type { ServiceAddress } from '../service-world.ts';
 
 export interface Arguments {
@@ -113,7 +113,7 @@ function parse(words: readonly string[]): Parsed {
 }
 
 function idsOf(texts: readonly string[]): string[] {
-  const known = [...promises.map(({ id }) => id), ...mergedIds];
+  const known = [...promises.map(({ id }) => id), ...retiredIds];
   const ids = texts
     .flatMap((text) => text.split(','))
     .map((text) => {

@@ -1,4 +1,7 @@
-/** A child process of a run. It runs the checks that its parent sends, one at a time, until the parent disconnects. */
+/**
+ * A child process of a conformance run. It runs the checks that its parent sends, one at a time, until the parent
+ * disconnects.
+ */
 import { type EngineDefinition, systemClock } from '@robustmq/core';
 import { FailedWithSeed } from '../check.ts';
 import { runScorecard } from '../scorecard.ts';

@@ -8,7 +8,7 @@ import { mergeFacts, type Scorecard } from '../scorecard.ts';
 import type { Begin, FromChild, Outcome, SerializedFailure, ToChild } from './child-messages.ts';
 import { STAGES, type Task, tasksOf } from './stages.ts';
 
-export interface SharedRun extends Begin {
+export interface ParallelRunOptions extends Begin {
   readonly only: readonly string[];
   readonly processes: number;
   onResult(kind: Stage['kind'], id: string, result: Outcome['result']): void;
@@ -23,7 +23,7 @@ const EXIT_TIMEOUT_MS = 3000;
  * time, so measurements of descriptors, timers, memory and unhandled rejections are as valid as in a sequential run.
  * @throws if the engine cannot be loaded in a child, or ends a child process
  */
-export async function runInProcesses(run: SharedRun): Promise<Scorecard[]> {
+export async function runInProcesses(run: ParallelRunOptions): Promise<Scorecard[]> {
   const tasks = longestFirst(tasksOf(run.only));
   const todo = tasks.values();
   const done: FinishedTask[] = [];
@@ -88,7 +88,7 @@ class Child {
   readonly #ended: Promise<never>;
   #activity = 'it was loaded';
 
-  constructor({ url, config, seed }: SharedRun) {
+  constructor({ url, config, seed }: ParallelRunOptions) {
     // standard output is reserved for the scorecard
     this.#process = fork(CHILD, [], { stdio: ['ignore', 2, 2, 'ipc'], serialization: 'advanced' });
     this.#ended = new Promise((_, reject) => {

@@ -4,9 +4,9 @@ import type { Facts } from '../check.ts';
 import { checks, currentIds } from '../promises.ts';
 import { isLong, type Stage } from '../run-check.ts';
 import { runScorecard, type Scorecard } from '../scorecard.ts';
-import { runInProcesses, type SharedRun } from './in-processes.ts';
+import { type ParallelRunOptions, runInProcesses } from './in-processes.ts';
 import { measureRates, type Rates } from './rates.ts';
-import { engineOf, STAGES, stageOf, tasksOf } from './stages.ts';
+import { engineHarnessOpener, STAGES, stageOf, tasksOf } from './stages.ts';
 import type { Subject } from './subject.ts';
 import { describeTestedPackage, type Tested } from './tested.ts';
 
@@ -74,7 +74,7 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
       ? await runInProcesses({ url, config, seed, only, processes, onResult })
       : await runSequentially(subject, { seed, only, onResult });
   if (options.rates === true) onStep({ kind: 'rates' });
-  const rates = options.rates === true ? await measureRates(definition, engineOf(subject)) : undefined;
+  const rates = options.rates === true ? await measureRates(definition, engineHarnessOpener(subject)) : undefined;
   return {
     subject,
     tested: describeTestedPackage(subject),
@@ -89,12 +89,12 @@ export async function prove(subject: Subject, options: ProveOptions = {}): Promi
   };
 }
 
-/** This many checks finish faster than child processes can start. */
+/** Up to this many checks run in this process, because they finish faster than child processes can start. */
 const MAX_CHECKS_WITHOUT_CHILDREN = 8;
 
 async function runSequentially(
   subject: Subject,
-  { seed, only, onResult }: Pick<SharedRun, 'seed' | 'only' | 'onResult'>,
+  { seed, only, onResult }: Pick<ParallelRunOptions, 'seed' | 'only' | 'onResult'>,
 ): Promise<Scorecard[]> {
   const cards: Scorecard[] = [];
   for (const kind of STAGES)

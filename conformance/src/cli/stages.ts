@@ -9,7 +9,7 @@ import type { Subject } from './subject.ts';
 
 export const STAGES: readonly Stage['kind'][] = ['engine', 'shard'];
 
-/** One check on one stage. */
+/** One check to run on one stage: the engine alone, or a shard on top of it. */
 export interface Task {
   readonly kind: Stage['kind'];
   readonly id: string;
@@ -25,10 +25,10 @@ export function tasksOf(only: readonly string[]): Task[] {
 type StageSubject = Pick<Subject, 'definition' | 'config' | 'url' | 'service' | 'restartService'>;
 
 export function stageOf(kind: Stage['kind'], subject: StageSubject): Stage {
-  return kind === 'engine' ? { kind, open: engineOf(subject) } : { kind, open: shardOf(subject) };
+  return kind === 'engine' ? { kind, open: engineHarnessOpener(subject) } : { kind, open: shardHarnessOpener(subject) };
 }
 
-export function engineOf(subject: StageSubject): () => Promise<EngineHarness> {
+export function engineHarnessOpener(subject: StageSubject): () => Promise<EngineHarness> {
   const { definition, config, url, service } = subject;
   const more = { ...(url === undefined ? {} : { module: url }), ...serviceControlFor(subject.restartService) };
   return service === undefined
@@ -36,7 +36,7 @@ export function engineOf(subject: StageSubject): () => Promise<EngineHarness> {
     : () => openServiceWorld(definition, { service: service.address, settings: service.settings, ...more });
 }
 
-function shardOf({ definition, config, url, service }: StageSubject): () => Promise<ShardHarness> {
+function shardHarnessOpener({ definition, config, url, service }: StageSubject): () => Promise<ShardHarness> {
   const module = url === undefined ? {} : { module: url };
   return service === undefined
     ? () => openShardWorld(definition, { config, ...module })

@@ -11,7 +11,7 @@ export interface Subject {
   readonly definition: EngineDefinition;
   /** The module as given on the command line, for the command that reruns a check. */
   readonly module: string;
-  /** `package x`, or a file. */
+  /** Where the engine was loaded from: `package x`, or a file path. */
   readonly source: string;
   readonly url: string | undefined;
   /** The settings file, if one was given. */
@@ -25,7 +25,7 @@ export interface Subject {
 
 export interface SubjectService {
   readonly address: ServiceAddress;
-  settings(corner: ServiceNamespace): Settings;
+  settings(namespace: ServiceNamespace): Settings;
 }
 
 export interface SubjectOptions {
@@ -56,7 +56,7 @@ export async function loadSubject(
   return {
     ...subject,
     config: settings.with(first),
-    service: { address: service, settings: (corner) => settings.with(corner) },
+    service: { address: service, settings: (namespace) => settings.with(namespace) },
   };
 }
 

@@ -74,11 +74,11 @@ function failureOf(proof: Proof, stage: string, id: string, error: Error): Failu
     why: promise?.why ?? '',
     seen: messagesOf(cause),
     at: relevantFrames(cause, proof.subject.url),
-    run: runLine(proof, id, error),
+    run: rerunCommandOf(proof, id, error),
   };
 }
 
-function runLine({ subject, seed }: Proof, id: string, error: Error): string {
+function rerunCommandOf({ subject, seed }: Proof, id: string, error: Error): string {
   const command = commandFor({
     module: subject.module,
     config: subject.configFile,

@@ -19,10 +19,12 @@ const MIN_REACHED_FRACTION = 0.5;
 const LINK_BUDGET_MS = 10_000;
 
 /**
- * Runs the workload once per I/O step with that step failing, then reopens the engine, alternately after a close and
- * after a crash, and verifies its contents. Threads and timers can change the steps between runs, so it stops at the
- * first step that two runs do not reach; stopping far short of the counted steps is an error. Over a link, where runs
- * are slower, it tries as many steps as time allows.
+ * Runs the workload once per I/O step, with that step failing. It then reopens the engine, alternately after a close
+ * and after a crash, and verifies its contents.
+ *
+ * Threads and timers can change the number of steps between runs, so testing stops at the first step that is not
+ * reached in two attempts. Stopping far short of the counted steps is an error. Runs against a service are slower, so
+ * there it tries as many steps as time allows.
  */
 export async function failEachStep(trial: EngineTrial, fault: StepFault): Promise<void> {
   const { definition, harness } = trial;
@@ -34,7 +36,7 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
   const environment = (): FaultEnvironment => environmentFor(trial, run++);
   const { all, steps } = await countSteps(trial, environment(), fault);
   if (all === 0) {
-    if (harness.link !== undefined) throw noRequests();
+    if (harness.link !== undefined) throw noRequestsError();
     trial.note({ faultSteps: 'n/a' });
     throw new NotClaimed('its I/O goes neither through ctx.fs nor through a link');
   }
@@ -45,7 +47,7 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
     const once = async (): Promise<boolean> => {
       try {
         const crash = step % 2 === 1 && harness.canCrash;
-        return await runWith(environment(), definition.capabilities.append, { nth: step, fault, crash });
+        return await runWithFault(environment(), definition.capabilities.append, { nth: step, fault, crash });
       } catch (error) {
         throw new Error(`step ${step} of about ${steps} ${describe(fault)}: ${describeCause(error)}`, { cause: error });
       }
@@ -53,10 +55,10 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
     if ((await once()) || (await once())) tried++;
     else schedule.notReached(step);
   };
-  await inParallel(eachOf(schedule), tryStep, harness.link === undefined ? undefined : 1);
+  await inParallel(scheduledSteps(schedule), tryStep, harness.link === undefined ? undefined : 1);
   // try steps beyond the counted ones, which may not exist, one at a time
   schedule.allowUncounted();
-  await inParallel(eachOf(schedule), tryStep, 1);
+  await inParallel(scheduledSteps(schedule), tryStep, 1);
   trial.note({ faultSteps: { tried, of: Math.max(tried, steps) } });
   if (harness.link === undefined && tried < Math.min(steps, MAX_STEPS) * MIN_REACHED_FRACTION)
     throw new Error(
@@ -65,7 +67,7 @@ export async function failEachStep(trial: EngineTrial, fault: StepFault): Promis
   if (tried === 0) throw new NotClaimed('it has no such step');
 }
 
-/** Chooses the steps to fail. */
+/** Chooses which I/O step to fail in each run. */
 interface StepSchedule {
   /** Returns `undefined` when the counted steps or the time are used up. */
   next(): number | undefined;
@@ -75,7 +77,7 @@ interface StepSchedule {
   notReached(nth: number): void;
 }
 
-export function* eachOf(steps: StepSchedule): Generator<number> {
+export function* scheduledSteps(steps: StepSchedule): Generator<number> {
   for (let nth = steps.next(); nth !== undefined; nth = steps.next()) yield nth;
 }
 
@@ -101,7 +103,9 @@ class SequentialSteps implements StepSchedule {
   }
 }
 
-/** Runs over a link are slow, so this picks steps at random until time runs out or all have been tried. */
+/**
+ * Picks steps at random until time runs out or all have been tried. Used for runs against a service, which are slow.
+ */
 export class TimeBoxedSteps implements StepSchedule {
   #left: number[];
   #isFirst = true;
@@ -126,7 +130,7 @@ export class TimeBoxedSteps implements StepSchedule {
   notReached(): void {}
 }
 
-export function noRequests(): Error {
+export function noRequestsError(): Error {
   return new Error('no request came through the link: the engine does not connect to the address in its settings');
 }
 
@@ -171,7 +175,7 @@ export async function noteIoBypassingCtxFs({ definition, harness, note }: Engine
 }
 
 /** @returns whether the fault was triggered */
-async function runWith(
+async function runWithFault(
   environment: FaultEnvironment,
   appends: boolean,
   { nth, fault, crash }: { readonly nth: number; readonly fault: StepFault; readonly crash: boolean },

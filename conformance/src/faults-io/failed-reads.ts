@@ -18,14 +18,15 @@ const TIME_BUDGET_MS = 2500;
 
 /**
  * Opens an engine on acknowledged data and reads everything back, once per I/O read with that read failing, and then
- * once more without faults. Over a link, reads cannot be told from other requests, so any request may be failed.
+ * once more without faults. The link (the proxy in front of a service) cannot distinguish reads from other requests, so
+ * it may fail any request.
  */
 export async function failEachRead(trial: EngineTrial): Promise<void> {
   const { link, workshop } = trial.harness;
-  if (link !== undefined) await failAll(trial, prepareOverLink(trial, link), LINK_CONCURRENCY);
+  if (link !== undefined) await failReadsOneByOne(trial, prepareOverLink(trial, link), LINK_CONCURRENCY);
   else if (workshop !== undefined)
     await withScratch(async (dir) =>
-      failAll(trial, await prepareInDirectory(trial, workshop, dir), DIRECTORY_CONCURRENCY),
+      failReadsOneByOne(trial, await prepareInDirectory(trial, workshop, dir), DIRECTORY_CONCURRENCY),
     );
   else throw new NotClaimed('the harness has neither a workshop nor a link');
 }
@@ -35,8 +36,8 @@ const DIRECTORY_CONCURRENCY = 4;
 const LINK_CONCURRENCY = 1;
 
 /**
- * An environment in which the whole workload was acknowledged, with the record of it. The instance that wrote it is
- * gone.
+ * An environment in which the whole workload has been written and acknowledged. The instance that wrote it is no longer
+ * running.
  */
 interface PreparedRun {
   readonly place: FaultEnvironment;
@@ -50,7 +51,7 @@ const FAILS_WITHOUT_FAULTS = 'it fails the workload even without faults; other c
 
 type PrepareRun = () => Promise<PreparedRun>;
 
-async function failAll(
+async function failReadsOneByOne(
   { random, effort, harness, note }: EngineTrial,
   start: PrepareRun,
   concurrency: number,
@@ -72,7 +73,7 @@ async function failAll(
       if (tried > 0 && systemClock.monotonic() >= until) return;
       const once = async (): Promise<boolean> => {
         try {
-          return await failOne(await start(), nth, nth % 2 === 1 && harness.canCrash);
+          return await failOneRead(await start(), nth, nth % 2 === 1 && harness.canCrash);
         } catch (error) {
           throw new Error(`read ${nth} of about ${reads} failed with EIO: ${describeCause(error)}`, { cause: error });
         }
@@ -106,7 +107,7 @@ async function countReads(start: PrepareRun): Promise<number> {
 }
 
 /** @returns whether the fault was triggered */
-async function failOne(
+async function failOneRead(
   { place, workload, incarnation, open }: PreparedRun,
   nth: number,
   crash: boolean,

@@ -99,7 +99,10 @@ export class DirectoryEnvironment implements FaultEnvironment {
   }
 }
 
-/** Uses the harness of an engine that talks to a service. Runs share it one at a time. */
+/**
+ * Injects faults into the requests of an engine that talks to a service. All runs share one harness, so they must not
+ * overlap.
+ */
 export class LinkEnvironment implements FaultEnvironment {
   readonly prefix: string;
   readonly #harness: EngineHarness;

@@ -2,14 +2,14 @@ import { type StorageEngine, systemClock } from '@robustmq/core';
 import { type EngineTrial, NotClaimed } from '../check.ts';
 import type { FlakyLink } from '../faults-net/flaky-link.ts';
 import { pause } from '../resources.ts';
-import { countSteps, eachOf, noRequests, TimeBoxedSteps } from './every-step.ts';
+import { countSteps, noRequestsError, scheduledSteps, TimeBoxedSteps } from './every-step.ts';
 import { LinkEnvironment } from './fault-environment.ts';
 import { describeCause, outcomeOf, withTimeout } from './ledger.ts';
 import { Workload } from './workload.ts';
 
 /**
- * How long a request is held. An engine whose request timeout is longer is not tested. Shorter than the timeout for a
- * call.
+ * The longest time for which a request is held. An engine whose request timeout is longer is not tested. It is shorter
+ * than the time after which the suite considers a call hung.
  */
 const MAX_HOLD_MS = 6000;
 /** Time budget for holding requests one at a time, in random order. Multiplied by the effort. */
@@ -20,7 +20,7 @@ const POLL_MS = 10;
 const DELAY_KINDS = ['a request', 'an answer', 'a request of a killed instance'] as const;
 type DelayKind = (typeof DELAY_KINDS)[number];
 
-/** `late`: it arrived after the engine had abandoned it. */
+/** When the held request or response arrived. `late`: after the engine had abandoned it. */
 type Arrival = 'late' | 'while it waited' | 'never';
 
 /**
@@ -34,16 +34,18 @@ export async function deliverLate(trial: EngineTrial): Promise<void> {
   let run = 0;
   const place = (): LinkEnvironment => new LinkEnvironment(harness, link, run++);
   const { all } = await countSteps(trial, place(), { how: 'held' });
-  if (all === 0) throw noRequests();
-  const ways = DELAY_KINDS.slice(0, harness.canCrash ? 3 : 2);
+  if (all === 0) throw noRequestsError();
+  const delayKinds = DELAY_KINDS.slice(0, harness.canCrash ? 3 : 2);
   const seen: Record<Arrival, number> = { late: 0, 'while it waited': 0, never: 0 };
-  for (const nth of eachOf(new TimeBoxedSteps(all, trial, TIME_BUDGET_MS))) {
-    const way = ways[Math.floor(random.next() * ways.length)] ?? DELAY_KINDS[0];
+  for (const nth of scheduledSteps(new TimeBoxedSteps(all, trial, TIME_BUDGET_MS))) {
+    const delayKind = delayKinds[Math.floor(random.next() * delayKinds.length)] ?? DELAY_KINDS[0];
     const late = new LateRun(place(), link, definition.capabilities.append);
     try {
-      seen[await late.run(nth, way)]++;
+      seen[await late.run(nth, delayKind)]++;
     } catch (error) {
-      throw new Error(`${way}, number ${nth} of about ${all}, ${late.came}: ${describeCause(error)}`, { cause: error });
+      throw new Error(`${delayKind}, number ${nth} of about ${all}, ${late.came}: ${describeCause(error)}`, {
+        cause: error,
+      });
     }
   }
   if (seen.late === 0)
@@ -68,19 +70,19 @@ class LateRun {
     this.#workload = new Workload(place.prefix, appends);
   }
 
-  async run(nth: number, way: DelayKind): Promise<Arrival> {
+  async run(nth: number, delayKind: DelayKind): Promise<Arrival> {
     const before = this.#link.arrived;
-    const hits = this.#link.fail(nth, { how: way === 'an answer' ? 'delay' : 'delay-request' });
+    const hits = this.#link.fail(nth, { how: delayKind === 'an answer' ? 'delay' : 'delay-request' });
     const held = new HoldTimeout(this.#link, hits);
     try {
       const opened = await outcomeOf('open', this.#environment.open());
       const engine = opened.came === 'done' ? opened.value : undefined;
       if (engine !== undefined) await this.#workload.run(engine);
-      if (way === 'a request of a killed instance' && hits() > 0) await this.#continueOnNewInstance(held);
+      if (delayKind === 'a request of a killed instance' && hits() > 0) await this.#continueOnNewInstance(held);
       else await this.#continueOnSameInstance(engine, hits, held);
       if (hits() === 0) return 'never';
       if (held.end()) return 'while it waited';
-      return way === 'an answer' || this.#link.arrived > before ? 'late' : 'never';
+      return delayKind === 'an answer' || this.#link.arrived > before ? 'late' : 'never';
     } finally {
       held.end();
       await this.#environment.dispose();
@@ -93,7 +95,8 @@ class LateRun {
     held: HoldTimeout,
   ): Promise<void> {
     if (engine !== undefined) {
-      // otherwise the fault may hit a request made during close
+      // only if the fault has already been triggered; otherwise leave it armed, since it may hit a request made during
+      // close
       if (hits() > 0) {
         await this.#release(held);
         await this.#workload.continueWithoutFaults(engine);

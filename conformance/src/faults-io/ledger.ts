@@ -34,7 +34,8 @@ export interface SegmentLedger {
 }
 
 /**
- * The error codes that a failed I/O step or a failing store may cause. Any other code blames the caller or the data.
+ * The error codes that a failed I/O step or a failing store may cause. Any other code would wrongly report a caller's
+ * mistake or damaged data.
  */
 export const IO_FAILURE_CODES: readonly StorageCode[] = [
   'IO_ERROR',

@@ -11,11 +11,13 @@ import type { FaultEnvironment } from './fault-environment.ts';
 import { withTimeout } from './ledger.ts';
 
 const LATE_BY_MS = 10;
-/** How long to wait after a step is held. A call that does not wait for the step settles within this time. */
+/** How long to wait after an I/O step is blocked. A call that does not wait for that step settles within this time. */
 const SETTLES_WITHIN_MS = 60;
 const HOLD_TIMEOUT_MS = 2000;
 
-/** Delays every `every`-th step. Nothing fails, so all calls must succeed in order and with the correct visibility. */
+/**
+ * Delays one in `every` I/O steps. Nothing fails, so all calls must succeed in order and with the correct visibility.
+ */
 export async function delaySteps(trial: EngineTrial, every: number): Promise<void> {
   const environment = environmentFor(trial, every);
   try {
@@ -26,7 +28,7 @@ export async function delaySteps(trial: EngineTrial, every: number): Promise<voi
         withTimeout('create', open(engine, { id: `${environment.prefix}${name}`, base: 5 })),
       ),
     );
-    const bodies = await Promise.all(writers.map((writer, i) => writeSlowly(writer, `${i}`)));
+    const bodies = await Promise.all(writers.map((writer, i) => appendAndVerify(writer, `${i}`)));
     const sealed = await Promise.all(writers.map((writer) => withTimeout('seal', writer.seal())));
     assert.deepEqual(
       sealed.map(({ end }) => end),
@@ -49,7 +51,7 @@ export async function delaySteps(trial: EngineTrial, every: number): Promise<voi
 }
 
 /** Appends in bursts and verifies the log each time an append settles. */
-async function writeSlowly(writer: SegmentWriter, tag: string): Promise<Buffer[]> {
+async function appendAndVerify(writer: SegmentWriter, tag: string): Promise<Buffer[]> {
   const bodies: Buffer[] = [];
   const settled: number[] = [];
   for (let round = 0; round < 3; round++) {
@@ -143,9 +145,9 @@ async function assertWaitsForSync(
 }
 
 /**
- * Appends that arrive during a sync share the next one. This holds that sync too, for a group as large as under load,
- * because an engine may sync small groups but miss large ones.
- * @returns false if the first append made no step that can be held
+ * Appends that arrive during a sync share the next one. This function blocks that second sync too, with as many appends
+ * waiting as under real load, because an engine may sync small groups but miss large ones.
+ * @returns false if the first append did no I/O that can be blocked
  */
 async function assertGroupWaitsForSync(environment: FaultEnvironment, writer: SegmentWriter): Promise<boolean> {
   const { end } = writer.offsets();
@@ -181,7 +183,7 @@ async function assertGroupWaitsForSync(environment: FaultEnvironment, writer: Se
   return wasHeld;
 }
 
-/** More appends than share one sync in any other check. */
+/** Enough to form a larger commit group than any other check does. */
 const CONCURRENT_APPENDS = 256;
 
 function ingest(engine: StorageEngine, id: string): Promise<unknown> {

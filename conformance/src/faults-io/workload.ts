@@ -24,7 +24,7 @@ export class Workload {
   readonly #busy: SegmentLedger;
   readonly #open: SegmentLedger;
   readonly #dropped: SegmentLedger;
-  /** Created while a read is failing. */
+  /** The segment that is written after the main run, possibly while a read is failing. */
   readonly #late: SegmentLedger;
   #ingestOutcome: CallOutcome = 'unknown';
   #verified = 0;
@@ -166,7 +166,7 @@ export class Workload {
   }
 
   async #sendIngest(engine: StorageEngine): Promise<IngestResult> {
-    const made = INGESTED_BATCHES();
+    const made = ingestedBatches();
     const options = { base: 50, end: 60, epoch: 1, state: STATE, uid: 'u-1' };
     return await engine.ingest(
       `${this.#prefix}taken`,
@@ -210,7 +210,7 @@ export class Workload {
     if (listed.includes(id)) await assertIngested(engine, id);
     // retry the same ingest; the result must be the same whether or not it was applied before
     const result = await withTimeout('ingest', this.#sendIngest(engine));
-    const made = INGESTED_BATCHES();
+    const made = ingestedBatches();
     assert.deepEqual(result, {
       bytes: made.reduce((sum, { length }) => sum + length, 0),
       crc: made.reduce((crc, bytes) => headerDigest(crc, bytes), 0),
@@ -236,7 +236,7 @@ export class Workload {
 }
 
 const STATE = new Uint8Array([5, 0, 255]);
-const INGESTED_BATCHES = (): Uint8Array[] =>
+const ingestedBatches = (): Uint8Array[] =>
   [50, 52, 54, 56, 58].map((base) => batch({ base, records: 2, tag: `in${base}`, valueBytes: 300 }));
 
 function isDone(came: SegmentLedger['attempts'][number]['came']): boolean {
@@ -283,13 +283,13 @@ async function appendBurst(writer: SegmentWriter, log: SegmentLedger, counts: re
         // an append with outcome none may be dispatched again, and later appends are then valid
         failed.came === 'done' ||
           later.came !== 'done' ||
-          (failed.came === 'none' && isFilled(failed, behind.slice(0, j + 1))),
+          (failed.came === 'none' && wasOffsetRewritten(failed, behind.slice(0, j + 1))),
         `${log.id}: the append at ${later.base} was acknowledged after the one at ${failed.base}, which failed`,
       );
   }
 }
 
-function isFilled({ base }: SegmentLedger['attempts'][number], by: SegmentLedger['attempts']): boolean {
+function wasOffsetRewritten({ base }: SegmentLedger['attempts'][number], by: SegmentLedger['attempts']): boolean {
   return by.some((attempt) => attempt.came === 'done' && attempt.base <= base);
 }
 
@@ -331,6 +331,6 @@ async function recoverAfterFailure(engine: StorageEngine, log: SegmentLedger): P
 async function assertIngested(engine: StorageEngine, id: string): Promise<void> {
   const reader = await withTimeout('open a reader', engine.openReader(id));
   assert.deepEqual(reader.offsets(), { base: 50, committed: 60, end: 60, sealed: true });
-  assertHolds(await readAll(logOf(reader)), 50, INGESTED_BATCHES().map(bodyOf));
+  assertHolds(await readAll(logOf(reader)), 50, ingestedBatches().map(bodyOf));
   await reader.close();
 }

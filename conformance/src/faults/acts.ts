@@ -1,6 +1,6 @@
 import type { IngestOptions, SegmentCheckpoint, SegmentId, SegmentWriter, StorageEngine } from '@robustmq/core';
 import type { RecordedLog } from '@robustmq/core/testing';
-import { type Stored, stored } from '../batches.ts';
+import { parseBatches, type Stored } from '../batches.ts';
 
 /** One call on an engine. `end` holds its result once it has returned. */
 export type EngineCall =
@@ -61,7 +61,7 @@ export class CallRecorder {
 
   async append(id: SegmentId, writer: SegmentWriter, batches: readonly Uint8Array[]): Promise<void> {
     const { end: base } = writer.offsets();
-    await this.#record({ does: 'append', id, batches: batches.flatMap(stored) }, () =>
+    await this.#record({ does: 'append', id, batches: batches.flatMap(parseBatches) }, () =>
       writer.append(batches, { base }),
     );
   }
@@ -93,8 +93,8 @@ export class CallRecorder {
   async ingest(id: SegmentId, options: Omit<IngestOptions, 'state'>, chunks: readonly Uint8Array[]): Promise<void> {
     const { base, end } = options;
     const state = Buffer.from(`state of ${id}`);
-    await this.#record({ does: 'ingest', id, base, end, state, batches: chunks.flatMap(stored) }, () =>
-      this.#engine.ingest(id, { ...options, state }, each(chunks)),
+    await this.#record({ does: 'ingest', id, base, end, state, batches: chunks.flatMap(parseBatches) }, () =>
+      this.#engine.ingest(id, { ...options, state }, toAsyncIterable(chunks)),
     );
   }
 
@@ -111,6 +111,6 @@ export class CallRecorder {
   }
 }
 
-async function* each(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
+async function* toAsyncIterable(chunks: readonly Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* chunks;
 }

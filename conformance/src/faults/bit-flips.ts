@@ -17,8 +17,8 @@ export interface FlipOptions {
   readonly random: Random;
   readonly forMs: number;
   /**
-   * The last append of each segment may be in a group that no later write confirms, so losing it does not count as
-   * silent loss.
+   * If true, losing the last append of a segment does not count as silent loss. No later write shows that it was
+   * synced, so the engine cannot distinguish damage to it from a torn write.
    */
   readonly lastIsUnproven: boolean;
 }
@@ -30,8 +30,8 @@ interface Flip {
 }
 
 /**
- * Flips one bit in each byte, one at a time, in every file that the engine left. Files whose names suggest different
- * segments are flipped together; a failure is then retried with each flip alone.
+ * Flips one bit in each byte, one at a time, in every file that the engine left. To save time, files whose names
+ * suggest different segments are damaged in the same trial; if it fails, each flip is retried alone.
  * @throws an error that names the problem and the flip that caused it
  */
 export async function flipEverywhere(options: FlipOptions): Promise<{ readonly tried: number; readonly of: number }> {
@@ -71,7 +71,7 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
   const until = systemClock.monotonic() + forMs;
   const rounds = function* (): Generator<Flip[]> {
     while ([...queues.values()].some((flips) => flips.length > 0) && systemClock.monotonic() < until)
-      yield* round(queues, alone);
+      yield* nextFlipGroups(queues, alone);
   };
   await inParallel(rounds(), tryAll);
   return { tried, of };
@@ -81,7 +81,7 @@ export async function flipEverywhere(options: FlipOptions): Promise<{ readonly t
  * Takes one flip from each file and groups them into as few inspections as possible. Files of the same segment go into
  * separate groups.
  */
-function* round(queues: ReadonlyMap<string, Flip[]>, alone: ReadonlySet<string>): Generator<Flip[]> {
+function* nextFlipGroups(queues: ReadonlyMap<string, Flip[]>, alone: ReadonlySet<string>): Generator<Flip[]> {
   const together: Map<string, Flip>[] = [];
   for (const [path, queue] of queues) {
     const flip = queue.pop();

@@ -12,7 +12,7 @@ import {
   systemClock,
 } from '@robustmq/core';
 import type { DiskImage } from '@robustmq/core/testing';
-import { type Stored, stored } from '../batches.ts';
+import { parseBatches, type Stored } from '../batches.ts';
 import type { EngineFactory } from '../check.ts';
 import { writeImage } from './write-image.ts';
 
@@ -168,7 +168,7 @@ async function contentOf(reader: SegmentReader): Promise<Content> {
   const times: number[] = [];
   for (let from = base; from < end; ) {
     const { bytes, next } = await reader.read(from, { maxBytes: READ_BYTES });
-    batches.push(...stored(bytes));
+    batches.push(...parseBatches(bytes));
     forEachBatch(bytes, ({ maxTimestamp }) => times.push(maxTimestamp));
     if (next <= from) break;
     from = next;
@@ -187,7 +187,7 @@ async function indexMismatch(
     const batch = batches[at];
     const time = times[at];
     if (batch === undefined || time === undefined) continue;
-    const [found] = stored((await reader.read(batch.base, { maxBytes: 1 })).bytes);
+    const [found] = parseBatches((await reader.read(batch.base, { maxBytes: 1 })).bytes);
     if (found?.base !== batch.base || !found.body.equals(batch.body))
       return `a read at offset ${batch.base} does not return the batch that a sequential read finds there`;
     const wanted = batches[times.findIndex((other) => other >= time)]?.base;

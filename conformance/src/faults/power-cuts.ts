@@ -21,9 +21,9 @@ import { digestImage } from './write-image.ts';
 
 export interface PowerCutsOptions {
   readonly seed: number;
-  /** Number of seeded choices at each point. */
+  /** Number of random disk states to generate at each power-cut point. */
   readonly choices: number;
-  /** Time budget for the optional disk images, such as those from seeded choices. */
+  /** Time budget for the optional disk images, such as the random ones. */
   readonly forMs: number;
   /** Time budget for the required images. An engine that is slow to open is not tested at every point. */
   readonly atMostMs: number;
@@ -36,7 +36,7 @@ export interface PowerCutsResult {
    * The points before and after each I/O step. Each is tested with all, none and parts of the unsynced data surviving.
    */
   readonly points: { readonly tried: number; readonly of: number };
-  /** Distinct disk images inspected, out of all that the choices produced. */
+  /** Distinct disk images inspected, out of all that were generated. */
   readonly disks: { readonly tried: number; readonly of: number };
 }
 
@@ -123,7 +123,8 @@ function allDisks(
   let step = 0;
   for (const event of recording.events) {
     if (event.kind === 'begin') step++;
-    // events between two I/O steps do not change the disk; they only add acknowledgements
+    // a mark does not change the disk; it only records a call's progress or a Meta commit, so it needs no power cut of
+    // its own
     if (event.kind !== 'mark')
       cutHere(`${event.kind === 'begin' ? 'before' : 'in'} I/O step ${step} (${nameOf(event, recording)})`);
     model.apply(event);

@@ -30,7 +30,7 @@ export class ReplayProgress {
   }
 
   /** Number of calls of this kind that have started but not returned. */
-  unanswered(does: EngineCall['does']): number {
+  pendingCalls(does: EngineCall['does']): number {
     let count = 0;
     for (const act of this.#begun) if (act.does === does && !this.#done.has(act)) count++;
     return count;

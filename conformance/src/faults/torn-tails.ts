@@ -23,7 +23,7 @@ import { digestImage } from './write-image.ts';
 export interface TornTail {
   /** The disk without the tail. */
   readonly rest: DiskImage;
-  /** In the order in which they started. */
+  /** The unsynced writes that form the tail, in the order in which they started. */
   readonly writes: readonly UnsyncedWrite[];
   readonly known: CallProgress;
   readonly commits: number;
@@ -48,7 +48,7 @@ export function lastTail({ root, events, acts }: Recording): TornTail | undefine
     model.apply(event);
     const before = appending;
     progress.apply(event);
-    appending = progress.unanswered('append');
+    appending = progress.pendingCalls('append');
     if (before === 0 && appending > 0) begunAt = progress.steps;
   }
   return tail;
@@ -70,7 +70,7 @@ export function truncationsAndCorruptions({ writes }: TornTail, random: Random):
       let left = at;
       for (const write of writes) {
         const length = write.bytes === undefined ? write.length : Math.min(left, write.length);
-        put(image, write, 0, length);
+        applyWrite(image, write, 0, length);
         if (write.bytes !== undefined) left -= length;
         if (left === 0) return;
       }
@@ -83,9 +83,9 @@ export function truncationsAndCorruptions({ writes }: TornTail, random: Random):
       damage: (image: DiskImage) => {
         let from = 0;
         for (const write of writes) {
-          put(image, write, 0, write.length);
+          applyWrite(image, write, 0, write.length);
           const length = write.bytes?.length ?? 0;
-          if (at >= from && at < from + length) change(image, write.path, write.position + at - from, mask);
+          if (at >= from && at < from + length) xorByte(image, write.path, write.position + at - from, mask);
           from += length;
         }
       },
@@ -121,7 +121,7 @@ export function sectorSubsets({ writes }: TornTail, random: Random, count: numbe
         for (const [i, { write, sector }] of sectors.entries()) {
           const from = Math.max(write.position, sector * SECTOR_BYTES);
           const to = Math.min(write.position + write.length, (sector + 1) * SECTOR_BYTES);
-          if (there[i]) put(image, write, from - write.position, to - from);
+          if (there[i]) applyWrite(image, write, from - write.position, to - from);
           else if (noise) fileOf(image, write.path).write(from, to - from, seededRandomBytes(to - from, i));
         }
       },
@@ -164,12 +164,12 @@ export async function testDamages(
   return { tried, of: damages.length };
 }
 
-function put(image: DiskImage, write: UnsyncedWrite, from: number, length: number): void {
+function applyWrite(image: DiskImage, write: UnsyncedWrite, from: number, length: number): void {
   if (length === 0) return;
   fileOf(image, write.path).write(write.position + from, length, write.bytes?.subarray(from, from + length));
 }
 
-function change(image: DiskImage, path: string, position: number, mask: number): void {
+function xorByte(image: DiskImage, path: string, position: number, mask: number): void {
   const file = fileOf(image, path);
   file.write(position, 1, Buffer.from([(file.read(position, 1)[0] ?? 0) ^ mask]));
 }

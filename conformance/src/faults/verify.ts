@@ -98,11 +98,11 @@ class ExpectedSegment {
     const first = firstRecovery(seen);
     if (isOpen && first !== undefined && (first.checkpoint?.at ?? -1) < stored)
       return `has lost its checkpoint at ${stored}`;
-    return this.#verifyOrigin(seen);
+    return this.#verifyCheckpointOrigin(seen);
   }
 
   /** A returned checkpoint must be one that the segment was given. */
-  #verifyOrigin(seen: InspectedSegment): string | undefined {
+  #verifyCheckpointOrigin(seen: InspectedSegment): string | undefined {
     const first = firstRecovery(seen);
     if (first?.checkpoint === undefined) return undefined;
     const { at, state } = first.checkpoint;
@@ -150,7 +150,7 @@ class ExpectedSegment {
       return recovered.is(...DAMAGE_CODES)
         ? undefined
         : `cannot be recovered, and the error does not report damage: ${recovered.message}`;
-    const problem = this.#verifyOrigin(seen);
+    const problem = this.#verifyCheckpointOrigin(seen);
     if (problem !== undefined) return problem;
     return after instanceof FailedCall || after.end === recovered.end
       ? undefined

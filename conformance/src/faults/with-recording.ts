@@ -21,7 +21,7 @@ export function withRecording<T>(
   use: (recorded: RecordedEngine) => Promise<T>,
 ): Promise<T> {
   return withScratch(async (dir) => {
-    // with a link, the data is stored in the service
+    // an engine that talks to a service stores its data there, so it has no local disk to record
     const workshop = harness.link === undefined ? harness.workshop : undefined;
     const recording = workshop === undefined ? undefined : await record(workshop, dir, workload);
     if (workshop === undefined || recording === undefined) {

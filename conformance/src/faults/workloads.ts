@@ -1,5 +1,5 @@
 import { encodeBatch, type SegmentWriter, systemClock } from '@robustmq/core';
-import { at, BASE_TIMESTAMP, batch } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, withBaseOffset } from '../batches.ts';
 import type { Stage } from './recording.ts';
 
 /**
@@ -110,7 +110,10 @@ const ZERO_BATCHES = 6;
 
 function zeroBatches(): Uint8Array[] {
   return Array.from({ length: ZERO_BATCHES }, (_, i) =>
-    at(i, encodeBatch([{ key: null, value: Buffer.alloc(70_000), headers: [], timestamp: BASE_TIMESTAMP + i }])),
+    withBaseOffset(
+      i,
+      encodeBatch([{ key: null, value: Buffer.alloc(70_000), headers: [], timestamp: BASE_TIMESTAMP + i }]),
+    ),
   );
 }
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodeFileSystem, type SegmentWriter, type StorageEngine } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem, MemoryMeta } from '@robustmq/core/testing';
-import { batch, bodyOf, logOf, readAll, stored } from '../batches.ts';
+import { batch, bodyOf, logOf, parseBatches, readAll } from '../batches.ts';
 import type { EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';
 import { assertHolds, settled } from '../expect.ts';
@@ -74,11 +74,11 @@ async function run(engine: StorageEngine, failOne: () => () => Promise<void>): P
     heal = failOne();
     await Promise.all([
       engine.recover(idOf(FENCED), { epoch: 2 }),
-      settled(at(writers, FAILED).seal()),
+      settled(writerAt(writers, FAILED).seal()),
       failIngest(engine),
-      at(writers, SEALED).seal(),
+      writerAt(writers, SEALED).seal(),
       engine.delete(idOf(DELETED)),
-      readSlowly(at(writers, READ)),
+      readSlowly(writerAt(writers, READ)),
     ]);
   });
   disruption.catch(() => {});
@@ -182,13 +182,13 @@ async function readSlowly(writer: SegmentWriter): Promise<void> {
   const { base } = writer.offsets();
   for (let from = base, i = 0; i < 10; i++) {
     const { bytes, next } = await writer.read(from, { maxBytes: 1 });
-    for (const one of stored(bytes)) assert.equal(one.base, from);
+    for (const one of parseBatches(bytes)) assert.equal(one.base, from);
     from = next;
     await pause(5);
   }
 }
 
-function at(writers: readonly SegmentWriter[], i: number): SegmentWriter {
+function writerAt(writers: readonly SegmentWriter[], i: number): SegmentWriter {
   const writer = writers[i];
   if (writer === undefined) throw new Error(`no segment ${i}`);
   return writer;

@@ -87,8 +87,8 @@ export function engineCommands(canCrash: boolean): fc.Arbitrary<readonly Command
 }
 
 /**
- * A shard has no seal, fence or recover operation: it rolls by segment size and is fenced when another owner takes
- * over. Recovery with different epochs is only tested on the engine.
+ * Commands for a shard. It has no seal, fence or recover operation: it rolls by segment size and is fenced when another
+ * owner takes over. Recovery with different epochs is only tested on the engine.
  */
 export function shardCommands(canCrash: boolean): fc.Arbitrary<readonly Command[]> {
   return sequence(

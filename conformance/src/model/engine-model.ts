@@ -54,7 +54,7 @@ export class EngineModel {
       case 'list':
         return await this.#list(command.limit);
       case 'reader':
-        return await this.#reader(this.#segmentInSlot(command.slot, command.back));
+        return await this.#checkOpenReader(this.#segmentInSlot(command.slot, command.back));
       case 'delete':
         return await this.#delete(this.#segmentInSlot(command.slot, command.back));
       case 'recover':
@@ -112,7 +112,7 @@ export class EngineModel {
       return;
     }
     await segment.resolveUnknownOutcomes(writer);
-    // an append may have been rejected during the wait
+    // build the batches again, because an append may have been rejected during the wait, which changes the next offset
     const now = buildBatches(
       command.batches,
       `${this.#prefix}${this.#appendCount++}`,
@@ -150,7 +150,7 @@ export class EngineModel {
     assert.ok(!sealed || segment.status === 'sealed', 'the segment is reported as sealed but was never sealed');
     if (command.do === 'read') {
       const { at, maxBytes } = command;
-      // a little past both ends
+      // choose from a range that extends one offset past both ends
       const from = base - 1 + Math.round((at / 1000) * (committed - base + 2));
       if (from < base || from > committed) {
         if (from >= 0 && reader.offsets().committed === committed && segment.status === 'sealed')
@@ -169,7 +169,7 @@ export class EngineModel {
     }
   }
 
-  async #reader(segment: ModelSegment | undefined): Promise<void> {
+  async #checkOpenReader(segment: ModelSegment | undefined): Promise<void> {
     if (segment === undefined) return;
     const { engine } = this.#trial;
     const { id, status: standing } = segment;

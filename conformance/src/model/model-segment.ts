@@ -40,7 +40,7 @@ export class ModelSegment {
     this.writer = await engine.create(this.id, { base, epoch, config: {}, state });
   }
 
-  /** Resolves the outcome of abandoned appends, which the next append needs for its offset. */
+  /** Determines whether aborted appends were applied, because the next append's offset depends on it. */
   async resolveUnknownOutcomes(writer: SegmentWriter): Promise<void> {
     if (!this.oracle.hasUnknownOutcomes) return;
     await this.settle();

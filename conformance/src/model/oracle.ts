@@ -4,7 +4,7 @@
  * that. An unknown outcome is fixed when it is first observed and must not change afterwards.
  */
 import assert from 'node:assert/strict';
-import { type Stored, stored } from '../batches.ts';
+import { parseBatches, type Stored } from '../batches.ts';
 import type { Call, Part } from './call.ts';
 
 export class Oracle {
@@ -66,7 +66,8 @@ export class Oracle {
   }
 
   /**
-   * With `refused`, the writer continues as if the call had not been made, so later calls in flight are rejected too.
+   * Records a failed append. With `refused`, the writer continues as if the call had not been made, so later calls in
+   * flight are rejected too.
    */
   failed(call: Call, outcome: 'none' | 'unknown', refused: boolean): void {
     if (outcome === 'unknown') {
@@ -105,7 +106,10 @@ export class Oracle {
     this.#committed = start;
   }
 
-  /** `certain` is the acknowledged offset at the time of the call. */
+  /**
+   * Checks a reported committed offset. `confirmedEnd` is the acknowledged end at the time when that offset was
+   * requested.
+   */
   checkCommitted(committed: number, confirmedEnd: number = this.confirmedEnd): void {
     assert.ok(committed >= this.#committed, `committed went from ${this.#committed} to ${committed}`);
     assert.ok(committed >= confirmedEnd, `committed is ${committed}, acknowledged up to ${confirmedEnd}`);
@@ -126,7 +130,7 @@ export class Oracle {
     read: { readonly bytes: Uint8Array; readonly next: number },
     [before, after]: readonly [number, number],
   ): void {
-    const found = stored(read.bytes);
+    const found = parseBatches(read.bytes);
     let next = from;
     for (const [i, batch] of found.entries()) {
       if (i > 0) assert.equal(batch.base, next, `a read from ${from} skips or repeats`);

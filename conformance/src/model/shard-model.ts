@@ -156,8 +156,8 @@ export class ShardModel {
   }
 
   /**
-   * The former owner keeps running. Whatever it acknowledges must be stored, and once the new owner serves it must
-   * acknowledge nothing.
+   * Lets a new owner take over while the former owner keeps running. Whatever the former owner acknowledges must be
+   * stored, and it must acknowledge nothing once the new owner is serving.
    */
   async #takeOver(oracle: Oracle): Promise<void> {
     const { harness, shard } = this.#trial;

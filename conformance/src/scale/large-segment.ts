@@ -3,7 +3,7 @@ import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { encodeBatch, isStorageError, nodeFileSystem, type StorageEngine, systemClock } from '@robustmq/core';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { at, BASE_TIMESTAMP, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, parseBatches, withBaseOffset } from '../batches.ts';
 import { durable, type EngineTrial, NotClaimed } from '../check.ts';
 import { assertAllPresent, summarizeSegments, writeOneOfEach } from '../checks/one-of-each.ts';
 import { withScratch } from '../faults/scratch.ts';
@@ -102,7 +102,7 @@ class ZeroBatchSource implements SegmentSize {
         if (!isSparse) return;
       } else if (isLate) return;
       if (this.batches % BATCHES_PER_TIMESTAMP === 0) template = this.#encode(timeOf(this.batches));
-      const bytes = at(BASE + this.batches, new Uint8Array(template));
+      const bytes = withBaseOffset(BASE + this.batches, new Uint8Array(template));
       this.batches++;
       this.bytes += bytes.length;
       yield bytes;
@@ -142,7 +142,7 @@ async function assertLarge(
   for (const n of [0, ...some, batches - 1]) {
     const where = `batch ${n} of ${batches}, ${bytes} bytes in all`;
     const read = await reader.read(BASE + n, { maxBytes: 1 });
-    assert.equal(stored(read.bytes)[0]?.base, BASE + n, where);
+    assert.equal(parseBatches(read.bytes)[0]?.base, BASE + n, where);
     const first = n - (n % BATCHES_PER_TIMESTAMP);
     assert.equal(await reader.offsetForTimestamp(timeOf(n)), BASE + first, `timestamp lookup, ${where}`);
   }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { forEachBatch, isStorageError, type SegmentReader, systemClock } from '@robustmq/core';
-import { BASE_TIMESTAMP, batch, stored } from '../batches.ts';
+import { BASE_TIMESTAMP, batch, parseBatches } from '../batches.ts';
 import { durable, type EngineTrial } from '../check.ts';
 import { open } from '../checks/segments.ts';
 import { withTimeout } from '../faults-io/ledger.ts';
@@ -77,7 +77,7 @@ async function append(
   const first = harness.link === undefined ? FIRST_APPEND_BATCHES : FIRST_APPEND_BATCHES_OVER_LINK;
   let base = 0;
   while (base < made.length && (base < MIN_BATCHES || systemClock.monotonic() < until)) {
-    const part = fitting(made.slice(base, base + (base === 0 ? first : BATCHES_PER_APPEND)), maxBytes);
+    const part = batchesThatFit(made.slice(base, base + (base === 0 ? first : BATCHES_PER_APPEND)), maxBytes);
     const bytes = part.reduce((sum, { length }) => sum + length, 0);
     await withTimeout('credit', writer.ready(bytes) ?? Promise.resolve());
     try {
@@ -92,7 +92,7 @@ async function append(
   return base;
 }
 
-function fitting(batches: readonly Uint8Array[], maxBytes: number): readonly Uint8Array[] {
+function batchesThatFit(batches: readonly Uint8Array[], maxBytes: number): readonly Uint8Array[] {
   let bytes = 0;
   const end = batches.findIndex(({ length }) => {
     bytes += length;
@@ -129,7 +129,7 @@ async function assertAllBatches(
   const some = Array.from({ length: SAMPLES }, () => Math.floor(random.next() * made.length));
   for (const n of [...some, made.length - 1]) {
     const { bytes } = await reader.read(n, { maxBytes: 1 });
-    assert.equal(stored(bytes)[0]?.base, n, `a read from offset ${n} of ${made.length} (${where})`);
+    assert.equal(parseBatches(bytes)[0]?.base, n, `a read from offset ${n} of ${made.length} (${where})`);
     assert.equal(
       await reader.offsetForTimestamp(timeOf(n)),
       n,

@@ -2,7 +2,7 @@ import { fstatSync } from 'node:fs';
 import type { FileSystem, SyncFileSystem } from '@robustmq/core';
 import { partsToWrite } from './holes.ts';
 
-/** The worker's half of {@link sparseFileSystem}. */
+/** The part of {@link sparseFileSystem} that runs in a worker thread. */
 export async function createSyncFileSystem({ module, options }: FileSystem['worker']): Promise<SyncFileSystem> {
   const { createSyncFileSystem: create }: { createSyncFileSystem: typeof createSyncFileSystem } = await import(module);
   const under = await create(options as FileSystem['worker']); // the wrapped file system's own options

@@ -18,8 +18,8 @@ export class LeapingClock implements Clock {
       get: (target, name) => (name === 'now' ? () => this.wall() : Reflect.get(target, name)),
     });
     performance.now = () => this.monotonic();
-    globalThis.setTimeout = this.#leaping(machine.setTimeout, true);
-    globalThis.setInterval = this.#leaping(machine.setInterval, false);
+    globalThis.setTimeout = this.#trackTimers(machine.setTimeout, true);
+    globalThis.setInterval = this.#trackTimers(machine.setInterval, false);
     for (const name of ['clearTimeout', 'clearInterval'] as const)
       globalThis[name] = (timer) => {
         this.#waiting.delete(timer);
@@ -27,7 +27,7 @@ export class LeapingClock implements Clock {
       };
   }
 
-  #leaping<Start extends typeof setTimeout | typeof setInterval>(start: Start, isOnce: boolean): Start {
+  #trackTimers<Start extends typeof setTimeout | typeof setInterval>(start: Start, isOnce: boolean): Start {
     return new Proxy(start, {
       apply: (target, self, [run, delayMs = 1, ...given]) => {
         const fire = (): void => {

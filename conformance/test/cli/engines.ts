@@ -10,8 +10,8 @@ export interface TempFolder extends AsyncDisposable {
 const MODULES = new URL('../../../node_modules', import.meta.url).pathname;
 
 /**
- * Creates a folder outside the repository with the packages installed. With `installed`, more packages can be added to
- * it.
+ * Creates a folder outside the repository whose node_modules links to the repository's. With `installed`, node_modules
+ * is a real folder that links only to `@robustmq`, so a test can add packages to it.
  */
 export async function emptyFolder(installed?: 'installed'): Promise<TempFolder> {
   const dir = await mkdtemp(join(tmpdir(), 'robust-cli-'));

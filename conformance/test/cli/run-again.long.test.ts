@@ -24,7 +24,7 @@ describe('the rerun command', { timeout: 120_000 }, () => {
     ]);
   });
 
-  it("gives a test's module as a path, and includes a raised effort", () => {
+  it('converts a module URL to a path, and sets ROBUST_CONFORMANCE_EFFORT if it is above 1', () => {
     const command = commandFor({ module: new URL('./engines.ts', import.meta.url).href });
     expect(rerunCommand(command, { id: 'SHARD-222', seed: 1, effort: 20 })).toMatch(
       /^ROBUST_CONFORMANCE_EFFORT=20 npx @robustmq\/conformance \.\/\S*test\/cli\/engines\.ts --only SHARD-222 --seed 1$/,

@@ -11,7 +11,7 @@ const SCHEMA = `configSchema: { type: 'object', additionalProperties: false, pro
   } },
 } },`;
 
-it('reports the package, a digest of its content alone, and its settings without secrets', async () => {
+it('reports the package name, a digest that depends only on its files, and its settings with secrets masked', async () => {
   await using one = await emptyFolder();
   await using two = await emptyFolder();
   const digests: (string | undefined)[] = [];

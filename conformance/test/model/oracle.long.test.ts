@@ -8,14 +8,14 @@ import { Oracle } from '../../src/model/oracle.ts';
  * Sets up two appends: an acknowledged one at offset 0 with two single-record batches, and an in-flight one at offset
  * 2, returned as `open`.
  */
-function begin(): { oracle: Oracle; open: Call } {
+function oracleWithTwoAppends(): { oracle: Oracle; open: Call } {
   const oracle = new Oracle(0);
   oracle.acknowledged(oracle.called([part('a'), part('b')], 0), 0, 2);
   return { oracle, open: oracle.called([part('c')], 2) };
 }
 
 test('acknowledged appends must be readable, and in-flight ones may be', () => {
-  const { oracle } = begin();
+  const { oracle } = oracleWithTwoAppends();
   oracle.checkRead(0, 1000, read(0, 'a', 'b'), [2, 2]);
   oracle.checkRead(1, 1, read(1, 'b'), [2, 2]);
   oracle.checkRead(0, 1000, read(0, 'a', 'b', 'c'), [2, 3]);
@@ -51,11 +51,11 @@ test.each([
     },
   ],
 ] as const)('%s is rejected', (_, message, wrong) => {
-  expect(() => wrong(begin().oracle)).toThrow(message);
+  expect(() => wrong(oracleWithTwoAppends().oracle)).toThrow(message);
 });
 
 test('an append that failed with outcome none must be absent, and so must later ones', () => {
-  const { oracle, open } = begin();
+  const { oracle, open } = oracleWithTwoAppends();
   const laterAppend = oracle.called([part('d')], 3);
   oracle.failed(open, 'none', true);
   expect(oracle.next).toBe(2);
@@ -68,7 +68,7 @@ test('an append with an unknown outcome may be present, and recovery decides', (
     [3, /failed with outcome none but was stored/],
     [2, undefined],
   ] as const) {
-    const { oracle, open } = begin();
+    const { oracle, open } = oracleWithTwoAppends();
     oracle.failed(open, 'unknown', false);
     expect(oracle.hasUnknownOutcomes).toBe(true);
     oracle.cut(end);
@@ -79,7 +79,7 @@ test('an append with an unknown outcome may be present, and recovery decides', (
 });
 
 test('appends are acknowledged in the order of their calls', () => {
-  const { oracle } = begin();
+  const { oracle } = oracleWithTwoAppends();
   expect(() => oracle.acknowledged(oracle.called([part('d')], 3), 3, 4)).toThrow(/acknowledged before append 1/);
 });
 

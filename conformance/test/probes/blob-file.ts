@@ -8,8 +8,8 @@ export interface BlobLocation {
 }
 
 /**
- * Stores a medium's data in a file, so that it does not count as the engine's memory. Always answers immediately;
- * `FlakyNetwork` injects the faults.
+ * Stores the data of a test engine's simulated storage in a file, so that it does not count toward the engine's memory
+ * use. Always answers immediately; `FlakyNetwork` injects the faults.
  */
 export class BlobFile {
   readonly #path: string;

@@ -10,12 +10,12 @@ export class Credit {
     this.#window = window;
   }
 
-  take(bytes: number): void {
+  acquire(bytes: number): void {
     if (!this.#fits(bytes)) throw new StorageError('BACKPRESSURE', 'The window is full');
     this.#used += bytes;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.#used -= bytes;
     while (this.#waiting[0] !== undefined && this.#fits(this.#waiting[0].bytes)) this.#waiting.shift()?.resolve();
   }

@@ -1,6 +1,9 @@
 import { SeededRandom } from '@robustmq/core/testing';
 
-/** Injects latency and lost requests or replies between a probe and its medium. Reproducible from a seed. */
+/**
+ * Injects latency and lost requests or replies between a test engine and its simulated storage. Reproducible from a
+ * seed.
+ */
 export class FlakyNetwork {
   readonly #random: SeededRandom;
   readonly #lossRate: number;

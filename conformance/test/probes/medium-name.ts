@@ -1,6 +1,9 @@
 import type { EngineContext } from '@robustmq/core';
 
-/** Returns the name of the service behind an instance. It is stored in Meta so that all nodes use the same service. */
+/**
+ * Returns the name of the simulated storage service (the medium) behind an engine instance. It is stored in Meta so
+ * that all nodes use the same service.
+ */
 export async function mediumName({ meta, random }: Pick<EngineContext, 'meta' | 'random'>): Promise<string> {
   for (;;) {
     const found = await meta.get('medium');

@@ -38,7 +38,7 @@ interface Medium {
   readonly store: ObjectStore;
   /** Each node's connection, keyed by its directory. */
   readonly connections: Map<string, StoreConnection>;
-  /** The number of each node's most recent start. */
+  /** The start number of each node's most recent process. Starts are numbered across all nodes. */
   readonly latestStarts: Map<number, number>;
   starts: number;
 }
@@ -126,7 +126,7 @@ class ObjectEngine implements StorageEngine {
 
   async ingest(id: string, options: IngestOptions, batches: AsyncIterable<Uint8Array>): Promise<IngestResult> {
     const { base, end, epoch, uid: attempt } = options;
-    const before = await this.#ingested(id, attempt);
+    const before = await this.#findIngestResult(id, attempt);
     if (before !== undefined) return before;
     const uid = this.#uuid();
     let [bytes, crc, parts] = [0, 0, 0];
@@ -161,7 +161,7 @@ class ObjectEngine implements StorageEngine {
     };
     const result = await this.#connection.commit(this.#headPut(id, head, 0));
     // if another attempt won, this attempt's objects are swept later
-    return result.ok ? { bytes, crc } : ((await this.#ingested(id, attempt)) ?? { bytes, crc });
+    return result.ok ? { bytes, crc } : ((await this.#findIngestResult(id, attempt)) ?? { bytes, crc });
   }
 
   async openReader(id: string): Promise<SegmentReader> {
@@ -312,7 +312,7 @@ class ObjectEngine implements StorageEngine {
     this.#writers.delete(writer.id);
   }
 
-  async #ingested(id: string, attempt: string): Promise<IngestResult | undefined> {
+  async #findIngestResult(id: string, attempt: string): Promise<IngestResult | undefined> {
     const found = await this.#connection.row(`s/${id}`);
     if (found === undefined) return undefined;
     const { ingest } = headOf(found.value);

@@ -115,7 +115,7 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
     if (base !== this.end)
       throw new StorageError('OFFSET_MISMATCH', `The next offset is ${this.end}`, { where: this.id });
     const run = Buffer.concat(batches);
-    this.#credit.take(run.length);
+    this.#credit.acquire(run.length);
     const { next } = spanOf(run);
     this.end = next;
     const appending = this.#engine.append(this, run);
@@ -124,7 +124,7 @@ export class ObjectWriter extends ObjectReader implements SegmentWriter {
       await appending;
     } finally {
       this.#inFlight.delete(appending);
-      this.#credit.give(run.length);
+      this.#credit.release(run.length);
     }
     return { next };
   }

@@ -11,7 +11,7 @@ const MAX_ATTEMPTS = 4;
 export class QuorumMedium {
   readonly replicas: readonly Replica[];
   readonly incarnation: string;
-  /** The bytes of all runs. One file stands in for three disks. */
+  /** Holds the bytes of all appended batches. One file stands in for three disks. */
   readonly shelf: BlobFile;
   climate: FaultMode = 'calm';
   /** Number of replica outages so far. */
@@ -29,7 +29,7 @@ export class QuorumMedium {
   }
 
   /** Registers a node's new process. Its previous process has crashed or closed. */
-  callerOn(dir: string): Caller {
+  registerCaller(dir: string): Caller {
     const before = this.#callers.get(dir);
     if (before !== undefined) before.alive = false;
     const caller = { alive: true };

@@ -47,7 +47,7 @@ export const quorumProbe: EngineDefinition = defineEngine<{ readonly climate: Fa
     const medium = quorumMedia.get(name) ?? new QuorumMedium(quorumMedia.size, name, ctx.dir);
     quorumMedia.set(name, medium);
     medium.climate = ctx.config.climate;
-    return new QuorumEngine(ctx, medium, medium.callerOn(ctx.dir));
+    return new QuorumEngine(ctx, medium, medium.registerCaller(ctx.dir));
   },
 }) as EngineDefinition; // the suite passes a config that matches its schema
 

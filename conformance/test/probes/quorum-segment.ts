@@ -136,7 +136,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
     if (this.#mustRoll && this.#end > this.copy.base)
       throw new StorageError('SEGMENT_MUST_ROLL', 'A replica is missing', { where: this.id });
     const bytes = Buffer.concat(batches);
-    this.#credit.take(bytes.length);
+    this.#credit.acquire(bytes.length);
     const run = { ...spanOf(bytes), place: this.medium.shelf.put(bytes) };
     this.#end = run.next;
     return new Promise((resolve, reject) => {
@@ -226,7 +226,7 @@ export class QuorumWriter extends QuorumReader implements SegmentWriter {
       first = this.#inFlight[0]
     ) {
       this.#inFlight.shift();
-      this.#credit.give(first.bytes);
+      this.#credit.release(first.bytes);
       first.settle();
     }
     if (this.#inFlight.length === 0) this.#wake();

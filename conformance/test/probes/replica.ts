@@ -1,7 +1,7 @@
 import type { BlobLocation } from './blob-file.ts';
 import type { FlakyNetwork } from './flaky-network.ts';
 
-/** Whole batches as they were appended together. */
+/** A run: whole batches that were appended together. */
 export interface Run {
   readonly base: number;
   readonly next: number;

@@ -3,7 +3,7 @@ import localFile from '@robustmq/engine-local-file';
 
 const correctEngine = localFile as unknown as EngineDefinition; // opened with a config that matches its schema
 
-/** Acknowledges first, and writes a moment later. */
+/** A deliberately broken engine that acknowledges an append first and writes it a moment later. */
 const engine: EngineDefinition = {
   ...correctEngine,
   open: async (ctx) => {

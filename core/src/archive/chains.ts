@@ -7,8 +7,8 @@ import { chainPrefix, type HeadRow, headCodec, type SegmentRow, segmentCodec } f
 import type { ArchivedSegment } from './manifest.ts';
 
 /**
- * How often a chain is listed if its rows overlap. Segments are replaced rarely, so a few attempts are enough. Any
- * remaining overlap is reported by `archive verify`.
+ * The maximum number of times a chain is listed while its segments' offset ranges overlap. Segments are replaced
+ * rarely, so a few attempts are enough. Any remaining overlap is reported by `archive verify`.
  */
 const MAX_ATTEMPTS = 5;
 
@@ -49,7 +49,7 @@ export async function segmentsOn(
   const segments: ArchivedSegment[] = [];
   for (const row of await sealedRows(meta, name, instance)) {
     const place = known.get(row.id) ?? (await placeOf(shelf, row.id));
-    if (place !== undefined) segments.push(archived(row, place));
+    if (place !== undefined) segments.push(toArchivedSegment(row, place));
   }
   return segments;
 }
@@ -82,7 +82,7 @@ async function sealedRows(meta: Meta, name: string, instance: string): Promise<S
   }
 }
 
-function archived(row: SegmentRow, place: ArchivePlace): ArchivedSegment {
+function toArchivedSegment(row: SegmentRow, place: ArchivePlace): ArchivedSegment {
   const { seq, id, base, end, epoch, epochs, aborted, bytes, crc, minTs, maxTs, appendMaxTs } = row;
   return {
     seq,

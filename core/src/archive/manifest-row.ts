@@ -2,7 +2,7 @@
 import { type RowCodec, rowCodec } from '../meta/row.ts';
 
 export interface ManifestRow {
-  /** Every number that was ever used is below this. */
+  /** The next unused document number. */
   readonly next: number;
   /** The newest manifests known to be in the store, in order. */
   readonly durable: readonly DurableManifest[];
@@ -12,7 +12,7 @@ export interface ManifestRow {
 
 export interface DurableManifest {
   readonly number: number;
-  /** The number of preceding documents that are its pages. */
+  /** The number of pages of this manifest, which are stored as the documents immediately before it. */
   readonly pages: number;
   readonly writtenAt: number;
   /** A hash of its contents, used to skip writing an identical manifest. */

@@ -13,7 +13,7 @@ import type { AbortedTransaction } from '../transactions/aborted.ts';
 
 export interface ArchiveManifest {
   readonly number: number;
-  /** The number of preceding documents that are its pages. */
+  /** The number of pages of this manifest, which are stored as the documents immediately before it. */
   readonly pages: number;
   /** Wall time in ms, taken before its contents were collected. */
   readonly writtenAt: number;

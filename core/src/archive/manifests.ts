@@ -1,6 +1,6 @@
 /**
- * The manifests of a node: one keeper for each instance whose store can be read without the cluster. A watch on the
- * chains notifies the keepers of changes.
+ * Manages a node's archive manifests, with one `ManifestUpdater` for each engine instance whose store can be read
+ * without the cluster. A Meta watch on the segment chains notifies the updaters of changes.
  */
 import type { Topic } from '../adapter.ts';
 import { isStorageError } from '../errors.ts';
@@ -30,7 +30,7 @@ export interface ManifestsOptions {
 
 export class Manifests {
   readonly #options: ManifestsOptions;
-  readonly #keepers = new Map<string, ManifestUpdater>();
+  readonly #updaters = new Map<string, ManifestUpdater>();
   #watching: Promise<unknown> = Promise.resolve();
   #stopListening: () => void = () => {};
 
@@ -41,7 +41,7 @@ export class Manifests {
       const { shelf } = engine;
       if (shelf === undefined) continue;
       const labels = { instance: name };
-      const keeper = new ManifestUpdater({
+      const updater = new ManifestUpdater({
         instance: name,
         shelf,
         cluster,
@@ -57,11 +57,11 @@ export class Manifests {
           labels,
         ),
       });
-      this.#keepers.set(name, keeper);
+      this.#updaters.set(name, updater);
       metrics.gauge(
         'robust_archive_manifest_age_seconds',
         'Age of the newest manifest while it is out of date; 0 when it is current',
-        () => keeper.ageMs / 1000,
+        () => updater.ageMs / 1000,
         labels,
       );
     }
@@ -69,7 +69,7 @@ export class Manifests {
 
   /** Starts watching topics and chains. */
   async start(signal: AbortSignal): Promise<void> {
-    if (this.#keepers.size === 0) return;
+    if (this.#updaters.size === 0) return;
     const { meta, table } = this.#options;
     this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic));
     // the first round reads everything before this revision
@@ -88,18 +88,18 @@ export class Manifests {
 
   /** False while a manifest lists the segment. It must then be kept until a newer manifest is in the store. */
   mayDelete({ instance, id }: { readonly instance: string; readonly id: string }): boolean {
-    return this.#keepers.get(instance)?.mayDelete(id) ?? true;
+    return this.#updaters.get(instance)?.mayDelete(id) ?? true;
   }
 
   /** The instances that have manifests. */
   get instances(): readonly string[] {
-    return [...this.#keepers.keys()];
+    return [...this.#updaters.keys()];
   }
 
   /** Writes the manifest of an instance if one is due. */
   async round(instance: string, options: { readonly now?: boolean } = {}): Promise<void> {
     try {
-      await this.#keepers.get(instance)?.round(options);
+      await this.#updaters.get(instance)?.round(options);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))
         this.#options.logger.warn({ engine: instance, err: error }, 'could not write a manifest; will retry');
@@ -109,18 +109,18 @@ export class Manifests {
   /** Writes whatever has changed. */
   async drain(): Promise<void> {
     // the watch may not have delivered the latest changes yet
-    for (const keeper of this.#keepers.values()) keeper.touchAll();
+    for (const updater of this.#updaters.values()) updater.touchAll();
     await Promise.all(this.instances.map((instance) => this.round(instance, { now: true })));
   }
 
   status(): ManifestStatus[] {
-    return [...this.#keepers.values()].map((keeper) => keeper.status());
+    return [...this.#updaters.values()].map((updater) => updater.status());
   }
 
   #topicChanged(type: 'created' | 'altered' | 'deleted', topic: Topic): void {
-    for (const keeper of this.#keepers.values()) {
-      if (type === 'deleted') keeper.forget(topic.id);
-      else keeper.markTopicsChanged();
+    for (const updater of this.#updaters.values()) {
+      if (type === 'deleted') updater.forget(topic.id);
+      else updater.markTopicsChanged();
     }
   }
 
@@ -148,7 +148,7 @@ export class Manifests {
   async #resync(at: number): Promise<number> {
     try {
       const { revision } = await this.#options.meta.list({ prefix: 'chain/', limit: 1 });
-      for (const keeper of this.#keepers.values()) keeper.touchAll();
+      for (const updater of this.#updaters.values()) updater.touchAll();
       return revision;
     } catch {
       return at; // the watch will fail in the same way again
@@ -158,11 +158,11 @@ export class Manifests {
   #segmentChanged({ key, value }: MetaPut): void {
     const { state, instance } = segmentCodec.decode(value, key);
     if (state === 'SEALED' || state === 'DELETING' || state === 'LOST')
-      this.#keepers.get(instance)?.touch(shardNameOf(key));
+      this.#updaters.get(instance)?.touch(shardNameOf(key));
   }
 
   #headChanged({ key, value }: MetaPut): void {
     const { logStart } = headCodec.decode(value, key);
-    for (const keeper of this.#keepers.values()) keeper.trimmed(shardNameOf(key), logStart);
+    for (const updater of this.#updaters.values()) updater.trimmed(shardNameOf(key), logStart);
   }
 }

@@ -112,11 +112,11 @@ export async function restoreArchive(options: RestoreOptions): Promise<RestoreRe
 
 /** @returns whether this resumes an earlier attempt at the same restore. */
 async function begin({ meta, random, manifest, instance, reader }: RestoreOptions): Promise<boolean> {
-  const note: RestoreMarker = { cluster: reader.cluster, manifest: manifest.number, instance };
+  const marker: RestoreMarker = { cluster: reader.cluster, manifest: manifest.number, instance };
   const found = await meta.get(RESTORE_MARKER_KEY);
   if (found !== undefined) {
     const before = restoreMarkerCodec.decode(found.value, found.key);
-    if (before.cluster !== note.cluster || before.manifest !== note.manifest || before.instance !== instance)
+    if (before.cluster !== marker.cluster || before.manifest !== marker.manifest || before.instance !== instance)
       throw restoreUnfinishedError(before);
     return true;
   }
@@ -128,7 +128,7 @@ async function begin({ meta, random, manifest, instance, reader }: RestoreOption
   const result = await meta.commit({
     id: random.uuid(),
     guards: [{ key: RESTORE_MARKER_KEY, revision: 0 }],
-    puts: [{ key: RESTORE_MARKER_KEY, value: restoreMarkerCodec.encode(note) }],
+    puts: [{ key: RESTORE_MARKER_KEY, value: restoreMarkerCodec.encode(marker) }],
   });
   if (!result.ok)
     throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
@@ -239,13 +239,13 @@ function settingsFor({ settings }: ArchivedTopic, options: RestoreOptions): Topi
 }
 
 function reportOf({ head, rows }: RestoredChain, shard: number): RestoredShard {
-  const there = rows.filter(({ state }) => state === 'SEALED');
+  const sealedRows = rows.filter(({ state }) => state === 'SEALED');
   return {
     shard,
     logStart: head.logStart,
     next: head.reserved,
-    segments: there.length,
-    bytes: there.reduce((sum, row) => sum + row.bytes, 0),
+    segments: sealedRows.length,
+    bytes: sealedRows.reduce((sum, row) => sum + row.bytes, 0),
     holes: rows.filter(({ state }) => state === 'LOST').map(({ base, end }) => ({ base, end })),
   };
 }

@@ -48,7 +48,7 @@ export function restoredChain(found: ArchivedShard | undefined, options: Restore
     if (!options.existsInStore(segment)) continue;
     const before = rows.at(-1);
     if (before !== undefined && before.end < segment.base) rows.push(offsetGap(before.end, segment.base, before.epoch));
-    rows.push(sealed(segment, options));
+    rows.push(toSealedRow(segment, options));
   }
   const last = rows.at(-1);
   if (last !== undefined) rows.push(offsetGap(last.end, next, last.epoch));
@@ -62,7 +62,7 @@ export function restoredChain(found: ArchivedShard | undefined, options: Restore
   return { head, rows };
 }
 
-function sealed(
+function toSealedRow(
   { place: _, ...segment }: ArchivedSegment,
   { instance, incarnation }: RestoredChainOptions,
 ): SegmentRow {

@@ -90,7 +90,11 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
 /** A scrape reads several gauges in a row, so one scan of the shards is cached for all of them. */
 const CACHE_MS = 1000;
 
-export function watchArchives(metrics: Metrics, now: () => number, collect: () => readonly ShardArchiveStatus[]): void {
+export function registerArchiveMetrics(
+  metrics: Metrics,
+  now: () => number,
+  collect: () => readonly ShardArchiveStatus[],
+): void {
   let at = Number.NEGATIVE_INFINITY;
   let shards: readonly ShardArchiveStatus[] = [];
   const gauge = (name: string, help: string, read: (found: readonly ShardArchiveStatus[]) => number): void =>

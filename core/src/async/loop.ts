@@ -4,7 +4,7 @@ import type { Clock, Logger, Timer } from '../world.ts';
 const STUCK_INTERVALS = 10;
 const STUCK_MIN_MS = 60_000;
 
-/** @param parts the parts to process; `undefined`: all */
+/** @param parts the names of the parts of the job to process, such as topic ids; `undefined` means the whole job */
 export type Round = (parts?: readonly string[]) => Promise<void>;
 
 /**

@@ -1,6 +1,6 @@
 import type { Clock } from '../world.ts';
 
-/** Jobs that have yielded. Only one resumes per event loop iteration, or their time slices would add up. */
+/** Jobs that have yielded. Only one resumes per event loop iteration; otherwise their time slices would add up. */
 const waiting: (() => void)[] = [];
 
 /** The number of small steps between reads of the clock. */

@@ -1,6 +1,6 @@
 /**
- * Limits are needed because readers of other protocols create an object for each record and header, and a few
- * compressed kilobytes can hold millions.
+ * Limits on the number of records and headers. They are needed because readers of other protocols create an object for
+ * each record and header, and a few compressed kilobytes can hold millions.
  */
 export const MAX_RECORDS = 1_000_000;
 export const MAX_HEADERS_IN_BATCH = 1_000_000;

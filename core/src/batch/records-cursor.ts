@@ -40,8 +40,8 @@ export class RecordCursor {
   #valueLength = -1;
   #headersAt = 0;
   #headerCount = 0;
-  /** `bytes` as a Buffer, once a header's key has been decoded. */
-  #text: Buffer | undefined;
+  /** `bytes` as a Buffer, created on first use to decode header keys. */
+  #buffer: Buffer | undefined;
 
   /** @throws BATCH_INVALID, also when the records are larger than `maxDecompressedBytes`. */
   constructor(
@@ -89,10 +89,10 @@ export class RecordCursor {
       throw this.#invalid(`invalid offset delta ${offsetDelta} after ${this.#lastDelta}`);
     this.#lastDelta = offsetDelta;
     this.offset = this.header.baseOffset + offsetDelta;
-    this.#keyLength = this.#length();
+    this.#keyLength = this.#readLength();
     this.#keyAt = reader.at;
     reader.at += Math.max(0, this.#keyLength);
-    this.#valueLength = this.#length();
+    this.#valueLength = this.#readLength();
     this.#valueAt = reader.at;
     reader.at += Math.max(0, this.#valueLength);
     this.#skipHeaders();
@@ -140,12 +140,12 @@ export class RecordCursor {
     const reader = this.#reader;
     reader.at = this.#headersAt;
     const headers: RecordHeader[] = [];
-    this.#text ??= Buffer.from(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
+    this.#buffer ??= Buffer.from(this.bytes.buffer, this.bytes.byteOffset, this.bytes.length);
     for (let left = decodedHeaders(this.#headerCount); left > 0; left--) {
-      const keyLength = this.#length();
-      const key = this.#text.toString('utf8', reader.at, reader.at + keyLength);
+      const keyLength = this.#readLength();
+      const key = this.#buffer.toString('utf8', reader.at, reader.at + keyLength);
       reader.at += keyLength;
-      headers.push({ key, value: this.#take(this.#length()) });
+      headers.push({ key, value: this.#take(this.#readLength()) });
     }
     return headers;
   }
@@ -159,17 +159,17 @@ export class RecordCursor {
     this.#headerCount = count;
     const decoded = decodedHeaders(count);
     for (let i = 0; i < decoded; i++) {
-      const keyLength = this.#length();
+      const keyLength = this.#readLength();
       if (keyLength < 0) throw this.#invalid('a header without a key');
       reader.at += keyLength;
-      const valueLength = this.#length();
+      const valueLength = this.#readLength();
       reader.at += Math.max(0, valueLength);
     }
     if (decoded < count) reader.at = this.end;
   }
 
   /** Reads a length and checks that it fits inside the record; -1 means null. */
-  #length(): number {
+  #readLength(): number {
     const length = this.#reader.int32();
     if (length < -1 || length > this.end - this.#reader.at) throw this.#invalid(`invalid field length ${length}`);
     return length;

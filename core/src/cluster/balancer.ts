@@ -29,7 +29,7 @@ export interface Move {
   readonly isLocal: boolean;
 }
 
-interface Limits {
+interface PlanConstraints {
   readonly capacity: number;
   isSettled(node: number): boolean;
   isInCooldown(name: string, isDraining: boolean): boolean;
@@ -129,7 +129,7 @@ export class Balancer {
     return movable;
   }
 
-  #plan({ capacity: freeSlots, isSettled, isInCooldown }: Limits): Move[] {
+  #plan({ capacity: freeSlots, isSettled, isInCooldown }: PlanConstraints): Move[] {
     const { cluster } = this.#options;
     const nodes = cluster.upBrokers();
     const eligible = nodes.filter(({ isDraining }) => !isDraining).map(({ node }) => node);

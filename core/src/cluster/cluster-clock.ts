@@ -26,7 +26,7 @@ export class ClusterClock implements Clock {
     this.#clock = clock;
   }
 
-  /** Records a node's reported time. It is extrapolated while the node is down. */
+  /** Records the time that a node reported. While that node is down, its time is extrapolated from the last report. */
   recordTime(node: string, at: number | undefined): void {
     const before = this.#others.get(node);
     if (at === undefined) this.#others.delete(node);

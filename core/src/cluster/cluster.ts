@@ -83,7 +83,7 @@ export class Cluster {
   /** This node assigns shard owners and runs the tasks that must run on only one node. */
   isController = false;
   /**
-   * This node has lost Meta while the rest of the cluster probably has not, so the owners that it knows may be
+   * True if this node cannot reach Meta while the rest of the cluster probably can, so its view of shard owners may be
    * outdated.
    */
   isStale = false;

@@ -1,4 +1,4 @@
-/** What stopping or removing a node would cost. Every answer is computed from Meta's current rows. */
+/** Computes the impact of stopping or removing a node on quorums and replicas, from Meta's current rows. */
 import type { SegmentReplicas } from '../engine.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import { mayMove } from '../shard/moves.ts';
@@ -15,7 +15,7 @@ import {
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 export interface DepartureOptions extends CensusOptions {
-  /** The members of Meta that have a vote. Empty with an etcd. */
+  /** The voting members of Meta. Empty with etcd. */
   voters(): Promise<readonly number[]>;
 }
 
@@ -65,7 +65,7 @@ export async function drainProgress(
     if (others < Math.max(minimum, writeQuorum, Math.min(wanted, journalNodeCount))) beforeRemoval.add(id);
   }
   const toStop = countSegments(await byTopic(options, beforeStop));
-  const ownDisk = await onOwnDisk(options, node);
+  const ownDisk = await segmentsOnlyOnNode(options, node);
   const toRemove =
     countSegments(await byTopic(options, beforeRemoval)) + ownDisk.filter(({ isMoving }) => isMoving).length;
   const canStop = shardsLeft === 0 && toStop === 0 && risks.length === 0;
@@ -89,7 +89,7 @@ export async function lossesOfRemoval(options: DepartureOptions, node: number): 
   for await (const segment of replicatedSegments(options))
     if (segment.nodes.includes(node) && countVerifiedReplicas(segment, up) < segment.minimum) lost.add(segment.id);
   // segments that were only in the node's memory were already lost when it stopped
-  for (const { id, isDurable } of await onOwnDisk(options, node)) if (isDurable) lost.add(id);
+  for (const { id, isDurable } of await segmentsOnlyOnNode(options, node)) if (isDurable) lost.add(id);
   return await byTopic(options, lost);
 }
 
@@ -102,7 +102,7 @@ interface OwnSegment {
 }
 
 /** The segments that only the node's own disk or memory has. */
-export async function onOwnDisk(options: DepartureOptions, node: number): Promise<OwnSegment[]> {
+export async function segmentsOnlyOnNode(options: DepartureOptions, node: number): Promise<OwnSegment[]> {
   const { engines, topics } = options;
   const capabilitiesOf = (instance: string) => engines.get(instance)?.capabilities;
   const byName = new Map([...topics()].map(({ name, settings }) => [name, settings]));

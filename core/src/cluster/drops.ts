@@ -1,7 +1,7 @@
 /**
- * Segments that this node wants deleted but cannot delete itself: those on another node's disk, and those in an
- * archive, where the controller knows which segments the manifests reference. The commit that delegates the deletion
- * also removes their rows, so a shard never waits for another node.
+ * Delegated deletions ("drops") of segments that this node cannot delete itself: those on another node's disk, and
+ * those in an archive, where only the controller knows which segments the manifests reference. The commit that
+ * delegates the deletion also removes the segments' rows, so a shard never waits for another node.
  */
 
 import { deletionTime } from '../deletion-clock.ts';
@@ -15,7 +15,7 @@ import { emptyPrefixes, type IsEmpty } from '../topics/empty-prefixes.ts';
 interface Drop {
   readonly instance: string;
   readonly id: string;
-  /** Wall time until which the segment may still be created. */
+  /** Do not delete before this wall time, because the former owner may still create the segment until then. */
   readonly after?: number;
 }
 
@@ -33,7 +33,8 @@ const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, 
 const CONTROLLER = 'controller';
 const PAGE_SIZE = 100;
 /**
- * Minimum delay, however short the grace period for readers is: a paused node may create its segment this much later.
+ * The minimum delay before the second deletion (see `deleteLater`), even if the grace period for readers is shorter. A
+ * paused node may create its segment this much later.
  */
 const LATE_CREATION_MS = 15_000;
 

@@ -1,7 +1,8 @@
 /**
  * Meta may lack its latest commits when a majority of its members is lost and one continues alone. Whatever those
- * commits allocated must not be allocated again: a client may have read an offset, or a disk may hold a segment of that
- * name. So every shard continues far beyond everything Meta knows of, and the range in between is marked as lost.
+ * commits allocated must not be allocated again: a client may have read an offset, or a disk may hold a segment with
+ * that id. So every shard skips far beyond the offsets, epochs and segment numbers that Meta knows of, and the skipped
+ * offset range is marked as lost.
  */
 import { MAX_OFFSET } from '../batch/check.ts';
 import type { Meta, MetaMutation } from '../meta/port.ts';

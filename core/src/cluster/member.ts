@@ -58,7 +58,7 @@ export class Member {
   #session = '';
   /** Sessions of this process that may have been stored in Meta. */
   readonly #ownSessions = new Set<string>();
-  /** Guards on the node row of the current session. */
+  /** A commit guard that fails if this node's row has changed since the current session wrote it. */
   #guard: MetaGuard = { key: '', revision: 0 };
   #listeners: NodeRow['listeners'];
   #heartbeatCount = 0;

@@ -2,7 +2,7 @@
  * The commands that drain and remove a node. Neither loses data or stops the cluster unless the operator accepts that.
  */
 import { RobustError, StorageError } from '../errors.ts';
-import { type DepartureOptions, lossesOfRemoval, onOwnDisk, quorumRisks } from './departure.ts';
+import { type DepartureOptions, lossesOfRemoval, quorumRisks, segmentsOnlyOnNode } from './departure.ts';
 import { namesOf } from './only-copies.ts';
 import { countSegments, type TopicSegments } from './replica-census.ts';
 import { NODES, type NodeRow, nodeCodec } from './rows.ts';
@@ -64,7 +64,7 @@ export async function removeNode(
 
 async function refuseOnlyCopies(options: DepartureOptions, node: number, decommission: boolean): Promise<void> {
   // a decommission waits for segments that are moving to another engine
-  const only = (await onOwnDisk(options, node)).filter(({ isMoving }) => !(decommission && isMoving));
+  const only = (await segmentsOnlyOnNode(options, node)).filter(({ isMoving }) => !(decommission && isMoving));
   if (only.length === 0) return;
   const effect = decommission
     ? 'They are lost when it is removed'

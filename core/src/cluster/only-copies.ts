@@ -1,4 +1,4 @@
-/** Records that are stored on one node's own disk, or in its memory, and nowhere else. */
+/** Finds records that are stored on one node's own disk, or in its memory, and nowhere else. */
 import type { Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
 import { RobustError } from '../errors.ts';

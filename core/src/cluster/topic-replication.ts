@@ -4,8 +4,8 @@ import { healthyOf } from './quorums.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 /**
- * Derived from the state of the nodes and the engine. It reads no segment rows, so it is cheap enough for every
- * request.
+ * Computes a topic's replication from the state of the nodes and the engine. It reads no segment rows, so it is cheap
+ * enough for every request.
  */
 export function topicReplication(
   { settings }: Pick<Topic, 'settings'>,

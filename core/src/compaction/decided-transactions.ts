@@ -27,7 +27,8 @@ export class DecidedTransactions {
   }
 
   /**
-   * Call once for each marker. The last batch is always kept, because clients that read to the end wait for its offset.
+   * Whether the marker must be kept. Call once for each marker. The last batch is always kept, because clients that
+   * read to the end wait for its offset.
    */
   isNeeded(marker: BatchHeader): boolean {
     return this.#withRecords.delete(marker.producerId) || nextOffset(marker) >= this.#end;
@@ -38,8 +39,8 @@ export class DecidedTransactions {
   }
 
   /**
-   * A client that is notified of an aborted transaction skips the producer's records up to the marker, so the entry
-   * must be removed together with the marker.
+   * Whether the transaction's abort marker was kept. A client that is notified of an aborted transaction skips the
+   * producer's records up to the marker, so the aborted-transaction entry must be removed together with the marker.
    */
   hasMarker({ last }: AbortedTransaction): boolean {
     return !this.#droppedAborts.has(last);

@@ -1,7 +1,7 @@
 /**
  * Drops the expired records of an uncompacted topic while it is being archived; offsets do not change. As with
- * compaction, the output is what is verified and listed afterwards, and the caller must never pass the segment from
- * whose batches producer state is rebuilt.
+ * compaction, later verification and listings refer to the output. The caller must never pass the segment whose batches
+ * are used to rebuild producer state.
  */
 
 import type { TopicSettings } from '../adapter.ts';

@@ -1,7 +1,7 @@
 /** Finds problems in a host, a `host:port` or a URL. Only the syntax is checked; no name is resolved. */
 import { isIP } from 'node:net';
 
-/** The message continues a sentence that begins with the value. */
+/** What is wrong with a value. `message` is printed after the value, as in `"node1" has no port`. */
 export interface ValueProblem {
   readonly message: string;
   readonly hint?: string;

@@ -3,7 +3,7 @@ import { type Json, type JsonObject, type Path, put } from './draft.ts';
 import type { ConfigCode } from './issue.ts';
 import { flawIn } from './text.ts';
 
-export interface Reader {
+export interface DocumentReader {
   /** `offset` counts characters of the text. */
   fail(code: ConfigCode, offset: number, path: Path, message: string, hint?: string): never;
   /** Records the offsets of a value and of its key. */
@@ -21,7 +21,7 @@ export function parseYaml(text: string, options: Parameters<typeof parseDocument
  * Converts an error-free document to plain data. `written` is the original text, with every character at the same
  * offset as in the parsed text.
  */
-export function dataOf(document: Document, written: string, reader: Reader): Json {
+export function dataOf(document: Document, written: string, reader: DocumentReader): Json {
   const { limits } = reader;
   let values = 0;
 

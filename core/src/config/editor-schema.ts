@@ -29,8 +29,8 @@ export function composeSchema(plugins: PluginSchemas): JsonSchema {
       engines: {
         ...engines,
         properties: {
-          local: instanceOf(engineItem, plugins.engines.get('local-file')),
-          memory: instanceOf(engineItem, plugins.engines.get('memory')),
+          local: predefinedInstanceSchema(engineItem, plugins.engines.get('local-file')),
+          memory: predefinedInstanceSchema(engineItem, plugins.engines.get('memory')),
         },
         additionalProperties: {
           ...engineItem,
@@ -54,8 +54,8 @@ export function composeSchema(plugins: PluginSchemas): JsonSchema {
   });
 }
 
-/** A predefined instance needs no `use`. */
-function instanceOf(item: JsonSchema, schema: JsonSchema | undefined): JsonSchema {
+/** The schema of a predefined engine instance, which needs no `use` setting. */
+function predefinedInstanceSchema(item: JsonSchema, schema: JsonSchema | undefined): JsonSchema {
   return withCommonSettings(schema ?? { type: 'object' }, recordOf(item.properties));
 }
 
@@ -91,7 +91,7 @@ function toEditorSchema(schema: JsonSchema): JsonSchema {
     };
     return { ...rest, anyOf: [number, { type: 'string', pattern: UNIT_PATTERNS[unit] }] };
   };
-  // an object in, an object out
+  // `walk` returns an object when given an object
   return walk(schema) as JsonSchema;
 }
 

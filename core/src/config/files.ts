@@ -1,4 +1,4 @@
-/** Why a file or directory that a setting names cannot be used on this machine. */
+/** Returns why the file that a setting names cannot be read on this machine, or `undefined` if it can. */
 import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, resolve, sep } from 'node:path';
 import type { ValueProblem } from './addresses.ts';

@@ -49,7 +49,7 @@ export function formatIssues(draft: Draft, path: Path, schema: unknown, resolved
 }
 
 /**
- * The cause in terms of the format, for a value that has failed the `pattern` or `minLength` of its schema. It reads no
+ * Explains, in terms of the setting's format, why a value failed the `pattern` or `minLength` of its schema. Reads no
  * files.
  */
 export function schemaFailureCause(format: unknown, value: string): ValueProblem | undefined {

@@ -4,9 +4,9 @@ import type { Unit } from './units.ts';
 const inferred: WeakMap<JsonSchema, JsonSchema> = new WeakMap();
 
 /**
- * In every plug-in, a number whose name ends in `Ms` or `Bytes` accepts durations or sizes, and a string whose name
- * ends in `dir` or `File` is a local path, even if the author did not set `unit` or `localPath`. Users should not have
- * to remember which plug-ins do.
+ * Adds `unit` and `localPath` to a plug-in's schema where its author did not: a number whose name ends in `Ms` or
+ * `Bytes` accepts durations or sizes, and a string whose name ends in `dir` or `File` is a local path. Settings then
+ * behave the same in every plug-in.
  */
 export function inferUnits(schema: JsonSchema): JsonSchema {
   const known = inferred.get(schema);

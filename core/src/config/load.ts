@@ -80,7 +80,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     ...snapshotIssues(draft, values, engines),
   ]);
 
-  typeEngineSettings(draft, values, engines);
+  coerceEngineSettings(draft, values, engines);
   const warnings = (await withSuggestions(draft, ignored, options.brokers, engines)).map(
     (issue) => `${describeIssue(issue)} (ignored)`,
   );
@@ -146,7 +146,7 @@ function suggestInstance(draft: Draft, { code, path }: ConfigIssue): string | un
 }
 
 /** The core schema leaves `engineSettings` open, so `replicas: ${N}` gets its type from the schema of the engine. */
-function typeEngineSettings(draft: Draft, values: CoreValues, engines: readonly ConfiguredEngine[]): void {
+function coerceEngineSettings(draft: Draft, values: CoreValues, engines: readonly ConfiguredEngine[]): void {
   for (const place of topicSettingsPaths(values)) {
     const engine = draft.get([...place, 'engine']) ?? values.defaults.engine;
     const schema = engines.find(({ name }) => name === engine)?.definition.segmentConfigSchema;

@@ -9,7 +9,10 @@ import { CONFIG_LIMITS } from './read-file.ts';
 import { CORE_SCHEMA } from './schema.ts';
 import { decodeText, plainText } from './text.ts';
 
-/** A variable for a setting of a plug-in. Whether that is a secret is not known until the plug-in is loaded. */
+/**
+ * An environment variable that sets a plug-in's setting. Whether the setting is a secret is not known until the plug-in
+ * is loaded.
+ */
 interface PluginVariable {
   readonly path: Path;
   readonly text: string;

@@ -58,7 +58,7 @@ interface Parsed {
   readonly lines: LineCounter;
 }
 
-/** Unicode noncharacters, which take the place of the braces of a reference during parsing. */
+/** Unicode noncharacters, which replace the braces of a `${NAME}` reference during parsing. */
 const [OPEN, CLOSE] = ['\uFDD0', '\uFDD1'];
 
 /**

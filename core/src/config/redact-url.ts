@@ -5,8 +5,10 @@ export const SECRET_MASK = '********';
 export function redactUrl(text: string): string {
   const [, scheme, rest = ''] = /^(\s*[a-z][a-z\d+.-]*:\/\/)(.*)$/is.exec(text) ?? [];
   if (scheme === undefined) return text;
-  // mask everything: this is either a password that contains ? or a query that contains @
+  // with `?` before `@`, this is either a password that contains `?` or a query that contains `@`, so mask everything
+  // after the scheme
   if (/\?.*@/s.test(rest)) return scheme + SECRET_MASK;
-  // up to the last @, since a password may be unescaped; a user without a password is usually a token
+  // mask up to the last `@`, since a password may be unescaped; a user name without a password is masked too, since it
+  // is usually a token
   return scheme + rest.replace(/^([^:/?#@]*:)?.*@/s, `$1${SECRET_MASK}@`).replace(/\?.+/s, `?${SECRET_MASK}`);
 }

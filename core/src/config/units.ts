@@ -8,8 +8,8 @@ export type Unit = 'ms' | 'bytes';
 type UnitDefinition = readonly [name: string, factor: number, words: string];
 
 /**
- * The words are lower case regular expressions that match in any case. The exception is `m` for minutes, since `M`
- * could mean months.
+ * Each entry's `words` is a lower-case regular expression that is matched case-insensitively. The exception is `m` for
+ * minutes, since `M` could mean months.
  */
 const DURATIONS: readonly UnitDefinition[] = [
   ['w', 604_800_000, 'w|weeks?'],

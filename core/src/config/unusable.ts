@@ -1,4 +1,6 @@
-/** Values that match their schema and still cannot work: `check` fails on them, and `start` warns and continues. */
+/**
+ * Finds values that match their schema but cannot work. The `check` command fails on them; `start` warns and continues.
+ */
 import { RobustError } from '../errors.ts';
 import { checkPolicyPart, type EngineInfos } from '../topics/check-policy.ts';
 import { globMatches } from '../topics/settings.ts';

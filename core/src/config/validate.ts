@@ -33,7 +33,10 @@ export function validatePart(draft: Draft, path: Path, schema: JsonSchema): Conf
   return mostRelevant(validate.errors ?? []).map((error) => toIssue(draft, path, error));
 }
 
-/** A request can contain an error in every other byte, and each takes time to describe. */
+/**
+ * The maximum number of errors reported. A request body can contain a huge number of errors, and each takes time to
+ * describe.
+ */
 const MAX_REPORTED = 100;
 
 /** Like `validatePart`, for plain data such as a request body. Converts strings to their types in place. */

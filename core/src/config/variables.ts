@@ -65,7 +65,10 @@ export function variableIssues(draft: Draft): ConfigIssue[] {
   );
 }
 
-/** `$NAME` is valid as a literal string, so even `check` only warns about it. */
+/**
+ * Warns about values of the form `$NAME`, without braces. They are valid as literal strings, so even the `check`
+ * command only warns.
+ */
 export function variableWarnings(draft: Draft): ConfigIssue[] {
   return (unbraced.get(draft) ?? [])
     .filter((path) => !isDisabled(draft, path))
@@ -76,7 +79,10 @@ function isDisabled(draft: Draft, [section, name = '']: Path): boolean {
   return section === 'brokers' && draft.get([section, name, 'enabled']) === false;
 }
 
-/** A value that is invalid because its variable is unset is reported once, with that cause. */
+/**
+ * Adds the unexpanded references to `issues`, replacing other issues at the same path. A value that is invalid because
+ * its variable is unset is therefore reported once, with that cause.
+ */
 export function withVariableIssues(draft: Draft, issues: readonly ConfigIssue[]): ConfigIssue[] {
   const unexpanded = variableIssues(draft);
   return [...unexpanded, ...issues.filter((issue) => !unexpanded.some(({ path }) => path === issue.path))];

@@ -1,7 +1,10 @@
 import type { EngineHealth } from '../engine.ts';
 import type { Clock, Timer } from '../world.ts';
 
-/** Details change with each failed request, so the first is logged immediately and the latest at this interval. */
+/**
+ * How often a changed health detail is logged. The detail changes with each failed request, so the first is logged
+ * immediately and then only the latest at this interval.
+ */
 const LOG_INTERVAL_MS = 10_000;
 
 /** Tracks the latest health report of an engine. */

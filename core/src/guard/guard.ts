@@ -51,7 +51,7 @@ class GuardedEngine implements StorageEngine {
   readonly #definition: Pick<EngineDefinition, 'name' | 'capabilities'>;
   readonly #context: GuardContext;
   /** Undefined for engines that check for existing ids themselves. */
-  readonly #taken: TakenIds | undefined;
+  readonly #takenIds: TakenIds | undefined;
   readonly #writers = new Set<GuardedWriter>();
   readonly #dropWriter = (writer: GuardedWriter): void => void this.#writers.delete(writer);
   #closing: Promise<void> | undefined;
@@ -65,7 +65,7 @@ class GuardedEngine implements StorageEngine {
     this.#definition = definition;
     this.#context = new GuardContext(options, definition.capabilities.maxBatchBytes);
     if (inner.existing !== undefined)
-      this.#taken = new TakenIds((id) => this.#call('look for a segment', id, async () => inner.existing?.(id)));
+      this.#takenIds = new TakenIds((id) => this.#call('look for a segment', id, async () => inner.existing?.(id)));
   }
 
   get incarnation(): string {
@@ -127,7 +127,7 @@ class GuardedEngine implements StorageEngine {
         hint: 'Write to another engine, and archive sealed segments to this one',
       });
     const make = (): Promise<SegmentWriter> => this.#call('create', id, () => this.#inner.create(id, options));
-    const inner = await (this.#taken?.create(id, make) ?? make());
+    const inner = await (this.#takenIds?.create(id, make) ?? make());
     const writer = new GuardedWriter(inner, this.#context, id, base, this.#dropWriter);
     this.#writers.add(writer);
     return await this.#checkOrClose(writer, () => {
@@ -164,7 +164,7 @@ class GuardedEngine implements StorageEngine {
       this.#call('ingest', id, () => this.#inner.ingest(id, options, verified.pass(batches)));
     let result: IngestResult;
     try {
-      result = await (this.#taken?.ingest(id, options.uid, runIngest) ?? runIngest());
+      result = await (this.#takenIds?.ingest(id, options.uid, runIngest) ?? runIngest());
     } catch (error) {
       throw verified.sourceError ?? error;
     }

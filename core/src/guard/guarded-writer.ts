@@ -48,7 +48,10 @@ export class GuardedWriter implements SegmentWriter {
   readonly #inFlight: Inflight[] = [];
   /** True after a fatal failure, while later appends wait for the engine to release their buffers. */
   #failing = false;
-  /** Appends up to this one were dispatched after a rejected one, so the engine must reject them too. */
+  /**
+   * The last append that was dispatched after a rejected one. The engine must also reject all appends in flight up to
+   * and including it.
+   */
   #mustRejectThrough: Inflight | undefined;
   #controlQueue: Promise<unknown> = Promise.resolve();
   #seal: Promise<{ readonly end: number }> | undefined;
@@ -123,7 +126,7 @@ export class GuardedWriter implements SegmentWriter {
         this.#noCredit = undefined;
       },
       (error: unknown) => {
-        throw this.#failWaiting(error);
+        throw this.#handleReadyError(error);
       },
     );
   }
@@ -131,9 +134,9 @@ export class GuardedWriter implements SegmentWriter {
   flush(): Promise<void> {
     return this.#serialize(async () => {
       if (this.#state === 'closed' || this.#context.closed) throw this.#unusableError();
-      if (this.#failure !== undefined) return await this.#settled();
-      await this.#wait('flush', () => this.#inner.flush());
-      await this.#settled();
+      if (this.#failure !== undefined) return await this.#waitForInFlight();
+      await this.#callEngine('flush', () => this.#inner.flush());
+      await this.#waitForInFlight();
     });
   }
 
@@ -151,7 +154,7 @@ export class GuardedWriter implements SegmentWriter {
       if (at < base || at > committed)
         throw invalid(`A checkpoint at ${at} is outside the committed range ${base} to ${committed}`);
       // a failed checkpoint does not fail the writer; if the writer has failed, the next append reports it
-      await this.#wait('store a checkpoint', async () => this.#inner.checkpoint?.(checkpoint));
+      await this.#callEngine('store a checkpoint', async () => this.#inner.checkpoint?.(checkpoint));
     });
 
   seal(): Promise<{ readonly end: number }> {
@@ -188,7 +191,7 @@ export class GuardedWriter implements SegmentWriter {
   async abandon(): Promise<void> {
     this.#state = 'closed';
     if (this.#inFlight[0] !== undefined) {
-      await this.#withinGrace(this.#settled());
+      await this.#withinGrace(this.#waitForInFlight());
       const cause = this.#error('CLOSED', 'Closed before the append settled', 'unknown');
       for (let entry = this.#inFlight[0]; entry !== undefined; entry = this.#inFlight[0]) this.#reject(entry, cause);
     }
@@ -318,14 +321,14 @@ export class GuardedWriter implements SegmentWriter {
     this.#failing = false;
   }
 
-  /** `entry` is the first in flight. */
+  /** `entry` must be the oldest append in flight. */
   #reject(entry: Inflight, error: StorageError): void {
     this.#dequeue(entry);
     entry.fail(error);
     entry.finish();
   }
 
-  /** `entry` is the first in flight. */
+  /** `entry` must be the oldest append in flight. */
   #dequeue(entry: Inflight): void {
     this.#inFlight.shift();
     this.#context.inFlightBytes -= entry.bytes;
@@ -336,7 +339,7 @@ export class GuardedWriter implements SegmentWriter {
     try {
       if (!this.#isUsable('sealing')) throw this.#unusableError();
       const { end } = await this.#inner.seal();
-      await this.#settled();
+      await this.#waitForInFlight();
       if (this.#failure !== undefined) throw this.#unusableError();
       if (end !== this.#end)
         throw this.#context.violation(`sealed at ${end}, appended up to ${this.#end}`, this.#where());
@@ -378,7 +381,7 @@ export class GuardedWriter implements SegmentWriter {
     try {
       wait = this.#inner.ready(bytes);
     } catch (error) {
-      this.#failWaiting(error);
+      this.#handleReadyError(error);
       return false;
     }
     if (wait === undefined) return true;
@@ -388,7 +391,7 @@ export class GuardedWriter implements SegmentWriter {
       () => this.#creditRestored(noCredit),
       (error: unknown) => {
         this.#creditRestored(noCredit);
-        this.#failWaiting(error);
+        this.#handleReadyError(error);
       },
     );
     return false;
@@ -398,7 +401,10 @@ export class GuardedWriter implements SegmentWriter {
     if (this.#noCredit === noCredit) this.#noCredit = undefined;
   }
 
-  /** Waits briefly first: a fenced writer also has no credit and rejects `ready`, which is the more useful error. */
+  /**
+   * Rejects an append that has no credit. It first yields for two microtasks: a fenced writer also has no credit and
+   * rejects `ready`, and that is the more useful error.
+   */
   async #refuseForCredit(bytes: number): Promise<never> {
     await null;
     await null;
@@ -406,14 +412,14 @@ export class GuardedWriter implements SegmentWriter {
     throw this.#error('BACKPRESSURE', `No credit for ${bytes} bytes: wait for ready()`);
   }
 
-  #failWaiting(error: unknown): StorageError {
+  #handleReadyError(error: unknown): StorageError {
     const typed = this.#context.failure(error, 'give credit', this.#where(), 'WRITER_FAILED');
     if (!HARMLESS_WAIT_ERRORS.has(typed.code)) this.#failure ??= typed;
     return typed;
   }
 
   /** Resolves when all appends so far have settled. Later appends are not waited for. */
-  #settled(): Promise<void> {
+  #waitForInFlight(): Promise<void> {
     const last = this.#inFlight.at(-1);
     return last === undefined ? Promise.resolve() : new Promise((resolve) => last.onFinished(resolve));
   }
@@ -428,7 +434,7 @@ export class GuardedWriter implements SegmentWriter {
     return turn;
   }
 
-  async #wait<T>(what: string, call: () => Promise<T>): Promise<T> {
+  async #callEngine<T>(what: string, call: () => Promise<T>): Promise<T> {
     try {
       return await call();
     } catch (error) {

@@ -85,8 +85,8 @@ export async function openInstance(
 }
 
 /**
- * An engine with `node` placement has a separate medium on each node, so each needs its own name. The founding node
- * uses the plain name.
+ * Returns the instance's name in Meta. An engine with `node` placement has separate storage on each node, so each node
+ * needs its own name. The node that created the cluster uses the plain name.
  */
 async function nameInMeta(
   meta: EngineContext['meta'],
@@ -104,8 +104,8 @@ export function servesApiVersion(asked: number): boolean {
 function checkDefinition(definition: EngineDefinition): void {
   const { name, apiVersion, capabilities } = definition;
   if (!servesApiVersion(apiVersion))
-    throw new StorageError('NOT_SUPPORTED', `Engine ${name} was written for contract ${apiVersion}`, {
-      hint: `This core supports contract ${ENGINE_API_VERSION}: install a version of the engine made for it`,
+    throw new StorageError('NOT_SUPPORTED', `Engine ${name} was written for engine API version ${apiVersion}`, {
+      hint: `This node supports engine API version ${ENGINE_API_VERSION}: install a matching release of the engine`,
     });
   if (!Number.isSafeInteger(capabilities.maxBatchBytes) || capabilities.maxBatchBytes < MIN_BATCH_BYTES)
     throw new StorageError(

@@ -17,8 +17,8 @@ export interface HeadRowOptions {
 }
 
 /**
- * Tracks how far a {@link FollowedRows} has caught up. Every commit under its prefix rewrites one row, the head, so the
- * head's revision stands for all of them.
+ * Tracks how far a {@link FollowedRows} has caught up. Every commit under its prefix also rewrites one designated row,
+ * the head, so the head's revision identifies the latest commit to any of the rows.
  */
 export class HeadRow {
   readonly #options: HeadRowOptions;

@@ -61,11 +61,11 @@ export class RetryingMeta {
   async retry<T>(call: () => Promise<T>): Promise<T> {
     const backoff = new Backoff(FIRST_RETRY_MS, MAX_RETRY_MS);
     for (;;) {
-      if (this.#closed) throw closed();
+      if (this.#closed) throw closedError();
       try {
         return await call();
       } catch (error) {
-        if (this.#closed) throw closed(error);
+        if (this.#closed) throw closedError(error);
         if (isStorageError(error) && !error.retryable) throw error;
         await this.#pause(backoff.next());
       }
@@ -85,6 +85,6 @@ export class RetryingMeta {
   }
 }
 
-function closed(cause?: unknown): StorageError {
+function closedError(cause?: unknown): StorageError {
   return new StorageError('CLOSED', 'The engine is closed', { outcome: 'unknown', cause });
 }

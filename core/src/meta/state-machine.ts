@@ -110,7 +110,7 @@ export function settleMeta(entry: MetaLogEntry, outcome: MetaOutcome, state: Met
       return;
     case 'mutations':
       state.revision = outcome.commits.at(-1)?.revision ?? state.revision;
-      for (const [at, sent] of entry.mutations.entries()) remember(sent, outcome.results[at], state);
+      for (const [at, sent] of entry.mutations.entries()) recordResult(sent, outcome.results[at], state);
   }
 }
 
@@ -184,7 +184,7 @@ function eventsOf(mutation: MetaMutation, revision: number, revisionNow: (key: s
   return events;
 }
 
-function remember(sent: SentMutation, result: MetaCommitResult | StorageError | undefined, state: MetaState): void {
+function recordResult(sent: SentMutation, result: MetaCommitResult | StorageError | undefined, state: MetaState): void {
   const session = state.sessions.get(sent.session);
   if (session === undefined) return;
   if (result !== undefined && 'ok' in result) session.results.set(sent.number, result);

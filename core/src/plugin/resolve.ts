@@ -11,7 +11,8 @@ import type { PluginSource } from './source.ts';
 const PACKAGE_NAME = /^(@[a-z0-9~-][a-z0-9._~-]*\/)?[a-z0-9~-][a-z0-9._~-]*$/;
 
 /**
- * `./path`, then `robust-engine-x`, then the package `x`; each from the config's folder, then from the server's.
+ * Resolves `use` as a `./path`, or else as the package `robust-engine-x` (or `robust-broker-x`) and then `x`. Packages
+ * are looked up from the config's folder first, then from the server's.
  * @throws PLUGIN_NOT_FOUND
  */
 export function resolvePlugin(

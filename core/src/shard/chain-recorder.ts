@@ -24,7 +24,10 @@ const MAX_RESERVED = 2 ** 32;
 const CHECK_EVERY_OFFSETS = 1 << 16;
 /** Maximum rows changed per commit. */
 const MAX_ROWS = 100;
-/** At most this many dropped segments may still be in the process of being created. */
+/**
+ * The maximum number of dropped segments per commit that are scheduled for a second, later deletion, because their
+ * creation may still be in progress.
+ */
 const MAX_DEFERRED_DELETES = 16;
 
 export class ChainRecorder {
@@ -189,8 +192,8 @@ export class ChainRecorder {
     return row;
   }
 
-  /** Returns a row whose segment was definitely not created, so that the next attempt can use it. */
-  giveBack(row: SegmentRow): void {
+  /** Puts back a prepared row whose segment was definitely not created, so that the next attempt can use it. */
+  returnPrepared(row: SegmentRow): void {
     this.#prepared.unshift(row);
   }
 

@@ -77,8 +77,8 @@ export class ChainStore {
   }
 
   /**
-   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases named the first
-   * owner of a restored shard, or of one that a single node had written, with epoch 1.
+   * Whether {@link load} found a lower epoch in the owner row than in the head row. Earlier releases gave epoch 1 to
+   * the first owner of a restored shard, or of a shard that a standalone node had written.
    */
   get isOwnerRowBehind(): boolean {
     return this.#isOwnerRowBehind;

@@ -12,8 +12,8 @@ const CHECKPOINT_INTERVAL_MS = 10_000;
 /** Fewer bytes than this are quick to replay and need no checkpoint. */
 const MIN_BYTES = 64 * 1024;
 /**
- * A timed checkpoint needs this many times the state's size in new bytes. A large state is stored less often because
- * some engines keep it in Meta.
+ * A time-based checkpoint also requires the newly appended bytes to reach this multiple of the state's size. A large
+ * state is thus stored less often, because some engines keep it in Meta.
  */
 const MIN_STATE_MULTIPLE = 8;
 

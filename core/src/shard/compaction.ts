@@ -94,7 +94,7 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
     const own = environment.engines.get(row.instance);
     return own !== undefined && isWeaker(options.to, own) ? own : options.to;
   };
-  for (const group of adjacentRuns(rows, covered, settings).flatMap((run) => splitWhere(run, destinationOf))) {
+  for (const group of adjacentRuns(rows, covered, settings).flatMap((run) => splitByDestination(run, destinationOf))) {
     if (environment.signal.aborted) return;
     const first = group[0];
     const isSwapped = await rewrite(log, group, {
@@ -110,7 +110,7 @@ export async function compactPass(log: ShardLog, options: Pick<RewriteOptions, '
 }
 
 /** Splits a run into groups of adjacent segments with the same destination. */
-function splitWhere<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRow) => Place): SegmentRow[][] {
+function splitByDestination<Place>(rows: readonly SegmentRow[], placeOf: (row: SegmentRow) => Place): SegmentRow[][] {
   const pieces: SegmentRow[][] = [];
   let place: Place | undefined;
   for (const row of rows) {

@@ -1,4 +1,7 @@
-/** Data loss that an operator accepts explicitly: sealed segments that can no longer be read become offset gaps. */
+/**
+ * Handles data loss that an operator has explicitly accepted: sealed segments that can no longer be read become offset
+ * gaps.
+ */
 import { isStorageError } from '../errors.ts';
 import type { SegmentRow } from './chain.ts';
 import { isUnconfigured } from './environment.ts';

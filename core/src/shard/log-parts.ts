@@ -14,7 +14,10 @@ export interface LogParts {
   readonly dispatcher: Dispatcher;
 }
 
-/** The log as those classes see it. They also replace its open segment and decide whether it is available. */
+/**
+ * The view of a `ShardLog` for the classes that drive its phases. They also replace its open segment and decide whether
+ * it is available.
+ */
 export interface PhaseHost extends LogView {
   open: OpenSegment | undefined;
   unavailable: StorageError | undefined;

@@ -83,7 +83,7 @@ async function create(
     });
   } catch (error) {
     // if the segment was definitely not created, reuse the row; otherwise the segment may exist
-    if (asStorageError(error, where).outcome === 'none') recorder.giveBack(row);
+    if (asStorageError(error, where).outcome === 'none') recorder.returnPrepared(row);
     else recorder.markUnused(row);
     throw error;
   }

@@ -7,13 +7,13 @@ import { Checkpoints } from './checkpoints.ts';
 /** A full segment whose successor is not yet in Meta may grow to this multiple of its size. */
 const MAX_GROWTH_FACTOR = 4;
 /**
- * Successors are prepared once the segment has this many bytes. A shard with little traffic needs none and leaves no
- * unused rows.
+ * Rows for the next segments (its successors) are prepared once the segment has this many bytes. A shard with little
+ * traffic needs none and leaves no unused rows.
  */
 const PREPARE_AT_BYTES = 1024 * 1024;
 /** If appends need Meta anyway, one successor is enough. It is prepared at this fraction of the segment size. */
 const PREPARE_AT_SHARE = 0.8;
-/** Enough successors are prepared for this long at the current rate. */
+/** Enough successors are prepared to last this long at the current write rate. */
 const PREPARE_MS = 60_000;
 /** The maximum number of prepared successors. */
 const MAX_PREPARED = 64;

@@ -69,7 +69,7 @@ export class Opener {
     await this.#acquire().finally(() => this.#dispatcher.pump());
   }
 
-  /** Like {@link own}, but abandons what cannot be recovered. */
+  /** Like {@link own}, but abandons any data that cannot be recovered. */
   async ownWithLosses(): Promise<void> {
     this.#acceptLoss = true;
     this.#retryAt = 0;
@@ -159,14 +159,14 @@ export class Opener {
     } catch (error) {
       // a freshly loaded chain can be taken over by a retry, but one that was loaded earlier is now stale
       if (found === undefined && isStorageError(error, 'NOT_OWNER')) this.#log.lostOwnership(error);
-      if (!this.#state.is('stopped')) this.#openLater(error);
+      if (!this.#state.is('stopped')) this.#backOffAfterFailure(error);
       throw error;
     } finally {
       this.#state.notifyChange();
     }
   }
 
-  #openLater(error: unknown): void {
+  #backOffAfterFailure(error: unknown): void {
     this.#state.enter('idle');
     this.#log.unavailable = asStorageError(error, this.#log.where);
     this.#retryAt = this.#log.environment.clock.monotonic() + this.#backoff.next();

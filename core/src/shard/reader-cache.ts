@@ -21,7 +21,7 @@ export class ReaderCache {
     return this.#entries.size;
   }
 
-  /** Runs `use` with an open reader, which stays open at least until it has settled. */
+  /** Runs `use` with an open reader. The reader stays open at least until the promise returned by `use` has settled. */
   async use<T>(
     key: string,
     open: () => Promise<SegmentReader>,

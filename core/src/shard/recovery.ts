@@ -98,8 +98,8 @@ function gapAfter(row: SegmentRow, { seq, id }: Pick<SegmentRow, 'seq' | 'id'>):
 }
 
 /**
- * A lost open segment may have held any offset up to the base of the next existing segment, or up to the reserved
- * offset.
+ * Sets the offset range of a lost open segment. It may have held any offset up to the base of the next existing
+ * segment, or up to the reserved offset.
  */
 function withBounds(
   row: SegmentRow,
@@ -157,7 +157,7 @@ async function settle(
       if (row.state === 'PREPARED' && neverCreated(error, instance)) return undefined;
       const isGone = isStorageError(error, 'SEGMENT_UNKNOWN', 'SEGMENT_LOST');
       const isGivenUp = options.acceptLoss && isStorageError(error, 'CORRUPT');
-      if (!isGivenUp && !(isGone && mayLose)) throw asLost(error, row);
+      if (!isGivenUp && !(isGone && mayLose)) throw toSegmentLostError(error, row);
     }
   } else if (!mayLose) {
     throw new StorageError(
@@ -281,7 +281,7 @@ export async function stateAtEnd(
   }
 }
 
-function asLost(error: unknown, row: SegmentRow): unknown {
+function toSegmentLostError(error: unknown, row: SegmentRow): unknown {
   if (!isStorageError(error, 'SEGMENT_UNKNOWN')) return error;
   return new StorageError('SEGMENT_LOST', 'Meta knows the segment, its engine does not', {
     where: row.id,

@@ -37,9 +37,9 @@ export async function trimTo(log: LogView, before: number): Promise<number> {
 /** Rows at the front of the chain that its topic's retention no longer covers. */
 export function expiredRows(log: LogView, wall: number): SegmentRow[] {
   const { cleanup, retention } = log.topic.settings;
-  if (cleanup === 'compact') return leadingBelow(log, log.logStart);
+  if (cleanup === 'compact') return rowsBelowLogStart(log, log.logStart);
   const held = heldFrom(log);
-  return rowsBeyond(log, retention, wall).filter((row) => row.end <= held);
+  return rowsPastRetention(log, retention, wall).filter((row) => row.end <= held);
 }
 
 /** No setting of the topic may remove a record at or above this offset. Infinity if the topic has no hold. */
@@ -49,11 +49,11 @@ export function heldFrom(log: LogView): number {
   const from =
     hold.retention === undefined
       ? hold.from?.[log.index]
-      : rowsBeyond(log, hold.retention, deletionTime(log.environment.clock)).at(-1)?.end;
+      : rowsPastRetention(log, hold.retention, deletionTime(log.environment.clock)).at(-1)?.end;
   return Math.max(from ?? 0, log.logStart);
 }
 
-function rowsBeyond(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
+function rowsPastRetention(log: LogView, retention: TopicSettings['retention'], wall: number): SegmentRow[] {
   const open = log.open?.stats.bytes ?? 0;
   let bytes = log.rows.reduce((sum, row) => sum + row.bytes, open);
   const expired: SegmentRow[] = [];
@@ -175,7 +175,7 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
   environment.counters.deletedSegments.value += done.length;
 }
 
-function leadingBelow(log: LogView, logStart: number): SegmentRow[] {
+function rowsBelowLogStart(log: LogView, logStart: number): SegmentRow[] {
   const firstKept = log.rows.findIndex((row) => row.end > logStart);
   return firstKept < 0 ? [...log.rows] : log.rows.slice(0, firstKept);
 }

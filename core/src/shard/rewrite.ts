@@ -91,7 +91,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
         `ingested ${stats.bytes} bytes, the engine says ${result.bytes}, or their digests differ`,
         { where: id },
       );
-    await readBack(options.to, id, range);
+    await verifyCopy(options.to, id, range);
   } catch (error) {
     // nothing references the copy, so delete it; if that fails, the intent is swept later
     await dropCopy(log, intent, intentKey).catch(() => {});
@@ -118,7 +118,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
     log.change(() => {
       if (environment.pause.isRewritingPaused(log)) return undefined;
       const at = log.rows.indexOf(first);
-      // retention or a trim got there first, so the copy is obsolete
+      // retention or a trim removed one of the source segments meanwhile, so the copy is obsolete
       if (rows.some((candidate, index) => log.rows[at + index] !== candidate)) return undefined;
       return { puts: [row, ...replaced], otherDeletes: [intentKey] };
     });
@@ -151,7 +151,7 @@ async function dropUnswapped(error: unknown, to: EngineInstance, id: string): Pr
  * not compared, which would transfer the segment a second time. An engine locates a segment by the footer at its end,
  * so a valid footer shows that the store has all of it.
  */
-async function readBack(
+async function verifyCopy(
   to: EngineInstance,
   id: string,
   { base, end, state }: { readonly base: number; readonly end: number; readonly state: Uint8Array },

@@ -62,7 +62,7 @@ export class Roller {
     }
     this.addSealed(open, end);
     this.#log.environment.counters.rolls.value++;
-    // readers may still be using the writer, so let the cache close it after them
+    // readers may still be using the writer, so hand it to the reader cache, which closes it once they are done
     await this.#log.environment.readers.use(
       open.row.id,
       async () => open.writer,

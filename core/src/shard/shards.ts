@@ -46,8 +46,8 @@ export class Shards {
   }
 
   /**
-   * Also false for a shard that was requested but never opened, for example while another node owned it. Maintenance
-   * skips those.
+   * Whether the shard is in use on this node. False for a shard that was requested but never opened, for example while
+   * another node owned it. Maintenance skips such shards.
    */
   isInUse(topicId: string, index: number): boolean {
     return (this.log(topicId, index)?.phase ?? 'new') !== 'new';
@@ -144,7 +144,7 @@ export class Shards {
     const shard = this.#shards.get(topicId)?.[index];
     if (shard === undefined) return;
     this.#followers.lost(shard);
-    this.#serveAgain(shard);
+    this.#restartLogIfOwned(shard);
   }
 
   /** Called when Meta reports a new owner or move target for the shard. */
@@ -164,7 +164,7 @@ export class Shards {
       return;
     }
     if (shard !== undefined) {
-      this.#serveAgain(shard);
+      this.#restartLogIfOwned(shard);
       void shard.log.onOwnerAssigned(cluster.ownerGuard(topicId, index).revision);
     } else if (this.#followers.has(topicId)) this.#followers.gained(this.shard(topic, index));
     const to = cluster.targetOf(topicId, index);
@@ -172,7 +172,7 @@ export class Shards {
   }
 
   /** A log stops when ownership is lost. If this node owns the shard again, this starts a new log. */
-  #serveAgain(shard: LogShard): void {
+  #restartLogIfOwned(shard: LogShard): void {
     const { cluster } = this.#environment;
     const { log } = shard;
     const hasLostOwnership = log.phase === 'stopped' && log.unavailable?.code === 'NOT_OWNER';

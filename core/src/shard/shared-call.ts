@@ -1,4 +1,7 @@
-/** Coalesces calls. Waiting callers share one run of `call`, which always starts after they called. */
+/**
+ * Coalesces calls. Callers that are waiting share one run of `call`, and that run always starts after each of them
+ * called `run`.
+ */
 export class SharedCall {
   readonly #call: () => Promise<void>;
   #running: Promise<void> = Promise.resolve();

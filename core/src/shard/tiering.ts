@@ -59,7 +59,10 @@ export function maxSegmentAgeMs({ segment, archive, cleanup, maxCompactionLagMs 
   return archive.to === NO_ARCHIVE ? age : Math.min(age, archive.after);
 }
 
-/** With `keepLocal: never` the time must still be one that a `Date` can hold. */
+/**
+ * The latest time until which a local copy is kept. Even with `keepLocal: never`, the time must be one that a `Date`
+ * can hold.
+ */
 const MAX_WALL_MS = Date.UTC(9999, 11, 31);
 
 /**

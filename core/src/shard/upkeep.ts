@@ -13,7 +13,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
   if (log.phase === 'new' || log.phase === 'stopped' || log.unavailable !== undefined) return;
   if (log.open !== undefined && log.isOld(log.open)) await log.rollNow();
   // retry a handover that was requested earlier, when the node was down or an error occurred
-  const next = homeNode(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
+  const next = nodeWithLocalSegments(log) ?? log.environment.cluster?.targetOf(log.topic.id, log.index);
   if (next !== undefined) return log.handOver(next);
   const { pause } = log.environment;
   if (!pause.isRetentionPaused) await applyRetention(log);
@@ -31,7 +31,7 @@ export async function upkeep(log: ShardLog): Promise<void> {
 }
 
 /** The node whose disk holds the shard's newest node-local segment, if that is another node and it can serve again. */
-function homeNode({ environment, rows }: ShardLog): number | undefined {
+function nodeWithLocalSegments({ environment, rows }: ShardLog): number | undefined {
   const newest = rows.findLast((row) => diskOf(environment, row) !== undefined);
   const node = newest && remoteDiskOf(environment, newest);
   return node !== undefined && environment.cluster?.canServe(node) === true ? node : undefined;

@@ -12,7 +12,8 @@ const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5000;
 
 /**
- * Recovers from a writer failure: fences the segment, finds its end, and has the appends after that dispatched again.
+ * Recovers from a writer failure: fences the segment, finds its end offset, and requeues the appends beyond that
+ * offset.
  */
 export class WriterRecovery {
   readonly #log: PhaseHost;

@@ -20,7 +20,9 @@ export type AskNodes = (request: PauseRequest) => Promise<readonly PauseResponse
 /** Keyed by {@link shardKey}. */
 export type Cut = ReadonlyMap<string, ShardEnd>;
 
-/** Enough rounds for the appends that were in flight when the hold began to finish. */
+/**
+ * The limit on rounds of reading the ends. It leaves enough time for appends that were in flight when the hold began.
+ */
 const MAX_ROUNDS = 50;
 
 export function shardKey(topicId: string, shard: number): string {

@@ -1,4 +1,4 @@
-/** The snapshot format, as described in docs/snapshots.md. Pure. */
+/** The snapshot format, as described in docs/snapshots.md. This file does no I/O. */
 import { createHash } from 'node:crypto';
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { RobustError, StorageError } from '../errors.ts';
@@ -20,7 +20,7 @@ export interface BlobRef {
 export interface SnapshotManifest {
   readonly name: string;
   readonly cluster: string;
-  /** The wall time of the cut, in ms. */
+  /** The wall time at which the shards' end offsets were fixed (the cut), in ms. */
   readonly takenAt: number;
   /** The version of the server that took it. */
   readonly server: string;

@@ -1,7 +1,7 @@
 /**
- * Prevents `prune` from deleting data that a snapshot in progress relies on. Each side writes an empty file
- * `<kind>-<until>-<uuid>` and then checks for one of the other kind, so at least one sees the other. The lock of a
- * killed process expires.
+ * Prevents `prune` from deleting data that a snapshot in progress relies on. Both `create` and `prune` write an empty
+ * lock file `<kind>-<until>-<uuid>` and then check for a lock of the other kind, so at least one sees the other. The
+ * lock of a killed process expires.
  */
 
 import { sleep } from '../async/sleep.ts';

@@ -9,8 +9,8 @@ import type { BlobWriter } from './folder.ts';
 import type { BlobRef, SavedRow } from './format.ts';
 
 /**
- * First segments of the excluded keys. Topics are saved with their records; `config` is the cluster's copy of a
- * configuration file.
+ * The key prefixes (up to the first `/`) that are left out. Topics are saved separately, with their records; `config`
+ * is the cluster's copy of a configuration file.
  */
 const EXCLUDED_PREFIXES: ReadonlySet<string> = new Set([
   ...['cluster', 'member', 'node', 'beat', 'controller', 'owner', 'move', 'drop', 'config'],

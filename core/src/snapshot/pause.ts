@@ -73,7 +73,7 @@ export class SnapshotPause {
     return new Promise((resolve) => hold.appends.push(() => resolve((async () => append())())));
   }
 
-  /** `owned`: the open shards of this node. */
+  /** Handles a pause request on this node. `owned` returns the node's open shards. */
   answer(request: PauseRequest, owned: () => readonly PausedShard[]): PauseResponse {
     const { holder } = request;
     if (this.isRetentionPaused && this.#lease?.holder !== holder) return { isBusy: true };

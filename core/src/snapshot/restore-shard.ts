@@ -43,7 +43,7 @@ export interface RestoreShardOptions {
   restored(bytes: number): void;
 }
 
-/** @throws SNAPSHOT_DAMAGED, and as the engines' `ingest` */
+/** @throws SNAPSHOT_DAMAGED, and the errors of the engines' `ingest` */
 export async function restoreShard(
   bounds: SavedShard,
   segments: readonly SavedSegment[],

@@ -1,4 +1,4 @@
-/** Computes the settings of a restored topic and the engines for its segments. Pure. */
+/** Pure functions that compute the settings of a restored topic and the engines for its segments. */
 import { isDeepStrictEqual } from 'node:util';
 import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';

@@ -19,7 +19,7 @@ export interface SaveShardOptions {
   readonly blobs: BlobWriter;
   /** The shard's segments in the previous snapshot. */
   readonly earlier: readonly SavedSegment[];
-  /** For a compacted topic: its segments before the cut. */
+  /** For a compacted topic: the shard's segments as listed before the snapshot's end offsets were fixed (the cut). */
   readonly beforeCut: readonly SegmentInfo[] | undefined;
   readonly signal: AbortSignal;
   /** Retries while the shard is moving between nodes. */
@@ -37,7 +37,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
   const { withRetries, earlier, beforeCut = [] } = options;
   let { logStart } = cut;
   if (logStart === cut.end) return { bounds: cut, segments: [] };
-  const planned = liveOf(await withRetries(() => shard.segments()));
+  const planned = liveSegmentsOf(await withRetries(() => shard.segments()));
   const byId = new Map(earlier.map((segment) => [segment.id, segment]));
   const cuts = earlier.flatMap(({ chunks }) => chunks.map(({ end }) => end));
   const segments: SavedSegment[] = [];
@@ -63,7 +63,7 @@ export async function saveShard(shard: Shard, cut: SavedShard, options: SaveShar
     segments.push({ shard: shard.index, id, instance, base, end, epoch, appendedAt, ...lost, chunks });
   }
   if (options.beforeCut !== undefined || shard.topic.settings.cleanup !== 'delete')
-    await throwIfCompacted(shard, [...liveOf(beforeCut), ...planned], cut.end, options);
+    await throwIfCompacted(shard, [...liveSegmentsOf(beforeCut), ...planned], cut.end, options);
   const kept = segments.filter(({ end }) => end > logStart);
   return { bounds: { ...cut, logStart: Math.max(logStart, kept[0]?.base ?? cut.end) }, segments: kept };
 }
@@ -76,8 +76,9 @@ interface Range {
 }
 
 /**
- * Re-reads the last known chunk to verify it. A node started from a copy of its files reuses the ids of later segments
- * for different records, which invalidates all known chunks.
+ * Saves a segment that has changed since the previous snapshot, and re-reads its last known chunk to verify it. A node
+ * started from a copy of its files reuses the ids of later segments for different records, which invalidates all known
+ * chunks.
  */
 async function saveChangedSegment(
   shard: Shard,
@@ -150,7 +151,7 @@ async function throwIfCompacted(
   end: number,
   { withRetries }: SaveShardOptions,
 ): Promise<void> {
-  const now = new Set(liveOf(await withRetries(() => shard.segments())).map(({ id }) => id));
+  const now = new Set(liveSegmentsOf(await withRetries(() => shard.segments())).map(({ id }) => id));
   const { logStart } = await withRetries(() => shard.offsets());
   const isGone = (one: SegmentInfo): boolean =>
     one.bytes > 0 && one.base < end && (one.end ?? end) > logStart && !now.has(one.id);
@@ -158,6 +159,6 @@ async function throwIfCompacted(
     throw snapshotDisturbedError(`${shard.topic.name}/${shard.index} was compacted while it was copied`);
 }
 
-function liveOf(segments: readonly SegmentInfo[]): SegmentInfo[] {
+function liveSegmentsOf(segments: readonly SegmentInfo[]): SegmentInfo[] {
   return segments.filter(({ state, base }) => state !== 'DELETING' && base >= 0).sort((a, b) => a.base - b.base);
 }

@@ -1,8 +1,8 @@
 /**
  * Takes a snapshot of a running cluster, from any of its nodes:
  *
- *     pause retention and compaction -> open all shards -> cut -> rows of Meta -> compacted topics -> resume compaction
- *     -> other topics -> manifest
+ *     pause retention and compaction -> open all shards -> fix their end offsets (the cut) -> save Meta rows
+ *     -> copy compacted topics -> resume compaction -> copy other topics -> write the manifest
  *
  * Until the manifest is written, the stored data belongs to no snapshot, and the next one can reuse it.
  */
@@ -116,7 +116,10 @@ function nameAt(wall: number): string {
   return new Date(wall).toISOString().replace(/[-:Z]/g, '').replace(/[T.]/g, '-');
 }
 
-/** The topics of the newest snapshot, by id. They only save work, so damaged entries are ignored. */
+/**
+ * The topics of the newest snapshot, by id. They are used only to avoid copying data again, so damaged entries are
+ * ignored.
+ */
 async function earlierTopics(folder: SnapshotFolder): Promise<Map<string, SavedTopic>> {
   const topics = new Map<string, SavedTopic>();
   const newest = (await snapshotsIn([folder])).at(-1)?.manifest;
@@ -200,7 +203,7 @@ class SnapshotAttempt {
     return topics;
   }
 
-  /** Only an open shard knows its end. */
+  /** Opens all shards of the topics, since only an open shard knows its end offset. */
   #openShards(topics: readonly Topic[]): Promise<void> {
     const { storage } = this.#parts;
     const shards = topics.flatMap((topic) => indexesOf(topic).map((index) => ({ topic, index })));

@@ -1,10 +1,10 @@
-/** Reads every byte of a snapshot. */
+/** Verifies a snapshot by reading every byte of it. */
 import { isUnreadable } from './catalog.ts';
 import type { SnapshotFolder } from './folder.ts';
 import type { SnapshotManifest } from './format.ts';
 
 export interface Damage {
-  /** `orders/0, offsets 10 to 20` */
+  /** The damaged part, such as `orders/0, offsets 10 to 20`. */
   readonly what: string;
   readonly problem: string;
 }

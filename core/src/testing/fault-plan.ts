@@ -26,7 +26,7 @@ export class FaultPlan {
   readonly #longs: BigInt64Array;
   readonly #text: Uint8Array;
   readonly #steps: FaultSteps;
-  /** For the file system of this thread. */
+  /** The unsynced writes of this thread's file system. */
   readonly unsynced: UnsyncedWrites = new UnsyncedWrites();
   /** Bytes read and written per path by the main thread; the worker's are in {@link FaultPlan.workerBytesWritten}. */
   readonly bytesRead: Map<string, number> = new Map();
@@ -273,7 +273,7 @@ export interface FailOptions {
   readonly times?: number;
 }
 
-/** The part that is passed to a worker. */
+/** The part of a fault plan that is passed to a worker thread. */
 export interface SharedFaults {
   readonly memory: SharedArrayBuffer;
 }
@@ -285,8 +285,8 @@ const FAILS_WITHOUT_COMPLETING: ReadonlySet<StepFault['how']> = new Set<StepFaul
 ]);
 const STALL = 100;
 
-// The shared memory: three ints (the gate's counter and the two below), four longs from byte 16, the steps, then the
-// rules.
+// Layout of the shared memory: three 32-bit ints (GATE, CUT, RUNNING), four 64-bit ints from byte 16, the step
+// counters, then the rules. Stalled operations wait for GATE to change.
 const GATE = 0;
 const CUT = 1;
 const RUNNING = 2;
@@ -301,7 +301,7 @@ const RULES_AT = 256;
 const RULE_BYTES = 256;
 const PATTERN_AT = 32;
 const PATTERN_BYTES = RULE_BYTES - PATTERN_AT;
-// The ints of a rule.
+// Indexes of the 32-bit fields of a rule.
 const KIND = 0;
 const OPERATION = 1;
 const AFTER = 2;

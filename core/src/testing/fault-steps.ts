@@ -17,8 +17,8 @@ export interface StepFault {
    * - `lost`: takes effect, but returns an error.
    * - `forgotten`: a sync fails and the unsynced data disappears from the file, as after a failed write-back. Later
    *   syncs succeed.
-   * - `held`: does not start until the gate opens.
-   * - `late`: takes effect, but does not return until the gate opens.
+   * - `held`: does not start until the plan is released.
+   * - `late`: takes effect, but does not return until the plan is released.
    */
   readonly how: 'error' | 'short' | 'lost' | 'forgotten' | 'held' | 'late';
   /** EIO by default. */

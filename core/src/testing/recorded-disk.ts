@@ -172,11 +172,13 @@ export interface Survivors {
   names(count: number, directory: number): number;
   /** Whether what the write has put in this sector of its file has reached the disk. */
   sector(write: number, sector: number): boolean;
-  /** Whether a truncation or extension of a file survives, if no later write implies it. */
+  /**
+   * Whether a truncation or extension of a file survives. It survives in any case if a later write to the file does.
+   */
   resized(op: number): boolean;
 }
 
-/** Paths from the root, with `/`. */
+/** What is on the disk after a power cut. Paths are relative to the root and separated by `/`. */
 export interface DiskImage {
   readonly directories: string[];
   readonly files: Map<string, SparseBytes>;
@@ -187,7 +189,7 @@ export interface UnsyncedWrite {
   readonly path: string;
   readonly position: number;
   readonly length: number;
-  /** Undefined: zeros. */
+  /** Undefined if the write consists of zeros. */
   readonly bytes: Uint8Array | undefined;
 }
 
@@ -298,7 +300,7 @@ class File {
   }
 }
 
-/** Consecutive sectors are written together. */
+/** Applies the sectors of a write that `has` selects. Consecutive sectors are written together. */
 function writeSectors(into: SparseBytes, write: WriteChange, has: (sector: number) => boolean): void {
   const { position, bytes } = write;
   const end = position + write.length;

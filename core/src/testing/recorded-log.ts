@@ -103,7 +103,7 @@ export type RecordedEvent =
   | { readonly kind: 'end'; readonly op: number; readonly failed: boolean }
   | { readonly kind: 'mark'; readonly mark: unknown };
 
-/** The part that is passed to a worker. */
+/** The part of the log that is passed to a worker thread. */
 export interface SharedLog {
   readonly counters: SharedArrayBuffer;
   readonly entries: SharedArrayBuffer;

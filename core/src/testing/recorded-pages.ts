@@ -6,7 +6,7 @@ export const SECTOR_BYTES = 512;
 
 /** The bytes of a file: pages of zeros take no memory, and copies share the pages that they have in common. */
 export class SparseBytes {
-  /** A page is never changed once it is in here. */
+  /** Pages by number. A stored page is never modified, so copies can share it. */
   readonly #pages: Map<number, Buffer>;
   #size: number;
 

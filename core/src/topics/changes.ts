@@ -48,7 +48,7 @@ export class TopicChanges {
         { allowWeakerDurability: true },
       );
     } catch (error) {
-      // another node may have been faster
+      // another node may have moved the topic first
       if (!isStorageError(error, 'META_GUARD_FAILED'))
         logger.warn({ topic: topic.name, engine, err: error }, 'an internal topic remains on the disk of one node');
       return topic;
@@ -88,7 +88,7 @@ export class TopicChanges {
       return await created;
     } catch (error) {
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      // the watch has it, or will have it in a moment
+      // read the row from Meta, since the watch may not have delivered it yet
       const row = await this.#environment.meta.get(topicKey(name));
       if (row === undefined) throw error;
       return this.#table.put(topicCodec.decode(row.value, row.key), row.revision);

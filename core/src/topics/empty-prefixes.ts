@@ -16,12 +16,12 @@ export async function emptyPrefixes({ engines }: ShardEnvironment, prefixes: rea
   for (const { name, engine, capabilities } of engines.values()) {
     if (capabilities.placement === 'cluster' || prefixes.length < 2) continue;
     // on failure each prefix is listed separately, which reports the error
-    empty.set(name, new Set(await emptyOn(engine, prefixes).catch(() => [])));
+    empty.set(name, new Set(await emptyPrefixesOn(engine, prefixes).catch(() => [])));
   }
   return (instance, prefix) => empty.get(instance)?.has(prefix) === true;
 }
 
-async function emptyOn(engine: Pick<StorageEngine, 'list'>, prefixes: readonly string[]): Promise<string[]> {
+async function emptyPrefixesOn(engine: Pick<StorageEngine, 'list'>, prefixes: readonly string[]): Promise<string[]> {
   const empty: string[] = [];
   let ids: readonly SegmentId[] | undefined;
   const reaches = (prefix: string): boolean => ids !== undefined && (ids.at(-1) ?? prefix) >= prefix;

@@ -29,7 +29,7 @@ const CONSUMER_STATE_TOPICS: ReadonlySet<string> = new Set<InternalTopic>([
   '__robust.rocketmq',
 ]);
 
-/** Whether the topic's segments may use an engine's reserved space. */
+/** Returns the segment option that allows use of the engine's reserved space, if the topic is entitled to it. */
 export function reserveFor({ name, internal }: Topic): { readonly mayUseReserve?: true } {
   return internal && CONSUMER_STATE_TOPICS.has(name) ? { mayUseReserve: true } : {};
 }

@@ -33,8 +33,9 @@ export function refuseRiskyPolicy(
 }
 
 /**
- * A limit that is written in a rule, or changed in the defaults, is intentional. One that applies only because a rule
- * was removed or no longer matches first is not.
+ * Describes how the topic would lose records by falling back to a default, if it would. A limit that is written in a
+ * rule, or changed in the defaults, counts as intentional. A limit that applies only because a rule was removed, or is
+ * no longer the first match, does not.
  */
 function lostProtection(before: Topic, after: Topic): string | undefined {
   const fellBack = (path: string): boolean => before.origins[path] !== 'default' && after.origins[path] === 'default';

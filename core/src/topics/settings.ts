@@ -1,6 +1,6 @@
 /**
- * Resolves a topic's settings: its own override those of the first matching rule, which override the cluster defaults.
- * Pure.
+ * Pure functions that resolve a topic's settings. The topic's own settings override those of the first matching rule,
+ * which override the cluster defaults.
  */
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
@@ -138,7 +138,7 @@ function valueAt(value: object, path: string): unknown {
   let found: unknown = value;
   for (const key of path.split('.')) {
     if (typeof found !== 'object' || found === null) return undefined;
-    found = (found as Record<string, unknown>)[key]; // an object
+    found = (found as Record<string, unknown>)[key]; // checked above to be an object
   }
   return found;
 }

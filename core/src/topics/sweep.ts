@@ -206,7 +206,7 @@ async function* unopenedUnderPrefix(
       const row = segmentCodec.decode(entry.value, entry.key);
       if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
       if (name === lastYielded || options.isOpen(topicId, shard)) continue;
-      size = sizeWith(row, name, size);
+      size = addToShardSize(row, name, size);
       if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;
       lastYielded = name;
       yield { topicId, shard };
@@ -222,7 +222,7 @@ interface ShardSize {
   readonly oldest: SegmentRow;
 }
 
-function sizeWith(row: SegmentRow, name: string, before: ShardSize | undefined): ShardSize {
+function addToShardSize(row: SegmentRow, name: string, before: ShardSize | undefined): ShardSize {
   if (before?.name !== name) return { name, bytes: row.bytes, oldest: row };
   return { name, bytes: before.bytes + row.bytes, oldest: row.base < before.oldest.base ? row : before.oldest };
 }

@@ -63,7 +63,7 @@ export class TopicTable {
   #policy: TopicPolicy;
   readonly #byName = new Map<string, KnownTopic>();
   readonly #byId = new Map<string, KnownTopic>();
-  /** Names that contain a dot, keyed by their flat name. */
+  /** Topic names that contain a dot, keyed by their {@link flatName}. */
   readonly #dotted = new Map<string, readonly string[]>();
   readonly #listeners = new Set<(event: TopicEvent) => void>();
   #rows: FollowedRows<TopicRow> | undefined;

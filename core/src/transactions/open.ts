@@ -2,13 +2,13 @@ import { type BatchHeader, isControl, isTransactional } from '../batch/header.ts
 import type { AbortedTransaction, BegunTransaction } from './aborted.ts';
 import { endingOf } from './control-batch.ts';
 
-/** The limit per shard. Beyond it, a batch that would open another transaction is rejected. */
+/** The maximum number of open transactions per shard. A batch that would exceed it is rejected. */
 export const MAX_OPEN_TRANSACTIONS = 5000;
 
 interface OpenTransaction {
   readonly first: number;
   readonly epoch: number;
-  /** Wall time; not stored. */
+  /** The wall time at which this process first saw the transaction. It is not stored. */
   seenAt?: number;
 }
 

@@ -11,8 +11,9 @@ const MAX_TOPICS = 2000;
 const NO_TOPIC = '';
 
 /**
- * Sums the usage that pay-per-request engines report for segments, per topic and instance. Requests for no segment, for
- * a deleted topic, or from before topics are known count under an empty topic name, so that the totals match the bill.
+ * Sums the usage that pay-per-request engines report for segments, per topic and instance. Some requests cannot be
+ * attributed: they concern no segment or a deleted topic, or were made before the topics were loaded. These are counted
+ * under an empty topic name, so that the totals match the bill.
  */
 export class TopicUsage {
   readonly #metrics: Metrics;

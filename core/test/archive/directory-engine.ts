@@ -65,7 +65,7 @@ const engine: EngineDefinition<Settings> = defineEngine<Settings>({
 export default engine;
 
 async function openDirectory({ config, meta, random }: EngineContext<Settings>): Promise<StorageEngine> {
-  const cluster = await clusterOf(meta, random.uuid());
+  const cluster = await getOrCreateClusterId(meta, random.uuid());
   const root = join(config.path, cluster);
   const segments = join(root, 'seg');
   const manifests = join(root, 'manifest');
@@ -99,7 +99,7 @@ async function openDirectory({ config, meta, random }: EngineContext<Settings>):
   };
 }
 
-async function clusterOf(meta: Meta, newId: string): Promise<string> {
+async function getOrCreateClusterId(meta: Meta, newId: string): Promise<string> {
   const found = await meta.get(CLUSTER_KEY);
   if (found !== undefined) return Buffer.from(found.value).toString();
   await meta.commit({ id: newId, puts: [{ key: CLUSTER_KEY, value: Buffer.from(newId) }] });
@@ -128,7 +128,7 @@ function readerOf(path: string, cluster: string): ArchiveReader {
     objectOf: fileOf,
     adopt: async (meta, segments) => {
       for (const { place } of segments) await stat(join(root, fileOf(place)));
-      if ((await clusterOf(meta, cluster)) !== cluster)
+      if ((await getOrCreateClusterId(meta, cluster)) !== cluster)
         throw new StorageError('INSTANCE_CHANGED', 'Meta refers to a different directory');
       return { incarnation: cluster };
     },
@@ -141,7 +141,7 @@ async function ingest(
   { base, end, state, uid }: IngestOptions,
   batches: AsyncIterable<Uint8Array>,
 ): Promise<IngestResult> {
-  const before = await headOf(file);
+  const before = await readHeaderAndBody(file);
   if (before !== undefined && before.head.uid !== uid)
     throw new StorageError('SEGMENT_EXISTS', 'the segment already exists');
   if (before !== undefined) return { bytes: before.head.bytes, crc: before.head.crc };
@@ -167,7 +167,7 @@ async function put(file: string, chunks: readonly Uint8Array[]): Promise<void> {
   await rename(`${file} new`, file);
 }
 
-async function headOf(file: string): Promise<{ head: FileHeader; rest: Buffer } | undefined> {
+async function readHeaderAndBody(file: string): Promise<{ head: FileHeader; rest: Buffer } | undefined> {
   let all: Buffer;
   try {
     all = await readFile(file);
@@ -180,7 +180,7 @@ async function headOf(file: string): Promise<{ head: FileHeader; rest: Buffer } 
 }
 
 async function readSegment(file: string, where: string): Promise<SegmentReader> {
-  const found = await headOf(file);
+  const found = await readHeaderAndBody(file);
   if (found === undefined) throw new StorageError('SEGMENT_LOST', 'there is no such file', { where });
   const { base, end, stateBytes } = found.head;
   const batches = found.rest.subarray(stateBytes);

@@ -54,7 +54,7 @@ class Store {
   } as unknown as ArchiveReader; // only the members needed to read manifests
 }
 
-function keeperOf(meta: MemoryMeta, store: Store): ManifestUpdater {
+function createUpdater(meta: MemoryMeta, store: Store): ManifestUpdater {
   return new ManifestUpdater({
     instance: 'cold',
     shelf: store.shelf,
@@ -70,19 +70,19 @@ function keeperOf(meta: MemoryMeta, store: Store): ManifestUpdater {
   });
 }
 
-describe('The manifest keeper', () => {
+describe('ManifestUpdater', () => {
   it('splits a large manifest into pages, reads them as one, and deletes them with the manifest', async () => {
     const meta = await metaWith([300, 10, 200]);
     const store = new Store();
-    const keeper = keeperOf(meta, store);
-    await keeper.round();
+    const updater = createUpdater(meta, store);
+    await updater.round();
     expect(store.documents.size).toBeGreaterThan(1);
     const manifest = await readManifest(store.reader);
     expect(manifest).toMatchObject({ number: store.documents.size, pages: store.documents.size - 1 });
     expect(manifest.topics[0]?.shards.map(({ segments }) => segments.length)).toEqual([300, 10, 200]);
-    expect(keeper.status()).toMatchObject({ segments: 510, isBehind: false, number: manifest.number });
-    expect(keeper.mayDelete(segmentId(topic.id, 0, 300))).toBe(false);
-    expect(keeper.mayDelete(segmentId(topic.id, 0, 301))).toBe(true);
+    expect(updater.status()).toMatchObject({ segments: 510, isBehind: false, number: manifest.number });
+    expect(updater.mayDelete(segmentId(topic.id, 0, 300))).toBe(false);
+    expect(updater.mayDelete(segmentId(topic.id, 0, 301))).toBe(true);
 
     await expect(readManifest(store.reader, 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
 
@@ -91,52 +91,52 @@ describe('The manifest keeper', () => {
     const { putManifest } = store.shelf;
     store.shelf.putManifest = (number, bytes) =>
       number === next ? putManifest(number, bytes) : Promise.reject(new Error('the node is dead'));
-    keeper.markTopicsChanged();
+    updater.markTopicsChanged();
     await meta.commit({ id: random.uuid(), deletes: [segmentKey(topic.id, 1, 10)] });
-    keeper.touch(`${topic.id}/1`);
-    await expect(keeper.round()).rejects.toThrow('the node is dead');
+    updater.touch(`${topic.id}/1`);
+    await expect(updater.round()).rejects.toThrow('the node is dead');
     expect(store.documents.has(next)).toBe(true);
     expect((await readManifest(store.reader)).number).toBe(manifest.number);
 
     // The retry writes a complete manifest, which readers use.
     store.shelf.putManifest = putManifest;
-    await keeper.round();
+    await updater.round();
     const newest = await readManifest(store.reader);
     expect(newest.number).toBe(next + 2 * manifest.pages + 1);
     expect(newest.topics[0]?.shards.map(({ segments }) => segments.length)).toEqual([300, 9, 200]);
 
     for (let i = 0; i < 10; i++) {
       await meta.commit({ id: random.uuid(), deletes: [segmentKey(topic.id, 2, 200 - i)] });
-      keeper.touch(`${topic.id}/2`);
-      await keeper.round();
+      updater.touch(`${topic.id}/2`);
+      await updater.round();
     }
     expect(store.documents.size).toBe(10 * (manifest.pages + 1));
   });
 
   it('allows no deletion before its first round', async () => {
-    const keeper = keeperOf(await metaWith([2]), new Store());
-    expect(keeper.mayDelete(segmentId(topic.id, 0, 1))).toBe(false);
-    expect(keeper.mayDelete('another')).toBe(false);
-    await keeper.round();
-    expect(keeper.mayDelete('another')).toBe(true);
+    const updater = createUpdater(await metaWith([2]), new Store());
+    expect(updater.mayDelete(segmentId(topic.id, 0, 1))).toBe(false);
+    expect(updater.mayDelete('another')).toBe(false);
+    await updater.round();
+    expect(updater.mayDelete('another')).toBe(true);
   });
 
   it('reports a failed write and retries', async () => {
     const store = new Store();
-    const keeper = keeperOf(await metaWith([2]), store);
+    const updater = createUpdater(await metaWith([2]), store);
     const { putManifest } = store.shelf;
     store.shelf.putManifest = () => Promise.reject(new Error('the store is full'));
-    await expect(keeper.round()).rejects.toThrow('the store is full');
-    expect(keeper.status()).toMatchObject({
+    await expect(updater.round()).rejects.toThrow('the store is full');
+    expect(updater.status()).toMatchObject({
       number: 0,
       isBehind: true,
       error: { message: expect.stringContaining('the store is full') },
     });
-    expect(keeper.mayDelete('another')).toBe(false);
+    expect(updater.mayDelete('another')).toBe(false);
     store.shelf.putManifest = putManifest;
-    await keeper.round();
-    expect(keeper.status()).toMatchObject({ number: 2, isBehind: false });
-    expect(keeper.status().error).toBeUndefined();
+    await updater.round();
+    expect(updater.status()).toMatchObject({ number: 2, isBehind: false });
+    expect(updater.status().error).toBeUndefined();
     expect([...store.documents.keys()]).toEqual([2]);
   });
 });

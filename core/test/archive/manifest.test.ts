@@ -10,7 +10,7 @@ import {
 import { DEFAULTS } from '../storage/harness.ts';
 
 /** Builds topics in which `shape[topic][shard]` is the number of segments. */
-function topicsOf(shape: readonly (readonly number[])[]): ArchivedTopic[] {
+function buildTopics(shape: readonly (readonly number[])[]): ArchivedTopic[] {
   return shape.map((shards, t) => ({
     name: `topic-${t}`,
     id: `id-${t}`,
@@ -48,7 +48,7 @@ describe('A manifest', () => {
         fc.array(fc.array(fc.nat(60), { maxLength: 5 }), { maxLength: 6 }),
         fc.integer({ min: 1500, max: 20_000 }),
         (shape, pageBytes) => {
-          const topics = topicsOf(shape);
+          const topics = buildTopics(shape);
           const pages = paginate(topics, pageBytes);
           const read = pages.map((page, i) => {
             const bytes = encodeDocument({ ...commonFields, kind: 'page', number: i + 1, topics: page });
@@ -62,7 +62,7 @@ describe('A manifest', () => {
   });
 
   it('is rejected if any byte is changed', () => {
-    const bytes = encodeDocument({ ...commonFields, kind: 'manifest', number: 9, topics: topicsOf([[3]]) });
+    const bytes = encodeDocument({ ...commonFields, kind: 'manifest', number: 9, topics: buildTopics([[3]]) });
     expect(decodeDocument(bytes, 9)).toMatchObject({ kind: 'manifest', number: 9, cluster: 'c' });
     for (let at = 0; at < bytes.length - 1; at++) {
       const changed = Uint8Array.from(bytes);

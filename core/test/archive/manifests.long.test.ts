@@ -101,8 +101,8 @@ describe('Manifests', () => {
 });
 
 /**
- * Any manifest that a reader may consider the newest lists no deleted segment, and a manifest number is never reused
- * for different content.
+ * Checks two invariants: a manifest that a reader may take for the newest never lists a deleted segment, and a manifest
+ * number is never reused for different content.
  */
 it.each([1, 2, 3, 4, 5, 6])(
   'seed %i: no manifest lists a deleted segment, despite random failures',
@@ -117,7 +117,7 @@ it.each([1, 2, 3, 4, 5, 6])(
           if ((await listedIds(opened)).includes(id))
             problems.push(`${id} was deleted while the manifest still lists it`);
         })(cold);
-        return flaky(watched, random, put, problems);
+        return withFlakyManifests(watched, random, put, problems);
       };
     });
     let next = 0;
@@ -168,7 +168,7 @@ function watchDeletes(onDelete: (id: string) => Promise<void>): (instance: Engin
 }
 
 /** Makes manifest writes fail at random, before or after they take effect. */
-function flaky(
+function withFlakyManifests(
   instance: EngineInstance,
   random: SeededRandom,
   put: Map<number, string>,

@@ -21,7 +21,7 @@ import { ShelfWorld } from './shelf-world.ts';
 let world: ShelfWorld;
 afterEach(async () => await world.remove());
 
-/** Creates a world in which offsets 0 to 6 of `t` are archived and listed in the newest manifest. */
+/** Starts a node on which offsets 0 to 6 of topic `t` are archived and listed in the newest manifest. */
 async function openArchivedWorld(): Promise<ShelfWorld> {
   world = await ShelfWorld.open();
   await world.fill(0, 6);
@@ -187,7 +187,7 @@ describe('Verifying an archive', () => {
   it('finds no errors in an intact archive', async () => {
     await openArchivedWorld();
     await world.stop();
-    const findings = await findAll();
+    const findings = await verifyFindings();
     expect(findings.filter(({ kind }) => kind === 'segment').length).toBeGreaterThan(0);
     expect(findings.filter((finding) => finding.kind === 'segment' && finding.error !== undefined)).toEqual([]);
   });
@@ -202,7 +202,9 @@ describe('Verifying an archive', () => {
     const [name = ''] = ((await world.manifest()).topics[0]?.shards[0]?.segments ?? []).map(({ id }) => id);
     const file = join(files, name);
     await writeFile(file, damage(await readFile(file)));
-    const damaged = (await findAll()).filter((finding) => finding.kind === 'segment' && finding.error !== undefined);
+    const damaged = (await verifyFindings()).filter(
+      (finding) => finding.kind === 'segment' && finding.error !== undefined,
+    );
     expect(damaged).toMatchObject([{ segment: { id: name }, error: { code: 'CORRUPT' } }]);
   });
 
@@ -220,7 +222,7 @@ describe('Verifying an archive', () => {
     const [id = ''] = ((await world.manifest()).topics[0]?.shards[0]?.segments ?? []).map((segment) => segment.id);
     await writeFile(join(files, 'stray'), await readFile(join(files, id)));
     await rm(join(files, id));
-    const findings = await findAll();
+    const findings = await verifyFindings();
     expect(findings.filter((finding) => finding.kind === 'segment' && finding.error !== undefined)).toMatchObject([
       { segment: { id }, error: { code: 'SEGMENT_LOST' } },
     ]);
@@ -238,7 +240,7 @@ async function isHalfRestored(meta: Meta): Promise<boolean> {
   }
 }
 
-async function findAll(): Promise<Finding[]> {
+async function verifyFindings(): Promise<Finding[]> {
   const findings: Finding[] = [];
   for await (const finding of verifyArchive(await world.archive(), await world.manifest())) findings.push(finding);
   return findings;

@@ -31,7 +31,7 @@ const directory = directoryEngine as EngineDefinition;
 
 const SETTINGS: Partial<TopicSettings> = { engine: 'hot', archive: { to: 'cold', after: 1, keepLocal: 0 } };
 
-/** A node whose background loops run continuously, with an archive that can be read without Meta. */
+/** A test fixture: a node whose background loops run continuously, with an archive that can be read without Meta. */
 export class ShelfWorld {
   readonly path: string;
   meta: Meta;

@@ -4,14 +4,15 @@ import { SimCluster } from '../sim/cluster/sim-cluster.ts';
 import { batch, readAll } from '../storage/harness.ts';
 
 /**
- * Runs `test` on simulated nodes under a write load on `orders` that starts before the test and continues during it.
+ * Runs `test` on simulated nodes while clients write to `orders`. The writes start before the test and continue during
+ * it.
  */
 async function withNodes(size, test, overrides = {}) {
   const cluster = new SimCluster(1);
   const load = new Load(cluster);
   const storageOf = (node) => cluster.machines.get(node).storage;
   const violations = await cluster.run(async () => {
-    await cluster.found(size);
+    await cluster.bootstrap(size);
     await load.add('orders', { shards: 3, ...overrides });
     await cluster.pause(8000);
     await test({ cluster, load, at: storageOf, metric: (node, name) => cluster.machines.get(node).metric(name) });
@@ -41,7 +42,7 @@ it('a cluster moves to new machines without losing a record or a replica', () =>
     await load.finish();
   }));
 
-it('five nodes shrink to three, also with five replicas', () =>
+it('a cluster shrinks from five nodes to three, even if a topic has five replicas', () =>
   withNodes(
     5,
     async ({ cluster, load }) => {

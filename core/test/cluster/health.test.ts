@@ -5,7 +5,7 @@ import { cutOffNodes } from '../../src/cluster/health/cut-off.ts';
 import { DiskWatch } from '../../src/cluster/health/disk-watch.ts';
 import { FailureTimeout } from '../../src/cluster/health/failure-timeout.ts';
 
-describe('The cut-off nodes', () => {
+describe('Nodes that count as cut off', () => {
   const nodes = (...unreachable) =>
     unreachable.map((list, at) => ({ node: at + 1, unreachable: list, isBroker: true, isImpaired: false }));
 

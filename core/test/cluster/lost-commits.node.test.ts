@@ -11,7 +11,7 @@ beforeEach(() => {
 afterEach(() => nodes.close());
 
 it.each(['stop', 'kill'])(
-  'after a %s, shards skip past any lost commit, keeping their records and reusing no offset',
+  'after a %s, skipLostCommits keeps the records of each shard and ensures that no offset is reused',
   async (end) => {
     const before = await nodes.start(1);
     const topic = await before.storage.createTopic('t', { overrides: { shards: 2 } });

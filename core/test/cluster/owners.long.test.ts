@@ -79,7 +79,7 @@ describe('Two nodes that share a Meta', () => {
     expect(refusal).toMatchObject({ code: 'NOT_OWNER' });
   });
 
-  it("a dead node's open segment is sealed even if idle, including by a node that forwarded requests for it earlier", async () => {
+  it("a dead node's idle open segment is sealed, even when the new owner had earlier forwarded requests for that shard", async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });
     await one.storage.ownShard(topic, 0).append([batch(['a'])]);
@@ -148,7 +148,10 @@ function eventually(probe) {
   return expect.poll(probe, { timeout: 10_000 });
 }
 
-/** Wraps Meta to lose the response to any commit that contains `what`. */
+/**
+ * Wraps Meta to lose the response to any commit that contains `what`. The commit is applied, and the caller gets the
+ * result of `instead`.
+ */
 function withLostResponse(meta, what, instead = throwNoResponse) {
   const commit = async (mutation) => {
     const result = await meta.commit(mutation);

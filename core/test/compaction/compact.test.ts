@@ -228,7 +228,7 @@ describe('a tombstone', () => {
     expect(await laterPass(first, NOW + DELETE_RETENTION_MS)).toEqual([]);
   });
 
-  it("is not dropped by a client's own delete horizon", async () => {
+  it('is not dropped early because of a delete horizon that a client set in the batch', async () => {
     const [value, tombstone] = log as [Uint8Array, Uint8Array];
     const { header, bytes } = new RecordCursor(tombstone);
     const forged = packBatch(bytes, { ...header, attributes: 0x40, baseTimestamp: 0 });

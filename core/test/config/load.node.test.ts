@@ -129,7 +129,7 @@ test("a relative data directory in the file is resolved against the file's folde
   expect(config.data).toBe(join(config.folder, 'store'));
 });
 
-test('an empty file is a file without settings', async () => {
+test('an empty file loads with the default settings', async () => {
   expect((await load({ yaml: '# nothing\n' })).admin.port).toBe(9644);
 });
 
@@ -143,7 +143,7 @@ test('a secret can be read from a file named by an environment variable', async 
   onTestFinished(() => rm(folder, { recursive: true }));
   const file = join(folder, 'password');
   const text = 'yes: 1 # no YAML';
-  // as editors and PowerShell save it
+  // the encodings and line endings with which editors and PowerShell save a file
   for (const saved of [`${text}\n`, `\uFEFF${text}\r\n`, Buffer.from(`\uFEFF${text}\r\n`, 'utf16le')]) {
     await writeFile(file, saved);
     const { access } = await load({ env: { ROBUST_ACCESS__ADMIN_PASSWORD_FILE: file } });

@@ -4,7 +4,7 @@ import { findUnusableSettings } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
 import { load, loadError } from './fixture.ts';
 
-async function password(written, env = {}) {
+async function loadAdminPassword(written, env = {}) {
   const config = await load({ yaml: `access:\n  adminPassword: ${written}\n`, env });
   return { value: config.access.adminPassword, issues: findUnusableSettings(config).map(describeIssue) };
 }
@@ -24,13 +24,13 @@ test.each([
   ['$${any thing}', '${any thing}'],
   ['pa$$w$A${rd', 'pa$$w$A${rd'],
 ])('%s expands to %s', async (written, value) => {
-  expect(await password(written, { A: 'one', EMPTY: '' })).toEqual({ value, issues: [] });
+  expect(await loadAdminPassword(written, { A: 'one', EMPTY: '' })).toEqual({ value, issues: [] });
 });
 
 test.each(['0123', 'true', 'null', 'a: b # c', '[1, 2]', '"x\nadmin: {port: 1}', '*alias', '${A}', '$& $1', ' x '])(
   'the value %j of a variable is text, not YAML or another reference',
   async (value) => {
-    expect(await password('${A}', { A: value })).toEqual({ value, issues: [] });
+    expect(await loadAdminPassword('${A}', { A: value })).toEqual({ value, issues: [] });
   },
 );
 
@@ -53,14 +53,14 @@ brokers: { kafka: { port: \${PORT} }, mqtt: { enabled: \${AUTO}, port: \${UNSET}
 });
 
 test('an unset variable keeps its text and is reported with its position', async () => {
-  expect(await password('${ADMIN_PASSWORD}')).toEqual({
+  expect(await loadAdminPassword('${ADMIN_PASSWORD}')).toEqual({
     value: '${ADMIN_PASSWORD}',
     issues: [expect.stringMatching(/^robust.yaml:2:18: access.adminPassword: .* ADMIN_PASSWORD is not set/)],
   });
 });
 
 test('an empty variable is treated like an unset one', async () => {
-  expect(await password('${P}', { P: '' })).toEqual({
+  expect(await loadAdminPassword('${P}', { P: '' })).toEqual({
     value: '${P}',
     issues: [expect.stringContaining('variable P is empty')],
   });
@@ -78,7 +78,7 @@ test('$NAME is kept literally; if that variable is set, the warning reveals neit
 });
 
 test.each(['${A-x}', '${A:?x}', '${env:A}', '${ A }', '${}'])('%s keeps its text and is reported', async (written) => {
-  expect(await password(written, { A: 'one' })).toEqual({
+  expect(await loadAdminPassword(written, { A: 'one' })).toEqual({
     value: written,
     issues: [expect.stringContaining('in a form that is not expanded')],
   });

@@ -24,26 +24,26 @@ const open = (path: string, check: RestoreCheck = 'copies', clock = new VirtualC
   openDirectoryMarker(path, { check, clock });
 
 /** Starts and stops cleanly. @returns whether the directory was detected as a copy */
-async function run(path: string, check?: RestoreCheck): Promise<boolean> {
+async function startAndStop(path: string, check?: RestoreCheck): Promise<boolean> {
   const marker = await open(path, check);
   await marker.close();
   return marker.isCopy;
 }
 
 it('trusts a directory without a marker, and the same directory after a stop or a crash', async () => {
-  expect([await run(dir), (await open(dir)).isCopy, await run(dir)]).toEqual([false, false, false]);
+  expect([await startAndStop(dir), (await open(dir)).isCopy, await startAndStop(dir)]).toEqual([false, false, false]);
 });
 
 it('detects a copy made with cp -a, and still trusts the original', async () => {
-  await run(dir);
+  await startAndStop(dir);
   execFileSync('cp', ['-a', dir, other]);
-  expect([await run(other), await run(dir)]).toEqual([true, false]);
+  expect([await startAndStop(other), await startAndStop(dir)]).toEqual([true, false]);
 });
 
 it('does not mistake a renamed directory for a copy', async () => {
-  await run(dir);
+  await startAndStop(dir);
   await rename(dir, other);
-  expect(await run(other)).toBe(false);
+  expect(await startAndStop(other)).toBe(false);
 });
 
 it.each([
@@ -62,38 +62,42 @@ it.each([
   await expect.poll(() => readFile(path, 'utf8')).not.toBe(backup);
   await running.trust(); // resolves after the marker has been renewed
   await restore(path, backup);
-  expect(await run(dir)).toBe(true);
+  expect(await startAndStop(dir)).toBe(true);
 });
 
 it('remains a copy across restarts until it is trusted', async () => {
-  await run(dir);
+  await startAndStop(dir);
   execFileSync('cp', ['-a', dir, other]);
-  await run(other);
+  await startAndStop(other);
   const marker = await open(other);
   expect(marker.isCopy).toBe(true);
   await marker.trust();
-  expect([marker.isCopy, await run(other)]).toEqual([false, false]);
+  expect([marker.isCopy, await startAndStop(other)]).toEqual([false, false]);
 });
 
 it.each(['', '{"inode":', 'null', '{}'])('treats a directory with the damaged marker %j as a copy', async (text) => {
   await writeFile(join(dir, 'MARKER'), text);
-  expect(await run(dir)).toBe(true);
+  expect(await startAndStop(dir)).toBe(true);
 });
 
 it('in unclean mode, treats a directory as a copy after a crash but not after a clean stop', async () => {
-  await run(dir, 'unclean');
+  await startAndStop(dir, 'unclean');
   expect((await open(dir, 'unclean')).isCopy).toBe(false);
-  expect(await run(dir, 'unclean')).toBe(true);
+  expect(await startAndStop(dir, 'unclean')).toBe(true);
 });
 
 it('in off mode, trusts a copy, on later starts too', async () => {
-  await run(dir);
+  await startAndStop(dir);
   execFileSync('cp', ['-a', dir, other]);
-  expect([await run(other), await run(other, 'off'), await run(other)]).toEqual([true, false, false]);
+  expect([await startAndStop(other), await startAndStop(other, 'off'), await startAndStop(other)]).toEqual([
+    true,
+    false,
+    false,
+  ]);
 });
 
 it('keeps the previous marker when a new one cannot be written', async () => {
-  await run(dir);
+  await startAndStop(dir);
   await mkdir(join(dir, 'MARKER.new'));
-  expect([await run(dir), await run(dir)]).toEqual([false, false]);
+  expect([await startAndStop(dir), await startAndStop(dir)]).toEqual([false, false]);
 });

@@ -7,7 +7,7 @@ import { type FileSystem, lockDirectory, nodeFileSystem, type SyncFileSystem } f
 import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 
-async function directory(): Promise<string> {
+async function tempDirectory(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'file-system-'));
   onTestFinished(() => rm(dir, { recursive: true, force: true }));
   return dir;
@@ -27,7 +27,7 @@ describe.each([
   ['the fault-injecting one with no faults planned', faultyFileSystem(nodeFileSystem, plan)],
 ])('a file system, %s', (_name, fs) => {
   test('writes and reads at positions, and lists files', async () => {
-    const dir = await directory();
+    const dir = await tempDirectory();
     await fs.mkdir(join(dir, 'deep', 'er'));
     await fs.mkdir(join(dir, 'deep', 'er'));
     const path = join(dir, 'a');
@@ -53,7 +53,7 @@ describe.each([
   });
 
   test('has an equivalent synchronous API for workers', async () => {
-    const dir = await directory();
+    const dir = await tempDirectory();
     const sync = await syncApiOf(fs);
     const path = join(dir, 'a');
     const fd = sync.open(path, 'wx+ds');
@@ -74,7 +74,7 @@ describe.each([
 });
 
 test('a planned fault matches its operation, path and count, in both the async and sync APIs', async () => {
-  const dir = await directory();
+  const dir = await tempDirectory();
   const faults = new FaultPlan();
   const fs = faultyFileSystem(nodeFileSystem, faults);
   const file = await fs.open(join(dir, 'x.log'), 'w+');
@@ -96,7 +96,7 @@ test('a planned fault matches its operation, path and count, in both the async a
 });
 
 test('a stalled operation waits until it is released, and a budget simulates a disk of that size', async () => {
-  const dir = await directory();
+  const dir = await tempDirectory();
   const faults = new FaultPlan();
   const fs = faultyFileSystem(nodeFileSystem, faults);
   const file = await fs.open(join(dir, 'a'), 'w+');
@@ -122,7 +122,7 @@ test('a stalled operation waits until it is released, and a budget simulates a d
 });
 
 test('a directory lock is exclusive within and across processes, and kill -9 releases it', async () => {
-  const dir = await directory();
+  const dir = await tempDirectory();
   const lock = await lockDirectory(dir);
   await expect(lockDirectory(dir)).rejects.toMatchObject({
     code: 'DIRECTORY_LOCKED',
@@ -143,8 +143,8 @@ test('a directory lock is exclusive within and across processes, and kill -9 rel
 });
 
 test('a failed second lock attempt in this process, by any path, does not release the lock', async () => {
-  const dir = await directory();
-  const link = join(await directory(), 'link');
+  const dir = await tempDirectory();
+  const link = join(await tempDirectory(), 'link');
   await symlink(dir, link);
   const lock = await lockDirectory(dir);
   const module = new URL('../../src/fs/directory-lock.ts', import.meta.url).href;

@@ -40,7 +40,7 @@ afterEach(() => {
 test.each([
   ['linux', ['open O_DSYNC', 'write', 'write']],
   ['darwin', ['open', 'write', 'sync', 'write', 'sync']],
-] as const)('on %s two durable writes are: %j', (platform, expected) => {
+] as const)('on %s, two durable writes make the calls %j', (platform, expected) => {
   const disk = createSyncFileSystem({ platform });
   for (const flags of ['wx+ds', 'r+ds'] as const) {
     calls = [];

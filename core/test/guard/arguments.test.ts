@@ -80,7 +80,7 @@ describe('an appended batch', () => {
     expect(code(() => checkAppendedBatch(batch(0, 1, 501), 0, 500))).toBe('BATCH_TOO_LARGE');
   });
 
-  const edit = (at: number, value: number, bits: 8 | 32 = 32) => {
+  const batchWithField = (at: number, value: number, bits: 8 | 32 = 32) => {
     const bytes = batch(0);
     const view = new DataView(bytes.buffer);
     if (bits === 8) view.setUint8(at, value);
@@ -91,33 +91,33 @@ describe('an appended batch', () => {
     ['shorter than a header', new Uint8Array(60)],
     ['cut', batch(0).subarray(0, 99)],
     ['longer than its length field', Buffer.concat([batch(0), new Uint8Array(1)])],
-    ['of format 1', edit(16, 1, 8)],
-    ['of format 3', edit(16, 3, 8)],
-    ['of codec 5', edit(22, 5, 8)],
-    ['of codec 7', edit(22, 0x17, 8)],
-    ['with a negative delta', edit(23, -1)],
+    ['of format 1', batchWithField(16, 1, 8)],
+    ['of format 3', batchWithField(16, 3, 8)],
+    ['of codec 5', batchWithField(22, 5, 8)],
+    ['of codec 7', batchWithField(22, 0x17, 8)],
+    ['with a negative delta', batchWithField(23, -1)],
     [
       'with a negative delta and a matching record count',
       (() => {
-        const bytes = edit(23, -2);
+        const bytes = batchWithField(23, -2);
         new DataView(bytes.buffer).setInt32(57, -1);
         return bytes;
       })(),
     ],
-    ['with more records than offsets', edit(57, 2)],
-    ['with fewer records than offsets', edit(23, 1)],
+    ['with more records than offsets', batchWithField(57, 2)],
+    ['with fewer records than offsets', batchWithField(23, 1)],
     ['at another offset', batch(1)],
     ['at an offset that matches only in the low 32 bits', batch(2 ** 32)],
     // a batch that a read would report as CORRUPT must not be stored
-    ['dated with a base timestamp that is not a safe integer', edit(27, 2 ** 21)],
-    ['dated with a max timestamp that is not a safe integer', edit(35, -(2 ** 21) - 1)],
-    ['from a producer id that is not a safe integer', edit(43, 2 ** 21)],
+    ['dated with a base timestamp that is not a safe integer', batchWithField(27, 2 ** 21)],
+    ['dated with a max timestamp that is not a safe integer', batchWithField(35, -(2 ** 21) - 1)],
+    ['from a producer id that is not a safe integer', batchWithField(43, 2 ** 21)],
   ])('must not be %s', (_what, bytes) => {
     expect(code(() => checkAppendedBatch(bytes, 0, MIB))).toBe('BATCH_INVALID');
   });
 
   it('may use codec 4 and carry flags', () => {
-    expect(checkAppendedBatch(edit(22, 0x34, 8), 0, MIB)).toBe(1);
+    expect(checkAppendedBatch(batchWithField(22, 0x34, 8), 0, MIB)).toBe(1);
   });
 
   it('must be a Uint8Array', () => {

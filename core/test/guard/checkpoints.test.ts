@@ -3,7 +3,7 @@ import { batch, guarded, openWriter, outcome } from './scripted-engine.ts';
 
 const state = new Uint8Array([1, 2, 3]);
 
-/** Opens a writer with offsets 0 to 5 committed, on an engine that records the checkpoints it receives. */
+/** Opens a writer whose committed offset is 5, on an engine that records the checkpoints it receives. */
 async function checkpointingWriter() {
   const received = [];
   const { inner, engine } = guarded();

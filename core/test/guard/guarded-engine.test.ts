@@ -207,7 +207,7 @@ describe('ingest on a guarded engine', () => {
     expect(passed.length).toBe(given.length - 1);
   });
 
-  it('fails an engine that publishes although the source failed', async () => {
+  it('rejects an ingest that the engine reports as successful although the source failed', async () => {
     const { inner, engine } = guarded();
     inner.answers = {
       ingest: (_id: string, _options: unknown, source: AsyncIterable<Uint8Array>) =>
@@ -250,7 +250,7 @@ describe('a guarded engine that implements existing()', () => {
   const taken = { code: 'SEGMENT_EXISTS', outcome: 'none' };
   const mustNotBeCalled = () => Promise.reject(new Error('it was asked'));
 
-  it('is called only for unused ids, and never twice for the same copy', async () => {
+  it('is asked to create or ingest only unused ids, and never to ingest the same copy twice', async () => {
     const { inner, engine } = guarded(
       {},
       { existing: async () => held, create: mustNotBeCalled, ingest: mustNotBeCalled },

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type ReadExpectation, verifyRead } from '../../src/guard/verify-read.ts';
 import { batch } from './scripted-engine.ts';
 
-const claim = (from: number, dense: boolean, committed = 10): ReadExpectation => ({
+const expectation = (from: number, dense: boolean, committed = 10): ReadExpectation => ({
   segment: 's',
   base: 2,
   from,
@@ -10,7 +10,7 @@ const claim = (from: number, dense: boolean, committed = 10): ReadExpectation =>
   dense,
 });
 const read = (given: readonly Uint8Array[], from: number, dense = true) =>
-  verifyRead(Buffer.concat(given), claim(from, dense));
+  verifyRead(Buffer.concat(given), expectation(from, dense));
 const corruptError = (message: string) =>
   expect.objectContaining({ code: 'CORRUPT', message: expect.stringContaining(message) });
 const flipped = (bytes: Uint8Array): Uint8Array => {

@@ -117,7 +117,7 @@ describe('appends in flight', () => {
     expect(await outcome(writer.append([batch(0)], { base: 0 }))).toMatchObject(unknown('WRITER_FAILED'));
   });
 
-  it('keep their position and bytes after an abort, until the engine settles them', async () => {
+  it('stay queued and count as in-flight bytes after an abort, until the engine settles them', async () => {
     const metrics = new TestMetrics();
     const { inner, engine } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -446,7 +446,7 @@ describe('a seal', () => {
     expect(await outcome(writer.seal())).toMatchObject(none('WRITER_FAILED'));
   });
 
-  it('ends at the base of a refused append', async () => {
+  it("sets the segment's end to the base offset of an append that was refused", async () => {
     const { inner, engine } = guarded();
     const writer = await openWriter(engine);
     const refused = outcome(writer.append([batch(0)], { base: 0 }));
@@ -706,7 +706,7 @@ describe('a writer that is closed', () => {
     expect(metrics.counters.get('robust_engine_append_bytes_total')?.value).toBe(0);
   });
 
-  it('settles each append once if one fails while it waits', async () => {
+  it('settles each append exactly once if an append fails during the close', async () => {
     const metrics = new TestMetrics();
     const { inner, engine, clock } = guarded({ metrics });
     const writer = await openWriter(engine);
@@ -726,7 +726,7 @@ describe('a writer that is closed', () => {
     expect(clock.pending).toBe(0);
   });
 
-  it('is removed from the count once, however often it is closed', async () => {
+  it('is subtracted from the open writer count only once, however often it is closed', async () => {
     const metrics = new TestMetrics();
     const { engine, clock } = guarded({ metrics });
     const [writer, other] = [await openWriter(engine), await openWriter(engine)];
@@ -775,7 +775,7 @@ describe('a writer that is closed', () => {
     expect(inner.calls).toEqual(['close']);
   });
 
-  it('settles its appends even if the engine fails to close it', async () => {
+  it("settles its appends even if the engine's close throws", async () => {
     const { inner, engine, clock } = guarded();
     const writer = await openWriter(engine);
     const append = outcome(writer.append([batch(0)], { base: 0 }));

@@ -1,4 +1,7 @@
-/** Each mutant breaks one ownership rule, and at least one seed must detect it. */
+/**
+ * Mutants are bugs injected into the source on purpose. Each breaks one ownership rule, and the simulation must detect
+ * it with at least one seed.
+ */
 export const MUTANTS = [
   {
     name: 'an append resent to the owner loses its sequence number',

@@ -41,13 +41,13 @@ const WORLDS = [
   },
   {
     name: 'members',
-    what: 'members of Meta on Raft',
+    what: "the Raft log that Meta's members replicate",
     run: async (seed, source) => runWorld(new Members(seed, source?.RaftLog)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/log/raft-log.ts', all: LOG_MUTANTS },
   },
   {
     name: 'meta',
-    what: 'clients of Meta on its members',
+    what: 'clients of a Meta that is replicated with Raft',
     run: async (seed, _source, mutant) => runWorld(new (await metaWorld(mutant?.copy))(seed)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/log/raft-log.ts', all: META_MUTANTS },
   },

@@ -4,10 +4,10 @@ import { type PauseRequest, type PauseResponse, SnapshotPause } from '../../src/
 import { SeededRandom, VirtualClock } from '../../src/testing.ts';
 
 /**
- * Each step writes to a user's log, then the decision to the state topic, then the marker. The nodes answer at
- * different times and do not hold back appends.
+ * The simulated transactions repeat three writes: a record in a user's log, the commit decision in the state topic,
+ * then the marker in the log. The nodes answer at different times and do not hold back appends.
  */
-test('however the answers are timed, a cut has no state ahead of its log and no marker without a decision', async () => {
+test("however the nodes' answers are timed, a snapshot's end offsets include no decision without its record and no marker without its decision", async () => {
   let cuts = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);

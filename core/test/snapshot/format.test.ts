@@ -21,7 +21,7 @@ function withChecksum(line: string): Buffer {
   return Buffer.from(`${line}\n{"sha256":"${createHash('sha256').update(`${line}\n`).digest('hex')}"}\n`);
 }
 
-function codeOf(bytes: Uint8Array): string {
+function decodeOutcome(bytes: Uint8Array): string {
   try {
     decodeManifest(bytes, 'here');
     return 'taken';
@@ -36,8 +36,8 @@ const lineWith = (overrides: object): string =>
 test('a manifest has the documented format; a newer version or a file name that is not a hash is rejected', () => {
   expect(Buffer.from(encodeManifest(MANIFEST))).toEqual(withChecksum(lineWith({})));
   expect(decodeManifest(withChecksum(lineWith({})), 'here')).toEqual(MANIFEST);
-  expect(codeOf(withChecksum(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
-  expect(codeOf(withChecksum(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
+  expect(decodeOutcome(withChecksum(lineWith({ version: 2, topics: 'otherwise' })))).toBe('FORMAT_TOO_NEW');
+  expect(decodeOutcome(withChecksum(lineWith({ rows: [{ ...page, sha256: '../other' }] })))).toBe('SNAPSHOT_DAMAGED');
 });
 
 test('a truncated or modified manifest is reported as damaged, and no input causes an untyped error', () => {
@@ -45,14 +45,14 @@ test('a truncated or modified manifest is reported as damaged, and no input caus
   const random = new SeededRandom(1);
   const randomBelow = (bound: number): number => Math.floor(random.next() * bound);
   for (let at = 0; at < encoded.length; at++) {
-    expect(codeOf(encoded.subarray(0, at))).toBe('SNAPSHOT_DAMAGED');
-    expect(codeOf(encoded.with(at, encoded[at] ^ (1 << randomBelow(8))))).toBe('SNAPSHOT_DAMAGED');
+    expect(decodeOutcome(encoded.subarray(0, at))).toBe('SNAPSHOT_DAMAGED');
+    expect(decodeOutcome(encoded.with(at, encoded[at] ^ (1 << randomBelow(8))))).toBe('SNAPSHOT_DAMAGED');
   }
   const line = lineWith({});
   const pieces = ['', 'null', '[]', '{}', '"', ',', '-1', '1e99', '0'];
   for (let round = 0; round < 2000; round++) {
     const at = randomBelow(line.length);
     const changed = line.slice(0, at) + pieces[randomBelow(pieces.length)] + line.slice(at + randomBelow(12));
-    expect(['taken', 'SNAPSHOT_DAMAGED', 'FORMAT_TOO_NEW']).toContain(codeOf(withChecksum(changed)));
+    expect(['taken', 'SNAPSHOT_DAMAGED', 'FORMAT_TOO_NEW']).toContain(decodeOutcome(withChecksum(changed)));
   }
 });

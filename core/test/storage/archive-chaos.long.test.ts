@@ -31,7 +31,7 @@ const FIRST_SEED = Number(process.env.CHAOS_SEED ?? 1);
 const STEPS = 120;
 const MINUTE = 60_000;
 
-/** Real engines on real files. Of the two archive targets, only `shelved` keeps manifests. */
+/** Real engines on real files. Of the two archive targets, `cold` and `shelved`, only `shelved` keeps manifests. */
 const ENGINES: Readonly<Record<string, EngineDefinition>> = {
   hot: localFile as EngineDefinition,
   cold: localFile as EngineDefinition,

@@ -88,7 +88,7 @@ describe('Archiving', () => {
       },
       { timeout: 10_000, interval: 30 },
     );
-    // exceeds the available read credit
+    // together, these archive reads exceed the available read credit
     const order: string[] = [];
     const cold = Array.from({ length: 8 }, () =>
       shard.read(0, { maxBytes: 4 * 1024 * 1024 }).then(() => order.push('cold')),
@@ -101,7 +101,7 @@ describe('Archiving', () => {
     expect(order).toHaveLength(9);
   });
 
-  it('seals an open segment in time', async () => {
+  it('seals an open segment once it is old enough to archive', async () => {
     world = await ArchiveWorld.open({
       archive: { ...ARCHIVE, after: 20 },
       segment: { bytes: 1_000_000, ms: 3_600_000 },
@@ -338,7 +338,8 @@ describe('A crash at any step of archiving', () => {
         await world.fill(3, 1);
         expect(await world.read(), `step ${step}`).toEqual(values(4));
         if (!crashed) {
-          // at least the intent, the copy, the swap and the deletion
+          // archiving has at least these steps: recording the intent, copying, swapping the chain entries and deleting
+          // the originals
           expect(step).toBeGreaterThan(6);
           return;
         }

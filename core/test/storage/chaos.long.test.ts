@@ -20,7 +20,7 @@ const WINDOW = 4;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** A single seeded source of faults for a shard's engines and Meta. Setting `disabled` stops the faults. */
+/** A single seeded source of faults for a shard's engines and Meta. Setting `calm` stops the faults. */
 class FaultSource {
   readonly random: SeededRandom;
   calm = false;

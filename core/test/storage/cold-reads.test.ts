@@ -6,7 +6,7 @@ import { ColdReads } from '../../src/shard/cold-reads.ts';
 const MiB = 1024 * 1024;
 const BYTES = new Uint8Array(4 * MiB);
 
-/** Simulates greedy readers that read 1 MiB at a time, on a node that also has other work. */
+/** Simulates readers that read 1 MiB at a time as fast as they can, on a node that also has other work. */
 class World {
   readonly clock = new VirtualClock();
   readonly appends = { value: 0 };
@@ -169,7 +169,7 @@ describe('Archive reads', () => {
     await end();
   });
 
-  it('leave no debt for later reads to pay', async () => {
+  it('that ran without credit do not slow down later reads', async () => {
     const world = new World();
     world.busy = 1;
     const begun = world.clock.monotonic();

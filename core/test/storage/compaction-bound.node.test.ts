@@ -45,8 +45,11 @@ it('replaying an internal topic reads at most twice the live data, plus two segm
     return replayed - 2 * live - 2 * SEGMENT_BYTES;
   };
 
-  /** Runs maintenance rounds, each after a batch of changes. `next` returns a key and whether to delete it. */
-  const excessOf = async (rounds, next) => {
+  /**
+   * Runs maintenance rounds, each after a batch of changes, and returns the most bytes by which a replay exceeded the
+   * bound. `next` returns a key and whether to delete it.
+   */
+  const maxExcessOver = async (rounds, next) => {
     let maxExcess = Number.NEGATIVE_INFINITY;
     for (let round = 0; round < rounds; round++) {
       const changes = next === undefined ? [] : Array.from({ length: 40 }, (_, i) => next(round * 40 + i));
@@ -69,13 +72,13 @@ it('replaying an internal topic reads at most twice the live data, plus two segm
 
   const random = new SeededRandom(1);
   const excess = {
-    'keys are added': await excessOf(50, (i) => [`k${i}`]),
-    'all keys are updated': await excessOf(100, () => [`k${Math.floor(random.next() * 2000)}`]),
-    'one key is updated': await excessOf(100, () => ['k1']),
-    'keys are deleted': await excessOf(50, (i) => [`k${i}`, true]),
-    'the topic is idle': await excessOf(20),
-    'keys are added and deleted': await excessOf(100, (i) => [`s${i >> 1}`, i % 2 === 1]),
-    'the topic is idle again': await excessOf(20),
+    'keys are added': await maxExcessOver(50, (i) => [`k${i}`]),
+    'all keys are updated': await maxExcessOver(100, () => [`k${Math.floor(random.next() * 2000)}`]),
+    'one key is updated': await maxExcessOver(100, () => ['k1']),
+    'keys are deleted': await maxExcessOver(50, (i) => [`k${i}`, true]),
+    'the topic is idle': await maxExcessOver(20),
+    'keys are added and deleted': await maxExcessOver(100, (i) => [`s${i >> 1}`, i % 2 === 1]),
+    'the topic is idle again': await maxExcessOver(20),
   };
   expect(Object.entries(excess).filter(([, bytes]) => bytes > 0)).toEqual([]);
   const { rewrittenBytes, appendedBytes } = shard.log.environment.counters;

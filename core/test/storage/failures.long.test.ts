@@ -37,7 +37,7 @@ async function flakyInstance(
 ): Promise<EngineInstance> {
   const definition: EngineDefinition = {
     ...(memoryEngine as EngineDefinition),
-    open: async (ctx) => flaky(await (memoryEngine as EngineDefinition).open(ctx), nextOutcome, recovers),
+    open: async (ctx) => flakyEngine(await (memoryEngine as EngineDefinition).open(ctx), nextOutcome, recovers),
   };
   return openInstanceOf(definition, 'memory', meta);
 }
@@ -47,7 +47,7 @@ function wrappedInstance(meta: Meta, wrap: (writer: SegmentWriter) => SegmentWri
   const open: EngineDefinition['open'] = async (ctx) => {
     const engine = await (memoryEngine as EngineDefinition).open(ctx);
     return {
-      ...flaky(
+      ...flakyEngine(
         engine,
         () => 'fine',
         () => true,
@@ -63,7 +63,11 @@ function boundMethods(writer: SegmentWriter): SegmentWriter {
   return flakyWriter(writer, () => 'fine');
 }
 
-function flaky(engine: StorageEngine, nextOutcome: () => InjectedOutcome, recovers: () => boolean): StorageEngine {
+function flakyEngine(
+  engine: StorageEngine,
+  nextOutcome: () => InjectedOutcome,
+  recovers: () => boolean,
+): StorageEngine {
   return {
     incarnation: engine.incarnation,
     create: async (id, options) => flakyWriter(await engine.create(id, options), nextOutcome),
@@ -180,7 +184,7 @@ describe('Shard with a failing writer', () => {
     expect(await readAll(shard)).toEqual(['0:a', '1:b', '2:c']);
   });
 
-  it('times out, with the cause, an append that every writer fails even though each recovery succeeds', async () => {
+  it('times out an append, and reports the cause, when every writer fails it although each recovery succeeds', async () => {
     const meta = new MemoryMeta();
     let refuses = false;
     const denied = (): Promise<never> =>
@@ -445,7 +449,7 @@ describe('Shard with a failing writer', () => {
         };
       };
       return {
-        ...flaky(
+        ...flakyEngine(
           engine,
           () => 'fine',
           () => true,
@@ -536,7 +540,7 @@ class SlowMeta implements Meta {
 }
 
 describe('Shard with a slow Meta', () => {
-  it('makes no more Meta commits for ten times the appends', async () => {
+  it('makes the same number of Meta commits for ten times as many appends', async () => {
     const commits: number[] = [];
     for (const appends of [300, 3000]) {
       const meta = new SlowMeta(new MemoryMeta(), 200);

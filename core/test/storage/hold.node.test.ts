@@ -9,7 +9,7 @@ const REMOVAL_SETTINGS = {
   compaction: { cleanup: 'compact', maxCompactionLagMs: 20 },
   'expiry in the archive': { messageTtlMs: 1, archive: { to: 'cold' } },
 };
-const holdOf = (extent) => ({ annotations: holdAnnotations(extent && { id: 'q', name: 'q', ...extent }) });
+const holdOverrides = (extent) => ({ annotations: holdAnnotations(extent && { id: 'q', name: 'q', ...extent }) });
 
 async function open() {
   const world = await ShelfWorld.open();
@@ -25,11 +25,11 @@ async function open() {
   return { world, write, gone, storage: world.node.storage };
 }
 
-test.each(Object.entries(REMOVAL_SETTINGS))('%s removes records below a hold only', async (_, removal) => {
+test.each(Object.entries(REMOVAL_SETTINGS))('%s removes only the records below the held offset', async (_, removal) => {
   const { world, write, gone, storage } = await open();
   const holds = { queue: { from: [3] }, stream: { retention: { ms: 3_600_000, bytes: -1 } }, free: undefined };
   for (const [name, hold] of Object.entries(holds))
-    await storage.createTopic(name, { overrides: { archive: { to: 'none' }, ...removal, ...holdOf(hold) } });
+    await storage.createTopic(name, { overrides: { archive: { to: 'none' }, ...removal, ...holdOverrides(hold) } });
   await write('stream', 'abc');
   await write('queue', 'abc');
   await gone('queue', '0:a');
@@ -47,9 +47,9 @@ test("retention resumes when a hold is released or the hold's own retention expi
     ['released', undefined],
     ['passed', { retention: { ms: 1, bytes: -1 } }],
   ]) {
-    await storage.createTopic(name, { overrides: { retention: { ms: 1 }, ...holdOf({}) } });
+    await storage.createTopic(name, { overrides: { retention: { ms: 1 }, ...holdOverrides({}) } });
     await write(name, 'ab');
-    await storage.alterTopic(name, holdOf(after));
+    await storage.alterTopic(name, holdOverrides(after));
     await gone(name, '0:a');
   }
 });

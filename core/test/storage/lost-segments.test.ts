@@ -6,7 +6,7 @@ const RESERVED = 1 << 20;
 const HEAD = { epoch: 1, owner: 1, logStart: 0, reserved: RESERVED, nextSeq: 9 };
 
 /** Recovers a chain whose segments were on a memory instance that was lost with its process. */
-async function recovered(rows) {
+async function recoverRows(rows) {
   const instance = { name: 'memory', capabilities: { durability: 'none' }, engine: { incarnation: 'new' } };
   const environment = { engines: new Map([['memory', instance]]), clock: systemClock };
   const all = rows.map((row) => ({ id: `s-${row.seq}`, instance: 'memory', incarnation: 'old', ...row }));
@@ -17,7 +17,7 @@ async function recovered(rows) {
 test('the offsets of a lost open segment are not reused, even if earlier segments were merged', async () => {
   const open = { seq: 3, state: 'OPEN', base: 30, end: -1 };
   const merged = { seq: 4, state: 'SEALED', base: 0, end: 30 };
-  expect(await recovered([open, merged])).toEqual([
+  expect(await recoverRows([open, merged])).toEqual([
     ['LOST', 0, 30],
     ['LOST', 30, RESERVED],
   ]);
@@ -26,5 +26,5 @@ test('the offsets of a lost open segment are not reused, even if earlier segment
 test('a lost open segment and the prepared segments after it collapse into one LOST row', async () => {
   const open = { seq: 3, state: 'OPEN', base: 30, end: -1 };
   const prepared = [4, 5].map((seq) => ({ seq, state: 'PREPARED', base: -1, end: -1 }));
-  expect(await recovered([open, ...prepared])).toEqual([['LOST', 30, RESERVED]]);
+  expect(await recoverRows([open, ...prepared])).toEqual([['LOST', 30, RESERVED]]);
 });

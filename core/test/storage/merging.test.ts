@@ -9,7 +9,7 @@ const LIMITS = {
 };
 
 /** Adds one segment per minute, and after each one merges until nothing is worth merging. */
-function merged({ minutes, limits = LIMITS }) {
+function simulateMerges({ minutes, limits = LIMITS }) {
   let rows = [];
   let written = 0;
   for (let at = 0; at < minutes; at++) {
@@ -28,14 +28,14 @@ function merged({ minutes, limits = LIMITS }) {
 }
 
 test('a merged segment spans at most an eighth of the retention, so that it can be deleted on time', () => {
-  const { rows } = merged({ minutes: 200 });
+  const { rows } = simulateMerges({ minutes: 200 });
   expect(rows.length).toBeLessThan(60);
   for (const { appendMinTs, appendMaxTs } of rows)
     expect(appendMaxTs - (appendMinTs ?? appendMaxTs)).toBeLessThanOrEqual(20 * MINUTE);
 });
 
 test('data with unlimited retention is merged with bounded write amplification', () => {
-  const { rows, written } = merged({ minutes: 200, limits: { ...LIMITS, retention: { ms: -1, bytes: -1 } } });
+  const { rows, written } = simulateMerges({ minutes: 200, limits: { ...LIMITS, retention: { ms: -1, bytes: -1 } } });
   expect(rows.length).toBeLessThan(15);
   expect(written).toBeLessThan(200 * 100 * 5);
 });

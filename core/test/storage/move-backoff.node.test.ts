@@ -39,7 +39,10 @@ afterEach(async () => {
   for (const node of nodes.splice(0)) await node.close();
 });
 
-/** Sets up one sealed segment that is due for an archive whose failures and health the test controls. */
+/**
+ * Sets up one sealed segment that is due for archiving. The test controls the archive engine's failures and health
+ * reports.
+ */
 async function setUpFailingArchive() {
   const clock = new VirtualClock();
   const meta = new MemoryMeta();

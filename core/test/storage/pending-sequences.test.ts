@@ -6,7 +6,7 @@ import { batch } from './harness.ts';
 
 const header = (sequence) => readHeader(batch(['a'], { id: 7, epoch: 0, sequence }));
 
-it('a refused batch blocks later ones only until it turns out to be stored', () => {
+it("a producer's refused batch blocks its later batches only until the refused batch turns out to be stored", () => {
   const [pending, committed] = [new PendingSequences(), new Producers()];
   // the batch was resent and abandoned while the first attempt's outcome was unknown
   pending.expectRetry({ headers: [header(0)] });

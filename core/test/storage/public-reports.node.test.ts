@@ -97,7 +97,7 @@ describe('compaction', () => {
 });
 
 describe('in an archived log', () => {
-  async function archived(...timestamps) {
+  async function openArchivedLog(...timestamps) {
     world = await ArchiveWorld.open({ archive: { to: 'cold', after: 1, keepLocal: 0 } });
     for (const timestamp of timestamps) await writeSegment(['k=v', 'k=v'], { timestamp });
     await advanceAndRunMaintenance();
@@ -106,20 +106,20 @@ describe('in an archived log', () => {
   const offsetAt = async (timestamp) => (await (await world.shard()).offsetForTimestamp(timestamp))?.offset;
 
   test('AutoMQ/automq#2038: the newest timestamp is found after a restart', async () => {
-    await archived(10, 20);
+    await openArchivedLog(10, 20);
     await (await world.shard()).append([encodeBatch([{ timestamp: 30, key: null, value: null }])]);
     await world.restart();
     expect([await offsetAt(20), await offsetAt(30), await offsetAt(31)]).toEqual([2, 4, undefined]);
   });
 
   test('AutoMQ/automq#3609: a lookup by timestamp skips deleted records and continues in later segments', async () => {
-    await archived(50, 10, 60);
+    await openArchivedLog(50, 10, 60);
     await (await world.shard()).trim(3);
     expect([await offsetAt(5), await offsetAt(40)]).toEqual([3, 4]);
   });
 
   test('AutoMQ/automq#1222: an emptied shard continues at its end offset after a crash', async () => {
-    await archived(10, 20);
+    await openArchivedLog(10, 20);
     await (await world.shard()).trim(4);
     await advanceAndRunMaintenance();
     world.steps.crashed = true;

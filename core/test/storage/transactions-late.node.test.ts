@@ -19,13 +19,16 @@ async function shardWithOpenTransaction() {
 it.each([
   { producerEpoch: 0, code: 'TRANSACTION_STATE' },
   { producerEpoch: 1, code: 'PRODUCER_FENCED' },
-])('a batch queued right after its marker opens no transaction: $code', async ({ producerEpoch, code }) => {
-  const shard = await shardWithOpenTransaction();
-  const ended = shard.endTransaction({ producerId: 1, producerEpoch, outcome: 'abort', transaction: 1 });
-  await expect(shard.append([batchOf(1)], { transaction: 1 })).rejects.toMatchObject({ code });
-  await ended;
-  expect(await shard.offsets()).toMatchObject({ committed: 2, lastStable: 2 });
-});
+])(
+  "a batch queued right after its transaction's end marker opens no new transaction: $code",
+  async ({ producerEpoch, code }) => {
+    const shard = await shardWithOpenTransaction();
+    const ended = shard.endTransaction({ producerId: 1, producerEpoch, outcome: 'abort', transaction: 1 });
+    await expect(shard.append([batchOf(1)], { transaction: 1 })).rejects.toMatchObject({ code });
+    await ended;
+    expect(await shard.offsets()).toMatchObject({ committed: 2, lastStable: 2 });
+  },
+);
 
 it('a producer continues after a duplicate of a stored batch was rejected', async () => {
   const shard = await shardWithOpenTransaction();

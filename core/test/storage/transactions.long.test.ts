@@ -75,7 +75,7 @@ describe('Transactions', () => {
     expect(await readCommitted(shard)).toEqual(['a']);
   });
 
-  it('with a number are not affected by a late end or batch of an earlier one, even after a restart', async () => {
+  it('that are numbered ignore a late end or batch from an earlier transaction, even after a restart', async () => {
     world = await ArchiveWorld.open({});
     const end = async (transaction, outcome) =>
       (await world.shard()).endTransaction({ producerId: 1, producerEpoch: 0, outcome, transaction });

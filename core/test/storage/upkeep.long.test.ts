@@ -230,7 +230,7 @@ describe('Upkeep', () => {
       await expect.poll(async () => (await meta.list({ prefix })).entries.length, { message: prefix }).toBe(0);
   });
 
-  it('uses no extra memory for shards that only wait: 10,000 of them share one timer', async () => {
+  it('wakes the reader of the shard that was written while readers wait on 10,000 shards', async () => {
     const { storage } = await node({ defaults: { shards: 10_000 } });
     const topic: Topic = await storage.createTopic('many');
     // one controller per read, because removing a listener scans all of a signal's listeners

@@ -5,7 +5,7 @@ import { nodeFileSystem, type SyncFileSystem } from '@robustmq/core';
 import { FaultPlan, faultyFileSystem } from '@robustmq/core/testing';
 import { expect, onTestFinished, test } from 'vitest';
 
-async function world() {
+async function setUp() {
   const dir = await mkdtemp(join(tmpdir(), 'fault-plan-'));
   onTestFinished(() => rm(dir, { recursive: true, force: true }));
   const plan = new FaultPlan();
@@ -18,8 +18,8 @@ async function world() {
 
 const EIO = expect.objectContaining({ code: 'EIO', errno: -5, syscall: expect.any(String) });
 
-test('counts disk changes in both the async and sync APIs, and fails exactly the requested step', async () => {
-  const { plan, fs, sync, path } = await world();
+test('counts modifying operations in both the async and sync APIs, and fails exactly the requested one', async () => {
+  const { plan, fs, sync, path } = await setUp();
   const work = async (): Promise<string> => {
     try {
       const file = await fs.open(path, 'w+');
@@ -56,7 +56,7 @@ test('counts disk changes in both the async and sync APIs, and fails exactly the
 });
 
 test('injects short writes, and errors after a complete write, in both the async and sync APIs', async () => {
-  const { plan, fs, sync, path } = await world();
+  const { plan, fs, sync, path } = await setUp();
   const file = await fs.open(path, 'w+');
   const fd = sync.open(path, 'r+');
   plan.failStep(1, { how: 'short', code: 'ENOSPC', of: ['write'] });
@@ -77,8 +77,8 @@ test('injects short writes, and errors after a complete write, in both the async
   await file.close();
 });
 
-test('a forgotten sync discards the writes since the previous sync, and the next sync succeeds', async () => {
-  const { plan, fs, sync, path } = await world();
+test('the "forgotten" fault discards the writes since the previous sync, and the next sync succeeds', async () => {
+  const { plan, fs, sync, path } = await setUp();
   plan.failStep(2, { how: 'forgotten', of: ['sync'] });
   const file = await fs.open(path, 'w+');
   await file.write(Buffer.from('safe'), 0);
@@ -98,8 +98,8 @@ test('a forgotten sync discards the writes since the previous sync, and the next
   expect(await readFile(path, 'utf8')).toBe('safe');
 });
 
-test('holds durable operations, and delays the result of completed ones', async () => {
-  const { plan, fs, path } = await world();
+test('the "held" fault blocks an operation, and the "late" fault delays the result of a completed one', async () => {
+  const { plan, fs, path } = await setUp();
   const file = await fs.open(path, 'w+');
   const held = plan.failStep(1, { how: 'held', of: ['durable'], every: 1 });
   await file.write(Buffer.from('1'), 0);
@@ -121,7 +121,7 @@ test('holds durable operations, and delays the result of completed ones', async 
 });
 
 test('cut() waits for running operations, fails held ones, and rejects new ones', async () => {
-  const { dir, plan, fs, sync, path } = await world();
+  const { dir, plan, fs, sync, path } = await setUp();
   const file = await fs.open(path, 'w+');
   const held = plan.stall('write', /a$/);
   const write = file.write(Buffer.from('1'), 0).then(

@@ -103,7 +103,7 @@ describe('after a simulated power cut', () => {
     expect(unsynced()).toBe(0);
   });
 
-  test('a log that continues an earlier one continues its numbering', async () => {
+  test('a recorded log that continues an earlier log numbers its calls from the given start', async () => {
     const log = new RecordedLog(undefined, 7);
     expect([log.begin({ does: 'mkdir', path: '/a' }), log.begin({ does: 'mkdir', path: '/b' })]).toEqual([7, 8]);
   });
@@ -187,7 +187,7 @@ describe('after a simulated power cut', () => {
   });
 });
 
-test('marks keep their position between steps', async () => {
+test("a test's marks keep their position among the recorded events", async () => {
   const { root, fs, log } = await world();
   log.mark('before');
   await put(fs, join(root, 'a'), 'x', true);
@@ -217,7 +217,7 @@ test('zeros take no space', () => {
 });
 
 test.each([1, 2, 3, 4, 5])(
-  'after random calls the best case matches the real disk, and so does the worst case once all is synced (seed %i)',
+  'after random calls, the image where all changes survive matches the real disk; after syncing, so does the image where no unsynced change survives (seed %i)',
   async (seed) => {
     const random = new SeededRandom(seed);
     const { root, fs, left } = await world();

@@ -16,7 +16,7 @@ import { type DelegationToken, fixedToken, TokenFile } from './webhdfs/token.ts'
 export function checkConfig(settings: HdfsSettings): void {
   checkSettings(settings);
   tlsOf(settings);
-  if (settings.authorize !== undefined) moduleOf(settings.authorize);
+  if (settings.authorize !== undefined) importSpecifierOf(settings.authorize);
 }
 
 /** Creates the backend without sending a request. @throws STORE_MISCONFIGURED */
@@ -41,7 +41,7 @@ export async function backendOf(
   return {
     store,
     warning: () => store.warning(),
-    // creation is atomic, because one NameNode performs the rename under one lock
+    // Creating a file is atomic, because it ends with a rename that one NameNode performs under one lock.
     creates: 'atomic',
     fileBytes,
     place: { noun: 'directory', settings: 'nameNodes, path and prefix' },
@@ -113,7 +113,7 @@ export function withDefaultCertificates(own: string): string[] {
 
 async function authorizeOf(module: string | undefined): Promise<Authorize | undefined> {
   if (module === undefined) return undefined;
-  const address = moduleOf(module);
+  const address = importSpecifierOf(module);
   let loaded: { readonly default?: unknown };
   try {
     loaded = (await import(address)) as { readonly default?: unknown };
@@ -128,7 +128,7 @@ async function authorizeOf(module: string | undefined): Promise<Authorize | unde
 }
 
 /** Returns the specifier to import. A package name is left for `import` to resolve. @throws STORE_MISCONFIGURED */
-function moduleOf(module: string): string {
+function importSpecifierOf(module: string): string {
   if (!isAbsolute(module) && !/^\.{1,2}\//.test(module)) return module;
   const path = resolve(module);
   if (!existsSync(path)) throw new StorageError('STORE_MISCONFIGURED', `authorize: there is no file ${path}`);

@@ -110,15 +110,16 @@ export class HdfsStore implements FileStore {
     const temporary = this.#work.temporary('file');
     await this.#work.abandonOnError(temporary, async () => {
       const asReplicated = this.#isErasureCoded;
-      const made = await this.#work.create(temporary, key, body, { ...options, replicated: asReplicated });
-      if (made.ecBit === true) {
+      const created = await this.#work.create(temporary, key, body, { ...options, replicated: asReplicated });
+      if (created.ecBit === true) {
         this.#onErasureCoded(asReplicated);
         takesNoMore?.();
       }
       try {
         await this.#work.publish(temporary, key, options);
       } catch (error) {
-        // no other writer creates this name: another NameNode renamed the file, and its response was lost
+        // No other writer creates this name, so if it exists, another NameNode has already renamed our file and its
+        // response was lost.
         if (!isStoreError(error, 'exists')) throw error;
       }
     });

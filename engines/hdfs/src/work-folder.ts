@@ -30,7 +30,7 @@ export class WorkFolder {
    * Paths of the cluster marker files that have been seen. If one of them disappears, no directory is recreated for
    * that cluster.
    */
-  readonly #marked = new Set<string>();
+  readonly #seenMarkers = new Set<string>();
   /** Paths of abandoned files in the work folder. */
   readonly #abandoned = new Set<string>();
   #folder: string | undefined;
@@ -77,11 +77,14 @@ export class WorkFolder {
     path: string,
     key: string,
     body: readonly Uint8Array[] | AsyncIterable<Uint8Array>,
-    { replicated: inCopies = false, ...options }: CreateOptions,
+    { replicated: asReplicated = false, ...options }: CreateOptions,
   ): Promise<FileStatus> {
     await this.ensureDirectory(path, key, options);
     try {
-      const write = await this.#client.create(path, this.#options.replication, { ...options, replicated: inCopies });
+      const write = await this.#client.create(path, this.#options.replication, {
+        ...options,
+        replicated: asReplicated,
+      });
       return await this.checkLength(path, await writeAll(write, body, options), options);
     } catch (error) {
       throw asNotApplied(this.mapMissingDirectory(path, error));
@@ -99,7 +102,7 @@ export class WorkFolder {
   }
 
   noteMarker(key: string): void {
-    if (this.#paths.markerOf(key) === this.#paths.of(key)) this.#marked.add(this.#paths.markerOf(key));
+    if (this.#paths.markerOf(key) === this.#paths.of(key)) this.#seenMarkers.add(this.#paths.markerOf(key));
   }
 
   /**
@@ -177,7 +180,7 @@ export class WorkFolder {
     const directory = directoryOf(path);
     if (this.#directories.has(directory)) return;
     const mark = this.#paths.markerOf(key);
-    if (this.#marked.has(mark) && (await this.#client.status(mark, options)) === undefined)
+    if (this.#seenMarkers.has(mark) && (await this.#client.status(mark, options)) === undefined)
       throw new StoreError('gone', `${mark} has disappeared`, { mayBeApplied: false });
     await this.#client.makeDirectory(directory, options);
     if (this.#directories.size >= MAX_DIRECTORIES) this.#directories.clear();

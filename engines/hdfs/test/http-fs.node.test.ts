@@ -76,7 +76,7 @@ test.each<[string, (files: FileStore) => Promise<unknown>]>([
   await files.put('c/medium', [Buffer.from('mark')], { uid: 'a' });
   await files.delete('c/medium');
   hdfs.directories.clear();
-  // the first write to notice gets a retryable conflict
+  // The first write that finds the directory missing gets a retryable conflict, and the next one gets `gone`.
   for (const trouble of ['conflict', 'gone']) await expect(write(files)).rejects.toMatchObject({ trouble });
   expect([...hdfs.directories]).toEqual([]);
 });

@@ -33,8 +33,8 @@ const name = fc.oneof(
 const prefix = fc.constantFrom('', 'robust/', 'a/b/', 'team-', 'a/team-');
 const cluster = fc.uuid();
 
-/** The location as a listing shows it: a file in the cluster directory or in one of its subdirectories. */
-function placeOf(paths: Paths, root: string, key: string): readonly [directory: string | undefined, file: string] {
+/** Returns where an object's file is stored: the subdirectory of the cluster directory, if any, and the file name. */
+function locationOf(paths: Paths, root: string, key: string): readonly [directory: string | undefined, file: string] {
   const path = paths.of(key);
   expect(path.startsWith(`${root}/`)).toBe(true);
   const [first = '', second, ...more] = path.slice(root.length + 1).split('/');
@@ -47,7 +47,7 @@ describe('the HDFS path of an object', () => {
     fc.assert(
       fc.property(prefix, cluster, name, (keyPrefix, owner, object) => {
         const paths = new Paths('/robust', keyPrefix);
-        const [directory, file] = placeOf(paths, paths.rootOf(owner), `${keyPrefix}${owner}/${object}`);
+        const [directory, file] = locationOf(paths, paths.rootOf(owner), `${keyPrefix}${owner}/${object}`);
         if (directory === undefined) {
           expect(file).toBe(object);
           return;
@@ -72,7 +72,7 @@ describe('the HDFS path of an object', () => {
     const directories = new Set<string | undefined>();
     fc.assert(
       fc.property(name, (object) => {
-        const [directory, file] = placeOf(paths, '/robust/c', `c/${object}`);
+        const [directory, file] = locationOf(paths, '/robust/c', `c/${object}`);
         directories.add(directory);
         expect(directory ?? 'ab').toMatch(/^([0-9a-f]{2}|probe|manifest)$/);
         expect(Buffer.byteLength(file)).toBeLessThanOrEqual(MAX_NAME_BYTES);
@@ -86,13 +86,16 @@ describe('the HDFS path of an object', () => {
     const paths = new Paths('/robust', '');
     fc.assert(
       fc.property(name, name, (a, b) => {
-        const [[inA = a], [inB = b]] = [placeOf(paths, '/robust/c', `c/${a}`), placeOf(paths, '/robust/c', `c/${b}`)];
+        const [[inA = a], [inB = b]] = [
+          locationOf(paths, '/robust/c', `c/${a}`),
+          locationOf(paths, '/robust/c', `c/${b}`),
+        ];
         if (inA !== inB) expect(inA < inB).toBe(a < b);
       }),
     );
   });
 
-  test('is in a work folder of one node run while incomplete, where files are not objects', () => {
+  test("is in the writing node's work folder while the file is incomplete, and files there are not listed as objects", () => {
     const paths = new Paths('/robust', 'a/');
     const folder = workFolder('1-4', '0a1b2c3d-0000-0000-0000-000000000000');
     expect(paths.of(`a/c/${folder}x-1`)).toBe(`/robust/a/c/${folder}x-1`);

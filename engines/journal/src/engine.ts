@@ -127,7 +127,7 @@ export class JournalEngine implements StorageEngine {
   }
 
   maintain(options: MaintainOptions): Promise<void> {
-    return this.#parts.upkeep.round(new Map(this.#writers), options);
+    return this.#parts.upkeep.runRound(new Map(this.#writers), options);
   }
 
   close(): Promise<void> {
@@ -151,9 +151,9 @@ export class JournalEngine implements StorageEngine {
     const { members, rows, replica, clock, logger, counters } = this.#parts;
     if ((await rows.get(id)) !== undefined) throw segmentExistsError(id);
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
-    const make = ({ node, storage }: Disk): Promise<void> =>
+    const createCopy = ({ node, storage }: Disk): Promise<void> =>
       members.of(node).create({ copy, storage }, { base, state });
-    const { replicas, quorum, wanted } = await placeSegment(this.#parts, { id, copy, config, make });
+    const { replicas, quorum, wanted } = await placeSegment(this.#parts, { id, copy, config, make: createCopy });
     const row: SegmentRow = {
       copy,
       base,
@@ -199,18 +199,18 @@ export class JournalEngine implements StorageEngine {
     const before = await rows.get(id);
     if (before !== undefined) return resultOfSameIngest(before, uid);
     const copy = newCopyName(id, this.#parts.random, options.mayUseReserve);
-    const make = async (disk: Disk): Promise<void> => {
+    const createCopy = async (disk: Disk): Promise<void> => {
       if (isSameDisk(disk, self)) return;
       await members.of(disk.node).fill({ copy, storage: disk.storage }, { base, end, term: 1, uid, from: self });
     };
-    const undo = async (error: unknown): Promise<never> => {
+    const dropCopyAndRethrow = async (error: unknown): Promise<never> => {
       await dropCopies(members, copy, [self]);
       throw error;
     };
-    // the batches can be iterated only once, so store them here and let the other replicas pull them; the local store's
-    // epoch is the segment's term (1), not core's epoch
-    const result = await store.ingest(copy, { ...options, epoch: 1 }, batches).catch(undo);
-    const placed = await placeSegment(this.#parts, { id, copy, config, make }).catch(undo);
+    // The batches can be iterated only once, so store them here and let the other replicas pull them. The local store's
+    // epoch is the segment's term (1), not core's epoch.
+    const result = await store.ingest(copy, { ...options, epoch: 1 }, batches).catch(dropCopyAndRethrow);
+    const placed = await placeSegment(this.#parts, { id, copy, config, make: createCopy }).catch(dropCopyAndRethrow);
     const row: SegmentRow = { copy, base, end, epoch, ...placed, state: 'SEALED', term: 1, ingest: { uid, ...result } };
     if ((await rows.put(id, row, 0)) === undefined) {
       await dropCopies(members, copy, [self, ...row.replicas]);
@@ -240,16 +240,16 @@ export class JournalEngine implements StorageEngine {
   async #loadOrCached(id: SegmentId, load: () => Promise<SegmentRow>): Promise<SegmentRow> {
     const { clock } = this.#parts;
     const known = this.#cachedRows.get(id);
-    const fencedError = new AbortController();
+    const cancelFallback = new AbortController();
     try {
-      const fallback = known && sleep({ clock, signal: fencedError.signal }, META_TIMEOUT_MS).then(() => known);
+      const fallback = known && sleep({ clock, signal: cancelFallback.signal }, META_TIMEOUT_MS).then(() => known);
       const row = await (fallback === undefined ? load() : Promise.race([load(), fallback]));
       const [oldest] = this.#cachedRows.keys();
       if (this.#cachedRows.size >= MAX_CACHED_ROWS && oldest !== undefined) this.#cachedRows.delete(oldest);
       this.#cachedRows.set(id, row);
       return row;
     } finally {
-      fencedError.abort();
+      cancelFallback.abort();
     }
   }
 

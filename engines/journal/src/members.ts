@@ -46,9 +46,9 @@ export class Members {
   #roster: readonly Omit<Member, 'presence'>[] = [];
   /** Sequence numbers of Meta reads, so that a slow read cannot overwrite the result of a later one. */
   readonly #reads = { begun: 0, taken: 0 };
-  /** Per node, the time since which it has failed every ping in `survey`. */
+  /** Per node, the time since which it has failed every ping in `pingAll`. */
   readonly #missingSince = new Map<number, number>();
-  #readAt = Number.NEGATIVE_INFINITY;
+  #lastReadAt = Number.NEGATIVE_INFINITY;
   /** Per node, when it last failed to respond. */
   readonly #unresponsiveAt = new Map<number, number>();
   /** Per node, the time since which every call has failed with NODE_DOWN. */
@@ -124,14 +124,17 @@ export class Members {
 
   /** The members, cached for a few seconds at most. */
   async all(): Promise<readonly Member[]> {
-    if (this.#options.clock.monotonic() - this.#readAt < MEMBERS_CACHE_MS) return this.known;
+    if (this.#options.clock.monotonic() - this.#lastReadAt < MEMBERS_CACHE_MS) return this.known;
     this.#refreshing ??= this.refresh().finally(() => {
       this.#refreshing = undefined;
     });
     return await this.#refreshing;
   }
 
-  /** Reads the current members. A disk that a row referenced before this call and that is not in the result is gone. */
+  /**
+   * Reads the current members. If a segment row referenced a disk before this call and the result lacks that disk, the
+   * disk is permanently gone.
+   */
   async refresh(): Promise<readonly Member[]> {
     const now = this.#options.clock.monotonic();
     const read = ++this.#reads.begun;
@@ -139,13 +142,13 @@ export class Members {
     if (read > this.#reads.taken) {
       this.#reads.taken = read;
       this.#roster = roster;
-      this.#readAt = now;
+      this.#lastReadAt = now;
     }
     return this.known;
   }
 
   /** Pings every member. */
-  async survey(): Promise<readonly Member[]> {
+  async pingAll(): Promise<readonly Member[]> {
     const ping = async ({ node, storage, hasBadDisk }: Member): Promise<void> => {
       const port = this.of(node);
       const response = await port
@@ -165,7 +168,7 @@ export class Members {
   /** Records that the node did not respond. */
   avoid(node: number): void {
     this.#unresponsiveAt.set(node, this.#options.clock.monotonic());
-    this.#readAt = Number.NEGATIVE_INFINITY;
+    this.#lastReadAt = Number.NEGATIVE_INFINITY;
   }
 
   isAvoided(node: number): boolean {

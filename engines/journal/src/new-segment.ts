@@ -91,7 +91,7 @@ async function replicationFor(
 ): Promise<ReplicationSettings> {
   const wanted = replicationOf(settings, topic);
   if ((await members.all()).filter(({ isJournal }) => isJournal).length >= wanted.replicas) return wanted;
-  // reduce replicas and quorum only based on a fresh member list: a node may just have joined
+  // Reduce the replicas and the quorum only on the basis of a fresh member list, because a node may just have joined.
   const nodes = (await members.refresh()).filter(({ isJournal }) => isJournal).length;
   const quorum = writeQuorumOf(settings, topic, nodes);
   if (nodes >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };

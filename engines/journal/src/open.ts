@@ -24,7 +24,7 @@ import { Upkeep } from './upkeep/upkeep.ts';
 export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>): Promise<StorageEngine> {
   const store = await openSegmentStore(ctx, { name: 'journal', onGroup: () => {} }).catch((cause: unknown) => {
     if (ctx.nodes === undefined || !isStorageError(cause, 'CORRUPT')) throw cause;
-    // the store's own hint assumes that there is no other replica, and following it loses records
+    // Replace the store's hint: it assumes that there is no other replica, and following it would lose records.
     throw new StorageError('CORRUPT', cause.message, {
       cause,
       outcome: 'none',
@@ -100,7 +100,7 @@ export async function openOn(
   const restored = marker?.isCopy === true ? await RestoredDisk.open(marker, store, logger) : undefined;
   const replica = new Replica({ store, restored: restored?.copies, of: (other) => members.of(other) });
   members.serve(replica);
-  const incarnation = await ensembleId(meta, ctx);
+  const incarnation = await getOrCreateEnsembleId(meta, ctx);
   await members.join({ isUnverified: restored !== undefined });
   if (nodes === undefined)
     logger.warn({}, 'there is one node: data on this engine is not replicated until the node joins a cluster');
@@ -133,7 +133,7 @@ export async function openOn(
   });
 }
 
-async function ensembleId(meta: RetryingMeta, { random }: Pick<JournalContext, 'random'>): Promise<string> {
+async function getOrCreateEnsembleId(meta: RetryingMeta, { random }: Pick<JournalContext, 'random'>): Promise<string> {
   for (;;) {
     const found = await meta.get(ENSEMBLE_KEY);
     if (found !== undefined) return ensembleCodec.decode(found.value, found.key).id;

@@ -42,11 +42,11 @@ export function ensembleOf(
   const holds = (member: Member): boolean => isAmong(member, replicas);
   const candidates = members.filter((member) => holds(member) || (acceptsCopies(member) && member.presence === 'up'));
   const rank = (member: Member): number => (member.presence === 'away' ? 2 : acceptsCopies(member) ? 0 : 1);
-  return choose(candidates, { id, count: wanted, rank, isPreferred: holds });
+  return chooseAcrossZones(candidates, { id, count: wanted, rank, isPreferred: holds });
 }
 
 /** Picks members one at a time, each from the zone that has the fewest so far. */
-export function choose(candidates: readonly Member[], choice: Choice): Member[] {
+export function chooseAcrossZones(candidates: readonly Member[], choice: Choice): Member[] {
   const { id, count, alreadyChosen = [], rank, isPreferred = () => false } = choice;
   const chosen = [...alreadyChosen];
   const inZone = ({ zone }: Member): number =>

@@ -2,7 +2,7 @@ import type { Clock, SegmentId } from '@robustmq/core';
 import { type GatherResult, gather } from './gather.ts';
 import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
-import { choose, isAmong, type Member } from './placement.ts';
+import { chooseAcrossZones, isAmong, type Member } from './placement.ts';
 import type { Disk } from './rows.ts';
 
 export interface RecruitOptions {
@@ -34,7 +34,7 @@ export async function recruit(
     const notDraining = untried.filter(({ isDraining }) => !isDraining);
     const [from, upTo] = notDraining.length > 0 ? [notDraining, wanted] : [untried, quorum];
     const holders = members.known.filter((member) => isAmong(member, succeeded));
-    const next = choose(from, { id, count: upTo - succeeded.length, alreadyChosen: holders, rank });
+    const next = chooseAcrossZones(from, { id, count: upTo - succeeded.length, alreadyChosen: holders, rank });
     untried = untried.filter((member) => !next.includes(member));
     const round = await gather(clock, next.map(createCopy), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
     succeeded.push(...round.succeeded);

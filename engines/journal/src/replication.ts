@@ -16,7 +16,7 @@ export function describeReplication({ settings, rows, members, probeDisk }: Repl
   return {
     async *segments(configs) {
       for await (const page of rows.pages()) {
-        // read after the rows, so that a disk they reference is missing only if it is really gone
+        // Read the disks after the rows, so that a disk that a row references is missing only if it is really gone.
         const disks = await members.refresh();
         for (const known of page) {
           const config = configs.of(known.id);

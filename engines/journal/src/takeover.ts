@@ -119,7 +119,7 @@ async function resolveEnd(
 ): Promise<SegmentRow | undefined> {
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
-  // a truncated replica is not trusted for the end offset while another replica may still report a higher one
+  // A truncated replica is not trusted for the end offset while another replica may still report a higher one.
   const isFinal = responded.length + failed.filter(isDamage).length === replicas.length;
   // a restored replica is not trusted until it has been compared with all others, which is impossible if a disk was
   // wiped
@@ -128,8 +128,8 @@ async function resolveEnd(
   const trusted = responded.filter(({ mayBeShort, isRestored }) =>
     isRestored === true ? isCompared : isFinal || mayBeShort !== true,
   );
-  // replicas without a trusted response may be part of the write quorum, so only this many of the responses are sure to
-  // cover all acknowledged appends
+  // The replicas without a trusted response may belong to an append's write quorum, so only this many of the trusted
+  // responses are sure to have any given acknowledged append.
   const counted = quorum - (replicas.length - trusted.length);
   // take the longest copy even if no other replica reaches its end: a truncated log looks the same as a lagging one
   const longest = counted > 0 ? responded.toSorted((a, b) => b.end - a.end)[0] : undefined;

@@ -78,7 +78,7 @@ describe('Appends to copies on the same node', () => {
     expect(new Set(await Promise.all(sent))).toEqual(new Set(['TIMEOUT']));
   });
 
-  test('are sent singly to an older version, and batched once it is upgraded', async () => {
+  test('are sent individually to a node on an older version, and batched once it is upgraded', async () => {
     const { peer, append } = connectToReplica();
     peer.isOld = true;
     expect(await Promise.all([append('fenced', batchAt(0)), append('a', batchAt(0))])).toEqual(['FENCED', 1]);

@@ -22,7 +22,7 @@ import { SMALL_CONFIG } from './ensemble.ts';
  */
 const clock = { ...systemClock, timer: (ms, run) => systemClock.timer(ms === GRACE_MS ? 10_000 : ms, run) };
 
-/** Nodes that each run a journal on their own disk: `engines.get(1)`. */
+/** A test cluster whose nodes each run a journal engine on their own disk. `engines.get(1)` is the engine of node 1. */
 export class Nodes {
   readonly meta = new MemoryMeta();
   readonly network = new LocalNodes(systemClock);

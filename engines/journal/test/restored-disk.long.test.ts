@@ -5,7 +5,10 @@ import { append, createSegment, Nodes, read, until } from './nodes.ts';
 
 const CONFIGS = { revision: 0, of: () => undefined };
 
-/** @returns a function that stops the node and restores its directory to the current state */
+/**
+ * Backs up the node's directory.
+ * @returns a function that stops the node and restores the backup
+ */
 async function backUp(nodes, node) {
   const dir = nodes.dirOf(node);
   await nodes.stop(node);
@@ -111,7 +114,7 @@ test('three restored disks that start together need no operator', async () => {
   expect(await nodes.engines.get(2).recover('s', { epoch: 2 })).toEqual({ end: 10 });
 });
 
-test('a single node only warns', async () => {
+test('a standalone node with a restored disk only logs a warning', async () => {
   const nodes = await Nodes.start();
   await append(await createSegment(await nodes.start(1, { isAlone: true }), 's'), 0, 10);
   await (await backUp(nodes, 1))();

@@ -47,7 +47,10 @@ test("a topic's replicas follow roles, zones, replication settings and drains", 
   expect((await (await fetch(`${url}/records?shard=0`)).text()).trim().split('\n')).toHaveLength(3);
 }, 240_000);
 
-/** Starts one node per setting. @returns the first node */
+/**
+ * Starts one node for each entry of `settings`, with that entry as a configuration override.
+ * @returns the first node
+ */
 async function startCluster(meta, settings) {
   const folder = await mkdtemp(join(tmpdir(), 'journal-nodes-'));
   const nodes = [];

@@ -1,6 +1,9 @@
 import { type EngineHealth, type Metrics, StorageError } from '@robustmq/core';
 
-/** Above this fraction of the limit, core is asked to drop old segments. The pressure ends below `PRESSURE_UNTIL`. */
+/**
+ * Above this fraction of the limit, the engine reports memory pressure, and core drops old segments. The pressure ends
+ * below `PRESSURE_UNTIL`.
+ */
 const PRESSURE_FROM = 0.85;
 const PRESSURE_UNTIL = 0.75;
 
@@ -92,7 +95,7 @@ export class Budget {
   }
 
   #report(): void {
-    // a large append may have to wait long before usage nears the limit
+    // Any waiter counts as pressure, because a large append may be blocked while usage is still far below the limit.
     const isUnderPressure =
       this.#waiting.length > 0 || this.#used > this.limit * (this.#underPressure ? PRESSURE_UNTIL : PRESSURE_FROM);
     if (isUnderPressure === this.#underPressure) return;

@@ -7,7 +7,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import type { Budget } from './budget.ts';
-import { lastBelow, Slab } from './slab.ts';
+import { lastIndexWhere, Slab } from './slab.ts';
 
 /**
  * Slab sizes start here and double, so a segment with one small record stays small and a busy segment needs few slabs.
@@ -67,13 +67,13 @@ export class Segment {
 
   read(from: number, maxBytes: number): SegmentRead {
     this.throwIfDropped();
-    const slab = this.#slabs[lastBelow(this.#slabs, ({ next }) => next <= from) + 1];
+    const slab = this.#slabs[lastIndexWhere(this.#slabs, ({ next }) => next <= from) + 1];
     return slab === undefined ? { bytes: EMPTY, next: this.end } : slab.read(from, maxBytes);
   }
 
   offsetForTimestamp(timestamp: number): number | undefined {
     this.throwIfDropped();
-    const index = lastBelow(this.#maxTimestamps, (max) => max < timestamp);
+    const index = lastIndexWhere(this.#maxTimestamps, (max) => max < timestamp);
     return this.#slabs[index + 1]?.offsetForTimestamp(timestamp);
   }
 

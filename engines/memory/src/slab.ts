@@ -51,7 +51,7 @@ export class Slab {
    */
   read(from: number, maxBytes: number): { bytes: Uint8Array; next: number } {
     const start = this.#walk(
-      this.#positions[lastBelow(this.#offsets, (offset) => offset <= from)] ?? 0,
+      this.#positions[lastIndexWhere(this.#offsets, (offset) => offset <= from)] ?? 0,
       (header) => nextOffset(header) > from,
     );
     let next = from;
@@ -67,7 +67,7 @@ export class Slab {
 
   /** Returns the base offset of the first batch whose maximum timestamp is at least `timestamp`. */
   offsetForTimestamp(timestamp: number): number | undefined {
-    const index = lastBelow(this.#maxBefore, (max) => max < timestamp);
+    const index = lastIndexWhere(this.#maxBefore, (max) => max < timestamp);
     const at = this.#walk(this.#positions[index] ?? 0, (header) => header.maxTimestamp >= timestamp);
     return at < this.used ? readHeader(this.bytes, at).baseOffset : undefined;
   }
@@ -84,6 +84,6 @@ export class Slab {
 }
 
 /** Returns the index of the last value that satisfies `below`, or -1. The values that satisfy it must come first. */
-export function lastBelow<T>(values: readonly T[], below: (value: T) => boolean): number {
+export function lastIndexWhere<T>(values: readonly T[], below: (value: T) => boolean): number {
   return countWhile(values.length, (index) => below(values[index] as T)) - 1; // index < length
 }

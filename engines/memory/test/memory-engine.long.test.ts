@@ -16,7 +16,7 @@ describe('the memory engine', () => {
     await expect(engine.openReader('s')).rejects.toMatchObject({ code: 'SEGMENT_LOST' });
   });
 
-  it('requests a roll when a segment reaches its share, but accepts a large append into an empty one', async () => {
+  it('requests a roll when a segment reaches its share of the memory limit, but accepts a large append into an empty segment', async () => {
     const { engine } = await open(32 * MiB); // a segment's share of the memory limit is 4 MiB
     const writer = await engine.create('s', { base: 0, ...CREATE_OPTIONS });
     await writer.append([batch(0, 8 * MiB)], { base: 0 });

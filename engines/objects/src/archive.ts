@@ -146,8 +146,8 @@ async function clustersIn(
 }
 
 /**
- * Returns a key that sorts after everything in `folder` (`0` follows `/` in ASCII). The listing skips only that key
- * itself, which would be an object and never a cluster.
+ * Returns a key that sorts after everything in `folder` (`0` follows `/` in ASCII). A listing that starts after this
+ * key misses only the key itself, which could only name an object, never a cluster.
  */
 function keyAfterFolder(folder: string): string {
   return `${folder.slice(0, -1)}0`;

@@ -1,5 +1,5 @@
 /**
- * Uses the store directly for whole named objects under `<prefix>snapshots/`. That folder is next to the cluster
+ * Stores whole named objects directly in the store, under `<prefix>snapshots/`. That folder is next to the cluster
  * folders, and no engine reads it.
  */
 import { type ArchiveContext, type BlobStore, isStorageError } from '@robustmq/core';

@@ -63,7 +63,7 @@ export class ObjectEngine implements StorageEngine {
 
   get shelf(): ArchiveShelf {
     return {
-      place: (id) => this.#place(id),
+      place: (id) => this.#locationOf(id),
       putManifest: (number, bytes) => this.#putManifest(number, bytes),
       deleteManifest: (number) => this.#deleteManifest(number),
     };
@@ -191,7 +191,8 @@ export class ObjectEngine implements StorageEngine {
   async #maintain(requests: number, signal: AbortSignal): Promise<void> {
     const { ownership } = this.#parts;
     await ownership.confirmed();
-    // an idle instance makes no requests; ownership is checked before every deletion anyway
+    // Poll ownership only if something was written, so that an idle instance makes no requests. Ownership is checked
+    // before every deletion anyway.
     let written = 0;
     for (const writer of this.#writers.values()) written += writer.offsets().committed;
     if (written !== this.#writtenAtLastCheck) await ownership.poll();
@@ -220,7 +221,7 @@ export class ObjectEngine implements StorageEngine {
   }
 
   /** Returns the location of a sealed segment's image, compacting the segment first if it has none. */
-  async #place(id: string): Promise<ArchivePlace> {
+  async #locationOf(id: string): Promise<ArchivePlace> {
     for (;;) {
       const { row } = await this.#segments.get(id);
       if (row.end < 0)
@@ -255,16 +256,16 @@ export class ObjectEngine implements StorageEngine {
  * Waits for `work`, but returns early on abort. The work itself stops at its next step, or when the engine is closed.
  */
 async function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
-  let leave = (): void => {};
+  let onAbort = (): void => {};
   const aborted = new Promise<void>((resolve) => {
-    leave = resolve;
-    signal.addEventListener('abort', leave, { once: true });
+    onAbort = resolve;
+    signal.addEventListener('abort', onAbort, { once: true });
     if (signal.aborted) resolve();
   });
   try {
     await Promise.race([work, aborted]);
   } finally {
-    signal.removeEventListener('abort', leave);
+    signal.removeEventListener('abort', onAbort);
     work.catch(() => {}); // avoid an unhandled rejection after an abort
   }
 }

@@ -134,7 +134,7 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
   const byAge = (perShard * load.segmentMs) / HOUR_MS;
   const byRuns = load.archived
     ? Number.POSITIVE_INFINITY
-    : (perShard * MAX_RUNS * Math.max(flushMs, recordMs(load))) / HOUR_MS;
+    : (perShard * MAX_RUNS * Math.max(flushMs, recordIntervalMs(load))) / HOUR_MS;
   const segment = Math.min(load.segmentBytes, byAge, byRuns);
   const segments = bytesPerHour / segment;
   const rereadAndReplaced = (isMerged: boolean): Pick<HourlyImages, 'readBytes' | 'replacedBytes'> => ({
@@ -146,18 +146,20 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
     replacedBytes: isMerged ? bytesPerHour : 0,
   });
   if (segment >= SMALL_IMAGE_BYTES) {
-    const reads = load.archived ? segments * READ_BACK_REQUESTS : readsOf(settings, bytesPerHour, segment);
+    const reads = load.archived
+      ? segments * READ_BACK_REQUESTS
+      : compactionReadsPerHour(settings, bytesPerHour, segment);
     const merges =
       load.archived || segment >= load.segmentBytes * MERGE_BELOW_FRACTION ? 0 : segments / SEGMENTS_PER_MERGE;
     return {
-      puts: segments * putsOf(segment, settings) + merges,
+      puts: segments * putsPerImage(segment, settings) + merges,
       gets: reads + merges,
       ...rereadAndReplaced(merges > 0),
       objectBytes: segment,
     };
   }
-  // segments archived at the same moment may share an object, which would be cheaper; compacted segments wait to share
-  // one
+  // Compacted segments wait to share an object. Archived segments are counted as one object each, although those
+  // archived at the same moment may share one, which is cheaper.
   const sharedObjectBytes = load.archived
     ? segment
     : Math.max(segment, Math.min(SMALL_SEGMENT_GROUP_BYTES, (bytesPerHour * SMALL_SEGMENT_MAX_WAIT_MS) / HOUR_MS));
@@ -171,16 +173,20 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
 }
 
 /** The PUTs for one image: a single one, or one per part plus two to begin and complete the upload. */
-function putsOf(bytes: number, { partBytes }: ObjectSettings): number {
+function putsPerImage(bytes: number, { partBytes }: ObjectSettings): number {
   return bytes <= partBytes ? 1 : Math.ceil(bytes / partBytes) + 2;
 }
 
 /** A segment that is compacted soon after it was written is still cached and needs no reads. */
-function readsOf({ cacheBytes, pieceBytes }: ObjectSettings, bytesPerHour: number, segment: number): number {
+function compactionReadsPerHour(
+  { cacheBytes, pieceBytes }: ObjectSettings,
+  bytesPerHour: number,
+  segment: number,
+): number {
   return segment <= cacheBytes / 2 ? 0 : bytesPerHour / pieceBytes;
 }
 
-function recordMs({ bytesPerSecond, topics, recordBytes }: ForecastLoad): number {
+function recordIntervalMs({ bytesPerSecond, topics, recordBytes }: ForecastLoad): number {
   return (recordBytes * topics * 1000) / bytesPerSecond;
 }
 

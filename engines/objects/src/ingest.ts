@@ -22,7 +22,7 @@ export async function ingest(
     range: { base, end, epoch },
     uid,
     state,
-    batches: digest.pass(batches),
+    batches: digest.passThrough(batches),
     bytes,
     priority: 'hot',
     revision: 0,
@@ -37,7 +37,7 @@ export async function ingest(
     }),
   });
   if (committed) return digest.result;
-  // another attempt may have finished first; either way this image is garbage
+  // Another attempt may have finished first. Either way, this attempt's image is garbage.
   const concurrentResult = await earlierResult(segments, id, attempt);
   if (concurrentResult !== undefined) return concurrentResult;
   throw new StorageError('FENCED', 'Another process is writing as this node', { where: id, outcome: 'none' });
@@ -63,7 +63,7 @@ class Digest {
     return { bytes: this.#bytes, crc: this.#crc };
   }
 
-  async *pass(batches: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  async *passThrough(batches: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     for await (const chunk of batches) {
       forEachBatch(chunk, (_, at) => {
         this.#crc = headerDigest(this.#crc, chunk, at);

@@ -29,7 +29,7 @@ export class ObjectTable {
       this.#references.set(object, users);
     } else {
       this.#references.delete(object);
-      this.#drop(object);
+      this.#markGarbage(object);
     }
   }
 
@@ -45,7 +45,7 @@ export class ObjectTable {
 
   /**
    * Pins a file after an append that rows may soon point to.
-   * @returns a function to call once they do, or never will
+   * @returns a function to call once rows point to the append, or it is certain that none ever will
    */
   pin(object: string): () => void {
     this.#pins.set(object, (this.#pins.get(object) ?? 0) + 1);
@@ -65,7 +65,7 @@ export class ObjectTable {
    * other nodes, so the rows in Meta show which ones remain.
    */
   #dropIfUnreferenced(object: string): void {
-    if (!this.#references.has(object)) this.#drop(object);
+    if (!this.#references.has(object)) this.#markGarbage(object);
   }
 
   /**
@@ -89,7 +89,7 @@ export class ObjectTable {
     users.delete(uid);
     if (users.size > 0) return;
     this.#references.delete(object);
-    this.#drop(object);
+    this.#markGarbage(object);
   }
 
   /**
@@ -99,7 +99,7 @@ export class ObjectTable {
     return this.#openFiles.has(object) || this.#pins.has(object);
   }
 
-  #drop(object: string): void {
+  #markGarbage(object: string): void {
     if (this.#isHeld(object)) return;
     const until = this.#latePutDeadlines.get(object);
     if (until === undefined) this.#garbage.add(object);

@@ -53,7 +53,8 @@ export async function openObjects(ctx: EngineContext<ObjectSettings>, backend: O
     clock,
     random,
     isConditional: () => isConditional,
-    // the marker is the only object that always exists, and a store may deny access to a missing object
+    // Check reads against the marker, the only object that always exists, because a store may deny access to a missing
+    // object.
     checkKey: (access) => {
       if (access === 'read') return keyOf(MARKER_OBJECT);
       const object = probes[checks++ % probes.length] ?? '';
@@ -262,7 +263,8 @@ async function probe(
   },
 ): Promise<boolean> {
   const { budget, meter, keys } = options;
-  // a tight budget is better spent on data, and startup must not wait for a budget that failed attempts have used up
+  // Skip the probe on a tight budget, which is better spent on data. Startup also must not wait for a budget that
+  // failed attempts have used up.
   if (budget.burst('put') < 4 * PROBE_REQUESTS || budget.left('put') < PROBE_REQUESTS) return false;
   for (let request = 0; request < PROBE_REQUESTS; request++) {
     await budget.take('put', 'hot');

@@ -214,7 +214,7 @@ export class StoreOwnership {
       throw this.#ownershipLostError(mark, row);
     if (mark === undefined)
       await store.put(key, [Buffer.from(expectedMarker(row))], uidOfMarker(expectedMarker(row)), options);
-    // read the first put back, because the endpoint may not be a store at all
+    // If the marker was just put, read it back, because the endpoint may not be an object store at all.
     if ((mark ?? (await this.#readMarker(key, row, options))) !== expectedMarker(row))
       throw new StorageError(
         'STORE_MISCONFIGURED',
@@ -249,7 +249,8 @@ export class StoreOwnership {
     try {
       return await this.#readMarker(key, row, options);
     } catch (error) {
-      // S3 also denies access to a missing object if the user may not list; a marker with this name can only be ours
+      // S3 also denies access to a missing object if the user may not list the bucket. Treating the marker as missing
+      // is safe, because a marker with this name can only be ours.
       if (!row.marked && storeErrorKindOf(error) === 'denied') return undefined;
       if (createPlace === undefined || row.marked || storeErrorKindOf(error) !== 'no-bucket') throw error;
       await createPlace();

@@ -314,7 +314,7 @@ describe('On a store whose LIST fails or is slow', () => {
   }
 
   /** Applies the given outcomes, in order, to the LIST requests from this page on. */
-  function onPage(page: number, fates: readonly RequestOutcome[]): Pick<MemoryStoreOptions, 'interfere'> {
+  function failFromPage(page: number, fates: readonly RequestOutcome[]): Pick<MemoryStoreOptions, 'interfere'> {
     const left = [...fates];
     let pages = 0;
     return {
@@ -328,7 +328,7 @@ describe('On a store whose LIST fails or is slow', () => {
 
   it('verify resumes in the middle of a listing, and reports each object once', async () => {
     const { bucket, manifest } = await archiveWithOrphans();
-    const archive = await archiveOf(bucket, undefined, onPage(2, [SERVER_ERROR, SERVER_ERROR]), 60_000);
+    const archive = await archiveOf(bucket, undefined, failFromPage(2, [SERVER_ERROR, SERVER_ERROR]), 60_000);
     const found = await findOrphans(archive, manifest);
     expect(new Set(found).size).toBe(found.length);
     expect(found.filter((name) => name.startsWith('00ab/'))).toHaveLength(ORPHANS);
@@ -337,7 +337,7 @@ describe('On a store whose LIST fails or is slow', () => {
 
   it("verify fails with the store's error on a lasting failure, instead of reporting completion", async () => {
     const { bucket, manifest } = await archiveWithOrphans();
-    const archive = await archiveOf(bucket, undefined, onPage(2, Array(1000).fill(SERVER_ERROR)));
+    const archive = await archiveOf(bucket, undefined, failFromPage(2, Array(1000).fill(SERVER_ERROR)));
     await expect(findOrphans(archive, manifest)).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
     await archive.close();
   });
@@ -351,7 +351,7 @@ describe('On a store whose LIST fails or is slow', () => {
 
   it('verify retries a page that never arrived', async () => {
     const { bucket, manifest } = await archiveWithOrphans();
-    const overrides = { ...onPage(3, [{ kind: 'lost', silent: true }]), requestTimeoutMs: 50 };
+    const overrides = { ...failFromPage(3, [{ kind: 'lost', silent: true }]), requestTimeoutMs: 50 };
     const archive = await archiveOf(bucket, undefined, overrides, 60_000);
     expect((await findOrphans(archive, manifest)).filter((name) => name.startsWith('00ab/'))).toHaveLength(ORPHANS);
     await archive.close();
@@ -360,15 +360,19 @@ describe('On a store whose LIST fails or is slow', () => {
 
 describe('On a store whose LIST lags', () => {
   /** A bucket whose listings show only objects put before the last `settle`. */
-  function lagging(): { readonly bucket: Bucket; settle(): void } {
+  function bucketWithLaggingList(): { readonly bucket: Bucket; settle(): void } {
     let now = 0;
     const clock: Clock = { ...systemClock, monotonic: () => now };
     const slowest: Random = { next: () => 1, uuid: () => random.uuid() };
     return { bucket: new Bucket({ clock, random: slowest, staleListMs: 1 }), settle: () => void now++ };
   }
 
-  async function listing(listed: readonly number[], unlisted: readonly number[], gone: readonly number[] = []) {
-    const { bucket, settle } = lagging();
+  async function archiveWithManifests(
+    listed: readonly number[],
+    unlisted: readonly number[],
+    gone: readonly number[] = [],
+  ) {
+    const { bucket, settle } = bucketWithLaggingList();
     const { engine, shelf } = await openWithSegments(bucket);
     for (const number of listed) await shelf.putManifest(number, Buffer.from(`manifest ${number}`));
     settle();
@@ -384,21 +388,21 @@ describe('On a store whose LIST lags', () => {
     ['manifests after successive gaps', [1], [200, 400], [1, 200, 400]],
     ['the first manifests', [], [2, 3], [2, 3]],
   ])('finds %s', async (_, listed, unlisted, all) => {
-    const archive = await listing(listed, unlisted);
+    const archive = await archiveWithManifests(listed, unlisted);
     expect(await archive.manifests({ limit: 1000 })).toEqual(all);
     expect(await archive.manifests({ after: all[0] ?? 0, limit: 1 })).toEqual(all.slice(1, 2));
     await archive.close();
   });
 
   it('finds the newest manifest when all listed ones are deleted', async () => {
-    const archive = await listing([1, 2, 3], [20, 21], [1, 2, 3]);
+    const archive = await archiveWithManifests([1, 2, 3], [20, 21], [1, 2, 3]);
     expect((await archive.manifests({ limit: 1000 })).at(-1)).toBe(21);
     await expect(archive.readManifest(3)).rejects.toMatchObject({ hint: expect.stringContaining('--manifests') });
     await archive.close();
   });
 
   it('relies on the listing if HEAD is denied for missing objects', async () => {
-    const { bucket, settle } = lagging();
+    const { bucket, settle } = bucketWithLaggingList();
     const { engine, shelf } = await openWithSegments(bucket);
     await shelf.putManifest(1, Buffer.from('manifest 1'));
     settle();
@@ -415,7 +419,7 @@ describe('On a store whose LIST lags', () => {
   });
 
   it('stops probing after 256 consecutive missing numbers', async () => {
-    const archive = await listing([1], [2000]);
+    const archive = await archiveWithManifests([1], [2000]);
     expect(await archive.manifests({ limit: 1000 })).toEqual([1]);
     await archive.close();
   });

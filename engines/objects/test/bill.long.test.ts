@@ -10,7 +10,7 @@ import {
 } from '@robustmq/core';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, it } from 'vitest';
-import { at } from '../../../conformance/src/batches.ts';
+import { withBaseOffset } from '../../../conformance/src/batches.ts';
 import { forecast } from '../src/forecast.ts';
 import { openObjects } from '../src/open.ts';
 import type { ObjectSettings } from '../src/settings.ts';
@@ -159,7 +159,7 @@ class CostSimulation {
 
 async function* batches(count: number, body: Buffer): AsyncGenerator<Uint8Array> {
   const one = encodeBatch([{ timestamp: 1, key: null, value: body }]);
-  for (let base = 0; base < count; base++) yield at(base, one);
+  for (let base = 0; base < count; base++) yield withBaseOffset(base, one);
 }
 
 /** A sequence of writers, opened as core opens them. */
@@ -190,7 +190,7 @@ class Shard {
     let writer = await this.#writer;
     if (this.#bytes >= SEGMENT_BYTES) writer = await this.#roll(writer);
     if (writer.ready(bytes) !== undefined) return undefined;
-    const batch = at(this.#next, encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(bytes) }]));
+    const batch = withBaseOffset(this.#next, encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(bytes) }]));
     try {
       const appended = writer.append([batch], { base: this.#next });
       // refusals are immediate
@@ -282,7 +282,7 @@ describe('The request count', () => {
 
   it.each([
     ['segments of 24 MiB', 'within 10 %', { shards: 4, segmentBytes: 24 * 1024 * 1024, atLeast: 0.9, atMost: 1.1 }],
-    // simultaneous segments share an object, and how many do is unpredictable
+    // Segments archived at the same time share an object, and how many do is unpredictable.
     ['segments of 240 KiB', 'or less', { shards: 40, segmentBytes: 240 * 1024, atLeast: 0.5, atMost: 1 }],
   ])(
     'of archiving %s matches the forecast, %s; GETs are within 10 %',
@@ -325,7 +325,7 @@ describe('The request count', () => {
     async (_, load, putsPerHour) => {
       const simulation = new CostSimulation({ requestBudget: { putsPerHour } });
       const { written, waited } = await simulation.write(load);
-      // the burst plus the elapsed share of the hour
+      // The limit is the burst plus the budget's share for the elapsed part of the hour.
       expect(simulation.puts).toBeLessThanOrEqual(putsPerHour * (0.1 + (0.9 * (load.forMs + 60_000)) / HOUR_MS) + 1);
       expect(written).toBeGreaterThan(0);
       // producers wait only if the buffer cannot hold the data that the budget delays

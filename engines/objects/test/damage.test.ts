@@ -120,7 +120,7 @@ describe('a damaged image', () => {
     const before = world.store.asked.length;
     expect(await codeOf(reader.read(0, { maxBytes: 1 }))).toBe('CORRUPT');
     expect(world.store.asked.length - before).toBe(2);
-    // damaged only in transit
+    // The first fetch gets damaged bytes and the second gets intact ones, as if the damage had happened in transit.
     world.store.gate = async () => {
       world.store.gate = async () => {
         world.store.objects.set('k', bytes);

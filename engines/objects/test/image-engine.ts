@@ -29,7 +29,10 @@ interface Medium {
   readonly segments: Map<string, StoredSegment>;
 }
 
-/** Media by their name in Meta. Like a bucket, they outlive an instance and are shared between nodes. */
+/**
+ * The simulated stores (media), keyed by their name in Meta. Like a bucket, they outlive an instance and are shared
+ * between nodes.
+ */
 const media = new Map<string, Medium>();
 
 /**

@@ -5,7 +5,10 @@ import { encodeImage, writeImage } from '../src/image/image-writer.ts';
 import { batch, type SmallBatch } from './batches.ts';
 import { ImageWorld, image, readAll, UID } from './image-world.ts';
 
-/** Batches with offset gaps between them, as (hole, records, payload, timestamp). */
+/**
+ * Shapes of consecutive batches: the offset gap before the batch (`hole`), its record count, payload size and
+ * timestamp.
+ */
 const shapes = fc.array(
   fc.record({
     hole: fc.oneof({ weight: 4, arbitrary: fc.constant(0) }, fc.nat(5)),

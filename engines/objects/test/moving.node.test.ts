@@ -110,24 +110,30 @@ test.each([0, 1, 2])(
   },
 );
 
-test.each([0, 1, 2])('a segment that another node compacts before page %d gets a single placement', async (page) => {
-  const second = await open(
-    2,
-    interrupted(meta, page, async () => await first.shelf?.place(ID)),
-  );
-  expect(await second.shelf?.place(ID)).toEqual(await first.shelf?.place(ID));
-  expect(await offsetsIn(second)).toEqual([0, 1, 2, 3, 4]);
-});
+test.each([0, 1, 2])(
+  'a segment that another node compacts before page %d of its runs is listed ends up with a single image',
+  async (page) => {
+    const second = await open(
+      2,
+      interrupted(meta, page, async () => await first.shelf?.place(ID)),
+    );
+    expect(await second.shelf?.place(ID)).toEqual(await first.shelf?.place(ID));
+    expect(await offsetsIn(second)).toEqual([0, 1, 2, 3, 4]);
+  },
+);
 
-test.each([0, 1, 2])('a segment compacted before page %d during its deletion stays deleted', async (page) => {
-  const second = await open(
-    2,
-    interrupted(meta, page, async () => await first.shelf?.place(ID).catch(() => {})),
-  );
-  await second.delete(ID);
-  await expect(second.openReader(ID)).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
-  await expect(first.openReader(ID)).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
-});
+test.each([0, 1, 2])(
+  'a segment stays deleted if it is compacted before the deletion lists page %d of its runs',
+  async (page) => {
+    const second = await open(
+      2,
+      interrupted(meta, page, async () => await first.shelf?.place(ID).catch(() => {})),
+    );
+    await second.delete(ID);
+    await expect(second.openReader(ID)).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
+    await expect(first.openReader(ID)).rejects.toMatchObject({ code: 'SEGMENT_UNKNOWN' });
+  },
+);
 
 test.each([0, 2, 4])('run %d missing from Meta is reported as CORRUPT, not as the end', async (lost) => {
   const { entries } = await meta.list({ prefix: pointerPrefix(await uid()) });

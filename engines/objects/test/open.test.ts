@@ -229,7 +229,7 @@ test('maintenance stays within its request budget when cleaning up after a previ
     { orphanGraceMs: 1000 },
   );
   let engine = await open();
-  const requestsAfterAKill = async (...budgets: number[]): Promise<number[]> => {
+  const requestsAfterRestart = async (...budgets: number[]): Promise<number[]> => {
     engine = await open();
     await clock.advance(2000);
     const made: number[] = [];
@@ -242,10 +242,10 @@ test('maintenance stays within its request budget when cleaning up after a previ
     }
     return made;
   };
-  const [all = 0, more] = await requestsAfterAKill(100, 100);
+  const [all = 0, more] = await requestsAfterRestart(100, 100);
   expect(all).toBeGreaterThan(1);
   expect(more).toBe(0);
-  expect(await requestsAfterAKill(0, 2, all - 3, 100, 100)).toEqual([0, 2, all - 3, 1, 0]);
+  expect(await requestsAfterRestart(0, 2, all - 3, 100, 100)).toEqual([0, 2, all - 3, 1, 0]);
   await engine.close();
 });
 

@@ -4,7 +4,7 @@ import { batch } from './batches.ts';
 import { ImageWorld, image } from './image-world.ts';
 
 const BATCH_BYTES = 1000;
-/** 100 batches of 1000 bytes: pieces of 4096 hold four and a bit. */
+/** 100 batches of 1000 bytes each, so a piece of 4096 bytes holds slightly more than four batches. */
 const IMAGE = image(
   Array.from({ length: 100 }, (_, i) => batch({ base: i, payloadBytes: BATCH_BYTES - 61 })),
   { base: 0, end: 100, blockBytes: BATCH_BYTES },
@@ -97,7 +97,7 @@ describe('read-ahead', () => {
     expect(late).toBe(0);
   });
 
-  test('continues across more segments than there are shares, with all their readers open', async () => {
+  test('continues across many segments, even if too many of their readers are open for each to have a share of the cache', async () => {
     const world = new ImageWorld({ pieceBytes: 4096, cacheBytes: 4096 * 32, mergePieces: 8 });
     const keys = Array.from({ length: 40 }, (_, i) => `k${i}`);
     let requests = 0;

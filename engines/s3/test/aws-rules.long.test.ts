@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const close of cleanups.splice(0).reverse()) await close();
 });
 
-/** An instance on a bucket that follows S3's documentation strictly. */
+/** Sets up an engine instance on a bucket that follows S3's documentation strictly. */
 async function world(client, rules, overrides = {}, bucketOptions = {}) {
   const bucket = new Bucket({ clock: systemClock, random: systemRandom, ...bucketOptions });
   const http = await HttpStore.start({ bucket, interfere: rules.interfere });

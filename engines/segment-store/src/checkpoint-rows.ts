@@ -6,7 +6,8 @@ import type { OpenSegment } from './segment/open-segment.ts';
 export const INLINE_STATE_BYTES = 512;
 
 /**
- * A segment whose large state is not yet in a file is rebuilt from the WAL. A segment with a footer needs nothing else.
+ * Whether the checkpoint needs a row for the segment. It does not if the segment has a footer, or if its large state is
+ * not yet in a file, in which case the segment is rebuilt from the WAL.
  */
 export function belongsInCheckpoint(segment: OpenSegment): boolean {
   return !segment.hasFooter && (segment.state?.length ?? 0) <= INLINE_STATE_BYTES;

@@ -10,7 +10,7 @@ export const CHECKPOINT_MAGIC = 0x43514d52;
 export const CHECKPOINT_VERSION = 1;
 
 export interface Checkpoint {
-  /** The generation of the most recent open of the directory. */
+  /** The generation assigned when the directory was last opened. */
   readonly generation: number;
   /** File sequence numbers at or above this are unused. */
   readonly nextSequence: number;
@@ -19,9 +19,9 @@ export interface Checkpoint {
   readonly place: WalPlace;
   /** Names of the WAL files that existed; any of them may hold data by now. Absent if unknown. */
   readonly logFiles?: readonly string[];
-  /** The largest group the log may hold. */
+  /** The size of the largest group commit that the WAL may contain. */
   readonly maxGroupBytes: number;
-  /** Unidentified data was lost, so a segment id that is not found may have existed. */
+  /** Data of an unidentified segment was lost, so a segment id that is not found may have existed. */
   readonly suspect: boolean;
   readonly segments: readonly SegmentRow[];
 }
@@ -47,7 +47,7 @@ export interface SegmentRow extends SyncedFacts {
   readonly corrupt?: string;
   /** An earlier startup found the WAL truncated. */
   readonly mayBeShort?: boolean;
-  /** Core's checkpoint, its state in base64, unless it has a file or is found in the log. */
+  /** Core's latest snapshot of its state, in base64. Absent if the snapshot has its own file or is in the WAL. */
   readonly snapshot?: { readonly at: number; readonly state: string };
   readonly hasSnapshotFile?: boolean;
 }

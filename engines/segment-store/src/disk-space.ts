@@ -25,7 +25,8 @@ const RESUME_BYTES = MiB;
 export class DiskSpace {
   readonly #options: DiskSpaceOptions;
   /**
-   * Bytes that can be accepted before the disk must be polled again. Negative by the amount missing from the reserve.
+   * Bytes that can be accepted before the disk must be polled again. If free space is below the reserve, this is the
+   * shortfall as a negative number.
    */
   #availableBytes = 0;
   #checkedAt = 0;
@@ -43,8 +44,8 @@ export class DiskSpace {
   }
 
   /**
-   * Reserves space for an append twice: for the WAL and for the segment file. Even with `mayUseReserve`, an append may
-   * use only the first half of the reserve.
+   * Reserves twice the size of an append, because it is written to both the WAL and the segment file. Even with
+   * `mayUseReserve`, an append may use only the first half of the reserve.
    */
   admit(bytes: number, mayUseReserve = false): boolean {
     if (this.#full && !mayUseReserve) return false;

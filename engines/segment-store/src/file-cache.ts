@@ -31,9 +31,9 @@ export class FileCache {
   }
 
   /**
-   * Runs `use` with the file; it stays open at least until then. `create`: makes the file if it does not exist. A
-   * writer passes `flush`, which runs before the cache closes the file on its own: the kernel may not report a
-   * write-back error to a descriptor that is opened later.
+   * Runs `use` with the file, which stays open at least until `use` settles. With `create`, a missing file is created.
+   * A writer passes `flush`, which runs before the cache closes the file on its own, because the kernel may not report
+   * a write-back error to a descriptor that is opened later.
    */
   async with<T>(path: string, create: boolean, use: (file: FileHandle) => Promise<T>, flush?: Flush): Promise<T> {
     let entry = this.#entries.get(path);

@@ -281,8 +281,8 @@ async function applyLeftovers(
       footer = await readFooter(ctx.fs, paths, id);
     } catch (error) {
       if (!isStorageError(error, 'CORRUPT')) throw error;
-      // the footer's owner is unknown: it may belong to a later segment with the same name, whose only data this would
-      // be
+      // the corrupt footer may belong to a later segment with the same name, and these files would be that segment's
+      // only data, so keep them
       continue;
     }
     if (kind === 'fence') {

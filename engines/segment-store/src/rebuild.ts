@@ -34,7 +34,7 @@ export class Rebuild implements ReplayVisitor {
   readonly #options: RebuildOptions;
   readonly #unknownNumbers = new Set<number>();
   readonly leftovers: Leftover[] = [];
-  /** See {@link ReplayVisitor.onEndOfFile}. */
+  /** The WAL file whose end replay reached. See {@link ReplayVisitor.onEndOfFile}. */
   ranOutIn: string | undefined;
   /** Bytes of the log that replay had to skip because they are damaged. */
   damagedBytes = 0;

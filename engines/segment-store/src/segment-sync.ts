@@ -7,7 +7,7 @@ import { Extents } from './segment/extents.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 import type { SegmentPaths } from './segment/segment-files.ts';
 import { encodeIndexHeader, INDEX_ENTRY_BYTES } from './segment/sparse-index.ts';
-import { footerOf, stateOf } from './segment/stored.ts';
+import { descriptorBytesOf, stateOf } from './segment/stored.ts';
 import type { SegmentTable } from './segment-table.ts';
 import { KIND } from './wal/frames.ts';
 import type { LogReads } from './wal/log-reads.ts';
@@ -64,17 +64,17 @@ export class SegmentSync {
     }
     if (sealed) {
       const state = segment.state ?? (await stateOf(fs, paths, segment.id));
-      await replaceFile(fs, paths.of(segment.id, 'footer'), footerOf(segment, state));
+      await replaceFile(fs, paths.of(segment.id, 'footer'), descriptorBytesOf(segment, state));
       this.#footers.push(segment);
       return;
     }
     if (segment.state !== undefined && segment.state.length > INLINE_STATE_BYTES) {
-      await replaceFile(fs, paths.of(segment.id, 'head'), footerOf(segment, segment.state));
+      await replaceFile(fs, paths.of(segment.id, 'head'), descriptorBytesOf(segment, segment.state));
       segment.state = undefined;
     }
     const { snapshot } = segment;
     if (snapshot !== undefined && snapshot.state.length > INLINE_STATE_BYTES) {
-      await replaceFile(fs, paths.of(segment.id, 'snapshot'), footerOf(segment, snapshot.state, snapshot.at));
+      await replaceFile(fs, paths.of(segment.id, 'snapshot'), descriptorBytesOf(segment, snapshot.state, snapshot.at));
       segment.hasSnapshotFile = true;
       if (segment.snapshot === snapshot) segment.snapshot = undefined;
     }

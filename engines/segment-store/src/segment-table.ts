@@ -7,7 +7,7 @@ export class SegmentTable {
   readonly #byNumber = new Map<number, OpenSegment>();
   readonly #dirty = new Set<OpenSegment>();
   nextNumber = 1;
-  /** Unidentified data was lost, so a segment id that is not found may have existed. */
+  /** Data of an unidentified segment was lost, so a segment id that is not found may have existed. */
   suspect = false;
 
   get size(): number {

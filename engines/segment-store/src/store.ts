@@ -209,7 +209,7 @@ export class SegmentStoreEngine implements SegmentStore {
     return checkpoint === undefined ? { end: open.log.end } : { end: open.log.end, checkpoint };
   }
 
-  /** The end offset is in the footer. Only a new epoch has to be written to the WAL. */
+  /** Recovers a sealed segment. Its end offset is in the footer, so only a new epoch has to be written to the WAL. */
   async #recoverSealed(id: SegmentId, epoch: number): Promise<{ readonly end: number }> {
     const { ctx, paths, cache, settings } = this.#parts;
     const footer = await this.#footer(id);
@@ -328,7 +328,9 @@ export class SegmentStoreEngine implements SegmentStore {
   }
 }
 
-/** In-flight appends may have reached the WAL, where the next recovery will find them. */
+/**
+ * The outcome is `unknown` because in-flight appends may have reached the WAL, where the next recovery will find them.
+ */
 function closedError(id: SegmentId): StorageError {
   return new StorageError('CLOSED', 'The engine was closed', { where: `segment ${id}`, outcome: 'unknown' });
 }

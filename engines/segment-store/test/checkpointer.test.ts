@@ -369,7 +369,7 @@ describe('a round starts', () => {
     expect(w.written()?.place).toEqual(DURABLE);
   });
 
-  test('only after a pending checkpoint that lists log files', async () => {
+  test('only after a pending checkpoint that lists log files has been written', async () => {
     const w = world();
     let resume = (): void => {};
     const held = new Promise<void>((resolve) => {

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { batch, create, faulty, open, readAll, snapshot, temporaryDirectory } from './harness.ts';
 
-test('everything acknowledged before a kill is intact and in order, with nothing in between', async () => {
+test('everything acknowledged before a kill is intact and in order, with no extra data in between', async () => {
   const dir = await temporaryDirectory();
   const acknowledged = new Map<string, number>();
   for (let round = 0; round < 3; round++) {

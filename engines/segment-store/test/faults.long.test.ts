@@ -127,7 +127,7 @@ test('closing on a full disk rejects waiting appends instead of blocking', async
   await again.engine.close();
 });
 
-test('a stalled disk makes writers wait: credit ends, memory does not grow', async () => {
+test('a stalled disk makes writers wait: backpressure applies, and memory does not grow', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs });
@@ -155,7 +155,7 @@ test('a stalled disk makes writers wait: credit ends, memory does not grow', asy
   await engine.close();
 });
 
-test('data of an unwritable segment file stays in the log: nothing is recycled, and credit pauses until it recovers', async () => {
+test('data of an unwritable segment file stays in the log: no log file is recycled, and writers wait until the segment file is writable again', async () => {
   const dir = await temporaryDirectory();
   const { fs, plan } = faulty();
   const { engine } = await open(dir, { fs, config: { tailBytes: 256 * 1024 } });

@@ -47,7 +47,7 @@ describe('a prepared log file', () => {
     expect(steps().slice(1, -2)).toEqual(written);
   });
 
-  test('is created only if its size plus the reserve remains free afterwards', async () => {
+  test('is created only if the free space is at least twice its size plus the reserve', async () => {
     const { disk, preparer } = world(8192, 1000);
     disk.free = 2 * 8192 + 999;
     expect(await preparer.prepare(PATH)).toBe(false);

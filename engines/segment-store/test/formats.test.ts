@@ -386,7 +386,7 @@ describe('small files', () => {
   });
 });
 
-test("a log entry's body identifies its segment, and includes the state for a creation", () => {
+test("a log entry's body identifies its segment, and the body of a create entry also includes the state", () => {
   for (const [id, state] of [
     ['a', Buffer.alloc(0)],
     ['ümlaut-ß', Buffer.from('a fold')],

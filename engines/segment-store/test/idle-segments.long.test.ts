@@ -12,7 +12,7 @@ function memoryInUse(): number {
   return heapUsed + arrayBuffers;
 }
 
-test('ten thousand idle segments hold no files and little memory, and an open engine is quiet', async () => {
+test('ten thousand idle segments hold few open files and little memory', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir, { config: { walFileBytes: 8 << 20, ringBytes: 4 << 20 } });
   const before = memoryInUse();

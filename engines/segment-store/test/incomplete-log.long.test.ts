@@ -87,7 +87,7 @@ test('a missing newest log file is detected too, because a checkpoint lists it a
     const { logFiles = [] } = decodeCheckpoint(readFileSync(join(of, 'checkpoint')), '') ?? {};
     return logs(of).every((name) => logFiles.includes(name));
   };
-  // until the worker has reached at least its third file, and the checkpoint lists all files
+  // append until the worker has reached at least its third file, and the checkpoint lists all files
   let copy: string | undefined;
   // a file prepared during the copy is not listed yet
   while (copy === undefined || !areAllListed(copy)) {

@@ -136,7 +136,8 @@ describe('an ingested segment', () => {
       return undefined;
     };
     const payload = 64 * KIB - 61;
-    // one batch alone, four in one piece, some joined to a large one, and the remainder
+    // the pieces are: one large batch, four small batches, small batches joined to a large one (twice), and the
+    // remainder
     const batches = [
       batch(10, 256 * KIB - 61),
       ...batchRange(11, 18, payload),

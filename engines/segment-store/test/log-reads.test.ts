@@ -10,7 +10,7 @@ const MIB = 1024 * 1024;
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 /** In-memory log files whose reads the test can block. */
-function scripted(files: Record<string, Buffer>) {
+function createInMemoryLogReads(files: Record<string, Buffer>) {
   const opened: string[] = [];
   const closed: string[] = [];
   const noHold = undefined as Promise<void> | undefined;
@@ -63,7 +63,7 @@ async function waitsToClose(
 
 describe('log files opened for reading', () => {
   test('share one handle, which is closed on the last release', async () => {
-    const { reads, disk } = scripted({ a: Buffer.from('abc') });
+    const { reads, disk } = createInMemoryLogReads({ a: Buffer.from('abc') });
     const [first, second] = await Promise.all([openFile(reads), openFile(reads)]);
     const third = await openFile(reads);
     expect([second, third]).toEqual([first, first]);
@@ -80,7 +80,7 @@ describe('log files opened for reading', () => {
   });
 
   test('may be missing; any other failure is passed on', async () => {
-    const { reads, disk } = scripted({});
+    const { reads, disk } = createInMemoryLogReads({});
     expect(await reads.file('a')).toBeUndefined();
     disk.fault = errorWithCode('EIO');
     await expect(reads.file('a')).rejects.toMatchObject({ code: 'EIO' });
@@ -88,7 +88,7 @@ describe('log files opened for reading', () => {
   });
 
   test('are not closed during a read, and not read after close', async () => {
-    const { reads, disk } = scripted({ a: Buffer.from('abcdef') });
+    const { reads, disk } = createInMemoryLogReads({ a: Buffer.from('abcdef') });
     const file = await openFile(reads);
     let release = (): void => {};
     disk.hold = new Promise((resolve) => {
@@ -109,7 +109,7 @@ describe('log files opened for reading', () => {
   });
 
   test('are all closed when close resolves, including those released earlier', async () => {
-    const { reads, disk } = scripted({ a: Buffer.from('abc') });
+    const { reads, disk } = createInMemoryLogReads({ a: Buffer.from('abc') });
     let release = (): void => {};
     disk.holdClose = new Promise((resolve) => {
       release = resolve;
@@ -122,7 +122,7 @@ describe('log files opened for reading', () => {
   });
 
   test('are released even if closing them fails', async () => {
-    const { reads, disk } = scripted({ a: Buffer.from('abc') });
+    const { reads, disk } = createInMemoryLogReads({ a: Buffer.from('abc') });
     await openFile(reads);
     disk.fault = errorWithCode('EIO');
     await reads.close();
@@ -137,7 +137,7 @@ describe('a window on a log file', () => {
     window.base <= from && window.bytes.subarray(from - window.base, to - window.base).equals(bytes.subarray(from, to));
 
   test('shows the requested range, whatever its previous position', async () => {
-    const { reads } = scripted({ a: bytes });
+    const { reads } = createInMemoryLogReads({ a: bytes });
     const window = new LogWindow();
     await window.use(await openFile(reads));
     expect(window.size).toBe(bytes.length);
@@ -156,7 +156,7 @@ describe('a window on a log file', () => {
   });
 
   test('ends at the end of the file, or where it was truncated', async () => {
-    const { reads } = scripted({ a: bytes.subarray(0, 100) });
+    const { reads } = createInMemoryLogReads({ a: bytes.subarray(0, 100) });
     const window = new LogWindow();
     expect(window.load(0, 0)).toBeUndefined();
     const file = await openFile(reads);
@@ -165,7 +165,7 @@ describe('a window on a log file', () => {
     expect(window.bytes.equals(bytes.subarray(90, 100))).toBe(true);
     expect(window.load(100, 200)).toBeUndefined();
     expect(window.load(300, 400)).toBeUndefined();
-    const cut = scripted({ a: bytes.subarray(0, 100) });
+    const cut = createInMemoryLogReads({ a: bytes.subarray(0, 100) });
     const short = await openFile(cut.reads);
     short.size = async () => 150; // the file was truncated after its size was read
     await window.use(short);
@@ -178,7 +178,7 @@ describe('a window on a log file', () => {
   });
 
   test('is empty past the end of the file, and reads nothing there', async () => {
-    const { reads } = scripted({ a: bytes });
+    const { reads } = createInMemoryLogReads({ a: bytes });
     const window = new LogWindow();
     await window.use(await openFile(reads));
     await window.load(0, 10);
@@ -192,7 +192,7 @@ describe('a window on a log file', () => {
 
   test('reuses loaded data when it advances, and detects a truncation there', async () => {
     const cut = 2 * MIB + 50;
-    const { reads, disk } = scripted({ a: bytes.subarray(0, cut) });
+    const { reads, disk } = createInMemoryLogReads({ a: bytes.subarray(0, cut) });
     const file = await openFile(reads);
     file.size = async () => bytes.length; // as above
     const window = new LogWindow();
@@ -233,7 +233,7 @@ describe('writers waiting for space in the ring', () => {
     expect(queue.empty).toBe(true);
   });
 
-  test('grow the ring only if a single one is larger than it', async () => {
+  test('grow the ring only if a single write is larger than the ring', async () => {
     const ring = new Ring(1000, 2000);
     const queue = new ReadyQueue(ring);
     const woken: number[] = [];

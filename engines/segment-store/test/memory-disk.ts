@@ -74,7 +74,10 @@ export class MemoryDisk {
     };
   }
 
-  /** The same files as the log's worker sees them. Its steps are also recorded and can fail. */
+  /**
+   * Returns the synchronous view of the same files that the log's worker uses. Its steps are also recorded and can
+   * fail.
+   */
   #syncFileSystem(): SyncFileSystem {
     const paths: string[] = [];
     const of = (fd: number): string => paths[fd] ?? '';

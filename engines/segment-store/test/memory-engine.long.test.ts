@@ -276,7 +276,7 @@ describe('recovering', () => {
     await engine.close();
   });
 
-  test('after a failed sync first rewrites the file from the log, and fails while it cannot', async () => {
+  test('a segment whose sync failed first rewrites its file from the log, and fails until the rewrite succeeds', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
@@ -455,7 +455,7 @@ describe('ingesting', () => {
     await engine.close();
   });
 
-  test('under a deleted name serves the new bytes, not a cached handle of the old file', async () => {
+  test('under the name of a deleted segment serves the new bytes, not a cached handle of the old file', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     for (const end of [3, 2, 1]) {
@@ -507,7 +507,7 @@ describe('deleting', () => {
     }
   });
 
-  test('an unknown segment writes nothing, and a partial one is removed', async () => {
+  test('an unknown segment writes nothing, and deleting an incomplete one removes its files', async () => {
     const disk = await closedDisk({ a: 1 });
     const { engine } = await openInMemory(disk);
     disk.calls.length = 0;
@@ -616,7 +616,7 @@ describe('deleting', () => {
     await writeSegment(engine, 'more', 5, 12_000);
     await settle();
     expect(resume).toBeDefined();
-    // these come after the position of the checkpoint, which will not list the segment
+    // these entries are logged after the checkpoint's position, and the checkpoint will not list the segment
     await append(writer, 1, 3);
     await engine.delete('a');
     resume?.();

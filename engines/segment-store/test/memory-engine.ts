@@ -5,7 +5,7 @@ import type { SegmentStoreSettings } from '../src/settings.ts';
 import type { SegmentStore } from '../src/store.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 
-/** Small files, none of which is prepared in advance unless a test asks for it. */
+/** Settings with small log files, none of which is prepared in advance unless a test asks for it. */
 export const TINY_SETTINGS: Partial<SegmentStoreSettings> = {
   walFileBytes: 72 * 1024,
   walFiles: 6,

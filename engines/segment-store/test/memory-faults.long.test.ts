@@ -94,24 +94,27 @@ test.each([
   ['EIO', 1],
   ['EIO', 3],
   ['ENOSPC', 1],
-])('whichever step fails with %s, %i in a row, acknowledged data survives a crash and a close', async (code, times) => {
-  for (let failing = times; ; failing += isFullRun ? 7 : 14) {
-    const disk = new MemoryDisk();
-    const { engine } = await openInMemory(disk, { config: CONFIG });
-    let steps = 0;
-    let failed: string | undefined;
-    disk.fault = (call) => {
-      const step = steps++;
-      if (step < failing || step >= failing + times) return undefined;
-      failed ??= call;
-      return errorWithCode(code);
-    };
-    const all = await runWorkload(engine);
-    disk.fault = () => undefined;
-    const left = disk.copy();
-    await engine.close();
-    if (failed === undefined) break;
-    await expectAcknowledgedData(all, left, `crashed after step ${failing}, ${failed}`);
-    await expectAcknowledgedData(all, disk, `closed after step ${failing}, ${failed}`);
-  }
-});
+])(
+  'whichever step fails with %s (%i times in a row), acknowledged data survives a crash and a close',
+  async (code, times) => {
+    for (let failing = times; ; failing += isFullRun ? 7 : 14) {
+      const disk = new MemoryDisk();
+      const { engine } = await openInMemory(disk, { config: CONFIG });
+      let steps = 0;
+      let failed: string | undefined;
+      disk.fault = (call) => {
+        const step = steps++;
+        if (step < failing || step >= failing + times) return undefined;
+        failed ??= call;
+        return errorWithCode(code);
+      };
+      const all = await runWorkload(engine);
+      disk.fault = () => undefined;
+      const left = disk.copy();
+      await engine.close();
+      if (failed === undefined) break;
+      await expectAcknowledgedData(all, left, `crashed after step ${failing}, ${failed}`);
+      await expectAcknowledgedData(all, disk, `closed after step ${failing}, ${failed}`);
+    }
+  },
+);

@@ -60,7 +60,7 @@ async function crashedDisk(): Promise<MemoryDisk> {
   await second.delete('ingested');
   const left = disk.copy();
   await second.close();
-  // unlinks that no sync has made durable
+  // simulate unlinks that the crash undid because no sync had made them durable
   for (const [path, bytes] of before.files) if (path.includes('/ingested.')) left.files.set(path, bytes);
   left.files.set('/r/wal/000009.wal.new', Buffer.alloc(100));
   left.files.set('/r/segments/never.log', Buffer.alloc(100));
@@ -394,7 +394,7 @@ describe('an incomplete log', () => {
     await again.engine.close();
   });
 
-  test('is refused if that file is missing or truncated while the others are intact', async () => {
+  test("is refused if the checkpoint's log file is missing or truncated while the other log files are intact", async () => {
     const { left, names } = await full();
     const { logFiles: _, ...older } = checkpointOf(left);
     const [first = '', second = ''] = names;
@@ -626,7 +626,8 @@ describe('log entries for segments that are not open', () => {
     await engine.delete('a');
     await writeSegment(engine, 'a', 3, 200);
     await engine.close();
-    // the state of a checkpoint that only lists log files, after a round synced this segment but failed for another
+    // simulate a checkpoint that was written only to list log files, after a round synced this segment but failed for
+    // another
     const last = checkpointOf(disk);
     expect(last).toMatchObject({ place: { sequence: place.sequence + 1 }, segments: [{ id: 'a', end: 3 }] });
     disk.files.set('/r/checkpoint', encodeCheckpoint({ ...last, place }));
@@ -771,7 +772,7 @@ describe('the health of the directory', () => {
     await engine.close();
   });
 
-  test('is unchanged by a failed log write, which is logged and continues in another file', async () => {
+  test('is unchanged by a failed log write: the failure is logged, and the log continues in another file', async () => {
     const disk = new MemoryDisk();
     const { engine, health, logged } = await openInMemory(disk);
     const writer = await writeSegment(engine, 'a', 2);

@@ -196,7 +196,7 @@ test('missing log files are detected even if the checkpoint does not list them',
   });
 });
 
-test('a wait for credit fails if the segment was taken over meanwhile', async () => {
+test('a wait in ready() fails if the segment was taken over meanwhile', async () => {
   const { fs, plan } = faulty();
   const { engine } = await open(await temporaryDirectory(), { fs, config: { markIdleMs: 600_000 } });
   const writer = await create(engine, 'a');

@@ -105,7 +105,7 @@ test('a damaged footer, a truncated log and a missing log are each reported', as
   await engine.close();
 });
 
-test('damage in the log below a proven end is CORRUPT for the segment it hits, and for no other', async () => {
+test('damage to log data that is known to be committed is CORRUPT for the segment it hits, and for no other', async () => {
   const dir = await temporaryDirectory();
   const { engine } = await open(dir);
   const [a, b] = [await create(engine, 'a'), await create(engine, 'b')];
@@ -156,7 +156,7 @@ test('after a lost checkpoint or directory, a missing segment is reported as los
     await engine.recover('sealed', { epoch: 1 });
     await engine.close();
     await rm(join(dir, gone), { recursive: true });
-    // this discards the log, which only an operator may decide
+    // without a checkpoint, the store opens only after an operator has discarded the log
     if (gone === 'checkpoint') await rm(join(dir, 'wal'), { recursive: true });
     for (let round = 0; round < 2; round++) {
       const again = await open(dir);

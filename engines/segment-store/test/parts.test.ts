@@ -62,7 +62,7 @@ describe('disk space', () => {
     expect(space.full).toBe(false);
   });
 
-  test('running out is reported once, and polled until there is enough', async () => {
+  test('that runs out is reported once, and polled until there is enough', async () => {
     const { space, told, disk, clock } = await setUp(2 * MIB, 2 * MIB);
     expect([space.full, told.length]).toEqual([true, 1]);
     expect(told[0]).toContain('Free at least 1 MiB: appends resume without a restart once 3 MiB are free');
@@ -384,7 +384,7 @@ describe('a tail whose first part is in the log', () => {
     tail.dropInLog();
   });
 
-  test('reports a read that came too late, and fails if the log was truncated', async () => {
+  test('reports a read that ends after the part in the log was dropped, and fails if the log was truncated', async () => {
     const { disk, file } = await setUp();
     const tail = new Tail(0);
     tail.refer(file, 100, 50);

@@ -57,7 +57,11 @@ function manualTimerClock(): { readonly clock: Clock; fire(): void } {
 }
 
 /** Tracks the open handles of log files, and can block one read on demand. */
-function watched(fs: FileSystem): { readonly fs: FileSystem; readonly open: Set<FileHandle>; hold(): () => void } {
+function trackWalHandles(fs: FileSystem): {
+  readonly fs: FileSystem;
+  readonly open: Set<FileHandle>;
+  hold(): () => void;
+} {
   const opened = new Set<FileHandle>();
   let gate: Promise<void> | undefined;
   const watch = (file: FileHandle): FileHandle => {
@@ -116,7 +120,7 @@ async function recoverAll(engine: StorageEngine, epoch: number): Promise<void> {
 test('readers see the same data before, during and after the copy, and after the log is overwritten', async () => {
   const { dir, expected } = await crashedDirectory(3, 6 * MiB);
   const { fs: faultyFs, plan } = faulty();
-  const { fs, open: handles } = watched(faultyFs);
+  const { fs, open: handles } = trackWalHandles(faultyFs);
   const { clock, fire } = manualTimerClock();
   const { engine } = await open(dir, { fs, clock, config: LARGE_LOG });
   expect(handles.size).toBeGreaterThan(5);
@@ -142,7 +146,7 @@ test('readers see the same data before, during and after the copy, and after the
 
 test('a read overtaken by the copy, a checkpoint and new writes to the same file returns the right data', async () => {
   const { dir, expected } = await crashedDirectory(5, MiB);
-  const { fs, open: handles, hold } = watched(faulty().fs);
+  const { fs, open: handles, hold } = trackWalHandles(faulty().fs);
   const { clock, fire } = manualTimerClock();
   // few files, so that released ones are soon reused
   const { engine } = await open(dir, { fs, clock, config: { walFiles: 8, checkpointBytes: MiB } });
@@ -204,7 +208,7 @@ test('startup holds a fraction of the log in memory and one handle per file; del
   const copy = await snapshot(dir);
   await first.close();
   const { fs: faultyFs, plan } = faulty();
-  const { fs, open: handles } = watched(faultyFs);
+  const { fs, open: handles } = trackWalHandles(faultyFs);
   const before = process.memoryUsage().arrayBuffers;
   const { engine } = await open(copy, { fs, clock: manualTimerClock().clock, config });
   expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(size / 4);
@@ -224,7 +228,7 @@ test('startup holds a fraction of the log in memory and one handle per file; del
 test('a failed start leaves no file open', async () => {
   const { dir } = await crashedDirectory(9, 3 * MiB);
   const { fs: faultyFs, plan } = faulty();
-  const { fs, open: handles } = watched(faultyFs);
+  const { fs, open: handles } = trackWalHandles(faultyFs);
   plan.fail('write', /checkpoint/, { code: 'EIO' });
   await expect(open(dir, { fs, config: LARGE_LOG })).rejects.toMatchObject({ name: 'StorageError' });
   expect(handles.size).toBe(0);

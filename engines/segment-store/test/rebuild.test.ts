@@ -215,7 +215,7 @@ describe('the table after startup', () => {
     expect(table.get('a')?.sealed).toBe(false);
   });
 
-  test('keeps the highest epoch of a known segment, and defers other fences to the footers', () => {
+  test('keeps the highest epoch of a known segment, and leaves other fences to be checked against the footers', () => {
     const { table, rebuild, fence } = setUpRebuild();
     fence('a', 33, 3);
     expect(table.get('a')?.fencedEpoch).toBe(4);
@@ -276,7 +276,7 @@ describe('damage in the log', () => {
     expect(table.suspect).toBe(false);
   });
 
-  test('in a seal, fence or delete corrupts its segment, or makes the table suspect if that is unknown', () => {
+  test('in a seal, fence or delete entry corrupts its segment, or makes the table suspect if the segment is unknown', () => {
     for (const kind of [KIND.seal, KIND.fence, KIND.delete]) {
       const { table, damaged } = setUpRebuild();
       damaged(kind, { offset: 10 });

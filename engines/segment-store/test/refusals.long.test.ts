@@ -43,7 +43,7 @@ test('an append with a wrong base or aborted beforehand leaves no trace; one abo
   await engine.close();
 });
 
-test('a sealed, closed, fenced or deleted writer reports its state to appends and credit waits', async () => {
+test('a sealed, closed, fenced or deleted writer reports its state in the errors of append() and ready()', async () => {
   const { engine, writer } = await startEngine();
   await writer.append([batch(0)], { base: 0 });
   expect(await writer.seal()).toEqual({ end: 1 });

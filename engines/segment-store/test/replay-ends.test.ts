@@ -13,7 +13,7 @@ const entry = (number: number, offset: number, payloadBytes = 40): TestEntry => 
 const START = { position: 0, sequence: 0, offset: 0 };
 const path = (dir: string, name: number): string => join(dir, `00000${name}.wal`);
 
-/** Three files of two groups each: entries of offset 0 to 5. */
+/** Writes three log files of two groups each. Each group has one entry, with offsets 0 to 5. */
 async function threeFiles(): Promise<{ dir: string; ends: number[] }> {
   const dir = await temporaryDirectory();
   const log = new TestLog(dir, { generation: 4, position: 0, fileBytes: 8192 });

@@ -84,7 +84,7 @@ test('a last group truncated or garbled at any byte ends the log at its last int
     }
 });
 
-test('damage below a proven end is always reported, with its segment if the entry header is intact', async () => {
+test('damage to data that is known to be committed is always reported, with its segment if the entry header is intact', async () => {
   const dir = await temporaryDirectory();
   const path = join(dir, '000000.wal');
   const log = new TestLog(dir, { generation: 1, position: 0, fileBytes: 16 * 1024 });
@@ -128,7 +128,7 @@ test('an entirely missing group is damage when the next file proves that it exis
   expect(lost).toHaveLength(1);
 });
 
-test('entries that a new file declares void are not applied, even if intact', async () => {
+test('entries beyond the committed end that the next file records are not applied, even if intact', async () => {
   const dir = await temporaryDirectory();
   const first = new TestLog(dir, { generation: 1, position: 0 });
   first.use(0, 1);

@@ -84,7 +84,7 @@ test('published data wakes the worker, or keeps it from sleeping', () => {
   expect([ints[CONTROL.published], woken]).toEqual([4, 1]);
 });
 
-test('mail wakes the worker, and increments the mail counter', () => {
+test('a message wakes the worker, and increments the mail counter', () => {
   const { ring, ints, asleep: markWorkerAsleep } = setUp(100);
   markWorkerAsleep();
   ring.mailSent();

@@ -173,8 +173,8 @@ describe('a segment in its file', () => {
 });
 
 /**
- * Puts the first `inFile` batches in the file, those up to `inLog` in a log file, four per entry, and the rest in
- * memory.
+ * Puts the first `inFile` batches in the segment file, the following ones up to index `inLog` in a WAL file (four per
+ * entry), and the rest in memory.
  */
 function splitLog(batches: readonly StoredBatch[], inFile: number, inLog: number, end = batches.at(-1)?.next ?? BASE) {
   const { log, files } = logInFile(batches.slice(0, inFile));
@@ -326,7 +326,7 @@ describe('the index of a segment', () => {
 });
 
 describe('an externally modified file', () => {
-  const lost = async (change: (files: Map<string, Buffer>, log: SegmentLog) => void, from = BASE + 60) => {
+  const readErrorAfter = async (change: (files: Map<string, Buffer>, log: SegmentLog) => void, from = BASE + 60) => {
     const { log, files } = logInFile(stored(1));
     change(files, log);
     return await log.read(from, 100).then(
@@ -336,18 +336,18 @@ describe('an externally modified file', () => {
   };
 
   test('is reported as lost when missing, unless the segment was deleted', async () => {
-    expect(await lost((files) => files.delete(LOG))).toMatchObject({
+    expect(await readErrorAfter((files) => files.delete(LOG))).toMatchObject({
       code: 'SEGMENT_LOST',
       where: expect.stringContaining(LOG),
     });
     expect(
-      await lost((files, log) => {
+      await readErrorAfter((files, log) => {
         files.delete(LOG);
         log.deleted = true;
       }),
     ).toMatchObject({ code: 'SEGMENT_UNKNOWN' });
     expect(
-      await lost((files, log) => {
+      await readErrorAfter((files, log) => {
         files.set(LOG, Buffer.alloc(0));
         log.deleted = true;
       }),
@@ -386,7 +386,7 @@ describe('an externally modified file', () => {
         code: 'CORRUPT',
         message: expect.stringContaining(`Expected a batch at byte ${one.position}, but found none`),
       };
-      expect(await lost(garble, one.base)).toMatchObject(expectedError);
+      expect(await readErrorAfter(garble, one.base)).toMatchObject(expectedError);
       // Without the index, the rebuild also finds the bad length when it is between two index entries.
       const { log, files } = logInFile(batches);
       garble(files);
@@ -417,7 +417,7 @@ describe('an externally modified file', () => {
     await expect(log.read(last.next, 100)).rejects.toMatchObject(expectedError);
   });
 
-  test('is not suspected for a last batch of minimum size', async () => {
+  test('is not wrongly reported when the last batch has the minimum size', async () => {
     const [first, small] = [batch(BASE, 300), batch(BASE + 1, 0)];
     const stored = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: first, position: 0 },
@@ -433,7 +433,7 @@ describe('an externally modified file', () => {
     expect((await logInFile(large).log.read(BASE + 1, 1)).bytes).toEqual(small);
   });
 
-  test('is not suspected for batches of the smallest and largest possible size', async () => {
+  test('is not wrongly reported for batches of the smallest and largest possible size', async () => {
     const [small, last] = [batch(BASE, 0), batch(BASE + 1, 300)];
     const stored = [
       { base: BASE, next: BASE + 1, timestamp: 1000 + BASE, bytes: small, position: 0 },

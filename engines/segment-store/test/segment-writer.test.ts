@@ -89,7 +89,7 @@ test('a failed append fails its writer, which refuses all later calls with that 
   expect(asked.appends.length).toBe(1);
 });
 
-test('an append that becomes durable after its writer failed is applied, but acknowledged only after a takeover', async () => {
+test('an append that becomes durable after its writer failed is applied, but is acknowledged only if the failure was a takeover', async () => {
   for (const [failure, settled] of [
     [diskError, diskError],
     [undefined, { next: 6 }],
@@ -140,7 +140,7 @@ test('nothing is accepted without capacity, and a refused append leaves no trace
   expect(asked.appends.length).toBe(1);
 });
 
-test('credit guarantees one append, unless the ring itself is full', async () => {
+test('capacity granted by ready() guarantees one append, unless the ring itself is full', async () => {
   const { asked, may, wait, append, writer } = setUp();
   expect(writer.ready(1)).toBeUndefined();
   let free = (): void => {};
@@ -170,7 +170,7 @@ test('credit guarantees one append, unless the ring itself is full', async () =>
   expect(await append(6)).toMatchObject(notApplied('BACKPRESSURE'));
 });
 
-test('a wait for credit fails if the writer failed meanwhile', async () => {
+test('a wait in ready() fails if the writer failed meanwhile', async () => {
   const { segment, wait, writer } = setUp();
   wait.room = Promise.resolve();
   const ready = writer.ready(1);

@@ -8,7 +8,7 @@ import { OpenSegment } from '../src/segment/open-segment.ts';
 import { parseSegmentFile, SegmentPaths } from '../src/segment/segment-files.ts';
 import { SegmentLog } from '../src/segment/segment-log.ts';
 import { SparseIndex } from '../src/segment/sparse-index.ts';
-import { bodyOf, checkLog, exists, footerOf, readFooter, stateOf } from '../src/segment/stored.ts';
+import { bodyOf, checkLog, descriptorBytesOf, exists, readFooter, stateOf } from '../src/segment/stored.ts';
 import { SegmentTable } from '../src/segment-table.ts';
 import { batch } from './batches.ts';
 import { errorWithCode, MemoryDisk } from './memory-disk.ts';
@@ -48,8 +48,8 @@ function failingFileSystem(code: string) {
   return { ...new MemoryDisk().fs, open: () => Promise.reject(errorWithCode(code)) };
 }
 
-describe("a segment's files hold", () => {
-  test('the footer, which is either intact or an error', async () => {
+describe("reading a segment's files", () => {
+  test('returns an intact footer, and fails for a damaged one', async () => {
     expect(await readFooter(diskWith({ 'a.footer': FOOTER }).fs, paths, 'a')).toEqual(DESCRIPTOR);
     expect(await readFooter(diskWith().fs, paths, 'a')).toBeUndefined();
     for (const bytes of [flipped(FOOTER, 40), FOOTER.subarray(0, 127), Buffer.alloc(0)])
@@ -61,7 +61,7 @@ describe("a segment's files hold", () => {
     await expect(readFooter(failingFileSystem('EIO'), paths, 'a')).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  test('the uid and state, in the footer or else the head, and never read from a damaged file', async () => {
+  test('takes the uid and state from the footer or else the head, and never from a damaged file', async () => {
     const head = encodeDescriptor({ ...DESCRIPTOR, sealed: false }, '', Buffer.from('of the head'));
     const bodies = { 'a.footer': FOOTER, 'b.head': head, 'c.footer': FOOTER, 'c.head': head };
     const { fs } = diskWith(bodies);
@@ -79,7 +79,7 @@ describe("a segment's files hold", () => {
     await expect(stateOf(failingFileSystem('EACCES'), paths, 'a')).rejects.toMatchObject({ code: 'EACCES' });
   });
 
-  test('the log, at least as long as the footer says', async () => {
+  test('checks that the log is at least as long as the footer says', async () => {
     const disk = diskWith({ 'a.log': Buffer.alloc(500) });
     await checkLog(disk.fs, paths, 'a', 500);
     await checkLog(disk.fs, paths, 'a', 499);
@@ -97,7 +97,7 @@ describe("a segment's files hold", () => {
     await expect(checkLog(failingFileSystem('EIO'), paths, 'a', 1)).rejects.toMatchObject({ code: 'EIO' });
   });
 
-  test('nothing if missing, which is distinguished from an I/O error', async () => {
+  test('distinguishes a missing file from an I/O error', async () => {
     const disk = diskWith({ 'a.log': Buffer.alloc(1) });
     expect(await exists(disk.fs, '/r/segments/a.log')).toBe(true);
     expect(await exists(disk.fs, '/r/segments/b.log')).toBe(false);
@@ -115,7 +115,7 @@ describe('a sealed segment', () => {
     log.end = 25;
     const segment = new OpenSegment({ id: 'a', number: 3, nonce: 77, base: 10, epoch: 4, log });
     Object.assign(segment, { sealed: true, ingested: true, fencedEpoch: 6, digest: 99, uid: 'a uid' });
-    disk.files.set(paths.of('a', 'footer'), footerOf(segment, Buffer.from('a fold')));
+    disk.files.set(paths.of('a', 'footer'), descriptorBytesOf(segment, Buffer.from('a fold')));
     const footer = await readFooter(disk.fs, paths, 'a');
     if (footer === undefined) throw new Error('expected a footer');
     const { bytes, index } = log;
@@ -154,7 +154,7 @@ describe('a sealed segment', () => {
     });
     // rewriting the footer with another epoch changes nothing else
     again.fencedEpoch = 8;
-    disk.files.set(paths.of('a', 'footer'), footerOf(again, again.state ?? Buffer.alloc(0)));
+    disk.files.set(paths.of('a', 'footer'), descriptorBytesOf(again, again.state ?? Buffer.alloc(0)));
     expect(await readFooter(disk.fs, paths, 'a')).toEqual({ ...footer, fencedEpoch: 8 });
     expect((await bodyOf(disk.fs, paths, 'a')).uid).toBe('a uid');
   });

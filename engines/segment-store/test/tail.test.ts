@@ -11,7 +11,7 @@ test('a tail returns the appended bytes, for reads and for write-back, at any si
   const scratch = Buffer.alloc(64 * 1024);
   const tail = new Tail(0);
   while (tail.end < bytes.length) {
-    // most are small; some are larger than a chunk, and some than the buffer for one write
+    // most appends are small; some are larger than a chunk, and some are larger than the buffer for one write
     const size = Math.min(1 + randomBelow(randomBelow(20) === 0 ? 150_000 : 3000), bytes.length - tail.end);
     tail.append(bytes.subarray(tail.end, tail.end + size));
     if (randomBelow(3) === 0) {

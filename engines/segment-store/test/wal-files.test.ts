@@ -117,7 +117,7 @@ describe('a file that a checkpoint lists', () => {
     expect(files.made).toBe(2);
   });
 
-  test('gets only a directory sync if it exists, because its creator may have been killed before that', async () => {
+  test('gets only a directory sync if it exists, because its creator may have been killed before syncing the directory', async () => {
     const { disk, files } = setUp(4, [existingFile(0, 3, 'used'), existingFile(1, 0, 'free')]);
     files.grant();
     await files.makeGranted();

@@ -82,7 +82,7 @@ test('messages arrive in order, and each increments the mail counter', () => {
   expect(sent().map(({ kind }) => kind)).toEqual(['file', 'retry']);
 });
 
-test('a grant is outstanding until the file is left, a later one is entered, or the thread fails', async () => {
+test('a granted file is outstanding until the thread leaves it, enters a later file, or fails', async () => {
   const { worker, heard, say, grant } = setUp();
   for (const sequence of [1, 2, 3, 4]) grant(sequence);
   worker.send({ kind: 'retry' });

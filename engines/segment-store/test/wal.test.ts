@@ -212,7 +212,7 @@ test('only durable entries settle, in order', async () => {
   expect(told.filter((one) => one === 'progress').length).toBeGreaterThanOrEqual(3);
 });
 
-test('thousands of entries settle over several turns; the durable position advances once all have', async () => {
+test('thousands of entries settle over several event loop turns, and the durable position advances only after the last', async () => {
   const { wal, settled, append, thread, ring } = setUp({ ringBytes: 2 * 1024 * 1024 });
   for (let offset = 0; offset < 6000; offset++) append(offset);
   thread.write(5500 * ENTRY_BYTES);
@@ -418,7 +418,7 @@ test('close waits for in-flight entries, stops the thread, and leaves no timer',
   expect([settled, thread.stopped, clock.pending]).toEqual([['0', '1'], true, 0]);
 });
 
-test('after an idle period a single mark proves the last group', async () => {
+test('after an idle period, one mark entry is written to show that the last group was durable', async () => {
   const { wal, append, thread, clock, ring } = setUp();
   append(0);
   await thread.writeAndNotify(ENTRY_BYTES);
@@ -442,7 +442,7 @@ test('after an idle period a single mark proves the last group', async () => {
   expect(wal.position).toBe(START + 3 * ENTRY_BYTES + 2 * ENTRY_HEADER_BYTES);
 });
 
-test('the thread has a current and a next file, within the limit', async () => {
+test('the thread is granted a current and a next file, as far as the file limit allows', async () => {
   const { wal, append, thread, made, files } = setUp({ limit: 3 });
   expect([thread.files, made.count]).toEqual([[1], 0]);
   append(0);
@@ -480,7 +480,7 @@ test('the thread has a current and a next file, within the limit', async () => {
   });
 });
 
-test('an empty file is granted if preparation fails, and the next attempt waits for a change', async () => {
+test('an empty file is granted if preparation fails, and preparation is not retried immediately', async () => {
   const { wal, append, thread, made } = setUp({ limit: 3, prepares: false });
   append(0);
   await thread.writeAndNotify(ENTRY_BYTES, 1, FILE_BYTES / 2);

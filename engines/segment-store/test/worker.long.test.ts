@@ -132,7 +132,7 @@ test('without a file the worker waits silently for one', async () => {
   expect(script.posted).toEqual([{ kind: 'progress' }, { kind: 'stopped' }]);
 });
 
-test('on a full disk it reports the reason, and retries only when told to', async () => {
+test('on a full disk the worker reports the reason, and retries only when told to', async () => {
   script.send(script.file('a', 1));
   script.disk.fault = (call) => (call === 'write' ? errorWithCode('ENOSPC') : undefined);
   await script.run(
@@ -151,7 +151,7 @@ test('on a full disk it reports the reason, and retries only when told to', asyn
   expect(readGroupHeader(script.disk.files.get('a') ?? Buffer.alloc(0), 0)).toMatchObject({ start: 0, bytes: 20 });
 });
 
-test('after a failed write it writes nothing until told where to resume, in a fresh file', async () => {
+test('after a failed write the worker writes nothing until told where to resume, and then uses a new file', async () => {
   script.send(script.file('a', 1), script.file('b', 2));
   await script.run(
     () => script.publish(10),
@@ -190,7 +190,7 @@ test('a failure without a code is reported as EIO', async () => {
   expect(script.posted[0]).toEqual({ kind: 'failed', code: 'EIO', detail: 'odd', sequence: 0 });
 });
 
-test('leaving a full file is reported even if the next one fails', async () => {
+test('the worker reports that it left a full file even if the write to the next file fails', async () => {
   script.send(script.file('a', 1), script.file('b', 2));
   await script.run(
     () => script.publish(3000),
@@ -208,7 +208,7 @@ test('leaving a full file is reported even if the next one fails', async () => {
   ]);
 });
 
-test('data published while it goes to sleep is not missed', async () => {
+test('data published while the worker is going to sleep is not missed', async () => {
   // selects the one overload used here
   const store = Atomics.store as (ints: Int32Array, index: number, value: number) => number;
   let late = true;
@@ -225,11 +225,11 @@ test('data published while it goes to sleep is not missed', async () => {
   expect(late).toBe(false);
 });
 
-test('a message sent while it goes to sleep is not missed', async () => {
+test('a message sent while the worker is going to sleep is not missed', async () => {
   const load = Atomics.load as (ints: Int32Array, index: number) => number; // selects the one overload used here
   let late = true;
   const loadLate = (ints: Int32Array, index: number): number => {
-    // The message arrives between the worker's last check for published data and its check for mail.
+    // The message arrives between the worker's last check for published data and its check for messages.
     if (late && index === CONTROL.mail && load(ints, CONTROL.sleeping) === 1) {
       late = false;
       script.send(script.file('a', 1));

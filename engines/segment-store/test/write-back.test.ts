@@ -83,7 +83,7 @@ function blockCalls(disk: MemoryDisk, prefix: string) {
 }
 
 describe('committed data', () => {
-  test('stays in memory until it is worth a write, and is then written at once', async () => {
+  test('stays in memory until the segment reaches its size threshold, and is then written in one call', async () => {
     const w = setUp();
     const a = w.segment('a');
     w.commit(a, 4);
@@ -117,7 +117,7 @@ describe('committed data', () => {
     await w.nothingIsLost();
   });
 
-  test('that arrives during a write becomes the next piece once it is large enough', async () => {
+  test('that arrives during a write is written next, once enough has accumulated', async () => {
     const w = setUp();
     const a = w.segment('a');
     const { waiting, free } = blockCalls(w.disk, 'write');
@@ -200,7 +200,7 @@ describe('committed data', () => {
 });
 
 describe('a writer waiting for capacity', () => {
-  test('waits from twice the limit until usage drops below that', async () => {
+  test('waits while memory usage is at least twice the limit', async () => {
     const w = setUp({ segmentBytes: 1 << 30 });
     const a = w.segment('a');
     const b = w.segment('b');

@@ -20,7 +20,7 @@ export class Commits {
   readonly #database: Database;
   #pending: Operation[] = [];
   #writing: Promise<void> | undefined;
-  /** Bytes that may be written before free disk space is checked again. */
+  /** Bytes that may still be written before free disk space is checked again. */
   #capacity = 0;
   #status: 'ok' | 'full' | 'failed' = 'ok';
   #closed = false;
@@ -64,7 +64,7 @@ export class Commits {
         for (const each of settle) each();
         this.#report(hasCapacity ? 'ok' : 'full');
       } catch (error) {
-        // operations queued in the meantime had to follow this group, so they fail too
+        // operations queued in the meantime must be applied after this group, so they fail too
         for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(toStorageError(error, this.#dir));
       }
     }
@@ -95,7 +95,10 @@ export class Commits {
     }
   }
 
-  /** Rejects data before any of it is written, while there is still space to seal, recover and delete. */
+  /**
+   * Whether the disk has space for the group's data. Checking first lets data be rejected before any of it is written,
+   * while there is still space to seal, recover and delete.
+   */
   async #hasCapacity(group: readonly Operation[]): Promise<boolean> {
     const bytes = group.reduce((sum, work) => sum + work.bytes, 0);
     if (bytes > this.#capacity) {

@@ -51,9 +51,9 @@ export class Database {
   #medium: MediumRow;
   #segments: Map<string, SegmentRow> = new Map();
   #timer: { cancel(): void } | undefined;
-  #provenAt: number;
+  #proofUpdatedAt: number;
   #sweeping: Promise<void> = Promise.resolve();
-  #proving: Promise<void> = Promise.resolve();
+  #proofUpdate: Promise<void> = Promise.resolve();
   #closed = false;
   #closing: Promise<void> | undefined;
   /** Set after a failed write. {@link reopen} must be called before the next write. */
@@ -90,7 +90,7 @@ export class Database {
     this.#level = level;
     this.#logs = new LogNames(join(dir, 'db'), WRITE_BUFFER_BYTES);
     this.#medium = medium;
-    this.#provenAt = ctx.clock.monotonic();
+    this.#proofUpdatedAt = ctx.clock.monotonic();
   }
 
   get level(): Level {
@@ -126,7 +126,7 @@ export class Database {
       if (row === undefined) this.#segments.delete(id);
       else this.#segments.set(id, row);
     }
-    this.#proveSoon();
+    this.#scheduleProofUpdate();
   }
 
   /**
@@ -168,7 +168,7 @@ export class Database {
     if (OPEN_DATABASES.get(this.#dir) === this) OPEN_DATABASES.delete(this.#dir);
     this.#timer?.cancel();
     await this.#sweeping;
-    await this.#prove();
+    await this.#updateProof();
     try {
       await this.#level.close();
     } finally {
@@ -202,28 +202,28 @@ export class Database {
   }
 
   /** Schedules an update of the proof file for when commits pause, or after `PROOF_WITHIN_MS` at the latest. */
-  #proveSoon(): void {
+  #scheduleProofUpdate(): void {
     if (this.#closed || this.#timer !== undefined) return;
     const { clock, config } = this.#ctx;
     const seen = this.#medium.commits;
     this.#timer = clock.timer(config.proofIdleMs, () => {
       this.#timer = undefined;
-      const late = clock.monotonic() - this.#provenAt >= PROOF_WITHIN_MS;
-      if (seen === this.#medium.commits || late) this.#prove().catch(() => {});
-      else this.#proveSoon();
+      const late = clock.monotonic() - this.#proofUpdatedAt >= PROOF_WITHIN_MS;
+      if (seen === this.#medium.commits || late) this.#updateProof().catch(() => {});
+      else this.#scheduleProofUpdate();
     });
   }
 
-  #prove(): Promise<void> {
-    this.#provenAt = this.#ctx.clock.monotonic();
+  #updateProof(): Promise<void> {
+    this.#proofUpdatedAt = this.#ctx.clock.monotonic();
     const { commits } = this.#medium;
-    this.#proving = this.#proving
+    this.#proofUpdate = this.#proofUpdate
       .then(() => this.#proof.write(commits))
       .catch((error) => {
         // the proof is only a precaution: all acknowledged data is already synced
         this.#ctx.logger.warn({ error: describeError(error) }, 'the number of commits could not be written');
       });
-    return this.#proving;
+    return this.#proofUpdate;
   }
 }
 

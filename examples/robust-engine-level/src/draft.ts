@@ -86,7 +86,10 @@ export class Draft {
     return { key, last, bytes, crc, ...(maxTime === undefined ? {} : { maxTime }) };
   }
 
-  /** Begins a copy and marks its key for deletion, so that it is removed at the next start unless it is published. */
+  /**
+   * Begins an ingested copy and marks its key for deletion, so that it is removed at the next start unless it is
+   * published.
+   */
   beginCopy(base: number): Copy {
     const key = this.newKey();
     this.#put(deletionMarkerKey(key), new Uint8Array(0));
@@ -110,7 +113,10 @@ export class Draft {
     return sealed;
   }
 
-  /** Appends that are ahead of this in the queue are kept, and later ones are rejected. */
+  /**
+   * Seals the segment under a new epoch. Appends ahead of this operation in the queue are kept, and later ones are
+   * rejected.
+   */
   recover(id: string, epoch: number): SegmentRow {
     const row = this.find(id);
     if (epoch < row.epoch) throw fencedError(id, `the segment is owned by epoch ${row.epoch}`);

@@ -31,7 +31,8 @@ export class LevelEngine implements StorageEngine {
 
   static async open(ctx: EngineContext<Settings>): Promise<LevelEngine> {
     const dir = ctx.config.dir ?? ctx.dir;
-    // not through ctx.fs: LevelDB's writes bypass it too, and the scorecard counts whatever goes through it
+    // not through ctx.fs: LevelDB's writes bypass it, and the conformance suite would mistake this call for all of this
+    // engine's I/O
     await nodeFileSystem.mkdir(dir);
     const lock = await ctx.lock(dir);
     try {
@@ -54,7 +55,10 @@ export class LevelEngine implements StorageEngine {
     this.#credit = new Credit(ctx.config.windowBytes);
   }
 
-  /** Generated with the database and stored in it, so a different database counts as a different medium. */
+  /**
+   * Identifies the storage medium. It is generated with the database and stored in it, so a different database has a
+   * different incarnation.
+   */
   get incarnation(): string {
     return this.#database.incarnation;
   }

@@ -73,7 +73,10 @@ export class Writer extends Reader implements SegmentWriter {
     if (fenceError !== undefined) throw fenceError;
   }
 
-  /** Only an early check. The order in the commit queue decides which appends are fenced. */
+  /**
+   * Returns an error if this writer is fenced. This is only an early check: the order in the commit queue decides which
+   * appends are fenced.
+   */
   #fenceError(): StorageError | undefined {
     const row = this.database.get(this.id);
     if (row?.key !== this.#key) return fencedError(this.id, 'the segment has been deleted');

@@ -11,7 +11,7 @@ import { batchAt, open, write } from './instance.ts';
 // that entry at its next start.
 describe('a commit that fails', () => {
   for (const applied of [true, false])
-    it(`has outcome unknown, and recovery finds the end that is on disk (${applied ? 'applied' : 'not applied'})`, async (test) => {
+    it(`has an unknown outcome, and recovery finds the end offset that is on disk (${applied ? 'applied' : 'not applied'})`, async (test) => {
       const dir = await mkdtemp(join(tmpdir(), 'level-'));
       test.after(() => rm(dir, { recursive: true }));
       const instance = await open(dir);

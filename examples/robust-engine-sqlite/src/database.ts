@@ -107,7 +107,7 @@ export class Database {
     });
   }
 
-  /** Begins a copy. Its batches are swept if it is never published. */
+  /** Runs one ingest under a newly allocated key. Its batches are removed later if the segment is never published. */
   async attempt<T>(run: (key: number) => Promise<T>): Promise<T> {
     const { key } = await this.run({ kind: 'begin' });
     this.#attempts.add(key);
@@ -159,7 +159,7 @@ export class Database {
     }
   }
 
-  /** Operations queued in the meantime had to follow this group, so they fail too. */
+  /** Fails the group. Operations queued in the meantime must be applied after it, so they fail too. */
   #fail(group: readonly Pending[], failed: Failure): void {
     this.#report('failed', `the database in ${this.#dir}: ${failed.detail}`);
     for (const { reject } of [...group, ...this.#pending.splice(0)]) reject(errorOf(failed, this.#dir));
@@ -180,7 +180,10 @@ export class Database {
     this.#report('failed', `${detail}: restart the node`);
   }
 
-  /** Rejects a group's data before any of it is written, while there is still space to seal, recover and delete. */
+  /**
+   * Returns the operations that may run. If the disk is nearly full, those that add data are rejected before anything
+   * is written, while there is still space to seal, recover and delete.
+   */
   async #admit(group: Pending[]): Promise<Pending[]> {
     const data = group.filter(({ work }) => !ALLOWED_WHEN_FULL.has(work.kind));
     const wanted = data.reduce((sum, { bytes }) => sum + lengthOf(bytes) + MIN_OPERATION_BYTES, 0) * SPACE_FACTOR;

@@ -54,7 +54,10 @@ export class SqliteEngine implements StorageEngine {
     this.#credit = credit;
   }
 
-  /** Generated with the database and stored in it, so a different database counts as a different medium. */
+  /**
+   * Identifies the storage medium. It is generated with the database and stored in it, so a different database has a
+   * different incarnation.
+   */
   get incarnation(): string {
     return this.#database.incarnation;
   }

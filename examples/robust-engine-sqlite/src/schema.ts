@@ -83,7 +83,7 @@ export function createTables(db: DatabaseSync, incarnation: string): boolean {
   return true;
 }
 
-/** SQLite has no checksums of its own in the database file. */
+/** Computes a row's checksum, because SQLite has no checksums of its own in the database file. */
 export function digestOf(row: SegmentRow): number {
   const { key, id, base, end, last, epoch, sealed, uid, bytes, crc, stateDigest } = row;
   return crc32(JSON.stringify([key, id, base, end, last, epoch, sealed, uid, bytes, crc, stateDigest]));

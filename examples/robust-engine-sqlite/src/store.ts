@@ -234,7 +234,10 @@ export class Store {
     return found && checkedRow(found);
   }
 
-  /** This group may have changed the row, and the database has the old version until the group ends. */
+  /**
+   * Finds a row by id, preferring this group's changed version, because the database has the old one until the group
+   * ends.
+   */
   #find(id: string): SegmentRow | undefined {
     const found = this.#sql.byId.get(id);
     return found && this.#row(Number(found.key));

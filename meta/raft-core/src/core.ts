@@ -29,8 +29,8 @@ export class CoreFailed extends Error {
 const KINDS: readonly ChangeKind[] = ['add', 'learner', 'remove'];
 const ROLES = ['follower', 'candidate', 'leader', 'candidate'] as const;
 /**
- * Values of raftpb.MessageType that may be sent before the sync. Receivers validate appends and heartbeats, whereas
- * votes and acknowledgements are promises.
+ * Values of raftpb.MessageType that may be sent before the sync: appends and heartbeats, which the receiver validates.
+ * Votes and acknowledgements must wait, because they promise that the sender's state is durable.
  */
 const EARLY_MESSAGE_TYPES: ReadonlySet<number> = new Set([3, 8]);
 const SNAPSHOT = 7;
@@ -135,7 +135,7 @@ export class Core {
   }
 
   /**
-   * Membership changes one at a time: while a change is pending, another one becomes an empty entry. Check the members
+   * Proposes a membership change. Only one may be pending: a second one becomes an empty entry, so check the members
    * and retry.
    * @throws ProposalDropped
    */
@@ -156,8 +156,8 @@ export class Core {
   }
 
   /**
-   * `ready` later returns the context with an index that covers everything committed before this call. The request may
-   * be dropped if there is no leader, so retry.
+   * Requests a linearizable read. `ready` later returns the context with an index that covers everything committed
+   * before this call. The request may be dropped if there is no leader, so retry.
    */
   readIndex(context: Uint8Array): void {
     this.#input([context]);
@@ -174,7 +174,7 @@ export class Core {
     this.#run((core) => core.unreachable(id));
   }
 
-  /** Reports whether a snapshot reached the member. It is sent nothing else until then. */
+  /** Reports whether a snapshot reached the member. Until this is called, the member is sent nothing else. */
   snapshotSent(id: number, ok: boolean): void {
     this.#run((core) => core.snapshot_sent(id, ok ? 1 : 0));
   }

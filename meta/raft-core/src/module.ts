@@ -29,7 +29,7 @@ export interface CoreExports {
 
 type Imports = Readonly<Record<string, Readonly<Record<string, (...words: never[]) => unknown>>>>;
 
-/** Node's type definitions leave these to the DOM library. */
+/** Node's type definitions do not declare `WebAssembly`; only the DOM library does. */
 const { Module, Instance } = (
   globalThis as unknown as {
     readonly WebAssembly: {

@@ -61,7 +61,7 @@ export class EtcdConnection {
     }
   }
 
-  /** Ends with an error when the member goes away. */
+  /** Streams the changes to a key range. The stream ends with an error when the member becomes unreachable. */
   async *watch(
     request: RangeRequest & { readonly start_revision: number },
     signal: AbortSignal,

@@ -16,14 +16,14 @@ export const GRPC = {
  * The error of a member that is still joining. Older etcd versions return it as UNAVAILABLE, newer ones as
  * FAILED_PRECONDITION.
  */
-const LEARNER = 'not supported for learner';
+const LEARNER_ERROR_TEXT = 'not supported for learner';
 
 /**
  * Whether the error is a definitive response that every member would give. Other errors mean that there was no
  * response.
  */
 export function isDefinitiveError({ code, details }: ServiceError): boolean {
-  return Object.values<number>(GRPC).includes(code) && !details.includes(LEARNER);
+  return Object.values<number>(GRPC).includes(code) && !details.includes(LEARNER_ERROR_TEXT);
 }
 
 export function grpcCode(error: unknown): number | undefined {
@@ -38,7 +38,7 @@ export function etcdError(cause: ServiceError, where: string): StorageError {
     .replace(/^etcdserver: |^No connection established\. Last error: (Error: )?| Resolution note: .*$/g, '')
     .replace(/^null\.?$/, 'no connection')
     .replace(/^Cancelled on client$/, 'no answer in time');
-  if (reason.includes(LEARNER))
+  if (reason.includes(LEARNER_ERROR_TEXT))
     return unavailable(
       `etcd does not answer: ${reason}`,
       'Check that its voting members run and are in meta.endpoints',

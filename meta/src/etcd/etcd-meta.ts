@@ -20,7 +20,7 @@ import { EtcdConnection } from './connection.ts';
 import { GRPC, grpcCode } from './errors.ts';
 import type { EtcdMetaOptions } from './options.ts';
 import type { KeyValue, WatchResponse } from './schema.ts';
-import { groupsOf, type Keys, transactionOf, verdictsOf } from './transaction.ts';
+import { groupsOf, type Keys, outcomesOf, transactionOf } from './transaction.ts';
 
 /** The outcome of a mutation is retained for at least this long, and at most twice as long. */
 const OUTCOME_RETENTION_MS = 600_000;
@@ -94,8 +94,8 @@ export class EtcdMeta implements Meta {
     let isLogged = false;
     for (let at = options.from; !signal.aborted; await sleep({ clock: this.#clock, signal }, WATCH_RETRY_MS)) {
       try {
-        // one revision early: older versions silently drop the deletions of the revision at which they were compacted
-        // (etcd-io/etcd#18089). 0 would mean now
+        // The watch starts one revision early, because older etcd versions silently drop the deletions of the revision
+        // at which they were compacted (etcd-io/etcd#18089). The minimum is 1, because 0 means the current revision.
         const request = { key, range_end: endOf(key), start_revision: Math.max(at, 1) };
         for await (const response of this.#etcd.watch(request, signal)) {
           if (response.compact_revision > 0)
@@ -127,11 +127,11 @@ export class EtcdMeta implements Meta {
     this.#etcd.close();
   }
 
-  async #transact(group: readonly MetaMutation[]): Promise<ReturnType<typeof verdictsOf>> {
+  async #transact(group: readonly MetaMutation[]): Promise<ReturnType<typeof outcomesOf>> {
     for (let isLast = false; ; isLast = true) {
       const request = transactionOf(group, this.#keys, await this.#leaseFor(group.length));
       try {
-        return verdictsOf(group, await this.#etcd.call('KV/Txn', request));
+        return outcomesOf(group, await this.#etcd.call('KV/Txn', request));
       } catch (error) {
         // the lease expired while this machine was suspended
         if (isLast || grpcCode(error) !== GRPC.notFound) throw error;
@@ -177,7 +177,7 @@ export class EtcdMeta implements Meta {
     return header.revision;
   }
 
-  /** Splits a response into commits. It may contain several, each complete. */
+  /** Splits a watch response into commits. A response may contain several commits, but never part of one. */
   #commitsOf({ events }: WatchResponse): MetaEvent[][] {
     const commits: MetaEvent[][] = [];
     for (const { type, kv } of events) {

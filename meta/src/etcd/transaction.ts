@@ -13,7 +13,10 @@ const APPLIED = Buffer.from('applied');
 const REFUSED = Buffer.from('refused');
 /** Maximum number of changes per nesting level. */
 const MAX_CHANGES_PER_LEVEL = 64;
-/** Limits both the mutations per transaction and the operations of each such mutation. */
+/**
+ * The maximum number of mutations per transaction. A mutation shares a transaction only if it has fewer operations than
+ * this.
+ */
 const MAX_GROUP = 32;
 
 /** Maps rows and mutation ids to etcd keys. */
@@ -23,7 +26,7 @@ export interface Keys {
 }
 
 /** The outcome of a mutation, and its revision. */
-export interface Verdict {
+export interface MutationOutcome {
   readonly applied: boolean;
   readonly revision: number;
 }
@@ -35,7 +38,7 @@ export function transactionOf(mutations: readonly MetaMutation[], keys: Keys, le
   return { success: [first ?? {}, ...more].map((request_txn) => ({ request_txn })) };
 }
 
-export function verdictsOf(mutations: readonly MetaMutation[], response: TxnResponse): Verdict[] {
+export function outcomesOf(mutations: readonly MetaMutation[], response: TxnResponse): MutationOutcome[] {
   const { revision } = response.header;
   const each = mutations.length === 1 ? [response] : response.responses.map(({ response_txn }) => response_txn);
   return each.map((one) => {

@@ -3,7 +3,7 @@ import { isStorageError, RobustError, StorageError, sleep } from '@robustmq/core
 import { Channel, type ChannelOptions } from './channel.ts';
 import type { CallName, Request, Response } from './schema.ts';
 
-/** The same time that a member's own node waits for a leader. */
+/** How long a call is retried. A node that is a member waits equally long for a leader. */
 const TIMEOUT_MS = 10_000;
 export const RETRY_MS = 50;
 
@@ -11,7 +11,7 @@ export const RETRY_MS = 50;
 export class Failover {
   /** `host:port` of the members. */
   addresses: readonly string[];
-  /** From the configuration: tried after `addresses`, which may all be out of date. */
+  /** Addresses from the configuration. They are tried after `addresses`, which may all be out of date. */
   readonly #seeds: readonly string[];
   #options: ChannelOptions;
   #channel: Channel;

@@ -17,7 +17,8 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   const directory = new MemberDirectory(dir, alone);
   const { id, disk, addresses } = (await directory.client()) ?? (await join(directory, options));
   refuseOtherId(id, options);
-  // all members may have moved, and a recovered cluster has a new token
+  // a node that has already joined may be given a new address and token: all members may have moved, and a recovered
+  // cluster has a new token
   const given = begin?.kind === 'join' ? begin : undefined;
   if (given !== undefined) parseAddress(given.at);
   const stored = await directory.token();

@@ -4,7 +4,9 @@ import type { MemberOptions } from './member-options.ts';
 
 type ConfigurationOptions = Pick<MemberOptions, 'id' | 'log' | 'clock' | 'logger'>;
 
-/** Raft's current voters and learners, and the changes to them that the rows do not have yet. */
+/**
+ * Raft's current voters and learners, and the membership changes in the log that are not yet applied to the database.
+ */
 export class Configuration {
   members: Members;
   /** The index of the latest committed change. */
@@ -63,7 +65,7 @@ export class Configuration {
     for (const at of this.#changes.keys()) if (at <= index) this.#changes.delete(at);
   }
 
-  /** Starts over from a copy of the rows. */
+  /** Resets the membership after the database was replaced by another member's copy. */
   restart(index: number, members: Members): void {
     this.#changes.clear();
     this.members = members;

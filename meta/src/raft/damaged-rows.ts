@@ -1,6 +1,6 @@
 /**
- * A member's durable Raft state is in its log. Its rows are derived from the log, so damaged rows can be replaced with
- * a copy from another member.
+ * Whether the error means that this member's rows are damaged. They can be replaced with a copy from another member,
+ * because a member's durable Raft state is in its log and the rows are derived from it.
  */
 import { isStorageError, StorageError } from '@robustmq/core';
 import type { RowsDirectory } from './copy.ts';

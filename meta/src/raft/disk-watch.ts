@@ -48,8 +48,8 @@ export class DiskWatch {
   }
 
   /**
-   * Whether that member would make a clearly better leader. If all disks are slow, as under overload, there is no
-   * reason to change.
+   * Whether the member that sent the report would make a clearly better leader than this one. If all disks are slow, as
+   * under overload, there is no reason to change.
    */
   isWorseThan({ isStalled, isCopy, syncMs }: Report): boolean {
     if (isStalled === true || isCopy === true) return false;

@@ -7,7 +7,11 @@ import { WHO } from './peer-calls.ts';
 /** How long to wait for a node at the previous address to respond. */
 const DUPLICATE_CHECK_MS = 5000;
 
-/** A copy of a member's directory, started while the member runs, would vote twice. @throws NODE_TWICE */
+/**
+ * Throws if this member is still running at its previous address. A copy of its directory, started at the same time,
+ * would vote twice.
+ * @throws NODE_TWICE
+ */
 export async function refuseDuplicate(
   links: NodeLinks,
   directory: MemberDirectory,

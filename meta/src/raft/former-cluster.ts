@@ -9,7 +9,8 @@ import type { RaftMetaOptions } from './options.ts';
 import { fromJson, GREET, WHO } from './peer-calls.ts';
 
 /**
- * Members redial a missing member at least twice a second. A caller that comes later is noticed by the member itself.
+ * How long to listen. Members redial a missing member at least twice a second. If one connects only later, the newly
+ * started member detects the conflict itself.
  */
 const LISTEN_MS = 600;
 const SEED_TIMEOUT_MS = 2000;
@@ -35,7 +36,7 @@ export async function refuseFormerCluster(options: FormerClusterOptions, token?:
     ...(tls && { tls }),
     logger: silentLogger,
     address: () => undefined,
-    // a node that is waiting to join does not address a particular node
+    // only members of a running cluster set `to`; a node that is waiting to join does not
     called: ({ cluster, node, to }) => {
       if (to !== undefined && isNameOfCluster(cluster))
         found = clusterExists(`node ${node} of a running cluster expects node ${to} at this address`, to);

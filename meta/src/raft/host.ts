@@ -90,7 +90,7 @@ export class MemberHost {
   #savingPeers: Promise<void> | undefined;
   #hasDamagedRows = false;
   /** The member that was asked for its rows. */
-  #source: number | undefined;
+  #rowsSource: number | undefined;
   readonly #closing = new AbortController();
   /** Delay before reopening a failed member. It grows while the stored revision does not advance, as on a full disk. */
   #reopen = { revision: -1, delayMs: FIRST_RETRY_MS };
@@ -174,7 +174,7 @@ export class MemberHost {
       this.#reportHealth();
     });
     this.#links.serve(COPY, async (part, from) => {
-      if (from === this.#source) await this.#options.directory.rows.take(from, part);
+      if (from === this.#rowsSource) await this.#options.directory.rows.take(from, part);
       else await this.#requireMember().receiveCopy(from, part);
       return [];
     });
@@ -272,13 +272,13 @@ export class MemberHost {
     const { directory, random, logger } = this.#options;
     const others = Object.keys(this.#peers);
     const from = Number(others[Math.floor(random.next() * others.length)]);
-    this.#source = from;
+    this.#rowsSource = from;
     try {
       await this.#links.call(from, ROWS, [], { timeoutMs: COPY_TIMEOUT_MS, signal: this.#closing.signal });
-      this.#source = undefined;
+      this.#rowsSource = undefined;
       await replaceRows(directory.rows, log);
     } catch (cause) {
-      this.#source = undefined;
+      this.#rowsSource = undefined;
       throw new StorageError('META_UNAVAILABLE', 'the metadata of this node is damaged, and no copy has arrived yet', {
         cause,
         hint: `Start another member: ${Object.values(this.#peers).join(', ')}`,
@@ -296,7 +296,10 @@ export class MemberHost {
     this.#hasDamagedRows = true;
   }
 
-  /** The log and the rows hold all durable state, so the member can safely be reopened from them. */
+  /**
+   * Closes a failed member and schedules its reopening. That is safe because the log and the rows hold all durable
+   * state.
+   */
   #failed(error: unknown): void {
     const member = this.#member;
     if (member === undefined || this.#isClosed) return;

@@ -7,8 +7,8 @@ import { type JoinOptions, NoResponseError, requestJoin } from './request-join.t
 
 const RETRY_MS = 400;
 /**
- * A node that is starting drops connections for a moment. One that keeps doing so has other TLS settings, or is not a
- * member.
+ * The join fails after this many consecutive dropped connections. A node that is starting drops them only for a moment;
+ * one that keeps doing so has other TLS settings, or is not a member.
  */
 const MAX_DROPPED = 4;
 

@@ -18,7 +18,7 @@ import type { MemberStatus } from './member-status.ts';
 /** Sent by a node that wants to join, and by a member that has moved to another address. */
 export interface JoinRequest {
   readonly disk: string;
-  /** Empty without the role meta. */
+  /** Empty if the node does not have the role meta. */
   readonly address: string;
   readonly roles?: readonly NodeRole[];
   /** If omitted, a free id is assigned. */
@@ -38,7 +38,10 @@ const REMOVE_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 100;
 const MAX_ATTEMPTS = 10;
 
-/** Idempotent: the same data directory always gets the same id. */
+/**
+ * Handles a join request: assigns a node id and stores the node's membership row. Idempotent: the same data directory
+ * always gets the same id.
+ */
 export async function admit(meta: Meta, random: Random, request: JoinRequest): Promise<JoinAnswer> {
   const { disk, address } = request;
   // an older release would assign shards, replicas and the Raft log to every node, regardless of roles

@@ -40,8 +40,8 @@ export interface Identity {
   /** Addresses of the members at the time this one joined, by id. */
   readonly seeds: Readonly<Record<string, string>>;
   /**
-   * This member was recovered alone after the others were lost, and has not yet advanced past the state that they may
-   * have had.
+   * This member was recovered alone after the others were lost, and has not yet advanced past the state that the lost
+   * members may have reached.
    */
   readonly isRecovered?: boolean;
   /** A leader relied on entries that this log lacks. Persisted because the next leader would not notice. */
@@ -167,8 +167,8 @@ export class MemberDirectory {
     await nodeFileSystem.syncDirectory(this.#dir);
   }
 
-  /** Makes this node, with all its metadata, the first member. */
-  async found(identity: Identity, token: string): Promise<void> {
+  /** Creates a cluster with this node as its first member, keeping the node's existing metadata. */
+  async createCluster(identity: Identity, token: string): Promise<void> {
     const { id } = identity;
     await this.#begin(identity, token);
     const log = await this.openLog();

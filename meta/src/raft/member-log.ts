@@ -17,12 +17,13 @@ export interface MemberLog extends Omit<LogView, 'snapshot'> {
 }
 
 /**
- * Checks that the log reaches as far as the rows, and resets it if that was not yet done after a copy was installed.
+ * Checks that the log contains the last entry applied to the rows. If a copy of the rows was installed but the log was
+ * not yet reset to match it, resets the log.
  */
 export function reconcileLog(log: MemberLog, { index, term, isCopy }: RowsPosition, where: string): void {
   const hardState = log.hardState ?? { term, vote: 0, commit: index };
   if (log.term(index) === term) {
-    // the commit index is not always synced, and the rows prove a higher one
+    // the log's commit index is not always synced, and everything applied to the rows was committed
     if (hardState.commit < index) log.append([], { ...hardState, commit: index }, true);
     return;
   }

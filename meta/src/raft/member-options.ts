@@ -10,7 +10,7 @@ export interface Peers {
   send(to: number, kind: 'raft' | 'propose', bytes: Uint8Array): boolean;
   /** Sends one part of a copy. */
   copy(to: number, part: Uint8Array): Promise<unknown>;
-  /** Calls `transfer` on the leader. */
+  /** Asks the leader to transfer leadership, through its `resign` method. */
   transfer(leader: number, to: number | undefined): Promise<unknown>;
   /** Calls `report` on another member. It must settle within seconds. */
   report(to: number): Promise<Report>;

@@ -175,7 +175,9 @@ export class Member {
     return this.#disk.isStalled;
   }
 
-  /** The members that a restored copy is waiting for. `undefined`: this member is trusted. */
+  /**
+   * The members that this one is waiting for after being restored from a backup. `undefined` if this member is trusted.
+   */
   get waitingFor(): readonly number[] | undefined {
     return this.#backup.quarantine?.waitingFor(this.report());
   }
@@ -364,7 +366,8 @@ export class Member {
       // pre-vote keeps it as leader
       const ticks = this.#disconnected.has(this.#status.leader) ? ELECTION_TICKS : 1;
       this.#disconnected.clear();
-      // a sole voter would elect itself without a message that the quarantine could hold back
+      // a quarantined sole voter gets no ticks: it would elect itself without sending any message that the quarantine
+      // could block
       const isHeld =
         this.#backup.quarantine !== undefined && (this.#backup.quarantine.isComparing || this.#config.isSoleVoter);
       if (!isHeld) {
@@ -450,8 +453,8 @@ export class Member {
   }
 
   /**
-   * A sole voter has admitted every member itself. Any other sender with the token belongs to a cluster that this node
-   * has forgotten.
+   * Whether to drop a message because its sender is unknown. A sole voter has admitted every member itself, so an
+   * unknown sender with the token belongs to a cluster that this node has forgotten.
    */
   #rejectsUnknownSender(from: number): boolean {
     const { id } = this.#options;

@@ -9,8 +9,8 @@ const MISSING_ENTRIES_PATTERN = /tocommit\(\d+\) is out of range/;
 const OLDER_LOG_MESSAGE = 'the log of this member lacks entries that it once had, as after a restore from a backup';
 
 /**
- * An intact log that lacks entries it once acknowledged is reported as CORRUPT, because reopening it would let it vote
- * again.
+ * Converts the core's failure to CORRUPT if the log is intact but lacks entries that it once acknowledged. Otherwise
+ * the member would be reopened and could vote again.
  */
 export function explainOlderLog(error: CoreFailed): Error {
   return MISSING_ENTRIES_PATTERN.test(error.message) ? olderLog() : error;

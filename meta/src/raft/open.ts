@@ -108,7 +108,7 @@ async function begin(directory: MemberDirectory, address: string, options: RaftM
   if (how.kind === 'init') {
     const token = how.tokenFile === undefined ? `${random.uuid()}${random.uuid()}` : await readToken(how.tokenFile);
     if (!(await directory.hasOwnData())) await refuseFormerCluster({ ...options, clock, random }, token);
-    await directory.found({ id: nodeId ?? 1, disk: await directory.disk(random), seeds: {} }, token);
+    await directory.createCluster({ id: nodeId ?? 1, disk: await directory.disk(random), seeds: {} }, token);
     logger.info({ tokenFile: directory.tokenFile }, 'this node has founded a cluster: others join with this token');
     return;
   }

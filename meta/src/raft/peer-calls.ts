@@ -1,4 +1,7 @@
-/** Calls between members that release 015ad3f6 lacks, each with a fallback to the closest call that it supports. */
+/**
+ * Calls between members. Release 015ad3f6 does not support `GREET` and `REPORT`, so each falls back to the closest call
+ * that it does support.
+ */
 import { isStorageError, StorageError } from '@robustmq/core';
 import type { NodeLinks } from '@robustmq/proto';
 import type { Channel } from '../grpc/channel.ts';

@@ -30,7 +30,7 @@ export class PeerReports {
   readonly #clock: Clock;
   readonly #latest = new Map<number, Report>();
   readonly #answeredAt = new Map<number, number>();
-  /** Infinite while a request is in flight. */
+  /** When each member was last polled; infinite while a request is in flight. */
   readonly #requestedAt = new Map<number, number>();
 
   constructor(ask: (id: number) => Promise<Report>, clock: Clock) {

@@ -28,7 +28,7 @@ interface Proposal {
 export class Proposals {
   readonly #session: string;
   readonly #clock: Clock;
-  /** By session and number of the first mutation. */
+  /** Pending proposals, keyed by the session and number of their first mutation. */
   readonly #open = new Map<string, Proposal[]>();
   #unsent: Proposal[] = [];
   #hasBegun: boolean;

@@ -1,12 +1,12 @@
 /**
- * The rules for a member whose directory is a copy. It may have forgotten terms, votes and entries that the others
- * count on, so it goes through two phases:
+ * The rules for a member whose directory was restored from a backup (a "copy"). It may have forgotten terms, votes and
+ * entries that the others count on, so it goes through two phases:
  *
  * 1. Comparing. It takes no part in Raft until it has reports from all voters, or from a majority of voters that are
  *    not copies.
  * 2. Catching up. It moves to a term above all reported ones, which rejects deposed leaders and makes the next leader
- *    forget what this member once acknowledged. It follows that leader, does not campaign, and votes only for a log
- *    that reaches the target. Once its own log does, it is trusted again.
+ *    forget what this member once acknowledged. It follows that leader, does not campaign, and votes only for a
+ *    candidate whose log reaches `target`. Once its own log does, it is trusted again.
  */
 import type { LogEnd, Report } from './peer-reports.ts';
 import { isVoteRequest, MESSAGE_TYPES, type RaftMessage } from './raft-message.ts';
@@ -25,7 +25,10 @@ export class Quarantine {
   readonly #reports: ReadonlyMap<number, Report>;
   /** Members that have sent Raft messages. The copy's own list of members may be out of date. */
   readonly #senders = new Set<number>();
-  /** Release 015ad3f6 does not report where its log ends, but its vote requests do. */
+  /**
+   * The log end of each candidate. A member on release 015ad3f6 omits it from its reports, but includes it in its vote
+   * requests.
+   */
   readonly #candidates = new Map<number, LogEnd>();
   #comparison: Comparison | undefined;
 
@@ -51,7 +54,10 @@ export class Quarantine {
     );
   }
 
-  /** `undefined`: too few members have reported. */
+  /**
+   * Determines the term and log position that this member must reach. Returns `undefined` if too few members have
+   * reported.
+   */
   compare(own: Report): Comparison | undefined {
     const witnesses = this.#membersToCompare(own);
     if (witnesses.length === 0) return undefined;
@@ -113,7 +119,7 @@ export class Quarantine {
 
 const EMPTY_LOG: LogEnd = { term: 0, index: 0 };
 
-/** Raft's "at least as up to date". */
+/** Whether a log that ends at `end` is, in Raft's terms, at least as up to date as `target`. */
 function reaches(end: LogEnd, target: LogEnd): boolean {
   return end.term > target.term || (end.term === target.term && end.index >= target.index);
 }

@@ -108,7 +108,8 @@ export class Replica {
     dir: string,
     listener: ReplicaListener = { written: () => {}, failed: () => {}, clock: systemClock },
   ): Promise<Replica> {
-    // LevelDB would create it with the umask's mode, and reports any failure below
+    // create the directory first, because LevelDB would give it the umask's mode. If this fails, opening the database
+    // reports the error
     await nodeFileSystem.mkdir(dir).catch(() => {});
     const db: Database = new Level(dir, { valueEncoding: 'view' });
     try {
@@ -278,7 +279,7 @@ export class Replica {
       const session = sessions.get(name);
       if (session === undefined) continue;
       this.#noteSession(name, auxiliary);
-      // results exist at most this far above `seen`
+      // a session has no results numbered more than META_OPEN_MUTATIONS above its previous `seen`
       const end = Math.min(session.seen, from + META_OPEN_MUTATIONS);
       for (let number = from + 1; number <= end; number++) auxiliary.set(resultKey(name, number), undefined);
     }

@@ -9,7 +9,7 @@ const NOT_RUNNING_PATTERN =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|ETIMEDOUT|resolution failed|no answer in|not answered in|no hello came/;
 
 export interface JoinOptions extends Pick<NodeLinksOptions, 'clock' | 'random' | 'tls'> {
-  /** A member's address: parsed in `at`, as written in `where`. */
+  /** A member's address. `at` is the parsed form, and `where` is the original string. */
   readonly at: Address;
   readonly where: string;
   readonly token: string;

@@ -4,8 +4,8 @@ export const HEARTBEAT_MS = 1000;
 const MAX_MISSED = 5;
 
 /**
- * Notices that a member's thread is blocked, which it cannot report itself. Counts rounds instead of time, so a pause
- * of the whole process does not count.
+ * Detects that a member's thread is blocked, which the thread cannot report itself. It counts missed heartbeats instead
+ * of elapsed time, so that a pause of the whole process is not mistaken for a blocked thread.
  */
 export class ThreadWatch {
   readonly #clock: Clock;

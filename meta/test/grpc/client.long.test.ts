@@ -9,12 +9,12 @@ import { recoverRaftMember } from '../../src/index.ts';
 import { portSuite, put } from '../port-suite.ts';
 import { realNodes, tlsOf } from '../raft/real-nodes.ts';
 
-const { node, open, token, found } = realNodes();
+const { node, open, token, createCluster } = realNodes();
 const roles = ['broker'];
 const POLL_OPTIONS = { timeout: 30_000 };
 
 portSuite('gRPC', async () => {
-  const meta = await open(await node({ begin: (await found()).begin, roles }));
+  const meta = await open(await node({ begin: (await createCluster()).begin, roles }));
   const compact = async () => {
     await meta.commitEach(Array.from({ length: 4001 }, (_, i) => put(`id-${i}`, 'x', `${i}`)));
     const { revision } = await meta.commit(put('last', 'x', ''));
@@ -48,7 +48,7 @@ async function startProxy() {
 
 it('commits whose responses are lost are retried on another member, applied once and watched once', async () => {
   const proxies = [await startProxy(), await startProxy(), await startProxy()];
-  const { one, begin } = await found(proxies[0]);
+  const { one, begin } = await createCluster(proxies[0]);
   for (const proxy of proxies.slice(1)) (await open(await node({ begin, ...proxy }))).member.letIn();
   const meta = await open(await node({ begin, roles }));
   const voters = async () => (await meta.member.status()).members.map(({ isVoter }) => isVoter);
@@ -77,9 +77,9 @@ it('commits whose responses are lost are retried on another member, applied once
   expect((await meta.member.status()).members.map(({ id }) => id)).toEqual([1, 3]);
 });
 
-it('joins a release without gRPC over the frame protocol, and rejects split roles while such a node runs', async () => {
+it('a node joins a member without gRPC over the frame protocol, and split roles are rejected while an old release runs', async () => {
   const proxy = await startProxy();
-  const { one, begin } = await found(proxy);
+  const { one, begin } = await createCluster(proxy);
   proxy.isOld = true;
   expect((await open(await node({ begin }))).member.nodeId).toBe(2);
   await expect(open(await node({ begin, roles }))).rejects.toMatchObject({ hint: expect.stringMatching(/upgrade/) });
@@ -88,9 +88,9 @@ it('joins a release without gRPC over the frame protocol, and rejects split role
   await expect(open(await node({ begin, roles }))).rejects.toThrow('node 2 runs a release that does not support roles');
 });
 
-it('requires the token and a certificate from the same authority', async () => {
+it('a node without the role meta needs the token and a certificate from the same authority', async () => {
   const tls = tlsOf('server', 'authority');
-  const { begin } = await found({ tls });
+  const { begin } = await createCluster({ tls });
   for (const wrong of [undefined, tlsOf('stranger', 'authority'), tlsOf('stranger', 'stranger-authority')])
     await expect(open(await node({ begin, roles, tls: wrong }))).rejects.toMatchObject({
       code: 'JOIN_REFUSED',
@@ -102,8 +102,8 @@ it('requires the token and a certificate from the same authority', async () => {
   expect(await meta.commit(put('a', 'k', 'v'))).toMatchObject({ ok: true });
 });
 
-it('keeps its id and roles, cannot run twice, and stops when it is removed', async () => {
-  const { first, one, begin } = await found();
+it('a node without the role meta keeps its id and roles, cannot run twice, and stops when it is removed', async () => {
+  const { first, one, begin } = await createCluster();
   const options = await node({ begin, roles });
   const earlier = await open(options);
   const copy = await node({ roles });
@@ -122,8 +122,8 @@ it('keeps its id and roles, cannot run twice, and stops when it is removed', asy
   await expect(open(copy)).rejects.toMatchObject({ code: 'MEMBER_REMOVED' });
 });
 
-it('reports unreachable members, and stays in a recovered cluster once it has the new token', async () => {
-  const { first, one, begin } = await found();
+it('a node without the role meta reports unreachable members, and stays in a recovered cluster once it has the new token', async () => {
+  const { first, one, begin } = await createCluster();
   const options = await node({ begin, roles });
   const before = await open(options);
   await one.close();

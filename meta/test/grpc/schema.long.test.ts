@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { put } from '../port-suite.ts';
 import { realNodes, TOKEN } from '../raft/real-nodes.ts';
 
-const { found } = realNodes();
+const { createCluster } = realNodes();
 /** The proto loader that gRPC depends on. */
 const { loadSync } = createRequire(createRequire(import.meta.url).resolve('@grpc/grpc-js'))('@grpc/proto-loader');
 const { Meta } = loadPackageDefinition(loadSync(fileURLToPath(META_PROTO), { longs: Number })).robustmq.meta.v1;
@@ -21,7 +21,7 @@ function connect(at, headers) {
 }
 
 it('a client generated from meta.proto with standard tools is served after it proves that it has the token', async () => {
-  const { begin } = await found();
+  const { begin } = await createCluster();
   const headers = new Metadata();
   const call = connect(begin.at, headers);
   const refused = { code: status.UNAUTHENTICATED };

@@ -2,9 +2,9 @@ import { expect, it } from 'vitest';
 import { isRaftMember } from '../../src/index.ts';
 import { realNodes } from './real-nodes.ts';
 
-const { node, open, found, three } = realNodes();
+const { node, open, createCluster, three } = realNodes();
 
-it('a first node with an empty disk does not create a new cluster while other members contact it, and its hint works', async () => {
+it('a wiped first node does not create a new cluster while other members contact it, and can rejoin by following the hint', async () => {
   const { nodes, metas, begin } = await three();
   await metas[0].close();
   const wiped = await node({ port: nodes[0].port });
@@ -21,7 +21,7 @@ it('a first node with an empty disk does not create a new cluster while other me
 });
 
 it('a node at a new address does not create a new cluster while a seed answers', async () => {
-  const { begin } = await found();
+  const { begin } = await createCluster();
   for (const tokenFile of [begin.tokenFile, undefined])
     await expect(open(await node({ begin: { kind: 'init', tokenFile }, seeds: [begin.at] }))).rejects.toMatchObject({
       code: 'CLUSTER_EXISTS',

@@ -14,7 +14,10 @@ it('a member reopens from its disk after a write failure: pending calls are answ
   const data = await mkdtemp(join(tmpdir(), 'robust-host-'));
   const directory = new MemberDirectory(join(data, 'raft'), join(data, 'meta'));
   await mkdir(join(data, 'meta'));
-  await directory.found({ id: 1, disk: await directory.disk(systemRandom), seeds: {} }, 'a secret for one member');
+  await directory.createCluster(
+    { id: 1, disk: await directory.disk(systemRandom), seeds: {} },
+    'a secret for one member',
+  );
   const openLog = directory.openLog.bind(directory);
   let writes = 0;
   let failures = 0;

@@ -6,13 +6,15 @@ import { recoverRaftMember } from '../../src/index.ts';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';
 
-const { node, open, found } = realNodes();
+const { node, open, createCluster } = realNodes();
 
-/** As with a block-level snapshot, nothing shows that the directory was restored. */
+/**
+ * Turns off restore detection, to simulate a block-level snapshot, where nothing shows that the directory was restored.
+ */
 const restoreCheck = 'off';
 
 it('a member restored from an undetected backup refuses to start and gives a hint', async () => {
-  const { first, one, begin } = await found();
+  const { first, one, begin } = await createCluster();
   const second = await node({ begin, restoreCheck });
   const backup = `${second.dir}-backup`;
   await (await open(second)).close();
@@ -25,7 +27,7 @@ it('a member restored from an undetected backup refuses to start and gives a hin
   await expect(open(second)).rejects.toMatchObject({ code: 'CORRUPT', hint: expect.stringMatching(/^Remove/) });
   expect(await one.get('topics/a')).toBeDefined();
 
-  // a new leader does not know what the member once had
+  // the member still refuses to start under a new leader, which does not know what the member once acknowledged
   await one.close();
   const again = await open(first);
   await expect(open(second)).rejects.toMatchObject({ code: 'CORRUPT', hint: expect.stringMatching(/^Remove/) });
@@ -34,8 +36,8 @@ it('a member restored from an undetected backup refuses to start and gives a hin
   expect((await open({ ...second, begin: undefined })).member.isRecovered).toBe(true);
 }, 120_000);
 
-it('a member with commits that the majority lost to an undetected backup refuses to start, and can be recovered alone', async () => {
-  const { first, one, begin } = await found();
+it('if an undetected restore from backup makes the majority lose commits, a member that has them refuses to start, and can be recovered alone', async () => {
+  const { first, one, begin } = await createCluster();
   const [second, third] = [await node({ begin }), await node({ begin, restoreCheck })];
   const [two, three] = [await open(second), await open(third)];
   const voters = async () => (await one.member.status()).members.filter(({ isVoter }) => isVoter);
@@ -63,7 +65,7 @@ it('a member with commits that the majority lost to an undetected backup refuses
 }, 120_000);
 
 it('a member that was removed while it was down reports MEMBER_REMOVED, even at a new address', async () => {
-  const { one, begin } = await found();
+  const { one, begin } = await createCluster();
   const second = await node({ begin });
   await (await open(second)).close();
   await one.member.remove(2);

@@ -18,7 +18,7 @@ const message = (type, logTerm = 0, index = 0) => ({ type, term: 9, logTerm, ind
 const quarantineWith = (reports) =>
   new Quarantine(1, new Map(Object.entries(reports).map(([id, one]) => [Number(id), one])));
 
-it('waits for the third voter, and admits no message meanwhile', () => {
+it('a restored member waits for the third voter, and accepts no Raft message meanwhile', () => {
   const quarantine = quarantineWith({ 2: report(THREE_VOTERS, 2, 10) });
   const own = report(THREE_VOTERS, 2, 10);
   expect(quarantine.compare(own)).toBeUndefined();
@@ -26,7 +26,7 @@ it('waits for the third voter, and admits no message meanwhile', () => {
   expect(quarantine.admits(2, message(MESSAGE_TYPES.append))).toBe(false);
 });
 
-it('votes only for the longest log of all voters, copies included, and is released when it has that log', () => {
+it('a restored member votes only for the most up-to-date log of all voters, restored or not, and is trusted once it has that log', () => {
   const quarantine = quarantineWith({
     2: report(THREE_VOTERS, 2, 30),
     3: report(THREE_VOTERS, 3, 20, { isCopy: true }),
@@ -40,20 +40,20 @@ it('votes only for the longest log of all voters, copies included, and is releas
   expect([19, 20].map((index) => quarantine.hasCaughtUp({ term: 3, index }))).toEqual([false, true]);
 });
 
-it('proceeds without a dead voter only if a majority of the voters are not copies', () => {
+it('a restored member proceeds without a dead voter only if a majority of the voters were not restored', () => {
   const reports = { 2: report(FIVE_VOTERS, 2, 20), 3: report(FIVE_VOTERS, 2, 20), 4: report(FIVE_VOTERS, 2, 20) };
   const own = report(FIVE_VOTERS, 2, 10);
   expect(quarantineWith(reports).compare(own)).toMatchObject({ term: 3, target: { term: 3, index: 0 } });
   expect(quarantineWith({ ...reports, 4: report(FIVE_VOTERS, 2, 20, { isCopy: true }) }).compare(own)).toBeUndefined();
 });
 
-it('uses the newest voter list, even if it was the only voter at the time of the backup', () => {
+it('a restored member uses the newest voter list, even if it was the only voter at the time of the backup', () => {
   const own = report([1], 2, 10, { members: { voters: [1], learners: [2] } });
   expect(quarantineWith({}).waitingFor(own)).toEqual([2]);
   expect(quarantineWith({ 2: report(THREE_VOTERS, 2, 20) }).waitingFor(own)).toEqual([3]);
 });
 
-it('learns the log end of a voter on release 015ad3f6 from its vote request', () => {
+it('a restored member learns the log end of a voter on release 015ad3f6 from the vote request of that voter', () => {
   const old = report(THREE_VOTERS, 3, 20, { logEnd: undefined });
   const quarantine = quarantineWith({ 2: report(THREE_VOTERS, 2, 10, { isCopy: true }), 3: old });
   const own = report(THREE_VOTERS, 2, 10);

@@ -40,7 +40,7 @@ export function realNodes() {
   }
 
   /** Starts the first member and returns the options for joining it. */
-  async function found(options = {}) {
+  async function createCluster(options = {}) {
     const tokenFile = await token(TOKEN);
     const first = await node({ begin: { kind: 'init', tokenFile }, ...options });
     const one = await open(first);
@@ -50,7 +50,7 @@ export function realNodes() {
 
   /** Starts three voters. `nodes` are their options and `metas` the opened instances. */
   async function three(options = {}) {
-    const { first, one, begin } = await found(options);
+    const { first, one, begin } = await createCluster(options);
     const others = [await node({ begin, nodeId: 2, ...options }), await node({ begin, nodeId: 3, ...options })];
     const metas = [one, ...(await Promise.all(others.map(open)))];
     for (const { member } of metas) member.letIn();
@@ -75,7 +75,7 @@ export function realNodes() {
     return { opened, stop, detail: () => waiting?.health().detail ?? '' };
   }
 
-  return { node, open, opening, token, found, three };
+  return { node, open, opening, token, createCluster, three };
 }
 
 export async function votersOf(meta) {

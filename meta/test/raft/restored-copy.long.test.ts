@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { put } from '../port-suite.ts';
 import { realNodes } from './real-nodes.ts';
 
-const { open, opening, found, three } = realNodes();
+const { open, opening, createCluster, three } = realNodes();
 
 const backUp = ({ dir }) => cp(dir, `${dir}-backup`, { recursive: true });
 const closeAll = (metas) => Promise.all(metas.map((meta) => meta.close()));
@@ -46,7 +46,7 @@ it('a restored member and one that was down wait for the member that has the ack
   for (const { opened } of [restored, away]) expect(await (await opened).get('late')).toBeDefined();
 });
 
-it('three copies start together, and a copy that waits for a lost member can be overridden', async () => {
+it('three restored members start together, and restoreCheck=off starts one that would wait for a lost member', async () => {
   const { nodes, metas } = await three();
   await metas[0].commit(put('a', 'kept', 'v'));
   await closeAll(metas);
@@ -61,7 +61,7 @@ it('three copies start together, and a copy that waits for a lost member can be 
 });
 
 it('a restored single-node cluster starts with a warning', async () => {
-  const { first, one } = await found();
+  const { first, one } = await createCluster();
   await one.close();
   await backUp(first).then(() => restore(first));
   const warnings = [];

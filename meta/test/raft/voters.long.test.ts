@@ -29,7 +29,7 @@ it('the voters stay an odd set of running members while a cluster grows from thr
   await remove(1);
   await expect.poll(voters).toEqual([2, 3, 4, 5, 6]);
 
-  // Member 2 is removed, which leaves four. Member 4 is down, so it is the one that loses its vote.
+  // Removing member 2 leaves four voters. Member 4 is down, so it is the one that loses its vote.
   await local.stop(2);
   await local.stop(4);
   await remove(2);

@@ -34,7 +34,7 @@ export async function accessOf(
   return { access, warnings: () => [...(byHook?.warnings() ?? []), ...(audit?.warnings() ?? [])] };
 }
 
-/** For callers that report each change after making it: the permission check itself is not audited. */
+/** An authorizer that does not audit its permission checks, for callers that report each change after making it. */
 export function reportingAuthorizer(access: Access): Authorizer {
   return {
     authorize: (principal, operation, resource) => access.check(principal, operation, resource),

@@ -56,7 +56,7 @@ export class HttpHook implements ExternalAuthenticator {
     const now = this.#dependencies.clock.monotonic();
     const known = this.#cache.get(key);
     if (known !== undefined && known.until > now) return known.answer;
-    // without a password the login could fall back to the client's certificate
+    // only logins with a password may bypass the hook: one without could fall back to the client's certificate
     const mayBypass = Boolean(password) && this.#dependencies.isAdmin?.(user) === true;
     const callAndCache = async (): Promise<AuthResult> => {
       const answer = await this.#callHook(payload, user);
@@ -105,7 +105,10 @@ async function post(to: string, payload: string, user: string, signal: AbortSign
   return parseResult(text === '' ? { result: 'allow' } : parse(text), user);
 }
 
-/** `fetch` refuses a URL with a user and password in it, and quotes them in its error. */
+/**
+ * Moves the URL's user and password into an Authorization header, because `fetch` rejects a URL with credentials and
+ * quotes them in its error.
+ */
 function requestTo(given: string): { url: URL; headers: Record<string, string> } {
   const url = new URL(given);
   const headers: Record<string, string> = { 'content-type': 'application/json' };
@@ -116,7 +119,7 @@ function requestTo(given: string): { url: URL; headers: Record<string, string> }
   return { url, headers };
 }
 
-/** The parser's own error quotes the text, which may repeat the password. */
+/** Parses JSON. The parser's own error is replaced because it quotes the text, which may contain the password. */
 function parse(text: string): object {
   try {
     return JSON.parse(text);

@@ -1,5 +1,5 @@
 /**
- * A warning for the user of an access rule that looks like a pattern or a Kafka principal. Such a rule is valid,
+ * Returns a warning if a rule's user name looks like a pattern or a Kafka principal. Such a rule is still valid,
  * because a certificate, a token or the login hook can give a client any name.
  */
 export function ruleUserWarning(user: string): string | undefined {

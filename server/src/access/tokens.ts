@@ -107,11 +107,11 @@ function strongestRole(names: readonly unknown[]): Role | undefined {
 async function keysOf(from: string, jose: Jose, clock: Clock, logger: Logger): Promise<JWTVerifyGetKey> {
   try {
     if (/^https?:\/\//.test(from)) return remoteKeys(new URL(from), jose, clock, logger);
-    // the error of a missing file would quote the key
+    // reject a key given in place of a path: the "file not found" error would quote it
     if (/^\s*(-----BEGIN|\{\s*")/.test(from)) throw new Error('the value is a key, not the path of a file');
     const text = await readFile(from, 'utf8');
     if (text.trimStart().startsWith('{')) return jose.createLocalJWKSet(JSON.parse(text));
-    // JSON's parser would quote the file, which may be a shared secret
+    // do not pass other content to a parser, whose error could quote the file, which may hold a shared secret
     if (!text.includes('-----BEGIN')) throw new Error(`${from} is neither JSON nor PEM`);
     const key = createPublicKey(text);
     return () => key;

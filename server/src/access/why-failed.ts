@@ -1,6 +1,9 @@
 import { redactUrl } from '@robustmq/core/internal';
 
-/** The reason for a log line or a warning. Errors of `fetch` may quote a URL with its credentials. */
+/**
+ * Describes an error for a log line or a warning, with URLs redacted: errors of `fetch` may quote a URL with its
+ * credentials.
+ */
 export function whyFailed(error: unknown): string {
   return withCause(error).replace(/https?:\/\/.*/is, redactUrl);
 }

@@ -24,7 +24,10 @@ export function mayDo({ client, server }: FastifyRequest, operation: Operation, 
   return client !== undefined && server.access.wouldAllow(client, operation, resource);
 }
 
-/** For a request that waits or streams: the error if its login or one of its permissions has been revoked since. */
+/**
+ * For a request that waits or streams: returns an error if its login or one of its permissions has been revoked since
+ * the request began.
+ */
 export function revocationError(request: FastifyRequest): RobustError | undefined {
   const { client, server, granted } = request;
   if (client !== undefined && !server.access.isValid(client))

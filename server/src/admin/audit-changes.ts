@@ -3,7 +3,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
-    /** The route changes only records, or it reports its changes itself. */
+    /** Turns off automatic auditing, for a route that changes only records or that reports its changes itself. */
     readonly isUnaudited?: boolean;
   }
 }
@@ -19,7 +19,7 @@ export function auditChanges(app: FastifyInstance): void {
   });
 }
 
-/** The line names the first permission that the request needed. */
+/** Writes the audit line for a request. The line names the first permission that the request needed. */
 export function reportChange({ client, server, method, url, body, granted }: FastifyRequest, prefix = ''): void {
   const [first] = granted;
   if (client === undefined || first === undefined || isDryRun(body)) return;

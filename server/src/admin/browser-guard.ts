@@ -43,7 +43,10 @@ export class BrowserGuard {
     return isRead ? undefined : originRefusal(request);
   }
 
-  /** The error for a request that would get the rights of `access.anonymous` and must be rejected, if any. */
+  /**
+   * Extra checks for a request that would get the rights of `access.anonymous`. Returns an error if it must be
+   * rejected.
+   */
   anonymousRefusal(request: Request): RobustError | undefined {
     if (isFromBrowser(request.headers) && !this.#isKnownHost(request)) return hostNotAllowed(request);
     return originRefusal(request);

@@ -35,7 +35,7 @@ type GroupRequest =
   | { readonly what: 'delete'; readonly group: string }
   | { readonly what: 'reset'; readonly group: string; readonly positions: readonly GroupPosition[] };
 
-/** `refused` is a `SerializedError`. Release 015ad3f6 sends only its code, message and hint. */
+/** `refused` is a `SerializedError`. Nodes on the older release 015ad3f6 send only its code, message and hint. */
 type GroupResponse = { readonly value: unknown } | { readonly refused: ErrorJson };
 
 /** The consumer groups of a cluster. Each node coordinates some of them. */

@@ -22,7 +22,7 @@ export interface AdminParts {
   readonly names?: AdminNames;
   readonly clock: Clock;
   readonly memory: MemoryShare;
-  /** From the broker that has consumer groups, once it is open. */
+  /** The consumer groups, available once the broker that coordinates them is open. */
   readonly groups: () => ConsumerGroups | undefined;
   /** Available once the storage is open. */
   readonly queues: () => Queues | undefined;

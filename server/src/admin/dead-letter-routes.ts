@@ -113,7 +113,7 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
     (request) =>
-      handle(context, request, async (letters, letter) => {
+      applyToDeadLetters(context, request, async (letters, letter) => {
         // anyone who can write to the dead-letter topic can forge a dead letter
         allow(request, 'write', letter.history.topic);
         if (letter.history.omitted === true) allow(request, 'read', letter.history.topic);
@@ -131,11 +131,11 @@ export function deadLetterRoutes(app: FastifyInstance, context: AdminContext): v
       body: DEAD_LETTER_IDS,
       responses: { 200: 'the processed and the unknown ids', 404: 'error' },
     }),
-    (request) => handle(context, request, (letters, letter) => letters.drop(letter)),
+    (request) => applyToDeadLetters(context, request, (letters, letter) => letters.drop(letter)),
   );
 }
 
-async function handle(
+async function applyToDeadLetters(
   context: AdminContext,
   request: FastifyRequest<ByTopic>,
   action: (letters: DeadLetters, letter: DeadLetter) => Promise<boolean>,

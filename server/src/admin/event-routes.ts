@@ -21,7 +21,7 @@ export interface Events {
   readonly status: NodeStatus & { readonly moreProblems: number; readonly isCluster: boolean; readonly time: number };
   /** The first event has the last hour, later ones only new points. */
   readonly points: readonly Point[];
-  /** Per second, summed over all nodes. */
+  /** Records and bytes appended per second to each topic, summed over all nodes. */
   readonly rates: readonly (Appended & { readonly topic: string })[];
 }
 

@@ -21,7 +21,9 @@ export interface Lag {
 
 export const NO_LAG: Lag = { records: 0, unknownShards: 0 };
 
-/** Maximum number of shards, not opened since startup, that are remembered for opening. */
+/**
+ * Maximum number of closed shards (not opened since startup) that a read remembers, so that they can be opened later.
+ */
 const MAX_CLOSED_SHARDS = 1000;
 /** How long to run before yielding to the event loop: a group may have offsets in thousands of shards. */
 const TIME_SLICE_MS = 2;

@@ -26,7 +26,10 @@ const MAX_MESSAGES = 1000;
 const MAX_WAIT_MS = 20_000;
 /** Limit on the stored batches in one response. */
 const RECEIVE_BYTES = 4 * 1024 * 1024;
-/** Concurrent settle calls per request, whose receipts may come from a thousand deliveries. */
+/**
+ * Maximum number of concurrent settle calls per request. A request's receipts may come from a thousand different
+ * deliveries.
+ */
 const SETTLE_CONCURRENCY = 32;
 
 const object = (properties: Record<string, JsonSchema>, ...required: string[]): JsonSchema => ({

@@ -76,7 +76,7 @@ export function recordRoutes(app: FastifyInstance, context: AdminContext): void 
       const most = limit === undefined ? Number.POSITIVE_INFINITY : parseCount('limit', limit);
       // report an out-of-range offset before the stream starts
       await shard.read(start, { maxBytes: 1 });
-      await stream(reply, context, shard, { start, most, follow: follow !== undefined });
+      await streamRecords(reply, context, shard, { start, most, follow: follow !== undefined });
       return reply;
     },
   );
@@ -124,7 +124,7 @@ async function append(context: AdminContext, topic: Topic, records: readonly Rec
  * Streams one JSON object per line. Ends at the limit, at the end of the shard unless `follow` is set, or when either
  * side closes.
  */
-async function stream(
+async function streamRecords(
   reply: FastifyReply,
   context: AdminContext,
   shard: Shard,

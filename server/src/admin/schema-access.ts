@@ -44,7 +44,7 @@ export async function maySeeAny(request: FastifyRequest, subjects: Iterable<stri
 }
 
 /** A schema is visible if any subject that contains it is visible. @throws NOT_AUTHORIZED */
-export async function allowAny(request: FastifyRequest, subjects: Iterable<string>, pace: Pace): Promise<void> {
+export async function allowAnySubject(request: FastifyRequest, subjects: Iterable<string>, pace: Pace): Promise<void> {
   if (await maySeeAny(request, subjects, pace)) return;
   // the error must not reveal the subject names
   throw new RobustError('NOT_AUTHORIZED', `${request.client?.name} may not describe any subject of this schema`, {
@@ -75,7 +75,8 @@ export async function allowChangeOfTopics(
   if (policy === undefined) return;
   for (const { match, setting } of schemaSettingsOf(policy)) {
     if (!setting.includes('%t')) {
-      // the pattern is checked as a name, so only a permission on a prefix shared by all its topics covers it
+      // the rule's pattern is checked as if it were a topic name, so the client needs a permission on a prefix that all
+      // matching topics share
       if (subjects.has(setting)) allowChange(match);
       continue;
     }

@@ -3,7 +3,7 @@ import type { SchemaRegistry, StoredSchema } from '@robustmq/broker-common';
 import { Pace } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import type { AdminContext } from './context.ts';
-import { allowAny, maySeeAny, visibleAmong } from './schema-access.ts';
+import { allowAnySubject, maySeeAny, visibleAmong } from './schema-access.ts';
 import type { SchemaJson } from './schema-json.ts';
 import { PAGING_PARAMETERS, registryRoute } from './schema-openapi.ts';
 import { type OpenRegistry, page, type Request, type Route, scopeOf } from './schema-request.ts';
@@ -18,7 +18,7 @@ export function idRoutes(app: FastifyInstance, open: OpenRegistry, { clock }: Ad
     const pace = new Pace(clock);
     // another node may have just added the schema to the client's subject
     if (!(await maySeeAny(request, catalog.subjectsWith(stored.id), pace)))
-      await allowAny(request, (await registry.catalog()).subjectsWith(stored.id), pace);
+      await allowAnySubject(request, (await registry.catalog()).subjectsWith(stored.id), pace);
     return { registry, stored };
   };
   const show = async (request: Request): Promise<SchemaJson> => {

@@ -59,7 +59,10 @@ export interface VersionJson extends SchemaJson {
   readonly id: number;
 }
 
-/** The first three digits are the HTTP status. Where there are two codes, the second applies to a single version. */
+/**
+ * Confluent's error code for each of ours. The first three digits are the HTTP status. Where there are two codes, the
+ * second is used by routes for a single schema version.
+ */
 const ERROR_CODES: Readonly<Record<string, readonly [number, number?]>> = {
   NOT_AUTHENTICATED: [40_101],
   NOT_AUTHORIZED: [40_301],
@@ -104,7 +107,7 @@ export function schemaIn({ body }: FastifyRequest): Schema {
     SCHEMA_BODY,
   );
   // a rule may require field encryption, so it must not be silently ignored
-  refuseUnknown({ ruleSet: rest.ruleSet, metadata: rest.metadata });
+  rejectUnsupportedFields({ ruleSet: rest.ruleSet, metadata: rest.metadata });
   if (Number(rest.id) > 0 || Number(rest.version) > 0)
     throw invalidRequest('ids and versions are assigned by the registry', 'Omit id and version');
   return {
@@ -118,7 +121,7 @@ export function schemaIn({ body }: FastifyRequest): Schema {
 export function configIn({ body }: FastifyRequest): SubjectSettings {
   type Body = { compatibility?: string | null; normalize?: boolean | null; compatibilityLevel?: unknown };
   const { compatibility, normalize, compatibilityLevel: _, ...rest } = checkBody<Body>(body, CONFIG_BODY);
-  refuseUnknown(rest);
+  rejectUnsupportedFields(rest);
   const normalizing = typeof normalize === 'boolean' ? { normalize } : undefined;
   if (typeof compatibility !== 'string') {
     if (normalizing !== undefined) return normalizing;
@@ -154,7 +157,7 @@ export function versionIn(text: string): number | 'latest' {
   });
 }
 
-function refuseUnknown(fields: Readonly<Record<string, unknown>>): void {
+function rejectUnsupportedFields(fields: Readonly<Record<string, unknown>>): void {
   const isSet = (value: unknown, depth = 0): boolean =>
     typeof value === 'object' && value !== null && depth < 2
       ? Object.values(value).some((inner) => isSet(inner, depth + 1))

@@ -59,7 +59,7 @@ export function listingScopeOf(request: Request): { readonly deleted: boolean } 
   return { deleted: isFlagSet(request, 'deleted') || isFlagSet(request, 'deletedOnly') };
 }
 
-/** Python's clients write `True`. */
+/** Ignores case, because Python clients send `True`. */
 export function isFlagSet({ query }: Request, name: string): boolean {
   return query[name]?.toLowerCase() === 'true';
 }

@@ -11,7 +11,7 @@ import { allowChange, isFlagSet, type OpenRegistry, type Request, type Route } f
 
 const NOT_SET = { hint: 'Add ?defaultToGlobal=true to get the effective setting' };
 
-/** Applies to a subject, or to the defaults if the path has none. */
+/** Routes for the compatibility level of a subject, or for the default if the path names no subject. */
 export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const configOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const own = catalog.ownSettings(subject);
@@ -57,7 +57,7 @@ export function configRoutes(app: FastifyInstance, open: OpenRegistry, context: 
   );
 }
 
-/** Applies to a subject, or to the default if the path has none. */
+/** Routes for the mode of a subject, or for the default if the path names no subject. */
 export function modeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
   const modeOf = (catalog: SchemaCatalog, subject: string | undefined, orGlobal: boolean): object => {
     const mode = subject === undefined || orGlobal ? catalog.mode(subject) : catalog.ownSettings(subject).mode;

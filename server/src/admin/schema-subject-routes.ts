@@ -182,7 +182,7 @@ export function lookupRoutes(app: FastifyInstance, open: OpenRegistry): void {
 }
 
 export function changeRoutes(app: FastifyInstance, open: OpenRegistry, context: AdminContext): void {
-  // serializers register their schema at every start, which changes nothing
+  // audited only when a version is added, because serializers register the same schema at every start
   app.post<Route>(
     '/subjects/:subject/versions',
     registryRoute({

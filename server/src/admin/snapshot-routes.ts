@@ -41,7 +41,7 @@ export function snapshotRoutes(app: FastifyInstance, context: AdminContext): voi
       responses: { 200: 'with progress: one JSON object per line', 201: 'the snapshot', 400: 'error', 409: 'error' },
     }),
     async (request, reply) => {
-      // the same permission as for managing users: whoever has it can already make anyone an admin
+      // requires the same permission as managing users, since anyone who has that can already make themselves an admin
       allow(request, 'alter');
       const body = checkBody<{ name?: string; full?: boolean; progress?: boolean }>(
         request.body ?? {},

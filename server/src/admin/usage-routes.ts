@@ -1,6 +1,6 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { type Fill, fillOf, perGbMonthOf } from '../node/engine-facts.ts';
+import { perGbMonthOf, type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
@@ -46,7 +46,7 @@ export interface EngineJson {
   readonly storedBytes: number | undefined;
   /** This and the following fields describe only the responding node. */
   readonly health: EngineHealth | undefined;
-  readonly fill: Fill | undefined;
+  readonly fill: SpaceUsage | undefined;
   /** Requests that the budget allows right now, or -1 if there is no budget. */
   readonly putsLeft: number | undefined;
   readonly getsLeft: number | undefined;
@@ -125,7 +125,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
           perGbMonth: perGb.get(name),
           storedBytes: stored?.answers.reduce((sum, { answer }) => sum + (answer[name] ?? 0), 0),
           health: status.engines.find(({ instance }) => instance === name)?.health,
-          fill: await fillOf(engine, metrics),
+          fill: await spaceUsageOf(engine, metrics),
           putsLeft: metric('robust_objects_budget_puts_left'),
           getsLeft: metric('robust_objects_budget_gets_left'),
           requestCost: metric('robust_objects_cost_total'),

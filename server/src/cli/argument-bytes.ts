@@ -2,8 +2,8 @@ import { readFileSync } from 'node:fs';
 import type { Io } from './command.ts';
 
 /**
- * The bytes of a command-line argument, or of its end as in `--key=TEXT`. Node decodes arguments as UTF-8 and replaces
- * anything else with U+FFFD; Linux keeps the original bytes.
+ * The original bytes of a command-line argument, or of its value part, such as TEXT in `--key=TEXT`. Node decodes
+ * arguments as UTF-8 and replaces invalid bytes with U+FFFD, so the originals are read from Linux's /proc.
  */
 export function argumentBytes(text: string, io: Io): Buffer {
   if (!text.includes('\uFFFD')) return Buffer.from(text);

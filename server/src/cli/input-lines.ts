@@ -22,7 +22,7 @@ export async function* lineGroups(input: AsyncIterable<Uint8Array>): AsyncIterab
   let rest: Buffer = Buffer.alloc(0);
   for await (const chunk of input) {
     rest = Buffer.concat([rest, chunk]);
-    // the first byte of a mark may arrive alone
+    // the first byte of a byte-order mark may arrive alone
     if (lineEnd === undefined && rest.length < 2 && rest[0] !== 10) continue;
     lineEnd ??= LINE_END_BY_BOM[rest.toString('hex', 0, 2)] ?? SINGLE_BYTE;
     let group: Buffer[] = [];
@@ -41,7 +41,7 @@ export async function* lineGroups(input: AsyncIterable<Uint8Array>): AsyncIterab
   if (rest.length > 0) yield [rest];
 }
 
-/** Matches only at multiples of the code unit length. */
+/** Finds a code unit in `bytes`, matching only at positions that are a multiple of its length. */
 function indexOfUnit(bytes: Buffer, unit: Buffer): number {
   let index = bytes.indexOf(unit);
   while (index > 0 && index % unit.length !== 0) index = bytes.indexOf(unit, index + 1);

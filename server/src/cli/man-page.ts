@@ -44,7 +44,7 @@ function inQuotes(text: string): string {
   return `"${escaped(text).replaceAll('"', '""')}"`;
 }
 
-/** Escapes text for roff, where a line that begins with a dot or an apostrophe would be a request. */
+/** Escapes text for roff, which treats a line that begins with a dot or an apostrophe as a formatting command. */
 function escaped(text: string): string {
   return text
     .replaceAll('\\', '\\e')

@@ -10,7 +10,10 @@ export const WAIT_FLAG: Flag = {
 };
 
 const POLL_INTERVAL_MS = 500;
-/** Consecutive idle polls required, because other nodes seal their open segments shortly after a change. */
+/**
+ * The wait ends only after this many consecutive idle polls, because other nodes seal their open segments shortly after
+ * a change.
+ */
 const IDLE_POLLS = 3;
 
 /** Fetches the archive status of the topic in the first operand, or of all topics. */
@@ -20,7 +23,10 @@ export function fetchArchiveStatus(call: Call): Promise<ArchiveJson> {
   return new AdminClient(call).json<ArchiveJson>('GET', `${ARCHIVE}${query}`);
 }
 
-/** @throws ABORTED */
+/**
+ * Shows progress until no segments are waiting to be moved or archived.
+ * @throws ABORTED
+ */
 export function waitForMoves(call: Call): Promise<void> {
   const { signal } = call.io;
   return withProgress(call.io, async (showProgress) => {

@@ -19,13 +19,13 @@ export async function topicNotes(call: Call, topic: string): Promise<string> {
     notes.push('With a quorum of one, the loss of one disk can lose the newest acknowledged records.');
   for (const flag of ['key-schema', 'value-schema']) {
     const subject = flags.get(flag)?.replaceAll('%t', topic) ?? 'none';
-    if (subject !== 'none' && (await isUnknown(call, subject)))
+    if (subject !== 'none' && (await isUnknownSubject(call, subject)))
       notes.push(`Subject ${printable(subject)} has no schema yet. The topic refuses records until one is added.`);
   }
   return notes.map((note) => `${note}\n`).join('');
 }
 
-async function isUnknown(call: Call, subject: string): Promise<boolean> {
+async function isUnknownSubject(call: Call, subject: string): Promise<boolean> {
   try {
     await new AdminClient(call).json('GET', `/subjects/${encodeURIComponent(subject)}/versions/latest`);
     return false;

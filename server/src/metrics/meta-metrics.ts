@@ -2,12 +2,15 @@ import type { Clock } from '@robustmq/core';
 import type { MetaMember } from '@robustmq/meta';
 import type { PrometheusMetrics } from './prometheus.ts';
 
-/** A member with a hung disk does not respond, and the scrape must not hang with it. */
+/**
+ * Timeout for reading the member's status. A member with a hung disk does not respond, and the scrape must not hang
+ * with it.
+ */
 const TIMEOUT_MS = 1000;
 
 type Status = Awaited<ReturnType<MetaMember['status']>>;
 
-/** Raft as this node sees it. A node that is not in a Raft cluster has no series. */
+/** Registers gauges for the state of Raft as this node sees it. A node that is not in a Raft cluster has no series. */
 export function addMetaMetrics(
   metrics: PrometheusMetrics,
   { member, clock }: { readonly member: () => Pick<MetaMember, 'status'> | undefined; readonly clock: Clock },
@@ -38,7 +41,7 @@ export function addMetaMetrics(
   };
   const gauge = (name: string, help: string, pick: (status: Status) => number | undefined): void =>
     metrics.gauges(name, help, async () => {
-      // a scrape reads its metrics in order, so the first one reads for all
+      // a scrape reads the gauges in order, so the first gauge fetches the status and the others reuse it
       if (name === 'robust_meta_leader') scraped = await read();
       const value = scraped && pick(scraped);
       return value === undefined ? [] : [{ value, labels: {} }];

@@ -1,4 +1,7 @@
-/** Records when the data directory was last in use, to detect a clock that has jumped far ahead. */
+/**
+ * The clock mark: a file that records when the data directory was last in use, to detect a clock that has jumped far
+ * ahead.
+ */
 import { readdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 

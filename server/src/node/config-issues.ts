@@ -14,7 +14,7 @@ export function configIssues(config: Config): ConfigIssue[] {
   return [...issues, ...more.filter((issue) => !isReported(issue))];
 }
 
-/** For the log of a node that starts or reloads its configuration. */
+/** The warnings that a node logs when it starts or reloads its configuration. */
 export function configWarnings(config: Config): string[] {
   return [...checkWarnings(config), ...configIssues(config).map(describeIssue)];
 }
@@ -35,7 +35,10 @@ function accessRuleIssues(config: Config): ConfigIssue[] {
   });
 }
 
-/** A mapping without a template takes every name that its filter matches, so it can hide later ones. */
+/**
+ * Finds MQTT mappings that are never reached. A mapping without a template takes every name that its filter matches, so
+ * it can hide later mappings.
+ */
 function mappingIssues(config: Config): ConfigIssue[] {
   return config.brokers.flatMap(({ name, definition, source, config: settings }) => {
     if (source !== 'first-party' || definition.name !== 'mqtt') return [];
@@ -53,7 +56,10 @@ function mappingIssues(config: Config): ConfigIssue[] {
   });
 }
 
-/** MQTT messages wait for the AMQP broker to join the bridge, so a node with such an issue does not start. */
+/**
+ * Finds MQTT brokers that bridge to AMQP although no AMQP broker is configured. Their messages would wait for that
+ * broker to join the bridge, so the node refuses to start.
+ */
 export function bridgeIssues(config: Config): ConfigIssue[] {
   if (config.brokers.some(isAmqp)) return [];
   return config.brokers.filter(createsBridge).map(({ name }) => {

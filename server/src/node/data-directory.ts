@@ -70,14 +70,14 @@ export async function openDataDirectory(path: string): Promise<DataDirectory> {
   }
 }
 
-/** A directory that contains unrelated files was almost certainly given by mistake. */
+/** Throws if the directory contains unrelated files, since it was then almost certainly given by mistake. */
 async function refuseForeign(path: string): Promise<void> {
   const names = await readdir(path);
   if (names.includes(FORMAT_FILE)) return;
   const foreign = names.filter((name) => !ALLOWED_ENTRIES.has(name));
   if (foreign.length === 0) return;
   // a journal on its own volume has survived the loss of the main disk
-  const leftover = foreign.join() === 'engines' ? await clusterDataIn(path) : undefined;
+  const leftover = foreign.join() === 'engines' ? await leftoverClusterDataError(path) : undefined;
   if (leftover !== undefined) throw leftover;
   throw new RobustError(
     'DATA_FOREIGN',
@@ -115,7 +115,8 @@ function parseFormat(text: string): number | undefined {
 }
 
 /**
- * Only one Meta knows the data in this directory; with any other, all of it would look orphaned.
+ * Records the cluster id in the directory, or throws if it already has a different one. To another cluster's Meta, all
+ * data in this directory would look orphaned.
  * @throws DATA_FOREIGN
  */
 export async function refuseOtherCluster(path: string, clusterId: string): Promise<void> {
@@ -131,10 +132,10 @@ export async function refuseOtherCluster(path: string, clusterId: string): Promi
 }
 
 /**
- * For a directory without metadata: returns the error to refuse it with, if it shows that the node was part of a
- * cluster.
+ * Checks a directory that has no metadata for signs that the node was part of a cluster. If there are any, returns the
+ * error to refuse the directory with.
  */
-export async function clusterDataIn(
+export async function leftoverClusterDataError(
   path: string,
   journalDir: string = join(path, 'engines', 'journal'),
 ): Promise<RobustError | undefined> {

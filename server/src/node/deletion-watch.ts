@@ -2,7 +2,10 @@ import { type Clock, DeletionClock, type Logger, type Timer, trustedTime } from 
 import { readClockMark, writeClockMark } from './clock-mark.ts';
 import type { Problem } from './readiness.ts';
 
-/** How often the mark is written, and so how stale it can be after a crash. */
+/**
+ * How often the clock mark (the time when the data directory was last in use) is written, and so how stale it can be
+ * after a crash.
+ */
 const MARK_INTERVAL_MS = 60_000;
 
 export interface DeletionWatchOptions {

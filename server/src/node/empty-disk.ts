@@ -3,7 +3,7 @@ import { RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import { isRaftMember } from '@robustmq/meta';
 import { refuseFormerCluster } from '@robustmq/meta/internal';
-import { clusterDataIn, hasFiles } from './data-directory.ts';
+import { hasFiles, leftoverClusterDataError } from './data-directory.ts';
 import type { MetaDependencies } from './open-meta.ts';
 
 /**
@@ -17,7 +17,7 @@ export async function refuseSecondCluster(config: Config, world: MetaDependencie
   if (meta.use === 'etcd' || begin?.kind === 'join') return;
   if ((await hasFiles(data.metaDir)) || (await isRaftMember(data.raftDir))) return;
   const journalDir = config.engines.find(({ definition }) => definition.name === 'journal')?.config.dir;
-  const leftover = await clusterDataIn(config.data, typeof journalDir === 'string' ? journalDir : undefined);
+  const leftover = await leftoverClusterDataError(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;
   if (begin !== undefined) return;
   if (meta.seeds !== undefined && meta.seeds.length > 0)

@@ -9,7 +9,7 @@ export interface NodeEngine extends ConfiguredEngine {
   readonly dir: string;
 }
 
-export interface Fill {
+export interface SpaceUsage {
   readonly of: 'disk' | 'memory';
   /** For a disk, includes the space used by other programs. */
   readonly usedBytes: number;
@@ -34,16 +34,16 @@ export function perGbMonthOf({ definition, config }: ConfiguredEngine, nodes: nu
   return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, retainedBytes(REFERENCE_LOAD));
 }
 
-export async function fillOf(engine: NodeEngine, metrics: PrometheusMetrics): Promise<Fill | undefined> {
+export async function spaceUsageOf(engine: NodeEngine, metrics: PrometheusMetrics): Promise<SpaceUsage | undefined> {
   const metric = (family: string): number | undefined => metrics.sums(family, 'instance').get(engine.name);
   const limitBytes = metric('robust_memory_engine_limit_bytes');
-  if (limitBytes === undefined) return await diskOf(engine);
+  if (limitBytes === undefined) return await diskUsageOf(engine);
   return { of: 'memory', usedBytes: metric('robust_memory_engine_used_bytes') ?? 0, limitBytes };
 }
 
-export function addDiskFill(metrics: PrometheusMetrics, engines: readonly NodeEngine[]): void {
+export function addDiskUsageMetric(metrics: PrometheusMetrics, engines: readonly NodeEngine[]): void {
   const sample = async (engine: NodeEngine): Promise<Sample[]> => {
-    const disk = await diskOf(engine);
+    const disk = await diskUsageOf(engine);
     return disk === undefined ? [] : [{ value: disk.usedBytes / disk.limitBytes, labels: { instance: engine.name } }];
   };
   metrics.gauges('robust_disk_used_ratio', 'How full the file system of an engine instance is, from 0 to 1', async () =>
@@ -51,7 +51,7 @@ export function addDiskFill(metrics: PrometheusMetrics, engines: readonly NodeEn
   );
 }
 
-async function diskOf({ definition, config, dir }: NodeEngine): Promise<Fill | undefined> {
+async function diskUsageOf({ definition, config, dir }: NodeEngine): Promise<SpaceUsage | undefined> {
   const { placement, durability } = definition.capabilities;
   if (definition.name !== 'journal' && (placement !== 'node' || durability === 'none')) return undefined;
   const disk = await statfs(typeof config.dir === 'string' ? config.dir : dir).catch(() => undefined);

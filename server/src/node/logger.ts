@@ -18,7 +18,7 @@ export function createLogger(options: LogOptions, sink: { write(line: string): u
   const stream = options.format === 'json' ? sink : { write: (line: string) => sink.write(toText(line)) };
   let minLevel = LEVELS.indexOf(options.level);
   // pino's child loggers keep the level they were created with
-  const levelled = (inner: Logger): Logger => {
+  const withLevelFilter = (inner: Logger): Logger => {
     const at =
       (level: LogOptions['level']): Logger['info'] =>
       (fields, message) => {
@@ -29,11 +29,11 @@ export function createLogger(options: LogOptions, sink: { write(line: string): u
       info: at('info'),
       warn: at('warn'),
       error: at('error'),
-      child: (fields) => levelled(inner.child(fields)),
+      child: (fields) => withLevelFilter(inner.child(fields)),
     };
   };
   return {
-    ...levelled(pino({ ...base, formatters }, stream)),
+    ...withLevelFilter(pino({ ...base, formatters }, stream)),
     setLevel: (level) => {
       minLevel = LEVELS.indexOf(level);
     },
@@ -42,7 +42,10 @@ export function createLogger(options: LogOptions, sink: { write(line: string): u
 
 const LEVELS: readonly LogOptions['level'][] = ['debug', 'info', 'warn', 'error'];
 
-/** `2026-01-02T03:04:05.678Z warn  message key=value`, and an error's stack, code and advice below. */
+/**
+ * Formats a JSON log line as `2026-01-02T03:04:05.678Z warn message key=value`. An error's stack, code and hint follow
+ * on separate lines.
+ */
 function toText(line: string): string {
   // the line comes from pino, so it is valid JSON
   const { level, time, msg, err, ...fields } = JSON.parse(line) as Record<string, unknown>;

@@ -38,7 +38,7 @@ export interface NodeWorld {
   readonly signal?: AbortSignal;
 }
 
-/** What the steps of a node's startup share, and the components that they have opened so far. */
+/** The state shared by the steps of a node's startup, including the components that they have opened so far. */
 export class NodeParts {
   readonly config: Config;
   readonly world: NodeWorld;

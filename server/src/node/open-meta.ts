@@ -20,7 +20,9 @@ export interface MetaDependencies {
   readonly random: Random;
   readonly logger: Logger;
   readonly signal?: AbortSignal;
-  /** Receives an object for checking Meta's health while it opens, where opening may take long. */
+  /**
+   * Called while Meta is still opening, if that can take long, with an object for checking its health in the meantime.
+   */
   readonly opening?: (meta: Pick<LevelMeta, 'health'>) => void;
   /** Makes the node a member of a cluster, if it is not one yet. */
   readonly begin?: Bootstrap | undefined;

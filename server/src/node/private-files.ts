@@ -7,7 +7,7 @@ import { chmod, lstat, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 
 const GROUP_AND_OTHERS = 0o077;
-/** Marks a directory that is shared on purpose, such as /tmp. */
+/** The sticky bit, which marks a directory that is shared on purpose, such as /tmp. */
 const STICKY = 0o1000;
 const MAX_CONCURRENT_FILES = 64;
 
@@ -27,7 +27,10 @@ export async function makePrivate(dir: string): Promise<void> {
   await restrictEntries(dir, await namesIn(dir));
 }
 
-/** For a directory that the configuration names. If it has other files too, only those of the engine are changed. */
+/**
+ * Makes an engine directory that is set in the configuration private. If it also contains other files, only the
+ * engine's files are changed.
+ */
 export async function makeEngineFilesPrivate(dir: string): Promise<void> {
   const names = (await namesIn(dir)).filter((name) => name !== 'lost+found');
   const own = names.filter((name) => ENGINE_FILES.test(name));

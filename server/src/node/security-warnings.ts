@@ -6,9 +6,9 @@ import type { Config } from '@robustmq/core/config';
 import { type ClientPort, clientPorts } from '@robustmq/core/internal';
 import type { Problem } from './readiness.ts';
 
-/** What a started node knows beyond its configuration. */
+/** The ports that a running node has actually opened, which the configuration alone does not tell. */
 export interface OpenPorts {
-  /** A single node does not open the ports for other nodes. */
+  /** All open listeners. A standalone node does not open its `cluster` and `meta` ports. */
   readonly listeners: readonly Listener[];
   /**
    * Listeners of plug-in brokers, by broker name. They cannot be read from the settings, since a plug-in may name its

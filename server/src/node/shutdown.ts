@@ -4,11 +4,14 @@ import { type Clock, type Logger, RobustError, type Timer } from '@robustmq/core
 import { settlesWithin } from '@robustmq/core/internal';
 
 /**
- * Brokers and storage drain one after the other. A short `node.drainTimeoutMs` does not shorten the time they have
- * together.
+ * Minimum total time for a graceful stop, in which the brokers drain and then the storage. A short
+ * `node.drainTimeoutMs` does not reduce it.
  */
 const MIN_GRACEFUL_MS = 20_000;
-/** Time to close files and threads after that. With the default settings the whole stop stays below 30 s. */
+/**
+ * Time allowed after the graceful period for closing files and threads. With the default settings the whole stop stays
+ * below 30 s.
+ */
 const CLOSE_MS = 8000;
 /** How often a stop checks whether Meta is available. Appends to the local disk finish within the first interval. */
 const META_CHECK_MS = 1000;
@@ -39,7 +42,7 @@ export class Shutdown {
   readonly #options: ShutdownOptions;
   /** In start order. A part stays here until it has closed. */
   readonly #open: Part[] = [];
-  /** Resolves one check interval after storage was abandoned. */
+  /** Resolves `META_CHECK_MS` after `StopSteps.abandon` was called. */
   readonly #storageGone = latch();
 
   constructor(options: ShutdownOptions) {

@@ -14,7 +14,7 @@ import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { addNodeMetrics } from '../metrics/node-metrics.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
-import { addDiskFill } from './engine-facts.ts';
+import { addDiskUsageMetric } from './engine-facts.ts';
 import type { NodeParts } from './node-parts.ts';
 import { openAdmin } from './open-admin.ts';
 
@@ -23,7 +23,7 @@ const DAY_MS = 86_400_000;
 export interface LocalParts {
   readonly data: DataDirectory;
   readonly deletion: DeletionWatch;
-  /** The machine's clock, as watched by `deletion`. */
+  /** The machine's clock, wrapped by `deletion` to detect large jumps forward. */
   readonly clock: DeletionWatch['clock'];
   readonly memory: MemoryShare;
   readonly access: Access;
@@ -72,7 +72,7 @@ export async function startAdmin(
   const reports = new NodeReports(new OwnReports({ clock, metrics, readiness, clients, nodeId: () => parts.nodeId }));
   const history = new History(metrics, machineClock);
   shutdown.add('history', async () => history.close());
-  addDiskFill(metrics, nodeEngines);
+  addDiskUsageMetric(metrics, nodeEngines);
   addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
   addMetaMetrics(metrics, { member: () => parts.member, clock: machineClock });
   const admin = await openAdmin(config, {

@@ -46,7 +46,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   const closeMeta = once(() => opened.close());
   shutdown.add('meta', closeMeta);
   const meta = world.wrapMeta?.(opened) ?? opened;
-  // must run before an engine can find its part of Meta empty
+  // must run before the engines open, or an engine could find its part of a half-restored Meta empty
   await steps.run('meta', () => refuseHalfRestored(meta));
   const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));
   parts.clusterId = clusterId;

@@ -24,7 +24,7 @@ import { once } from './once.ts';
 import { openEngine } from './open-engine.ts';
 import type { StartedAdmin } from './start-local.ts';
 
-/** What engines, brokers and the services on top of the storage all receive. */
+/** The dependencies passed to all engines, brokers and services on top of the storage. */
 export interface CommonContext {
   readonly clock: Clock;
   readonly random: Random;
@@ -34,7 +34,7 @@ export interface CommonContext {
   readonly signal: AbortSignal;
 }
 
-/** A node whose Meta is open. */
+/** The node's identity and common dependencies, available once Meta is open. */
 export interface NodeContext {
   readonly node: { readonly id: number; readonly clusterId: string };
   readonly common: CommonContext;
@@ -121,7 +121,7 @@ export async function startStorage(
   return { storage, close: closeStorage };
 }
 
-/** Opens the storage to the Admin API and to the other nodes. */
+/** Makes the storage available to the Admin API and to the other nodes. */
 export async function serveStorage(
   parts: NodeParts,
   storage: Storage,
@@ -135,7 +135,7 @@ export async function serveStorage(
     const others = { nodes, node: nodeId, up: () => storage.nodes?.() ?? [] };
     reports.join(others);
     parts.clusterGroups = new ClusterGroups({ ...others, groups: () => parts.groups() });
-    // brokers call each other while they open
+    // announce this node's cluster port now, because brokers call other nodes while they open
     await steps.run('the other nodes', () => storage.announce([listener]));
   }
 }

@@ -31,7 +31,10 @@ Try:
 ${nextCommands(listeners, self, config.access.anonymous === 'refused')}`;
 }
 
-/** The same as one line of JSON. If `ready` is false, the node still serves everything except what `problems` lists. */
+/**
+ * The startup banner as one line of JSON. If `ready` is false, the node still serves everything except what `problems`
+ * lists.
+ */
 export function startUpJson(node: RunningNode): string {
   const { config } = node;
   const { ready, uptimeMs, problems, warnings, nodeId } = node.status();

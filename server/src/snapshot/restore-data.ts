@@ -29,7 +29,7 @@ export async function restoreData(
   const data = await openDataDirectory(config.data);
   const engines = new Map<string, OpenEngineInstance>();
   try {
-    // even if the configuration says raft: `cluster init` later adopts this database
+    // use a local database even if the configuration says raft: `cluster init` later adopts this database
     const meta = await (config.meta.use === 'etcd'
       ? openEtcdMeta({ ...config.meta, ...world })
       : openLevelMeta({ ...world, dir: data.metaDir }));
@@ -58,8 +58,8 @@ export async function restoreData(
 }
 
 /**
- * If the old node's configuration is reused, this is the old node's directory, and opening the engine would write to
- * it.
+ * Throws if the engine's configured directory is not empty. If the old node's configuration is reused, this is the old
+ * node's directory, and opening the engine would write to it.
  */
 async function refuseUsedDirectory({ name, config: { dir } }: ConfiguredEngine): Promise<void> {
   if (typeof dir === 'string' && (await namesIn(dir)).some((entry) => entry !== 'lost+found'))

@@ -38,7 +38,7 @@ function withApp(options, run) {
   });
 }
 
-test.each(QUEUE_KINDS)('no route delivers a message to a forbidden queue %s', (_, options) =>
+test.each(QUEUE_KINDS)('no exchange routes a message to a forbidden queue (queue %s)', (_, options) =>
   withApp(options, async ({ node, operator, app }) => {
     await app.assertExchange('bound', 'fanout');
     await app.bindExchange('amq.direct', 'bound', '');
@@ -71,7 +71,7 @@ test('an exclusive queue accepts messages from any user who may write to the exc
   }));
 
 test.each(QUEUE_KINDS)(
-  'a forbidden dead letter of a queue %s is held and counted, and sent once it is allowed',
+  'a dead letter for a forbidden target is held and counted, and sent once permission is granted (queue %s)',
   (_, options) =>
     withApp({}, async ({ node, operator, app }) => {
       await app.assertQueue('own', {
@@ -89,7 +89,7 @@ test.each(QUEUE_KINDS)(
     }),
 );
 
-test("an imported policy's dead letters have the importer's current rights, also after a restart, until another user takes over", () =>
+test("dead letters under an imported policy use the importer's current permissions, even after a restart, until another user redeclares the queue", () =>
   inFolder(async (folder) => {
     const start = async () => startNode(await configIn(folder, sets), { logger: silentLogger });
     let node = await start();
@@ -135,7 +135,7 @@ test.each([
   ['amqp-shopping.*', [false, false]],
   ['orders*', [true, false]],
   ['*', [true, true]],
-])('a rule for %s grants access to the virtual hosts / and shop: %j', (name, expected) =>
+])('a rule for %s decides access to the virtual hosts "/" and "shop": %j', (name, expected) =>
   withNode({ sets }, async (node) => {
     await addUser(node, 'app', 'none');
     await addRule(node, 'allow', 'read', name);

@@ -212,7 +212,7 @@ test('only the configured virtual host and topic names are bridged, also through
     ['brokers.mqtt.amqpVirtualHost=iot', 'brokers.mqtt.amqpFilters=["down/#","$SYS/#"]'],
   ));
 
-test('a queue on the topic of an MQTT name gets each message once', () =>
+test('a queue stored in the topic that an MQTT name maps to gets each message once', () =>
   withBridge(
     async (node, channel) => {
       await declareAndBind(channel, 'orders', 'orders');

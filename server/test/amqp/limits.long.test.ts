@@ -27,7 +27,7 @@ test.each([
   }),
 );
 
-test('a fanout that pauses keeps the order in each queue and is visible to the next command', () =>
+test('a large fanout that has to pause keeps the order in each queue, and the next command sees all its messages', () =>
   withNode({ sets }, async (node) => {
     const channel = await channelOn(node);
     const queues = times(200, (at) => `q${at}`);

@@ -1,4 +1,7 @@
-/** A queue's rules hold for every protocol, for delayed messages, and through kill -9 and a failover. */
+/**
+ * Tests that an AMQP queue's rules (length limit, priorities, retention) apply to every protocol and to delayed
+ * messages, and survive kill -9 and a failover.
+ */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -130,7 +133,7 @@ test('delayed messages wait until a full queue has capacity', () =>
     expect((await takeAll(channel, 'q', 7)).sort().join('')).toBe('abcdefg');
   }));
 
-test('limits, priorities, holds and fair prefetch survive a failover and kill -9 of all nodes', async () => {
+test('queue limits, priorities, protection from retention and fair prefetch survive a failover and kill -9 of all nodes', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'robust-amqp-rules-'));
   const journal = ['engines.journal.use=journal', 'defaults.engine=journal'];
   const nodes = new ClusterNodes({ folder, amqp: true, sets: [...journal, 'storage.maintenanceIntervalMs=100'] });
@@ -160,7 +163,7 @@ test('limits, priorities, holds and fair prefetch survive a failover and kill -9
     await expect.poll(() => produceTo('full', 0), POLL_OPTIONS).toBe(POLICY_VIOLATION);
     await expect.poll(() => produceTo('full', 1, 1), POLL_OPTIONS).toBe(POLICY_VIOLATION);
     expect(await produceTo('full', 1)).toBe(INVALID_RECORD);
-    // Retention is running, as shown by its emptying a topic that has no queue.
+    // Confirm that retention is running: it empties the topic `free`, which has no queue.
     await expect.poll(() => produceTo('free', 0), POLL_OPTIONS).toBe(0);
     const size = async (topic) => {
       const [{ offsets }] = JSON.parse(await nodes.admin(id, 'GET', `topics/${topic}`)).shards;

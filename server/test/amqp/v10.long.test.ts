@@ -1,4 +1,4 @@
-/** AMQP 1.0 with rhea as the client, and amqplib on the other side of the queue. */
+/** Tests AMQP 1.0, with rhea as the 1.0 client and amqplib as the 0-9-1 client of the same queues. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

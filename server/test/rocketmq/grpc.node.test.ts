@@ -31,7 +31,7 @@ const message = (system, more) => ({
   ...more,
 });
 
-test("Node's client sends, receives and acknowledges; a transaction that it leaves open is checked back", () =>
+test('the Node client sends, receives and acknowledges; the broker asks it for the outcome of a transaction left open', () =>
   withNode({ sets: setsOf() }, async (node) => {
     const broker = {
       endpoints: `127.0.0.1:${portOf(node, 'rocketmq')}`,

@@ -178,7 +178,7 @@ test("the cluster's name has a route, although it is not a topic", async () => {
   expect(nodes[0].storage.topic('DefaultCluster')).toBeUndefined();
 });
 
-test('a reply reaches the connection that has sent the request, on any node, and no other', async () => {
+test('a reply from any node reaches only the connection that sent the request', async () => {
   const [requester, replier] = await setUpTopic('asks');
   const impostor = connect(1);
   await send(impostor, 'asks', 'other', { REPLY_TO_CLIENT: 'me', CORRELATION_ID: 'guess' });

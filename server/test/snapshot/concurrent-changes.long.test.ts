@@ -47,7 +47,7 @@ function takeWithHook(
   });
 }
 
-async function startWithRows(site: Site): Promise<SiteNode> {
+async function startWithMetaRows(site: Site): Promise<SiteNode> {
   const node = await site.start('old', FREQUENT_MAINTENANCE);
   await node.storage.allocateProducerId();
   return node;
@@ -67,7 +67,7 @@ async function untilCompacted(node: SiteNode): Promise<void> {
 
 test('compaction and retention wait for a snapshot; data that clients delete meanwhile is left out', async () => {
   const site = await Site.open();
-  const old = await startWithRows(site);
+  const old = await startWithMetaRows(site);
   await old.storage.createTopic('table', COMPACTED_TOPIC);
   for (const name of ['short', 'trimmed', 'deleted'])
     await old.storage.createTopic(name, { overrides: { segment: { bytes: 1024 } } });
@@ -96,7 +96,7 @@ test('compaction and retention wait for a snapshot; data that clients delete mea
 
 test('if a node misses the pause and compacts, the snapshot restarts and loses no key', async () => {
   const site = await Site.open();
-  const old = await startWithRows(site);
+  const old = await startWithMetaRows(site);
   await old.storage.createTopic('table', COMPACTED_TOPIC);
   await append(old, 'table', numberedValues('k', 8));
   let ignoresPause = true;
@@ -115,7 +115,7 @@ test('if a node misses the pause and compacts, the snapshot restarts and loses n
 
 test('whichever write hits a full disk, no snapshot is listed, and prune removes the leftovers', async () => {
   const site = await Site.open();
-  const old = await startWithRows(site);
+  const old = await startWithMetaRows(site);
   await old.storage.createTopic('orders', { overrides: { shards: 2 } });
   for (const index of [0, 1]) await append(old, 'orders', numberedValues(`o${index}`, 2), index);
   // six writes: the rows, two chunks, the segment list, the topic list and the manifest
@@ -129,7 +129,7 @@ test('whichever write hits a full disk, no snapshot is listed, and prune removes
   expect((await site.run('prune')).out).toBe('Deleted 5 unused files\n');
 });
 
-test('snapshots taken during transactions contain each one fully or not at all, together with its offsets', async () => {
+test('a snapshot taken during transactions contains each transaction, with its offsets, fully or not at all', async () => {
   const site = await Site.open();
   const old = await site.start('old', FREQUENT_MAINTENANCE);
   const load = new ExactlyOnce(

@@ -161,7 +161,7 @@ test('a node started from an older copy of its files does not reuse the data of 
   expect(await recordsOf(await site.restored('three'), 'orders')).toEqual(['0 a', '1 b', '2 c']);
 });
 
-test('damage to any file is detected; a node whose restore hit it does not start, and the restore resumes after repair', async () => {
+test('damage to any file is detected; after a restore fails on a damaged file, the node does not start, and the restore resumes after repair', async () => {
   const site = await Site.open();
   const old = await site.start();
   for (const name of ['audit', 'orders']) {

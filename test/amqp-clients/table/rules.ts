@@ -3,7 +3,10 @@ import { bodyOf, type Row, type RowClient } from '../row-client.ts';
 const QUORUM = { 'x-queue-type': 'quorum' };
 const declareExclusiveElsewhere = async (a: RowClient) => (await a.other()).assertQueue(a.q, { exclusive: true });
 
-/** Rules that no other row covers, from the specification, RabbitMQ's errata (by number) and its extensions. */
+/**
+ * Test rows for rules that the other tables do not cover. They come from the AMQP specification, RabbitMQ's errata
+ * (cited by number) and its extensions.
+ */
 // biome-ignore format: a table
 export const RULES: readonly Row[] = [
   ['errata 2: recover without requeue', async (a) => { await a.call(60, 110, { requeue: false }); }, 'connection 540 NOT_IMPLEMENTED'],

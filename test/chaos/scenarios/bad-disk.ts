@@ -13,7 +13,10 @@ import {
 } from '../scenario.ts';
 import { JOURNAL } from './wipe.ts';
 
-/** A write waits half of this on average, about a hundred times as long as a synced write normally takes. */
+/**
+ * The longest delay of a write to the slow disk. The average is half of this, about a hundred times as long as a synced
+ * write normally takes.
+ */
 const SLOW_WRITE_MS = 1000;
 const PROBE_APPENDS = 6;
 const PROBE_TIMEOUT_MS = 3000;

@@ -45,7 +45,11 @@ export const RESTORES: Scenarios = {
   },
 };
 
-/** @param directory relative to the victim's data directory */
+/**
+ * Backs up a directory of the victim while a second node is down, restores it later, and starts those two nodes before
+ * the third (the witness).
+ * @param directory relative to the victim's data directory
+ */
 function restore(stage: ScenarioContext, directory: string, withoutWitness: () => Promise<void>): Promise<void> {
   const { nodes, workload, victim } = stage;
   const [away = 0, witness = 0] = nodes.others(victim);

@@ -65,8 +65,8 @@ export async function startWithEmptyJournal({ nodes }: ScenarioContext, id: numb
 }
 
 /**
- * Call this before destroying copies. It waits until the journal has repaired the previous loss, because an earlier
- * disk failure would be a double fault.
+ * Call this before destroying copies. It waits until the journal has repaired the previous loss, because losing another
+ * disk before then would be a double fault.
  */
 export async function waitForAllCopies({ nodes, workload }: ScenarioContext): Promise<void> {
   await workload.waitUntilServed();

@@ -1,7 +1,7 @@
 import type { Message } from '../../../brokers/kafka/test/support/core-client.ts';
 import { errorNameOf } from '../../../brokers/kafka/test/transactions/producer.ts';
 
-/** Real nodes or simulated ones. */
+/** How clients reach the nodes, which may be real or simulated. */
 export interface Network {
   /** Connects to the node at index `turn`, modulo the number of nodes. */
   connect(turn: number): Promise<NodeConnection>;
@@ -60,7 +60,7 @@ export class Client {
     this.#network = network;
   }
 
-  /** @throws Refusal */
+  /** Sends a request, and retries it until it succeeds. @throws Refusal if the error is not retriable */
   async ask<Answer>(api: keyof typeof APIS, message: Message): Promise<Answer> {
     for (; ; await this.#network.pause(RETRY_MS)) {
       const answer = await this.#call(APIS[api], message).catch(() => undefined);

@@ -7,7 +7,7 @@ import { settled } from '../settled.ts';
 import { type ExactlyOnce, PLAIN } from './exactly-once.ts';
 import { MQTT_PREFIX, TOPICS } from './processor.ts';
 
-/** For `brokers.mqtt.mappings`. */
+/** The entry for `brokers.mqtt.mappings` that maps MQTT topic names to the output topic. */
 export const MAPPING = `{match: ${MQTT_PREFIX}/#, topic: ${TOPICS.output}, shards: 2}`;
 const SHARDS = [0, 1];
 

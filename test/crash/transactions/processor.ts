@@ -36,7 +36,7 @@ export function outputsOn(network: Network): Partition[] {
 export class Processor {
   readonly name: string;
   readonly groupId: string;
-  /** Indexed by input offset. */
+  /** The committed results, indexed by input offset. */
   readonly results: string[] = [];
   readonly counts: Record<string, number> = {};
   /** Results whose commit was requested and whose outcome is not known yet. */

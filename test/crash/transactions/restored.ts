@@ -7,7 +7,7 @@ import { outputsOn, TOPICS } from './processor.ts';
 /**
  * Checks a restored snapshot that was taken under `load`, which has since ended. Each output must have exactly the
  * results up to its group's offset, and no transaction may stay open.
- * @returns these offsets
+ * @returns the committed offset of each processor's group
  */
 export async function expectRestored(load: ExactlyOnce, restored: Network): Promise<number[]> {
   const outputs = outputsOn(restored);

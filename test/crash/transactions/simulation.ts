@@ -40,14 +40,14 @@ export class Simulation implements Network {
   readonly #clock = new VirtualClock();
   readonly #meta = new MemoryMeta();
   readonly #random: SeededRandom;
-  readonly #weather: MetaFaults;
+  readonly #metaFaults: MetaFaults;
   readonly #bucket: Promise<unknown>;
   readonly #nodes = new Map<number, SimulatedNode>();
 
   constructor(seed: number) {
     const random = new SeededRandom(seed);
     this.#random = random;
-    this.#weather = new MetaFaults(random, this.#clock);
+    this.#metaFaults = new MetaFaults(random, this.#clock);
     const context = { config: { limitBytes: 2 ** 28 }, instance: 'bucket', random, metrics: core.noopMetrics };
     this.#bucket = memoryEngine.open({ ...context, health: () => {} });
   }
@@ -86,7 +86,7 @@ export class Simulation implements Network {
   }
 
   async #play(load: ExactlyOnce): Promise<void> {
-    this.#weather.calm = true;
+    this.#metaFaults.calm = true;
     await core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.#random });
     await Promise.all(NODES.map((id) => this.#start(id)));
     await load.createTopics();
@@ -95,7 +95,7 @@ export class Simulation implements Network {
   }
 
   async #chaos(): Promise<void> {
-    this.#weather.calm = false;
+    this.#metaFaults.calm = false;
     for (; this.#clock.monotonic() < CHAOS_MS; await this.#sleepUpTo(3000)) {
       const id = this.#pick(NODES);
       const { process, storage } = this.#liveNode(id);
@@ -112,14 +112,14 @@ export class Simulation implements Network {
       if (fault === 'kill') await this.#start(id);
       else process.resume();
     }
-    this.#weather.calm = true;
+    this.#metaFaults.calm = true;
     await this.pause(MAX_DELAY_MS);
   }
 
   async #start(id: number): Promise<void> {
     const process = new Process();
     const clock = process.clock(this.#clock, 0);
-    const meta = this.#weather.of(this.#meta, process);
+    const meta = this.#metaFaults.of(this.#meta, process);
     const world = { clock, meta, random: this.#random, logger: core.silentLogger, metrics: core.noopMetrics };
     const storage = await this.#openStorage(id, world, process).catch((error: unknown) => {
       if (!core.isStorageError(error, 'META_UNAVAILABLE')) throw error;
@@ -167,7 +167,7 @@ export class Simulation implements Network {
   async #send<T>(from: Process, to: number, handle: (node: SimulatedNode) => Promise<T>): Promise<T> {
     await from.pass();
     const node = this.#liveNode(to);
-    const injectsFault = (): boolean => !this.#weather.calm && this.#random.next() < FAULT_SHARE;
+    const injectsFault = (): boolean => !this.#metaFaults.calm && this.#random.next() < FAULT_SHARE;
     const never = new Promise<T>(() => {});
     const deliver = (ms: number): Promise<T> => this.#sleepUpTo(ms).then(() => this.#runOn(node, () => handle(node)));
     if (injectsFault()) deliver(MAX_DELAY_MS).catch(() => {});

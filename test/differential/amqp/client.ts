@@ -54,7 +54,10 @@ export class Client {
     }
   }
 
-  /** A passive declaration, which the broker answers after this channel's earlier commands. */
+  /**
+   * Returns the queue's message and consumer counts. It uses a passive declaration, which the broker answers after this
+   * channel's earlier commands.
+   */
   async counts(queue: string): Promise<string> {
     const { messageCount, consumerCount } = await this.#channel.checkQueue(this.#name(queue));
     return `${messageCount} ready, ${consumerCount} consumers`;
@@ -199,7 +202,7 @@ export class Client {
   }
 }
 
-/** @throws the error, unless the broker has closed the channel */
+/** Returns the reply code with which the broker closed the channel. @throws the error itself if it has no reply code */
 function replyCodeOf(error: unknown): number {
   const { code } = error as { code?: unknown };
   if (typeof code !== 'number') throw error;

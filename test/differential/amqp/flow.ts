@@ -3,11 +3,14 @@ import { removeBindings, route } from './routing.ts';
 import { type Consumer, type Delivery, type Message, type Queue, requirePlayable, type State } from './state.ts';
 import type { Outcome } from './steps.ts';
 
-/** What changes a queue: a client's action, followed by the queues that a dead letter has passed. */
+/**
+ * The cause of a change to a queue: a client's action, followed by the names of any queues that a dead letter has
+ * passed through.
+ */
 type Cause = readonly string[];
 
 export class Flow {
-  /** In causal order. */
+  /** The queues that the step affected, in causal order. */
   readonly touched: Queue[] = [];
   readonly deliveries: Delivery[] = [];
   /** Consumers whose queue was deleted. */

@@ -1,4 +1,4 @@
-/** AMQP 0-9-1 against RabbitMQ's classic queues. */
+/** AMQP 0-9-1 scenarios, compared with RabbitMQ's classic queues. */
 import { startRabbitMq } from '../../support/servers/rabbitmq.ts';
 import type { Protocol } from '../protocol.ts';
 import { generate } from './generate.ts';

@@ -21,7 +21,7 @@ export function initialState(): State {
   return { exchanges: new Map(), queues: new Map(), channels: CLIENTS.map(() => channel({})), bindings: [], serial: 0 };
 }
 
-/** @returns undefined if the step is {@link UnplayableStepError} */
+/** Predicts the effects of a step. @returns undefined if the step cannot be played (see {@link UnplayableStepError}) */
 export function predict(before: State, move: Move): Prediction | undefined {
   const flow = new Flow(structuredClone(before));
   try {
@@ -169,7 +169,7 @@ function commit(flow: Flow, client: number): void {
   }
 }
 
-/** The clients lose their connections in any order. */
+/** Models a fault: all clients lose their connections, in any order. */
 function interrupt(flow: Flow): void {
   const held = flow.state.channels.flatMap((each, client) => each.held.map((delivery) => ({ ...delivery, client })));
   for (const queue of flow.state.queues.values()) {
@@ -225,7 +225,10 @@ function isLocked(queue: Queue | undefined, client: number): boolean {
   return queue?.owner !== undefined && queue.owner !== client;
 }
 
-/** RabbitMQ routes a transaction's message when it is published, whereas this broker routes it at the commit. */
+/**
+ * Describes where a publish would be routed now. A commit is playable only if this has not changed, because RabbitMQ
+ * routes a transaction's message when it is published, whereas our broker routes it at the commit.
+ */
 function routeOf(state: State, { exchange, key }: Publish): string {
   const queues = route(state, exchange, { key, header: key });
   return `${exchange === '' || state.exchanges.has(exchange)} ${queues.map(({ name }) => name)}`;

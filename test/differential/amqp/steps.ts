@@ -50,7 +50,10 @@ export interface QueueOptions {
   readonly singleActiveConsumer?: boolean;
 }
 
-/** A headers exchange matches `key` against the header `key`, which is the routing key that was published. */
+/**
+ * On a headers exchange, `key` is matched against the message header named `key`, which holds the routing key that the
+ * message was published with.
+ */
 export interface Binding {
   readonly source: string;
   readonly destination: string;

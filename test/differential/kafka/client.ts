@@ -93,7 +93,7 @@ export class Client {
     return decodeResponse(frame, api.key, api.version) as Decoded<R>; // decoded with the table of this key
   }
 
-  /** 0 for a topic that does not exist. */
+  /** Returns the number of partitions, or 0 for a topic that does not exist. */
   async partitionCount(topic: string): Promise<number> {
     const { topics } = await this.call('any', Metadata, metadataOf([this.fullName(topic)]));
     return topics[0].partitions.length;

@@ -6,7 +6,7 @@ export const GROUPS = ['g', 'h'];
 /** Producers `x1` and `x2` share the transactional id `x`, so they fence each other. */
 const TRANSACTIONAL = ['x1', 'x1', 'x1', 'x2', 'y1', 'y1'];
 export const TRANSACTIONAL_IDS = ['x', 'y'];
-/** A name that starts with `s` is a static member's. */
+/** Members whose name starts with `s` are static members. */
 const MEMBERS = ['m1', 'm2', 's1', 's2'];
 export const CONFIGS: Readonly<Record<string, readonly string[]>> = {
   'cleanup.policy': ['compact', 'delete', 'compact,delete'],

@@ -144,7 +144,10 @@ export class Members {
     return (await this.#client.call(this.#route, DescribeGroups, request)).groups[0];
   }
 
-  /** The user data differs each time. With the same metadata, only the leader's join would start a rebalance. */
+  /**
+   * Encodes a subscription whose user data differs each time. If the metadata were unchanged, only the leader's join
+   * would start a rebalance.
+   */
   #subscription(topics: readonly string[]): Buffer {
     const fields = new Fields().int16(0).int32(topics.length);
     for (const topic of topics) fields.string(this.#client.fullName(topic));

@@ -1,4 +1,4 @@
-/** Committed offsets. */
+/** Commits, fetches and deletes the offsets of consumer groups. */
 import { OffsetCommit, OffsetDelete, OffsetFetch } from './apis.ts';
 import { type Client, errorIn, errorName } from './client.ts';
 import { type Partition, type StepOf, TOPICS } from './generator.ts';

@@ -26,9 +26,12 @@ interface WithheldAck {
 export class Client {
   readonly name: string;
   readonly observations: Observations;
-  /** The subscriptions of its session, with their QoS. */
+  /** The topic filters that the client's session is subscribed to, with their QoS. */
   readonly filters = new Map<string, number>();
-  /** Every payload that it has received, and each that it has acknowledged as a new message. */
+  /**
+   * `seen` holds every payload that the client has received; `accepted` holds each one that it has acknowledged as a
+   * new message.
+   */
   readonly seen = new Set<string>();
   readonly accepted: string[] = [];
   link: Link | undefined;
@@ -37,7 +40,10 @@ export class Client {
   holds: Hold['answersTo'] | undefined;
   withheld: WithheldAck[] = [];
   readonly #context: ScenarioContext;
-  /** Packet ids of QoS 2 that the broker has not released, and those of them with a PUBREC on this connection. */
+  /**
+   * `#received` holds the QoS 2 packet ids that the broker has not released; `#awaitedReleases` holds those for which a
+   * PUBREC was sent on this connection.
+   */
   readonly #received = new Set<number>();
   readonly #awaitedReleases = new Set<number>();
   /** The packet ids of messages that are not recorded. Their PUBCOMP is never withheld. */
@@ -169,7 +175,10 @@ export class Client {
   }
 }
 
-/** The marker topic. No filter of a scenario matches it, and it is in the same shard as the scenario's topics. */
+/**
+ * The topic for the marker messages that the player publishes after each step. No filter of a scenario matches it, and
+ * it is in the same shard as the scenario's topics.
+ */
 export function markerName({ prefix }: Broker): string {
   return `${prefix}marker/all`;
 }

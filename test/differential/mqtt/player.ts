@@ -39,7 +39,7 @@ export async function play(steps: readonly (Step | Interrupt)[], broker: Broker)
 }
 
 class Player {
-  readonly #stage: ScenarioContext;
+  readonly #context: ScenarioContext;
   readonly #clients = new Map<string, Client>();
   /** A client that subscribes to every topic of the scenario. */
   readonly #watcher: Client;
@@ -50,9 +50,9 @@ class Player {
   #wasInterrupted = false;
 
   constructor(broker: Broker) {
-    this.#stage = { broker, events: new Events(), step: -1, optional: new Set() };
+    this.#context = { broker, events: new Events(), step: -1, optional: new Set() };
     this.#watcher = this.#client('watcher');
-    this.#group = new SharedGroup([this.#client('worker1'), this.#client('worker2')], this.#stage);
+    this.#group = new SharedGroup([this.#client('worker1'), this.#client('worker2')], this.#context);
   }
 
   async play(steps: readonly (Step | Interrupt)[]): Promise<Transcript> {
@@ -61,7 +61,7 @@ class Player {
     for (const [at, step] of steps.entries()) {
       // the interrupt already happened in the middle of the previous step
       if (step.do === 'interrupt' && this.#wasInterrupted) continue;
-      this.#stage.step = at;
+      this.#context.step = at;
       await this.#step(step, steps[at + 1]?.do === 'interrupt').catch((cause: Error) => {
         throw new Error(`step ${at}, ${JSON.stringify(step)}: ${cause.message}`);
       });
@@ -96,13 +96,13 @@ class Player {
 
   /** Every client reconnects to receive its pending messages, and the watcher reads the retained messages. */
   async #collectRemaining(): Promise<void> {
-    this.#stage.step++;
+    this.#context.step++;
     for (const client of this.#clients.values()) {
       client.release();
       if (client.link === undefined && client.options !== undefined) await this.#connect(client, RESUME);
     }
     await this.#syncOnMarker(this.#watcher);
-    this.#stage.step++;
+    this.#context.step++;
     await this.#subscribe(this.#watcher, { filter: '#', qos: 1 });
     await this.#syncOnMarker(this.#watcher);
   }
@@ -112,14 +112,14 @@ class Player {
     const sender = actor.link === undefined ? this.#watcher : actor;
     const marker = ++this.#markers;
     const packet = publishPacket('', { topic: '', qos: 1 }, String(marker), sender.nextId());
-    await send(linkOf(sender), { ...packet, topic: markerName(this.#stage.broker) });
+    await send(linkOf(sender), { ...packet, topic: markerName(this.#context.broker) });
     await this.#group.delivered();
     await Promise.all([...this.#clients.values()].map((client) => client.settle(marker)));
     for (const client of this.#clients.values()) client.doing = undefined;
   }
 
   async #connect(client: Client, options: Omit<Connect, 'client'>): Promise<void> {
-    const { broker, step } = this.#stage;
+    const { broker, step } = this.#context;
     const will = this.#wills.get(client);
     // mosquitto 2.0.11 drops the will of a kept session that is taken over, against MQTT-3.1.2-8
     if (broker.isOriginal && will !== undefined) await this.#drop(client);
@@ -176,7 +176,7 @@ class Player {
    * violation of MQTT-3.1.2-8.
    */
   async #awaitWill(will: Will, isCutShort = false): Promise<void> {
-    const { broker, events } = this.#stage;
+    const { broker, events } = this.#context;
     const watcher = this.#watcher;
     this.#group.published(will, will.payload);
     if (broker.isOriginal && isCutShort)
@@ -190,7 +190,7 @@ class Player {
     if (client.filters.has(step.filter)) {
       if (client.isStalled) await this.#drain(client);
       // mosquitto 2.0.11 keeps No Local and Retain As Published of the subscription it replaces, against MQTT-3.8.4-3
-      if (this.#stage.broker.isOriginal) {
+      if (this.#context.broker.isOriginal) {
         await linkOf(client).request(unsubscribePacket(filter, client.nextId()), 'unsuback');
         if (options.rh === 1) options.rh = 2;
       }
@@ -201,7 +201,7 @@ class Player {
     client.doing = 'subscribe';
     const { granted } = await linkOf(client).request(packet, 'suback');
     client.filters.set(step.filter, step.qos);
-    client.observations.event(this.#stage.step, `SUBACK ${granted}`);
+    client.observations.event(this.#context.step, `SUBACK ${granted}`);
   }
 
   async #unsubscribe(client: Client, { filter }: Unsubscribe): Promise<void> {
@@ -209,7 +209,7 @@ class Player {
     const packet = unsubscribePacket(this.#filterOf(client, filter), client.nextId());
     const { granted = [] } = await linkOf(client).request(packet, 'unsuback');
     client.filters.delete(filter);
-    client.observations.event(this.#stage.step, `UNSUBACK ${granted}`);
+    client.observations.event(this.#context.step, `UNSUBACK ${granted}`);
   }
 
   /**
@@ -217,15 +217,15 @@ class Player {
    * subscription changes.
    */
   async #drain(client: Client): Promise<void> {
-    this.#stage.step -= 0.5;
+    this.#context.step -= 0.5;
     client.release();
     await this.#syncOnMarker(client);
-    this.#stage.step += 0.5;
+    this.#context.step += 0.5;
   }
 
   async #publish(client: Client, step: Publish, isInterruptNext: boolean): Promise<void> {
-    const { broker, optional } = this.#stage;
-    const id = `m${this.#stage.step}`;
+    const { broker, optional } = this.#context;
+    const id = `m${this.#context.step}`;
     const payloads = step.kind === 'burst' ? [`${id}a`, `${id}b`, `${id}c`] : [step.kind === 'empty' ? '' : id];
     const packets = payloads.map((payload) => publishPacket(broker.prefix, step, payload, client.nextId()));
     if (client.options?.usesAliases && client.options.version === 5)
@@ -254,7 +254,7 @@ class Player {
 
   /** Wills of the connections that a fault ends may be lost, as the manual says. */
   async #interrupt(): Promise<void> {
-    const { broker, optional } = this.#stage;
+    const { broker, optional } = this.#context;
     this.#wasInterrupted = true;
     this.#group.interrupted();
     const connected = [...this.#clients.values()].filter(({ link }) => link !== undefined);
@@ -279,12 +279,12 @@ class Player {
   }
 
   #filterOf(client: Client, filter: string): string {
-    const { prefix } = this.#stage.broker;
+    const { prefix } = this.#context.broker;
     return `${isWorker(client.name) ? `$share/${prefix}/` : ''}${prefix}/${filter}`;
   }
 
   #client(name: string): Client {
-    const client = this.#clients.get(name) ?? new Client(name, this.#stage);
+    const client = this.#clients.get(name) ?? new Client(name, this.#context);
     this.#clients.set(name, client);
     return client;
   }

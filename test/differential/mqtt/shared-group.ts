@@ -5,7 +5,7 @@ import { type Message, SHARED_FILTER } from './steps.ts';
 
 export class SharedGroup {
   readonly #workers: readonly Client[];
-  readonly #stage: ScenarioContext;
+  readonly #context: ScenarioContext;
   /** Payloads of QoS 1 and 2 that were published while the group had a member. */
   readonly #expected: string[] = [];
   /**
@@ -17,7 +17,7 @@ export class SharedGroup {
 
   constructor(workers: readonly Client[], stage: ScenarioContext) {
     this.#workers = workers;
-    this.#stage = stage;
+    this.#context = stage;
   }
 
   published({ topic, qos }: Message, payload: string): void {
@@ -38,14 +38,14 @@ export class SharedGroup {
    */
   async delivered(): Promise<void> {
     this.#absent = this.#absent.filter(({ link }) => link === undefined);
-    if (this.#stage.broker.isOriginal || !this.#members().some(({ link }) => link !== undefined)) return;
+    if (this.#context.broker.isOriginal || !this.#members().some(({ link }) => link !== undefined)) return;
     const isTaken = (payload: string): boolean =>
       this.#workers.some(
         ({ accepted, withheld }) => accepted.includes(payload) || withheld.some((each) => each.payload === payload),
       );
     const mayWait = (payload: string): boolean => this.#absent.length > 0 && this.#forAbsent.has(payload);
     const missing = this.#expected.filter((payload) => !isTaken(payload) && !mayWait(payload));
-    await this.#stage.events.until(`the group to get ${missing}`, () => missing.every(isTaken));
+    await this.#context.events.until(`the group to get ${missing}`, () => missing.every(isTaken));
   }
 
   transcript(): Record<string, string[]> {

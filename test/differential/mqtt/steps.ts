@@ -30,7 +30,7 @@ export interface Connect {
   readonly will?: Message & { readonly isDelayed?: boolean };
   readonly receiveMaximum?: number;
   readonly usesAliases?: boolean;
-  /** An open connection of this client is taken over, unless it is reset just before. */
+  /** Whether the client resets its open connection just before it connects. Otherwise that connection is taken over. */
   readonly resets?: boolean;
   /** If the client's previous connection leaves a will, the client immediately publishes to the same topic. */
   readonly announces?: boolean;
@@ -39,7 +39,7 @@ export interface Connect {
 export interface Leave {
   readonly do: 'leave';
   readonly client: ClientName;
-  /** MQTT 3.1.1 drops the link instead of `with will`. */
+  /** MQTT 3.1.1 has no DISCONNECT with a will, so there `with will` drops the connection instead. */
   readonly how: 'disconnect' | 'with will' | 'drop';
   /** A new session expiry interval in the DISCONNECT. The step lasts until it has passed. */
   readonly expiry?: 0 | 1;
@@ -64,9 +64,15 @@ export interface Unsubscribe {
 export interface Publish extends Message {
   readonly do: 'publish';
   readonly client: ClientName;
-  /** `burst`: three without waiting. `empty`: no payload. `expiring`: the step lasts until the message has expired. */
+  /**
+   * `burst`: three messages sent without waiting in between. `empty`: no payload. `expiring`: the step lasts until the
+   * message has expired.
+   */
   readonly kind?: 'burst' | 'empty' | 'expiring';
-  /** QoS 2: the PUBLISH is sent again before its PUBREL. An interrupt that follows falls between the two. */
+  /**
+   * For QoS 2: the PUBLISH is sent again before its PUBREL. If the next step is an interrupt, it happens between the
+   * two PUBLISH packets.
+   */
   readonly isRepeated?: boolean;
 }
 

@@ -3,7 +3,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 
-/** See ../program.ts. */
+/** The test program for the Node.js Kafka clients. ../program.ts describes the steps that it implements. */
 
 // only the requested client is loaded
 const CLIENTS = {

@@ -56,7 +56,7 @@ export const fetch: readonly WrongRequest[] = [
 
 const offsetsRow = rowsOf('ListOffsets');
 
-function offsetOf(wanted: Message = {}, rest: Message = {}): Message {
+function listOffsetsRequest(wanted: Message = {}, rest: Message = {}): Message {
   const { name = 'known', ...partition } = wanted;
   return {
     replicaId: -1,
@@ -66,29 +66,33 @@ function offsetOf(wanted: Message = {}, rest: Message = {}): Message {
 }
 
 export const listOffsets: readonly WrongRequest[] = [
-  offsetsRow(5, 'a valid request', offsetOf()),
-  offsetsRow(1, 'a valid request in the oldest version', offsetOf()),
-  offsetsRow(5, 'an unknown topic', offsetOf({ name: 'unknown' })),
-  offsetsRow(5, 'a topic without a name', offsetOf({ name: '' })),
-  offsetsRow(5, 'a partition that the topic does not have', offsetOf({ partitionIndex: 99 })),
-  offsetsRow(5, 'a negative partition', offsetOf({ partitionIndex: -1 })),
-  offsetsRow(5, 'a future leader epoch', offsetOf({ currentLeaderEpoch: 1000 })),
-  offsetsRow(5, 'the newest timestamp, in a version that does not have it', offsetOf({ timestamp: -3 })),
-  offsetsRow(7, 'the newest timestamp', offsetOf({ timestamp: -3 })),
-  offsetsRow(7, 'the earliest local offset, in a version that does not have it', offsetOf({ timestamp: -4 })),
-  offsetsRow(8, 'the earliest local offset', offsetOf({ timestamp: -4 })),
-  offsetsRow(9, 'the latest tiered offset', offsetOf({ timestamp: -5 })),
-  offsetsRow(10, 'the next unassigned special timestamp', offsetOf({ timestamp: -6 })),
-  offsetsRow(10, 'an undefined negative timestamp', offsetOf({ timestamp: -100 })),
-  offsetsRow(5, 'a time after all records', offsetOf({ timestamp: 9_000_000_000_000 })),
-  offsetsRow(5, 'the largest safe timestamp', offsetOf({ timestamp: Number.MAX_SAFE_INTEGER })),
+  offsetsRow(5, 'a valid request', listOffsetsRequest()),
+  offsetsRow(1, 'a valid request in the oldest version', listOffsetsRequest()),
+  offsetsRow(5, 'an unknown topic', listOffsetsRequest({ name: 'unknown' })),
+  offsetsRow(5, 'a topic without a name', listOffsetsRequest({ name: '' })),
+  offsetsRow(5, 'a partition that the topic does not have', listOffsetsRequest({ partitionIndex: 99 })),
+  offsetsRow(5, 'a negative partition', listOffsetsRequest({ partitionIndex: -1 })),
+  offsetsRow(5, 'a future leader epoch', listOffsetsRequest({ currentLeaderEpoch: 1000 })),
+  offsetsRow(
+    5,
+    'the max timestamp query, in a version that does not support it',
+    listOffsetsRequest({ timestamp: -3 }),
+  ),
+  offsetsRow(7, 'the max timestamp query', listOffsetsRequest({ timestamp: -3 })),
+  offsetsRow(7, 'the earliest local offset, in a version that does not have it', listOffsetsRequest({ timestamp: -4 })),
+  offsetsRow(8, 'the earliest local offset', listOffsetsRequest({ timestamp: -4 })),
+  offsetsRow(9, 'the latest tiered offset', listOffsetsRequest({ timestamp: -5 })),
+  offsetsRow(10, 'the next unassigned special timestamp', listOffsetsRequest({ timestamp: -6 })),
+  offsetsRow(10, 'an undefined negative timestamp', listOffsetsRequest({ timestamp: -100 })),
+  offsetsRow(5, 'a time after all records', listOffsetsRequest({ timestamp: 9_000_000_000_000 })),
+  offsetsRow(5, 'the largest safe timestamp', listOffsetsRequest({ timestamp: Number.MAX_SAFE_INTEGER })),
   offsetsRow(
     5,
     'an isolation level that does not exist',
-    offsetOf({}, { isolationLevel: 7 }),
+    listOffsetsRequest({}, { isolationLevel: 7 }),
     'the request is at fault, so we do not report a server error',
   ),
-  offsetsRow(5, 'an unknown replica id', offsetOf({}, { replicaId: 77 })),
+  offsetsRow(5, 'an unknown replica id', listOffsetsRequest({}, { replicaId: 77 })),
   offsetsRow(
     5,
     'a partition twice',
@@ -102,16 +106,16 @@ export const listOffsets: readonly WrongRequest[] = [
 
 const epochRow = rowsOf('OffsetForLeaderEpoch');
 
-function endOf(wanted: Message = {}): Message {
+function epochEndRequest(wanted: Message = {}): Message {
   const { topic = 'known', ...partition } = wanted;
   return { topics: [{ topic, partitions: [{ partition: 0, leaderEpoch: 0, ...partition }] }] };
 }
 
 export const offsetForLeaderEpoch: readonly WrongRequest[] = [
-  epochRow(4, 'a valid request', endOf()),
-  epochRow(2, 'an unknown topic', endOf({ topic: 'unknown' })),
-  epochRow(4, 'a partition that the topic does not have', endOf({ partition: 99 })),
-  epochRow(4, 'a future current epoch', endOf({ currentLeaderEpoch: 1000 })),
-  epochRow(4, 'a future epoch', endOf({ leaderEpoch: 1000 })),
-  epochRow(4, 'a negative epoch', endOf({ leaderEpoch: -5 })),
+  epochRow(4, 'a valid request', epochEndRequest()),
+  epochRow(2, 'an unknown topic', epochEndRequest({ topic: 'unknown' })),
+  epochRow(4, 'a partition that the topic does not have', epochEndRequest({ partition: 99 })),
+  epochRow(4, 'a future current epoch', epochEndRequest({ currentLeaderEpoch: 1000 })),
+  epochRow(4, 'a future epoch', epochEndRequest({ leaderEpoch: 1000 })),
+  epochRow(4, 'a negative epoch', epochEndRequest({ leaderEpoch: -5 })),
 ];

@@ -2,49 +2,49 @@ import { LONG_NAME, type Message, rowsOf, UNKNOWN_ID, type WrongRequest, ZERO_ID
 
 const metadataRow = rowsOf('Metadata');
 
-function topicsOf(topics: readonly Message[], rest: Message = {}): Message {
+function metadataRequest(topics: readonly Message[], rest: Message = {}): Message {
   return { topics: topics.map((topic) => ({ topicId: ZERO_ID, ...topic })), allowAutoTopicCreation: false, ...rest };
 }
 
 export const metadata: readonly WrongRequest[] = [
-  metadataRow(9, 'a valid request', topicsOf([{ name: 'known' }])),
-  metadataRow(0, 'a valid request in the oldest version', topicsOf([{ name: 'known' }])),
-  metadataRow(9, 'an unknown topic that is not to be created', topicsOf([{ name: 'unknown' }])),
+  metadataRow(9, 'a valid request', metadataRequest([{ name: 'known' }])),
+  metadataRow(0, 'a valid request in the oldest version', metadataRequest([{ name: 'known' }])),
+  metadataRow(9, 'an unknown topic that is not to be created', metadataRequest([{ name: 'unknown' }])),
   metadataRow(
     9,
     'an unknown topic that is to be created',
-    topicsOf([{ name: 'by-metadata' }], { allowAutoTopicCreation: true }),
+    metadataRequest([{ name: 'by-metadata' }], { allowAutoTopicCreation: true }),
     'we create the topic before responding',
   ),
   metadataRow(
     9,
     'a forbidden name that is to be created',
-    topicsOf([{ name: 'a/b' }], { allowAutoTopicCreation: true }),
+    metadataRequest([{ name: 'a/b' }], { allowAutoTopicCreation: true }),
   ),
-  metadataRow(9, 'a topic without a name', topicsOf([{ name: '' }])),
+  metadataRow(9, 'a topic without a name', metadataRequest([{ name: '' }])),
   metadataRow(
     9,
     'a topic without a name that is to be created',
-    topicsOf([{ name: '' }], { allowAutoTopicCreation: true }),
+    metadataRequest([{ name: '' }], { allowAutoTopicCreation: true }),
   ),
-  metadataRow(9, 'a forbidden character in the name', topicsOf([{ name: 'a/b' }])),
-  metadataRow(9, 'the name of a directory', topicsOf([{ name: '..' }])),
-  metadataRow(9, 'a name that is too long', topicsOf([{ name: LONG_NAME }])),
-  metadataRow(9, 'a topic twice', topicsOf([{ name: 'known' }, { name: 'known' }])),
-  metadataRow(12, 'a valid request by topic id', (at) => topicsOf([{ name: null, topicId: at.topicId }])),
-  metadataRow(12, 'an unknown topic id', topicsOf([{ name: null, topicId: UNKNOWN_ID }])),
+  metadataRow(9, 'a forbidden character in the name', metadataRequest([{ name: 'a/b' }])),
+  metadataRow(9, 'the name ".."', metadataRequest([{ name: '..' }])),
+  metadataRow(9, 'a name that is too long', metadataRequest([{ name: LONG_NAME }])),
+  metadataRow(9, 'a topic twice', metadataRequest([{ name: 'known' }, { name: 'known' }])),
+  metadataRow(12, 'a valid request by topic id', (at) => metadataRequest([{ name: null, topicId: at.topicId }])),
+  metadataRow(12, 'an unknown topic id', metadataRequest([{ name: null, topicId: UNKNOWN_ID }])),
   metadataRow(
     12,
     'neither name nor id',
-    topicsOf([{ name: null }]),
+    metadataRequest([{ name: null }]),
     'the request is at fault, so we do not report a server error',
   ),
-  metadataRow(12, 'a name together with an unknown id', topicsOf([{ name: 'known', topicId: UNKNOWN_ID }])),
-  metadataRow(10, 'an id before version 12', (at) => topicsOf([{ name: null, topicId: at.topicId }])),
+  metadataRow(12, 'a name together with an unknown id', metadataRequest([{ name: 'known', topicId: UNKNOWN_ID }])),
+  metadataRow(10, 'an id before version 12', (at) => metadataRequest([{ name: null, topicId: at.topicId }])),
   metadataRow(
     12,
     'ids and names',
-    (at) => topicsOf([{ name: null, topicId: at.topicId }, { name: 'compacted' }]),
+    (at) => metadataRequest([{ name: null, topicId: at.topicId }, { name: 'compacted' }]),
     'Apache Kafka leaves out those with names',
   ),
 ];

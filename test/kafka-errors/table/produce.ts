@@ -90,7 +90,11 @@ export const produce: readonly WrongRequest[] = [
   ),
   row(6, 'zstd before version 7', write([oneRecord({ codec: 'zstd' })])),
   row(7, 'zstd from version 7 on', write([oneRecord({ codec: 'zstd' })])),
-  row(9, 'a count of 2 over one record', write([withWrongHeader({ recordCount: 2, lastOffsetDelta: 1 })])),
+  row(
+    9,
+    'a record count of 2 in a batch of one record',
+    write([withWrongHeader({ recordCount: 2, lastOffsetDelta: 1 })]),
+  ),
   row(9, 'a count of 0', write([withWrongHeader({ recordCount: 0 })])),
   row(9, 'a negative count', write([withWrongHeader({ recordCount: -1 })])),
   row(9, 'a last offset delta beyond the count', write([withWrongHeader({ lastOffsetDelta: 5 })])),
@@ -100,7 +104,7 @@ export const produce: readonly WrongRequest[] = [
   row(9, 'a record without a key for a compacted topic', write([oneRecord({ key: null })], { name: 'compacted' })),
   row(
     9,
-    'a time in two hours',
+    'a timestamp two hours in the future',
     () => write([oneRecord({ timestamp: Date.now() + 7_200_000 })]),
     'retention uses the append time, so a wrong producer clock does no harm',
   ),
@@ -110,9 +114,9 @@ export const produce: readonly WrongRequest[] = [
     write([withWrongHeader({ attributes: 8 })]),
     'consumers would mistake the timestamp of the producer for that of the broker',
   ),
-  row(9, 'no time', write([oneRecord({ timestamp: -1 })])),
+  row(9, 'no timestamp', write([oneRecord({ timestamp: -1 })])),
 
-  row(9, 'the sequence of an idempotent producer once more', (at) =>
+  row(9, 'a repeated sequence number from an idempotent producer', (at) =>
     write([oneRecord({ producer: { id: at.producerId, epoch: 0, sequence: 0 } })], { index: 1 }),
   ),
   row(9, 'a gap in the sequence', (at) =>
@@ -138,5 +142,5 @@ export const produce: readonly WrongRequest[] = [
     'a transactional batch without a transactional id',
     write([oneRecord({ transactional: true, producer: { id: 987_656, epoch: 0, sequence: 0 } })]),
   ),
-  row(9, 'a transactional id over a batch that is not transactional', write([oneRecord()], { transactionalId: 'tx' })),
+  row(9, 'a transactional id with a batch that is not transactional', write([oneRecord()], { transactionalId: 'tx' })),
 ];

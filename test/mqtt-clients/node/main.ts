@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import type { Message } from '../program.ts';
 
-/** See ../program.ts. */
+/** The test program for MQTT.js. ../program.ts describes the steps that it implements. */
 
 interface Connection {
   readonly client: MqttClient;

@@ -1,4 +1,5 @@
-// Tests the root installed as one package: by import, and by running its command on the bundled Node.
+// Tests the repository's root package, `robustmq`, after installation: first by importing it, then by running its
+// command on the bundled Node.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -59,7 +59,8 @@ function pairsOf(released: Entries, current: Entries): Pair[] {
       if (!pairs.has(key))
         pairs.set(key, { label: `${entry} ${name}`, released: found, from: entry, exportedAs: name });
     }
-    // A class with private members equals no other class, so one that is not exported needs its successor too.
+    // TypeScript compares classes with private members nominally, so an unexported class must also be paired with its
+    // current version.
     const successors = unexported(declarations, current.get(entry)).filter(isClass);
     for (const found of unexported(declarations, file).filter(isClass)) {
       const key = `${found.file} ${found.name}`;
@@ -79,7 +80,10 @@ function unexported(declarations: Declarations, entry: string | undefined): Decl
   return declarations.reachedFrom(exported.filter((found) => found !== undefined));
 }
 
-/** Unexported interfaces are compared as part of what mentions them, which misses the loss of an optional member. */
+/**
+ * Finds optional members that were removed from unexported interfaces. The compiler checks such interfaces only through
+ * the types that mention them, which misses these removals.
+ */
 function lostOptionalMembers(released: Entries, current: Entries): string[] {
   const declarations = new Declarations();
   const optionalIn = ({ text }: Declaration): string[] => text.match(/\w+(?=\?[:(])/g) ?? [];

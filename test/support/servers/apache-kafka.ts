@@ -67,7 +67,7 @@ interface Member {
   readonly controllerPorts: readonly number[];
 }
 
-/** The ID must not look like a command-line option. */
+/** Generates a cluster ID. It starts with a letter so that it never looks like a command-line option. */
 function clusterId(): string {
   return `A${randomBytes(16).toString('base64url').slice(1)}`;
 }
@@ -160,7 +160,10 @@ function propertiesOf({ id, controllerPorts }: Member, dir: string, port: number
   };
 }
 
-/** Keeps reading the output afterwards, because Kafka blocks if its log is not consumed. */
+/**
+ * Waits until Kafka logs that it has started. Keeps reading the output afterwards, because Kafka blocks if its log is
+ * not consumed.
+ */
 async function untilReady(output: Readable): Promise<void> {
   const last: string[] = [];
   const ready = new Promise<boolean>((resolve) => {

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '../free-port.ts';
 
-/** All on 127.0.0.1. */
+/** The ports of a RocketMQ broker, all on 127.0.0.1. */
 export interface RocketPorts {
   readonly grpc: number;
-  /** The name server's port. The name server supplies the broker's. */
+  /** The name server's port. Clients get the broker's remoting port from the name server. */
   readonly remoting: number;
 }
 
@@ -101,7 +101,7 @@ export async function startApacheRocketMq({ settings, flags }: Options): Promise
   throw new Error(`Apache RocketMQ did not start:\n${log}`);
 }
 
-/** The broker also listens on its port minus two (the VIP channel). */
+/** Returns a free port P for which P - 2 is also free, because the broker listens there too (the VIP channel). */
 async function freeBrokerPort(): Promise<number> {
   for (;;) {
     const [below = 0, , port = 0] = await freePorts(3);

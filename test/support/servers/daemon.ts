@@ -9,14 +9,14 @@ export class Daemon {
   /** The tail of its output. */
   log = '';
   readonly #command: readonly string[];
-  readonly #result: ((line: string) => void) | undefined;
+  readonly #onStdoutLine: ((line: string) => void) | undefined;
   #child: ChildProcess | undefined;
   #exit: Promise<unknown> | undefined;
 
   /** @param result receives standard output, which is then left out of the log */
   constructor(command: readonly string[], result?: (line: string) => void) {
     this.#command = command;
-    this.#result = result;
+    this.#onStdoutLine = result;
   }
 
   /** Starts the program, first killing it with SIGKILL if it is running. */
@@ -29,7 +29,7 @@ export class Daemon {
     const note = (line: string): void => {
       this.log = `${this.log}${line}\n`.slice(-LOG_CHARACTERS);
     };
-    createInterface({ input: child.stdout }).on('line', this.#result ?? note);
+    createInterface({ input: child.stdout }).on('line', this.#onStdoutLine ?? note);
     createInterface({ input: child.stderr }).on('line', note);
   }
 

@@ -16,16 +16,16 @@ export type PairKind = 'no' | 'manual' | 'automatic';
  */
 export interface HdfsHost {
   readonly name: string;
-  /** Leaves the daemon running. */
+  /** Starts the daemon in the background. */
   spawn(daemon: DaemonName, env: Readonly<Record<string, string>>): Promise<void>;
-  /** With SIGKILL, resolves when the daemon has exited. */
+  /** Sends the signal to the daemon. With SIGKILL, resolves when the daemon has exited. */
   signal(daemon: DaemonName, signal: 'SIGKILL' | 'SIGSTOP' | 'SIGCONT'): Promise<void>;
   hasEnded(daemon: DaemonName): Promise<boolean>;
   /** Runs a Hadoop command to completion. */
   run(...words: string[]): Promise<void>;
   /** The tail of the daemon's log. */
   log(daemon: DaemonName): Promise<string>;
-  /** Also deletes the stored data. */
+  /** Removes the cluster and deletes its stored data. */
   remove(): Promise<void>;
 }
 
@@ -158,7 +158,7 @@ class NameNodeDaemon extends Daemon implements PairedNameNode {
   async isReady(dataNode: DataNodeDaemon): Promise<boolean> {
     if ((await this.haState()) === undefined) return false;
     const { FSState, NumLiveDataNodes } = await this.cluster.jmx(this.httpAddress, 'NameNode', 'FSNamesystemState');
-    if (FSState === undefined || !(await accepts(this.#rpcPort))) return false;
+    if (FSState === undefined || !(await acceptsConnections(this.#rpcPort))) return false;
     if (dataNode.state !== 'running') return true;
     return FSState === 'Operational' && NumLiveDataNodes === 1 && (await dataNode.serves(this.#rpcPort));
   }
@@ -332,7 +332,7 @@ class PairCluster extends Cluster implements HdfsPair {
     if (this.zooKeeper?.state !== 'running') return true;
     const candidates = this.failoverControllers.filter(({ state }) => state === 'running').length;
     if (candidates === 0) return true;
-    // each failover controller watches the lock
+    // The failover controllers are ready when each of them watches the election lock in ZooKeeper.
     const watches = await sendCommand(portOf(this.#ports, 'ZK'), 'wchs');
     return watches.startsWith(`${candidates} connections watching`) && (await this.active()) !== undefined;
   }
@@ -344,7 +344,7 @@ function portOf(ports: HdfsPorts, name: (typeof PORT_NAMES)[number]): number {
   return port;
 }
 
-async function accepts(port: number): Promise<boolean> {
+async function acceptsConnections(port: number): Promise<boolean> {
   const socket = connect(port, HOST);
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });

@@ -59,7 +59,10 @@ async function containerHost(ports: HdfsPorts, kind: PairKind, options: HdfsOpti
   }
 }
 
-/** The container starts its daemons itself. */
+/**
+ * Runs the daemons in a container. The container starts each daemon by itself the first time, so `spawn` only restarts
+ * them.
+ */
 class ContainerHost implements HdfsHost {
   readonly name = 'HDFS in a container';
   readonly #container: StartedTestContainer;

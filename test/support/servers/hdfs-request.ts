@@ -16,7 +16,7 @@ export interface Reply {
   readonly body: Buffer;
 }
 
-/** Does not use fetch, which fails on a DataNode's unsolicited `100 Continue`. */
+/** Sends an HTTP request. It does not use fetch, which fails on a DataNode's unsolicited `100 Continue`. */
 export async function httpRequest(
   method: string,
   url: string,
@@ -51,8 +51,8 @@ export function callNameNode(
 }
 
 /**
- * Involves only the NameNode. Creating a file goes through a DataNode, which may send its request to a paused NameNode
- * that then executes it on resuming.
+ * Creates a directory, a write that involves only the NameNode. Creating a file instead would go through a DataNode,
+ * which may send its request to a paused NameNode that then executes it on resuming.
  */
 export async function makeDirectory(nameNode: NameNodeAddress, path: string, user: string): Promise<string> {
   const { said } = await callNameNode(nameNode, 'PUT', `${path}?op=MKDIRS&user.name=${user}`);

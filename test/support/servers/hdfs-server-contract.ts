@@ -26,7 +26,7 @@ export function hdfsContract(name: string, start: (options: HdfsOptions) => Prom
       expect(await put(server.nameNode, '/made', 'again')).toBe('403 FileAlreadyExistsException');
     });
 
-    test('keeps what it acknowledged through a kill of all and a start, on the same ports', async () => {
+    test('keeps acknowledged files and its ports when all daemons are killed and restarted', async () => {
       let acknowledged = 0;
       const writing = (async () => {
         while (

@@ -51,14 +51,14 @@ export interface NameNode extends HdfsDaemon {
   readonly httpAddress: string;
   /** @returns undefined during startup */
   haState(): Promise<'active' | 'standby' | undefined>;
-  /** Takes a second or two, because it starts a JVM. */
+  /** Enters or leaves safe mode. Takes a second or two, because it starts a JVM. */
   safeMode(what: 'enter' | 'leave'): Promise<void>;
 }
 
 export interface PairedNameNode extends NameNode {
   /**
-   * For a pair with manual failover. `active` does not contact the other NameNode, which the journal fences. Takes a
-   * second or two.
+   * Makes this NameNode active or standby, in a pair with manual failover. Becoming active does not involve the other
+   * NameNode, which the journal fences. Takes a second or two.
    */
   transition(to: 'active' | 'standby'): Promise<void>;
 }
@@ -105,7 +105,7 @@ export interface HdfsPairOptions extends HdfsOptions {
   readonly automatic?: boolean;
 }
 
-/** A NameNode and a DataNode. */
+/** Starts a NameNode and a DataNode. */
 export async function startHdfs(options: HdfsOptions = {}, given?: HdfsPorts): Promise<HdfsServer> {
   const ports = given ?? (await freePorts());
   return startCluster(await nativeHost(ports, 'no', options), ports, options);

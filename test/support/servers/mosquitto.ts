@@ -33,12 +33,12 @@ export async function startMosquitto(lines: readonly string[] = []): Promise<Mos
     if (child.exitCode === null && child.kill()) await once(child, 'exit');
     await rm(directory, { recursive: true });
   };
-  if (await listens(port, child)) return { port, pid: child.pid ?? -1, stop };
+  if (await waitUntilListening(port, child)) return { port, pid: child.pid ?? -1, stop };
   await stop();
   throw new Error(`mosquitto did not start:\n${log}`);
 }
 
-async function listens(port: number, child: ChildProcess): Promise<boolean> {
+async function waitUntilListening(port: number, child: ChildProcess): Promise<boolean> {
   const end = performance.now() + START_MS;
   while (child.exitCode === null && performance.now() < end) {
     const socket = connect(port, '127.0.0.1');

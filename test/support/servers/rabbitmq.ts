@@ -39,7 +39,7 @@ export async function startRabbitMq({ withManagement = false } = {}): Promise<Ra
     RABBITMQ_ENABLED_PLUGINS_FILE: join(directory, 'plugins'),
     RABBITMQ_MNESIA_BASE: join(directory, 'data'),
     RABBITMQ_LOG_BASE: directory,
-    // makes the start script exec the broker instead of staying its parent
+    // This variable makes the start script exec the broker instead of running it as a child process.
     RUNNING_UNDER_SYSTEMD: 'true',
   };
   const mapper = spawn('epmd', ['-address', '127.0.0.1'], { env, stdio: 'ignore' });

@@ -46,7 +46,7 @@ export interface S3Proxy {
   readonly endpoint: string;
   /** All requests so far in order of arrival, including those that got a fault. */
   readonly requests: readonly S3Request[];
-  /** The number of requests so far, by kind. */
+  /** The number of requests so far, by kind. With `below`, counts only keys that start with that prefix. */
   count(below?: string): Readonly<Partial<Record<S3Kind, number>>>;
   /** @returns a function that reports how often the rule has fired */
   rule(rule: S3Rule): () => number;
@@ -220,7 +220,10 @@ class RecordingProxy implements S3Proxy {
     return { status: reply.statusCode ?? 0, headers: reply.rawHeaders, body: await buffer(reply) };
   }
 
-  /** @param ends promises that end the pause early: the server responding or the client disconnecting */
+  /**
+   * Forwards the first half of the body, then calls the `pause` hook.
+   * @param ends promises that end the pause early: the server responding or the client disconnecting
+   */
   async #halfway(what: S3Request, out: ClientRequest, body: Buffer, ends: readonly Promise<unknown>[]): Promise<void> {
     out.write(body.subarray(0, body.length >> 1));
     await Promise.race([this.#options.pause?.(what, 'half'), ...ends]);

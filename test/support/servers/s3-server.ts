@@ -33,7 +33,7 @@ export interface S3Server {
 
 /** An S3 server that runs as a local process. */
 export interface NativeS3Server extends S3Server {
-  /** A different secret invalidates the credentials of existing clients. */
+  /** Restarts the server. Passing a different secret invalidates the credentials of existing clients. */
   start(options?: { readonly secretAccessKey?: string }): Promise<void>;
 }
 

@@ -17,7 +17,7 @@ import { bytesOf, textOf } from '../v091/codec/text.ts';
 import { REPLY_TOPIC_HEADER, TOPIC_EXCHANGE } from './names.ts';
 
 const CORRELATION_HEADER = 'x-correlation-id';
-/** RabbitMQ's content type for a body in the encoding of AMQP 1.0. */
+/** RabbitMQ's content type for a body that is encoded as AMQP 1.0 sections. */
 const ENCODED_CONTENT_TYPE = 'message/vnd.rabbitmq.amqp';
 const MAX_SHORT_STRING_BYTES = 255;
 const MAX_MQTT_STRING_BYTES = 65_535;
@@ -79,15 +79,15 @@ export function toMqtt(message: Message, topic: string, timestamp: number): Mqtt
 }
 
 /**
- * Whether a header is copied between the protocols. Headers that would route, delay or key the copy are not, nor are
- * those that represent a property.
+ * Whether a header is copied between the protocols. Two kinds are not: headers that would set the routing, delay or key
+ * of the copy, and headers that stand for an MQTT property.
  */
 function isCopied(name: string): boolean {
   if (name === REPLY_TOPIC_HEADER || name === CORRELATION_HEADER) return false;
   return !name.startsWith(RESERVED_PREFIX) && !KEY_HEADERS.some((header) => header === name);
 }
 
-/** An AMQP 1.0 body that is a single string or binary value is unwrapped. */
+/** Converts an AMQP body to an MQTT payload. An AMQP 1.0 body that is a single string or binary value is unwrapped. */
 function payloadOf({ body, properties }: Message): { payload: Uint8Array; contentType?: string; isText?: boolean } {
   const { type, contentType } = properties;
   const given = contentType === undefined ? {} : { contentType };
@@ -127,7 +127,10 @@ function propertyValueOf({ type, value }: FieldValue): string | undefined {
   return typeof value === 'object' ? undefined : String(value);
 }
 
-/** Some clients disconnect when they get a control character or a non-character (MQTT 5, section 1.5.4). */
+/**
+ * Whether the text is safe to send as an MQTT string. Some clients disconnect when they get a control character or a
+ * non-character (MQTT 5, section 1.5.4).
+ */
 function isMqttString(text: string): boolean {
   return (
     !/[\p{Cc}\p{Surrogate}\p{Noncharacter_Code_Point}]/u.test(text) && Buffer.byteLength(text) <= MAX_MQTT_STRING_BYTES

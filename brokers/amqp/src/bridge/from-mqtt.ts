@@ -92,7 +92,10 @@ export class FromMqtt implements AmqpSender {
     };
   }
 
-  /** A denial is written to the audit log and reported to the bridge. */
+  /**
+   * Whether the publisher may write to the exchange or queue. A denial is written to the audit log and reported to the
+   * bridge.
+   */
   #authorize(topicName: string, kind: 'exchange' | 'queue', name: string): boolean {
     try {
       this.#client.allow('write', kind, name);
@@ -109,7 +112,7 @@ export function withoutQueueOn(topic: string, queues: readonly KnownQueue[]): Kn
   return queues.filter(({ identity, resource }) => identity.node !== undefined || resource.name !== topic);
 }
 
-/** MQTT allows messages that are too large to send to an AMQP consumer. */
+/** Throws if the message is too large to send to an AMQP consumer. MQTT allows larger messages than AMQP. */
 function checkSize({ routingKey, properties: { headers = NO_FIELDS }, body }: Message, settings: AmqpSettings): void {
   if (!isShortString(routingKey)) throw new StorageError('TOPIC_INVALID', 'a routing key may have at most 255 bytes');
   if (body.length > settings.maxMessageBytes)

@@ -10,7 +10,7 @@ import { swapSeparators, toMqtt } from './convert.ts';
 import { withoutQueueOn } from './from-mqtt.ts';
 import { TOPIC_EXCHANGE } from './names.ts';
 
-/** Adds MQTT to the destinations of a message that has passed `amq.topic`. */
+/** Adds MQTT to the destinations of a message that was routed through `amq.topic`. */
 export function addMqtt(
   bridge: Bridge,
   catalog: Catalog,

@@ -73,7 +73,7 @@ export class Call {
     return this.request.params.vhost === undefined ? this.topology.catalog.hosts() : [this.host];
   }
 
-  /** The session holds no resources, so it need not be closed. */
+  /** Opens a session as the request's user. The session holds no resources, so it need not be closed. */
   session(vhost: string = this.host.name): Promise<Session> {
     return this.managed.hosts.open(vhost, this.request.principal);
   }
@@ -94,14 +94,14 @@ export class Call {
     this.managed.ctx.authorizer.changed?.(this.request.principal, 'alter', { type: 'cluster' }, about);
   }
 
-  /** @returns whether it is new */
+  /** Creates a virtual host unless it exists. @returns whether it was created */
   async addHost(name: string): Promise<boolean> {
     const isNew = await this.topology.addHost(name);
     if (isNew) this.changed(`make the vhost ${name}`);
     return isNew;
   }
 
-  /** A resource that the user may not describe is reported as missing. @throws NOT_FOUND */
+  /** Returns the resource if it exists and the user may describe it. @throws NOT_FOUND otherwise */
   visible<T extends { readonly resource: Resource }>(known: T | undefined): T {
     return requireFound(known !== undefined && this.may('describe', known.resource) ? known : undefined);
   }

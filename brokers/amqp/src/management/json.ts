@@ -55,7 +55,9 @@ function parseDeclaration(name: unknown, json: Json): Omit<QueueDeclaration, 'ex
   };
 }
 
-/** rabbitmqadmin sends booleans as strings. */
+/**
+ * Reads a boolean. The strings `true` and `false` are accepted too, because rabbitmqadmin sends booleans as strings.
+ */
 function parseFlag(json: Json, name: string, otherwise: boolean): boolean {
   const value = json[name] ?? otherwise;
   if (value === true || value === 'true') return true;

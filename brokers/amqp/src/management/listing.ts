@@ -20,15 +20,15 @@ export async function listing<T extends { readonly name: string }>(
   const { query } = call.request;
   const filtered = filterByName(all, query['name'], query['use_regex'] === 'true');
   const columns = query['columns']?.split(',').map((column) => column.split('.')[0]);
-  const narrow = async (item: T): Promise<Json> => {
+  const showColumns = async (item: T): Promise<Json> => {
     const json = await show(item);
     return columns ? Object.fromEntries(Object.entries(json).filter(([name]) => columns.includes(name))) : json;
   };
-  if (query['page'] === undefined) return ok(await mapInBatches(call, filtered, narrow));
+  if (query['page'] === undefined) return ok(await mapInBatches(call, filtered, showColumns));
   const [page, size] = [Number(query['page']), Number(query['page_size'] ?? 100)];
   if (!(Number.isInteger(page) && Number.isInteger(size) && page > 0 && size > 0 && size <= MAX_PAGE_SIZE))
     throw badRequest(`page must be at least 1, and page_size must be 1 to ${MAX_PAGE_SIZE}`);
-  const items = await mapInBatches(call, filtered.slice((page - 1) * size, page * size), narrow);
+  const items = await mapInBatches(call, filtered.slice((page - 1) * size, page * size), showColumns);
   return ok({
     items,
     item_count: items.length,

@@ -6,7 +6,7 @@ import { badRequest, type Endpoint, endpoint, ok } from './call.ts';
 import { exchangeNameOf } from './exchanges.ts';
 import { type Json, parseName, parseObject, parseTable, tableToJson } from './json.ts';
 
-/** A response ends with the message that reaches either limit. */
+/** Limits on one response to `get`. The message that reaches either limit is the last one included. */
 const MAX_MESSAGES = 1000;
 const MAX_BYTES = 16 * 1024 * 1024;
 

@@ -1,6 +1,6 @@
 /**
- * RabbitMQ's permissions are regular expressions, while access rules support only names and prefixes. A generated rule
- * never allows more in a vhost than the permission did.
+ * Converts RabbitMQ permissions to access rules. Permissions are regular expressions, while access rules support only
+ * names and prefixes. A generated rule never allows more in a vhost than the permission did.
  */
 import type { AccessRule, RuleOperation } from '@robustmq/core';
 import type { QueueStore } from '../model/stored-queue.ts';
@@ -24,7 +24,10 @@ export interface Permission {
   readonly patterns: ReadonlyMap<string, string>;
 }
 
-/** Deny rules come first. @throws PRECONDITION_FAILED if the permission cannot be expressed as rules */
+/**
+ * Returns the access rules for a permission, deny rules first.
+ * @throws PRECONDITION_FAILED if the permission cannot be expressed as rules
+ */
 export function rulesFor(
   { user, vhost, right, patterns }: Permission,
   store: Pick<QueueStore, 'topicOf'>,
@@ -41,7 +44,7 @@ export function rulesFor(
     isWhole ? store.topicOf(vhost, text) : `${topicPrefix(vhost, text)}*`,
   );
   const denied: string[] = [];
-  // a broad rule for / would also match the topics of other vhosts
+  // a broad rule for the default vhost `/` would also match the topics of other vhosts
   for (const [other, pattern] of vhost === DEFAULT_HOST ? patterns : []) {
     if (other === vhost) continue;
     const otherPrefix = topicPrefix(other, '');

@@ -49,7 +49,7 @@ const APPLY_TO_FILTERS: ReadonlyMap<unknown, (type: string) => boolean> = new Ma
  */
 export function applyPolicy(
   policy: Json,
-  subjects: readonly PolicyTarget[],
+  targets: readonly PolicyTarget[],
   applied: Map<PolicyTarget, FieldTable>,
 ): string[] {
   const applies = APPLY_TO_FILTERS.get(policy['apply-to'] ?? 'all');
@@ -59,15 +59,15 @@ export function applyPolicy(
   const ofQueues = new Map(
     [...definition].filter(([key]) => QUEUE_KEYS.includes(key)).map(([key, field]) => [`x-${key}`, field]),
   );
-  const open = subjects.filter((subject) => applies(subject.type) && !applied.has(subject));
+  const open = targets.filter((target) => applies(target.type) && !applied.has(target));
   const fits = matches(
     String(policy['pattern']),
     '',
     open.map(({ name }) => name),
     MATCH_TIMEOUT_MS,
   );
-  for (const [i, subject] of open.entries())
-    if (fits[i]) applied.set(subject, subject.type === 'exchange' ? ofExchanges : ofQueues);
+  for (const [i, target] of open.entries())
+    if (fits[i]) applied.set(target, target.type === 'exchange' ? ofExchanges : ofQueues);
   return [...definition.keys()].filter((key) => key !== ALTERNATE_EXCHANGE_KEY && !QUEUE_KEYS.includes(key));
 }
 

@@ -69,7 +69,10 @@ function listQueues(call: Call): Promise<HttpResponse> {
   return listing(call, visibleQueues(call), (known) => queueWithRate(call, known));
 }
 
-/** The rate is read from the queue's topic, so it covers all nodes and protocols. */
+/**
+ * The queue as JSON, with its publish rate. The rate is read from the queue's topic, so it covers all nodes and
+ * protocols.
+ */
 async function queueWithRate(call: Call, known: KnownQueue): Promise<Json> {
   const { storage, clock } = call.managed.ctx;
   const json = await queueToJson(known);

@@ -7,7 +7,11 @@ import type { AmqpError } from '../errors.ts';
 import type { FieldTable, Message } from './message.ts';
 
 export interface VirtualHosts {
-  /** `user` is the name that an anonymous client gave, unless that is `guest`. @throws NOT_ALLOWED */
+  /**
+   * Opens a session in the named virtual host. `user` is the name that an anonymous client gave, unless that is
+   * `guest`.
+   * @throws NOT_ALLOWED
+   */
   open(name: string, principal: Principal, user?: string): Promise<HostSession>;
 }
 
@@ -89,7 +93,7 @@ export interface Queue {
   /** The queue's `x-consumer-timeout`. */
   readonly consumerTimeoutMs?: number | undefined;
   /**
-   * Restarts the `x-expires` timer, unless `isUse` is false.
+   * Returns the queue's counts and, unless `isUse` is false, restarts its `x-expires` timer.
    * With `flush` it also waits, for a limited time, until earlier acknowledgements and dead letters are stored.
    */
   counts(options?: { readonly isUse?: boolean; readonly flush?: boolean }): Promise<QueueCounts>;

@@ -42,8 +42,8 @@ export interface QueueStore {
   /** Removes the queue's messages. Idempotent. */
   destroy(queue: QueueIdentity): Promise<void>;
   /**
-   * Releases the topics that deleted queues still claim. `readQueueIds` must include every queue whose declaration
-   * began before it was called, unless the queue is deleted.
+   * Releases the topics that deleted queues still claim. `readQueueIds` must return the id of every queue that is not
+   * deleted and whose declaration began before `readQueueIds` was called.
    */
   releaseAbandoned(readQueueIds: () => Promise<ReadonlySet<string>>): Promise<void>;
   close(): Promise<void>;

@@ -3,8 +3,10 @@ import type { QueueServices } from './backing.ts';
 import { claimantOf, releaseAbandoned } from './topic-claim.ts';
 
 /**
- * Releases the topics of deleted queues, which release 015ad3f6 leaves claimed. A queue's row is committed before it
- * claims its topic, so the claims are read first: a queue that has no row after that is deleted, not being declared.
+ * Releases topics that are still claimed by deleted queues; the release built from commit 015ad3f6 leaves such claims
+ * behind. A queue's row in Meta is committed before the queue claims its topic. This function therefore reads the
+ * claims first and the rows second: a claiming queue without a row must have been deleted, and cannot be one that is
+ * still being declared.
  */
 export async function releaseAbandonedClaims(
   { storage, clock, logger }: Pick<QueueServices, 'storage' | 'clock' | 'logger'>,

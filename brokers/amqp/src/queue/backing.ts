@@ -19,7 +19,10 @@ export interface QueueServices
   readonly publisher: Publisher;
   /** Memory budget for the messages of in-memory queues. */
   readonly queueMemory: MemoryShare;
-  /** Memory used by the unfinished messages of all topic-backed queues. */
+  /**
+   * Memory used by the unfinished messages of all topic-backed queues. A message is unfinished from its first delivery
+   * until it is acknowledged or dropped.
+   */
   readonly unfinished: { weight: number };
   /** Time budget for deliveries, expiry and dead-lettering. */
   readonly budget: TimeBudget;
@@ -33,31 +36,34 @@ export interface Backing {
   readonly readyLists: readonly ReadyList[];
   /** Dead letters that were sent to their target queues but are not stored there yet. */
   readonly letters: InFlight;
-  /** Too many messages are unfinished, so no further message may be taken from a ready list for the first time. */
+  /** True if too many messages are unfinished. Only requeued messages may then be taken from a ready list. */
   readonly isFull: boolean;
   /** Too many dead letters are pending, so no further message may expire or be dropped on overflow. */
   readonly hasDeadLetterBacklog: boolean;
-  /** How often a message may be requeued, independently of the queue's arguments. */
+  /** How many times a message may be requeued, in addition to any limit in the queue's arguments. */
   readonly returnLimit: number;
   /** Calls `changed` whenever the dispatcher may have something to do. */
   start(changed: () => void): void;
   enqueue(message: Message, sink: PublishSink, token: number): Promise<void> | undefined;
   /** Refills ready lists that have capacity. `isWanted` is true if the queue is being consumed. */
   refill(isWanted: boolean): void;
-  /** Signals that a client is about to get a message without being a consumer. */
+  /** Signals that a client is about to fetch a single message, as with `basic.get`. */
   demand(): void;
   /**
    * Resolves when the ready lists reflect everything stored before the call. With `isCounted`, their counts are exact
    * too.
    */
   sync(isCounted: boolean): Promise<void> | undefined;
-  /** These three methods apply to an item that was taken from its ready list. */
+  /**
+   * `returned` (requeued), `finished` and `deadLetter` each report what became of an item that was taken from its ready
+   * list.
+   */
   returned(item: Item): void;
   finished(item: Item): void;
   deadLetter(item: Item, reason: DeathReason): void;
   /** Durably empties the ready lists. @returns the number of messages removed */
   purge(): Promise<number>;
-  /** Resolves when the messages finished so far are stored as finished, and their dead letters are sent. */
+  /** Resolves when the progress of all messages finished so far is stored, and their dead letters are sent. */
   flush(): Promise<void>;
   /** Stores as much pending state as possible. Never rejects. */
   stop(): Promise<void>;

@@ -13,9 +13,12 @@ export interface ConsumerEntry {
 /** The consumers of a queue, served round-robin within each priority. */
 export class Consumers {
   readonly #spec: QueueSpec;
-  /** In subscription order. */
+  /** All consumers, in subscription order. */
   readonly #entries = new Set<ConsumerEntry>();
-  /** Highest priority first. */
+  /**
+   * The consumers grouped by priority, highest first. `seats` holds a group's consumers, and `turn` is its round-robin
+   * position.
+   */
   readonly #priorityGroups: { readonly priority: number; readonly seats: ConsumerEntry[]; turn: number }[] = [];
 
   constructor(spec: QueueSpec) {

@@ -16,8 +16,8 @@ import { type Outcome, UnackedDelivery } from './unacked-delivery.ts';
 /** Messages that all queues together handle in one event loop turn before they check their time budget. */
 const STEPS_PER_BUDGET_CHECK = 1024;
 /**
- * If a consumer is already waiting, a message that expired on its way through the log is still delivered, up to this
- * long after its expiry.
+ * A message that expired between being published and being read from the log is still delivered if a consumer was
+ * already waiting for it, up to this long after its expiry.
  */
 const EXPIRY_GRACE_MS = 1000;
 /**
@@ -138,14 +138,18 @@ export class QueueDispatcher {
       this.#schedule();
       if (item === undefined) return undefined;
       const delivery = this.#createDelivery(item, noAck);
-      // exclude expired messages behind it from the count. A failed read must not lose the message already taken
+      // drop the expired messages that follow, so that `left` does not count them. If that read fails, the message
+      // already taken must not be lost
       if (readyList?.isStarved) await this.settled().catch(() => {});
       else this.work();
       return { delivery, left: this.ready.count };
     }
   }
 
-  /** `cancel` with `isReplaced` means the consumer will reattach, so the queue does not count as unused. */
+  /**
+   * Adds a consumer. Calling the result's `cancel` with `isReplaced` means that the consumer will reattach, so an
+   * auto-delete queue is not deleted.
+   */
   async consume(consumer: Consumer): Promise<{ pump(): void; cancel(isReplaced?: boolean): Promise<void> }> {
     await this.backing.sync(false);
     if (this.#isStopped) throw queueMovedError(this.#spec);
@@ -199,7 +203,7 @@ export class QueueDispatcher {
     const { backing } = this;
     const now = this.#shared.clock.wall();
     for (let steps = 1; !this.#isStopped && this.#paused === undefined && this.#step(now); steps++)
-      // a queue with a single message to deliver never waits for busy ones
+      // the first step skips the budget check, so a queue with a single message to deliver never waits for busy queues
       if (steps > 1)
         this.#paused = this.#shared.budget.step(STEPS_PER_BUDGET_CHECK)?.then(() => {
           this.#paused = undefined;
@@ -215,7 +219,7 @@ export class QueueDispatcher {
     this.#wakeIn(Math.min(dueAt - now, this.#msUntilQueueExpiry()));
   }
 
-  /** @returns false when there was nothing to do */
+  /** Delivers or drops one message. @returns false if there was nothing to do */
   #step(now: number): boolean {
     const { backing } = this;
     const readyList = this.#nextReadyList();
@@ -245,11 +249,11 @@ export class QueueDispatcher {
    * the next message may not be in memory yet.
    */
   #nextReadyList(): ReadyList | undefined {
-    const { readyLists: lines } = this.backing;
+    const { readyLists: lists } = this.backing;
     const hasPriorities = this.#spec.rules.maxPriority > 0;
     let oldest: ReadyList | undefined;
-    for (let at = lines.length - 1; at >= 0; at--) {
-      const readyList = lines[at];
+    for (let at = lists.length - 1; at >= 0; at--) {
+      const readyList = lists[at];
       const first = readyList?.first;
       if (hasPriorities && first !== undefined) return readyList;
       if (hasPriorities && readyList?.isStarved) return undefined;
@@ -315,9 +319,9 @@ export class QueueDispatcher {
   }
 
   async #deleteUnused(): Promise<void> {
-    const { topology: surroundings, logger } = this.#shared;
+    const { topology: topologyCallbacks, logger } = this.#shared;
     const { identity } = this.#spec;
-    await surroundings.unused(identity).catch((err: unknown) => {
+    await topologyCallbacks.unused(identity).catch((err: unknown) => {
       logger.warn({ err, queue: identity.name }, 'failed to delete an unused queue');
     });
   }

@@ -51,13 +51,13 @@ export class QueueHandle implements StoredQueue {
   readonly #attached = new Set<AttachedConsumer>();
   #topic: Topic | undefined;
   #unfollow: (() => void) | undefined;
-  #unguard: (() => void) | undefined;
+  #removeGuard: (() => void) | undefined;
   #server: QueueServer | undefined;
   #stopping: Promise<unknown> = Promise.resolve();
   #isAttaching = false;
   #isClosed = false;
 
-  /** `closed` receives a promise that resolves when all state is stored. */
+  /** `closed` is called when the handle closes, with a promise that resolves when the queue's state is stored. */
   constructor(shared: QueueServices, spec: QueueSpec, closed: (stopped: Promise<void>) => void) {
     const { identity } = spec;
     this.#shared = shared;
@@ -84,7 +84,7 @@ export class QueueHandle implements StoredQueue {
     this.#unfollow?.();
     this.#unfollow = undefined;
     this.#topic = topic;
-    this.#guard(topic);
+    this.#installGuard(topic);
     this.#setServer(
       topic && this.#spec.rules.type === 'stream' ? new Stream(shared, this.#spec, topic, writer) : undefined,
     );
@@ -160,7 +160,7 @@ export class QueueHandle implements StoredQueue {
     const attached = [...this.#attached];
     if (this.#server instanceof Relay) this.#server.isQueueDeleted = true;
     this.stop();
-    this.#guard(undefined);
+    this.#installGuard(undefined);
     for (const { consumer } of attached) consumer.cancelled();
   }
 
@@ -174,17 +174,17 @@ export class QueueHandle implements StoredQueue {
     this.#onClosed(this.#stopping.then(() => {}));
   }
 
-  #guard(topic: Topic | undefined): void {
+  #installGuard(topic: Topic | undefined): void {
     const { rules } = this.#spec;
-    this.#unguard?.();
+    this.#removeGuard?.();
     if (topic === undefined || (rules.maxPriority === 0 && !refusesWhenFull(rules))) return;
     const guard = new QueueGuard(this.#shared, this.#spec, () => this.#countsForGuard());
-    this.#unguard = this.#shared.storage.guardAppends?.(topic, guard);
+    this.#removeGuard = this.#shared.storage.guardAppends?.(topic, guard);
   }
 
   /**
-   * Unlike {@link counts}, this does not wait for messages in flight, because they are themselves waiting for the
-   * guard.
+   * The queue's counts for its `QueueGuard`. Unlike {@link counts}, this does not wait for messages in flight, because
+   * they are themselves waiting for the guard.
    */
   async #countsForGuard(): Promise<QueueCounts> {
     const { id, name } = this.#spec.identity;
@@ -214,7 +214,7 @@ export class QueueHandle implements StoredQueue {
     if (this.#attached.size > 0) void this.#reattach();
   }
 
-  /** Undefined while no node serves the queue. */
+  /** Returns the local server of the queue or a relay to the remote one. Undefined while no node serves the queue. */
   #resolveServer(): QueueServer | undefined {
     if (this.#topic === undefined) this.findTopic();
     if (this.#server !== undefined || this.#isClosed) return this.#server;
@@ -239,7 +239,10 @@ export class QueueHandle implements StoredQueue {
     return this.#spec.identity.node ?? (topic && storage.ownerOf(topic, 0).node);
   }
 
-  /** @throws NOT_FOUND, also if no node serves the queue before the timeout; any error from the queue itself */
+  /**
+   * Runs `call` on the queue's server, and retries while the queue is moving.
+   * @throws NOT_FOUND if the queue is deleted or no node serves it before the timeout; any error from the queue itself
+   */
   async #call<Result>(call: (server: QueueServer) => Promise<Result>): Promise<Result> {
     const { clock } = this.#shared;
     const { name, vhost } = this.#spec.identity;

@@ -12,7 +12,7 @@ export class InFlight implements PublishSink {
     this.#onRefused = onRefused;
   }
 
-  /** @returns the token with which to report the outcome to this sink */
+  /** Starts tracking a message. @returns the token to pass to `published`, which forwards the outcome to `sink` */
   add(sink: PublishSink, token: number): number {
     this.#pending.set(++this.#last, { sink, token });
     return this.#last;

@@ -24,8 +24,8 @@ import { initProgress, progressOf } from './topics.ts';
 const MAX_UNFINISHED = 100_000;
 const MAX_UNFINISHED_WEIGHT = 256 * 1024 * 1024;
 /**
- * The limit for all queues of a node. Above it each queue still gets a small allowance, so that no queue is stalled by
- * the others.
+ * The memory limit for the unfinished messages of all queues of a node. Above it each queue may still use
+ * `MIN_QUEUE_WEIGHT`, so that no queue is stalled by the others.
  */
 const MAX_NODE_WEIGHT = 1024 * 1024 * 1024;
 const MIN_QUEUE_WEIGHT = 256 * 1024;
@@ -53,7 +53,9 @@ export class LogBacking implements Backing {
   readonly #ownership: Ownership;
   readonly #writer: LogWriter;
   readonly #progressWriter: ProgressWriter;
-  /** The queue has a length limit, which decides what is dropped, so its length must be known at all times. */
+  /**
+   * True if the queue has a length limit. Its length then decides what is dropped, and so must be known at all times.
+   */
   readonly #isLimited: boolean;
   #changed = (): void => {};
   #tasks: Task[] = [];
@@ -66,7 +68,10 @@ export class LogBacking implements Backing {
   /** Ends the loop's wait. */
   #wake: (() => void) | undefined;
   #watching: AbortController | undefined;
-  /** When the last wait for new records began, and the sum of the offsets that it waited at. */
+  /**
+   * When the last wait for new records began, and the sum of the shards' end offsets at that time. An unchanged sum
+   * means that nothing has arrived.
+   */
   #watched = { at: 0, tails: -1 };
   /** A shard may have records that its ready list does not know of. */
   #mayHaveNewRecords = false;
@@ -85,9 +90,9 @@ export class LogBacking implements Backing {
   get isFull(): boolean {
     let count = 0;
     let weight = 0;
-    for (const line of this.readyLists) {
-      count += line.unfinished.size;
-      weight += line.unfinishedWeight;
+    for (const readyList of this.readyLists) {
+      count += readyList.unfinished.size;
+      weight += readyList.unfinishedWeight;
     }
     if (weight >= MIN_QUEUE_WEIGHT && this.#shared.unfinished.weight >= MAX_NODE_WEIGHT) return true;
     return count >= MAX_UNFINISHED || weight >= MAX_UNFINISHED_WEIGHT;
@@ -118,16 +123,16 @@ export class LogBacking implements Backing {
 
   refill(isWanted: boolean): void {
     this.#hasConsumers = isWanted;
-    this.#updateNodeWeight(this.readyLists.reduce((sum, line) => sum + line.unfinishedWeight, 0));
-    if (this.readyLists.some((line) => line.wantsMore(isWanted))) this.#wake?.();
-    if (!this.readyLists.some((line) => line.hasChanges)) return;
+    this.#updateNodeWeight(this.readyLists.reduce((sum, readyList) => sum + readyList.unfinishedWeight, 0));
+    if (this.readyLists.some((readyList) => readyList.wantsMore(isWanted))) this.#wake?.();
+    if (!this.readyLists.some((readyList) => readyList.hasChanges)) return;
     this.#activeAt = this.#shared.clock.monotonic();
     this.#progressWriter.soon();
   }
 
   demand(): void {
     this.#activeAt = this.#shared.clock.monotonic();
-    for (const line of this.readyLists) line.isHeadOnDisk = false;
+    for (const readyList of this.readyLists) readyList.isHeadOnDisk = false;
   }
 
   sync(isCounted: boolean): Promise<void> {
@@ -143,17 +148,19 @@ export class LogBacking implements Backing {
   }
 
   deadLetter(item: Item, reason: DeathReason): void {
-    const line = this.readyLists[item.listIndex];
+    const readyList = this.readyLists[item.listIndex];
     const hasFailed = reason === 'rejected' || reason === 'delivery_limit';
     if (this.#spec.rules.deadLetterExchange !== undefined) this.#progressWriter.deadLetter(item, reason);
     else if (!hasFailed || deadLetterTopicOf(this.#firstShard.topic) === undefined) {
       this.#shared.losses.discarded(this.#spec.identity, reason);
-      line?.finish(item);
-    } else line?.finish(item, reason === 'rejected' ? reason : 'released');
+      readyList?.finish(item);
+    } else readyList?.finish(item, reason === 'rejected' ? reason : 'released');
   }
 
   async purge(): Promise<number> {
-    const count = await this.#runTask(true, () => this.readyLists.reduce((sum, line) => sum + line.purge(), 0));
+    const count = await this.#runTask(true, () =>
+      this.readyLists.reduce((sum, readyList) => sum + readyList.purge(), 0),
+    );
     await this.#progressWriter.stored();
     return count;
   }
@@ -219,12 +226,13 @@ export class LogBacking implements Backing {
     while (this.readyLists.length < this.#firstShard.topic.shards && !this.#isStopped) await this.#addReadyList();
     if (clock.monotonic() - this.#copiedAt >= COPY_AFTER_MS) {
       this.#copiedAt = clock.monotonic();
-      for (const line of this.readyLists) line.copyOld();
+      for (const readyList of this.readyLists) readyList.copyOld();
     }
     if (this.#mayHaveNewRecords || tasks.length > 0) {
       this.#mayHaveNewRecords = false;
       const offsets = await Promise.all(this.readyLists.map(({ shard }) => shard.offsets()));
-      for (const [at, line] of this.readyLists.entries()) line.end = Math.max(line.end, offsets[at]?.lastStable ?? 0);
+      for (const [at, readyList] of this.readyLists.entries())
+        readyList.end = Math.max(readyList.end, offsets[at]?.lastStable ?? 0);
     }
     const isCounted = this.#isLimited || tasks.some((task) => task.isCounted);
     // counting a long queue takes a while, so consumers are served meanwhile
@@ -232,11 +240,11 @@ export class LogBacking implements Backing {
     for (let isBehind = true; isBehind && !this.#isStopped; ) {
       isBehind = false;
       const isBusy = this.#hasConsumers || clock.monotonic() - this.#activeAt < IDLE_MS;
-      for (const [at, line] of this.readyLists.entries()) {
-        if (!isBusy) line.shrink();
-        if (line.wantsMore(this.#hasConsumers)) await line.fill(isBusy, this.#isLimited);
-        if (isCounted && !line.isCountedTo(ends[at] ?? 0)) await line.countMore();
-        isBehind ||= isCounted && !line.isCountedTo(ends[at] ?? 0);
+      for (const [at, readyList] of this.readyLists.entries()) {
+        if (!isBusy) readyList.shrink();
+        if (readyList.wantsMore(this.#hasConsumers)) await readyList.fill(isBusy, this.#isLimited);
+        if (isCounted && !readyList.isCountedTo(ends[at] ?? 0)) await readyList.countMore();
+        isBehind ||= isCounted && !readyList.isCountedTo(ends[at] ?? 0);
       }
       this.#changed();
       // await even if no pause is due, because the dispatcher runs in a microtask
@@ -250,19 +258,19 @@ export class LogBacking implements Backing {
     const { storage, clock } = this.#shared;
     const { topic } = this.#firstShard;
     const progress = progressOf(this.#shared, this.#spec.identity);
-    const line = new LogReadyList(storage.shard(topic, this.readyLists.length), this.#spec, this.#ownership);
+    const readyList = new LogReadyList(storage.shard(topic, this.readyLists.length), this.#spec, this.#ownership);
     this.#epoch ??= await this.#beginEpoch();
-    let stored = await progress.resume(line.shard);
+    let stored = await progress.resume(readyList.shard);
     if (stored === null) throw queueMovedError(this.#spec);
-    const { committed } = await line.shard.offsets();
+    const { committed } = await readyList.shard.offsets();
     if (stored.next > committed) {
       // the topic was restored to an earlier state than the queue, so new records would count as finished
       const floor = Math.min(stored.floor, committed);
-      await progress.reset(line.shard, floor);
+      await progress.reset(readyList.shard, floor);
       stored = { floor, next: floor, unfinished: [] };
     }
-    await line.resume(stored, this.#epoch.untouched(line.shard.index), clock);
-    this.readyLists.push(line);
+    await readyList.resume(stored, this.#epoch.untouched(readyList.shard.index), clock);
+    this.readyLists.push(readyList);
     this.#watching?.abort();
   }
 
@@ -283,11 +291,12 @@ export class LogBacking implements Backing {
   #hasWork(): boolean {
     if (this.#isStopped || this.#mayHaveNewRecords || this.#tasks.length > 0) return true;
     return this.readyLists.some(
-      (line) => line.wantsMore(this.#hasConsumers) || (this.#isLimited && !line.isCountedTo(line.end)),
+      (readyList) =>
+        readyList.wantsMore(this.#hasConsumers) || (this.#isLimited && !readyList.isCountedTo(readyList.end)),
     );
   }
 
-  /** Sleeps until woken. The wait for new records is reused across the many other wake-ups. */
+  /** Sleeps until woken. One wait for new records stays open across calls, because most wake-ups have other causes. */
   #sleepUntilWoken(): Promise<void> {
     if (this.#watching === undefined) {
       const watching = new AbortController();

@@ -22,7 +22,10 @@ const COUNT_BYTES = 1024 * 1024;
 /** The read-ahead target. One read may add as much again, and a compressed batch adds at most `MAX_READ_WEIGHT`. */
 const READ_AHEAD_WEIGHT = 1024 * 1024;
 const MAX_READ_WEIGHT = 8 * 1024 * 1024;
-/** An idle queue does not keep a larger first message in memory, unless it may have to drop it. */
+/**
+ * An idle queue does not keep its first message in memory if it is larger than this, unless the message may expire or
+ * be dropped on overflow.
+ */
 const MAX_IDLE_WEIGHT = 64 * 1024;
 
 export class LogReadyList extends ReadyList {
@@ -47,7 +50,7 @@ export class LogReadyList extends ReadyList {
   #freshWeight = 0;
   /** An earlier dispatcher may have delivered messages below this offset. */
   #maybeDeliveredTo = 0;
-  /** Everything below this offset was in the shard while this node still served the queue. */
+  /** Messages below this offset were already in the shard when this node last confirmed that it serves the queue. */
   #confirmedTo = 0;
   /**
    * Unfinished messages below `#copiedTo` have their own copy of their bytes. Those below `#agedTo` were already
@@ -126,15 +129,18 @@ export class LogReadyList extends ReadyList {
       }
   }
 
-  /** Without consumers only the first message is needed, to see when it expires. */
+  /**
+   * Whether more messages should be read into memory. Without consumers (`isWanted` is false) only the first message is
+   * needed, to see when it expires.
+   */
   wantsMore(isWanted: boolean): boolean {
     if (this.isHeadOnDisk && !isWanted) return false;
     return this.#readTo < this.end && (this.fresh.size === 0 || (isWanted && this.#freshWeight < READ_AHEAD_WEIGHT));
   }
 
   /**
-   * `isBusy`: the queue is being consumed, so more than the first message is kept. `isLimited`: the queue has a maximum
-   * length.
+   * Reads more messages into memory. `isBusy`: the queue is being consumed, so more than the first message is kept.
+   * `isLimited`: the queue has a maximum length.
    */
   async fill(isBusy: boolean, isLimited: boolean): Promise<void> {
     const items: Item[] = [];
@@ -191,7 +197,10 @@ export class LogReadyList extends ReadyList {
     }
   }
 
-  /** Called periodically, so that a few long-held messages do not pin the whole buffers they were read in. */
+  /**
+   * Copies messages that have long been unfinished, so that a few of them do not pin the whole buffers they were read
+   * into. Called periodically.
+   */
   copyOld(): void {
     const old = [...this.unfinished.values()].filter(({ offset }) => offset >= this.#copiedTo && offset < this.#agedTo);
     // copy only if few messages of the range are still unfinished; otherwise copying frees little memory
@@ -258,7 +267,7 @@ export class LogReadyList extends ReadyList {
   }
 
   #updateEnd(next: number, end: number | undefined, from: number): void {
-    // an empty read marks the end, whatever end was known before
+    // if the read returned nothing, the shard ends here, even if a higher end was known before
     this.end = next === from ? from : Math.max(this.end, next, end ?? 0);
   }
 

@@ -10,7 +10,7 @@ import { Fifo } from './fifo.ts';
 import type { QueueSpec } from './spec.ts';
 import { shardFor, topicNameOf } from './topics.ts';
 
-/** A node may learn of a queue before it learns of its topic. */
+/** How long to wait for the queue's topic. A node may learn of a queue before it learns of the topic. */
 const TOPIC_WAIT = { timeoutMs: 5000, pollIntervalMs: 20 };
 
 interface Pending {
@@ -107,7 +107,10 @@ class ShardSink {
   }
 }
 
-/** A permanent error closes the channel, with the reason. */
+/**
+ * Maps an append error to a publish outcome. A permanent error closes the channel with the reason; any other becomes a
+ * nack.
+ */
 function outcomeOf(error: unknown): 'refused' | AmqpError {
   if (!isStorageError(error, 'BATCH_TOO_LARGE', 'KEY_MISSING')) return 'refused';
   const hint = error.code === 'BATCH_TOO_LARGE' ? ". Raise maxMessageBytes of the queue's topic" : '';

@@ -150,7 +150,7 @@ export class MemoryBacking implements Backing {
 
   /** Never throws. */
   *#sendAll(): Steps {
-    const { topology: surroundings, clock, logger } = this.#shared;
+    const { topology: topologyCallbacks, clock, logger } = this.#shared;
     yield;
     for (
       let pending = this.#pendingDeadLetters.shift();
@@ -160,7 +160,7 @@ export class MemoryBacking implements Backing {
       const { item, reason } = pending;
       let letter: DeadLetter | undefined;
       try {
-        letter = yield* deadLetterOf(item.message, reason, this.#spec, surroundings, clock.wall());
+        letter = yield* deadLetterOf(item.message, reason, this.#spec, topologyCallbacks, clock.wall());
       } catch (err) {
         if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, !pending.wasRefused);
         else logger.error({ err, queue: this.#spec.identity.name }, 'a dead letter could not be routed');

@@ -1,7 +1,7 @@
 import type { Clock, Shard } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 
-/** Longer than Meta takes on a busy node. */
+/** How long to wait for Meta to confirm ownership. This is longer than Meta takes on a busy node. */
 const CONFIRM_TIMEOUT_MS = 2000;
 
 /**
@@ -23,8 +23,8 @@ export class Ownership {
   }
 
   /**
-   * True means that any successor starts after this call, and flags messages read before it as redelivered. False means
-   * that Meta did not answer.
+   * Asks Meta whether this node still owns the first shard. If it returns true, any successor starts after this call,
+   * and so flags the messages read before it as redelivered. False means that Meta did not answer.
    * @throws NOT_OWNER, CLOSED
    */
   async confirm(): Promise<boolean> {

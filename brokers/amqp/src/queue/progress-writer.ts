@@ -52,8 +52,9 @@ interface PendingDeadLetter {
 }
 
 /**
- * A tuple of the message, its dead letter with the targets that receive it after the write, and the records that are
- * written in the same atomic write that finishes the message.
+ * A dead letter that is ready to be written: the original message; the dead letter, with the targets that receive it
+ * only after the write; and the records for the other targets, which are written atomically with finishing the
+ * original.
  */
 type DueDeadLetter = readonly [Item, DeadLetter, Forwarded['letters']];
 
@@ -75,10 +76,10 @@ export class ProgressWriter {
   #isFailing = false;
   #isStopped = false;
 
-  constructor(shared: QueueServices, spec: QueueSpec, lines: readonly LogReadyList[], changed: () => void) {
+  constructor(shared: QueueServices, spec: QueueSpec, readyLists: readonly LogReadyList[], changed: () => void) {
     this.#shared = shared;
     this.#spec = spec;
-    this.#readyLists = lines;
+    this.#readyLists = readyLists;
     this.#changed = changed;
     this.#progress = progressOf(shared, spec.identity);
     this.#trimLater([], shared.clock.monotonic());
@@ -117,15 +118,15 @@ export class ProgressWriter {
     this.soon();
   }
 
-  /** `endTurn` is the final write. */
-  async stop(endTurn: () => Promise<void> | undefined): Promise<void> {
+  /** Writes the remaining changes, then calls `endEpoch` as the final write. */
+  async stop(endEpoch: () => Promise<void> | undefined): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;
     this.#trimTimer?.cancel();
     const last = async (): Promise<void> => {
       await this.#running;
       await this.#write()
-        .then(endTurn)
+        .then(endEpoch)
         .catch((err: unknown) => this.#shared.logger.debug({ err }, 'a queue stopped without saving its state'));
     };
     await settlesWithin(this.#shared.clock, STOP_TIMEOUT_MS, last());
@@ -152,14 +153,14 @@ export class ProgressWriter {
 
   #hasWork(): boolean {
     const waits = this.#waiting.length + this.#pendingDeadLetters.size + this.#unconfirmed.size;
-    return waits > 0 || this.#readyLists.some((line) => line.hasChanges);
+    return waits > 0 || this.#readyLists.some((readyList) => readyList.hasChanges);
   }
 
   async #write(): Promise<void> {
     // collect dead letters first: a message must be stored as unfinished before the progress log can mark it finished
     const pending = this.#pendingDeadLetters.size === 0 ? [] : await this.#shared.budget.run(this.#dueDeadLetters());
     const waiting = this.#waiting.splice(0);
-    const outcomes = await Promise.allSettled(this.#readyLists.map((line) => this.#advance(line)));
+    const outcomes = await Promise.allSettled(this.#readyLists.map((readyList) => this.#advance(readyList)));
     const failure = outcomes.find((outcome) => outcome.status === 'rejected');
     if (failure !== undefined) {
       this.#waiting.push(...waiting);
@@ -167,34 +168,35 @@ export class ProgressWriter {
     }
     for (const { resolve } of waiting) resolve();
     if (pending.length === 0) return;
-    await Promise.all(this.#readyLists.map((line) => this.#forward(line, pending)));
+    await Promise.all(this.#readyLists.map((readyList) => this.#forward(readyList, pending)));
     this.#changed();
   }
 
-  async #advance(line: LogReadyList): Promise<void> {
+  async #advance(readyList: LogReadyList): Promise<void> {
     for (const isNew of [false, true]) {
-      const changes = isNew && line.hasChanges ? line.takeChanges() : this.#unconfirmed.get(line);
+      const changes = isNew && readyList.hasChanges ? readyList.takeChanges() : this.#unconfirmed.get(readyList);
       if (changes === undefined) continue;
-      this.#unconfirmed.set(line, changes);
-      line.floor = (await this.#progress.advance(line.shard, changes)) ?? line.floor;
-      this.#unconfirmed.delete(line);
+      this.#unconfirmed.set(readyList, changes);
+      readyList.floor = (await this.#progress.advance(readyList.shard, changes)) ?? readyList.floor;
+      this.#unconfirmed.delete(readyList);
     }
   }
 
   /** The dead letters to write now. A message without a dead-letter target is finished. */
   *#dueDeadLetters(): Steps<DueDeadLetter[]> {
-    const { clock, topology: surroundings } = this.#shared;
+    const { clock, topology: topologyCallbacks } = this.#shared;
     const now = clock.monotonic();
     const due: DueDeadLetter[] = [];
     const capacity = new TargetCapacity();
     let bytes = 0;
-    // skip dead letters added during this loop, or acknowledgements might never be written
+    // skip dead letters that are added during this loop, or it might never end and acknowledgements would not be
+    // written
     let left = this.#pendingDeadLetters.size;
     for (const [item, pending] of this.#pendingDeadLetters) {
       if (bytes >= DEAD_LETTER_BATCH_BYTES || due.length >= DEAD_LETTER_BATCH_COUNT || left-- === 0) break;
       if (pending.notBefore > now) continue;
       try {
-        const letter = yield* deadLetterOf(item.message, pending.reason, this.#spec, surroundings, clock.wall());
+        const letter = yield* deadLetterOf(item.message, pending.reason, this.#spec, topologyCallbacks, clock.wall());
         const full = letter === undefined ? [] : yield* capacity.reserve(letter);
         if (full === undefined) break;
         const { message = item.message, targets = [] } = letter ?? {};
@@ -236,12 +238,12 @@ export class ProgressWriter {
     return letters;
   }
 
-  async #forward(line: LogReadyList, all: readonly DueDeadLetter[]): Promise<void> {
+  async #forward(readyList: LogReadyList, all: readonly DueDeadLetter[]): Promise<void> {
     const { clock, budget } = this.#shared;
-    const forShard = all.filter(([item]) => item.listIndex === line.shard.index);
+    const forShard = all.filter(([item]) => item.listIndex === readyList.shard.index);
     if (forShard.length === 0) return;
     const messages = forShard.map(([{ offset }, , letters]) => ({ offset, letters }));
-    const { ended, error } = await this.#progress.forward(line.shard, messages);
+    const { ended, error } = await this.#progress.forward(readyList.shard, messages);
     const isFull = error instanceof RobustError && error.code === 'QUEUE_FULL';
     if (error !== undefined && !isFull) this.#logFailure(error);
     const isEnded = new Set(ended);
@@ -266,7 +268,10 @@ export class ProgressWriter {
     yield* enqueueDeadLetter(message, targets, this.letters);
   }
 
-  /** Schedules trimming of the messages that were finished at `since`, once they have been kept long enough. */
+  /**
+   * Schedules trimming up to `floors`, the offset in each shard below which all messages were finished at the time
+   * `since`. It runs once those messages have been kept long enough.
+   */
   #trimLater(floors: readonly number[], since: number): void {
     const { clock, keepAcknowledgedMs } = this.#shared;
     if (this.#isStopped) return;
@@ -287,8 +292,8 @@ export class ProgressWriter {
   }
 
   /**
-   * A queue trims a topic that was created for it. In any other topic, the topic's settings decide what happens to
-   * finished messages.
+   * Lets the messages below `floors` be removed. A topic that was created for the queue is trimmed. In any other topic
+   * the queue only advances its hold, and the topic's settings decide what is removed.
    */
   async #release(floors: readonly number[]): Promise<void> {
     const { storage, keepAcknowledgedMs } = this.#shared;

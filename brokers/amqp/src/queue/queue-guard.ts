@@ -64,7 +64,10 @@ export class QueueGuard implements AppendGuard {
     });
   }
 
-  /** @throws PRIORITY_MISMATCH, BATCH_INVALID */
+  /**
+   * Counts the records and bytes of the batches, and checks that each record's priority matches the shard.
+   * @throws PRIORITY_MISMATCH, BATCH_INVALID
+   */
   async #measure(shard: Shard, batches: readonly Uint8Array[]): Promise<AppendCapacity> {
     const { maxPriority, maxBytes } = this.#spec.rules;
     const pace = new Pace(this.#shared.clock);
@@ -84,7 +87,10 @@ export class QueueGuard implements AppendGuard {
     return needed;
   }
 
-  /** The queue cannot see records at or after an open transaction, so each of those offsets counts as a message. */
+  /**
+   * Whether the queue has capacity for `needed`. The queue cannot see records at or after an open transaction, so each
+   * of those offsets counts as a message.
+   */
   async #fits(shard: Shard, needed: AppendCapacity): Promise<boolean> {
     for (;;) {
       const { committed, lastStable } = await shard.offsets();
@@ -105,7 +111,8 @@ export class QueueGuard implements AppendGuard {
 }
 
 /**
- * An idempotent producer that retries a stored batch must get the original result, even if that batch filled the queue.
+ * Whether the first batch is an idempotent producer's retry of a stored batch. Such a retry must get the original
+ * result, even if that batch filled the queue.
  */
 async function isStored(shard: Shard, [first]: readonly Uint8Array[]): Promise<boolean> {
   const header = first && readHeader(first);

@@ -12,7 +12,7 @@ export interface Item {
   /** Wall times in ms. */
   readonly timestamp: number;
   readonly expiresAt: number;
-  /** How often consumers have requeued the message. */
+  /** How many times consumers have requeued the message. */
   returns: number;
   isRedelivered: boolean;
 }

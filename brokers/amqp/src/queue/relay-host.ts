@@ -26,7 +26,7 @@ import type { UnackedDelivery } from './unacked-delivery.ts';
 export function serveRelays(shared: QueueServices, served: (queue: string) => ServedQueue | undefined): () => void {
   /** Each remote node has one session per queue. */
   const sessions = new Map<string, RelaySession>();
-  const result = async (
+  const handleRequest = async (
     { queue, session: id, isFirst, orders }: RelayRequest,
     from: number,
   ): Promise<RelayResponse> => {
@@ -40,7 +40,7 @@ export function serveRelays(shared: QueueServices, served: (queue: string) => Se
     if (session?.id !== id) return null;
     return await (orders === undefined ? session.listen() : session.executeAll(orders));
   };
-  const unregister = relayService(shared.nodes).serve(result);
+  const unregister = relayService(shared.nodes).serve(handleRequest);
   return () => {
     unregister();
     for (const session of sessions.values()) session.end(true);
@@ -104,7 +104,10 @@ class RelaySession {
     return events;
   }
 
-  /** `isReplaced`: the session's consumers will reattach. */
+  /**
+   * Ends the session and requeues its unacknowledged messages. `isReplaced` means that its consumers will reattach in a
+   * new session.
+   */
   end(isReplaced: boolean): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
@@ -160,7 +163,7 @@ class RelaySession {
 
   #reply(id: number, answered: Promise<unknown>): undefined {
     answered.then(
-      (result) => this.#emit({ id, answer: result }),
+      (handleRequest) => this.#emit({ id, answer: handleRequest }),
       (error: unknown) => this.#emit({ id, refusal: toRelayError(error) }),
     );
     return undefined;
@@ -172,7 +175,10 @@ class RelaySession {
     return got && { ...this.#hold(got.delivery), left: got.left };
   }
 
-  /** Even `noAck` deliveries are held until they have reached their consumer. */
+  /**
+   * Adds a consumer for the remote node. It always uses acknowledgements, so that even `noAck` deliveries are held here
+   * until they have reached the client's consumer.
+   */
   async #consume({ id, exclusive, arguments: table }: RelayCommand & { readonly type: 'consume' }): Promise<void> {
     const remote: RemoteConsumer = { limit: 0, sent: 0 };
     remote.subscription = await this.#queue.consume({

@@ -1,6 +1,6 @@
 /**
- * Fetches the counts of a queue that another node serves. A relay would put the request behind messages that are
- * waiting for its result.
+ * Fetches the counts of a queue that another node serves. This bypasses the relay, where the request would queue behind
+ * published messages that are themselves waiting for these counts.
  */
 import { VALUE_CODEC } from '@robustmq/broker-common/internal';
 import { StorageError } from '@robustmq/core';

@@ -15,7 +15,7 @@ export interface QueueRules {
   readonly maxPriority: number;
   readonly deadLetterExchange: string | undefined;
   readonly deadLetterRoutingKey: string | undefined;
-  /** How often a message may be requeued. */
+  /** How many times a message may be requeued. */
   readonly deliveryLimit: number;
   readonly hasSingleActiveConsumer: boolean;
   /** Streams only. */

@@ -100,12 +100,15 @@ export class ServedQueue extends QueueDispatcher implements QueueServer {
     });
   }
 
-  /** A refused dead letter is not retried, since its publisher got a nack. Never throws. */
+  /**
+   * Dead-letters messages that were rejected by `reject-publish-dlx`. A refused dead letter is not retried, since its
+   * publisher got a nack. Never throws.
+   */
   *#deadLetter(messages: readonly Message[]): Steps {
-    const { topology: surroundings, clock, logger } = this.#shared;
+    const { topology: topologyCallbacks, clock, logger } = this.#shared;
     for (const message of messages) {
       try {
-        const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, surroundings, clock.wall());
+        const letter = yield* deadLetterOf(message, 'maxlen', this.#spec, topologyCallbacks, clock.wall());
         if (letter !== undefined) yield* enqueueDeadLetter(letter.message, letter.targets, this.backing.letters);
       } catch (err) {
         if (isAccessRefused(err)) this.#shared.losses.deadLetterRefused(this.#spec.identity, err, true);

@@ -23,8 +23,8 @@ const RETRY_TIMEOUT_MS = 15_000;
 
 export type StoreSettings = Pick<AmqpSettings, 'keepAcknowledgedMs' | 'maxQueueMemoryBytes'>;
 
-export function openQueueStore(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks): QueueStore {
-  return new Store(ctx, surroundings);
+export function openQueueStore(ctx: BrokerContext<StoreSettings>, topologyCallbacks: TopologyCallbacks): QueueStore {
+  return new Store(ctx, topologyCallbacks);
 }
 
 class Store implements QueueStore {
@@ -37,13 +37,13 @@ class Store implements QueueStore {
   readonly #abort = new AbortController();
   readonly #unregisterServices: readonly (() => void)[];
 
-  constructor(ctx: BrokerContext<StoreSettings>, surroundings: TopologyCallbacks) {
+  constructor(ctx: BrokerContext<StoreSettings>, topologyCallbacks: TopologyCallbacks) {
     const { config, metrics } = ctx;
     this.#broker = ctx.instance;
     const queueMemory = new MemoryShare('amqp-queues', config.maxQueueMemoryBytes);
     this.#shared = {
       ...ctx,
-      topology: surroundings,
+      topology: topologyCallbacks,
       queues: Queues.acquire(ctx),
       publisher: new Publisher({
         ...ctx,

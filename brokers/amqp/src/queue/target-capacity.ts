@@ -18,6 +18,7 @@ export class TargetCapacity {
   readonly #capacities = new Map<string, Capacity | { readonly error: unknown }>();
 
   /**
+   * Reserves capacity for the dead letter in each of its targets.
    * @returns the targets that are full; undefined if earlier dead letters of this write would fill a target, which must
    * then be counted again
    * @throws the error from counting a target

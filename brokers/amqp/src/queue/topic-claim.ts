@@ -45,13 +45,16 @@ export function retentionOf({ type, maxAgeMs, maxBytes }: QueueRules): TopicSett
 
 /** Whether a new queue would keep records that an existing topic removes, or refuse records that it accepts. */
 export async function wouldRestrict(storage: StorageAdapter, topic: Topic, rules: QueueRules): Promise<boolean> {
-  // another client is declaring the same queue
+  // the topic was just created by another client that is declaring the same queue
   if (topic.annotations?.[CREATED_FOR_ANNOTATION] !== undefined) return false;
   if (!refusesWhenFull(rules) && rules.maxPriority === 0 && !removesEarly(topic.settings, rules)) return false;
   return !(await isUnused(storage, topic));
 }
 
-/** `isNew`: the queue is being declared. Queues from earlier releases keep accepting records in any shard. */
+/**
+ * The annotations with which a queue claims its topic. `isNew` means that the queue is being declared; only then are
+ * priorities enforced, so queues from earlier releases keep accepting records in any shard.
+ */
 export function claimOf({ identity, rules, broker }: QueueSpec, isNew: boolean, isOwnTopic: boolean): Annotations {
   const isStream = rules.type === 'stream';
   const name = `the AMQP ${isStream ? 'stream' : 'queue'} '${identity.name}'`;
@@ -173,7 +176,10 @@ function suspendedRetention(topic: Topic, { identity, rules }: QueueSpec): Reten
   return retentionToRestore(topic, identity.id, retentionOf(rules));
 }
 
-/** A limit that an operator has changed since the queue replaced it is left alone. */
+/**
+ * The retention settings to restore when the queue releases the topic. A limit that an operator has changed since the
+ * queue replaced it is left alone.
+ */
 function retentionToRestore(topic: Topic, queueId: string, needed: TopicSettings['retention']): Retention {
   const suspended = suspensionOf(topic);
   if (suspended?.queue !== queueId) return {};

@@ -35,7 +35,10 @@ export function shardFor(storage: StorageAdapter, topic: Topic, { rules }: Queue
   return storage.shard(topic, Math.min(message.properties.priority ?? 0, rules.maxPriority, topic.shards - 1));
 }
 
-/** Idempotent. @throws PRECONDITION_FAILED, RESOURCE_ERROR */
+/**
+ * Creates the queue's topic, or claims an existing topic of that name. Idempotent.
+ * @throws PRECONDITION_FAILED, RESOURCE_ERROR
+ */
 export async function createTopic(shared: QueueServices, spec: QueueSpec): Promise<void> {
   const { storage } = shared;
   const { identity, rules } = spec;
@@ -63,7 +66,7 @@ export async function initProgress(shared: QueueServices, spec: QueueSpec, topic
     throw new AmqpError('RESOURCE_ERROR', 'the limit on the number of queues is reached: delete some');
 }
 
-/** Idempotent. */
+/** Deletes the topic if it was created for the queue, and otherwise releases the queue's claim on it. Idempotent. */
 export async function destroyTopic(shared: QueueServices, identity: QueueIdentity): Promise<void> {
   const { storage } = shared;
   const topic = storage.topic(topicNameOf(identity.vhost, identity.name));

@@ -48,7 +48,7 @@ const OCTET_PROPERTY_BY_HEADER = new Map<string, (typeof OCTET_PROPERTIES)[numbe
 const DECIMALS = Array.from({ length: 256 }, (_, octet) => Buffer.from(String(octet)));
 const NO_BYTES = Buffer.alloc(0);
 
-/** The routing key header is omitted if it equals `queue`. */
+/** Converts a message to a record. The routing key header is omitted if it equals `queue`. */
 export function toRecord(message: Message, queue: string, timestamp: number): RecordToWrite {
   const { exchange, routingKey, properties, sections } = message;
   const headers: RecordHeader[] = [];
@@ -81,8 +81,8 @@ export function toRecord(message: Message, queue: string, timestamp: number): Re
 }
 
 /**
- * Never fails: a reserved header to which another writer gave an invalid value is treated as an ordinary header.
- * Headers beyond {@link MAX_STORED_VALUES} are left out.
+ * Converts a record to a message. Never fails: a reserved header to which another writer gave an invalid value is
+ * treated as an ordinary header. Headers beyond {@link MAX_STORED_VALUES} are left out.
  */
 export function toMessage(record: RecordToWrite, queue: string): Message {
   const properties: { -readonly [Name in keyof Properties]: Properties[Name] } = {};
@@ -153,7 +153,10 @@ function applyReservedHeader(
   return true;
 }
 
-/** Names that begin with `robust.` would affect the record, and record header names must be well-formed Unicode. */
+/**
+ * Whether an AMQP header can be stored as a record header of the same name. Names that begin with `robust.` are
+ * reserved, and record header names must be well-formed Unicode.
+ */
 function isPlain(name: string): boolean {
   return !name.startsWith('robust.') && !/\p{Surrogate}/u.test(name);
 }

@@ -137,7 +137,7 @@ export class Catalog {
     const before = this.#entries.get(key);
     if (before !== undefined && JSON.stringify(before) === JSON.stringify(entry)) return;
     const known = entry?.kind === 'queue' ? this.#byId.get(entry.id) : undefined;
-    // a queue whose dead-letter route is taken over keeps its consumers
+    // if only the dead-letter user has changed, update the queue in place so that it keeps its consumers
     if (known?.kind === 'queue' && entry?.kind === 'queue' && before !== undefined && isSameExceptUser(before, entry)) {
       known.identity.deadLetterUser = entry.deadLetterUser;
       this.#entries.set(key, entry);
@@ -252,7 +252,10 @@ export function identityOf(entry: QueueEntry): QueueIdentity {
   return { vhost, name, id, durable, exclusive, autoDelete, node, deadLetterUser, arguments: table };
 }
 
-/** Merges as RabbitMQ does: of two limits the lower one wins, otherwise the declared argument. */
+/**
+ * Merges declared arguments with a policy's, as RabbitMQ does. If both set a numeric limit, the lower one wins; for
+ * other arguments the declared one wins.
+ */
 export function effectiveArguments({
   arguments: declared,
   policy,

@@ -99,7 +99,10 @@ export class Delays {
     return true;
   }
 
-  /** As at publish time, an exclusive queue accepts messages from any user who may write to the exchange. */
+  /**
+   * Whether the sender still has permission. As at publish time, an exclusive queue accepts messages from any user who
+   * may write to the exchange.
+   */
   #mayDeliver({ identity, resource }: KnownQueue, { exchange }: Message, sender: Principal): boolean {
     const needed = identity.exclusive ? this.#catalog.resourceOf(identity.vhost, exchange) : resource;
     return wouldAllow(this.#ctx.authorizer, sender, 'write', needed);

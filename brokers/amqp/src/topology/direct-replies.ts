@@ -6,7 +6,10 @@ import type { KnownQueue } from './catalog.ts';
 export const REPLY_TO = 'amq.rabbitmq.reply-to';
 const PREFIX = `${REPLY_TO}.`;
 
-/** Reply queue names are unguessable, so any client that knows one may publish to it. */
+/**
+ * Whether this is the name of a direct reply-to queue. Such names are unguessable, so any client that knows one may
+ * publish to it.
+ */
 export function isReplyQueue(name: string): boolean {
   return name.startsWith(PREFIX);
 }

@@ -66,7 +66,7 @@ export interface BindingEntry {
   readonly arguments: SavedTable;
 }
 
-/** Names are hashed, because two 255-byte names do not fit in a Meta key. */
+/** The key of an entry. Names are hashed, because two 255-byte names do not fit in a Meta key. */
 export function keyOf(kind: 'vhost' | 'exchange' | 'queue', vhost: string, name = ''): string {
   return `${kind}/${digestOf([vhost, name])}`;
 }

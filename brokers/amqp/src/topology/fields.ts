@@ -63,7 +63,7 @@ function saveValue(field: FieldValue): SavedValue {
   }
 }
 
-/** The casts undo {@link saveValue}. */
+/** The inverse of {@link saveValue}. The casts are safe because that function produced the value. */
 function loadValue([type, value]: SavedValue): FieldValue {
   switch (type) {
     case 'S':

@@ -63,7 +63,10 @@ export class MemoryEntries {
     return this.#send(node);
   }
 
-  /** Called periodically. Drops the queues of nodes that are down, and detects nodes that have dropped ours. */
+  /**
+   * Called periodically. Drops the queues of nodes that are down, and resends this node's entries to any node that has
+   * dropped them.
+   */
   async check(): Promise<void> {
     const up = this.#peers?.reachable() ?? [];
     for (const node of this.#outgoing.keys()) if (!up.includes(node)) this.#outgoing.delete(node);

@@ -3,12 +3,18 @@ import type { BrokerContext, Nodes } from '@robustmq/core';
 import type { Service } from '@robustmq/core/internal';
 import type { Entry } from './entries.ts';
 
-/** One of the sender's in-memory entries was set or removed. Between `begin` and `end` it sends its full state. */
+/**
+ * An update that sets or removes one of the sender's in-memory entries. The updates between `begin` and `end` are the
+ * sender's full state.
+ */
 export type EntryUpdate = readonly [key: string, entry: Entry | null] | 'begin' | 'end';
 
 /** The requests that the topologies of two nodes send each other. */
 export interface PeerRequests {
-  /** Returns false if an earlier update is missing, so the sender must start a new stream. */
+  /**
+   * Applies a page of entry updates. Returns false if an earlier page is missing, so the sender must start a new
+   * stream.
+   */
   news(body: { readonly stream: string; readonly index: number; readonly news: EntryUpdate[] }, from: number): boolean;
   /** The caller has just started. Resolves when it has been sent the full state. */
   hello(body: null, from: number): Promise<void>;
@@ -56,7 +62,7 @@ export class Peers {
 
   async call<Name extends keyof PeerRequests>(node: number, name: Name, body: Body<Name>): Promise<PeerResponse<Name>> {
     try {
-      // the handler of a change itself waits for the other nodes
+      // `change` gets a longer timeout, because its handler itself waits for the other nodes
       const timeoutMs = name === 'change' ? 4 * TIMEOUT_MS : TIMEOUT_MS;
       const [response] = await this.#service.call(node, [name, body], { timeoutMs });
       this.#unresponsive.delete(node);

@@ -261,7 +261,9 @@ export class Publishing {
   }
 }
 
-/** Reports the worst outcome once every queue has reported its own. */
+/**
+ * A sink for a message that goes to several queues. Reports the worst outcome once every queue has reported its own.
+ */
 class FanOutSink implements PublishSink {
   readonly #sink: PublishSink;
   readonly #onEach: () => void;

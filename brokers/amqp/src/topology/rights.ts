@@ -12,7 +12,10 @@ import type { Kind } from './refusals.ts';
 const ANY_NAME = '_any_';
 /** Prefix of the topics of all queues, except those with a plain name in `/`. */
 const DERIVED_PREFIX = 'amqp-';
-/** `describe` is implied by other permissions even where they are denied, so it counts only if a rule names it. */
+/**
+ * The operations that count as a permission in a virtual host. `describe` is left out because other permissions imply
+ * it even where they are denied; it counts only if a rule names it.
+ */
 const OPERATIONS: readonly Operation[] = ['read', 'write', 'create', 'delete'];
 
 /** Whether the user may do anything to some queue or exchange of the virtual host, existing or not. */

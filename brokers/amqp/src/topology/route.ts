@@ -21,8 +21,9 @@ export interface Destinations {
 type MayWrite = (resource: Resource) => boolean;
 
 /**
- * The queues that a message reaches from `first`. Each exchange is visited once, so bindings and alternate exchanges
- * may form cycles. A forbidden queue refuses the whole message, unless `skipped` is given to collect such queues.
+ * Finds the queues that a message reaches from the exchange `first`. Each exchange is visited once, so bindings and
+ * alternate exchanges may form cycles. If the sender may not write to one of the queues, the whole message is refused,
+ * unless `skipped` is given to collect such queues.
  */
 export function* route(
   catalog: Catalog,
@@ -68,8 +69,8 @@ export function* route(
 }
 
 /**
- * Only its own connection can bind an exclusive queue, so the queue accepts messages from any user who may write to the
- * bound exchange.
+ * Whether the sender may put a message in the queue. Only the connection that owns an exclusive queue can bind it, so
+ * such a queue accepts messages from any user who may write to the bound exchange.
  */
 function mayEnqueue(queue: KnownQueue, from: KnownExchange, mayWrite: MayWrite): boolean {
   const isImplicitlyAllowed =

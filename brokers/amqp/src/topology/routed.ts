@@ -1,4 +1,4 @@
-/** A message whose destinations are known, and the hook by which the MQTT bridge adds its own. */
+/** A message whose destinations are known, and the hook with which the MQTT bridge adds MQTT as a destination. */
 import type { BrokerContext, Principal } from '@robustmq/core';
 import type { Message } from '../model/message.ts';
 import type { PublishSink } from '../model/port.ts';

@@ -21,7 +21,7 @@ export interface Change {
 
 /**
  * The key of the head row. Every change writes this row, so its revision shows how far a node has caught up. It sorts
- * first, so a listing includes every change older than the head revision that it read.
+ * first and so is listed first: a listing therefore includes every change up to the head row's revision.
  */
 export const HEAD_KEY = '0';
 export const MAX_DELETES_PER_COMMIT: number = META_LIMITS.operations - 8;
@@ -87,12 +87,15 @@ export class TopologyRows {
     for (const [key, row] of this.#rows?.entries() ?? []) if (row.kind !== 'head') yield [key, row];
   }
 
-  /** Catches up first, and includes unfinished queues. @throws META_UNAVAILABLE, also when closed */
+  /**
+   * The ids of all queues in Meta, including those being created or deleted. Catches up with Meta first.
+   * @throws META_UNAVAILABLE, also if this object is closed
+   */
   async readQueueIds(): Promise<ReadonlySet<string>> {
-    if (!(await this.#head.catchUp())) throw timedOut();
+    if (!(await this.#head.catchUp())) throw metaTimeoutError();
     const ids = new Set<string>();
     await new Pace(this.#deps.clock).map(this.entries(), ([, row]) => row.kind === 'queue' && ids.add(row.id));
-    if (this.#head.isClosed) throw timedOut();
+    if (this.#head.isClosed) throw metaTimeoutError();
     return ids;
   }
 
@@ -111,11 +114,11 @@ export class TopologyRows {
 
   /** Resolves when this node knows everything that was committed before the call. */
   async catchUp(): Promise<void> {
-    if (!(await this.#head.catchUp()) && !this.#head.isClosed) throw timedOut();
+    if (!(await this.#head.catchUp()) && !this.#head.isClosed) throw metaTimeoutError();
   }
 
   async reach(revision: number): Promise<void> {
-    if (!(await this.#head.reach(revision)) && !this.#head.isClosed) throw timedOut();
+    if (!(await this.#head.reach(revision)) && !this.#head.isClosed) throw metaTimeoutError();
   }
 
   async close(): Promise<void> {
@@ -125,11 +128,11 @@ export class TopologyRows {
   }
 
   async #withTimeout<T>(work: Promise<T>): Promise<T> {
-    if (!(await settlesWithin(this.#deps.clock, TIMEOUT_MS, work))) throw timedOut();
+    if (!(await settlesWithin(this.#deps.clock, TIMEOUT_MS, work))) throw metaTimeoutError();
     return work;
   }
 }
 
-function timedOut(): StorageError {
+function metaTimeoutError(): StorageError {
   return new StorageError('META_UNAVAILABLE', 'the cluster metadata service did not respond in time');
 }

@@ -97,7 +97,10 @@ export class Session implements HostSession {
     return { ...(await queue.counts()), name };
   }
 
-  /** {@link declareQueue} without the counts. `mayBeReserved` allows a reserved name that another broker generated. */
+  /**
+   * Like {@link declareQueue}, but without the counts. `mayBeReserved` allows a name with the reserved prefix, for
+   * importing a queue whose name another broker generated.
+   */
   async ensureQueue(given: QueueDeclaration & WithPolicy, mayBeReserved = false): Promise<KnownQueue> {
     const client = this.#client;
     const isUnique = stripLineBreaks(given.name) === '';
@@ -148,25 +151,25 @@ export class Session implements HostSession {
 
   async bind(binding: Binding): Promise<void> {
     for (;;) {
-      const link = await this.#linkOf(binding);
-      if (link instanceof AmqpError) throw link;
-      if (link.destination.kind === 'queue') this.#checkOwner(link.destination);
-      checkBinding(link.source.routing, link.arguments);
-      if (await this.#client.topology.bind(link)) return;
+      const resolved = await this.#resolveBinding(binding);
+      if (resolved instanceof AmqpError) throw resolved;
+      if (resolved.destination.kind === 'queue') this.#checkOwner(resolved.destination);
+      checkBinding(resolved.source.routing, resolved.arguments);
+      if (await this.#client.topology.bind(resolved)) return;
     }
   }
 
   async unbind(binding: Binding): Promise<void> {
-    const link = await this.#linkOf(binding);
-    if (link instanceof AmqpError) return;
+    const resolved = await this.#resolveBinding(binding);
+    if (resolved instanceof AmqpError) return;
     const { topology } = this.#client;
-    const { source, destination } = link;
+    const { source, destination } = resolved;
     if (destination.kind === 'queue' && destination.identity.exclusive) {
-      const key = bindingKeyOf(source.id, destination.id, link.routingKey, link.arguments);
+      const key = bindingKeyOf(source.id, destination.id, resolved.routingKey, resolved.arguments);
       if (topology.catalog.binding(key) === undefined) return;
       this.#checkOwner(destination);
     }
-    await topology.unbind(link);
+    await topology.unbind(resolved);
   }
 
   async queue(given: string, operation: 'describe' | 'read'): Promise<Queue> {
@@ -234,8 +237,8 @@ export class Session implements HostSession {
   }
 
   /**
-   * If the user of a dead-letter route could no longer set it up, the route passes to the next user who declares the
-   * queue and has the permissions.
+   * If the user who set up the queue's dead-letter route has lost the permissions for it, the route passes to this
+   * user, provided that this user has them.
    */
   async #takeOverDeadLetters({ name, identity }: KnownQueue): Promise<void> {
     const client = this.#client;
@@ -247,8 +250,11 @@ export class Session implements HostSession {
     client.changed('alter', 'queue', name, `: dead-letter route taken over from '${current.user}'`);
   }
 
-  /** @returns NOT_FOUND if the source or destination is missing, which is not an error for an unbind */
-  async #linkOf(binding: Binding): Promise<ResolvedBinding | AmqpError> {
+  /**
+   * Checks permissions and looks up both ends of a binding. If either is missing, a NOT_FOUND error is returned instead
+   * of thrown, because an unbind ignores it.
+   */
+  async #resolveBinding(binding: Binding): Promise<ResolvedBinding | AmqpError> {
     const { destinationType: kind, routingKey } = binding;
     const [from, to] = [stripLineBreaks(binding.source), stripLineBreaks(binding.destination)];
     const { vhost } = this.#client;

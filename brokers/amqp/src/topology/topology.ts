@@ -130,7 +130,7 @@ export class Topology {
     return this.#rows.catchUp();
   }
 
-  /** @returns whether it is new */
+  /** Creates a virtual host unless it exists. @returns whether it was created */
   async addHost(vhost: string): Promise<boolean> {
     const key = keyOf('vhost', vhost);
     while (this.catalog.host(vhost) === undefined) {
@@ -179,7 +179,7 @@ export class Topology {
     }
   }
 
-  /** @throws PRECONDITION_FAILED with `ifUnused` */
+  /** @throws PRECONDITION_FAILED if `ifUnused` is set and the exchange has bindings */
   async deleteExchange(exchange: KnownExchange, ifUnused = false): Promise<void> {
     if (!(await this.#deleteExchange(exchange, ifUnused))) throw inUse('exchange', exchange.name, exchange.vhost);
   }
@@ -237,10 +237,10 @@ export class Topology {
   }
 
   /** @returns false if the source or destination was deleted meanwhile */
-  async bind(link: ResolvedBinding): Promise<boolean> {
-    const { source, destination, routingKey } = link;
+  async bind(resolved: ResolvedBinding): Promise<boolean> {
+    const { source, destination, routingKey } = resolved;
     const { vhost, routing } = source;
-    const key = bindingKeyOf(source.id, destination.id, routingKey, link.arguments);
+    const key = bindingKeyOf(source.id, destination.id, routingKey, resolved.arguments);
     const entry: BindingEntry = {
       kind: 'binding',
       vhost,
@@ -248,7 +248,7 @@ export class Topology {
       destination: destination.id,
       routing,
       routingKey,
-      arguments: saveTable(link.arguments),
+      arguments: saveTable(resolved.arguments),
     };
     const node = nodeOf(destination);
     while (this.#hasBothEnds(entry)) {
@@ -272,7 +272,7 @@ export class Topology {
     const node = nodeOf(destination);
     if (node !== undefined) return await this.#changeAt(node, key, undefined);
     const binding = await this.find(() => this.catalog.binding(key));
-    if (binding !== undefined) await this.#drop([binding]);
+    if (binding !== undefined) await this.#dropBindings([binding]);
   }
 
   /** Finishes operations that a crash interrupted, or that an earlier release left incomplete. */
@@ -281,7 +281,9 @@ export class Topology {
     const pace = new Pace(this.#ctx.clock);
     const dangling: KnownBinding[] = [];
     await pace.map(this.catalog.bindings(), (binding) => this.#hasBothEnds(binding) || dangling.push(binding));
-    await this.#drop(dangling.filter((binding) => !this.#hasBothEnds(binding) && !this.#rows.isAhead(binding.key)));
+    await this.#dropBindings(
+      dangling.filter((binding) => !this.#hasBothEnds(binding) && !this.#rows.isAhead(binding.key)),
+    );
     const unfinished: string[] = [];
     await pace.map(
       this.#rows.entries(),
@@ -291,7 +293,7 @@ export class Topology {
     await this.store.releaseAbandoned(() => this.#rows.readQueueIds());
   }
 
-  /** @returns false when it is in use */
+  /** @returns false if `ifUnused` is set and the exchange has bindings */
   async #deleteExchange({ vhost, name, id }: KnownExchange, ifUnused: boolean): Promise<boolean> {
     const key = keyOf('exchange', vhost, name);
     for (let tries = 0; this.catalog.byId(id) !== undefined; tries++) {
@@ -306,14 +308,14 @@ export class Topology {
   }
 
   #dropBindingsOf(id: string): Promise<void> {
-    return this.#drop([...this.catalog.bindingsFrom(id), ...this.catalog.bindingsTo(id)]);
+    return this.#dropBindings([...this.catalog.bindingsFrom(id), ...this.catalog.bindingsTo(id)]);
   }
 
   /**
    * Removes the bindings from Meta and from this node's memory, and each auto-delete exchange left without bindings.
    * Other nodes remove their in-memory bindings in `repair`.
    */
-  async #drop(bindings: readonly KnownBinding[]): Promise<void> {
+  async #dropBindings(bindings: readonly KnownBinding[]): Promise<void> {
     if (bindings.length === 0) return;
     const stored: string[] = [];
     await new Pace(this.#ctx.clock).map(bindings, ({ key }) => {
@@ -349,7 +351,7 @@ export class Topology {
     }
     const before = this.#memory.own(key);
     const binding = this.catalog.binding(key);
-    if (binding !== undefined) return await this.#drop([binding]);
+    if (binding !== undefined) return await this.#dropBindings([binding]);
     if (before?.kind !== 'queue') return;
     this.#memory.set(key, undefined);
     await Promise.all([this.#dropBindingsOf(key), this.#memory.broadcast(), this.store.destroy(identityOf(before))]);

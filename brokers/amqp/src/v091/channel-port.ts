@@ -15,7 +15,7 @@ export interface ChannelPort {
   readonly uncommitted: MemoryShare;
   readonly budget: TimeBudget;
   readonly isWritable: boolean;
-  /** While this is set, no channel publishes. It never rejects. */
+  /** Set while publishing must wait; no channel publishes until it resolves. It never rejects. */
   readonly backpressure: Promise<void> | undefined;
   /** Totals over all channels of the connection. */
   readonly used: { consumers: number; transactionBytes: number; waitingBytes: number };
@@ -31,7 +31,10 @@ export interface ChannelPort {
   flushSoon(channel: ChannelHandle): void;
   /** Called when waiting commands have completed. */
   progressed(): void;
-  /** The channel number is free again. `rest` holds the commands that arrived after the close. */
+  /**
+   * Called when a channel has closed and its number is free again. `rest` holds the commands that arrived after the
+   * close.
+   */
   ended(channel: ChannelHandle, rest: readonly Command[]): void;
   refused(error: AmqpError): void;
   fail(error: unknown, cause?: MethodName): void;

@@ -42,7 +42,10 @@ export class Channel {
   /** The current command, while it is waiting. It never rejects. */
   #busy: Promise<void> | undefined;
   #released: Promise<unknown> | undefined;
-  /** Settled deliveries that still count in `held` until their credit is offered to the consumers round-robin. */
+  /**
+   * The number of settled deliveries that still count in `held`. They stop counting when their credit is offered to the
+   * consumers round-robin.
+   */
   #freed = 0;
   readonly #credited = new Set<ChannelConsumer>();
   readonly #dispatch: Dispatch;
@@ -114,14 +117,18 @@ export class Channel {
     this.publishes.flush();
     const credited = [...this.#credited];
     this.#credited.clear();
-    // run after the queues that the acknowledgements woke, which would otherwise always get the credit first
+    // offer the credit only after the queues woken by these acknowledgements have run, or those queues would always get
+    // it first
     if (this.#freed > 0) queueMicrotask(() => this.#offerFreed());
     else if (this.prefetch > 0 && credited.length > 0) this.pump();
     else
       for (const consumer of credited) if (this.consumers.get(consumer.tag) === consumer) consumer.subscription?.pump();
   }
 
-  /** Consumers share a limit and a socket, so the one that has waited longest goes first. */
+  /**
+   * Offers credit to all consumers. They share a prefetch limit and a socket, so the one that has waited longest goes
+   * first.
+   */
   pump(): void {
     const consumers = [...this.consumers.values()].sort((a, b) => a.lastDeliveryTag - b.lastDeliveryTag);
     for (const consumer of consumers) consumer.subscription?.pump();

@@ -2,7 +2,10 @@ import { AmqpError, REPLY } from '../errors.ts';
 import type { Method, MethodName } from './codec/method.ts';
 import { METHODS } from './codec/methods.ts';
 
-/** The specification's soft errors. All others close the connection. */
+/**
+ * Whether the error is one of the specification's soft errors, which close only the channel. All others close the
+ * connection.
+ */
 export function isChannelError(error: unknown): error is AmqpError {
   if (!(error instanceof AmqpError)) return false;
   const code = REPLY[error.reply];

@@ -76,7 +76,10 @@ export class CommandAssembler {
     return { method, content, bytes: arriving.bytes + size };
   }
 
-  /** Call this when the channel is closing, since the rest of its message may never arrive. */
+  /**
+   * Discards the channel's partly received message. Call this when the channel is closing, since the rest of the
+   * message may never arrive.
+   */
   forget(channel: number): void {
     const arriving = this.#arriving.get(channel);
     this.#arriving.delete(channel);

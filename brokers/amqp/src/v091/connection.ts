@@ -49,7 +49,7 @@ export class Connection implements ClientConnection, Transport, Deadline {
   #nextHeartbeatAt = NEVER;
   #unreadReplyBytes = 0;
   #drainCheck: NodeJS.Immediate | undefined;
-  /** How many things reading is waiting for: memory, a quota, or its share of the event loop. */
+  /** The number of waits that currently pause reading: for memory, for a quota, or for a share of the event loop. */
   #waits = 0;
   #isOverQuota = false;
   #isHeld = false;
@@ -314,7 +314,9 @@ export class Connection implements ClientConnection, Transport, Deadline {
     this.#socket.setPaused(this.session.state !== 'closed' && !this.#acceptsFrames);
   }
 
-  /** Messages and acknowledgements received before the disconnect are still processed. */
+  /**
+   * Called when the client has disconnected. Messages and acknowledgements received before that are still processed.
+   */
   #onHangUp(): void {
     if (this.#hasHungUp) return;
     this.#hasHungUp = true;

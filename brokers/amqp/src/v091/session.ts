@@ -32,8 +32,8 @@ const MAX_WAITING_BYTES = 262_144;
 
 export class Session {
   /**
-   * Up to `open`, the state names the expected method. `closing`: we have sent `connection.close`. `closed`: nothing
-   * more will be sent.
+   * In the first three states, the name is the method expected next from the client. `closing`: we have sent
+   * `connection.close`. `closed`: nothing more will be sent.
    */
   state: 'start-ok' | 'tune-ok' | 'open' | 'running' | 'closing' | 'closed' = 'start-ok';
   /** We have sent `connection.close-ok`, so it is the client that closes the socket. */
@@ -48,7 +48,7 @@ export class Session {
   readonly #services: SessionServices;
   readonly #transport: Transport;
   #host: HostSession | undefined;
-  /** A channel 0 method that is waiting. It never rejects. */
+  /** Set while a method on channel 0 is still being handled. It never rejects. */
   #busy: Promise<void> | undefined;
   #opening: Promise<unknown> | undefined;
   #released: Promise<void> | undefined;
@@ -207,7 +207,10 @@ export class Session {
     if (!this.hasEnded) this.#transport.send(0, { name: 'connection.update-secret-ok' });
   }
 
-  /** By the time the client gets `close-ok`, its messages are stored and its exclusive queues are deleted. */
+  /**
+   * Handles the client's `connection.close`. By the time the client gets `close-ok`, its messages are stored and its
+   * exclusive queues are deleted.
+   */
   async #close(): Promise<void> {
     await this.channels?.finished();
     await this.#release();

@@ -21,7 +21,9 @@ export class UnackedDeliveries {
   #newest = 0;
   readonly #connection: { overdueAt: number };
 
-  /** Lowers `connection.overdueAt` to the earliest time at which a delivery can time out. */
+  /**
+   * As deliveries are added, `connection.overdueAt` is lowered to the earliest time at which one of them can time out.
+   */
   constructor(connection: { overdueAt: number }) {
     this.#connection = connection;
   }
@@ -36,7 +38,7 @@ export class UnackedDeliveries {
     if (held.timeout !== undefined) this.#lowerDeadline(held.timeout.at);
   }
 
-  /** @returns the timeout of a delivery that has exceeded it */
+  /** @returns the timeout in ms of a delivery that has timed out, or undefined if none has */
   overdue(now: number): number | undefined {
     for (const { timeout } of this.#entries.values()) {
       if (timeout === undefined) continue;
@@ -47,7 +49,8 @@ export class UnackedDeliveries {
   }
 
   /**
-   * With `multiple`, takes all deliveries up to the tag, oldest first, and tag 0 means all.
+   * Removes and returns the delivery with this tag. With `multiple`, it takes all deliveries up to the tag, oldest
+   * first, and tag 0 means all.
    * @throws PRECONDITION_FAILED
    */
   take(tag: number, multiple: boolean): UnackedEntry[] {

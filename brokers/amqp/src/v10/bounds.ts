@@ -12,7 +12,7 @@ import { MAX_VALUES } from '../limits.ts';
 import { decodeError } from './condition.ts';
 
 export const MAX_DEPTH = 32;
-/** Nulls and booleans in an array take no bytes, so there may be some more values than bytes. */
+/** How many more values than bytes a value may contain. Nulls and booleans in an array take no bytes. */
 const SPARE_VALUES = 256;
 const FIXED_BYTES = [0, 1, 2, 4, 8, 16];
 
@@ -51,7 +51,8 @@ class ValueScanner {
     const code = this.#uint(1, limit);
     if (code >= 0x40) return code;
     if (code !== 0) throw decodeError(`0x${code.toString(16)} is not a type code`);
-    // descriptors are numbers or symbols (1.5); others would let this branch twice at each depth
+    // a descriptor must be a number or a symbol (section 1.5); a nested value here would make the scan recurse twice at
+    // each depth
     const descriptor = this.#uint(1, limit);
     if (descriptor < 0x40 || descriptor >= 0xc0) throw decodeError('a descriptor must be a number or a symbol');
     this.#data(descriptor, limit, depth);

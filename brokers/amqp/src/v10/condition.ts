@@ -26,7 +26,10 @@ const CONDITIONS = {
 
 export type Condition = keyof typeof CONDITIONS;
 
-/** A description may quote the client, and has to fit in a frame of 512 bytes. */
+/**
+ * Descriptions are truncated to this length, because they may quote the client's input and must fit in a frame of 512
+ * bytes.
+ */
 const MAX_DESCRIPTION_BYTES = 360;
 
 /** An error for which 1.0 has a more specific condition than 0-9-1. */

@@ -310,7 +310,10 @@ export class Connection implements ClientConnection, Deadline {
     };
   }
 
-  /** By the time the client gets the reply, its deliveries are requeued and its exclusive queues are deleted. */
+  /**
+   * Handles the client's `close`. By the time the client gets the reply, its deliveries are requeued and its exclusive
+   * queues are deleted.
+   */
   async #close(frame: Buffer): Promise<void> {
     await this.#closeHostSession();
     if (this.#phase === 'nothing') return;
@@ -324,7 +327,10 @@ export class Connection implements ClientConnection, Deadline {
     this.#socket.writer.write(bytes);
   }
 
-  /** A socket that accepts everything at once emits no `drain`. */
+  /**
+   * Resumes in the next event loop iteration unless a `drain` event is due, because a socket that accepts everything at
+   * once emits none. Always returns true, for use in conditions.
+   */
   #awaitDrain(): true {
     setImmediate(() => this.#socket.stream.writableNeedDrain || this.#resume());
     return true;

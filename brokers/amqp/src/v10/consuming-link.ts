@@ -72,8 +72,8 @@ export class ConsumingLink implements Link, Consumer {
     this.#wantsCopies = source.text(6) === 'copy' && !source.uint(1);
     const max = attach.any(10)?.value;
     this.#maxMessageBytes = typeof max === 'number' && max > 0 ? max : Number.POSITIVE_INFINITY;
-    this.#argument('x-priority', attach.any(13), 'rabbitmq:priority');
-    const offset = this.#argument('x-stream-offset', source.any(7), STREAM_OFFSET);
+    this.#copyArgument('x-priority', attach.any(13), 'rabbitmq:priority');
+    const offset = this.#copyArgument('x-stream-offset', source.any(7), STREAM_OFFSET);
     if (offset !== undefined && !Array.isArray(offset.value))
       this.#filter = types.Map32([types.wrap_symbol(STREAM_OFFSET), offset]);
     this.#unsupportedFilter = entriesOf(source.any(7)).find(
@@ -87,8 +87,8 @@ export class ConsumingLink implements Link, Consumer {
   }
 
   async open(): Promise<void> {
-    // the specification expects the client to check the reply for its filters. Qpid JMS does not, and would consume
-    // messages meant for others
+    // the specification expects the client to check which filters the reply confirms. Qpid JMS does not check, and
+    // would consume messages meant for others
     if (this.#unsupportedFilter !== undefined)
       throw new ConditionError(
         'amqp:not-implemented',
@@ -176,7 +176,7 @@ export class ConsumingLink implements Link, Consumer {
     await this.#terminus.close();
   }
 
-  #argument(name: string, map: TypedValue | undefined, key: string): TypedValue | undefined {
+  #copyArgument(name: string, map: TypedValue | undefined, key: string): TypedValue | undefined {
     const typed = entriesOf(map).find((entry) => entry[0] === key)?.[1];
     const value = typed && toFieldValue(typed);
     if (value !== undefined) this.arguments.set(name, value);

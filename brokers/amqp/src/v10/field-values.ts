@@ -17,7 +17,7 @@ const NUMERIC_FIELD_TYPES: Readonly<Record<string, 'b' | 'B' | 's' | 'u' | 'I' |
   Double: 'd',
 };
 
-/** Undefined where 0-9-1 has no such type. */
+/** Converts an AMQP 1.0 value to a field table value. Undefined if 0-9-1 has no such type. */
 export function toFieldValue(typed: TypedValue): FieldValue | undefined {
   const { value } = typed;
   const { name } = typed.type;
@@ -107,7 +107,7 @@ export function longOf({ value }: TypedValue): bigint {
   return Buffer.isBuffer(value) ? value.readBigUInt64BE() : BigInt(Number(value));
 }
 
-/** Undefined for a time that 0-9-1 cannot represent. */
+/** Converts a timestamp to seconds. Undefined for a time that 0-9-1 cannot represent. */
 export function secondsOf(timestamp: TypedValue | undefined): bigint | undefined {
   const ms = timestamp?.value instanceof Date ? timestamp.value.getTime() : -1;
   return ms >= 0 ? BigInt(Math.floor(ms / 1000)) : undefined;

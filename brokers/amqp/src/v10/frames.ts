@@ -1,4 +1,6 @@
 /**
+ * Reads and writes AMQP 1.0 frames.
+ *
  *     frame = size(4) offset(1, in words) type(1) channel(2) extended-header [performative payload]
  */
 import type { ChunkBuffer } from '@robustmq/broker-common/internal';

@@ -90,7 +90,7 @@ export class Handshake {
     return waitForRheaWrites();
   }
 
-  /** Stops rhea's timers, after it can no longer start new ones. */
+  /** Stops rhea's timers. Waits for its pending writes first, so that it cannot start new timers afterwards. */
   async dispose(): Promise<void> {
     await waitForRheaWrites();
     this.#socket.emit('end');

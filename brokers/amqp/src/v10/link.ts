@@ -56,7 +56,10 @@ export const SENDER_SETTLE_MODE_MIXED = 2;
 /** The receiver settle mode `second`: the receiver waits for the sender to settle. */
 export const RECEIVER_SETTLE_MODE_SECOND = 1;
 
-/** The fields of an attach up to the settle modes, for which the broker accepts the client's choice. */
+/**
+ * The first fields of the broker's reply to an attach, up to the settle modes. The broker accepts the settle modes that
+ * the client chose.
+ */
 export function attachStart(attach: Fields): TypedValue[] {
   return [
     types.wrap_string(attach.text(0) ?? ''),

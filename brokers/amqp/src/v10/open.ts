@@ -3,7 +3,10 @@ import type { Fields } from './values.ts';
 
 const MIN_FRAME_BYTES = 512;
 const MIN_IDLE_TIMEOUT_MS = 100;
-/** Heartbeats are sent at half this interval, which must fit in a Node.js timer. */
+/**
+ * The largest idle time-out accepted. Heartbeats are sent at half the time-out, and that interval must fit in a Node.js
+ * timer.
+ */
 const MAX_IDLE_TIMEOUT_MS = 2 ** 32 - 2;
 
 export interface Open {

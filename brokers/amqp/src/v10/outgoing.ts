@@ -18,7 +18,7 @@ interface SendingLink {
 
 interface PendingTransfer {
   readonly link: SendingLink;
-  /** Only the function is kept, so that a sent message can be garbage collected. */
+  /** Only the delivery's `settle` function is kept, so that a sent message can be garbage collected. */
   readonly settle: Delivery['settle'];
   readonly payload: Uint8Array[];
   bytesLeft: number;
@@ -31,7 +31,7 @@ export class OutgoingTransfers {
   readonly #transport: Transport;
   readonly #channel: number;
   readonly #unsettled = new Map<number, Pick<PendingTransfer, 'link' | 'settle'>>();
-  /** No link has credit while a delivery waits here. */
+  /** Deliveries that are not fully written yet. No link has credit while one waits here. */
   #sending: PendingTransfer[] = [];
   #nextDeliveryId = 0;
   /** How many more frames the client accepts. */
@@ -143,7 +143,7 @@ function outcomeOf(state: Fields): 'ack' | 'requeue' | 'reject' | undefined {
   return undefined;
 }
 
-/** Removes the first bytes from the pieces. */
+/** Removes the first `bytes` bytes from `pieces` and returns them. */
 function take(pieces: Uint8Array[], bytes: number): Uint8Array[] {
   const taken: Uint8Array[] = [];
   for (let left = bytes, piece = pieces[0]; left > 0 && piece !== undefined; piece = pieces[0]) {

@@ -23,7 +23,7 @@ export class PartialBytes {
     this.#nodeMax = Math.max(MAX_PARTIAL_MESSAGES * this.#max, services.memory.limit);
   }
 
-  /** The time at which the unfinished messages will have held their memory for too long. */
+  /** The deadline by which the partly received messages must be complete. */
   get dueAt(): number {
     return this.#reservation.dueAt;
   }

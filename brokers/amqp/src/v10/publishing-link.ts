@@ -13,7 +13,7 @@ import { CODE, composite, type Fields, type TypedValue, types } from './values.t
 
 /** Maximum in-flight messages per link. */
 const MAX_CREDIT = 1024;
-/** A token is a delivery id, plus this value if the delivery is presettled. */
+/** The token of a publish is its delivery id, plus this value if the delivery is presettled. */
 const PRESETTLED_FLAG = 2 ** 32;
 const ACCEPTED = composite(CODE.accepted);
 const RELEASED = composite(CODE.released);
@@ -141,7 +141,10 @@ export class PublishingLink implements Link, PublishSink {
     await this.#terminus.close();
   }
 
-  /** Copies the payload, so that a few bytes do not pin the whole read buffer. */
+  /**
+   * Appends a frame's payload to the partial delivery. The payload is copied, so that a few bytes do not pin the whole
+   * read buffer.
+   */
   #append(partial: PartialDelivery, payload: Buffer): AmqpError | undefined {
     const { partialBytes, maxMessageBytes } = this.#transport;
     const length = partial.length + payload.length;

@@ -65,7 +65,10 @@ function withoutUndefined(all: { [Name in keyof Properties]: Properties[Name] | 
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));
 }
 
-/** An id that is not a short string goes into a header. */
+/**
+ * Converts a message id or correlation id to a short string. An id that cannot be converted is stored in `headers`
+ * under the name `header` instead.
+ */
 function idOf(id: TypedValue | undefined, header: string, headers: Map<string, FieldValue>): string | undefined {
   if (id === undefined) return undefined;
   if (typeof id.value === 'string' && isShortString(id.value)) return id.value;

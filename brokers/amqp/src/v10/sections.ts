@@ -1,6 +1,8 @@
 /**
- * message = [header] [delivery-annotations] [message-annotations] [properties] [application-properties] (1*data |
- * 1*amqp-sequence | amqp-value) [footer]
+ * Finds the sections of an encoded AMQP 1.0 message.
+ *
+ *     message = [header] [delivery-annotations] [message-annotations] [properties] [application-properties]
+ *               (1*data | 1*amqp-sequence | amqp-value) [footer]
  */
 import { endOf } from './bounds.ts';
 import { ConditionError, decodeError } from './condition.ts';
@@ -10,7 +12,7 @@ import { CODE, codeOf, decode, type TypedValue } from './values.ts';
 export const MAX_HEAD_BYTES = 65_536;
 /** The section limit for stored messages: as many as earlier releases accepted. */
 const MAX_STORED_SECTIONS = 65_536;
-/** The sort position of a footer that precedes the body, as rhea writes it. */
+/** rhea writes the footer before the body. Such a footer is given this position in the order of sections. */
 const EARLY_FOOTER = CODE.data - 0.5;
 
 export interface Span {

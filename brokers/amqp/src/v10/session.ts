@@ -25,7 +25,10 @@ export class Session {
   readonly #links = new Map<number, Link | 'detached'>();
   readonly #closing = new Set<Promise<void>>();
   #nextIncomingId: number;
-  /** Consecutive deliveries with the same outcome share one disposition. */
+  /**
+   * The range of deliveries whose disposition is not written yet. Consecutive deliveries with the same outcome share
+   * one disposition.
+   */
   #confirmed: { first: number; last: number; state: TypedValue; settles: boolean } | undefined;
   #hasEnded = false;
 
@@ -100,7 +103,7 @@ export class Session {
     this.pump();
   }
 
-  /** Requeues the deliveries that its consumers hold. */
+  /** Closes all links, which requeues their unsettled deliveries. */
   async close(): Promise<void> {
     this.#writeConfirmed();
     this.#hasEnded = true;

@@ -78,7 +78,7 @@ export function decode(bytes: Buffer, at: number): { readonly value: TypedValue;
   }
 }
 
-/** Saves rhea from allocating a kilobyte for each value. */
+/** A shared buffer for `encode`. Without it, rhea would allocate a kilobyte for each value. */
 const SCRATCH = Buffer.allocUnsafeSlow(4096);
 
 export function encode(...values: readonly TypedValue[]): Buffer {

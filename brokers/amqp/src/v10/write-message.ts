@@ -111,7 +111,10 @@ function sectionStart(code: number, type: number, size: number): Buffer {
   return start;
 }
 
-/** The response topic of a message from MQTT is a routing key of `amq.topic`. */
+/**
+ * The reply-to address for a 1.0 receiver. In a message from MQTT, `replyTo` is a routing key on `amq.topic`, so it is
+ * turned into an address on that exchange.
+ */
 function replyAddressOf({ replyTo, headers }: Properties): string | undefined {
   const key = headers?.get(REPLY_TOPIC_HEADER);
   if (replyTo === undefined || key?.type !== 'S' || Buffer.from(key.value).toString() !== replyTo) return replyTo;

@@ -11,7 +11,10 @@ afterEach(async () => {
   await cluster.close();
 });
 
-/** `fault` decides for each queue call whether its `request` or its `answer` is lost. */
+/**
+ * Starts a cluster. `fault` is called for each queue call between nodes, and returns `request` or `answer` to lose that
+ * part of the call.
+ */
 async function start(ids, fault = () => undefined) {
   cluster = new Nodes();
   const links = new LocalNodes(systemClock);
@@ -81,7 +84,7 @@ test('a message that a relayed consumer requeues does not pass to a consumer of 
   expect([high.bodies(), low.bodies()]).toEqual([['1', '1'], []]);
 });
 
-test('a node that learns first that a queue is deleted does not requeue its unacknowledged messages', async () => {
+test('a relaying node does not requeue its unacknowledged messages when it learns of a queue deletion before the owner', async () => {
   const { all, declare } = await start([1, 2]);
   const [local, remote] = await declare('q', {}, { node: 1 });
   await remote.put('1');

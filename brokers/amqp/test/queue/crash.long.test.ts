@@ -12,7 +12,10 @@ const declareAll = async ({ declare }) => ({
 /** A message's number determines whether it is acknowledged, rejected or left unacknowledged. */
 const outcomeOf = (body) => ['ack', 'reject', undefined][body % 3];
 
-/** @returns whether the node died before its work was done */
+/**
+ * Runs the workload with a crash at the given step, restarts the node and checks the queues.
+ * @returns whether the node crashed before its work was done
+ */
 async function run(step) {
   const world = new World();
   const first = await openTestNode({ world, nodeId: 1 });

@@ -16,7 +16,7 @@ test.each([
   ['one shard', {}],
   ['two shards', { 'x-max-priority': 1 }],
 ])(
-  'with %s, a former owner makes a late first delivery only of a message that its successor has flagged',
+  'with %s, a former owner delivers a message as new only if its successor has flagged that message as redelivered',
   async (_, args) => {
     const cluster = new Nodes();
     const links = new LocalNodes(systemClock);

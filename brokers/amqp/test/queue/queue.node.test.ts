@@ -40,13 +40,13 @@ describe.each([
     await expect(dead.consume()).rejects.toMatchObject({ reply: 'ACCESS_REFUSED' });
   });
 
-  test('does not count expired messages behind the one that a get takes', async () => {
+  test('a get does not count expired messages as remaining', async () => {
     const { q } = await open();
     await Promise.all([q.put('1'), q.put('2', { expiration: '0' }), q.put('3')]);
     expect((await q.queue.get({ noAck: true })).left).toBe(1);
   });
 
-  test('has stored earlier dead letters when a passive declaration is answered', async () => {
+  test('stores pending dead letters before it answers a passive declaration', async () => {
     const { q, dead } = await open(deadLetterTo('dead'));
     await q.putAll('12');
     for (const got of [await q.get(), await q.get()]) got.settle('reject');
@@ -65,7 +65,7 @@ describe.each([
       .toEqual([...['1 true', '2 true', '3 true', '4 false']]);
   });
 
-  test('counts earlier publishes, and purges only ready messages', async () => {
+  test('includes publishes that are still in flight in its count, and purges only ready messages', async () => {
     const { q } = await open();
     void q.putAll(numbers(5000));
     expect(await q.ready()).toBe(5000);
@@ -219,7 +219,7 @@ test('positions in a deleted topic are removed, and those in the recreated topic
   expect(await q.drain()).toEqual(['kept']);
 });
 
-test('a consumer may hold far more messages than a share group window, across a restart', async () => {
+test('a consumer may hold far more unacknowledged messages than fit in a share group window, and they are redelivered after a restart', async () => {
   const first = await openTestNode();
   const q = await first.declare('q');
   await q.putAll(numbers(40_000));

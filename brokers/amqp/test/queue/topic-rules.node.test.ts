@@ -49,7 +49,7 @@ test("a stream delivers its messages regardless of an existing topic's settings"
   await expect.poll((await stream.consume({ args: { 'x-stream-offset': 'first' } })).bodies).toEqual(['a']);
 });
 
-test('queues of earlier releases get a hold and the larger message limit, unless a limit was set', async () => {
+test('the topic of a queue from an earlier release gets a retention hold, and the larger message size limit unless one was set', async () => {
   const { storage, store } = await openTestNode({ defaults: { maxMessageBytes: DEFAULT_MESSAGE_BYTES } });
   const open = async (name, overrides, args = new Map()) => {
     await storage.createTopic(name, { overrides });
@@ -83,7 +83,7 @@ test.each([
   expect(await q.drain()).toEqual(bodies.slice(0, 3));
 });
 
-test('a full queue counts open transactions, and answers a repeated batch as before', async () => {
+test('messages in open transactions count toward the length limit, and a full queue still recognizes a duplicate batch', async () => {
   const { declare, storage } = await openTestNode();
   await declare('q', { ...REJECT, 'x-max-length': 2 });
   const shard = storage.shard(storage.topic('q'), 0);
@@ -109,7 +109,7 @@ test('the topic of a length-limited queue rejects appends until AMQP has started
   expect(await codeOf(shard.append(batchOf('ab')))).toBe('stored');
 });
 
-test("the claim of a deleted queue is released, but not that of a new queue or another broker's queue", async () => {
+test("a deleted queue's claim on its topic is released, but the claims of new queues and of another broker's queues are kept", async () => {
   const { storage } = await openTestNode();
   const [own, other] = ['own', 'other'].map((instance) => openStoreOn({ storage, node: { id: 1 }, instance }));
   const before = await storage.createTopic('gone');
@@ -117,7 +117,7 @@ test("the claim of a deleted queue is released, but not that of a new queue or a
   const { queue } = await own.declare('gone', { ...REJECT, 'x-max-length': 1 });
   await own.declare('kept');
   await other.declare('foreign');
-  // this is all that happens on an upgraded node when release 015ad3f6 deletes a queue
+  // When a node on release 015ad3f6 deletes a queue, an upgraded node only closes the queue.
   queue.close();
   (await own.declare('again')).queue.close();
   const shard = storage.shard(before, 0);

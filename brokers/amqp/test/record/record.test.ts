@@ -49,7 +49,7 @@ test('a message round-trips through its record, and only `expiration` makes it e
   );
 });
 
-test('string headers are ordinary headers both ways', () => {
+test('string headers convert to and from ordinary record headers', () => {
   const headers = [{ key: 'trace', value: Buffer.from('a') }];
   const record = { timestamp: 1, key: Buffer.from('k'), value: Buffer.from('v'), headers };
   const message = toMessage(record, 'q');

@@ -43,7 +43,7 @@ test('a topic exchange routes the same as brute-force pattern matching', () => {
   );
 });
 
-test('many # in a pattern cost no backtracking', () => {
+test('a pattern with many # wildcards is matched without backtracking', () => {
   const router = new TopicRouter();
   router.add({ destination: 'q', routingKey: `${'#.a.'.repeat(60)}b` });
   expect(matched(router, `${'a.'.repeat(126)}c`)).toEqual([]);

@@ -35,7 +35,7 @@ test('a multiple ack never covers an in-flight or nacked message', async () => {
   expect(await peer.answers()).toEqual(['basic.ack 7+']);
 });
 
-test('tags count from confirm.select, and a return comes before its confirm', async () => {
+test('publisher confirm tags start at confirm.select, and a returned message is sent before its confirm', async () => {
   const peer = await Peer.open();
   peer.publish('a').send(1, CONFIRM).publish('b', { routingKey: 'missing', mandatory: true });
   expect(await peer.answers()).toEqual(['basic.return 312', 'basic.ack 1']);
@@ -88,7 +88,7 @@ test('a multiple ack settles every delivery up to its tag exactly once', async (
   expect(peer.host.settled).toEqual(['reject:b', 'reject:c', 'reject:d', 'ack:a', 'ack:e']);
 });
 
-test('a commit acknowledges only when its messages are stored', async () => {
+test("tx.commit applies the transaction's acknowledgements only if its published messages were stored", async () => {
   const peer = await Peer.open();
   await peer.publish('in').send(1, GET).send(1, { name: 'tx.select' }).answers();
   peer.host.unanswered = [];

@@ -38,10 +38,10 @@ test('PLAIN and AMQPLAIN carry user and password', async () => {
 });
 
 test.each([
-  ['a channel before the login', [framesOf(1, { name: 'channel.open' })], 504],
-  ['a virtual host before the login', [framesOf(0, { name: 'connection.open', virtualHost: '/' })], 503],
+  ['opening a channel before the login', [framesOf(1, { name: 'channel.open' })], 504],
+  ['opening a virtual host before the login', [framesOf(0, { name: 'connection.open', virtualHost: '/' })], 503],
   ['EXTERNAL without a certificate', [framesOf(0, { ...START_OK, mechanism: 'EXTERNAL' })], 503],
-  ['frames that are too small', [framesOf(0, START_OK), framesOf(0, { ...TUNE_OK, frameMax: 100 })], 530],
+  ['a maximum frame size that is too small', [framesOf(0, START_OK), framesOf(0, { ...TUNE_OK, frameMax: 100 })], 530],
   ['a frame of more than 16 KiB before the login', [Buffer.of(1, 0, 0, 0, 0, 0x40, 1)], 501],
   ['a frame that is too large', [Buffer.of(1, 0, 0, 0xff, 0, 0, 0)], 501],
 ])('%s is refused', async (_, frames, code) => {

@@ -38,8 +38,8 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
     const peer = new Peer(hosts && { hosts });
     const sent: Buffer[] = [];
     const script = [...handshakeMethods().map((method) => framesOf(0, method)), framesOf(1, { name: 'channel.open' })];
-    const isEarly = random.next() < 0.1;
-    if (isEarly) script.length = 1 + randomBelow(random, script.length);
+    const mutatesHandshake = random.next() < 0.1;
+    if (mutatesHandshake) script.length = 1 + randomBelow(random, script.length);
     else
       script.push(
         framesOf(1, DECLARE),
@@ -47,7 +47,7 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
         command(random, COMMON_METHODS),
         command(random, COMMON_METHODS),
       );
-    let last = isEarly ? script.pop() : undefined;
+    let last = mutatesHandshake ? script.pop() : undefined;
     for (const bytes of script) peer.stream.push(bytes);
     let answer = await responseOf(peer);
     while (done < frames && !answer.startsWith('connection')) {
@@ -62,7 +62,7 @@ export async function fuzz(seed: number, frames: number, hosts?: VirtualHosts): 
       answers[answer] = (answers[answer] ?? 0) + 1;
       done++;
       // otherwise the next frame would be parsed as the rest of this one
-      if (!isFramed || isEarly || peer.connection.session.assembler.arrivingBytes > 0) break;
+      if (!isFramed || mutatesHandshake || peer.connection.session.assembler.arrivingBytes > 0) break;
       last = undefined;
     }
     peer.stream.push(null);

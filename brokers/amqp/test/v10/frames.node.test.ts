@@ -29,7 +29,7 @@ test.each([
   ['arrays of many nulls in an array', `e0 f2 50 e0 ${'02ff40'.repeat(0x50)}`],
   ['a list that is shorter than its values', 'c0 02 02 40 40'],
   ['an endless chain of descriptors', '00'.repeat(100_000)],
-  ['a value described 100 times', `${'005301'.repeat(100)} 40`],
+  ['a value with 100 nested descriptors', `${'005301'.repeat(100)} 40`],
   ['a list of 10,001 nulls', `d0 00002715 00002711 ${'40'.repeat(10_001)}`],
   ['a type that does not exist', '57 00'],
 ])('%s is a decode error', (_, digits) => {
@@ -49,7 +49,7 @@ test('a frame of more than 16 KiB before the login ends the connection', async (
   expect(wire.held.hosts).toBe(0);
 });
 
-test("an unfinished message counts against the node's memory, and its next frames wait while that is full", async () => {
+test("a partly received message counts against the node's memory limit, and its next frames wait while that limit is reached", async () => {
   const wire = new Wire();
   const message = data(Buffer.alloc(200_000));
   wire.memory.tryTake(wire.memory.limit);
@@ -121,7 +121,7 @@ test("a message is sent in frames of the client's size, as many as its window al
   );
 });
 
-test('a receiver that does not read is sent a megabyte whatever its credit, and the rest when it reads', async () => {
+test('a receiver that stops reading is sent about a megabyte regardless of its credit, and the rest when it resumes', async () => {
   const wire = new Wire();
   wire.ready.push(...Array.from({ length: 100 }, () => stored(100_000)));
   wire.send(AMQP_HEADER, open(), begin(), attach(0, 'receiver'));
@@ -164,7 +164,7 @@ test('a silent client gets heartbeats, then a close, and its deliveries are requ
   expect([wire.ready.length, wire.held]).toEqual([1, { deliveries: 0, consumers: 0, hosts: 0 }]);
 });
 
-test('a client that never opens is dropped', async () => {
+test('a client that never sends an open frame is disconnected', async () => {
   const wire = new Wire({ connectTimeoutMs: 20 });
   wire.send(AMQP_HEADER);
   await wire.closed;

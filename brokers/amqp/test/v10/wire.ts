@@ -1,5 +1,6 @@
 /**
- * An AMQP 1.0 connection without a socket, backed by a virtual host with one queue that counts the operations on it.
+ * A test harness for an AMQP 1.0 connection without a socket. Its mock virtual host has one queue, and counts open
+ * deliveries, consumers and sessions to detect leaks.
  */
 import { Duplex } from 'node:stream';
 import { ClientLog, DeadlineSweep, LogLimit } from '@robustmq/broker-common';
@@ -61,11 +62,11 @@ export class Wire {
   readonly frames: Frame[] = [];
   readonly closed: Promise<void>;
   readonly stream: Duplex;
-  /** What `publish` returns. */
+  /** The mock host's `publish` returns this promise, so a test sets it to apply backpressure. */
   backpressure: Promise<void> | undefined;
   readonly #received = new ChunkBuffer();
   #changed: (() => void) | undefined;
-  #unread: (() => void) | undefined;
+  #resumeWrite: (() => void) | undefined;
   #isReading = true;
 
   constructor(settings: Partial<AmqpSettings> = {}) {
@@ -74,7 +75,7 @@ export class Wire {
       write: (chunk: Buffer, _, done) => {
         this.#receive(chunk);
         if (this.#isReading) done();
-        else this.#unread = done;
+        else this.#resumeWrite = done;
       },
     });
     const fault = (fields: object): void => void this.faults.push(fields);
@@ -112,7 +113,7 @@ export class Wire {
 
   set isReading(isReading: boolean) {
     this.#isReading = isReading;
-    if (isReading) this.#unread?.();
+    if (isReading) this.#resumeWrite?.();
   }
 
   of(code: number): Frame[] {

@@ -2,7 +2,7 @@ import type { Clock, Logger, Login, Principal, Random, Role } from '@robustmq/co
 import type { AuditEvent } from './audit-event.ts';
 import type { Rule } from './rules.ts';
 
-/** `access` in the config. */
+/** The `access` section of the configuration. */
 export interface AccessSettings {
   /** Role of clients that don't authenticate. */
   readonly anonymous: Role | 'refused';

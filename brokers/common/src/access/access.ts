@@ -62,7 +62,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
     return allowed;
   }
 
-  /** Like `authorize`, for callers that report their changes with `changed`: it audits refusals only. */
+  /** Like `authorize`, but audits only refusals. For callers that audit their own changes by calling `changed`. */
   check(principal: Principal, operation: Operation, resource: Resource): boolean {
     const { allowed } = this.explain(principal, operation, resource);
     if (!allowed) this.#options.audit?.(auditEventOf(principal, operation, resource, false));
@@ -97,7 +97,7 @@ export class Access implements Authenticator, Authorizer, AccessControl {
 
   #roleOf({ name, role }: Principal): Role {
     const { anonymous } = this.#options.settings;
-    // a certificate or a token may also have this name
+    // a client with a certificate or a token may also be named "anonymous"; it has a role of its own
     if (name === ANONYMOUS_NAME && role === undefined) return anonymous === 'refused' ? 'none' : anonymous;
     return this.#store.user(name)?.role ?? role ?? 'none';
   }

@@ -10,7 +10,7 @@ export interface AuditEvent {
   readonly protocol?: string;
   readonly resource?: Resource['type'];
   readonly name?: string;
-  /** What was changed, or what was refused on the cluster. */
+  /** A description of the change, or of the cluster operation that was refused. */
   readonly about?: string;
 }
 

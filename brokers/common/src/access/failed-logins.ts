@@ -10,14 +10,14 @@ const MAX_HOSTS = 10_000;
 /** Slows down password guessing. Successful logins are never delayed. */
 export class FailedLogins {
   readonly #clock: Clock;
-  /** Oldest first. */
+  /** Recent failures by client address, least recently failed first. */
   readonly #byHost = new Map<string, { count: number; until: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Resolves when the response may be sent. */
+  /** Records a failed login, and resolves when the delayed response may be sent. */
   pause(host: string): Promise<void> {
     const now = this.#clock.monotonic();
     const known = this.#byHost.get(host);

@@ -44,22 +44,22 @@ export class Logins {
   }
 
   unnamed(login: Login): Principal | undefined {
-    const principal = this.#unnamed(login);
+    const principal = this.#principalWithoutUserName(login);
     // anonymous logins are too many and too uninformative to audit
     if (login.certificate !== undefined) this.#auditLogin(login, principal);
     return principal;
   }
 
-  #unnamed(login: Login): Principal | undefined {
-    if (login.certificate !== undefined) return this.#external(login, { name: login.certificate });
+  #principalWithoutUserName(login: Login): Principal | undefined {
+    if (login.certificate !== undefined) return this.#externalPrincipal(login, { name: login.certificate });
     return this.#options.settings.anonymous === 'refused' ? undefined : this.#principal(login, ANONYMOUS_NAME);
   }
 
   /**
-   * The principal identified by a certificate, a token or the hook. A deleted user is refused rather than given
-   * `access.external`.
+   * The principal identified by a certificate, a token or the hook. A deleted user is refused rather than given the
+   * default role from `access.external`.
    */
-  #external(
+  #externalPrincipal(
     login: Login,
     { name, role, until }: Pick<Principal, 'name' | 'role' | 'until'>,
   ): KnownPrincipal | undefined {
@@ -82,25 +82,25 @@ export class Logins {
     for (const external of this.#externals) {
       const found = await external.authenticate(login);
       if (found === undefined) continue;
-      const principal = found === 'refused' ? undefined : this.#external(login, found);
-      return principal === undefined ? this.#refuse(host) : this.#mayConnect(principal);
+      const principal = found === 'refused' ? undefined : this.#externalPrincipal(login, found);
+      return principal === undefined ? this.#refuse(host) : this.#admitIfAllowed(principal);
     }
     if (login.token !== undefined) return this.#refuse(host);
-    // Clients send a user name out of habit, so it is ignored while the cluster has no users. It is also ignored if
+    // Many clients send a user name by default, so it is ignored while the cluster has no users. It is also ignored if
     // there is no password and the name is empty or comes with a certificate.
     const isNameIgnored = !password?.length && (user === '' || login.certificate !== undefined);
     if (user === undefined || isNameIgnored || this.#store.hasNoUsers) {
-      const unnamed = this.#unnamed(login);
-      return unnamed === undefined ? this.#refuse(host) : this.#mayConnect(unnamed);
+      const unnamed = this.#principalWithoutUserName(login);
+      return unnamed === undefined ? this.#refuse(host) : this.#admitIfAllowed(unnamed);
     }
     const keys = this.#store.user(user)?.keys;
     const isRight = await this.#verifyPassword(user, password ?? '');
     // the password may have changed while it was checked
-    return this.#proved(login, isRight && hasAllKeys(this.#store.user(user)?.keys ?? {}, keys ?? {}));
+    return this.#completeLogin(login, isRight && hasAllKeys(this.#store.user(user)?.keys ?? {}, keys ?? {}));
   }
 
   async proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
-    const principal = await this.#proved(login, isRight);
+    const principal = await this.#completeLogin(login, isRight);
     this.#auditLogin(login, principal);
     return principal;
   }
@@ -119,12 +119,12 @@ export class Logins {
     });
   }
 
-  async #proved(login: Login, isRight: boolean): Promise<Principal | undefined> {
+  async #completeLogin(login: Login, isRight: boolean): Promise<Principal | undefined> {
     const { user, host } = login;
     if (!isRight || user === undefined) return this.#refuse(host);
     const principal = this.#principal(login, user);
     this.#loginKeys.set(principal, this.#store.user(user)?.keys ?? {});
-    return this.#mayConnect(principal);
+    return this.#admitIfAllowed(principal);
   }
 
   scramKeys(user: string, mechanism: ScramMechanism): ScramKeys {
@@ -159,7 +159,7 @@ export class Logins {
     };
   }
 
-  async #mayConnect(principal: Principal): Promise<Principal | undefined> {
+  async #admitIfAllowed(principal: Principal): Promise<Principal | undefined> {
     if (this.#isAllowedToConnect(principal)) return principal;
     return this.#refuse(principal.host ?? '');
   }

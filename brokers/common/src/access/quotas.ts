@@ -20,7 +20,7 @@ export interface QuotaIdentity {
 export class QuotaTracker {
   readonly #clock: Clock;
   #quotas: ReadonlyMap<string, Quota> = new Map();
-  /** Oldest first. */
+  /** Token buckets by quota and client, oldest first. */
   readonly #buckets = new Map<string, TokenBucket>();
   #version = 0;
 
@@ -98,7 +98,7 @@ class TokenBucket {
     this.#updatedAt = now;
   }
 
-  /** @returns ms until the excess usage is paid back */
+  /** Charges the usage to the bucket. @returns how long to throttle the client, in ms */
   take(use: QuotaUse, now: number): number {
     const seconds = (now - this.#updatedAt) / 1000;
     this.#updatedAt = now;

@@ -27,7 +27,7 @@ export interface UserRow {
   readonly keys: { readonly [M in ScramMechanism]?: ScramKeys };
 }
 
-/** Bytes are in base64. */
+/** The JSON form of a user row. Salts and keys are in base64. */
 interface StoredUser {
   readonly role: Role;
   readonly keys: Readonly<Record<string, readonly [salt: string, iterations: number, stored: string, server: string]>>;
@@ -35,7 +35,7 @@ interface StoredUser {
 
 const storedUser = rowCodec<StoredUser>('U', 1, ({ role, keys }) => {
   if (!isOneOf(ROLES, role) || typeof keys !== 'object' || keys === null) throw new Error('a field is missing');
-  return { role, keys: keys as StoredUser['keys'] }; // written by `encode` below
+  return { role, keys: keys as StoredUser['keys'] }; // the cast is safe because `encode` below wrote the keys
 });
 
 export const userCodec: RowCodec<UserRow> = {
@@ -85,7 +85,8 @@ export const ruleCodec: RowCodec<Rule> = rowCodec('A', 1, (json) => {
   return { effect, user, host, operation, resource, name };
 });
 
-export const quotaCodec: RowCodec<Quota> = rowCodec('Q', 1, (json) => json as Quota); // checked before it was written
+// the quota was validated before it was written
+export const quotaCodec: RowCodec<Quota> = rowCodec('Q', 1, (json) => json as Quota);
 
 /** Equal rules have equal keys, so a rule is stored only once. */
 export function ruleKey({ effect, user, host, operation, resource, name }: Rule): string {

@@ -36,7 +36,7 @@ export function checkRule({ effect, host, operation, resource, name }: Rule): vo
     throw fail('a rule about the cluster has no name', 'Leave the name out');
   }
   if (name === '') throw fail(`a rule about a ${resource} needs a name`, 'Use * for all');
-  // a deny rule for a topic also applies to MQTT names, as a filter
+  // a deny rule for a topic also applies to MQTT topic names, and its name is then read as a topic filter
   const isMqttFilter = effect === 'deny' && /[/#+]/.test(name) && topicFilterProblem(name) === undefined;
   if (resource === 'topic' && !/^[A-Za-z0-9._-]*\*?$/.test(name) && !isMqttFilter)
     throw fail(

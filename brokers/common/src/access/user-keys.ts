@@ -17,7 +17,10 @@ export async function keysOfPassword(password: string, current: UserKeys = {}): 
   return keys;
 }
 
-/** Adding a mechanism is not a change of the password; replacing or removing one is. */
+/**
+ * Whether every earlier key is still current, which means that the password is unchanged. Adding a mechanism does not
+ * count as a change; replacing or removing one does.
+ */
 export function hasAllKeys(current: UserKeys, earlier: UserKeys): boolean {
   return MECHANISMS.every((mechanism) => {
     const [now, then] = [current[mechanism], earlier[mechanism]];

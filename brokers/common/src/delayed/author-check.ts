@@ -3,7 +3,7 @@ import type { Address } from './delayed-records.ts';
 import type { ShardPort } from './shard-port.ts';
 
 const RECHECK_MS = 1000;
-/** Distinct refusals that are remembered. With more, all held messages are read again once a minute. */
+/** Maximum number of distinct refusals to remember. Beyond this, all held messages are read again once a minute. */
 const MAX_REFUSALS = 10_000;
 const OVERFLOW_RECHECK_MS = 60_000;
 
@@ -51,7 +51,7 @@ export class AuthorCheck {
     await run({ type: 'release' });
   }
 
-  /** Messages for a deleted topic are released, to be dropped. */
+  /** False once the topic is deleted, so that its messages are released and then dropped. */
   #isStillRefused(address: Address): boolean {
     const { storage, authorizer } = this.#port;
     const { author, topic, topicId } = address;

@@ -7,7 +7,7 @@
  * from 0.
  */
 export interface CronFields {
-  /** With a nickname such as `@daily` expanded. */
+  /** The expression, with any alias such as `@daily` expanded. */
   readonly pattern: string;
   readonly second: readonly number[];
   readonly minute: readonly number[];
@@ -16,11 +16,11 @@ export interface CronFields {
   readonly month: readonly number[];
   /** From Sunday. Bits 0 to 4 stand for the first to fifth such day of a month, bit 5 for the last. */
   readonly dayOfWeek: readonly number[];
-  /** `15W` */
+  /** Days marked with `W`, as in `15W`: the weekday nearest to that date. */
   readonly nearestWeekdays: readonly number[];
-  /** `L` */
+  /** `L`: the last day of the month. */
   readonly lastDayOfMonth: boolean;
-  /** `LW` */
+  /** `LW`: the last weekday of the month. */
   readonly lastWeekday: boolean;
   /** The day of the month is `*`. */
   readonly starDOM: boolean;
@@ -55,7 +55,7 @@ export function nextLocalTime(fields: CronFields, fromMs: number, untilMs: numbe
   }
 }
 
-/** `day` counts from 0, in a month of `days`. */
+/** Whether the expression matches a date. `day` counts from 0, and `days` is the length of the month. */
 function matchesDay(fields: CronFields, day: number, weekday: number, days: number): boolean {
   const isDate =
     Boolean(fields.day[day]) ||
@@ -69,12 +69,12 @@ function matchesDay(fields: CronFields, day: number, weekday: number, days: numb
 
 /** A `W` date on a weekend moves to the nearest Friday or Monday of the same month. */
 function isNearestWeekday(fields: CronFields, day: number, weekday: number, days: number): boolean {
-  const isNamed = (date: number): boolean =>
+  const isSelected = (date: number): boolean =>
     date >= 0 && date < days && (Boolean(fields.nearestWeekdays[date]) || (fields.lastWeekday && date === days - 1));
   if (weekday === SATURDAY || weekday === SUNDAY) return false;
-  if (weekday === FRIDAY && (isNamed(day + 1) || (day + 2 === days - 1 && isNamed(day + 2)))) return true;
-  if (weekday === MONDAY && (isNamed(day - 1) || (day === 2 && isNamed(0)))) return true;
-  return isNamed(day);
+  if (weekday === FRIDAY && (isSelected(day + 1) || (day + 2 === days - 1 && isSelected(day + 2)))) return true;
+  if (weekday === MONDAY && (isSelected(day - 1) || (day === 2 && isSelected(0)))) return true;
+  return isSelected(day);
 }
 
 function nextSecondOfDay(fields: CronFields, from: number): number | undefined {
@@ -83,7 +83,7 @@ function nextSecondOfDay(fields: CronFields, from: number): number | undefined {
     for (let minute = 0; minute < 60; minute++) {
       const start = hour * 3600 + minute * 60;
       if (!fields.minute[minute] || start + 60 <= from) continue;
-      const second = fields.second.findIndex((isNamed, at) => isNamed && start + at >= from);
+      const second = fields.second.findIndex((isSelected, at) => isSelected && start + at >= from);
       if (second >= 0) return start + second;
     }
   }

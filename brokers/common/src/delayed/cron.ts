@@ -54,8 +54,9 @@ function parse(cron: string): CronFields {
 }
 
 /**
- * As in cron(8): a fixed time that a clock change skips fires right after the change, and one that it repeats fires
- * only the first time. Other expressions follow the clock.
+ * The next matching time in a time zone. Daylight saving changes are handled as in cron(8): a fixed time that is
+ * skipped fires right after the change, and one that occurs twice fires only the first time. Other expressions follow
+ * the local clock.
  */
 function nextInZone(fields: CronFields, zone: TimeZone, fromMs: number, untilMs: number): number | undefined {
   for (let from = fromMs; ; ) {

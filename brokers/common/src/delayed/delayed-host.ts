@@ -37,7 +37,7 @@ const SERVICE = 'later';
 const REQUEST_TIMEOUT_MS = 10_000;
 const RETRY_MS = 10;
 const WATCH_RETRY_MS = 100;
-/** Maximum age of the message counts of other nodes. */
+/** How long the cached count of messages waiting on other nodes stays valid. */
 const COUNT_TTL_MS = 1000;
 const WARNING_INTERVAL_MS = 60_000;
 const LATENESS_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 1, 10, 60, 600];
@@ -53,7 +53,7 @@ interface ServedShard {
   readonly port: ShardPort;
   readonly arrivals: Arrivals;
   readonly loader: DueMessageLoader;
-  /** The running copies from the intake topic, by the key of their position record. */
+  /** The running jobs that copy from the intake topic, by the key of the record that stores their progress. */
   readonly copies: Map<string, { readonly topicId: string; readonly stop: AbortController }>;
   readonly stop: AbortController;
 }
@@ -212,7 +212,7 @@ export class DelayedHost {
     const jobs = { arrivals: new Arrivals(port, from), loader: new DueMessageLoader(port), copies: new Map() };
     const served: ServedShard = { state, port, stop, ...jobs };
     this.#served.set(index, served);
-    for (const topic of storage.topics()) this.#copy(topic, served);
+    for (const topic of storage.topics()) this.#startIntakeCopies(topic, served);
   }
 
   async #run(shard: number, command: DelayedCommand, signal: AbortSignal): Promise<void> {
@@ -227,7 +227,7 @@ export class DelayedHost {
   }
 
   /** Starts copying the shards of an intake topic that map to this shard. */
-  #copy(topic: Topic, { port, state, copies }: ServedShard): void {
+  #startIntakeCopies(topic: Topic, { port, state, copies }: ServedShard): void {
     if (topic.annotations?.[INTAKE_ANNOTATION] === undefined) return;
     for (let index = 0; index < topic.shards; index++) {
       if (this.#host.coordinator?.shardOf(`${topic.id}/${index}`) !== port.shard.index) continue;
@@ -241,7 +241,7 @@ export class DelayedHost {
     }
   }
 
-  #endCopies(topic: Topic, { port, copies }: ServedShard): void {
+  #stopIntakeCopies(topic: Topic, { port, copies }: ServedShard): void {
     for (const [key, { topicId, stop }] of copies) {
       if (topicId !== topic.id) continue;
       stop.abort();
@@ -253,8 +253,8 @@ export class DelayedHost {
   #followTopics(): Promise<void> {
     return followTopics(this.#options, { signal: this.#stop.signal, retryMs: WATCH_RETRY_MS }, ({ type, topic }) => {
       for (const served of this.#served.values())
-        if (type === 'deleted') this.#endCopies(topic, served);
-        else this.#copy(topic, served);
+        if (type === 'deleted') this.#stopIntakeCopies(topic, served);
+        else this.#startIntakeCopies(topic, served);
     });
   }
 

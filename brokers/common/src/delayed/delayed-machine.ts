@@ -2,12 +2,12 @@
  * The state machine for the messages waiting in one shard of `__later`. It knows only their due times and offsets; its
  * host reads the rest when they are due. A message moves through these states:
  *
- * - arrived -> waiting -> taken (when it is due) -> publishing -> deleted, in the step that commits it target
+ * - arrived -> waiting -> taken (when it is due) -> publishing -> deleted, in the step that commits it to its target
  * - taken or publishing -> waiting, if its delivery is postponed
  * - publishing -> waiting, if it repeats and has a next due time
  * - taken -> held, if its author may not write to the target; held -> waiting, when it is released
  *
- * Only deletions and next due times are stored. For the next owner, every other message is waiting.
+ * Only deletions and next due times are stored, so the shard's next owner sees every undeleted message as waiting.
  */
 import type { RecordToWrite, RobustError, Shard } from '@robustmq/core';
 import type { Machine, StateRecord, Step } from '../state/machine.ts';
@@ -39,7 +39,7 @@ export class DelayedState {
   readonly repeating: DueHeap = new DueHeap();
   readonly heldOnce: DueHeap = new DueHeap();
   readonly heldRepeating: DueHeap = new DueHeap();
-  /** By offset. */
+  /** Due messages that are being read or published, by offset. */
   readonly taken: Map<number, Taken> = new Map();
   /** How far each shard of the intake topic has been copied, by record key. */
   readonly copied: Map<string, number> = new Map();

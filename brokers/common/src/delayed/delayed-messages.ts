@@ -40,7 +40,10 @@ interface Entry {
   readonly record: RecordToWrite;
 }
 
-/** A node's delayed delivery. Its topic is created, and its delivery code loaded, with the first message. */
+/**
+ * A node's entry point for delayed messages. The `__later` topic is created, and the delivery code is loaded, when the
+ * first message is scheduled.
+ */
 export class DelayedMessages implements DelayedDelivery {
   readonly intake: string | undefined;
   readonly #options: DelayedMessagesOptions;
@@ -103,13 +106,16 @@ export class DelayedMessages implements DelayedDelivery {
     return this.#openIntake(topic.name);
   }
 
-  /** In order of due time. @throws INVALID_ARGUMENT; NOT_OWNER, NODE_DOWN while a shard of `__later` is not served */
+  /**
+   * Lists waiting messages in order of due time.
+   * @throws INVALID_ARGUMENT; NOT_OWNER, NODE_DOWN while a shard of `__later` is not served
+   */
   async list(query: ListQuery): Promise<WaitingPage> {
     return this.#isUsed ? listMessages(await this.#host.get(), query, this.#options) : { messages: [] };
   }
 
   /**
-   * `isMeant` inspects the message first, and may throw to refuse the cancellation.
+   * Cancels a waiting message if `isMeant` returns true for it. The callback may also throw to refuse the cancellation.
    * @returns false if no such message is waiting.
    * @throws as {@link list}
    */

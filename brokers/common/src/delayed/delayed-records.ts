@@ -29,7 +29,10 @@ export interface Address {
   readonly cron?: string;
   readonly timeZone?: string;
   readonly by?: string;
-  /** Missing in messages of earlier releases, which are delivered without a check. */
+  /**
+   * The principal that scheduled the message. Absent in messages from earlier releases, which are delivered without a
+   * permission check.
+   */
   readonly author?: StoredPrincipal;
   readonly mqttName?: string;
 }

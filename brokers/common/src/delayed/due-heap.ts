@@ -34,7 +34,7 @@ export class DueHeap {
     return this.next <= nowMs ? this.#removeAt(0) : undefined;
   }
 
-  /** A linear scan: about a millisecond per million entries. */
+  /** Removes the entry with this offset by a linear scan, which takes about a millisecond per million entries. */
   remove(offset: number): DueEntry | undefined {
     for (const [index, page] of this.#pages.entries()) {
       const count = Math.min(PAGE_SIZE, this.#size - index * PAGE_SIZE);
@@ -64,7 +64,7 @@ export class DueHeap {
     return found;
   }
 
-  /** Appends an entry during replay. Entries stay in offset order until {@link heapify} is called. */
+  /** Appends an entry during replay. Entries stay in offset order until {@link order} is called. */
   restore(dueAt: number, offset: number): void {
     if (this.#size === this.#pages.length * PAGE_SIZE) this.#pages.push(new Float64Array(2 * PAGE_SIZE));
     this.#put(this.#size++, dueAt, offset);

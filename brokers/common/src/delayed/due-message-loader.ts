@@ -53,7 +53,10 @@ export class DueMessageLoader {
     this.#isRunning = false;
   }
 
-  /** Uses smaller pieces if the messages are large or one of them cannot be read. Never rejects. */
+  /**
+   * Reads and dispatches due messages. Splits them into smaller groups if they are large or one of them cannot be read.
+   * Never rejects.
+   */
   async #load(due: readonly DueEntry[]): Promise<void> {
     const { signal, run } = this.#port;
     for (let at = 0, count = due.length; at < due.length && !signal.aborted; ) {
@@ -139,7 +142,10 @@ export class DueMessageLoader {
     return topicId === undefined ? storage.topic(topic) : storage.topicById(topicId);
   }
 
-  /** Whether the target topic was deleted. A node may learn of a topic later than of the messages for it. */
+  /**
+   * Whether the target topic was deleted. A missing topic is not enough, because a node may receive messages for a
+   * topic before it learns that the topic exists.
+   */
   async #isTopicDeleted({ address, dueAt }: ReadMessage, lookups: Map<string, Promise<boolean>>): Promise<boolean> {
     const { storage, clock } = this.#port;
     const { topicId } = address;

@@ -4,7 +4,7 @@ import { encodeBatchPaced } from '@robustmq/core/internal';
 import { type StoredPrincipal, storedPrincipal } from '../access/stored-principal.ts';
 import { bufferOf } from './delayed-records.ts';
 
-/** The last header of a batch's first record: the principal as JSON. */
+/** The header that holds the author as JSON. It is the last header of a batch's first record. */
 export const AUTHOR_HEADER = 'robust.later.author';
 
 /** Re-encodes a batch from its decoded `records`, adding the author. Producer id, sequence and codec stay the same. */

@@ -1,7 +1,10 @@
 import { type Clock, isStorageError, type StorageAdapter, StorageError, type Topic } from '@robustmq/core';
 import { retryUntil } from '../state/retry-until.ts';
 
-/** Set on the topic of `later.topic` while it is empty, which guarantees that all its records were validated. */
+/**
+ * Marks the intake topic (the `later.topic` setting). It is set only while the topic is empty, which guarantees that
+ * all its records were validated.
+ */
 export const INTAKE_ANNOTATION = 'later.intake';
 
 const TIMEOUT_MS = 10_000;

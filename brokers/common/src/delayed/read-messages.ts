@@ -11,7 +11,7 @@ export interface ReadMessage extends StoredMessage {
 
 /**
  * The messages at these offsets of a shard of `__later`, in offset order. Offsets without a message are skipped.
- * @throws what reading throws, CORRUPT
+ * @throws CORRUPT, or any error from reading the shard
  */
 export async function* messagesAt(
   shard: Shard,

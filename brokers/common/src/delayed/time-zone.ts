@@ -10,7 +10,7 @@ export interface ClockChange {
 }
 
 const MAX_NAME_LENGTH = 64;
-/** More than there are IANA names. */
+/** Larger than the number of IANA time zone names. */
 const CACHED_ZONES = 1000;
 
 const zones = new Map<string, TimeZone>();

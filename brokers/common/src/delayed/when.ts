@@ -4,7 +4,10 @@ import { parseUnit } from '@robustmq/core/config';
 import { cronTimes } from './cron.ts';
 import { AUTHOR_HEADER } from './intake-author.ts';
 
-/** Names of headers, and of MQTT's user properties. None of them is delivered. */
+/**
+ * The names of the scheduling headers, also used as MQTT user properties. They are removed before the message is
+ * delivered.
+ */
 export const DELAY_HEADERS = {
   to: 'robust.to',
   delay: 'robust.delay',
@@ -36,7 +39,8 @@ export function parseWhen({ delay, at, cron, timeZone }: WhenStrings): When {
   if (timeZone !== undefined)
     throw invalid('a time zone can be used only with cron', 'Put the offset into the time: 2030-01-31T08:00+01:00');
   if (at !== undefined) {
-    // as milliseconds this is early 1970, and the message would be delivered at once
+    // ten digits are probably seconds; read as milliseconds they would mean early 1970, and the message would be
+    // delivered at once
     if (/^\d{10}$/.test(at))
       throw invalid(`${at} looks like seconds since 1970`, `Times are in milliseconds: write ${at}000`);
     const atMs = /^\d{1,19}$/.test(at) ? Number(at) : parseIsoTime(at);

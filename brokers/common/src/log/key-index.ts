@@ -14,7 +14,7 @@ const MAX_LOOKUP_NAMES = 1_048_576;
 const MAX_BUCKETS = 256;
 const MIN_BUCKET_WIDTH = 8192;
 const NAMES_PER_SLICE = 4096;
-/** Names, and bytes of their values, that are read and sorted together. */
+/** Limits on the number of names, and the bytes of their values, that are read and sorted together. */
 const SORTED_NAMES = 256;
 const SORTED_BYTES = 1_048_576;
 const NO_KEY = new Uint8Array(0);
@@ -35,7 +35,7 @@ export interface KeyIndexOptions {
 }
 
 export interface RecordIdentity {
-  /** The name's UTF-8 bytes, one per character; see {@link nameIn}. */
+  /** The name's UTF-8 bytes, one per character; see {@link keyToName}. */
   readonly name: string;
   /**
    * The later of two records with the same name wins: by log order within a source, and by timestamp across sources.
@@ -65,7 +65,7 @@ export class KeyIndex {
   readonly #names = new OrderedNames();
   readonly #tails = new Map<Shard, TailReader>();
   readonly #sources: Source[] = [];
-  readonly #sourceOf = new Map<string, Source>();
+  readonly #sourcesById = new Map<string, Source>();
   readonly #stop = new AbortController();
   #loading: Promise<void> = Promise.resolve();
   /** The number of {@link match} calls in progress. */
@@ -118,31 +118,31 @@ export class KeyIndex {
 
   /** The offset of the name's latest record from this source. */
   offsetOf({ name, source }: RecordIdentity): number | undefined {
-    const known = this.#sourceOf.get(source);
+    const known = this.#sourcesById.get(source);
     return known && this.#names.get(`${name}\0${known.tag}`);
   }
 
   /** All sources that have a record for a name. */
   sourcesOf(name: string): string[] {
-    return this.#names.entriesOf(name).map((entry) => this.#sourceIn(entry).id);
+    return this.#names.entriesOf(name).map((entry) => this.#sourceOfEntry(entry).id);
   }
 
-  /** The names that the wanted sources have records for, in slices. */
+  /** Yields, in slices, the names that have a record from a source that `isWanted` accepts. */
   async *namesOf(isWanted: (source: string) => boolean): AsyncGenerator<readonly RecordIdentity[]> {
     const wanted = new Set(this.#sources.filter(({ id }) => isWanted(id)));
     if (wanted.size === 0) return;
     for await (const { entries } of this.#names.all(NAMES_PER_SLICE, new Pace(this.#options.clock))) {
       const found = entries.flatMap((entry) => {
-        const source = this.#sourceIn(entry);
+        const source = this.#sourceOfEntry(entry);
         return wanted.has(source) ? [{ name: entry.slice(0, entry.lastIndexOf('\0')), source: source.id }] : [];
       });
       if (found.length > 0) yield found;
     }
   }
 
-  /** @throws what reading throws */
+  /** The latest record with this key. @throws any error from reading the shard */
   async get(key: Uint8Array): Promise<IndexedRecord | undefined> {
-    const name = nameIn(key);
+    const name = keyToName(key);
     return this.#newest(() => this.#sources.map(({ tag }) => `${name}\0${tag}`));
   }
 
@@ -151,14 +151,17 @@ export class KeyIndex {
     return this.#newest(() => this.#names.entriesOf(name));
   }
 
-  /** The latest records whose keys match a topic filter, in pieces and unordered. @throws what reading throws */
+  /**
+   * The latest records whose keys match a topic filter, in pieces and unordered.
+   * @throws any error from reading the shard
+   */
   async *match(filter: string): AsyncGenerator<readonly StoredRecord[]> {
     const pace = new Pace(this.#options.clock);
     this.#searches++;
     try {
       const most = Math.max(NAMES_PER_SLICE, MAX_LOOKUP_NAMES / this.#searches ** 2);
       let slices: EntrySlice[] = [];
-      for await (const slice of this.#names.match(nameIn(Buffer.from(filter)), NAMES_PER_SLICE, pace)) {
+      for await (const slice of this.#names.match(keyToName(Buffer.from(filter)), NAMES_PER_SLICE, pace)) {
         slices.push(slice);
         if (slices.length * NAMES_PER_SLICE < most) continue;
         yield* this.#recordsOf(slices, pace);
@@ -172,13 +175,13 @@ export class KeyIndex {
 
   /**
    * Like {@link match}, for the names after `after`, in key order. Slower, because it does not read in log order.
-   * @throws what reading throws
+   * @throws any error from reading the shard
    */
   async *matchSorted(filter: string, after: string): AsyncGenerator<readonly StoredRecord[]> {
     const pace = new Pace(this.#options.clock);
     // sorts after all entries of that name
-    const first = `${nameIn(Buffer.from(after))}\u0001`;
-    for await (const { entries, values } of this.#names.match(nameIn(Buffer.from(filter)), SORTED_NAMES, pace)) {
+    const first = `${keyToName(Buffer.from(after))}\u0001`;
+    for await (const { entries, values } of this.#names.match(keyToName(Buffer.from(filter)), SORTED_NAMES, pace)) {
       const from = entries.findIndex((entry) => entry >= first);
       if (from >= 0) yield* this.#sorted({ entries: entries.slice(from), values: values.slice(from) }, pace);
     }
@@ -210,7 +213,7 @@ export class KeyIndex {
         const turn = pace.step();
         if (turn !== undefined) await turn;
         const name = entry.slice(0, endOfName(entry) + 1);
-        const source = this.#sourceIn(entry);
+        const source = this.#sourceOfEntry(entry);
         // a key that contains U+0000 is not a topic name
         if (entry.length !== name.length + source.tag.length) continue;
         if (entries[at - 1]?.startsWith(name) || entries[at + 1]?.startsWith(name)) namesToLookUp.add(name);
@@ -223,7 +226,7 @@ export class KeyIndex {
       for (const { entries, values } of slices) {
         await pace.turn();
         for (const [at, entry] of entries.entries())
-          if (gone.has(values[at] ?? 0) && this.#sourceIn(entry).shard === shard)
+          if (gone.has(values[at] ?? 0) && this.#sourceOfEntry(entry).shard === shard)
             namesToLookUp.add(entry.slice(0, endOfName(entry) + 1));
       }
     }
@@ -276,7 +279,7 @@ export class KeyIndex {
       for (const entry of entriesNow()) {
         const offset = this.#names.get(entry);
         if (offset === undefined) continue;
-        const { shard } = this.#sourceIn(entry);
+        const { shard } = this.#sourceOfEntry(entry);
         const gone = new Set<number>();
         for await (const [record] of this.#read(shard, [offset], gone))
           if (record !== undefined && record.timestamp >= (newest?.timestamp ?? record.timestamp))
@@ -317,16 +320,16 @@ export class KeyIndex {
   }
 
   #getOrAddSource(id: string, shard: Shard): Source {
-    let source = this.#sourceOf.get(id);
+    let source = this.#sourcesById.get(id);
     if (source === undefined) {
       source = { id, shard, tag: tagOf(this.#sources.length) };
       this.#sources.push(source);
-      this.#sourceOf.set(id, source);
+      this.#sourcesById.set(id, source);
     }
     return source;
   }
 
-  #sourceIn(entry: string): Source {
+  #sourceOfEntry(entry: string): Source {
     const source = this.#sources[numberOf(entry, entry.lastIndexOf('\0') + 1)];
     if (source === undefined) throw new RangeError('the entry has an unknown source');
     return source;
@@ -337,12 +340,12 @@ export class KeyIndex {
  * Converts bytes to a string with one character per byte. It needs half the memory of other strings, and sorts in byte
  * order.
  */
-export function nameIn(key: Uint8Array): string {
+export function keyToName(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 
 function byKey({ key }: StoredRecord, shard: Shard): RecordIdentity | undefined {
-  return key === null ? undefined : { name: nameIn(key), source: String(shard.index) };
+  return key === null ? undefined : { name: keyToName(key), source: String(shard.index) };
 }
 
 const DIGITS = 255;

@@ -68,7 +68,7 @@ export class OrderedNames {
     this.#size--;
     entries.splice(at, 1);
     values.splice(at, 1);
-    this.#join(index);
+    this.#mergeIfSmall(index);
     return true;
   }
 
@@ -166,7 +166,7 @@ export class OrderedNames {
     this.#starts.splice(index + 1, 0, entries[at] ?? '');
   }
 
-  #join(index: number): void {
+  #mergeIfSmall(index: number): void {
     const { entries, values } = this.#block(index);
     const next = this.#blocks[index + 1];
     if (next !== undefined && entries.length + next.entries.length <= MAX_MERGED_ENTRIES) {

@@ -15,10 +15,13 @@ import {
 const MAX_SYNC_BATCH_BYTES = 16_384;
 /** Output limit of synchronous decompression. A few kilobytes of zstd can expand to 64 MiB. */
 const MAX_SYNC_DECOMPRESSED_BYTES = 1024 * 1024;
-/** A piece of a read ends after this many steps (see `RecordCursor.steps`) or bytes of records. */
+/**
+ * One call of `RecordReader.take` returns after this many decoding steps (see `RecordCursor.steps`) or bytes of
+ * records.
+ */
 const PIECE_STEPS = 8192;
 const PIECE_BYTES = 8 * 1024 * 1024;
-/** This many headers cost as much as one more record. */
+/** When work is divided into slices, this many headers count as one extra record. */
 const HEADERS_PER_RECORD = 16;
 
 /** The batches with records at or above `from`, excluding transaction markers and aborted batches. */

@@ -18,7 +18,7 @@ export interface PendingRecord {
   readonly record: RecordToWrite;
   /** Upper bound for the record's size in a batch. */
   readonly bytes: number;
-  /** None for QoS 0. */
+  /** Undefined for QoS 0, whose sender is not notified. */
   readonly sink: PublishSink | undefined;
   readonly token: number;
   /** Passed back to the sink. */

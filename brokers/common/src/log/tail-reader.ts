@@ -92,7 +92,7 @@ export class TailReader {
     return this.#outage.isShort;
   }
 
-  /** The shard is unreadable, and is not expected back shortly. */
+  /** The shard is unreadable, and is not expected to recover soon. */
   get isLost(): boolean {
     return this.#failing && !this.#outage.isShort;
   }
@@ -167,10 +167,12 @@ export class TailReader {
         const next = offsetAfterTrim(error);
         if (next !== undefined) {
           this.#position = next;
-          // this may also be the end of the log, where the next read would wait for a minute
+          // wake the waiters now: the new position may be the end of the log, where the next read would block for a
+          // minute
           this.#wake(false);
         } else await this.#pause(error);
-        // a subscriber must get every message from now on, and that start offset is not known yet
+        // while the shard may be failing over, keep new subscribers waiting: they must get every message from now on,
+        // and the start offset is not known yet
         const mayMove = isStorageError(error, 'NODE_DOWN', 'NOT_OWNER', 'TIMEOUT');
         if (from !== undefined || !mayMove || clock.monotonic() - began >= START_TIMEOUT_MS) started();
       }

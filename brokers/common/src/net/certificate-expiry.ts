@@ -11,7 +11,8 @@ const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
  * reveal this before a restart. The text changes daily.
  */
 export function expiryWarnings({ certificate, clientAuthorities }: TlsValues, now: number): string[] {
-  // a chain needs all its certificates, but an old authority may remain beside its successor
+  // a chain is only valid until its first certificate expires, but an expired CA certificate may remain beside its
+  // successor
   const watched = [
     { what: `a certificate in ${certificate}`, found: sortedByExpiry(certificate).at(0) },
     { what: `the last authority in ${clientAuthorities}`, found: sortedByExpiry(clientAuthorities).at(-1) },

@@ -12,7 +12,7 @@ export class ChunkBuffer {
   readonly #queued: Buffer[] = [];
   #length = 0;
 
-  /** The buffer that holds the next bytes. Each of the methods may replace it. */
+  /** The buffer that holds the next bytes. Any method call may replace it. */
   get bytes(): Buffer {
     return this.#bytes;
   }

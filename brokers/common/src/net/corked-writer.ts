@@ -26,7 +26,7 @@ export class CorkedWriter {
   }
 
   write(chunk: Uint8Array): void {
-    this.#grow(chunk.length);
+    this.#addPendingBytes(chunk.length);
     this.#endPage();
     this.#chunks.push(chunk);
   }
@@ -36,7 +36,7 @@ export class CorkedWriter {
    * @returns their position in {@link page}, which the caller must fill immediately
    */
   claim(bytes: number): number {
-    this.#grow(bytes);
+    this.#addPendingBytes(bytes);
     if (this.page.length - this.#used < bytes) {
       this.#endPage();
       this.#pageBytes = Math.min(2 * this.#pageBytes, JOIN_BYTES);
@@ -71,7 +71,7 @@ export class CorkedWriter {
     this.flush();
   }
 
-  #grow(bytes: number): void {
+  #addPendingBytes(bytes: number): void {
     if (this.#bytes === 0) scheduleFlush(this);
     this.#bytes += bytes;
   }

@@ -39,7 +39,7 @@ export class DeadlineSweep {
     this.#timer = undefined;
   }
 
-  /** The deadline may have moved while this call was queued. */
+  /** Checks the deadline again, because it may have moved while this call was queued. */
   #expire(deadline: Deadline): void {
     if (this.#deadlines.has(deadline) && deadline.dueAt <= this.#clock.monotonic()) deadline.expired();
   }

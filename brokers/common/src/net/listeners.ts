@@ -24,7 +24,7 @@ export interface Peer extends Address {
   readonly endpoint: Address;
   /** The setting name of the port that the client connected to. It is the same on other nodes. */
   readonly listener: string;
-  /** The name in its certificate. */
+  /** The name in the client's certificate. */
   readonly certificate?: string;
 }
 
@@ -136,7 +136,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
       });
     } catch (error) {
       socket.destroy();
-      // a health check
+      // a load balancer's health check, which is not a failure
       if (isBalancer && error === CLOSED_WITHOUT_DATA) return;
       limiter.failed.value++;
       const why = errorMessage(error);

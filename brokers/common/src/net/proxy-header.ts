@@ -44,7 +44,10 @@ async function restOfLine(socket: Socket): Promise<string> {
   return line.slice(0, -2);
 }
 
-/** `TCP4 source destination sourcePort destinationPort`, the same with TCP6, or UNKNOWN and anything. */
+/**
+ * Parses a version 1 line: `TCP4 source destination sourcePort destinationPort`, the same with `TCP6`, or `UNKNOWN`
+ * followed by any text.
+ */
 function sourceInLine(line: string): Address | undefined {
   if (line.startsWith('UNKNOWN')) return undefined;
   const [, family, host = '', port] = /^TCP([46]) ([\da-fA-F.:]+) \S+ (\d{1,5}) \d{1,5}$/.exec(line) ?? [];
@@ -52,7 +55,10 @@ function sourceInLine(line: string): Address | undefined {
   return { host: canonicalHost(host), port: Number(port) };
 }
 
-/** Source address, destination address, source port, destination port, then TLVs, which are ignored. */
+/**
+ * Parses the body of a version 2 header: source address, destination address, source port, destination port, then TLVs,
+ * which are ignored.
+ */
 function sourceOf(family: number, rest: Buffer): Address | undefined {
   const bytes = family >> 4 === 1 ? 4 : family >> 4 === 2 ? 16 : undefined;
   if (bytes === undefined) return undefined;

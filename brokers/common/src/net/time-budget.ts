@@ -9,7 +9,7 @@ export type Steps<Result = void> = Generator<Promise<unknown> | undefined, Resul
  */
 const BUDGET_MS = 3;
 
-/** Budgets that were used in this tick of the event loop. */
+/** The budgets in use during this tick of the event loop, each with its start time. */
 const started = new Map<TimeBudget, number>();
 
 /**

@@ -23,7 +23,7 @@ export function readTlsFiles(settings: TlsValues, setting: string): SecureContex
     }
   };
   const ca = read('clientAuthorities');
-  // Node silently ignores anything else, and would reject every client
+  // Node silently ignores a file without PEM certificates, and would then reject every client
   if (ca?.includes('CERTIFICATE-----') === false)
     throw invalid(`${setting}.clientAuthorities: ${settings.clientAuthorities} holds no certificate in PEM`);
   if (ca !== undefined && lacksRoot(ca))
@@ -55,7 +55,7 @@ export function needsCertificate({
   return { requestCert: isNeeded, rejectUnauthorized: isNeeded };
 }
 
-/** Call it to stop the watch. */
+/** A function that stops the watch. It also exposes the current certificate warnings. */
 export type TlsWatch = (() => void) & Required<Pick<Listener, 'certificateWarnings'>>;
 
 /**

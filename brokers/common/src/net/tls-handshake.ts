@@ -12,7 +12,10 @@ interface PendingHandshake {
 /** Runs the server side of the TLS handshake on sockets that are already accepted. */
 export class TlsHandshake {
   readonly #server;
-  /** By the addresses of both ends, because Node does not expose which socket a TLS socket wraps. */
+  /**
+   * Pending handshakes, keyed by the addresses of both ends, because Node does not expose which socket a TLS socket
+   * wraps.
+   */
   readonly #waiting = new Map<string, PendingHandshake>();
   readonly #socketPairs = new WeakMap<Socket, string>();
 
@@ -27,7 +30,7 @@ export class TlsHandshake {
     });
   }
 
-  /** Applies to new connections. */
+  /** Replaces the certificates for new connections. */
   use(context: SecureContextOptions): void {
     this.#server.setSecureContext(context);
   }

@@ -116,7 +116,7 @@ interface Header {
   readonly payloadAt: number;
 }
 
-/** `undefined` while it is incomplete. */
+/** Parses the frame header at `at`, or returns `undefined` if it is incomplete. */
 function headerAt(bytes: Buffer, at: number): Header | undefined {
   const first = bytes[at];
   const second = bytes[at + 1];

@@ -16,10 +16,10 @@ interface Commands {
   begin: [{ readonly topicId: string; readonly starts: readonly number[] }, 'done' | 'full'];
   look: [{ readonly sources: readonly Source[] }, Outlook];
   take: [TakeRequest, { readonly taken: readonly Taken[]; readonly expired: number }];
-  /** Returns the offsets that the consumer does not hold. */
+  /** Applies a consumer's outcomes to its messages. Returns the offsets that the consumer does not hold. */
   settle: [Source & { readonly consumer: string; readonly settlements: readonly Settlement[] }, readonly number[]];
   release: [Source & { readonly consumer: string }, null];
-  /** Returns whether the message becomes a dead letter. */
+  /** Counts a failed delivery. Returns whether the message becomes a dead letter. */
   count: [
     Source & { readonly offset: number; readonly reason: DeadReason; readonly maxDeliveries: number },
     boolean | 'full',
@@ -33,16 +33,16 @@ interface Commands {
   takeTurn: [{ readonly topicId: string }, DispatcherEpoch | null];
   endTurn: [{ readonly topicId: string; readonly turn: DispatcherEpoch }, null];
   resume: [Source, Resumed | null];
-  /** Returns the ack floor. */
+  /** Stores the dispatcher's progress. Returns the ack floor. */
   advance: [Source & Advance, number | null];
-  /** Returns those of the offsets that are now finished. */
+  /** Finishes messages atomically with their dead letters. Returns the offsets that are now finished. */
   forward: [
     Source & {
       readonly messages: readonly { readonly offset: number; readonly letters: readonly DeadLetterRecord[] }[];
     },
     readonly number[] | RobustError,
   ];
-  /** A null `topics` keeps the previous ones. Returns the member's topics. */
+  /** Keeps a member alive, and returns its topics. If `topics` is null, the member keeps its previous ones. */
   heartbeat: [{ readonly member: Omit<Member, 'topics'>; readonly topics: Member['topics'] | null }, HeartbeatResult];
   leave: [{ readonly member: string }, null];
   describe: [object, QueueDetails | null];
@@ -93,7 +93,7 @@ export interface Outlook {
 }
 
 export interface WindowOutlook {
-  /** Null while nothing can be taken. */
+  /** The offset to read from next, or null while nothing can be taken. */
   readonly wanted: number | null;
   readonly next: number;
   /** Some messages are unfinished, and may become available later. */
@@ -103,7 +103,7 @@ export interface WindowOutlook {
 export interface Resumed {
   readonly floor: number;
   readonly next: number;
-  /** Ascending, excluding those waiting to be dead-lettered. */
+  /** The unfinished messages in ascending offset order, excluding those waiting to be dead-lettered. */
   readonly unfinished: readonly (readonly [offset: number, deliveries: number])[];
 }
 
@@ -164,7 +164,7 @@ export interface QueuePosition extends Source {
 /** Messages that the queue state machine asks its host to dead-letter. */
 export interface PendingDeadLetters extends Source {
   readonly queue: string;
-  /** The queue's own setting. */
+  /** The queue's own dead-letter topic, which overrides the topic's setting. */
   readonly deadLetterTopic?: string | undefined;
   readonly messages: readonly { readonly offset: number; readonly deliveries: number; readonly reason: DeadReason }[];
 }

@@ -1,6 +1,6 @@
 /**
- * The user who set a topic's `deadLetterTopic`. Routes from the configuration, an anonymous client or an earlier
- * release have none.
+ * The annotation that stores the user who set a topic's `deadLetterTopic`. It is absent if the setting came from the
+ * configuration, an anonymous client or an earlier release.
  */
 import { type Authorizer, type Operation, type Principal, RobustError, type Topic } from '@robustmq/core';
 import { storedPrincipal } from '../access/stored-principal.ts';
@@ -14,7 +14,10 @@ export function deadLetterAuthorAnnotation(principal: Principal | undefined): Re
   return { [ANNOTATION]: isAnonymous ? null : JSON.stringify(storedPrincipal(principal)) };
 }
 
-/** @throws NOT_AUTHORIZED if the topic's route has an author who may not do this to the target now */
+/**
+ * @throws NOT_AUTHORIZED if the user who set the topic's `deadLetterTopic` may no longer perform `operation` on
+ * `target`
+ */
 export function checkDeadLetterAuthor(
   authorizer: Authorizer,
   topic: Topic,

@@ -24,7 +24,7 @@ export interface History {
   readonly omitted?: boolean;
 }
 
-/** The topic's dead-letter topic. Undefined if a rule or a default makes it point to itself. */
+/** The topic's dead-letter topic. Undefined if a rule or a default makes the topic its own dead-letter topic. */
 export function deadLetterTopicOf({ name, settings }: Topic): string | undefined {
   return settings.deadLetterTopic === name ? undefined : settings.deadLetterTopic;
 }

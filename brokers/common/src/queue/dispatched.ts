@@ -75,7 +75,7 @@ export class DispatchedQueue {
     let floor: number | null = null;
     let reported = from;
     for (const [at, piece] of pieces.entries()) {
-      // never advance past a message whose entry is in a later piece
+      // never advance past a message whose change is sent in a later command
       const reached = Math.min(next, pieces[at + 1]?.[0]?.[0] ?? next);
       floor = await this.#ask(this.#id, 'advance', {
         ...sourceOf(shard),

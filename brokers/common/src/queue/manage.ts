@@ -14,7 +14,7 @@ const MAX_QUEUES = 10_000;
 export const MAX_MEMBERS = 2000;
 /** A member without a heartbeat for this long is removed. */
 const SESSION_TIMEOUT_MS = 45_000;
-/** A deleting step continues with the next window while it has fewer records than this. */
+/** A deletion step stops taking further windows once it has this many records. */
 const DELETIONS_PER_STEP = 100;
 
 export function answer<A>(

@@ -32,7 +32,7 @@ const FAILURE_RETENTION_MS = 86_400_000;
 const DEAD_LETTER_RETRY_MS = 5000;
 /** Maximum dead letters of a window in one request. */
 const DEAD_LETTERS_PER_REQUEST = 100;
-/** A tick continues with the next window while it has fewer records than this. */
+/** A tick stops taking further windows once it has this many records. */
 const TICK_RECORDS = 100;
 
 export interface QueueEnvironment {

@@ -35,7 +35,8 @@ import type { DeadReason } from './window.ts';
 /** How often a node removes positions in deleted topics. */
 const CLEANUP_INTERVAL_MS = 600_000;
 /**
- * At startup every dispatcher waits for the state to load. Thousands of them retrying each second would slow the load.
+ * The timeout for dispatchers that wait for the state to load at startup. It is long because thousands of them retrying
+ * each second would slow the load.
  */
 const RESUME_TIMEOUT_MS = 15_000;
 /** Concurrent lookups of a shard's end offset. */
@@ -281,7 +282,7 @@ export class Queues {
     return topic === undefined || shard >= topic.shards ? undefined : this.#options.storage.shard(topic, shard);
   }
 
-  // `Ask` pairs each type with its request and response
+  // the cast is safe because `Ask` pairs each command type with its request and response
   readonly #ask: Ask = (queue, type, request) => {
     this.#scheduleCleanup();
     const timeoutMs = type === 'takeTurn' || type === 'resume' ? RESUME_TIMEOUT_MS : undefined;

@@ -54,7 +54,10 @@ export interface ReceiveOptions {
   readonly visibilityMs?: number | undefined;
   /** Messages that do not match are finished for the whole queue, including its other consumers. */
   readonly matches?: ((record: StoredRecord) => boolean) | undefined;
-  /** Stored for a queue that has no dead-letter topic yet, except for settings that the queue already sets itself. */
+  /**
+   * Default settings, stored if the queue has no dead-letter topic yet. They never replace settings that the queue has
+   * set explicitly.
+   */
   readonly defaults?: Partial<QueueSettings> & { readonly deadLetterTopic: string };
   readonly signal?: AbortSignal;
 }
@@ -80,7 +83,10 @@ export interface Receiver {
   readonly storage: StorageAdapter;
   readonly clock: Clock;
   readonly counters: { readonly delivered: Counter; readonly redelivered: Counter; readonly expired: Counter };
-  /** The queue's state in each shard, after starting the queue in their topics if necessary. */
+  /**
+   * Returns the queue's state in each shard. First sets the queue's start offsets in any topic that it has not read
+   * yet.
+   */
   look(shards: readonly Shard[]): Promise<Outlook>;
 }
 

@@ -142,7 +142,8 @@ function entryOf(page: number, [inPage, stored, deliveries, until, text, key, is
     consumer: (state === 'taken' && text) || undefined,
     key: key ?? undefined,
     isLast: isLast === 1 || undefined,
-    reason: state === 'taken' || text === '' ? undefined : (text as DeadReason), // as pageRecord wrote it
+    // the cast is safe because `pageRecord` wrote the text
+    reason: state === 'taken' || text === '' ? undefined : (text as DeadReason),
   };
 }
 

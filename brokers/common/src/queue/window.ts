@@ -3,7 +3,7 @@
  *
  *     available -> taken (until a deadline) -> done
  *     taken     -> released, timed out, consumer gone -> available
- *     taken     -> the same on the last delivery, or rejected -> dying -> done, atomically with its dead letter
+ *     taken     -> rejected, or its last delivery fails -> dying -> done, atomically with its dead letter
  *
  * `dying` means waiting to be dead-lettered. An offset below `next` without an entry is done, so one stuck message
  * blocks no other.
@@ -186,8 +186,8 @@ export class Window {
   }
 
   /**
-   * Replaces {@link take} and {@link settle} for a dispatcher, which bounds the window itself. Messages that are done
-   * or dying stay so.
+   * Applies a dispatcher's progress report. A dispatcher uses this instead of {@link take} and {@link settle}, and
+   * limits the window size itself. Messages that are done or waiting to be dead-lettered do not change.
    */
   advance({ from, next, changes }: Advance): void {
     if (from < this.next) {
@@ -218,7 +218,7 @@ export class Window {
 
   /**
    * Counts a failed delivery to consumers that keep their own position in the log. The window then holds only their
-   * failed messages, each kept up to `until`.
+   * failed messages, each kept until the time `until`.
    * @returns whether the message is or already was a dead letter, or `full` if nothing was counted
    */
   count(offset: number, reason: DeadReason, maxDeliveries: number, until: number): boolean | 'full' {

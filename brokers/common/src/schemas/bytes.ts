@@ -22,7 +22,7 @@ export class PayloadReader {
     return byte;
   }
 
-  /** Exact up to 2^53. */
+  /** Reads an unsigned varint. The result is exact up to 2^53. */
   varint(): number {
     let byte = this.byte();
     this.#isOdd = (byte & 1) === 1;

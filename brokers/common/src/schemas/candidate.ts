@@ -24,7 +24,7 @@ export interface CandidateContext {
 /** The last worker key given to a schema that has no id yet. These keys are negative, so they never clash with ids. */
 let lastKey = 0;
 
-/** A validated schema that a client has sent. */
+/** A schema that a client has sent, validated but not yet registered. */
 export class Candidate {
   readonly content: Omit<StoredSchema, 'id'>;
   readonly #keyed: Keyed;
@@ -81,7 +81,7 @@ export class Candidate {
     const { type, schema, guid, normal } = this.content;
     const isEquivalent = (other: StoredSchema): boolean =>
       other.normal === normal &&
-      // a descriptor and a text can be compared only in normalized form
+      // a Protobuf descriptor and a .proto text can be compared only in normalized form
       (normalize || (type === 'PROTOBUF' && isSerialized(schema) !== isSerialized(other.schema)));
     return (
       versions.findLast(({ id }) => this.#catalog.find(id)?.guid === guid) ??
@@ -98,7 +98,7 @@ export class Candidate {
     const live = versionsIn({ name: '', versions });
     for (const { version, id } of rule.endsWith('_TRANSITIVE') ? live.toReversed() : live.slice(-1)) {
       const stored = this.#catalog.find(id);
-      // deleted during the comparison with a later version
+      // this version was deleted while a later one was being compared
       if (stored === undefined) continue;
       if (stored.type !== this.content.type) return [`version ${version} is ${stored.type}, not ${this.content.type}`];
       const old = this.#catalog.keyed(stored);

@@ -104,7 +104,7 @@ export class SchemaCatalog {
     return ids.filter((id) => used.has(id));
   }
 
-  /** The subject, and those with a version that refers to it, directly or through other subjects. */
+  /** The subject and all subjects that have a version that refers to it, directly or through other subjects. */
   withDependents(subject: string): Set<string> {
     const found = new Set([subject]);
     for (const name of found)

@@ -1,4 +1,7 @@
-/** What each kind of schema provides. All of it runs in the thread of `worker.ts`. */
+/**
+ * The interface that each schema type (Avro, JSON Schema, Protobuf) implements. All of it runs in the thread of
+ * `worker.ts`.
+ */
 import type { SchemaType } from './schema.ts';
 
 /** A schema with everything that it references. Nothing is ever looked up on disk or over the network. */

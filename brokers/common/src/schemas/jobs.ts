@@ -42,7 +42,7 @@ export interface JobRequest {
 
 export type Request =
   | JobRequest
-  /** The source of the schema that the worker `needs`. */
+  /** The source of a schema that the worker requested with `needs`. */
   | { readonly source: Source | undefined }
   /** Asks the worker to hand back this client's waiting jobs without running them. */
   | { readonly recall: string };
@@ -50,7 +50,7 @@ export type Request =
 export type Answer = { readonly id: number } & (
   | { readonly result: Results[Job['kind']] }
   | { readonly error: string }
-  /** The key of a schema. The worker waits for its source. */
+  /** Requests the schema with this key. The worker waits until its source arrives. */
   | { readonly needs: number }
   | { readonly returned: true }
 );

@@ -1,4 +1,4 @@
-/** JSON from users: payloads, JSON Schemas and Avro schemas. */
+/** Parses and normalizes JSON from users: payloads, JSON Schemas and Avro schemas. */
 import type { Forms } from './format.ts';
 import { SCHEMA_LIMITS } from './schema.ts';
 

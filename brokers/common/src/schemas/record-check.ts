@@ -15,7 +15,7 @@ import { JobFailed } from './supervised-worker.ts';
 import { SchemaThread } from './thread.ts';
 import { subjectOf } from './topic-subjects.ts';
 
-/** A key or value, and the interpretations that remain to be tried. */
+/** A record's key or value, and the ways of interpreting it (with or without a schema id) that remain to be tried. */
 interface Part {
   readonly index: number;
   readonly side: Side;
@@ -42,7 +42,7 @@ export class RecordCheck {
   readonly #catalog: SchemaCatalog;
   readonly #thread: SchemaThread;
   readonly #clock: Clock;
-  /** Versions that are not deleted, by id, and the id of the latest. */
+  /** For each subject: the version numbers that are not deleted, by schema id, and the schema id of the latest. */
   readonly #live = new WeakMap<Subject, { readonly versions: Map<number, number>; readonly latest: number }>();
 
   constructor(store: SchemaStore, catalog: SchemaCatalog, clock: Clock) {
@@ -55,12 +55,12 @@ export class RecordCheck {
   /** @throws SchemaMismatch; TIMEOUT, META_UNAVAILABLE, BACKPRESSURE, CLOSED */
   async check(topic: Topic, records: readonly CheckedRecord[], client?: SchemaClient): Promise<void> {
     const { revision } = this.#store;
-    let misfits = await this.#mismatches(topic, records, client);
-    if (misfits.length === 0) return;
+    let violations = await this.#mismatches(topic, records, client);
+    if (violations.length === 0) return;
     // the client may have registered its schema with another node a moment ago
     await this.#store.catchUp();
-    if (this.#store.revision !== revision) misfits = await this.#mismatches(topic, records, client);
-    if (misfits.length > 0) throw new SchemaMismatch(topic.name, misfits);
+    if (this.#store.revision !== revision) violations = await this.#mismatches(topic, records, client);
+    if (violations.length > 0) throw new SchemaMismatch(topic.name, violations);
   }
 
   async close(): Promise<void> {
@@ -74,13 +74,13 @@ export class RecordCheck {
   ): Promise<SchemaViolation[]> {
     if (records.length <= JOB_LIMITS.payloads) return await this.#mismatchesOfSlice(topic, records, client);
     const pace = new Pace(this.#clock);
-    const misfits: SchemaViolation[] = [];
+    const violations: SchemaViolation[] = [];
     for (let first = 0; first < records.length; first += JOB_LIMITS.payloads) {
       const found = await this.#mismatchesOfSlice(topic, records.slice(first, first + JOB_LIMITS.payloads), client);
-      for (const { index, reason } of found) misfits.push({ index: first + index, reason });
+      for (const { index, reason } of found) violations.push({ index: first + index, reason });
       await pace.turn();
     }
-    return misfits;
+    return violations;
   }
 
   async #mismatchesOfSlice(

@@ -135,7 +135,7 @@ export class SchemaRegistry {
       const step = await this.#change(() => {
         const toDelete = this.#versionsToDelete(name, which, isPermanent);
         this.#requireWritable(name);
-        // the newest first: they may refer to older ones
+        // delete the newest versions first, because they may refer to older ones
         const now = isPermanent ? toDelete.slice(-MAX_REMOVED_PER_COMMIT) : toDelete;
         const result = { versions: now.map(({ version }) => version), isLast: now.length === toDelete.length };
         return { result, change: this.#planDeletion(this.#subject(name), new Set(now), isPermanent) };
@@ -186,8 +186,8 @@ export class SchemaRegistry {
   }
 
   /**
-   * Compiles and compares outside of `#change`, so that a slow schema delays no other change. Undefined when the
-   * subject has changed meanwhile.
+   * One attempt to register a schema. Compiles and compares outside of `#change`, so that a slow schema delays no other
+   * change. Returns undefined if the subject has changed meanwhile.
    */
   async #tryToRegister(name: string, schema: Schema, options: RegisterOptions): Promise<SubjectVersion | undefined> {
     const catalog = await this.catalog();

@@ -41,9 +41,9 @@ export interface Schema {
   readonly references: readonly SchemaReference[];
 }
 
-/** Immutable. */
+/** A registered schema. It never changes. */
 export interface StoredSchema extends Schema {
-  /** Never reused. */
+  /** The schema's id, which is never reused. */
   readonly id: number;
   /** Derived from the content, so the same schema has one id in all subjects. */
   readonly guid: string;

@@ -29,7 +29,7 @@ export interface WorkerOptions {
   readonly keptSchemas: number;
   /** Called when a job of this client has used a tenth of its time limit, or run out of memory. */
   readonly onSlow: (client: string) => void;
-  /** Takes a task that was waiting when it was recalled, or when the worker was replaced. */
+  /** Receives a task that has not started, after it was recalled or its worker was replaced. */
   readonly onReturned: (task: Task) => void;
 }
 
@@ -105,7 +105,7 @@ export class SupervisedWorker {
       if (this.#running !== running) return;
       const failedTask = this.#tasks.get(Math.abs(Atomics.load(activity, 0)));
       if (failedTask !== undefined && cause.code === 'ERR_WORKER_OUT_OF_MEMORY')
-        return this.#replace(failedTask, new JobFailed(`it takes more than ${HEAP_MB} MB of memory`));
+        return this.#replaceWorker(failedTask, new JobFailed(`it takes more than ${HEAP_MB} MB of memory`));
       const details = { cause, outcome: 'none', retryable: true } as const;
       void this.stop(new StorageError('IO_ERROR', `the schema worker thread failed: ${cause.message}`, details));
     });
@@ -140,12 +140,12 @@ export class SupervisedWorker {
     }
     const limitMs = activity < 0 ? SCHEMA_LIMITS.compileMs : task.limitMs;
     if (this.#unchangedMs >= limitMs)
-      this.#replace(task, timeout(`the schema check took longer than ${limitMs / 1000} s`));
+      this.#replaceWorker(task, timeout(`the schema check took longer than ${limitMs / 1000} s`));
     else if (this.#unchangedMs >= limitMs / 10) this.#options.onSlow(task.client);
   }
 
   /** Fails the running task and requeues the others, with those of the same client last. */
-  #replace(failedTask: Task, error: Error): void {
+  #replaceWorker(failedTask: Task, error: Error): void {
     const rest = [...this.#tasks.values()].filter((task) => task !== failedTask);
     void this.#terminate();
     this.#options.onSlow(failedTask.client);
@@ -164,7 +164,9 @@ export class SupervisedWorker {
   }
 }
 
-/** Undefined when what the schema refers to was deleted while the task waited. */
+/**
+ * The source of one of the task's schemas. Undefined if a schema that it refers to was deleted while the task waited.
+ */
 function sourceOf(task: Task | undefined, key: number): Source | undefined {
   try {
     return task?.schemas.find((one) => one.key === key)?.source();

@@ -44,14 +44,14 @@ export class SchemaThread {
     if (this.#isClosed) throw closedError();
     if (this.#waiting >= MAX_WAITING && this.#waitingByClient.has(client))
       throw new StorageError('BACKPRESSURE', 'too many schema checks are waiting');
-    this.#count(client, 1);
+    this.#adjustWaitingCount(client, 1);
     try {
       return await new Promise((resolve, reject) =>
-        // the worker answers each kind of job with its result
+        // the cast is safe because the worker answers each kind of job with the matching result type
         this.#dispatch({ job, schemas, client, limitMs, resolve: resolve as Task['resolve'], reject }),
       );
     } finally {
-      this.#count(client, -1);
+      this.#adjustWaitingCount(client, -1);
     }
   }
 
@@ -69,7 +69,7 @@ export class SchemaThread {
     return until !== undefined && this.#clock.monotonic() < until;
   }
 
-  #count(client: string, change: number): void {
+  #adjustWaitingCount(client: string, change: number): void {
     const count = (this.#waitingByClient.get(client) ?? 0) + change;
     if (count === 0) this.#waitingByClient.delete(client);
     else this.#waitingByClient.set(client, count);

@@ -2,7 +2,7 @@ import { Coordinator, type CoordinatorOptions } from './coordinator.ts';
 import { Lazy } from './lazy.ts';
 import type { Reply } from './reply.ts';
 
-/** The target of a command: one id, or a whole shard. */
+/** The target of a command: an id, which is hashed to a shard, or a shard itself. */
 export type Where = string | { readonly shard: number };
 
 export interface CoordinatorHostOptions<State, Command, Out> extends CoordinatorOptions<State, Command, Out> {
@@ -11,8 +11,8 @@ export interface CoordinatorHostOptions<State, Command, Out> extends Coordinator
 }
 
 /**
- * Opens the coordinator of an internal topic on first use, and runs requests on the shards of this node. Calls to other
- * nodes are left to its users, whose wire protocols differ.
+ * Opens the coordinator of an internal topic on first use, and runs requests on the shards of this node. Callers
+ * forward requests to other nodes themselves, because their wire protocols differ.
  */
 export class CoordinatorHost<State, Command, Out> {
   readonly #options: CoordinatorHostOptions<State, Command, Out>;

@@ -6,7 +6,7 @@ interface HeapEntry<Key> {
 }
 
 /**
- * A priority queue of keys by due time, for machines with many timers: group members, sessions, delayed messages.
+ * A priority queue of keys by due time, for state machines with many timers: group members, sessions, delayed messages.
  * Updates take O(log n).
  */
 export class DueTimes<Key> {
@@ -18,7 +18,7 @@ export class DueTimes<Key> {
     return this.#heap.length;
   }
 
-  /** The earliest due time, or Infinity if there is none, as a machine's `due` returns it. */
+  /** The earliest due time, or Infinity if there is none. A state machine's `due` can return this value unchanged. */
   get next(): number {
     return this.#heap[0]?.at ?? Number.POSITIVE_INFINITY;
   }

@@ -108,7 +108,8 @@ export class Lanes<Command extends CommandWithReply> {
     try {
       const packed = { ...request, commands: commands.map(pack) };
       const answer = await this.#service.callOwner(clock, () => coordinator.owner(request.id), packed);
-      return answer === undefined ? 'unknown' : (decodeValue(answer) as readonly Outcome[]); // encoded below
+      // the cast is safe because `#handleRequest` encoded the response
+      return answer === undefined ? 'unknown' : (decodeValue(answer) as readonly Outcome[]);
     } catch (err) {
       logger.debug({ err, owner, service }, 'no response from a node; retrying');
       return isStorageError(err) && err.outcome === 'none' ? 'none' : 'unknown';

@@ -13,7 +13,7 @@ export class Lazy<T> {
     return this.#value;
   }
 
-  /** @throws what opening throws */
+  /** Returns the resource, opening it if necessary. @throws any error from opening it */
   get(): Promise<T> {
     this.#opening ??= this.#open().then(
       (value) => {

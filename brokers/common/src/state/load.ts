@@ -27,7 +27,7 @@ export interface LoadOptions {
   reached?(end: number): void;
 }
 
-/** @throws what reading throws, and what `apply` throws */
+/** @throws any error from reading the shard or from `apply` */
 export async function load<State>(
   shard: Shard,
   machine: Pick<Machine<State, never, unknown>, 'create' | 'apply'>,
@@ -82,7 +82,10 @@ async function replay(shard: Shard, options: LoadOptions, apply: (record: StateR
   }
 }
 
-/** The machine's own records are not transactional, so they also apply after the start of an open transaction. */
+/**
+ * Yields a cursor for each batch to replay. The machine's own records are not transactional, so they are replayed even
+ * beyond the start of an open transaction.
+ */
 function* cursorsOf(read: ShardRead, lastStable: number): Generator<RecordCursor> {
   for (const chunk of read.chunks) {
     const batches: number[] = [];

@@ -1,7 +1,7 @@
 /**
  * A state machine for a broker's durable state: it turns commands into records, and the records are the state. Each
  * machine works on one shard of an internal topic, and the coordinator does the I/O for all of them. Machines use no
- * clock, randomness or sockets, so they can be tested without them.
+ * clock, randomness or sockets, so they are easy to test in isolation.
  */
 
 import type { RecordHeader, RecordToWrite, RobustError, Shard } from '@robustmq/core';
@@ -27,8 +27,8 @@ export interface Step<Out> {
    */
   readonly records: readonly StateRecord[];
   /**
-   * The records may exceed that limit. They are then appended in several batches, and a crash may keep only the first
-   * ones.
+   * If set, the records may exceed the 1 MiB limit. They are then appended in several batches, and a crash may keep
+   * only the first ones.
    */
   readonly isDivisible?: boolean;
   /** Replies with their recipients. Delivered when these records and all earlier ones are durable. */
@@ -41,9 +41,9 @@ export interface Step<Out> {
 }
 
 /**
- * Messages and a state change that are stored atomically. Publications are stored in the order they were requested. One
- * of the two methods is called later, when other commands may have changed the state. `refused` is also called when the
- * state is discarded, and its replies are then delivered as failures.
+ * Messages and a state change that are stored atomically. Publications are stored in the order they were requested.
+ * Either `published` or `refused` is called later, when other commands may have changed the state. `refused` is also
+ * called when the state is discarded, and its replies are then delivered as failures.
  */
 export interface Publication<Out> {
   readonly messages: readonly Publish[];

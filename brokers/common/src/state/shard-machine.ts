@@ -97,7 +97,7 @@ export class ShardMachine<State, Command, Out> {
     await serving?.steps.settled;
   }
 
-  /** @throws COORDINATOR_LOADING, BACKPRESSURE, BATCH_TOO_LARGE; what the machine throws */
+  /** @throws COORDINATOR_LOADING, BACKPRESSURE, BATCH_TOO_LARGE; any error from the machine */
   run(command: Command): void {
     const serving = this.#serving;
     if (serving === undefined) throw coordinatorLoadingError(this.shard);
@@ -144,7 +144,7 @@ export class ShardMachine<State, Command, Out> {
 
   /**
    * Commits the steps of one transaction's publications as a single step, together with its {@link TargetNote} records.
-   * @throws what the machine throws, BATCH_TOO_LARGE
+   * @throws BATCH_TOO_LARGE; any error from the machine
    */
   #decide(
     serving: ServingState<State, Out>,
@@ -216,10 +216,10 @@ export class ShardMachine<State, Command, Out> {
       const reached = (end: number): void => {
         log.end = end;
       };
-      const noted = withNotes(machine);
+      const machineWithNotes = withNotes(machine);
       const { state, notes } = isUsed
-        ? await load(this.shard, noted, { clock, signal, counted, reached })
-        : noted.create();
+        ? await load(this.shard, machineWithNotes, { clock, signal, counted, reached })
+        : machineWithNotes.create();
       if (signal.aborted) return;
       machine.loaded?.(state, now(), log);
       this.#serve(state, notes.values(), isUsed);

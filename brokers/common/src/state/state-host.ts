@@ -72,7 +72,10 @@ export class StateHost<Command> {
     return topic === undefined || storage.outlivesNode?.(topic) === true;
   }
 
-  /** The shards that this node coordinates. Calling this starts their timeouts. @throws META_UNAVAILABLE */
+  /**
+   * The shards that this node coordinates. Calling this loads their state, which starts their timers.
+   * @throws META_UNAVAILABLE
+   */
   async shards(): Promise<readonly number[]> {
     return this.isUsed ? (await this.#open()).shards() : [];
   }

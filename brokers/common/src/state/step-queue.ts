@@ -1,7 +1,7 @@
 /**
- * Appends a shard's steps to its log in order. A step's replies are sent when its records and all earlier ones are
- * durable, so a step without records waits for the writes it has seen. One append is in flight at a time, and steps
- * that arrive meanwhile share the next one.
+ * Appends the steps of a shard's state machine to its log in order. A step's replies are sent when its records and all
+ * earlier ones are durable, so even a read-only step waits for the writes whose effects it has seen. One append is in
+ * flight at a time, and steps that arrive meanwhile share the next one.
  */
 import {
   BATCH_HEADER_BYTES,
@@ -42,7 +42,7 @@ const MAX_TIME_SLICE_MS = 5;
 export interface StepQueueOptions<Out> {
   readonly shard: Shard;
   readonly clock: Clock;
-  /** Called once, before anything is appended or delivered. */
+  /** Acquires ownership of the shard. Called once, before anything is appended or delivered. */
   own(): Promise<void>;
   deliver(out: Out): void;
   appended(): void;
@@ -98,7 +98,7 @@ export class StepQueue<Out> {
     }));
     const { shard } = this.#options;
     const limit = shard.topic.settings.maxMessageBytes - BATCH_HEADER_BYTES;
-    const parts = partsOf(toWrite, isDivisible === true ? limit : Number.POSITIVE_INFINITY);
+    const parts = splitBySize(toWrite, isDivisible === true ? limit : Number.POSITIVE_INFINITY);
     for (const { bytes } of parts)
       if (bytes > limit)
         throw new StorageError('BATCH_TOO_LARGE', `a step with ${bytes} bytes of records, the limit is ${limit}`, {
@@ -157,11 +157,11 @@ export class StepQueue<Out> {
    * append.
    */
   #takeNext(): readonly QueuedStep<Out>[] {
-    const isRead = this.#waiting[0]?.bytes === 0;
+    const isReadOnly = this.#waiting[0]?.bytes === 0;
     let count = 0;
     let sum = 0;
     for (const { bytes } of this.#waiting) {
-      if (isRead ? bytes > 0 : count > 0 && sum + bytes > APPEND_BYTES) break;
+      if (isReadOnly ? bytes > 0 : count > 0 && sum + bytes > APPEND_BYTES) break;
       sum += bytes;
       count++;
     }
@@ -218,7 +218,10 @@ export function bytesOf({
 }
 
 /** Splits the records into at least one part. Only a part with a single record can exceed `maxBytes`. */
-function partsOf(records: readonly KeyedRecord[], maxBytes: number): Pick<QueuedStep<never>, 'records' | 'bytes'>[] {
+function splitBySize(
+  records: readonly KeyedRecord[],
+  maxBytes: number,
+): Pick<QueuedStep<never>, 'records' | 'bytes'>[] {
   let part: { records: KeyedRecord[]; bytes: number } = { records: [], bytes: 0 };
   const parts = [part];
   for (const record of records) {

@@ -1,6 +1,6 @@
 /**
- * A coordinator stores one note beside its machine's records for each shard that its steps publish to. The note is
- * written before the first batch goes to that shard.
+ * A note is a record that a coordinator stores, beside its machine's records, for each target shard that its steps
+ * publish to. The note is written before the first batch goes to that shard.
  *
  *     p topic id, shard    the batches' producer, and the first offset of its latest committed transaction
  *

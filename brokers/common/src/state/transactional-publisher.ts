@@ -33,7 +33,7 @@ const MAX_STEPS_PER_TRANSACTION = 50;
 const MAX_TRANSACTION_BYTES = 1024 * 1024;
 const MAX_WAITING = 10_000;
 const MAX_WAITING_BYTES = 4 * 1024 * 1024;
-/** Maximum target shards that stay noted in the log while they have no open transaction. */
+/** Maximum target shards that keep their `TargetNote` in the log while they have no open transaction. */
 const MAX_NOTED_TARGETS = 100;
 /** How long to wait for a shard that is temporarily not accepting writes. */
 const SHARD_TIMEOUT_MS = 10_000;
@@ -76,7 +76,7 @@ type ShardWrites = ReadonlyMap<string, ShardWrite>;
 
 export class TransactionalPublisher<Out> {
   readonly #options: TransactionalPublisherOptions<Out>;
-  /** Targets that are noted in the log, by topic id and index. */
+  /** Targets that have a `TargetNote` in the log, by topic id and shard index. */
   readonly #targets = new Map<string, Target>();
   readonly #endings = new Map<string, EndingTransaction>();
   #waiting: Publication<Out>[] = [];
@@ -154,15 +154,15 @@ export class TransactionalPublisher<Out> {
   /** Commits the publications in flight, or refuses some of them and leaves the rest for the next attempt. */
   async #transact(): Promise<void> {
     const since = this.#options.clock.monotonic();
-    const parts = partsOf(this.#inFlight);
+    const parts = groupByShard(this.#inFlight);
     const refuse = (): void =>
       this.#refuse(({ messages }) =>
         messages.map((message) => parts.get(keyOf(message))?.error).find((error) => error !== undefined),
       );
-    if (!(await this.#forEachPart(parts, since, (part) => this.#prepare(part, since)))) return refuse();
+    if (!(await this.#forEachShardWrite(parts, since, (part) => this.#prepare(part, since)))) return refuse();
     await this.#storeNotes(parts);
     if (
-      !(await this.#forEachPart(parts, since, ({ target, records }) =>
+      !(await this.#forEachShardWrite(parts, since, ({ target, records }) =>
         target?.write(records, since + SHARD_TIMEOUT_MS),
       ))
     ) {
@@ -202,7 +202,7 @@ export class TransactionalPublisher<Out> {
    * @returns whether all parts succeeded; failed parts have `error` set.
    * @throws PRODUCER_FENCED: another owner has ended this owner's open transaction
    */
-  async #forEachPart(
+  async #forEachShardWrite(
     parts: ShardWrites,
     since: number,
     work: (part: ShardWrite) => Promise<void> | undefined,
@@ -242,15 +242,15 @@ export class TransactionalPublisher<Out> {
   }
 
   /**
-   * Notes new targets in the log, and deletes the notes of the least recently used ones, because the next owner has to
-   * check each.
+   * Stores notes for new targets. Also deletes the notes of the least recently used targets, because the next owner has
+   * to check every note.
    */
   async #storeNotes(parts: ShardWrites): Promise<void> {
     const records: StateRecord[] = [];
     for (const { key, target } of parts.values()) {
       if (target === undefined) continue;
       if (!this.#targets.delete(key)) records.push(noteRecord(target.note));
-      this.#targets.set(key, target); // at the end: the map is in order of last use
+      this.#targets.set(key, target); // reinserted at the end, to keep the map in order of last use
     }
     for (const [key, target] of this.#targets) {
       if (this.#targets.size <= MAX_NOTED_TARGETS || parts.has(key)) break;
@@ -349,7 +349,7 @@ export class TransactionalPublisher<Out> {
   }
 }
 
-function partsOf(publications: readonly Publication<unknown>[]): ShardWrites {
+function groupByShard(publications: readonly Publication<unknown>[]): ShardWrites {
   const parts = new Map<string, ShardWrite>();
   for (const { messages } of publications)
     for (const message of messages) {

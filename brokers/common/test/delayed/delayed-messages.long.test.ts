@@ -89,7 +89,7 @@ test('a transactional message is scheduled on commit and never on abort, even ac
     else await shard.endTransaction(end);
   }
   await first.later.schedule([first.message('behind them', { delayMs: DAY })]);
-  // its tombstone is written after the open transactions
+  // the tombstone of the cancelled message is written after the open transactions
   const [{ id }] = (await first.later.list({ limit: 10 })).messages;
   expect(await first.later.cancel(id, () => true)).toBe(true);
   await first.later.close();
@@ -147,7 +147,7 @@ test('messages of an unauthorized user are held, even after a crash, and deliver
   const authorizer = { authorize: vi.fn(() => isAllowed), wouldAllow: () => isAllowed };
   const first = await start(world, { authorizer });
   const author = { name: 'ann', tenant: 'default' };
-  const count = 12_000; // more than a single tick releases
+  const count = 12_000; // more messages than one tick releases
   const own = Array.from({ length: count }, (_, at) => ({ ...first.message(`${at}`, { delayMs: 1 }), author }));
   const [cancelled] = await first.later.schedule([...own, first.message('of a release', { delayMs: 2 })]);
   wall += 2;

@@ -149,7 +149,7 @@ test('a message that is cancelled while it is read is not published', () => {
   expect([shard.open, shard.state.size]).toEqual([[], 0]);
 });
 
-test('pages list each message once, by due time and then by arrival', () => {
+test('paginated listing returns each message once, ordered by due time and then by arrival', () => {
   const random = new SeededRandom(4);
   const shard = new Shard();
   const all = Array.from({ length: 500 }, (_, index) => {

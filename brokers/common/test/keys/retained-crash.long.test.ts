@@ -10,7 +10,10 @@ afterEach(closeWorlds);
 const STRIDE = isFullRun ? 4 : 12;
 const NAMES = ['a', 'b/1', 'b/2', 'c/ü'];
 const rules = [{ match: 'b/#', topic: 'b', shards: 2 }];
-/** The last message timestamp. Adding shards can move a name to another shard, and then the later message wins. */
+/**
+ * The timestamp of the last message. It always increases, because adding shards can move a name to another shard, and
+ * across shards the later timestamp wins.
+ */
 let now = Date.now();
 
 /** The clients' view of each name: the last acknowledged value, and the values that may have been published since. */

@@ -38,7 +38,7 @@ describe('A retained message', () => {
     await retained.messages.close();
   });
 
-  it('of a deleted name leaves nothing behind', async () => {
+  it('leaves no key in storage after it is deleted', async () => {
     const retained = await open({ clock: fastClock });
     for (let i = 0; i < 50; i++) await retained.publish(`n/${i}`, 'here');
     await retained.find();
@@ -80,7 +80,7 @@ describe('A retained message', () => {
     await retained.messages.close();
   });
 
-  it('may be as large as the message was', async () => {
+  it('can be as large as the message size limit of its topic allows', async () => {
     const retained = await open();
     await retained.storage.createTopic('mqtt', { overrides: { maxMessageBytes: 4_000_000 } });
     const large = 'x'.repeat(3_900_000);

@@ -5,7 +5,7 @@ import { WINDOW_SIZE } from '../../src/queue/window.ts';
 
 const SOURCE = { topicId: 't', shard: 0 };
 
-/** A state machine with its log and its undecided publications. */
+/** Drives the queue state machine, and holds its log and the publications whose outcome is still pending. */
 class MachineDriver {
   now = 1000;
   readonly log = new Map();
@@ -31,7 +31,7 @@ class MachineDriver {
     if (publish !== undefined) this.publications.push(publish);
   }
 
-  pass(ms) {
+  advanceTime(ms) {
     this.now += ms;
     while (this.machine.due(this.state) <= this.now) this.step(this.machine.tick(this.state, this.now));
   }
@@ -109,7 +109,7 @@ test.each([1, 2, 3, 4, 5])('seed %i: each message is accepted or dead-lettered o
     } else if (what < 76) {
       run.ask('release', { consumer });
       held = held.filter((one) => one.consumer !== consumer);
-    } else if (what < 82) run.pass(randomBelow(6000));
+    } else if (what < 82) run.advanceTime(randomBelow(6000));
     else if (what < 89)
       for (const { offset } of run.dying.shift()?.messages ?? [])
         run.ask('bury', { offset, letter: { ...SOURCE, record: { offset } } });
@@ -153,12 +153,12 @@ test('a message released by a consumer group is counted across a restart, dead-l
   expect(count()).toBe(false);
   run.state = run.replayed();
   expect(count()).toBe(true);
-  run.pass(1);
+  run.advanceTime(1);
   expect(run.dying).toMatchObject([{ queue: 'group:g', messages: [{ offset: 70, deliveries: 2 }] }]);
   run.ask('bury', { offset: 70, letter: { ...SOURCE, record: {} } }, 'group:g');
   run.step(run.publications[0].published(run.now));
   expect(count()).toBe(true);
-  run.pass(86_400_000);
+  run.advanceTime(86_400_000);
   expect([run.dying.length, run.log.size, run.state.queues.size]).toEqual([1, 0, 0]);
 });
 

@@ -11,7 +11,7 @@ const symbols = (list, more) => ({ type: 'enum', name: 'E', symbols: list, ...mo
 const list = (type) => record({ name: 'value', type }, { name: 'next', type: ['null', 'R'] });
 const a = { name: 'a', type: 'int' };
 
-function misfit(schema, bytes) {
+function mismatchOf(schema, bytes) {
   try {
     return format.findMismatch(schema, Buffer.from(bytes), false);
   } catch (thrown) {
@@ -53,14 +53,16 @@ test('a name is resolved among the references and never treated as a file', () =
 test('lengths and counts declared in a payload are not trusted', () => {
   const huge = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
   const nulls = compile({ type: 'array', items: 'null' });
-  expect(misfit(nulls, [...huge, 0])).toMatch(/items in 1 bytes/);
-  expect(misfit(nulls, [...Array(20).fill([0xa0, 0x9c, 0x01]).flat(), 0])).toMatch(/items in|too many values/);
-  expect(misfit(compile('bytes'), huge)).toMatch(/a length of/);
-  expect(misfit(compile(record({ name: 'self', type: 'R' })), [])).toMatch(/deeper than 200/);
-  expect(misfit(compile({ type: 'array', items: 'int' }), [3, 4, 2, 2, 0])).toBeUndefined();
-  expect(misfit(compile({ type: 'array', items: 'int' }), [3, 2, 2, 2, 0])).toMatch(/does not have its declared size/);
-  expect(misfit(compile('int'), [0x80, 0x80, 0x80, 0x80, 0x10])).toMatch(/can't be an int/);
-  expect(misfit(compile('long'), [...Array(9).fill(0xff), 1])).toBeUndefined();
+  expect(mismatchOf(nulls, [...huge, 0])).toMatch(/items in 1 bytes/);
+  expect(mismatchOf(nulls, [...Array(20).fill([0xa0, 0x9c, 0x01]).flat(), 0])).toMatch(/items in|too many values/);
+  expect(mismatchOf(compile('bytes'), huge)).toMatch(/a length of/);
+  expect(mismatchOf(compile(record({ name: 'self', type: 'R' })), [])).toMatch(/deeper than 200/);
+  expect(mismatchOf(compile({ type: 'array', items: 'int' }), [3, 4, 2, 2, 0])).toBeUndefined();
+  expect(mismatchOf(compile({ type: 'array', items: 'int' }), [3, 2, 2, 2, 0])).toMatch(
+    /does not have its declared size/,
+  );
+  expect(mismatchOf(compile('int'), [0x80, 0x80, 0x80, 0x80, 0x10])).toMatch(/can't be an int/);
+  expect(mismatchOf(compile('long'), [...Array(9).fill(0xff), 1])).toBeUndefined();
 });
 
 test('payloads written by avsc validate, and avsc can read any corrupted payload that still validates', () => {
@@ -79,11 +81,11 @@ test('payloads written by avsc validate, and avsc can read any corrupted payload
   fc.assert(
     fc.property(values, fc.nat(), fc.nat(255), (fields, at, byte) => {
       const bytes = theirs.toBuffer(Object.fromEntries(fields.map((value, index) => [`f${index}`, value])));
-      expect(misfit(ours, bytes)).toBeUndefined();
-      expect(misfit(ours, bytes.subarray(0, at % bytes.length))).toBeDefined();
-      expect(misfit(ours, [...bytes, byte])).toBe('1 bytes after the value');
+      expect(mismatchOf(ours, bytes)).toBeUndefined();
+      expect(mismatchOf(ours, bytes.subarray(0, at % bytes.length))).toBeDefined();
+      expect(mismatchOf(ours, [...bytes, byte])).toBe('1 bytes after the value');
       bytes[at % bytes.length] = byte;
-      if (misfit(ours, bytes) === undefined) theirs.fromBuffer(bytes);
+      if (mismatchOf(ours, bytes) === undefined) theirs.fromBuffer(bytes);
     }),
     { numRuns: 300 },
   );
@@ -92,6 +94,6 @@ test('payloads written by avsc validate, and avsc can read any corrupted payload
 test('a named type may be referred to by an object, as a primitive may', () => {
   const withType = (type) => ({ ...record({ name: 'a', type: symbols(['A']) }, { name: 'b', type }), namespace: 'n' });
   expect(conflicts(withType({ type: 'E' }), withType('n.E'))).toEqual([]);
-  expect(misfit(compile(withType({ type: 'E' })), [0, 2])).toMatch(/symbol of n.E/);
+  expect(mismatchOf(compile(withType({ type: 'E' })), [0, 2])).toMatch(/symbol of n.E/);
   expect(() => compile(withType({ type: 'F' }))).toThrow(/undefined type name: n.F/);
 });

@@ -8,7 +8,7 @@ const compile = (schema, imports = {}) =>
     schema: JSON.stringify(schema),
     imports: Object.entries(imports).map(([name, one]) => ({ name, schema: JSON.stringify(one) })),
   });
-const misfit = (schema, value) => format.findMismatch(schema, Buffer.from(JSON.stringify(value)), false);
+const mismatchOf = (schema, value) => format.findMismatch(schema, Buffer.from(JSON.stringify(value)), false);
 const conflict = (writer, reader) => format.conflicts({ reader: compile(reader), writer: compile(writer) })[0];
 
 const [string, number, integer] = ['string', 'number', 'integer'].map((type) => ({ type }));
@@ -78,7 +78,7 @@ test('a reader reported as compatible accepts every document that the writer acc
   const seed = Number(process.env.SEED ?? 25);
   const all = fc.sample(schema, { seed, numRuns: 70 }).map((json) => {
     const compiled = compile(json);
-    return { json, compiled, takes: documents.map((one) => misfit(compiled, one) === undefined) };
+    return { json, compiled, takes: documents.map((one) => mismatchOf(compiled, one) === undefined) };
   });
   let compatible = 0;
   for (const writer of all)
@@ -114,14 +114,14 @@ test.each([
   ],
 ])('%s: %j', ($schema, keywords, good, bad) => {
   const schema = compile({ $schema, ...keywords });
-  expect([misfit(schema, good), misfit(schema, bad)]).toEqual([undefined, expect.any(String)]);
+  expect([mismatchOf(schema, good), mismatchOf(schema, bad)]).toEqual([undefined, expect.any(String)]);
   expect(format.conflicts({ reader: schema, writer: compile({ $schema, ...keywords }) })).toEqual([]);
 });
 
-test('a $ref resolves only to references, including relative to an $id', () => {
+test('a $ref resolves only to the declared schema references, also when it is relative to an $id', () => {
   const root = { $id: 'https://shop.invalid/order.json', properties: { at: { $ref: 'place.json#/definitions/name' } } };
   const [narrow, wide] = [integer, number].map((name) => compile(root, { 'place.json': { definitions: { name } } }));
-  expect(misfit(narrow, { at: 1.5 })).toBe('/at must be integer');
+  expect(mismatchOf(narrow, { at: 1.5 })).toBe('/at must be integer');
   expect(format.conflicts({ reader: wide, writer: narrow })).toEqual([]);
   expect(format.conflicts({ reader: narrow, writer: wide })).toEqual([expect.stringMatching(/^#\/at/)]);
   expect(() => compile(root)).toThrow(/can't resolve reference place.json/);

@@ -14,7 +14,7 @@ const proto3 = (body) => `syntax = "proto3"; message M { ${body} }`;
 const proto2 = (body) => `syntax = "proto2"; message M { ${body} }`;
 const conflicts = (writer, reader) => format.conflicts({ reader: compile(reader), writer: compile(writer) });
 
-function misfit(schema, bytes, isFramed = false) {
+function mismatchOf(schema, bytes, isFramed = false) {
   try {
     return format.findMismatch(schema, Buffer.from(bytes), isFramed);
   } catch (thrown) {
@@ -91,17 +91,20 @@ test.each([
 test('a payload is validated against the message that its indexes select', () => {
   const schema = compile(COMPLEX_SCHEMA);
   const double = [0x09, ...Array(8).fill(0)];
-  expect(misfit(schema, [4, 0, 0, ...double], true)).toBeUndefined();
-  expect(misfit(schema, [0, ...double], true)).toBe('s: wire type 1 does not match string');
-  expect(misfit(schema, [2, 2], true)).toMatch(/no message at index 1/);
-  expect(misfit(schema, [0xfe, 0xff, 0xff, 0x7f], true)).toMatch(/message indexes/);
-  expect(misfit(schema, [0x38, 1])).toBe('a.b.M has no field 7');
-  expect(misfit(schema, [0x0a, 1, 0xff])).toMatch(/UTF-8/);
+  expect(mismatchOf(schema, [4, 0, 0, ...double], true)).toBeUndefined();
+  expect(mismatchOf(schema, [0, ...double], true)).toBe('s: wire type 1 does not match string');
+  expect(mismatchOf(schema, [2, 2], true)).toMatch(/no message at index 1/);
+  expect(mismatchOf(schema, [0xfe, 0xff, 0xff, 0x7f], true)).toMatch(/message indexes/);
+  expect(mismatchOf(schema, [0x38, 1])).toBe('a.b.M has no field 7');
+  expect(mismatchOf(schema, [0x0a, 1, 0xff])).toMatch(/UTF-8/);
   const old = compile(proto2('required int32 a = 1; extensions 9 to 10;'));
-  expect([misfit(old, [8, 1, 0x50, 1]), misfit(old, [])]).toEqual([undefined, 'the required field a is missing']);
+  expect([mismatchOf(old, [8, 1, 0x50, 1]), mismatchOf(old, [])]).toEqual([
+    undefined,
+    'the required field a is missing',
+  ]);
   let nested = Buffer.alloc(0);
   for (let depth = 0; depth < 300; depth++) nested = protobuf.Writer.create().uint32(10).bytes(nested).finish();
-  expect(misfit(compile(proto3('M m = 1;')), nested)).toMatch(/deeper than 200/);
+  expect(mismatchOf(compile(proto3('M m = 1;')), nested)).toMatch(/deeper than 200/);
 });
 
 test('payloads written by protobufjs validate, and protobufjs can read any corrupted payload that still validates', () => {
@@ -117,10 +120,10 @@ test('payloads written by protobufjs validate, and protobufjs can read any corru
   fc.assert(
     fc.property(values, fc.nat(), fc.nat(255), (value, at, byte) => {
       const bytes = theirs.encode(value).finish();
-      expect(misfit(ours, bytes)).toBeUndefined();
-      expect(misfit(ours, bytes.subarray(0, -1))).toBeDefined();
+      expect(mismatchOf(ours, bytes)).toBeUndefined();
+      expect(mismatchOf(ours, bytes.subarray(0, -1))).toBeDefined();
       bytes[at % bytes.length] = byte;
-      if (misfit(ours, bytes) === undefined) theirs.decode(bytes);
+      if (mismatchOf(ours, bytes) === undefined) theirs.decode(bytes);
     }),
     { numRuns: 300 },
   );

@@ -10,7 +10,7 @@ const topic = (settings) => ({ name: 't', settings });
 const framed = (id, ...body) => Buffer.from([0, 0, 0, 0, id, ...body]);
 const codeOf = (promise) => promise.then(() => 'ok').catch(({ code }) => code);
 
-/** Opens a node's registry. Each event of its watch waits for `gate`. */
+/** Opens a node's registry. Each event from its Meta watch is delayed until `gate` resolves. */
 async function open(meta, { gate = () => {}, ...changed } = {}) {
   const own = {
     get: (key) => meta.get(key),
@@ -191,7 +191,7 @@ test("a thread's start does not count against the time limit, and an idle thread
   expect(clock.pending).toBe(0);
 });
 
-test('a schema is not registered when a version that it refers to is deleted during its check', async () => {
+test('a schema is not registered if a version that it references is deleted during the compatibility check', async () => {
   const registry = await open(new MemoryMeta());
   await registry.register('inner', avro(record('R')));
   const outer = avro(['null', 'R'], [{ name: 'R', subject: 'inner', version: 1 }]);

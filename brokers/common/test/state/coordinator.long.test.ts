@@ -53,7 +53,7 @@ describe('A crash', () => {
   it('at any step of a load leaves the full state for the next load', async () => {
     const world = new World();
     const commands = script(new SeededRandom(2), 60);
-    // each start leaves a segment
+    // Each restart creates a new segment, so the load has several to read.
     for (let from = 0; from < commands.length; from += 20) {
       const host = await world.host();
       for (const command of commands.slice(from, from + 20)) await host.run(command);

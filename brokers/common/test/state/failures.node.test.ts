@@ -7,7 +7,7 @@ afterEach(closeWorlds);
 const add = { id: 'a', add: 1 };
 
 describe('A response', () => {
-  it('waits for all writes it has seen, its own and those before', async () => {
+  it('waits until the writes of its own command and of all earlier commands are stored', async () => {
     const { promise: opened, resolve: open } = Promise.withResolvers();
     let isBlocked = false;
     const host = await new World().host({ faults: { append: (call) => (isBlocked ? opened.then(call) : call()) } });
@@ -141,7 +141,7 @@ describe('A shard that another node takes over', () => {
     expect(await second.state()).toEqual({ a: '6' });
   });
 
-  it('at any moment loses no acknowledged change and applies none twice', async () => {
+  it('loses no acknowledged change and applies none twice, whenever the takeover happens', async () => {
     for (let moment = 0; moment < 12; moment++) {
       const world = new World();
       const first = await world.host();

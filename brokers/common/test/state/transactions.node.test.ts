@@ -23,8 +23,8 @@ class Log {
   }
 }
 
-/** `decided` collects the messages whose state is in the log. */
-function ownerOf(log, decided, clock = systemClock) {
+/** Creates the publisher of a shard owner. `decided` collects the ids of the messages whose state is in the log. */
+function createOwner(log, decided, clock = systemClock) {
   const failures = [];
   const refused = [];
   const across = new TransactionalPublisher(
@@ -67,13 +67,13 @@ it('after a takeover, in-flight messages of the old owner reach no shard, and it
 
   // the old owner pauses with messages in flight, and resumes after the new owner has started
   const { promise: asleep, resolve: wake } = Promise.withResolvers();
-  const old = ownerOf(log, decided);
+  const old = createOwner(log, decided);
   old.across.add(message('first', shard));
   await old.across.settle();
   old.across.add(message('late', gated(shard, asleep, 'append')));
   while (log.notes.length === 0) await turn();
 
-  const next = ownerOf(log, decided);
+  const next = createOwner(log, decided);
   next.across.add(message('second', shard));
   await next.across.settle();
   wake();
@@ -91,7 +91,7 @@ it('an unresponsive shard delays the others only once, and is written again afte
   const unresponsive = gated(bad, works, 'append', 'endTransaction');
   const clock = new VirtualClock();
   const decided = [];
-  const { across, refused } = ownerOf(new Log(), decided, clock);
+  const { across, refused } = createOwner(new Log(), decided, clock);
   /**
    * Publishes `first` to the unresponsive shard and `second` to the healthy one.
    * @returns how long `second` took, in ms
@@ -122,7 +122,7 @@ it('the log tracks at most 100 shards, and none after all transactions have ende
   const shards = node.storage.shards(await node.storage.createTopic('users'));
   const log = new Log();
   const decided = [];
-  const { across } = ownerOf(log, decided);
+  const { across } = createOwner(log, decided);
   for (const round of ['a', 'b']) {
     const before = decided.length;
     for (const shard of shards) across.add(message(round, shard));
@@ -148,7 +148,7 @@ it('a limited topic gets as many publications as fit, and the rest are refused t
     },
   });
   const decided = [];
-  const { across, refused } = ownerOf(new Log(), decided);
+  const { across, refused } = createOwner(new Log(), decided);
   const ids = Array.from({ length: 500 }, (_, at) => `${at}`);
   for (const id of ids) across.add(message(id, node.storage.shard(topic, 0)));
   await across.settle();

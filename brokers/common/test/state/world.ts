@@ -12,7 +12,7 @@ export async function closeWorlds() {
   for (const world of worlds.splice(0)) await world.close();
 }
 
-/** A Meta and an engine that outlive the nodes using them. */
+/** A test environment: one Meta and one storage engine, which outlive the nodes that use them. */
 export class World {
   readonly meta = new MemoryMeta();
   readonly #hosts = [];
@@ -133,7 +133,7 @@ function withMethods(target, methods) {
  * they fail once the node has crashed.
  */
 const STEPS = new Set(['commit', 'create', 'recover', 'openReader', 'append', 'seal', 'read']);
-/** These return objects whose calls count as steps too. */
+/** These methods return objects whose own calls also count as steps. */
 const FACTORY_METHODS = new Set(['create', 'openReader']);
 const SYNCHRONOUS_METHODS = new Set(['ready', 'offsets', 'watch']);
 

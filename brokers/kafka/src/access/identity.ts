@@ -1,7 +1,7 @@
 import { isScramMechanism, ScramError, ScramExchange } from '@robustmq/broker-common';
 import type { Authenticator, Clock, Login, Principal, QuotaMeter, QuotaUse, Random } from '@robustmq/core';
 
-/** In the order in which clients should prefer them. */
+/** The supported SASL mechanisms, in the order in which clients should prefer them. */
 export const MECHANISMS = ['SCRAM-SHA-512', 'SCRAM-SHA-256', 'PLAIN', 'OAUTHBEARER'] as const;
 export type Mechanism = (typeof MECHANISMS)[number];
 

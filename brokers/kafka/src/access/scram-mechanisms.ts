@@ -1,6 +1,6 @@
 import type { ScramMechanism } from '@robustmq/core';
 
-/** Keyed by Kafka's mechanism code. */
+/** The SCRAM mechanisms, keyed by Kafka's mechanism code. */
 export const SCRAM_MECHANISMS: ReadonlyMap<number, ScramMechanism> = new Map([
   [1, 'SCRAM-SHA-256'],
   [2, 'SCRAM-SHA-512'],

@@ -17,13 +17,13 @@ export const alterConfigs: Api = defineApi({
   response: alterConfigsResponse,
   handle: ({ resources, validateOnly }, context) =>
     alterResources(
-      resources.map((resource) => ({ ...resource, changes: (topic) => replacement(resource.configs, topic) })),
+      resources.map((resource) => ({ ...resource, changes: (topic) => replacementChanges(resource.configs, topic) })),
       validateOnly,
       context,
     ),
 });
 
-function replacement(
+function replacementChanges(
   configs: readonly ConfigChange[],
   topic: Topic | undefined,
 ): readonly ConfigChange[] | KafkaFailure {

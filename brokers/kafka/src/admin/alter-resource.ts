@@ -17,7 +17,10 @@ export interface Alteration extends ConfigResource {
   changes(topic: Topic | undefined): readonly ConfigChange[] | KafkaFailure;
 }
 
-/** All changes of a resource are made, or none. Resources are independent of each other. */
+/**
+ * Alters the configs of each resource. Either all changes to a resource are applied or none, independently of the other
+ * resources.
+ */
 export async function alterResources(
   alterations: readonly Alteration[],
   validateOnly: boolean,

@@ -42,5 +42,5 @@ export function resourceFor(
   return failure('INVALID_REQUEST', `the request is for broker ${resourceName}, but this is broker ${id}`);
 }
 
-/** Kafka and the storage layer use the same rule. */
+/** Matches a valid topic name. Kafka and the storage layer use the same rule. */
 const TOPIC_NAME = /^(?!\.{1,2}$)[A-Za-z0-9._-]{1,249}$/;

@@ -16,7 +16,7 @@ type Resource = Request['resources'][number];
 const MAX_RESOURCES = 20_000;
 const TOO_MANY_RESOURCES = failure('INVALID_REQUEST', `a request can describe at most ${MAX_RESOURCES} resources`);
 
-/** Settings of topics, share groups and this broker under Kafka's names. */
+/** Returns the settings of topics, share groups and this broker under Kafka's config names. */
 export const describeConfigs: Api = defineApi({
   key: 32,
   name: 'DescribeConfigs',

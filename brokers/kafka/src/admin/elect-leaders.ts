@@ -46,7 +46,10 @@ function validateRequest(electionType: number, { services, principal }: RequestC
   return failure('INVALID_REQUEST', `unknown election type ${electionType}`);
 }
 
-/** When a request covers all partitions, Kafka omits those that need no election. */
+/**
+ * Lists the partitions without a leader, for a request that covers all partitions. As in Kafka, those that need no
+ * election are omitted.
+ */
 async function leaderlessPartitions({ services, principal, pace }: RequestContext) {
   const { storage, authorizer } = services;
   const found = await pace.map(storage.topics(), (topic) => {

@@ -146,7 +146,10 @@ function errorResult({ name, topicId }: TopicRef, failed: KafkaFailure, { servic
   return { errorCode: failed.code, name: shownName, topicId, partitions: [] };
 }
 
-/** Uses only in-memory state and opens no shard, because a topic may have thousands of unused ones. */
+/**
+ * Builds the Metadata entry of a topic. It uses only in-memory state and opens no shard, because a topic may have
+ * thousands of unused shards.
+ */
 function describe(found: Topic, request: Request, context: RequestContext) {
   const topic = unfiltered(found);
   const name = clientName(context.principal, isFiltered(found) ? topic : found) ?? '';
@@ -184,8 +187,8 @@ function describePartition(
 }
 
 /**
- * An isolated node cannot confirm other owners. But a shard on another node's own disk stays there, so clients can
- * still be sent to it.
+ * Whether the shard is known to be still on its owner, although this node is isolated and cannot confirm that. A shard
+ * on another node's local disk cannot move, so clients can still be sent to that node.
  */
 function staysWithOtherNode(topic: Topic, owner: number, { storage, node }: RequestContext['services']): boolean {
   if (owner === node.id || storage.isIsolated?.() !== true || storage.outlivesNode?.(topic) === true) return false;

@@ -18,7 +18,7 @@ export function withFactor(overrides: TopicOverrides, factor: number): TopicOver
 export class NominalReplicas {
   /** The requested factor, or the engine's if none was requested. */
   readonly factor: number;
-  /** The brokers, followed by unused ids where there are fewer than `factor`. */
+  /** The broker ids, padded with unused ids if there are fewer brokers than `factor`. */
   readonly ids: readonly number[];
   readonly #inSyncCount: number;
   readonly #brokers: readonly number[];

@@ -15,7 +15,11 @@ export interface Replication {
   readonly configs: readonly ConfigChange[];
 }
 
-/** Calls `previewTopic` only if more than one copy is requested. @throws whatever `previewTopic` throws */
+/**
+ * Checks that the topic's engine can provide the requested replication. Calls `previewTopic` only if more than one copy
+ * is requested.
+ * @throws whatever `previewTopic` throws
+ */
 export async function checkReplication(
   { replicationFactor: factor, configs }: Replication,
   previewTopic: () => Promise<Topic>,

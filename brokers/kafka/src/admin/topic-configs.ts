@@ -85,8 +85,8 @@ function overridesOfOne({ name, type, behavior: means }: TopicConfig, given: str
 }
 
 /**
- * Tools compare strings, so keep the spelling that parsing would lose: the order of a list, `1.0`, or the digits of a
- * long beyond 2^53.
+ * Returns the client's spelling of a value if parsing would lose it, because tools compare strings: the order of a
+ * list, `1.0`, or the digits of a long beyond 2^53.
  */
 function spellingOf(type: ConfigType, given: string): string | null {
   if (type === 'list') return listFrom(given).join(',');

@@ -15,7 +15,10 @@ export function reportChange(
   services.authorizer.changed?.(principal, operation, resource, about);
 }
 
-/** Creates a topic that the client uses and may create. @throws as `ensureTopic` */
+/**
+ * Auto-creates a topic that the client has referred to and is allowed to create.
+ * @throws the same errors as `ensureTopic`
+ */
 export async function autoCreate(name: string, { services, principal }: RequestContext): Promise<Topic> {
   const topic = await services.storage.ensureTopic(topicInTenant(principal, name));
   return reportAutoCreated(services.authorizer, principal, topic);

@@ -19,7 +19,8 @@ export function topicFor(context: RequestContext, operation: Operation, ref: Top
 }
 
 /**
- * As {@link topicFor}, for requests that also serve `__consumer_offsets`. Its shards are those of the view's source.
+ * Like {@link topicFor}, for requests that also accept `__consumer_offsets`. That topic is a view, and its shards are
+ * those of `__groups`.
  */
 export function topicOrOffsetsFor(context: RequestContext, operation: Operation, ref: TopicRef): Topic | KafkaFailure {
   const { services, principal } = context;

@@ -64,7 +64,7 @@ export interface ApiEntry {
   readonly max: number;
 }
 
-/** By API key, in ascending order. */
+/** The supported APIs by API key, in ascending order. */
 export type ApiRegistry = ReadonlyMap<number, ApiEntry>;
 
 export const apis: ApiRegistry = register([

@@ -2,15 +2,18 @@ import { type Shard, type ShardOffsets, StorageError } from '@robustmq/core';
 import { settlesWithin } from '@robustmq/core/internal';
 import type { RequestContext } from '../api/api.ts';
 
-/** Longer than a Meta election. Each request waits for this timeout at most once. */
+/**
+ * How long to wait for ownership to be confirmed, which is longer than a Meta election takes. Each request waits for
+ * this timeout at most once.
+ */
 const CONFIRM_TIMEOUT_MS = 5000;
 
 export type OffsetsOf = (shard: Shard) => Promise<ShardOffsets>;
 
 /**
  * Returns a function, for use within one request, that reads a shard's offsets and confirms ownership or rejects with
- * NOT_OWNER. An isolated former owner has a stale end offset: Streams and Connect would consider their state fully
- * restored, and consumers would assume that the log was truncated.
+ * NOT_OWNER. The check is needed because an isolated former owner has a stale end offset: Streams and Connect would
+ * consider their state fully restored, and consumers would assume that the log was truncated.
  */
 export function confirmedOffsets({ services: { clock } }: RequestContext): OffsetsOf {
   let hasTimedOut = false;

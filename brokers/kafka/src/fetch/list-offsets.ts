@@ -20,7 +20,7 @@ const EARLIEST = -2;
 const MAX_TIMESTAMP = -3;
 /** The earliest offset outside a remote tier. Clients see one log, wherever its segments are stored. */
 const EARLIEST_LOCAL = -4;
-/** The last offset in a remote tier. Clients never see one. */
+/** The last offset in a remote tier. It is never found, because no remote tier is exposed to clients. */
 const LATEST_TIERED = -5;
 /** The first API version that supports each special timestamp. */
 const MIN_VERSION_BY_TIMESTAMP: ReadonlyMap<number, number> = new Map([
@@ -127,7 +127,7 @@ async function findMaxTimestamp(shard: Shard, end: number): Promise<OffsetResult
   let best = await atOrAfter(shard, 0, end);
   if (best === NOT_FOUND) return NOT_FOUND;
   let above = Number.MAX_SAFE_INTEGER;
-  // gallop from a known timestamp, because timestamps are usually close together and far below 2^53
+  // Exponential search from a known timestamp, because timestamps are usually close together and far below 2^53.
   for (let step = 1; best.timestamp < above - 1; ) {
     const probe = Math.min(best.timestamp + step, best.timestamp + Math.ceil((above - best.timestamp) / 2));
     const found = await atOrAfter(shard, probe, end);

@@ -22,7 +22,7 @@ export interface FilteredTopic extends TopicView {
   readonly filter: RecordFilter;
 }
 
-/** Limits both the cached names and the cached ranges without a match. */
+/** The maximum number of entries in each cache: filtered topic names, and offset ranges without a match. */
 const MAX_CACHE_ENTRIES = 10_000;
 /** The maximum number of ids in one lookup on other nodes, and its timeout. */
 const MAX_LOOKUP_IDS = 100;
@@ -38,9 +38,9 @@ interface CachedFilter {
 export class FilteredTopics {
   readonly #storage: StorageAdapter;
   readonly #cluster: { readonly nodes: Nodes; readonly node: number; readonly service: string } | undefined;
-  /** Looks up the names of UUIDs. */
+  /** The node-to-node service that resolves UUIDs to filtered topic names. */
   readonly #service: Service<readonly string[], readonly string[]>;
-  /** By UUID. */
+  /** The filtered topics that this node knows, by UUID. */
   readonly #known = new Map<string, CachedFilter>();
   readonly #skipped = new Map<string, number>();
   readonly #audiences = new WeakMap<object, number>();

@@ -26,7 +26,7 @@ export type GroupCommand =
 export interface JoinCommand {
   readonly type: 'join';
   readonly group: string;
-  /** Empty for a client that has none yet. */
+  /** Empty if the client has no member id yet. */
   readonly memberId: string;
   readonly instanceId: string | null;
   readonly clientId: string;
@@ -103,7 +103,7 @@ export interface CommitCommand {
     readonly offset: number;
     readonly leaderEpoch: number;
     readonly metadata: string;
-    /** As {@link CommittedOffset.topic}. */
+    /** See {@link CommittedOffset.topic}. */
     readonly topic?: string;
   })[];
   /** Receives an error code for each offset, in the same order. */

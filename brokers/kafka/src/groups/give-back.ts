@@ -1,6 +1,7 @@
 /**
- * The classic protocol cannot report a record that a consumer fails to process. Instead, the consumer commits that
- * record's offset with one of these strings as metadata.
+ * Releases and rejects records for consumer groups. The classic protocol has no way to report a record that a consumer
+ * fails to process. Instead, the consumer commits that record's offset with `robust.release` or `robust.reject` as its
+ * metadata.
  */
 import type { DeadReason } from '@robustmq/broker-common';
 import type { RequestContext } from '../api/api.ts';

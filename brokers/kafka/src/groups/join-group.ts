@@ -22,8 +22,8 @@ import { headRecord, memberRecord } from './records.ts';
 import type { StepContext } from './step-context.ts';
 
 /**
- * The limit for all members of a group combined. Their metadata is held in memory and sent to the leader in one
- * response.
+ * The limit on the protocol metadata of all members of a group combined. It is held in memory and sent to the leader in
+ * one response.
  */
 const MAX_METADATA_BYTES = 4 * 1024 * 1024;
 /** A member id starts with the instance id or client id, truncated to this length. */

@@ -117,8 +117,8 @@ export function deleteMatchingOffsets(
 }
 
 /**
- * Deletes a committed offset. `__consumer_offsets` has topic names in its keys, so the tombstone does not name a topic
- * that was recreated and has a newer commit: readers would drop that commit.
+ * Builds the tombstone of a committed offset. It omits the topic name if the topic was recreated and has a newer
+ * commit: keys in `__consumer_offsets` use topic names, so readers would otherwise drop the newer commit.
  */
 export function tombstoneOf({ id, offsets }: Group, position: Position): StateRecord {
   const { topicId, partition } = position;

@@ -6,21 +6,22 @@ import type { StepContext } from './step-context.ts';
 import { MAX_TOMBSTONES } from './step-context.ts';
 
 /**
- * How long the end of a transaction is remembered: much longer than an offset commit accepted into it can be in flight.
+ * How long the end of a transaction is remembered. This is much longer than an offset commit of that transaction can be
+ * in flight.
  */
 const ENDED_RETENTION_MS = 3_600_000;
-/** The limit for the records of one step. */
+/** The maximum size of the records that one step writes. */
 const STEP_BYTES = 256 * 1024;
 
 interface Partition extends Position {
-  /** In the order in which they were sent. */
+  /** The pending offsets by producer id, in the order in which they were sent. */
   readonly byProducer: Map<number, PendingOffset>;
 }
 
 /** The pending offsets of all groups in a shard. */
 export class PendingOffsets {
   readonly #byGroup = new Map<string, Map<string, Partition>>();
-  /** Oldest first. */
+  /** The last ended transaction of each producer in each group, oldest first. */
   readonly #ended = new Map<string, EndedTransaction & { readonly group: string; readonly producerId: number }>();
 
   positions(group: string): Position[] {

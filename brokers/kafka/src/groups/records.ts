@@ -85,7 +85,10 @@ export function offsetRecord(
   return { key, value: committed && offsetCodec.encode(committed) };
 }
 
-/** With `topic`, readers of `__consumer_offsets` get the tombstone even after the topic is deleted. */
+/**
+ * Builds the tombstone of an offset. If `topic` is given, it is stored in a header, so that readers of
+ * `__consumer_offsets` get the tombstone even after the topic is deleted.
+ */
 export function offsetTombstone(
   group: string,
   { topicId, partition }: Position,

@@ -32,7 +32,7 @@ export const syncGroup: Api = defineApi({
           assignments: new Map(request.assignments.map((one) => [one.memberId, one.assignment])),
           to,
         }));
-    const result = isFailure(answer) ? syncError(knownToConsumers(answer.error)) : answer;
+    const result = isFailure(answer) ? syncError(errorForConsumers(answer.error)) : answer;
     if (result.error !== 'NONE') context.services.metrics.error(ERRORS[result.error]);
     if (result.error === 'UNKNOWN_SERVER_ERROR')
       context.logger.warn(
@@ -48,8 +48,11 @@ export const syncGroup: Api = defineApi({
   },
 });
 
-/** The Java consumer throws from `poll()` if SyncGroup finds the coordinator loading, but it retries JoinGroup. */
-function knownToConsumers(error: ErrorName): ErrorName {
+/**
+ * Replaces COORDINATOR_LOAD_IN_PROGRESS with REBALANCE_IN_PROGRESS. The Java consumer throws from `poll()` if SyncGroup
+ * finds the coordinator loading, but it retries if JoinGroup does.
+ */
+function errorForConsumers(error: ErrorName): ErrorName {
   return error === 'COORDINATOR_LOAD_IN_PROGRESS' ? 'REBALANCE_IN_PROGRESS' : error;
 }
 

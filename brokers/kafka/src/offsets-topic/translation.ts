@@ -31,7 +31,10 @@ export class OffsetsTranslation implements BatchMapper {
     this.#context = context;
   }
 
-  /** Another client may see other records, and so may this one when it reconnects with more permissions. */
+  /**
+   * Identifies the reader by its connection. Another client may see different records, and so may this one when it
+   * reconnects with more permissions.
+   */
   get audience(): object {
     return this.#context.identity;
   }
@@ -86,7 +89,8 @@ export class OffsetsTranslation implements BatchMapper {
       const current = [...(members ?? [])].filter(([, { generation }]) => generation === head?.generation);
       return { key: groupKey(group), value: head && groupValue(head, current, timestamp) };
     } catch (err) {
-      // such as a string of more than 32,767 bytes; one group must not block the partition for its readers
+      // For example, a string of more than 32,767 bytes. The record is skipped, because one group must not block the
+      // partition for its readers.
       if (!(err instanceof RangeError)) throw err;
       this.#context.logger.warn({ group, err }, 'a record does not fit the format of __consumer_offsets');
       return undefined;

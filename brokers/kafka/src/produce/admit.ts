@@ -11,18 +11,20 @@ import type { PartitionBatch } from './partition-batch.ts';
  * Runs the checks that may be asynchronous: the batch's records and its transaction. Usually both finish synchronously.
  */
 export function admit(
-  delivery: PartitionBatch,
+  partitionBatch: PartitionBatch,
   transactionalId: string | null,
   context: RequestContext,
 ): PartitionBatch | Promise<PartitionBatch> {
-  const { target, batch } = delivery;
-  if (isFailure(target)) return delivery;
+  const { target, batch } = partitionBatch;
+  if (isFailure(target)) return partitionBatch;
   const checked = andThen(
     checkRecords(batch, target, context),
     (failed) => failed ?? checkDelayed(batch, target, context),
   );
   return andThen(checked, (verdict) => {
-    const [admitted, failed] = Buffer.isBuffer(verdict) ? [{ ...delivery, batch: verdict }] : [delivery, verdict];
+    const [admitted, failed] = Buffer.isBuffer(verdict)
+      ? [{ ...partitionBatch, batch: verdict }]
+      : [partitionBatch, verdict];
     return andThen(failed ?? transactionOf(batch, target, transactionalId, context), (found) => {
       if (found === undefined) return admitted;
       return typeof found === 'number' ? { ...admitted, transaction: found } : { ...admitted, target: found };

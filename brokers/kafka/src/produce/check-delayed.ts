@@ -22,7 +22,9 @@ import { ZERO_UUID } from '../wire/uuid.ts';
 import { largeBatchLimiter } from './check-records.ts';
 import { invalidBatch } from './invalid-batch.ts';
 
-/** Limited because every record is decoded, checked and re-encoded. */
+/**
+ * The maximum number of records in such a batch. It is limited because every record is decoded, checked and re-encoded.
+ */
 const MAX_DELAYED_RECORDS = 100_000;
 
 /**

@@ -119,7 +119,10 @@ function leaderOf({ topic, index }: Shard, { services }: RequestContext): Partit
   return { leaderId: node, leaderEpoch: epoch };
 }
 
-/** The batch is already stored, so losing the shard now must not fail the append. */
+/**
+ * Returns the log start offset, or -1 on an error. The batch is already stored, so losing the shard now must not fail
+ * the append.
+ */
 function logStartOf(shard: Shard): Promise<number> {
   return shard.offsets().then(
     ({ logStart }) => logStart,

@@ -34,7 +34,7 @@ function compile(table: MessageTable, version: number): Codec<MessageTable> {
   const type = compileStruct(table.fields, { version, flexible });
   return {
     flexible,
-    // a structure decodes to an object with exactly the table's fields
+    // The cast is safe because a struct decodes to an object with exactly the table's fields.
     decode: (reader) => type.read(reader) as Decoded<MessageTable>,
     encode: (writer, message) => type.write(writer, message),
     *decodeSteps(reader) {
@@ -98,7 +98,7 @@ function compileStruct(fields: Fields, scope: Scope): CompiledType {
       return message;
     },
     write(writer, value) {
-      // checked by Encodable at the handlers
+      // The cast is safe because `Encodable` checks the values in the handlers.
       const message = value as Message;
       for (const field of plain) {
         const given = message[field.name];
@@ -199,7 +199,7 @@ function compileArray(elementType: Primitive | Fields, nullable: boolean, { vers
   const element = compileType(elementType, false, { version, flexible });
   const lengthIn = (reader: Reader): number | null => orNull(reader.arrayLength(flexible, element.minBytes), nullable);
   const begin = (writer: Writer, value: unknown): List<unknown> => {
-    // checked by Encodable at the handlers
+    // The cast is safe because `Encodable` checks the values in the handlers.
     const values = value as List<unknown> | null;
     writer.arrayLength(values === null ? -1 : values.length, flexible);
     return values ?? [];

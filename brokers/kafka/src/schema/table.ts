@@ -53,7 +53,10 @@ export function fieldOf(spec: Field | FieldType): Field {
   return isField(spec) ? spec : { type: spec };
 }
 
-/** Unambiguous because no protocol struct has a field named `type`. */
+/**
+ * Tells a full field definition from a bare type. The test is unambiguous because no protocol struct has a field named
+ * `type`.
+ */
 function isField(spec: Field | FieldType): spec is Field {
   return typeof spec === 'object' && 'type' in spec;
 }

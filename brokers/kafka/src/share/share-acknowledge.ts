@@ -51,7 +51,10 @@ export interface Acknowledged {
   readonly partitions: readonly { readonly partitionIndex: number; readonly failed: KafkaFailure | undefined }[];
 }
 
-/** Works even if this node no longer leads the partitions, because the queue tracks who holds each message. */
+/**
+ * Applies a member's acknowledgements. This works even if this node no longer leads the partitions, because the queue
+ * tracks who holds each message.
+ */
 export async function acknowledge(
   { queue, consumer }: ShareSession,
   topics: Topics,

@@ -46,7 +46,7 @@ async function handleHeartbeat(
       'INVALID_REQUEST',
       `a member can subscribe to at most ${MAX_TOPICS} topics, of up to ${MAX_NAME_LENGTH} characters each`,
     );
-  // otherwise the member would wait forever, as for a topic that does not exist yet
+  // Reject filtered topics explicitly. Otherwise the member would wait forever, as for a topic that does not exist yet.
   const filtered = named?.find((name) => filteredName(name) !== undefined);
   if (filtered !== undefined)
     return failure('INVALID_REQUEST', `a share group reads whole topics: take the filter out of ${filtered}`);
@@ -74,8 +74,8 @@ export function assignmentOf(topics: readonly Topic[]): { topicId: string; topic
 }
 
 /**
- * The epoch is not used for fencing. It changes with the partition count, for clients that watch it to detect a new
- * assignment.
+ * Computes the member epoch, which is not used for fencing. It changes with the partition count, for clients that watch
+ * it to detect a new assignment.
  */
 export function epochOf(topics: readonly Topic[]): number {
   return topics.reduce((sum, { shards }) => sum + shards, 1);

@@ -46,7 +46,9 @@ export class ShareSession {
     return this.partitions.has(keyOf(partition));
   }
 
-  /** Never rejects, because records that are not released time out anyway. */
+  /**
+   * Releases all records that the session holds. Never rejects, because records that are not released time out anyway.
+   */
   async releaseAll(): Promise<void> {
     const { queues, logger } = this.#services;
     const shards = [...this.held];
@@ -65,7 +67,7 @@ export function keyOf({ topicId, partitionIndex }: PartitionRef): string {
   return `${topicId}/${partitionIndex}`;
 }
 
-/** Keyed by the connection's abort signal. */
+/** The share sessions of each connection, keyed by the connection's abort signal. */
 const connections: WeakMap<AbortSignal, Map<string, ShareSession>> = new WeakMap();
 
 /**

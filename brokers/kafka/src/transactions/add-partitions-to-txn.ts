@@ -49,7 +49,7 @@ function refusalOf(topic: Topic | KafkaFailure, index: number): ErrorName | unde
   return index < 0 || index >= topic.shards ? 'UNKNOWN_TOPIC_OR_PARTITION' : undefined;
 }
 
-/** A request may name a topic more than once. */
+/** Merges the requested partitions by topic id, because a request may name a topic more than once. */
 function byTopicId(
   topics: readonly { readonly topic: Topic | KafkaFailure; readonly partitions: readonly number[] }[],
 ): Record<string, number[]> {

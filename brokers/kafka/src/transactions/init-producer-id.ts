@@ -66,7 +66,8 @@ async function nextEpoch(name: string, request: Request, context: RequestContext
   const init = { type: 'init', timeoutMs, known, unusedProducerId: await storage.allocateProducerId() } as const;
   // the first attempt may only abort the transaction that the previous instance left open
   for (let tries = 0; tries < 2; tries++) {
-    // a disconnected client retries, and its own first request would then fence it
+    // Stop if the client has disconnected. It retries on a new connection, and this abandoned request would then fence
+    // it.
     if (context.signal.aborted) break;
     const result = await transactions.change(found.id, init);
     if (typeof result === 'string') return failure(result, `refused by the coordinator of ${name}`);

@@ -37,7 +37,7 @@ export const listTransactions: Api = defineApi({
   },
 });
 
-/** Kafka has two more states, which never occur here. */
+/** The states that a filter may name, including two that Kafka has but that never occur here. */
 const KNOWN_STATES: ReadonlySet<string> = new Set([...STATES, 'Dead', 'PrepareEpochFence']);
 
 function matchesFilter<Value>(filter: ReadonlySet<Value>, value: Value): boolean {

@@ -9,7 +9,7 @@ import { keyOf, SEPARATOR, unknownRecord } from '@robustmq/broker-common/interna
 import { type RowCodec, rowCodec } from '@robustmq/core';
 import { expectNumbers } from '../coordinator/records.ts';
 
-/** Named as in Kafka's tools. */
+/** The transaction states, named as in Kafka's tools. */
 export const STATES = ['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const;
 
 export interface Producer {

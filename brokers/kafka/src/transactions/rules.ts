@@ -32,9 +32,9 @@ export function init(
   const empty = { ...NO_PARTICIPANTS, state: 'Empty', timeoutMs, begunAt: -1, former: known } as const;
   const unused = { producerId: unusedProducerId, producerEpoch: 0 };
   if (current === undefined) return { ...empty, ...unused, number: 0, changedAt: 0 };
-  const isRepeated = known !== null && !isSame(known, current);
-  if (isRepeated && !isSame(known, current.former)) return 'PRODUCER_FENCED';
-  if (isEnding(current) || (isRepeated && current.state === 'Empty')) return current;
+  const isRetry = known !== null && !isSame(known, current);
+  if (isRetry && !isSame(known, current.former)) return 'PRODUCER_FENCED';
+  if (isEnding(current) || (isRetry && current.state === 'Empty')) return current;
   if (current.state === 'Ongoing') return fence(current, known);
   const producer = current.producerEpoch >= MAX_EPOCH ? unused : { producerEpoch: current.producerEpoch + 1 };
   return { ...current, ...empty, ...producer };

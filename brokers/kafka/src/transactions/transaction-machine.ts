@@ -26,7 +26,7 @@ import {
   type TransitionResult,
 } from './rules.ts';
 
-/** The limit per shard of `__transactions`. */
+/** The maximum number of transactional ids in one shard of `__transactions`. */
 const MAX_IDS = 65_536;
 /** The interval at which the participants of an ending transaction are notified again. */
 const RETRY_MS = 500;
@@ -74,7 +74,7 @@ export function transactionMachine({
   decided,
 }: MachineOptions): Machine<Transactions, TransactionCommand, Answer> {
   function dueAt(transaction: Transaction, now = Number.POSITIVE_INFINITY): number {
-    // the previous owner's clock may have been ahead
+    // Stored times are capped at `now`, because the previous owner's clock may have been ahead.
     if (transaction.state === 'Ongoing') return Math.min(transaction.begunAt, now) + transaction.timeoutMs;
     return Math.min(transaction.changedAt, now) + (isEnding(transaction) ? RETRY_MS : idExpiryMs);
   }

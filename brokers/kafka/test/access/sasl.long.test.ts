@@ -246,7 +246,7 @@ describe('accepted settings are read back unchanged', () => {
     expect(new Set(described)).toEqual(new Set(creations));
   });
 
-  test('quotas of users, clients, both and their defaults, set one key after the other', async () => {
+  test('quotas for a user, a client id, both, and their defaults, with each key set separately', async () => {
     const call = await asAdmin();
     const [users, clients] = ['user', 'client-id'].map((entityType) =>
       ['bob', null].map((entityName) => ({ entityType, entityName })),

@@ -74,7 +74,7 @@ describe('Metadata', () => {
     });
   });
 
-  it('returns all topics for an empty list in version 0 and for null later, and none for an empty list later', async () => {
+  it('returns all topics for an empty list in version 0; later versions return all for null and none for an empty list', async () => {
     const client = new CoreClient();
     await client.storage.createTopic('a');
     await client.storage.createTopic('b');
@@ -156,7 +156,7 @@ describe('CreateTopics and DeleteTopics', () => {
     ['no partitions', createRequest({ numPartitions: 0 }), 'INVALID_PARTITIONS'],
     ['two replicas', createRequest({ replicationFactor: 2 }), 'INVALID_REPLICATION_FACTOR'],
     [
-      'another node',
+      'an assignment to an unknown node',
       createRequest({ assignments: [{ partitionIndex: 0, brokerIds: [9] }] }),
       'INVALID_REPLICA_ASSIGNMENT',
     ],

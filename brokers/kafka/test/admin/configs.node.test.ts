@@ -99,7 +99,7 @@ it.each([
   ['min.insync.replicas', '2', /one replica/],
   ['remote.storage.enable', 'true', /archive-to/],
   ['no.such', '1', /no topic config no\.such/],
-])('%s=%s is refused by name with the reason', async (name, value, reason) => {
+])('%s=%s is refused with the reason', async (name, value, reason) => {
   const refused = { errorCode: ERRORS.INVALID_CONFIG, errorMessage: expect.stringMatching(reason) };
   expect(await create('new', { [name]: value })).toMatchObject(refused);
   expect(await incremental([[name, SET, value]])).toMatchObject(refused);

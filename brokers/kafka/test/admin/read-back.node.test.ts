@@ -59,7 +59,7 @@ async function reassign(lists, allowReplicationFactorChange = true) {
 }
 
 describe('the replication factor', () => {
-  it.each([1, 2, 3])('%i is read back from each of two nodes, and after a restart', async (replicationFactor) => {
+  it.each([1, 2, 3])('of %i is read back from both nodes, and after a restart', async (replicationFactor) => {
     const other = await start(2);
     expect(await create({ replicationFactor })).toMatchObject({ errorCode: 0, replicationFactor });
     for (const { leaderId, replicaNodes, isrNodes } of await partitions()) {
@@ -73,7 +73,7 @@ describe('the replication factor', () => {
     expect((await replicas()).map(({ length }) => length)).toEqual(Array(3).fill(replicationFactor));
   });
 
-  it('defaults to the engine’s, and to at least min.insync.replicas', async () => {
+  it('defaults to the engine’s number of copies, and is at least min.insync.replicas', async () => {
     expect(await create({ name: 'a', configs: { 'min.insync.replicas': '2' } })).toMatchObject({
       replicationFactor: 2,
     });
@@ -120,7 +120,7 @@ describe('the replication factor', () => {
   });
 });
 
-it('an election is not needed for a partition with a leader, and fails for one without', async () => {
+it('a leader election is not needed for a partition that has a leader, and fails for one that has none', async () => {
   await create();
   const elect = async (electionType, topicPartitions) =>
     (await client.call(43, 2, { electionType, topicPartitions })).replicaElectionResults.flatMap(

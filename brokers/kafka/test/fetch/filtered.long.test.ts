@@ -43,7 +43,7 @@ const append = (records, options = {}, name = 't') =>
 const metadata = async (name, from = client) =>
   (await from.call(3, 12, { topics: [{ name, topicId: '' }], allowAutoTopicCreation: true })).topics[0];
 
-/** Records as `offset:value@timestamp`, markers as `offset`. */
+/** Fetches one partition, and formats records as `offset:value@timestamp` and markers as `offset`. */
 async function fetched(name, offset, { version = 12, from = client, ...options } = {}) {
   const { responses } = await from.call(1, version, fetchOne(name, offset, options));
   const [partition] = responses[0].partitions;
@@ -133,7 +133,7 @@ it('filtering a large batch yields to the event loop', async () => {
   expect(seen.size).toBeGreaterThan(50);
 });
 
-it('a filtered topic has its own id, valid until its topic is deleted, which other nodes resolve by asking their peers', async () => {
+it('a filtered topic has its own id, which is valid until the source topic is deleted; other nodes resolve the id by asking their peers', async () => {
   await append([record('us'), record('eu')]);
   const { topicId, name, partitions } = await metadata(EU);
   expect([name, partitions]).toEqual([EU, (await metadata('t')).partitions]);
@@ -189,7 +189,7 @@ it('a filtered topic cannot be written, created, deleted or listed, and a real t
   expect((await metadata(words)).topicId).toBe(real.id);
 });
 
-it('needs the permission of its topic, by name and by id', async () => {
+it('reading a filtered topic by name or by id needs permission on its source topic', async () => {
   const from = connect({ authorize: (_, operation, { name }) => name !== 't' || operation === 'describe' });
   const { topicId } = await metadata(EU, from);
   expect((await fetched(EU, 0, { from })).errorCode).toBe(ERRORS.TOPIC_AUTHORIZATION_FAILED);
@@ -198,7 +198,7 @@ it('needs the permission of its topic, by name and by id', async () => {
   expect((await fetched(EU, 0, { from: only })).errorCode).toBe(ERRORS.NONE);
 });
 
-it('a group has separate offsets for each filter, which an operator can see with their lag and reset', async () => {
+it('a group has separate offsets for each filter; an operator can see them and their lag, and reset them', async () => {
   await append(Array(9).fill(record('eu')));
   const names = ['t', EU, 't__where__region__is__us'];
   const topics = names.map((name, at) => ({

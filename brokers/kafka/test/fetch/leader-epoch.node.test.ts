@@ -141,7 +141,7 @@ describe.concurrent('all nodes of a cluster report the leader epoch that the lea
     await expectAgreement(clients, 2, epoch + 1);
   });
 
-  test('once a shard is opened whose owner an earlier release named with too low an epoch', async (context) => {
+  test('after opening a shard for which an earlier release stored an owner epoch that is too low', async (context) => {
     const nodes = new Nodes();
     const { engines, epoch } = await restoreForCluster(context, nodes);
     const [head] = (await nodes.meta.list({ prefix: 'shard/' })).entries;

@@ -70,13 +70,13 @@ class World implements ChurnReport {
   /** Steps that are not durable yet. */
   #steps: Step<Out>[] = [];
   readonly #groups = new Map<string, TrackedGroup>();
-  /** The owner of each partition, by group and generation. */
+  /** The client that reads each partition, by group and generation. */
   readonly #owners = new Map<string, string>();
 
   constructor(seed: number) {
     this.#random = new SeededRandom(seed);
     this.after(this.randomBelow(15_000), () => this.#changeOwner());
-    this.after(5000, () => this.#compare());
+    this.after(5000, () => this.#compareWithLog());
   }
 
   randomBelow(limit: number): number {
@@ -127,7 +127,7 @@ class World implements ChurnReport {
   }
 
   /** Records that a member of that generation starts reading a partition. */
-  owns(group: string, generation: number, partition: number, who: string): void {
+  recordAssignment(group: string, generation: number, partition: number, who: string): void {
     const key = `${group} ${generation} ${partition}`;
     const other = this.#owners.get(key) ?? who;
     if (other !== who) this.problems.push(`${key} belongs to ${other} and ${who}`);
@@ -148,7 +148,7 @@ class World implements ChurnReport {
 
   #applyStep(step: Step<Out>, group?: string): void {
     for (const record of step.records) this.#machine.apply(this.#state, record);
-    for (const id of group === undefined ? this.#groups.keys() : [group]) this.#watch(id);
+    for (const id of group === undefined ? this.#groups.keys() : [group]) this.#trackRebalance(id);
     if (step.records.length + step.out.length === 0) return;
     this.#steps.push(step);
     // the log writes all pending steps in one batch
@@ -196,13 +196,13 @@ class World implements ChurnReport {
   }
 
   /** Checks that replaying the log gives the in-memory state. */
-  #compare(): void {
+  #compareWithLog(): void {
     const [memory, replayed] = [this.#state, this.#replayed()].map(storedIn);
     if (memory !== replayed) this.problems.push(`at ${this.now} the state in memory is not the one in the log`);
-    this.after(5000, () => this.#compare());
+    this.after(5000, () => this.#compareWithLog());
   }
 
-  #watch(id: string): void {
+  #trackRebalance(id: string): void {
     const watched = this.group(id);
     const phase = this.#state.get(id)?.phase ?? 'Empty';
     const isRebalancing = phase === 'PreparingRebalance' || phase === 'CompletingRebalance';
@@ -332,7 +332,7 @@ class Client {
         }
         const share = Buffer.from(assignment).toString();
         const partitions = share === '' ? [] : share.split(',').map(Number);
-        for (const one of partitions) this.#world.owns(this.#group, this.#generation, one, this.#name);
+        for (const one of partitions) this.#world.recordAssignment(this.#group, this.#generation, one, this.#name);
         this.#resume(partitions);
       },
     );

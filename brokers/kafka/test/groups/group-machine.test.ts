@@ -228,7 +228,7 @@ describe('a static member', () => {
     ]);
   });
 
-  it('that was leader is told so only if it can skip the assignment', () => {
+  it('that was the leader is reported as leader after a restart only if it supports skipping the assignment', () => {
     const group = staticMemberGroup();
     group.join('a2', { instanceId: 'A' });
     group.join('a3', { instanceId: 'A', canSkipAssignment: true });
@@ -343,7 +343,7 @@ describe('committed offsets', () => {
   });
 });
 
-describe('a new owner', () => {
+describe('a new coordinator', () => {
   it('restores members and their assignments, and gives them a full session timeout', () => {
     const group = twoMemberGroup();
     group.pass(9000);
@@ -376,7 +376,7 @@ describe('a new owner', () => {
     group.join('b');
     group.pass(10_000);
     group.responses();
-    // its process was down for longer than its session, and b has no assignment yet
+    // The process of member `a` was down for longer than its session timeout, and `b` has no assignment yet.
     group.join('a2', { instanceId: 'A' });
     group.join('b', { memberId: 'b' });
     group.changeOwner();

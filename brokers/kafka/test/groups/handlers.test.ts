@@ -64,7 +64,7 @@ describe('request variants of old and new clients', () => {
     expect(await call('DescribeGroups', { groups: ['g'] })).toMatchObject({
       groups: [{ errorCode: 0, groupState: 'Stable', protocolData: 'range', members: [{ memberId: joined.memberId }] }],
     });
-    // these versions cannot identify the committing member
+    // These versions of OffsetCommit cannot identify the committing member.
     expect(await call('OffsetCommit', commitRequest('g', { t: [0] }))).toMatchObject({
       topics: [{ partitions: [{ errorCode: ERRORS.UNKNOWN_MEMBER_ID }] }],
     });

@@ -8,14 +8,14 @@ import { decodeResponse, framed } from '../support/core-client.ts';
 const PROBE_CORRELATION_ID = 0x5eed_5eed;
 const API_VERSIONS = framed(Buffer.from([0, 18, 0, 0, 0x5e, 0xed, 0x5e, 0xed, 0xff, 0xff]));
 /**
- * Fetch, JoinGroup, SyncGroup and ShareFetch may wait for as long as the request specifies, so the client disconnects
- * early.
+ * API keys of Fetch, JoinGroup, SyncGroup and ShareFetch. The broker may hold these requests for as long as they
+ * specify, so the client disconnects after `WAIT_MS` instead of reporting a hang.
  */
 const MAY_WAIT = [1, 11, 14, 78];
 const WAIT_MS = 20;
 /**
- * Hangs are measured in polls, because elapsed time is unreliable on a busy machine. At 10 ms apart, this is at least
- * ten seconds.
+ * A request counts as hung after this many polls. Polls are counted because elapsed time is unreliable on a busy
+ * machine. They are 10 ms apart, so this is at least ten seconds.
  */
 const HANG_POLLS = 1000;
 const SHOWN_BYTES = 2000;

@@ -23,7 +23,7 @@ export interface MutateReport {
   readonly survived: number;
   /** The failures, each with the frame that was being processed. */
   readonly faults: readonly string[];
-  /** MiB in use after each round, when all topics and groups are deleted. */
+  /** Memory in use after each round, in MiB, measured once all topics and groups are deleted. */
   readonly heap: readonly number[];
 }
 
@@ -35,7 +35,7 @@ const MAX_TURN_US = 2_000_000;
 const MAX_FAULTS = 20;
 /** Short timeouts, so that silent members and their pending requests expire quickly. */
 const SETTINGS = { groupInitialRebalanceDelayMs: 0, groupMinSessionTimeoutMs: 1, groupMaxSessionTimeoutMs: 100 };
-/** After this many rounds, temporarily retained data has reached a steady state. */
+/** Number of warm-up rounds. After them, the memory that the broker holds temporarily has reached a steady state. */
 const WARM_ROUNDS = 10;
 const MAX_GROWTH_MIB = 20;
 

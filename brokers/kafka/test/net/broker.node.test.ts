@@ -76,7 +76,7 @@ describe('the Kafka listener', () => {
       // a PROXY header with the client address 10.0.0.1:1234
       Buffer.from('\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\x0a\0\0\x01\x7f\0\0\x01\x04\xd2\x23\x84', 'latin1'),
     ],
-  ])('serves one client after the other on a listener with %s', async (_, settings, header) => {
+  ])('serves consecutive clients on a listener with %s', async (_, settings, header) => {
     const { broker } = await runBroker({ listeners: [{ host: '127.0.0.1', port: 0, ...settings }] });
     closers.push(() => broker.close());
     for (let i = 0; i < 3; i++) {

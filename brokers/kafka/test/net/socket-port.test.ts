@@ -5,7 +5,7 @@ import { SocketPort } from '../../src/net/socket-port.ts';
 import { TurnWriter } from '../../src/net/turn-writer.ts';
 import { CoreClient, settled } from '../support/core-client.ts';
 
-/** Counts what would be system calls. */
+/** A socket that records the number of chunks in each write. On a real socket, each write would be a system call. */
 class CountingSocket extends Duplex {
   readonly calls: number[] = [];
 

@@ -58,7 +58,10 @@ async function fetchRecords(offset, { from = client, version = 12, ...options } 
   return { error: errorNameOf(errorCode), records, lines: records.map(formatRecord), next, highWatermark };
 }
 
-/** Reads like a consumer, which must reach the end even when records are omitted. */
+/**
+ * Reads the partition to its end as a consumer would, and returns the formatted records. Each fetch must advance, even
+ * when the broker omits records.
+ */
 async function lines(options = {}) {
   const all = [];
   for (let offset = 0; ; ) {
@@ -202,7 +205,7 @@ it.each([0, 1])(
   },
 );
 
-it('a group record lists all members, also from the middle of a batch and when a static member returns', async () => {
+it('a group record lists all members, even when fetched from the middle of a batch or after a static member rejoins', async () => {
   await joinTwoMembers();
   const { records } = await fetchRecords(0);
   expect((await fetchRecords(records[0].offset)).lines).toEqual(['g generation 2 [a:A b:B]']);
@@ -247,9 +250,9 @@ it('a user gets only the groups and topics that they may describe', async () => 
   await commit('g', 1);
   await commit('g', 2, { name: 'secret' });
   await commit(OTHER_GROUP, 3);
-  const without = (...names) => connect((_user, _operation, { name }) => !names.includes(name));
-  expect(await lines({ from: without('__groups', 'secret', OTHER_GROUP) })).toEqual(['g t-0 at 1']);
-  expect(await fetchRecords(0, { from: without(OFFSETS) })).toMatchObject({
+  const connectWithoutAccessTo = (...names) => connect((_user, _operation, { name }) => !names.includes(name));
+  expect(await lines({ from: connectWithoutAccessTo('__groups', 'secret', OTHER_GROUP) })).toEqual(['g t-0 at 1']);
+  expect(await fetchRecords(0, { from: connectWithoutAccessTo(OFFSETS) })).toMatchObject({
     error: 'TOPIC_AUTHORIZATION_FAILED',
     lines: [],
   });

@@ -71,7 +71,7 @@ it('LZ4 frame checksums are verified, since clients fail on wrong ones', async (
     expect((await produced(framed((batch) => batch[61 + at]++))).errorMessage).toContain('a wrong checksum');
 });
 
-it('a batch that is decoded asynchronously is not overtaken', async () => {
+it('a batch that is decoded asynchronously is still stored before the next batch', async () => {
   for (const batch of [batchOf('gzip', 1_000_000), batchOf('none')]) client.send(0, 9, produceTo('t', { batch }));
   expect([partitionResponse(await client.answer(0, 9)), partitionResponse(await client.answer(0, 9))]).toMatchObject([
     { baseOffset: 0 },

@@ -152,7 +152,7 @@ describe('Produce', () => {
     expect(await refuse(corruptByte(makeBatch(), 70))).toMatchObject(responseWith(ERRORS.CORRUPT_MESSAGE));
   });
 
-  it('names the records without a key that a compacted topic refuses', async () => {
+  it('reports the indexes of the keyless records that a compacted topic refuses', async () => {
     const { client, shard } = await withTopic();
     shard.failures = [new StorageError('KEY_MISSING', 'record 1 of the batch has no key')];
     const records = ['a', null, 'b', null].map((key) => ({

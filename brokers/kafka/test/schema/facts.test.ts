@@ -12,7 +12,7 @@ import { type Fields, type FieldType, fieldOf, inRange, type MessageTable } from
 const defaultDirectory = join(import.meta.dirname, '../../../../../shared/kafka-messages');
 const schemas = process.env.ROBUSTMQ_KAFKA_SCHEMAS ?? (existsSync(defaultDirectory) ? defaultDirectory : undefined);
 
-/** Old versions with a field that the definitions no longer include. */
+/** Old message versions with a field that Kafka's definitions no longer include. They are not compared. */
 const VERSIONS_WITH_REMOVED_FIELDS: ReadonlySet<string> = new Set([
   'OffsetCommitRequest 1',
   'DescribeConfigsResponse 0',
@@ -96,7 +96,7 @@ function summarizeFields(fields: Fields, version: number): FieldSummary[] {
       Array.isArray(field.type) ? `[]${kind}` : kind,
       field.nullable !== undefined && inRange(version, field.nullable),
       field.tag ?? null,
-      fallback(field.default, Array.isArray(field.type) ? 'array' : kind),
+      normalizeDefault(field.default, Array.isArray(field.type) ? 'array' : kind),
       typeof element === 'string' ? null : summarizeFields(element as Fields, version),
     ];
     return [line];
@@ -116,7 +116,7 @@ function summarizeTheirs(definition: readonly FieldDefinition[], version: number
       fieldDefinition.taggedVersions !== undefined && inRange(version, fieldDefinition.taggedVersions)
         ? (fieldDefinition.tag ?? null)
         : null,
-      fallback(fieldDefinition.default, array ? 'array' : kind),
+      normalizeDefault(fieldDefinition.default, array ? 'array' : kind),
       fieldDefinition.fields === undefined ? null : summarizeTheirs(fieldDefinition.fields, version),
     ];
     return [line];
@@ -124,7 +124,7 @@ function summarizeTheirs(definition: readonly FieldDefinition[], version: number
 }
 
 /** Normalizes a default value. A missing default is the type's zero value. */
-function fallback(value: string | number | boolean | null | undefined, kind: string): string {
+function normalizeDefault(value: string | number | boolean | null | undefined, kind: string): string {
   if (value === undefined) {
     if (kind === 'array' || kind === 'struct') return kind;
     return kind === 'bool' ? 'false' : kind.startsWith('int') ? '0' : '';

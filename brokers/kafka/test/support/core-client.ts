@@ -188,7 +188,7 @@ export function framed(body: Uint8Array): Buffer {
   return Buffer.concat([size, body]);
 }
 
-/** Lets promises settle. */
+/** Waits one event loop iteration, so that pending promise callbacks run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -146,7 +146,7 @@ it('a deleted topic does not block a transaction', async () => {
   expect([await producer.end(true), await producer.addGroup()]).toEqual(['NONE', 'NONE']);
 });
 
-it('offsets spanning several steps are all committed, except one later committed outside the transaction', async () => {
+it('a transactional commit too large for one step applies all its offsets, except one that was later overwritten outside the transaction', async () => {
   await producer.addGroup();
   await producer.commitOffset(7, [...Array(400).keys()], 'x'.repeat(4000));
   await call(8, 8, {
@@ -189,7 +189,7 @@ it('epoch exhaustion allocates one new producer id, however often the client ret
   expect(add(next, { partitions: { t: [...Array(50_001).keys()] }, groups: [] }, 0)).toBe('POLICY_VIOLATION');
 });
 
-it('a later batch does not overtake the first batch of a producer when that batch found no coordinator', async () => {
+it('if the first batch of a producer fails because the coordinator is unreachable, a later batch is not stored before it', async () => {
   await producer.add(0);
   vi.spyOn(client.services.transactions, 'verify').mockRejectedValueOnce(new StorageError('NODE_DOWN', 'away'));
   expect(await producer.send(0, 'a')).toBe('NOT_ENOUGH_REPLICAS');

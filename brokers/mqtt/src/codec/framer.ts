@@ -32,7 +32,10 @@ export class Framer {
   /** The first byte of the packet that {@link next} returned. */
   firstByte = 0;
 
-  /** True until a CONNECT is accepted. Other protocols are recognized by their first byte. */
+  /**
+   * While true, any packet other than a CONNECT is an error. It stays true until a CONNECT is accepted. A client of
+   * another protocol is recognized by its first byte.
+   */
   onlyConnect = true;
 
   /** The previous chunk must be used up, meaning that {@link next} has returned `undefined`. */

@@ -43,7 +43,10 @@ export type PropertyName = keyof Properties;
 export interface PropertyRules {
   readonly packet: string;
   readonly allowed: ReadonlySet<PropertyName>;
-  /** The spec says protocol error; Mosquitto's test suite expects malformed packet for SUBSCRIBE and UNSUBSCRIBE. */
+  /**
+   * The reason code for a property that is not allowed. The spec says protocol error, but Mosquitto's test suite
+   * expects malformed packet for SUBSCRIBE and UNSUBSCRIBE.
+   */
   readonly otherwise: typeof REASON.protocolError | typeof REASON.malformedPacket;
 }
 
@@ -71,7 +74,7 @@ export function readProperties(reader: ByteReader, rules: PropertyRules): Proper
       throw protocolError(`a ${rules.packet} packet has no property ${name}`, rules.otherwise);
     if (type === 'pair') {
       if (user.length === MAX_USER_PROPERTIES) throw tooMany('user properties', MAX_USER_PROPERTIES);
-      // the type of a pair is known from the table
+      // The cast is safe: `readValue` returns a `UserProperty` for the type `pair`.
       user.push(value as UserProperty);
       continue;
     }

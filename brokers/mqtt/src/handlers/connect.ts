@@ -7,7 +7,10 @@ import { toMessage } from '../session/message-packets.ts';
 import type { DelayedWill, FoundSession } from '../session/port.ts';
 import type { Client, Session } from '../session/session.ts';
 
-/** A session that never expires. MQTT 3 requests it with clean session 0, MQTT 5 with this largest value. */
+/**
+ * The expiry interval of a session that never expires. An MQTT 5 client sends this value; an MQTT 3 client sets Clean
+ * Session to 0.
+ */
 const NEVER_EXPIRES = 0xffff_ffff;
 
 /** Starts authentication and the session lookup. {@link onOpened} continues from there. */
@@ -31,7 +34,10 @@ export function onConnect(session: Session, packet: Connect): void {
   port.open({ clientId: id, user, password, cleanStart, expiry, will: client.will });
 }
 
-/** Called by the port. `found` is the session as the client left it [MQTT-3.2.2-2, 3.2.2-3]. */
+/**
+ * Called by the `SessionPort` once the session is open; sends the CONNACK. `found` is the client's previous session, if
+ * there is one [MQTT-3.2.2-2, 3.2.2-3].
+ */
 export function onOpened(session: Session, found: FoundSession | undefined): void {
   if (session.closed) return;
   const { client } = session;

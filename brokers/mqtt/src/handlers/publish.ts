@@ -36,9 +36,9 @@ export function onPublish(session: Session, packet: Publish): void {
 }
 
 /**
- * Called by the port. `reason` is success, or the failure code for an MQTT 5 client. Older clients are disconnected
- * instead, so that they resend the message. A forbidden message would be resent forever, so it is acknowledged
- * [MQTT-3.3.5-2].
+ * Called by the `SessionPort` when a message is stored or refused. `reason` is success or a failure code. MQTT 3 has no
+ * failure codes, so such a client is disconnected and resends the message. The exception is an unauthorized message: it
+ * would be resent forever, so it is acknowledged [MQTT-3.3.5-2].
  */
 export function onStored(session: Session, token: number, reason: number): void {
   if (!session.connected) return;

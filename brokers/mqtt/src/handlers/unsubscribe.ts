@@ -5,7 +5,7 @@ export function onUnsubscribe({ port }: Session, { packetId, filters }: Unsubscr
   port.unsubscribe(packetId, filters);
 }
 
-/** Called by the port. */
+/** Called by the `SessionPort` once the subscriptions are removed. Sends the UNSUBACK. */
 export function onUnsubscribed(session: Session, packetId: number, codes: readonly number[]): void {
   if (session.connected) session.port.send({ type: 'unsuback', packetId, codes });
 }

@@ -4,8 +4,8 @@ import { IGNORE_REPLY, type SessionChannel } from './session-channel.ts';
 import type { ConnectedSession, SessionHost } from './session-host.ts';
 
 /**
- * How long to wait for the will to be stored. This is shorter than the time a new connection waits for this one to
- * leave, after which the owner of the session's shard would publish the will again.
+ * How long to wait for the will to be stored. It must be shorter than `RELEASE_MS`, the time that a new connection
+ * waits for this one to leave: after that, the owner of the session's shard would publish the will a second time.
  */
 const WILL_WAIT_MS = 0.75 * RELEASE_MS;
 
@@ -17,7 +17,7 @@ export interface CleanSessionOptions {
   failed(failure: RobustError): void;
 }
 
-/** In a cluster: the connection's side of a session that ends with the connection. */
+/** Represents, on the client's node of a cluster, a session that ends with its connection. */
 export class CleanSession implements ConnectedSession {
   readonly #options: CleanSessionOptions;
 

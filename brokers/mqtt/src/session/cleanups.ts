@@ -5,8 +5,8 @@ import { settlesWithin } from '@robustmq/core/internal';
 const WAIT_TIMEOUT_MS = 5000;
 
 /**
- * Work that a client's next connection must wait for: this node is publishing its will, or removing it from shared
- * groups.
+ * Tracks the pending work that a client's next connection must wait for: publishing the client's will, and removing the
+ * client from shared subscription groups.
  */
 export class Cleanups {
   readonly #clock: Clock;

@@ -24,7 +24,8 @@ export async function unpackCommand(
   packed: unknown,
   { storage, clock }: { readonly storage: StorageAdapter; readonly clock: Clock },
 ): Promise<Omit<ClientCommand, 'to'>> {
-  const command = packed as Omit<ClientCommand, 'to'> & { readonly message: PackedMessage }; // packed above
+  // The cast is safe because `packCommand` produced the value.
+  const command = packed as Omit<ClientCommand, 'to'> & { readonly message: PackedMessage };
   if (command.type !== 'receive') return command;
   const { topicId, shard, record } = command.message;
   const find = (): Topic | undefined => {
@@ -37,7 +38,7 @@ export async function unpackCommand(
   return { ...command, message: { shard: storage.shard(topic, shard), record } } as Omit<ReceiveCommand, 'to'>;
 }
 
-/** A rough lower bound that only accounts for large commands. */
+/** Estimates the size of a command as a lower bound: only the payload of a QoS 2 message is counted. */
 export function bytesOfCommand(command: ClientCommand): number {
   return command.type === 'receive' ? (command.message.record.value?.length ?? 0) : 0;
 }

@@ -5,7 +5,10 @@ import type { Positions, StoredFilter, StoredFlight, StoredShardOffset, StoredWi
 
 export interface Command {
   readonly client: string;
-  /** If a client has two connections, the later one wins and the other's commands are refused. */
+  /**
+   * The id of the connection that sends the command. If a client has two connections, the later one wins and the
+   * other's commands are refused.
+   */
   readonly connection: string;
 }
 
@@ -18,16 +21,19 @@ export interface ConnectCommand extends Command {
   readonly user?: string | null;
   /** See {@link StoredSession.isReadmitted}. */
   readonly isReadmitted?: boolean;
-  /** In a cluster: the client's other connection has been given time to leave. */
+  /**
+   * In a cluster: take over the client id even if another connection holds it. Set once that connection has been given
+   * time to leave.
+   */
   readonly isForced?: boolean;
   /**
-   * The client was admitted without waiting for the response, so a will from its previous connection might be stored
-   * after its new messages.
+   * Set if the client is admitted without waiting for the response to this command. The will of its previous connection
+   * could then be stored after its new messages.
    */
   readonly isIn?: boolean;
   /**
-   * With `isIn`: the client's packets are held back until this wall time, so a will published by then still precedes
-   * them.
+   * Used with `isIn`. The client's packets are held back until this wall time, so a will published by then still
+   * precedes them.
    */
   readonly waitsUntil?: number;
   readonly to: Reply<ConnectAnswer>;

@@ -64,12 +64,15 @@ export function connect(
       ...(typeof user === 'string' && { user }),
       ...(command.isReadmitted && { isReadmitted: true }),
     });
-    // otherwise late commands from an earlier connection would be stored without a session
+    // Forget the earlier connection, or its late commands would be stored although no session exists.
   } else sessions.connections.delete(client);
   context.answer(to, { isStored, found: left && resumedSession(sessions, client, left) });
 }
 
-/** A tick removes an expired session, but its client may reconnect before that, or take it over [MQTT-3.1.2-23]. */
+/**
+ * Whether the session has expired. Expired sessions are removed by the next tick, but a client may reconnect or take
+ * over the session before then [MQTT-3.1.2-23].
+ */
 function hasExpired(session: StoredSession | undefined, now: number): boolean {
   return session !== undefined && (session.away ?? now) + session.expiry * 1000 <= now;
 }

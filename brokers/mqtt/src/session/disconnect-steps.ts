@@ -42,7 +42,8 @@ export function leave(
     client,
     markAway({ ...session, expiry, ...positionsIn(command), ...(hasWill && will && { will }) }, now, 0),
   );
-  // after a crash the client may not have reached these positions again
+  // Keep the QoS 2 "already sent" positions that are ahead of the client's. After a crash, the client may not have
+  // reached them again.
   const reached = new Map(next.map((place) => [shardOf(place), place[2]]));
   const done = [...(sessions.extras(client)?.done.values() ?? [])];
   const ahead = done.filter((place) => place[2] > (reached.get(shardOf(place)) ?? 0));

@@ -1,8 +1,8 @@
 /**
  * A will that is due moves from its session to a row of its own. One transaction then publishes it and deletes that
- * row, so it is published exactly once, whenever the node crashes and whatever happens to the session meanwhile. An
- * earlier release reads the row as an ended session whose will is due, and routes its commands by the row's key. The
- * key must therefore hash to the client's shard.
+ * row, so it is published exactly once, even if the node crashes or the session changes meanwhile. An earlier release
+ * reads the row as an ended session whose will is due, and routes its commands by the row's key. The key must therefore
+ * hash to the client's shard.
  */
 import type { Reply } from '@robustmq/broker-common';
 import type { RobustError } from '@robustmq/core';
@@ -12,7 +12,7 @@ import type { Sessions } from './sessions.ts';
 import { StepContext } from './step-context.ts';
 
 export interface WillCallbacks {
-  /** The host responds with the `will` command. */
+  /** Notified when a will is due. `SessionHost` then sends the `will` command. */
   readonly willIsDue: Reply<DueWill>;
   /** The shard of `__sessions` that a key hashes to. */
   shardOf(key: string): number;

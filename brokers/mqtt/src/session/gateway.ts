@@ -34,8 +34,8 @@ const CONNECT_TIMEOUT_MS = 20_000;
 /** How long another node may take to close a connection and store its positions. */
 export const RELEASE_MS = 2000;
 /**
- * How long a clean session waits for the node that owns its client id to confirm it, and therefore for the will of the
- * client's previous connection.
+ * How long a client with a clean session waits for confirmation from the node that owns its client id. This also limits
+ * the wait for the will of the client's previous connection.
  */
 const CONFIRM_TIMEOUT_MS = 3000;
 /**
@@ -126,7 +126,8 @@ export class Gateway {
         else this.#options.logger.debug({ err }, 'failed to register a client id with its owner');
       });
       const confirmed = settlesWithin(this.#options.clock, CONFIRM_TIMEOUT_MS, settled);
-      // its previous connection probably had a will too, which another node may be publishing
+      // A client with a will probably had one on its previous connection too. Wait, because another node may be
+      // publishing it.
       if (request.will !== undefined) await confirmed;
       return { isStored: false, found: undefined, way: channel, confirmed };
     }
@@ -181,7 +182,10 @@ export class Gateway {
     }
   }
 
-  /** Closes the client's other connection. If that cannot be reached, it finds out at its next session command. */
+  /**
+   * Closes the client's other connection. If that connection's node is unreachable, the connection learns of the
+   * takeover from its next session command.
+   */
   async #release(release: ReleaseRequest): Promise<void> {
     const { logger, storage } = this.#options;
     const { connection } = release;

@@ -44,7 +44,7 @@ export class OtherGateways {
       if (lost.includes(own)) noteAll();
       return own;
     });
-    void this.#round();
+    void this.#pollGateways();
   }
 
   notifyAgain(): void {
@@ -57,7 +57,7 @@ export class OtherGateways {
     this.#unregisterService();
   }
 
-  async #round(): Promise<void> {
+  async #pollGateways(): Promise<void> {
     const { storage, clock, node, own } = this.#options;
     const up = new Set(reachableNodes(storage).map(({ id }) => id));
     up.delete(node);
@@ -71,7 +71,7 @@ export class OtherGateways {
       this.#lastReported = text; // set before the call, which may reset it to request another notification
       if (!this.#options.notifySessions({ type: 'living', gateways, silent })) this.#lastReported = '';
     }
-    this.#timer = clock.timer(INTERVAL_MS, () => void this.#round());
+    this.#timer = clock.timer(INTERVAL_MS, () => void this.#pollGateways());
   }
 
   #markLost(gateway: string): void {

@@ -24,7 +24,7 @@ export interface InFlight {
    * client has the message, and has yet to release the id.
    */
   state: 'storing' | 'sent' | 'released';
-  /** Whether it counts against the client's receive maximum. */
+  /** Whether the message counts against the client's receive maximum. */
   counts: boolean;
   /** The client has refused it, and its dead letter is not durable yet. */
   isRejected?: boolean;
@@ -109,7 +109,7 @@ export class Outbox {
   }
 
   /**
-   * Like {@link reassignable}, after the client has disconnected. The client had to acknowledge in order
+   * Like {@link open}, but for use after the client has disconnected. The client had to acknowledge in order
    * [MQTT-4.6.0-2], so only the oldest message in flight can have caused its failure; later ones are not marked as
    * failed.
    */
@@ -155,8 +155,8 @@ export class Outbox {
   }
 
   /**
-   * Restores an in-flight message of an earlier connection. Its id stays reserved until it is resent with
-   * {@link resend}, or done.
+   * Restores an in-flight message of an earlier connection. Its packet id stays reserved until the message is resent
+   * with {@link again}, or completed.
    */
   restore(flight: Omit<InFlight, 'counts'>): void {
     this.#inFlight.set(flight.packetId, { ...flight, counts: false });

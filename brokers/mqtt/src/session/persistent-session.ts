@@ -19,7 +19,7 @@ export interface PersistentSessionOptions {
   failed(failure: RobustError): void;
 }
 
-/** The connection's side of a session that outlives the connection. */
+/** Represents, on the client's node, a session that outlives its connection. */
 export class PersistentSession implements ConnectedSession {
   readonly #options: PersistentSessionOptions;
   /** A checkpoint of its positions is being written. */
@@ -100,18 +100,21 @@ export class PersistentSession implements ConnectedSession {
   }
 }
 
-/** A subscription's positions: everything below them was sent. They are lowered to the oldest `open` message. */
-export function placesOf(
+/**
+ * Returns a subscription's positions in stored form. Every message below a position was sent. Each position is lowered
+ * to the oldest message of its shard in `open`, the messages that are still outstanding.
+ */
+export function toStoredPositions(
   positions: ReadonlyMap<Shard, number>,
   open: readonly { readonly shard: Shard; readonly offset: number }[],
 ): StoredShardOffset[] {
   const next = new Map(positions);
   for (const { shard, offset } of open) next.set(shard, Math.min(next.get(shard) ?? offset, offset));
-  return [...next].map(([shard, offset]) => placeOf(shard, offset));
+  return [...next].map(([shard, offset]) => toStoredOffset(shard, offset));
 }
 
 /** The unacknowledged QoS 1 messages. */
-export function sentOf(inFlight: Iterable<InFlight>): Positions['sent'] {
+export function unacknowledgedQos1Messages(inFlight: Iterable<InFlight>): Positions['sent'] {
   const sent: { packetId: number }[] = [];
   for (const flight of inFlight) if (flight.qos === 1) sent.push({ packetId: flight.packetId, ...sourceOf(flight) });
   return sent;
@@ -167,11 +170,11 @@ export function storedFilter(
 }
 
 function sourceOf({ shard, offset, retained, copy }: InFlight): StoredSource {
-  if (shard !== undefined) return { place: placeOf(shard, offset) };
+  if (shard !== undefined) return { place: toStoredOffset(shard, offset) };
   return retained === undefined ? {} : { retained, ...(copy && { copy }) };
 }
 
-function placeOf({ topic, index }: Shard, offset: number): StoredShardOffset {
+function toStoredOffset({ topic, index }: Shard, offset: number): StoredShardOffset {
   return [topic.id, index, offset];
 }
 

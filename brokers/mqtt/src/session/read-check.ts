@@ -19,7 +19,10 @@ export class ReadCheck {
     this.#session = session;
   }
 
-  /** The client has had a restricted filter. This stays set, since retained messages may follow an UNSUBSCRIBE. */
+  /**
+   * True once the client has subscribed to a restricted filter. It stays true, since retained messages may follow an
+   * UNSUBSCRIBE.
+   */
   get checksEachName(): boolean {
     return this.#checksEachName;
   }

@@ -1,6 +1,6 @@
 /**
- * The contents of `__sessions`, by client id. Keys are a letter and the parts, joined by U+0000; values are rows as in
- * Meta.
+ * The records of the `__sessions` topic, partitioned by client id. A key is a type letter followed by the fields below,
+ * joined by U+0000. Values use the same row encoding as Meta.
  *
  *     s client              the session: its expiry, its will, its positions, its first filters
  *     s U+0001 number       a will that is due and not yet published (due-wills.ts)
@@ -33,7 +33,10 @@ export interface StoredWill {
    * unchecked.
    */
   readonly author?: Principal;
-  /** Set once it is due, if its session has a No Local subscription. Its record must then name its client. */
+  /**
+   * Set when the will becomes due, if its session has a No Local subscription. The will's record must then carry the
+   * client id.
+   */
   readonly isNoLocal?: true;
 }
 
@@ -80,7 +83,7 @@ export interface StoredSession extends Positions {
   readonly due: number | null;
   /** In a cluster: the connection that holds the session, or held it when its node was presumed dead. */
   readonly by?: string;
-  /** The session began with that connection. */
+  /** Set if the session was created by the connection in `by`. */
   readonly isNew?: true;
   /** The session ends with its connection. It is stored only so that all nodes know of the client. */
   readonly isBrief?: true;

@@ -25,9 +25,12 @@ interface Job {
   readonly subscription: Subscription;
   /** Names that an earlier connection left in flight. */
   readonly inFlight: ReadonlySet<string | undefined> | undefined;
-  /** The last name that has left the queue; '' before the first. Undefined if no persistent session tracks it. */
+  /**
+   * The name of the last retained message that has left the client's queue, or '' if none has. Undefined if no
+   * persistent session tracks this job.
+   */
   sent: string | undefined;
-  /** Its messages in the client's queue. */
+  /** How many of the job's messages are in the client's queue. */
   queued: number;
   /** All its messages have been read. */
   isRead: boolean;

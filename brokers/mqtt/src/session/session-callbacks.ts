@@ -6,8 +6,8 @@ export interface SessionCallbacks extends WillCallbacks {
   /** Notified when a session with shared subscriptions ends. */
   readonly ended: Reply<EndedSession>;
   /**
-   * Set in a cluster. Called after loading sessions whose clients may be connected elsewhere; the host responds with
-   * the `living` command.
+   * Set in a cluster. Called after loading sessions whose clients may be connected elsewhere. `SessionHost` then sends
+   * the `living` command, which lists the live brokers.
    */
   readonly restored?: (() => void) | undefined;
   /** Delays the response to a CONNECT until the client's will is published and its old session has left its groups. */

@@ -1,5 +1,6 @@
 /**
- * Persistent sessions as a pure state machine: a command goes in, records and responses come out.
+ * Persistent sessions as a pure state machine: a command goes in, records and responses come out. Each line below gives
+ * a state, then its transitions as `event -> next state`. "away" means that the client is disconnected.
  *
  *     none       connect -> connected
  *     connected  leave, or the node was killed -> away; another connection takes over -> connected

@@ -39,7 +39,10 @@ export interface Client {
   will: DelayedWill | undefined;
 }
 
-/** Mosquitto's receive maximum. As an MQTT 3 bridge it cannot announce it, and loses QoS 2 messages beyond it. */
+/**
+ * The default in-flight limit for a bridge client, which is Mosquitto's receive maximum. Mosquitto cannot announce that
+ * limit when it bridges over MQTT 3, and loses QoS 2 messages beyond it.
+ */
 const BRIDGE_WINDOW = 20;
 
 export class Session implements DeliverySink {
@@ -119,7 +122,7 @@ export class Session implements DeliverySink {
     return this.#outbox?.open(group) ?? [];
   }
 
-  /** Like `unacknowledged`, but for use after the client has disconnected. */
+  /** Like {@link open}, but for use after the client has disconnected. */
   unacknowledgedAtDisconnect(group: GroupMembership): ShardOffset[] {
     return this.#outbox?.reassignableAfterDisconnect(group) ?? [];
   }
@@ -243,7 +246,8 @@ export class Session implements DeliverySink {
     const packet = toPublish(outbound, packetId, this.client.version, now, isRepeated);
     if (packet === undefined) this.port.messageExpired?.();
     if (packet === undefined || !this.fits(packet)) {
-      // treat it as sent [MQTT-3.1.2-25]: its id is stored by now, and the next connection would get it as a duplicate
+      // Treat the message as delivered [MQTT-3.1.2-25]. Its packet id is already stored, so the next connection would
+      // otherwise get it as a duplicate.
       if (outbound.qos === 2) this.port.remember({ type: 'forgotten', packetId }, () => {});
       return false;
     }

@@ -34,7 +34,10 @@ const USER_PATTERN = /"user":("(?:[^"\\]|\\.)*")/;
 export class Sessions {
   /** Not stored: the connection that currently holds each session. */
   readonly connections: Map<string, string> = new Map();
-  /** In a cluster: a client's newest connection, which is waiting for an older one to leave or arrived meanwhile. */
+  /**
+   * In a cluster: each client's newest connection during a takeover. It is either waiting for an older connection to
+   * leave, or arrived during that wait.
+   */
   readonly newest: Map<string, string> = new Map();
   /** Not stored: by client and packet id, the callers waiting for a QoS 2 message that is being published. */
   readonly receiving: Map<string, Map<number, ReceiveCommand['to'][]>> = new Map();
@@ -119,7 +122,7 @@ export class Sessions {
     this.#due.set(client, at);
   }
 
-  /** Clients that were connected at the end of the log. */
+  /** Yields the clients that were still connected according to the last records in the log. */
   *connectedAtEnd(): Iterable<string> {
     for (const [client, row] of this.#rows) if (row.startsWith('null', DUE_TIME_POSITION)) yield client;
   }

@@ -45,9 +45,9 @@ export async function play(sequence: Sequence, port: number): Promise<string | u
 }
 
 /**
- * Expects consecutive packets byte for byte, except that PUBACKs and PUBLISHes may be interleaved, because the spec
- * orders each kind only among itself. Here a PUBACK waits for storage and a message waits for the reader, so either may
- * come first.
+ * Expects these packets in order, byte for byte, except that PUBACKs and PUBLISHes may be interleaved: the spec defines
+ * an order only among packets of the same type. In this broker a PUBACK waits for storage and a PUBLISH waits for the
+ * shard's reader, so either may come first.
  */
 async function receive(wire: Wire, expected: readonly Buffer[]): Promise<string | undefined> {
   const remaining = [...expected];

@@ -86,7 +86,7 @@ const leave = (more = {}) => ({
 });
 
 describe('a session', () => {
-  test('is found until it expires, even across restarts', () => {
+  test('can be resumed until it expires, even across restarts', () => {
     const shard = new SessionShard();
     expect(shard.run(connect())).toEqual({ isStored: true, found: undefined });
     shard.run(leave({ next: [['t', 0, 5]] }));
@@ -174,7 +174,7 @@ describe('a session in a cluster', () => {
     expect(shard.run(connect(kept)).found).toBeDefined();
   });
 
-  test('goes to the newest connection, even if another is waiting for an older one', () => {
+  test('goes to the newest connection, even if a second connection is still waiting for the first to leave', () => {
     const shard = new SessionShard({ isCluster: true });
     const [second, third] = [{ connection: '1-b.1' }, { connection: '3-c.1' }];
     shard.run(connect(kept));
@@ -305,7 +305,7 @@ test('a due will that was not published is submitted again after a restart, and 
   expect([publish()?.messages.length, publish()]).toEqual([1, undefined]);
 });
 
-test("the key of a due will hashes to its client's shard, where release 015ad3f6 sends the will command", () => {
+test("the key of a due will hashes to its client's shard, because the earlier release 015ad3f6 routes the will command by that key", () => {
   const shard = new SessionShard();
   const clients = Array.from({ length: 50 }, (_, at) => `device-${at}`);
   for (const client of clients) {

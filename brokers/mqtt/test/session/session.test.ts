@@ -83,7 +83,7 @@ describe('PUBLISH from the client', () => {
     expect(it.takeLines()).toEqual(['< PUBACK 11 10', '< PUBACK 12 00']);
   });
 
-  test('that could not be stored gets a reason code in MQTT 5, and a disconnect instead of a false ack in MQTT 3', () => {
+  test('that could not be stored gets a reason code in MQTT 5, and in MQTT 3 closes the connection without an acknowledgement', () => {
     const five = connected(5).clientPublishes('a', 1, 1);
     five.takeLines();
     onStored(five.session, 1, 0x97);
@@ -234,7 +234,7 @@ describe('PUBLISH to the client', () => {
     expect(it.takeLines()).toEqual(['< PUBLISH small qos 1 id 2']);
   });
 
-  test('[MQTT-4.3.3] of QoS 2: id stored, sent, received, released, done', () => {
+  test('[MQTT-4.3.3] of QoS 2 has its packet id stored before it is sent, and completes with PUBREC, PUBREL and PUBCOMP', () => {
     const it = connected(5);
     it.feed('a', 2);
     for (const type of ['pubrec', 'pubcomp', 'pubcomp'] as const) it.receive({ type, packetId: 1, reason: 0 });

@@ -28,7 +28,10 @@ const LIMITS: SessionLimits = {
   maxKeepAliveMs: 0,
 };
 
-/** Runs a session and records its input (`>`) and output (`<` to the client, `=` to the broker). */
+/**
+ * Runs a session and records a transcript. A line starts with `>` for a packet from the client, `<` for a packet to the
+ * client, and `=` for a call to the rest of the broker.
+ */
 export class Transcript implements SessionPort {
   readonly clock = new VirtualClock();
   readonly session: Session;

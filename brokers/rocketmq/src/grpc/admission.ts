@@ -58,7 +58,8 @@ export function admission(
         if (isCancelled || findConnection(endpoints) === undefined) return call.sendStatus(stopping);
         context = { ...services, caller, connection, session: connection.session(caller, clientId) };
       } catch (error) {
-        // every response type has its status in field 1
+        // A HeartbeatResponse works as the error response of any call, because every response type has its status in
+        // field 1.
         const answer = encode('HeartbeatResponse', { status: statusOf(error, connection.log) });
         return call.sendMessage(answer, () => call.sendStatus({ code: grpc.OK, details: 'OK' }));
       }
@@ -121,7 +122,10 @@ function clientIdIn(metadata: Metadata): string {
   return clientId;
 }
 
-/** `authorization: MQv2-HMAC-SHA1 Credential=KEY, SignedHeaders=x-mq-date-time, Signature=HEX` */
+/**
+ * Reads the credentials from a call's headers. The format is `authorization: MQv2-HMAC-SHA1 Credential=KEY,
+ * SignedHeaders=x-mq-date-time, Signature=HEX`.
+ */
 function credentialsIn(metadata: Metadata, settings: RocketSettings): Credentials {
   const securityToken = header(metadata, HEADERS.token);
   const authorization = header(metadata, HEADERS.authorization);

@@ -83,7 +83,7 @@ export function msOf({ seconds, nanos }: Decoded<'Duration'>): number {
 }
 
 /** Converts milliseconds to a Duration or Timestamp. */
-export function timeOf(ms: number): Encodable<'Duration'> {
+export function toProtoTime(ms: number): Encodable<'Duration'> {
   const seconds = Math.floor(ms / 1000);
   return { seconds, nanos: Math.floor(ms - seconds * 1000) * 1e6 };
 }

@@ -1,7 +1,7 @@
 import { RocketError } from '../errors.ts';
 import type { Filter } from '../model/port.ts';
 import type { CallContext } from './admission.ts';
-import { type Decoded, type Encodable, msOf, timeOf } from './codec.ts';
+import { type Decoded, type Encodable, msOf, toProtoTime } from './codec.ts';
 import { LEASE_MS } from './leases.ts';
 import { wireMessage } from './message.ts';
 import { FilterType } from './messages.ts';
@@ -14,8 +14,8 @@ const RESPONSE_MARGIN_MS = 500;
 const MAX_UNSENT_BYTES = 64 * 1024 * 1024;
 
 /**
- * Prefix of push consumers' receipt handles. Their failure reports may reach a different node than the one that renews
- * the lease.
+ * Marks the receipt handles given to push consumers. The mark is in the handle because a consumer's failure report may
+ * reach a different node than the one that renews the lease.
  */
 const LEASED_PREFIX = '+';
 
@@ -29,13 +29,13 @@ const MIXED_RESULTS = status('MULTIPLE_RESULTS', 'see the status of each entry')
 export interface Poll {
   /** Aborted when the client disconnects or the node stops. */
   readonly signal: AbortSignal;
-  /** Wall time; may be infinite. */
+  /** The call's deadline as a wall time. It may be infinite. */
   readonly deadline: number;
 }
 
 /**
- * Receives from all queues, as Apache's proxy does. A simple consumer polling them in turn would wait at each empty
- * one.
+ * Receives from all queues of the topic, as Apache's proxy does. Otherwise a simple consumer, which polls the queues in
+ * turn, would wait at each empty one.
  */
 export async function receiveMessage(
   { ctx: { clock }, model, caller, session, connection }: CallContext,
@@ -71,7 +71,7 @@ export async function receiveMessage(
     ...deliveries.map((delivery) => ({
       message: wireMessage(delivery, topic, autoRenew ? LEASED_PREFIX + delivery.handle : delivery.handle),
     })),
-    { deliveryTimestamp: timeOf(clock.wall()) },
+    { deliveryTimestamp: toProtoTime(clock.wall()) },
   ];
 }
 

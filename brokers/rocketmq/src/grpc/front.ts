@@ -17,7 +17,7 @@ import { selfSigned } from './self-signed.ts';
 import { serve } from './service.ts';
 
 const SWEEP_MS = 1000;
-/** Allowed in addition to the maximum body size. */
+/** The bytes that a request may have in addition to the maximum message body size. */
 const REQUEST_OVERHEAD_BYTES = 4 * 1024 * 1024;
 /** The first byte of a TLS handshake. An HTTP/2 preface starts with P. */
 const TLS_RECORD = 0x16;

@@ -17,7 +17,8 @@ const USED_HEADERS = new Set([...Object.values(HEADERS), TIMEOUT_HEADER, 'grpc-e
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
 
 /**
- * No public hook runs early enough, so this accesses the private HTTP/2 servers that the connection injectors created.
+ * Sanitizes the headers of every call to `server`. No public hook runs early enough, so this accesses the private
+ * HTTP/2 servers that the connection injectors created.
  * @throws NOT_SUPPORTED if this grpc-js version stores them elsewhere, because continuing could leak passwords into the
  * log
  */

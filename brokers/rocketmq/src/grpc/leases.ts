@@ -23,8 +23,8 @@ interface Lease {
 }
 
 /**
- * A push consumer specifies no invisible time. The broker keeps its messages invisible for as long as it processes
- * them.
+ * Tracks and renews the leases on a push consumer's messages. A push consumer specifies no invisible time, so the
+ * broker keeps its messages invisible for as long as it processes them.
  */
 export class Leases {
   readonly #services: Services;

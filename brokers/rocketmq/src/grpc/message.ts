@@ -1,7 +1,7 @@
 /** Converts between gRPC messages and the model's messages. */
 import { hash } from 'node:crypto';
 import type { Delivery, OutgoingMessage, StoredMessage } from '../model/port.ts';
-import { type Decoded, type Encodable, msOf, timeOf } from './codec.ts';
+import { type Decoded, type Encodable, msOf, toProtoTime } from './codec.ts';
 import { DigestType, Encoding, MessageType } from './messages.ts';
 import { type CodeName, GrpcRefusal } from './status.ts';
 
@@ -17,7 +17,7 @@ const CONTROL_CHARACTER = /\p{Cc}/u;
 const MAX_TIME = 253_402_300_799_999;
 
 /** @throws GrpcRefusal */
-export function outgoingOf(
+export function toOutgoingMessage(
   { systemProperties: system, userProperties, body }: Decoded<'Message'>,
   peerHost: string,
 ): OutgoingMessage {
@@ -52,7 +52,10 @@ export function outgoingOf(
   };
 }
 
-/** A message without a receipt handle is a half message. */
+/**
+ * Converts a stored message to its gRPC form. A message without a receipt handle is a half message (transactional and
+ * not yet committed).
+ */
 export function wireMessage(
   message: StoredMessage & Partial<Delivery>,
   topic: string,
@@ -72,10 +75,10 @@ export function wireMessage(
       // MD5, because clients disagree about how to format a CRC
       bodyDigest: { type: DigestType.MD5, checksum: hash('md5', body).toUpperCase() },
       bodyEncoding: Encoding.IDENTITY,
-      bornTimestamp: timeOf(clampTime(message.bornAt ?? message.storedAt)),
+      bornTimestamp: toProtoTime(clampTime(message.bornAt ?? message.storedAt)),
       bornHost: message.bornHost,
-      storeTimestamp: timeOf(clampTime(message.storedAt)),
-      deliveryTimestamp: deliverAt === undefined ? undefined : timeOf(clampTime(deliverAt)),
+      storeTimestamp: toProtoTime(clampTime(message.storedAt)),
+      deliveryTimestamp: deliverAt === undefined ? undefined : toProtoTime(clampTime(deliverAt)),
       queueId: message.queue,
       queueOffset: message.offset,
       receiptHandle,

@@ -1,14 +1,20 @@
 import { mapPaced } from '../model/map-paced.ts';
 import type { CallContext } from './admission.ts';
 import type { Decoded, Encodable } from './codec.ts';
-import { outgoingOf } from './message.ts';
+import { toOutgoingMessage } from './message.ts';
 import { TransactionResolution } from './messages.ts';
 import { GrpcRefusal, OK } from './status.ts';
 
-/** Limited because the response has an entry per message and is encoded without yielding. */
+/**
+ * The maximum number of messages per request. It is limited because the response has an entry per message and is
+ * encoded without yielding.
+ */
 const MAX_MESSAGES = 4096;
 
-/** Ignores the queue that a message names, as Apache's proxy does. The Node.js client always names the first. */
+/**
+ * Handles SendMessage. The queue that a message names is ignored, as in Apache's proxy, because the Node.js client
+ * always names the first queue.
+ */
 export async function sendMessage(
   { ctx, model, caller, session, connection }: CallContext,
   messages: Iterable<Decoded<'Message'>>,
@@ -21,7 +27,7 @@ export async function sendMessage(
     if (at > 0 && name !== topic)
       throw new GrpcRefusal('MESSAGE_CORRUPTED', 'the messages of one request must have one topic');
     topic = name;
-    return outgoingOf(message, connection.peer.host);
+    return toOutgoingMessage(message, connection.peer.host);
   });
   if (outgoing.length === 0) throw new GrpcRefusal('MESSAGE_CORRUPTED', 'the request has no message');
   if (outgoing.some(({ messageGroup }) => messageGroup !== outgoing[0]?.messageGroup))

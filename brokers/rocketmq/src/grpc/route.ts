@@ -9,7 +9,10 @@ const BROKER_NAME = 'robustmq';
 const ACCEPTED_TYPES = Object.values(MessageType);
 /** The queue id that means all queues. */
 const ALL_QUEUES = -1;
-/** Limited because the endpoints are repeated for each queue. */
+/**
+ * The maximum number of client addresses that a route echoes. It is limited because the endpoints are repeated for each
+ * queue.
+ */
 const MAX_ADDRESSES = 32;
 const MAX_HOST_LENGTH = 255;
 

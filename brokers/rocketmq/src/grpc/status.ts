@@ -12,7 +12,7 @@ export interface Status {
 
 export const OK: Status = { code: Code.OK, message: 'OK' };
 
-/** Limited because a message may quote client input. */
+/** Status messages are truncated to this length, because they may quote client input. */
 const MAX_MESSAGE_LENGTH = 2000;
 
 const CODES: Readonly<Record<Refusal, CodeName>> = {

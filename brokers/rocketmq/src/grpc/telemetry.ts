@@ -4,7 +4,7 @@
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import type { AdmittedRequest, CallContext } from './admission.ts';
-import { type Decoded, decode, type Encodable, encode, timeOf } from './codec.ts';
+import { type Decoded, decode, type Encodable, encode, toProtoTime } from './codec.ts';
 import { filterOf } from './consume.ts';
 import { MIN_BATCH } from './leases.ts';
 import { wireMessage } from './message.ts';
@@ -18,7 +18,7 @@ const MAX_UNREAD = 256;
 /** Clients require an exponential backoff policy for producers. */
 const SEND_BACKOFF: Encodable<'RetryPolicy'> = {
   maxAttempts: 3,
-  exponentialBackoff: { initial: timeOf(10), max: timeOf(1000), multiplier: 2 },
+  exponentialBackoff: { initial: toProtoTime(10), max: toProtoTime(1000), multiplier: 2 },
 };
 /** RocketMQ's delay levels. */
 const RETRY_BACKOFF = {
@@ -27,8 +27,11 @@ const RETRY_BACKOFF = {
   })),
 };
 /** The Node.js client does not support a list of delays. Given one, it abandons a FIFO message at the first failure. */
-const NODE_RETRY_BACKOFF = { initial: timeOf(1000), max: timeOf(7_200_000), multiplier: 2 };
-/** An upper bound; see `Leases.nextBatch`. Not used for FIFO, where a client processes each batch on one thread. */
+const NODE_RETRY_BACKOFF = { initial: toProtoTime(1000), max: toProtoTime(7_200_000), multiplier: 2 };
+/**
+ * The maximum batch size of a push consumer; `Leases.nextBatch` chooses the actual size. Not used for FIFO, where a
+ * client processes each batch on one thread.
+ */
 const PUSH_BATCH = 512;
 /** Kept short because a push consumer waits for its poll to end when it shuts down. */
 const PUSH_POLL_MS = 5000;
@@ -159,7 +162,7 @@ async function completeSettings(
       ...subscription,
       fifo,
       receiveBatchSize: fifo ? MIN_BATCH : PUSH_BATCH,
-      longPollingTimeout: timeOf(PUSH_POLL_MS),
+      longPollingTimeout: toProtoTime(PUSH_POLL_MS),
     },
   };
 }

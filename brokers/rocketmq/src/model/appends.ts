@@ -65,8 +65,8 @@ export class OrderedCalls {
   readonly #last = new Map<string, Promise<void>>();
 
   /**
-   * Takes the next place in the order for `key`. The caller awaits `ahead` and must then call `pass`, even after a
-   * failure. `pass` is idempotent.
+   * Queues the caller behind earlier calls with the same `key`. The caller awaits `ahead`, and must then call `pass` to
+   * let the next call proceed, even after a failure. `pass` is idempotent.
    */
   join(key: string): { readonly ahead: Promise<void> | undefined; readonly pass: () => void } {
     const ahead = this.#last.get(key);

@@ -1,6 +1,6 @@
 /**
- * Consumer groups. Their settings are those of the queue with the same name. Offsets and locks are stored in the
- * broker's own state machine.
+ * Consumer groups. A group's settings are those of the RobustMQ queue (see `Queues`) with the same name. Offsets and
+ * locks are stored in the RocketMQ broker's own state machine.
  */
 import { MAX_DELIVERIES, type QueueSettings } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
@@ -97,8 +97,8 @@ export class Groups {
   async offsets(caller: Caller, group: string, name?: string): Promise<readonly (Queue & { offset: number })[]> {
     const { ctx, callers, topics, ask } = this.#parts;
     callers.requireGroup(caller, 'describe', group);
-    // "No offset" would make a consumer start elsewhere. So a topic unknown to this node is an error, and the state is
-    // queried even if it looks unused.
+    // An empty answer would make a consumer ignore its committed offsets and start elsewhere. So a topic unknown to
+    // this node is an error, and the state machine is queried even if it looks unused.
     const topicId = name === undefined ? undefined : topics.require(caller, 'describe', name).id;
     const wait = { clock: ctx.clock, giveUpAt: ctx.clock.monotonic() + OFFSETS_WAIT_MS };
     const all = await whenLoaded(wait, () => ask(group, 'offsets', { group, topicId }));
@@ -122,7 +122,8 @@ export class Groups {
     const wanted = this.#resolveShards(caller, group, clientId, queues);
     const request = { group, clientId, places: wanted.map(({ place }) => place), requestId: ctx.random.uuid() };
     const held = await ask(group, 'lock', request);
-    // the Java client gives up and disconnects after one second, which is shorter than a failover
+    // If the client has disconnected, give up the new locks. The Java client disconnects after one second, which is
+    // shorter than a failover.
     const freed = signal?.aborted ? await ask(group, 'abandon', request) : [];
     return wanted.filter((_, at) => held[at] && !freed[at]).map(({ queue }) => queue);
   }

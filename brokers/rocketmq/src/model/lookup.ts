@@ -15,12 +15,15 @@ import { toStored } from './record.ts';
 const MAX_FOUND = 64;
 /** The response size limit, excluding its last message. */
 const MAX_FOUND_BYTES = 4 * 1024 * 1024;
-/** Counted after decompression. */
+/** The maximum bytes that one lookup scans, counted after decompression. */
 const MAX_SEARCHED_BYTES = 64 * 1024 * 1024;
-/** Measured from the arrival of the request. */
+/** The time limit of one lookup, measured from the arrival of the request. */
 const MAX_SEARCH_MS = 5000;
 const READ_BYTES = 65_536;
-/** A window doubles until it holds about this much, so that large messages do not use up the search in one queue. */
+/**
+ * Each queue is searched one window of offsets at a time. The window doubles until it holds about this many bytes, so
+ * that large messages in one queue do not use up the whole search budget.
+ */
 const WINDOW_BYTES = 262_144;
 const MAX_WINDOW_OFFSETS = 4096;
 
@@ -93,7 +96,8 @@ class Search {
       ranges.push(await this.#rangeOf(shard));
       await this.#pace.turn();
     }
-    // Java's client starts the range at the time that an id contains, so ids are searched from both ends
+    // The Java client starts the time range at the timestamp encoded in the id, so a lookup by id searches from both
+    // ends of the range.
     const ends = this.#request.by === 'id' ? (['newest', 'oldest'] as const) : (['newest'] as const);
     while (ranges.length > 0 && !this.#hasEnough) {
       for (const range of ranges) for (const end of ends) if (!(await this.#searchWindow(range, end))) return false;

@@ -10,7 +10,7 @@ export interface NodeService<Request, Answer> {
   ask(node: number, request: Request): Promise<Answer | undefined>;
 }
 
-/** Calls other nodes about clients that only they are connected to. Requests and responses are plain values. */
+/** Calls other nodes for information about the clients connected to them. Requests and responses are plain values. */
 export class OtherNodes {
   readonly #ctx: BrokerContext;
   readonly #unregisterServices: (() => void)[] = [];

@@ -1,6 +1,6 @@
 /**
- * Consumers that acknowledge each message. A group is the queue of the same name. Each `receive` acts as a separate
- * consumer, so a handle is valid for only one delivery.
+ * Serves consumers that acknowledge each message. A consumer group is the RobustMQ queue (see `Queues`) of the same
+ * name. Each `receive` call acts as a separate consumer, so a receipt handle is valid for only one delivery.
  */
 import { MAX_VISIBILITY_MS, type Received, type Settlement, sizeOf } from '@robustmq/broker-common';
 import { retryUntil } from '@robustmq/broker-common/internal';
@@ -111,7 +111,10 @@ export class ReceiveService {
     return this.#parts.topics.require(caller, 'read', name);
   }
 
-  /** Sends one command per combination of receive call and queue. */
+  /**
+   * Applies `how` to the messages of these receipt handles, with one command for each pair of `receive` call and queue.
+   * Returns, for each handle, whether it was still valid.
+   */
   async #settle(
     group: string,
     topic: Topic,

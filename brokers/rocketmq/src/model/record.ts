@@ -16,7 +16,10 @@ import type { Message, StoredMessage } from './port.ts';
 export const TAG = 'TAGS';
 const HEADER_PREFIX = 'robust.rocketmq.';
 const ID = `${HEADER_PREFIX}id`;
-/** Present, even if empty, when the record's key is a message group. */
+/**
+ * The header that holds the message's keys. It is present, even if empty, exactly when the record's key is a message
+ * group.
+ */
 const KEYS = `${HEADER_PREFIX}keys`;
 const BORN_AT = `${HEADER_PREFIX}born-at`;
 const BORN_HOST = `${HEADER_PREFIX}born-host`;
@@ -31,7 +34,10 @@ const DEAD_TOPIC = 'robust.dead.topic';
 const USER_PREFIX = 'robust.user.';
 
 const MESSAGE_ID_PATTERN = /^[\x21-\x7e]{1,128}$/;
-/** Remoting stores the length as a signed 16-bit integer, and adds some properties of its own. */
+/**
+ * The size limit of a message's properties. The remoting protocol encodes their length as a signed 16-bit integer, and
+ * adds some properties of its own.
+ */
 const MAX_PROPERTY_BYTES = 32_000;
 const NO_BODY = new Uint8Array(0);
 

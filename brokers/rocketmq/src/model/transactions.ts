@@ -19,7 +19,7 @@ const ENVELOPE_BYTES = 4096;
 
 export class Transactions {
   readonly #parts: ModelDependencies;
-  /** The registered producers, ordered from least to most recently checked. */
+  /** The registered producers, ordered by when they last got a transaction check, oldest first. */
   readonly #producers = new Set<Producer>();
   /**
    * Commits and rollbacks in progress, by message id. Remoting clients do not wait for them, so a later half message

@@ -3,8 +3,8 @@ import type { Clock } from '@robustmq/core';
 import type { Caller, Model, Queue } from '../model/port.ts';
 
 /**
- * The minimum interval between commits carried by pulls. Every pull has one, and clients also commit every five seconds
- * and when they give up a queue.
+ * The minimum interval between offset commits that are piggybacked on pulls. Every pull carries one, and clients also
+ * commit every five seconds and when they give up a queue.
  */
 const PULL_COMMIT_INTERVAL_MS = 1000;
 const MAX_QUEUES = 10_000;

@@ -65,7 +65,7 @@ export class Connection implements Client, Deadline {
   #activeAt: number;
   #login: Login | undefined;
   #user: string | undefined;
-  /** The header of the frame that is arriving has been accepted. */
+  /** Set once the header of the incoming frame has passed authentication, so that its large body may be read. */
   #mayReadBody = false;
   #isBinary = false;
   #nextOpaque = 0;
@@ -234,7 +234,7 @@ export class Connection implements Client, Deadline {
 
   /**
    * Authenticates from the header alone, because a producer's first request may be a large message. A signature covers
-   * the body, so a known signing access key is accepted at this stage.
+   * the body and cannot be verified yet, so at this stage it is enough that the access key has a configured secret key.
    */
   #logInByHeader(): void {
     const header = this.#reader.peekHeader();

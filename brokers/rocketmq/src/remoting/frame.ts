@@ -1,4 +1,6 @@
 /**
+ * The wire format of the remoting protocol:
+ *
  *     frame:                   length i32 | serialization u8 | header length u24 | header | body
  *     header, serialization 0: JSON {code, language, version, opaque, flag, remark, extFields}
  *     header, serialization 1: code i16 | language u8 | version i16 | opaque i32 | flag i32 |
@@ -133,14 +135,14 @@ function isInt32(value: unknown): value is number {
 }
 
 function fromBinary(bytes: Buffer, from: number, to: number, body: Buffer): Command {
-  within(from + BINARY_FIXED_BYTES, to);
+  requireWithin(from + BINARY_FIXED_BYTES, to);
   const remarkEnd = from + 17 + bytes.readUInt32BE(from + 13);
-  within(remarkEnd + 4, to);
-  const end = within(remarkEnd + 4 + bytes.readUInt32BE(remarkEnd), to);
+  requireWithin(remarkEnd + 4, to);
+  const end = requireWithin(remarkEnd + 4 + bytes.readUInt32BE(remarkEnd), to);
   const fields: Record<string, string> = {};
   for (let at = remarkEnd + 4; at < end; ) {
-    const nameEnd = within(at + 2, end) + bytes.readUInt16BE(at);
-    const valueEnd = within(within(nameEnd + 4, end) + bytes.readUInt32BE(nameEnd), end);
+    const nameEnd = requireWithin(at + 2, end) + bytes.readUInt16BE(at);
+    const valueEnd = requireWithin(requireWithin(nameEnd + 4, end) + bytes.readUInt32BE(nameEnd), end);
     // most names on the hot path are one letter
     const name =
       nameEnd - at === 3 ? String.fromCharCode(bytes.readUInt8(at + 2)) : bytes.toString('utf8', at + 2, nameEnd);
@@ -161,7 +163,7 @@ function fromBinary(bytes: Buffer, from: number, to: number, body: Buffer): Comm
   };
 }
 
-function within(at: number, end: number): number {
+function requireWithin(at: number, end: number): number {
   if (at > end) throw new FrameError('a header ends before its fields do');
   return at;
 }

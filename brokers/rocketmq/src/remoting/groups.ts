@@ -44,7 +44,8 @@ export const groupHandlers: Handlers = {
 
   [Request.GET_CONSUMER_LIST_BY_GROUP]: async ({ fields }, caller, { model }) => {
     const members = await model.members(caller, text(fields, 'consumerGroup'));
-    // after an error a consumer keeps its queues, but after an empty list it would drop them until its next heartbeat
+    // Return an error instead of an empty list. After an error a consumer keeps its queues, but after an empty list it
+    // would drop them until its next heartbeat.
     if (members.length === 0) return { status: Status.SYSTEM_ERROR, remark: 'the group has no consumer' };
     return json({ consumerIdList: [...new Set(members.map(({ clientId }) => clientId))] });
   },

@@ -139,7 +139,7 @@ export function propertiesOf(message: StoredMessage, more: string): string {
   if (message.keys.length > 0) own = appendIfFits(own, property('KEYS', message.keys.join(' ')));
   own = appendIfFits(own, property('TRACE_CONTEXT', message.traceContext));
   own = appendIfFits(own, property('TIMER_DELIVER_MS', message.deliverAt?.toString()));
-  own = appendIfFits(own, historyOf(message));
+  own = appendIfFits(own, originPropertiesOf(message));
   let others = '';
   for (const [name, value] of message.properties) others += property(name, value);
   if (fits(others + own)) return others + own;
@@ -156,7 +156,7 @@ export function propertiesOf(message: StoredMessage, more: string): string {
 }
 
 /** The properties that RocketMQ's broker adds to delayed, transactional, retried and dead-lettered messages. */
-function historyOf(message: StoredMessage): string {
+function originPropertiesOf(message: StoredMessage): string {
   const { delayLevel, deliverAt, producerGroup, originalTopic } = message;
   if ((delayLevel ?? deliverAt ?? producerGroup ?? originalTopic) === undefined) return '';
   return (

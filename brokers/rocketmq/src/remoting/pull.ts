@@ -79,7 +79,7 @@ export const pullHandlers: Handlers = {
   [Request.GET_EARLIEST_MSG_STORETIME]: async ({ fields }, caller, client) => {
     const queue = queueIn(fields);
     const { min } = await client.model.bounds(caller, queue);
-    return { fields: { timestamp: String((await firstFrom(client, caller, queue, min))?.storedAt ?? -1) } };
+    return { fields: { timestamp: String((await firstMessageFrom(client, caller, queue, min))?.storedAt ?? -1) } };
   },
 
   [Request.VIEW_MESSAGE_BY_ID]: async ({ fields, language }, caller, { model, storeHost }) => {
@@ -131,9 +131,9 @@ async function pull({ fields, language }: Command, caller: Caller, client: Clien
     group,
     offset: from,
     filter,
-    max: between(1, integer(fields, 'maxMsgNums'), MAX_PULL_MESSAGES),
-    maxBytes: between(1, optionalInteger(fields, 'maxMsgBytes') || MAX_PULL_BYTES, MAX_PULL_BYTES),
-    maxWaitMs: sysFlag & FLAG_SUSPEND ? between(0, integer(fields, 'suspendTimeoutMillis', 0), MAX_WAIT_MS) : 0,
+    max: clamp(1, integer(fields, 'maxMsgNums'), MAX_PULL_MESSAGES),
+    maxBytes: clamp(1, optionalInteger(fields, 'maxMsgBytes') || MAX_PULL_BYTES, MAX_PULL_BYTES),
+    maxWaitMs: sysFlag & FLAG_SUSPEND ? clamp(0, integer(fields, 'suspendTimeoutMillis', 0), MAX_WAIT_MS) : 0,
     signal: client.signal,
   });
   if (pulled.status !== 'found') return { status: STATUS[pulled.status], fields: position(pulled, pulled.next) };
@@ -149,7 +149,7 @@ async function subscribedFilter(fields: Fields, caller: Caller, client: Client):
   const version = Number(fields.subVersion ?? 0);
   const own = client.registrations.subscription(group, text(fields, 'topic'));
   if (own !== undefined && !(own.subVersion < version)) return filterOf(own.expressionType, own.subString);
-  // clients filter by tag again themselves, so they need not wait for their next heartbeat
+  // clients repeat the tag filtering themselves, so serve the pull unfiltered instead of waiting for the next heartbeat
   if (fields.expressionType !== 'SQL92') return undefined;
   const [newest] = (await client.model.members(caller, group))
     .flatMap((member) => metadataOf(member).subscriptions)
@@ -173,7 +173,7 @@ function offset(value: number): Response {
   return { fields: { offset: String(value) } };
 }
 
-function between(min: number, value: number, max: number): number {
+function clamp(min: number, value: number, max: number): number {
   return Math.max(min, Math.min(value, max));
 }
 
@@ -183,13 +183,13 @@ function between(min: number, value: number, max: number): number {
  */
 export async function storedBefore(client: Client, caller: Caller, queue: Queue, end: number): Promise<number> {
   for (const at of [end - 1, end - 2]) {
-    const message = at < 0 ? undefined : await firstFrom(client, caller, queue, at);
+    const message = at < 0 ? undefined : await firstMessageFrom(client, caller, queue, at);
     if (message !== undefined && message.offset < end) return message.storedAt;
   }
   return 0;
 }
 
-async function firstFrom(
+async function firstMessageFrom(
   { model }: Client,
   caller: Caller,
   queue: Queue,

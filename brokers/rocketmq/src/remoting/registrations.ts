@@ -68,7 +68,7 @@ export class Registrations {
     this.#client = client;
   }
 
-  /** When the longest-silent consumer expires from its group. */
+  /** The time at which the consumer with the oldest heartbeat expires from its group. */
   get dueAt(): number {
     let oldest = Number.POSITIVE_INFINITY;
     for (const { seenAt } of this.#consumers.values()) oldest = Math.min(oldest, seenAt);

@@ -5,7 +5,7 @@ import type { Fields } from './frame.ts';
 import { addressOf } from './names.ts';
 import type { RegisteredClient } from './registrations.ts';
 
-/** The limit per connection. Above it, the oldest request is dropped. */
+/** The maximum number of requests per connection that await a reply. Above it, the oldest is dropped. */
 const MAX_OPEN_REQUESTS = 10_000;
 const MAX_ID_LENGTH = 255;
 

@@ -49,7 +49,8 @@ const V2_FIELD_NAMES: typeof V1_FIELD_NAMES = {
 };
 
 /**
- * No further request starts until the model has the messages, so a connection's messages are stored in arrival order.
+ * The connection's next request starts only after these messages are passed to the model, so messages are stored in
+ * arrival order.
  */
 function send({ code, fields, body }: Command, caller: Caller, client: Client): Promise<Response> {
   const names = code === Request.SEND_MESSAGE ? V1_FIELD_NAMES : V2_FIELD_NAMES;
@@ -105,7 +106,7 @@ async function sendReply({ code, fields, body }: Command, caller: Caller, client
   const nowMs = Math.floor(client.ctx.clock.wall());
   const properties = fields[names.properties] ?? '';
   const address = replyAddressOf(toOutgoing(properties, body, 0, { nowMs, producerGroup: undefined }));
-  if (address === undefined) throw illegal('a reply needs the properties REPLY_TO_CLIENT and CORRELATION_ID');
+  if (address === undefined) throw illegalMessage('a reply needs the properties REPLY_TO_CLIENT and CORRELATION_ID');
   const header = {
     // Java's client refuses a header that lacks one of these
     producerGroup: fields[names.group] ?? '',
@@ -136,36 +137,37 @@ function compressionOf(sysFlag: number): OutgoingMessage['compression'] {
   return type === SysFlag.LZ4 ? 'lz4' : type === SysFlag.ZSTD ? 'zstd' : 'zlib';
 }
 
-/** More than fit in a 4 MiB body, even with the smallest messages that clients create. */
+/** A 4 MiB body holds fewer messages than this, even if they are the smallest that clients create. */
 const MAX_BATCH_MESSAGES = 65_536;
 /** The limit on user properties and keys across the whole batch. */
 const MAX_BATCH_PROPERTIES = 200_000;
 
 /** `(size i32 | magic i32 | CRC i32 | flag i32 | body length i32 | body | properties length i16 | properties)*` */
 export function* decodeBatch(bytes: Buffer, envelope: Envelope): Generator<OutgoingMessage> {
-  if (envelope.compression !== undefined) throw illegal('a batch cannot be compressed');
+  if (envelope.compression !== undefined) throw illegalMessage('a batch cannot be compressed');
   let [messages, entries] = [0, 0];
   const within = (end: number): number => {
-    if (end > bytes.length) throw illegal('the batch ends within a message');
+    if (end > bytes.length) throw illegalMessage('the batch ends within a message');
     return end;
   };
   let at = 0;
   do {
-    if (messages++ === MAX_BATCH_MESSAGES) throw illegal(`a batch can have at most ${MAX_BATCH_MESSAGES} messages`);
+    if (messages++ === MAX_BATCH_MESSAGES)
+      throw illegalMessage(`a batch can have at most ${MAX_BATCH_MESSAGES} messages`);
     const bodyEnd = within(at + 20) + bytes.readUInt32BE(at + 16);
     const end = within(within(bodyEnd + 2) + bytes.readUInt16BE(bodyEnd));
     const properties = bytes.toString('utf8', bodyEnd + 2, end);
     const message = toOutgoing(properties, bytes.subarray(at + 20, bodyEnd), bytes.readInt32BE(at + 12), envelope);
-    if (message.transaction !== undefined) throw illegal('a batch cannot hold transactional messages');
+    if (message.transaction !== undefined) throw illegalMessage('a batch cannot hold transactional messages');
     entries += message.properties.size + message.keys.length;
     if (entries > MAX_BATCH_PROPERTIES)
-      throw illegal(`a batch can have at most ${MAX_BATCH_PROPERTIES} properties and keys`);
+      throw illegalMessage(`a batch can have at most ${MAX_BATCH_PROPERTIES} properties and keys`);
     yield message;
     at = end;
   } while (at < bytes.length);
 }
 
-function illegal(what: string): RemotingRefusal {
+function illegalMessage(what: string): RemotingRefusal {
   return new RemotingRefusal(Status.MESSAGE_ILLEGAL, what);
 }
 

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { expect, test } from 'vitest';
-import { decode, encode, msOf, timeOf } from '../../src/grpc/codec.ts';
+import { decode, encode, msOf, toProtoTime } from '../../src/grpc/codec.ts';
 import * as ours from '../../src/grpc/messages.ts';
 import { GrpcRefusal } from '../../src/grpc/status.ts';
 import { PROTOS, SERVICE } from './apache.ts';
@@ -32,7 +32,7 @@ const message = {
   topic: { name: 't' },
   body: Buffer.from('body'),
   userProperties: JSON.parse('{"__proto__": "ü"}'),
-  systemProperties: { keys: ['a', 'b'], queueOffset: 0, bornTimestamp: timeOf(1_700_000_000_123) },
+  systemProperties: { keys: ['a', 'b'], queueOffset: 0, bornTimestamp: toProtoTime(1_700_000_000_123) },
 };
 
 test('timestamps, zeros and unusual property names round-trip', () => {

@@ -44,7 +44,7 @@ async function run(step, secondStep) {
   last.model.addProducer({ caller: last.caller, serves: () => true, check });
   const mustBeDelivered = [...stored].filter((id) => OUTCOMES[id] === 'commit');
   await expect.poll(() => last.bodies()).toEqual(expect.arrayContaining(mustBeDelivered));
-  // ending a transaction again has no effect, even with the opposite outcome to an acknowledged one
+  // ending a transaction again has no effect, even a commit after an acknowledged rollback
   for (const id of IDS) await last.end(id, ended.has(id) ? 'commit' : OUTCOMES[id]);
   await last.send('last');
   await expect.poll(() => last.bodies()).toContain('last');
@@ -60,7 +60,8 @@ async function run(step, secondStep) {
 }
 
 /**
- * Each step is tested twice: the node crashes either before it, or after it is applied but before it is acknowledged.
+ * Runs `work` and crashes the node at one storage step. Two consecutive values of `step` select the same storage step:
+ * the even one crashes before it is applied, the odd one after it is applied but before it is acknowledged.
  */
 async function crashAtStep({ host, close }, step, work) {
   const { steps } = host;

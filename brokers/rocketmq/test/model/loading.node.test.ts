@@ -16,7 +16,7 @@ test('consumers that start while the state is loading wait for it', async () => 
   const { model, caller, receive } = await modelOn({ storage, node: { id: 1 } });
   const offsets = model.offsets(caller, 'g', 't');
   const longPoll = receive({ maxWaitMs: 30_000 });
-  // this poll takes longer than the two requests above would normally keep retrying
+  // this poll delays loading for longer than the two requests above would normally keep retrying
   const shortPoll = await receive({ maxWaitMs: 3000 }).finally(loaded.resolve);
   expect(shortPoll).toEqual([]);
   expect(await offsets).toEqual([{ topic: 't', queue: 0, offset: 1 }]);

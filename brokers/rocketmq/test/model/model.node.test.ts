@@ -219,7 +219,7 @@ test('a commit that the topic temporarily refuses remains a commit', async () =>
   await expect.poll(() => bodies()).toHaveLength(1);
 });
 
-test('producers are checked only for their own half messages, a limited number of times', async () => {
+test('producers receive transaction checks only for their own half messages, and a limited number of times', async () => {
   const { model, caller, half, end, bodies } = await openTestNode({
     config: { transactionCheckMs: 10, maxTransactionChecks: 2 },
   });

@@ -1,4 +1,4 @@
-/** A codec decodes this much in a few milliseconds. */
+/** The number of bytes to decode before yielding to the event loop. A codec decodes this much in a few milliseconds. */
 export const BYTES_PER_TICK: number = 1024 * 1024;
 /** The fixed overhead charged for each block, however small. */
 const BLOCK_OVERHEAD_BYTES = 1024;

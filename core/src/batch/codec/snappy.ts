@@ -104,7 +104,7 @@ function decompressBlock(block: Uint8Array, copyOutputData = false): Uint8Array 
 
 async function decompressBlockAsync(block: Uint8Array): Promise<Uint8Array> {
   try {
-    return (await uncompress(block)) as Buffer; // as above
+    return (await uncompress(block)) as Buffer; // a Buffer unless asked for a string
   } catch (cause) {
     throw invalid('damaged', cause);
   }

@@ -7,9 +7,9 @@ export interface Connectivity {
 }
 
 /**
- * The nodes to leave out so that all others reach each other in both directions. Every node computes the same answer
- * from the same heartbeats. The answer is empty unless more than half of the nodes remain: moving all shards to a
- * minority would not help.
+ * Returns the nodes to exclude so that all remaining nodes can reach each other in both directions. Every node computes
+ * the same result from the same heartbeats. The result is empty unless more than half of the nodes remain, since moving
+ * all shards to a minority would not help.
  */
 export function cutOffNodes(nodes: readonly Connectivity[]): number[] {
   const isBroken = (a: Connectivity, b: Connectivity): boolean =>
@@ -17,7 +17,7 @@ export function cutOffNodes(nodes: readonly Connectivity[]): number[] {
   const cutOff: number[] = [];
   for (let rest = nodes; 2 * rest.length > nodes.length; ) {
     const ranked = rest.map((one) => ({ ...one, broken: rest.filter((other) => isBroken(one, other)).length }));
-    // of the two ends of one broken link, leave out the one that costs least
+    // exclude the node with the most broken links; on a tie, prefer an impaired node, then one that is not a broker
     const [worst] = ranked.sort(
       (a, b) =>
         b.broken - a.broken ||

@@ -69,7 +69,7 @@ export class NodeHealth {
   }
 
   /**
-   * This node does not reach Meta while the rest of the cluster probably does, so the owners that it knows may be
+   * True if this node cannot reach Meta while the rest of the cluster probably can, so its view of shard owners may be
    * outdated.
    */
   get isStale(): boolean {
@@ -130,7 +130,8 @@ export class NodeHealth {
   }
 
   /**
-   * False when Meta is down for everybody: then no shard gets a new owner, and this node knows as much as the others.
+   * False when Meta is down for all nodes. No shard can change owner then, so this node's view is as current as any
+   * other's.
    */
   #othersMayHaveMeta(): boolean {
     const links = [...(this.#links?.links() ?? [])];
@@ -157,7 +158,7 @@ export class NodeHealth {
   }
 }
 
-/** An observation with hysteresis. */
+/** A health condition with hysteresis: it turns on or off only after several consecutive ticks agree. */
 class Symptom {
   isOn = false;
   readonly #recoverTicks: number;

@@ -5,7 +5,7 @@ const MAX_OUTAGE_MS = 10_000;
 const FAULT_MS = 20_000;
 const TOPIC = 'orders';
 
-/** Each scenario takes the world and a node that owns shards. */
+/** The failure scenarios. Each is called with the simulation and the id of a node that owns shards. */
 export const SCENARIOS = {
   'the journal disk hangs': (world, node) => world.withSlowDisk(node, Number.POSITIVE_INFINITY),
   'the journal disk is a hundred times slower': (world, node) =>
@@ -37,8 +37,8 @@ export const SCENARIOS = {
 };
 
 /**
- * One partial failure under load, chosen by the seed, on three or five nodes. Nothing may be lost, and writes must
- * resume within 10 s.
+ * Simulates one partial failure of a node under load, on three or five nodes. The seed chooses the failure. Nothing may
+ * be lost, and writes must resume within 10 s.
  */
 export class HalfDeadWorld {
   readonly cluster;
@@ -62,7 +62,7 @@ export class HalfDeadWorld {
     const { cluster } = this;
     const [name, runScenario] = this.#scenario;
     return cluster.run(async () => {
-      await cluster.found(this.#size);
+      await cluster.bootstrap(this.#size);
       await this.#load.add(TOPIC, { shards: 2 * this.#size });
       await cluster.pause(3000 + cluster.random.next() * 3000);
       const node = cluster.pick(cluster.ids);
@@ -197,7 +197,10 @@ export class HalfDeadWorld {
       cluster.violation(`the restored disk of node ${node} is never trusted again`);
   }
 
-  /** Exactly the `losers` give up their shards, the other nodes keep theirs, and writes resume in time. */
+  /**
+   * Checks that only the nodes in `losers` give up their shards, that the other nodes keep theirs, and that writes
+   * resume in time.
+   */
   async #expectFailover(losers, impaired) {
     const { cluster } = this;
     const via = cluster.ids.find((node) => !losers.includes(node));

@@ -1,4 +1,7 @@
-/** Each mutant breaks one rule, and at least one seed must detect it. */
+/**
+ * Mutants are bugs injected into the source on purpose. Each breaks one rule, and the simulation must detect it with at
+ * least one seed.
+ */
 const mutant = (name, file, from, to) => ({ name, changes: [{ file: `cluster/${file}`, from, to }] });
 
 export const OPERATOR_MUTANTS = [

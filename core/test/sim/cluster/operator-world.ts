@@ -40,7 +40,7 @@ export class OperatorWorld {
 
   async #scenario() {
     const cluster = this.#cluster;
-    await cluster.found(3);
+    await cluster.bootstrap(3);
     await this.#load.add('usual', { shards: 3 });
     await this.#load.add('altered', { shards: 2, engineSettings: cluster.pick(REPLICATION_SETTINGS) });
     await this.#load.add('local', { shards: 2, engine: cluster.pick(['disk', 'journal', 'journal']) });

@@ -91,7 +91,7 @@ export class SimCluster {
     return ids.slice(0, Math.min(5, ids.length - ((ids.length + 1) % 2)));
   }
 
-  async found(size) {
+  async bootstrap(size) {
     await this.#core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.random });
     for (let count = 0; count < size; count++) await this.join();
     await this.pause(1000);
@@ -224,7 +224,7 @@ export class SimCluster {
   }
 }
 
-/** `machine.metric(name)` reads a gauge or a counter. */
+/** Returns metrics that a test can read: `machine.metric(name)` gives the value of a gauge or a counter. */
 function readableMetrics(machine) {
   const readers = new Map();
   machine.metric = (name) => readers.get(name)();

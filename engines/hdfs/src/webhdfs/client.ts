@@ -238,7 +238,8 @@ export class WebHdfs {
       const excluded = this.#excluded.parameter;
       return requestLocation(base, signal, excluded).catch((error: unknown) => {
         if (excluded === undefined || !(error instanceof StoreError) || error.trouble !== 'server') throw error;
-        // the NameNode has no other DataNode, and the excluded ones may have recovered
+        // The NameNode may have no other DataNode, so try again without exclusions: the excluded ones may have
+        // recovered.
         this.#excluded.clear();
         return requestLocation(base, signal);
       });

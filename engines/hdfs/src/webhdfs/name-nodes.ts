@@ -73,7 +73,7 @@ export class NameNodes {
         return response;
       } catch (error) {
         signal.removeEventListener('abort', giveUp);
-        // the server drops connections that have been idle for long, so retry in that case
+        // The server drops connections that have been idle for long, so retry if the request hit a closed one.
         if (!exchange.hitClosedConnection || signal.aborted) throw error;
       }
     }
@@ -109,7 +109,7 @@ export class NameNodes {
     const { nameNodes, nameNodeTimeoutMs, clock } = this.#options;
     let failure: StoreError | undefined;
     let mayBeApplied = false;
-    let absence: { readonly index: number; readonly said: T | StoreError } | undefined;
+    let notFound: { readonly index: number; readonly said: T | StoreError } | undefined;
     const first = this.#preferred;
     for (let turn = 0; turn < nameNodes.length; turn++) {
       const index = (first + turn) % nameNodes.length;
@@ -123,7 +123,7 @@ export class NameNodes {
           async (abort) => await run(base, abort),
         );
         if (value === false) {
-          absence ??= { index, said: value };
+          notFound ??= { index, said: value };
           continue;
         }
         this.#preferred = index;
@@ -132,7 +132,7 @@ export class NameNodes {
         if (!(error instanceof StoreError)) throw error;
         // an Observer NameNode may also not know yet about a file or an append to it
         if (error.trouble === 'not-found' || error.trouble === 'truncated') {
-          absence ??= { index, said: error };
+          notFound ??= { index, said: error };
           if (signal?.aborted === true) break;
           continue;
         }
@@ -142,15 +142,15 @@ export class NameNodes {
         if (signal?.aborted === true) break;
         if (shouldFailOver) continue;
         this.#preferred = index;
-        absence = undefined;
+        notFound = undefined;
         break;
       }
     }
     const allResponded = failure === undefined || failure.trouble === 'not-active';
-    if (absence !== undefined && (allResponded || (await this.#canWrite(nameNodes[absence.index], options)))) {
-      this.#preferred = absence.index;
-      if (!(absence.said instanceof StoreError)) return absence.said;
-      failure = absence.said;
+    if (notFound !== undefined && (allResponded || (await this.#canWrite(nameNodes[notFound.index], options)))) {
+      this.#preferred = notFound.index;
+      if (!(notFound.said instanceof StoreError)) return notFound.said;
+      failure = notFound.said;
     }
     if (failure === undefined)
       throw new StoreError('refused', `${what}: no NameNode is configured`, { mayBeApplied: false });
@@ -160,8 +160,8 @@ export class NameNodes {
   }
 
   /**
-   * Checks that a NameNode is really active by making it write a directory's modification time. The journal fences a
-   * NameNode that only believes it is active.
+   * Checks that a NameNode is really active by making it write a directory's modification time. HDFS's edit journal
+   * rejects the write if the NameNode only believes that it is active.
    */
   async #canWrite(base: URL | undefined, options: CallOptions): Promise<boolean> {
     const { clock, nameNodeTimeoutMs, path } = this.#options;

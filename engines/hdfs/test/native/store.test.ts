@@ -126,7 +126,7 @@ describe('HDFS as a file store', () => {
         async () => await own.beginUpload(`moved/${name}`, { uid: 'u' }),
       ];
       for (const write of writes) {
-        // the first write to notice the missing folder retries
+        // The first write that finds the folder missing gets a conflict, and is retried.
         const trouble = await errorKindOf(write());
         expect(trouble === 'conflict' ? await errorKindOf(write()) : trouble).toBe('gone');
       }

@@ -91,14 +91,14 @@ describe('with several NameNodes', () => {
       remoteException(403, 'IOException', 'Failed to find datanode, suggest to check cluster health'),
     ],
     ['that returns a non-WebHDFS error', text(500, '<html>')],
-  ])('one %s is skipped', async (_, answer) => {
+  ])('a NameNode %s is skipped', async (_, answer) => {
     const [first, active] = [await serve(answer), await serve(FILE_FOUND)];
     const client = clientOf([first.address, active.address]);
     expect(await client.status('/f', {})).toEqual(FILE);
     expect(first.asked).toHaveLength(1);
   });
 
-  test('an unreachable one and an unresponsive one are skipped', async () => {
+  test('an unreachable NameNode and an unresponsive one are skipped', async () => {
     const [unresponsive, active] = [await serve(neverResponds), await serve(FILE_FOUND)];
     const client = clientOf([await unreachableAddress(), unresponsive.address, active.address]);
     const pending = client.status('/f', {});
@@ -109,7 +109,7 @@ describe('with several NameNodes', () => {
   });
 
   // a NameNode that wakes up after a failover believes it is active, and does not know files created since
-  test('one that reports a file missing is ignored and not asked again if another has the file', async () => {
+  test('a NameNode that reports a file missing is ignored and not asked again if another has the file', async () => {
     const [stale, active] = [await serve(FILE_NOT_FOUND), await serve(FILE_FOUND)];
     const client = clientOf([stale.address, active.address]);
     for (let i = 0; i < 3; i++) expect(await client.status('/f', {})).toEqual(FILE);
@@ -119,7 +119,7 @@ describe('with several NameNodes', () => {
   test.each([
     ['standby', STANDBY],
     ['also missing the file', FILE_NOT_FOUND],
-  ])('a file is missing when one says so and the other is %s', async (_, answer) => {
+  ])('a file is missing when one NameNode says so and the other is %s', async (_, answer) => {
     for (const answers of [
       [FILE_NOT_FOUND, answer],
       [answer, FILE_NOT_FOUND],
@@ -134,7 +134,7 @@ describe('with several NameNodes', () => {
   describe.each([
     ['gone', undefined, 'unreachable'],
     ['starting', STARTING, 'server'],
-  ] as const)('when one reports a file missing and the other is %s', (_, answer, trouble) => {
+  ] as const)('when one NameNode reports a file missing and the other is %s', (_, answer, trouble) => {
     const pairs = async (responder: Responder): Promise<readonly { client: WebHdfs; asked: MockServer }[]> => {
       const one = async () => await serve(responder);
       const other = async () => (answer === undefined ? await unreachableAddress() : (await serve(answer)).address);
@@ -160,7 +160,7 @@ describe('with several NameNodes', () => {
       }
     });
 
-    test('the answer is trusted if a write to the first existing directory succeeds', async () => {
+    test('"not found" is trusted if that NameNode can write to the nearest existing directory', async () => {
       const writes: Responder = (request, response) =>
         (request.url?.includes('/robust/here?') === true ? FILE_NOT_FOUND : text(200, ''))(request, response);
       for (const { client, asked } of await pairs(byOp({ SETTIMES: writes }, FILE_NOT_FOUND))) {
@@ -179,13 +179,13 @@ describe('with several NameNodes', () => {
     });
   });
 
-  test('"not found" is not trusted when another one denies access', async () => {
+  test('"not found" is not trusted when another NameNode denies access', async () => {
     const denied = await serve(remoteException(403, 'AccessControlException', 'Permission denied'));
     const client = clientOf([(await serve(FILE_NOT_FOUND)).address, denied.address]);
     expect(await failureOf(client.status('/f', {}))).toMatchObject({ trouble: 'denied' });
   });
 
-  test('one that finds nothing to delete or rename is ignored if another succeeds', async () => {
+  test('a NameNode that finds nothing to delete or rename is ignored if another succeeds', async () => {
     const [stale, active] = [await serve(json(200, { boolean: false })), await serve(json(200, { boolean: true }))];
     expect(await clientOf([stale.address, active.address]).delete('/f', { recursive: false })).toBe(true);
     expect(await clientOf([stale.address, active.address]).rename('/f', '/g', {})).toBe(true);
@@ -197,7 +197,7 @@ describe('with several NameNodes', () => {
     ['denied', remoteException(403, 'AccessControlException', 'Permission denied')],
     ['read-only', remoteException(403, 'SafeModeException', 'Name node is in safe mode.')],
     ['credentials', text(401, 'Authentication required')],
-  ] as const)('a refusal (%s) is final, and no other is asked', async (trouble, answer) => {
+  ] as const)('a refusal (%s) is final, and no other NameNode is asked', async (trouble, answer) => {
     const [first, other] = [await serve(answer), await serve(FILE_FOUND)];
     expect(await failureOf(clientOf([first.address, other.address]).makeDirectory('/d', {}))).toMatchObject({
       trouble,
@@ -220,7 +220,7 @@ describe('with several NameNodes', () => {
     expect(await failureOf(clientOf(addresses).rename('/a', '/b', {}))).toMatchObject({ trouble, mayBeApplied });
   });
 
-  test('an unknown outcome is preserved when the next one is asked', async () => {
+  test('an unknown outcome is preserved when the next NameNode is asked', async () => {
     const [unresponsive, standby] = [await serve(neverResponds), await serve(STANDBY)];
     const failing = failureOf(clientOf([unresponsive.address, standby.address]).rename('/a', '/b', {}));
     await waitForRequests(unresponsive, 1);
@@ -228,7 +228,7 @@ describe('with several NameNodes', () => {
     expect(await failing).toMatchObject({ trouble: 'timeout', mayBeApplied: true });
   });
 
-  test('no more are asked after the caller aborts', async () => {
+  test('no more NameNodes are asked after the caller aborts', async () => {
     const [unresponsive, other] = [await serve(neverResponds), await serve(FILE_FOUND)];
     const abort = new AbortController();
     const failing = failureOf(clientOf([unresponsive.address, other.address]).status('/f', { signal: abort.signal }));
@@ -574,30 +574,33 @@ describe('data', () => {
     ['keeps reading', (request: IncomingMessage) => void request.resume()],
     ['stops reading', () => {}],
     ['hangs up', (request: IncomingMessage) => void request.socket.destroySoon()],
-  ])('refused during upload reports the reason, when the DataNode then %s', async (_, then) => {
-    const { client } = await withDataNode((request, response) => {
-      request.once('data', () => {
-        request.pause();
-        remoteException(
-          403,
-          'DSQuotaExceededException',
-          'The DiskSpace quota of /q is exceeded',
-        )(
-          { resume: () => {} } as IncomingMessage, // leaves the real request paused
-          response,
-        );
-        response.once('finish', () => then(request));
+  ])(
+    'that is refused during upload fails with the reason for the refusal, when the DataNode then %s',
+    async (_, then) => {
+      const { client } = await withDataNode((request, response) => {
+        request.once('data', () => {
+          request.pause();
+          remoteException(
+            403,
+            'DSQuotaExceededException',
+            'The DiskSpace quota of /q is exceeded',
+          )(
+            { resume: () => {} } as IncomingMessage, // leaves the real request paused
+            response,
+          );
+          response.once('finish', () => then(request));
+        });
       });
-    });
-    const write = await client.append('/f', {});
-    const failure = await failureOf(
-      (async () => {
-        for (let i = 0; i < 32; i++) await write.write(Buffer.alloc(1 << 20), {});
-        await write.end({});
-      })(),
-    );
-    expect(failure).toMatchObject({ trouble: 'full', code: 'DSQuotaExceededException' });
-  });
+      const write = await client.append('/f', {});
+      const failure = await failureOf(
+        (async () => {
+          for (let i = 0; i < 32; i++) await write.write(Buffer.alloc(1 << 20), {});
+          await write.end({});
+        })(),
+      );
+      expect(failure).toMatchObject({ trouble: 'full', code: 'DSQuotaExceededException' });
+    },
+  );
 
   test('does not count as written if the response arrives before the upload ends', async () => {
     const { client } = await withDataNode((request, response) => {

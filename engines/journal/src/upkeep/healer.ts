@@ -144,7 +144,7 @@ export class Healer {
   async #completePartialCopy(row: SegmentRow, from: Disk): Promise<boolean> {
     const { end, term } = row;
     try {
-      // everything is acknowledged, so it can be fetched in chunks of any size
+      // The whole segment is acknowledged, so it can be fetched in chunks of any size.
       await this.#options.replica.raise(
         this.#localTarget(row),
         { term, end, bytes: Number.POSITIVE_INFINITY, from },

@@ -86,10 +86,10 @@ export class Upkeep {
    * Pings the members, drops dead replicas from open segments, and starts a repair pass if needed. Long-running work
    * continues in the background.
    */
-  async round(writers: ReadonlyMap<SegmentId, JournalWriter>, { signal, configs }: MaintainOptions): Promise<void> {
+  async runRound(writers: ReadonlyMap<SegmentId, JournalWriter>, { signal, configs }: MaintainOptions): Promise<void> {
     const { members, logger } = this.#options;
     this.#configs = configs;
-    const all = await members.survey();
+    const all = await members.pingAll();
     const liveMembers = all.filter(({ presence }) => presence === 'up');
     for (const [id, writer] of writers) {
       if (signal.aborted) return;
@@ -99,7 +99,7 @@ export class Upkeep {
     }
     const view = JSON.stringify([all, configs?.revision]);
     if (this.#canSkipPass(view)) return;
-    if (view !== this.#countedView) await this.#count(view);
+    if (view !== this.#countedView) await this.#updateCounts(view);
     this.#healing ??= this.#heal(view)
       .catch((error: unknown) => {
         if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'replica maintenance failed');
@@ -139,7 +139,7 @@ export class Upkeep {
   }
 
   /** Updates the gauges without waiting for a pass, which may have hours of copying ahead. */
-  async #count(view: string): Promise<void> {
+  async #updateCounts(view: string): Promise<void> {
     const found = { lacking: 0, misplaced: 0 };
     for await (const page of this.#options.rows.pages()) this.#addToCounts(page, found);
     this.lacking = found.lacking;
@@ -169,7 +169,7 @@ export class Upkeep {
         referenced.add(known.row.copy);
         const hadWork =
           known.row.state === 'SEALED' && (await this.#checkSegment(known, localCopies.has(known.row.copy)));
-        if (hadWork || (await this.#isInDoubt(known))) found.busy++;
+        if (hadWork || (await this.#isUnverifiedHere(known))) found.busy++;
       }
     }
     for (const id of [...replica.suspects]) if ((await rows.get(id)) === undefined) replica.suspects.delete(id);
@@ -180,13 +180,13 @@ export class Upkeep {
     }
     this.#lastCleanPass = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
     if (restored?.isUnverified === true && found.busy === 0) await restored.verified(members);
-    // delete nothing if Meta has no segments at all: it is then not the Meta that these copies belong to
+    // If Meta has no segments at all, it is not the Meta that these copies belong to, so delete nothing.
     if (referenced.size > 0)
       await this.#deleteOrphans(new Set([...localCopies].filter((copy) => !referenced.has(copy))));
   }
 
   /** Whether the row lists this node's restored disk, which may lack the data that the row describes. */
-  async #isInDoubt({ row }: KnownSegment): Promise<boolean> {
+  async #isUnverifiedHere({ row }: KnownSegment): Promise<boolean> {
     const { restored, members } = this.#options;
     if (restored?.isUnverified !== true || !isAmong(members.self, row.replicas)) return false;
     return row.state === 'SEALED' ? this.#scrubber.isDamaged(row.copy) : !(await restored.isCurrent(row));
@@ -199,12 +199,12 @@ export class Upkeep {
   }
 
   /** @returns whether this node had something to do for the segment */
-  async #checkSegment(known: KnownSegment, isHere: boolean): Promise<boolean> {
+  async #checkSegment(known: KnownSegment, hasLocalCopy: boolean): Promise<boolean> {
     const { members, replica, logger } = this.#options;
     const isSuspect = replica.suspects.delete(known.id);
     try {
       if (isAmong(members.self, known.row.replicas) && !(await this.#scrubber.check(known, isSuspect))) return true;
-      return await this.#healer.heal(known, isHere);
+      return await this.#healer.heal(known, hasLocalCopy);
     } catch (error) {
       if (this.#closing.signal.aborted) throw error;
       if (isSuspect) replica.suspects.add(known.id);

@@ -17,7 +17,7 @@ export interface EnsembleOptions {
   readonly leftOut: Counter;
   /** See {@link Leader.waiting} and {@link Leader.acknowledged}. */
   readonly source: Pick<Leader, 'waiting' | 'acknowledged'>;
-  /** Called when the commit offset may have advanced. */
+  /** Called when the committed offset may have advanced. */
   advanced(): void;
   ended(error: StorageError): void;
 }
@@ -25,7 +25,7 @@ export interface EnsembleOptions {
 /** Tracks the replicas of an open segment and the offset up to which it can be acknowledged. */
 export class Ensemble implements Leader {
   readonly clock: Clock;
-  /** `end`: end offset of the accepted appends. `localEnd`: how far the local disk has synced them. */
+  /** End offset of the accepted appends. `localEnd`, below, is how far the local disk has synced them. */
   end: number;
   localEnd: number;
   committed: number;
@@ -131,13 +131,13 @@ export class Ensemble implements Leader {
   silent(follower: Follower): void {
     this.#options.members.avoid(follower.disk.node);
     if (this.#isStopped || this.#leaving !== undefined) return;
-    void this.#leaveOut(follower);
+    void this.#removeFollower(follower);
   }
 
   /** Removes an unresponsive replica, even while nothing is being written. */
   async leaveOut(node: number): Promise<void> {
     const follower = this.#followers.find(({ disk }) => disk.node === node);
-    if (follower !== undefined && !this.#isStopped && this.#leaving === undefined) await this.#leaveOut(follower);
+    if (follower !== undefined && !this.#isStopped && this.#leaving === undefined) await this.#removeFollower(follower);
   }
 
   /** Whether the replica on another node still has everything it acknowledged, and accepts appends. */
@@ -168,14 +168,14 @@ export class Ensemble implements Leader {
     });
   }
 
-  async #leaveOut(follower: Follower): Promise<void> {
+  async #removeFollower(follower: Follower): Promise<void> {
     const { id, logger, leftOut } = this.#options;
     const others = this.#followers.filter((other) => other !== follower);
     if (others.length < this.#followersNeeded) {
       // the next segment can avoid the dead node if there is a disk that this segment does not use
       const hasSpare =
         this.#options.members.known.filter(({ isJournal }) => isJournal).length > this.#row.replicas.length;
-      // another segment has already waited out the timeout for this node
+      // If the node has been down for long, another segment has already waited out the timeout for it, so fail at once.
       if (hasSpare && follower.behindSince !== undefined && this.isLongDown(follower))
         this.#failWithTimeout(follower, REPLICA_TIMEOUT_MS);
       else
@@ -186,8 +186,8 @@ export class Ensemble implements Leader {
     this.#updateFollowersEnd();
     try {
       await this.#serializeChange(async () => {
-        // after the row changes, recovery needs fewer responses, so first confirm that enough of the others have
-        // everything acknowledged
+        // Once the row lists fewer replicas, recovery needs fewer responses, so first confirm that enough of the others
+        // have all acknowledged data.
         const { committed } = this;
         const results = await Promise.allSettled(others.map((other) => other.fetchEnd()));
         const ends = results.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));

@@ -90,7 +90,8 @@ export class Follower {
       const since = this.behindSince ?? leader.clock.monotonic();
       this.behindSince = since;
       try {
-        // the caller may reuse a waiting append's memory once it is acknowledged, so it is sent in this same tick
+        // The caller may reuse a waiting append's memory once it is acknowledged, so the append must be sent in this
+        // same tick.
         const batches = leader.waiting(this.end) ?? (await leader.acknowledged(this.end));
         this.#updateEnd((await this.#send(batches)).end);
         this.behindSince = undefined;

@@ -138,7 +138,8 @@ async function injectFaultCombination(world) {
 }
 
 /**
- * How many replicas a row has beyond the required minimum if the disk `without` is lost. Disks of stopped nodes count.
+ * Returns how many intact replicas a segment would have beyond the required minimum if the disk `without` were lost.
+ * Disks of stopped nodes count.
  */
 function spareReplicas(world, { state, replicas, quorum, copy }, without) {
   const others = world.machines.filter(({ disk }) => disk !== without);

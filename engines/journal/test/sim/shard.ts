@@ -158,7 +158,7 @@ export class SimShard {
           if (!isRefused) hasFailed = true;
         },
       );
-      // a refusal is immediate
+      // A refusal arrives within a few microtasks, so wait for those.
       for (let turn = 0; turn < 5; turn++) await null;
       if (isRefused) {
         segment.appends.pop();

@@ -220,13 +220,13 @@ export class World {
       const found = Buffer.concat(pieces);
       if (!found.equals(expected))
         this.violation(
-          `${id} on node ${node} differs from the appended records, starting at ${differs(found, expected)}`,
+          `${id} on node ${node} differs from the appended records, starting at ${firstDifference(found, expected)}`,
         );
     }
   }
 }
 
-function differs(found, expected) {
+function firstDifference(found, expected) {
   for (let at = 0; at < found.length; at += readHeader(found, at).bytes)
     if (
       !found

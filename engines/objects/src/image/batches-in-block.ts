@@ -1,6 +1,6 @@
 import { BATCH_HEADER_BYTES, type BatchHeader, nextOffset, readHeader } from '@robustmq/core/batch';
 import type { Placement } from './format.ts';
-import { corrupt } from './image-error.ts';
+import { corruptImageError } from './image-error.ts';
 
 /** A batch and its position in the given bytes. */
 export interface FoundBatch {
@@ -22,7 +22,7 @@ export function findBatch(
   for (let at = from; at < to; ) {
     const header = to - at < BATCH_HEADER_BYTES ? undefined : readHeader(bytes, at);
     if (header === undefined || header.bytes < BATCH_HEADER_BYTES || at + header.bytes > to)
-      throw corrupt(place, 'it was stored with bytes that are not a batch');
+      throw corruptImageError(place, 'it was stored with bytes that are not a batch');
     if (matches(header)) return { at, header };
     at += header.bytes;
   }

@@ -3,12 +3,12 @@ import type { FormatProblem, Placement } from './format.ts';
 
 const HINT = 'Restore the original object, or give up the segment with `topic recover --accept-loss`';
 
-export function corrupt(place: Placement, what: string): StorageError {
+export function corruptImageError(place: Placement, what: string): StorageError {
   return new StorageError('CORRUPT', `The stored segment is damaged: ${what}`, { where: whereOf(place), hint: HINT });
 }
 
 export function formatError(place: Placement, trouble: FormatProblem): StorageError {
-  if (trouble.trouble === 'damaged') return corrupt(place, trouble.what);
+  if (trouble.trouble === 'damaged') return corruptImageError(place, trouble.what);
   return new StorageError(
     'FORMAT_TOO_NEW',
     `The segment is of format version ${trouble.version}, but this release reads only version 1`,

@@ -12,7 +12,7 @@ import { ReadAhead } from '../read/read-ahead.ts';
 import { joinViews } from '../read/run.ts';
 import { batchesUpTo, findBatch } from './batches-in-block.ts';
 import { decodeHeader, HEADER_BYTES, type ImageFooter, isFormatProblem, type Placement } from './format.ts';
-import { corrupt, formatError } from './image-error.ts';
+import { corruptImageError, formatError } from './image-error.ts';
 import type { IndexCache } from './index-cache.ts';
 import { type LoadedImage, serialsOf } from './loaded-image.ts';
 import { type ReadCursor, ReadCursors } from './read-cursors.ts';
@@ -38,7 +38,8 @@ export async function openImage(pieces: PieceCache, place: Placement, options: O
   const image = await indexes.load(place, { ...fetch, ...(signal === undefined ? {} : { signal }) });
   for (const [name, wanted] of Object.entries(expect)) {
     const found = image.footer[name as keyof typeof expect]; // `Object.entries` loses the key type
-    if (wanted !== undefined && found !== wanted) throw corrupt(place, `its ${name} is ${found}, expected ${wanted}`);
+    if (wanted !== undefined && found !== wanted)
+      throw corruptImageError(place, `its ${name} is ${found}, expected ${wanted}`);
   }
   return new ImageReader(pieces, indexes, place, image, readAheadPieces, fetch);
 }
@@ -83,7 +84,7 @@ export class ImageReader implements SegmentReader {
     const { stateAt, stateBytes, stateCrc } = this.#image.footer;
     return await refetchIfCorrupt(this.#pieces, this.#place.key, async () => {
       const state = await this.#indexes.part(this.#place, stateAt, stateBytes, this.#fetchOptions);
-      if (crc32c(state) !== stateCrc) throw corrupt(this.#place, 'its state is damaged');
+      if (crc32c(state) !== stateCrc) throw corruptImageError(this.#place, 'its state is damaged');
       return state;
     });
   }
@@ -123,7 +124,7 @@ export class ImageReader implements SegmentReader {
     if (number === index.count) return undefined;
     const bytes = await this.#readBlocks(number, number, undefined);
     const found = findBatch(this.#place, bytes, 0, bytes.length, ({ maxTimestamp }) => maxTimestamp >= timestamp);
-    if (found === undefined) throw corrupt(this.#place, `its index is wrong about block ${number}`);
+    if (found === undefined) throw corruptImageError(this.#place, `its index is wrong about block ${number}`);
     return found.header.baseOffset;
   }
 
@@ -133,8 +134,8 @@ export class ImageReader implements SegmentReader {
   }
 
   /**
-   * Fetches the blocks from `number` to `until`, which cover `most` bytes from the batch that contains `from`. Also
-   * returns that batch's position in them.
+   * Fetches the blocks, starting with block `number`, that cover `most` bytes from the batch that contains `from`.
+   * Returns their bytes, that batch's position in them (`start`) and the number of the last block (`until`).
    */
   async #blocksFrom(from: number, { number, most, cursor, known, signal }: BlockRequest): Promise<FetchedBlocks> {
     const { index } = this.#image;
@@ -146,7 +147,7 @@ export class ImageReader implements SegmentReader {
     const bytes = await fetching;
     if (known !== undefined) return { bytes, start: known - position, until };
     const first = findBatch(this.#place, bytes, 0, length, (header) => nextOffset(header) > from);
-    if (first === undefined) throw corrupt(this.#place, `its index is wrong about block ${number}`);
+    if (first === undefined) throw corruptImageError(this.#place, `its index is wrong about block ${number}`);
     const more = index.lastBefore(position + first.at + most, until);
     if (more === until) return { bytes, start: first.at, until };
     return { bytes: await this.#readBlocks(number, more, signal), start: first.at, until: more };
@@ -178,7 +179,7 @@ export class ImageReader implements SegmentReader {
       if (this.#image.isChecked(i, serials)) continue;
       if (i === 0) this.#checkHeader(bytes);
       if (crc32c(bytes.subarray(position - from, end)) !== crc)
-        throw corrupt(this.#place, `the bytes from ${this.#place.at + position} on fail their CRC check`);
+        throw corruptImageError(this.#place, `the bytes from ${this.#place.at + position} on fail their CRC check`);
       this.#image.noteChecked(i, serials);
     }
     return bytes.subarray(first.position - from);
@@ -189,7 +190,7 @@ export class ImageReader implements SegmentReader {
     if (isFormatProblem(header)) throw formatError(this.#place, header);
     const { uid, base, epoch } = this.#image.footer;
     if (header.uid !== uid || header.base !== base || header.epoch !== epoch)
-      throw corrupt(this.#place, 'its header and its footer belong to different segments');
+      throw corruptImageError(this.#place, 'its header and its footer belong to different segments');
   }
 
   #throwIfClosed(): void {

@@ -6,7 +6,7 @@ import { joinViews } from '../read/run.ts';
 import type { RetryingStore } from '../store/retrying-store.ts';
 import { BlockIndex } from './block-index.ts';
 import { decodeFooter, FOOTER_BYTES, HEADER_BYTES, isFormatProblem, type Placement } from './format.ts';
-import { corrupt, formatError } from './image-error.ts';
+import { corruptImageError, formatError } from './image-error.ts';
 import { LoadedImage } from './loaded-image.ts';
 import { refetchIfCorrupt } from './refetch.ts';
 
@@ -85,16 +85,19 @@ export class IndexCache {
     const footer = decodeFooter(tail.subarray(tail.length - FOOTER_BYTES));
     if (isFormatProblem(footer)) throw formatError(place, footer);
     if (footer.imageBytes !== place.bytes)
-      throw corrupt(place, `its footer gives a size of ${footer.imageBytes} bytes, but ${place.bytes} were stored`);
+      throw corruptImageError(
+        place,
+        `its footer gives a size of ${footer.imageBytes} bytes, but ${place.bytes} were stored`,
+      );
     const { indexAt, indexBytes, indexCrc } = footer;
     const inTail = Math.min(indexBytes, tail.length - FOOTER_BYTES);
     const rest = await this.part(place, indexAt, indexBytes - inTail, options);
     const end = tail.length - FOOTER_BYTES;
     // copy the index, so that the cache does not retain the whole tail
     const index = Buffer.concat([rest, tail.subarray(end - inTail, end)]);
-    if (crc32c(index) !== indexCrc) throw corrupt(place, 'its index is damaged');
+    if (crc32c(index) !== indexCrc) throw corruptImageError(place, 'its index is damaged');
     const blocks = new BlockIndex(index);
-    if (!blocks.isConsistentWith(footer)) throw corrupt(place, 'its index is inconsistent');
+    if (!blocks.isConsistentWith(footer)) throw corruptImageError(place, 'its index is inconsistent');
     return new LoadedImage(footer, blocks);
   }
 
@@ -108,7 +111,7 @@ export class IndexCache {
     if (cachedViews !== undefined) return joinViews(cachedViews);
     const { bytes: tail, size } = await this.#store.getTail(key, wanted, options);
     if (size !== objectBytes || tail.length !== wanted)
-      throw corrupt(place, `the object has ${size} bytes, but ${objectBytes} were stored`);
+      throw corruptImageError(place, `the object has ${size} bytes, but ${objectBytes} were stored`);
     return tail;
   }
 
@@ -135,5 +138,5 @@ function checkPlace(place: Placement): void {
       `The range of ${bytes} bytes from ${at} is outside the object, which has ${objectBytes} bytes`,
       { where: place.key },
     );
-  if (bytes < HEADER_BYTES + FOOTER_BYTES) throw corrupt(place, `${bytes} bytes are too few for a segment`);
+  if (bytes < HEADER_BYTES + FOOTER_BYTES) throw corruptImageError(place, `${bytes} bytes are too few for a segment`);
 }

@@ -18,7 +18,8 @@ export interface GrowingFileOptions {
   /** Allocates the name of the next file. When this resolves, Meta records that the file may exist. */
   next(): Promise<{ readonly object: string; readonly number: number }>;
   /**
-   * The file now exists. It must not be deleted before `closed` is called, even if nothing in it is needed any more.
+   * Called when the file has been created. It must not be deleted before `closed` is called, even if nothing in it is
+   * needed any more.
    */
   opened(object: string): void;
   closed(object: string): void;
@@ -34,7 +35,10 @@ export interface Appended {
   readonly number: number;
   /** Byte position in the file. */
   readonly from: number;
-  /** Call this once rows point to the data, or never will. The file is not deleted before that. */
+  /**
+   * Call this once rows in Meta point to the data, or it is certain that none ever will. The file is not deleted before
+   * that.
+   */
   settled(): void;
 }
 

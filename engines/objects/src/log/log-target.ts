@@ -18,7 +18,7 @@ export interface StoredLog {
   readonly placed: readonly PlacedRun[];
   /** Whether an earlier attempt may still reach the store. */
   readonly mayArriveLate: boolean;
-  /** Call this once rows point to the data, or never will. */
+  /** Call this once rows in Meta point to the data, or it is certain that none ever will. */
   settled(): void;
 }
 
@@ -37,9 +37,9 @@ export interface LogTargetOptions {
 export interface LogObjectsOptions extends LogTargetOptions {
   readonly store: RetryingStore;
   readonly random: Random;
-  /** The object may or may not exist, and no row will ever point to it. */
+  /** Reports that the object may or may not exist, and that no row will ever point to it. */
   doubt(object: string): void;
-  /** The object was put, but an earlier attempt may still reach the store. */
+  /** Reports that the object was put, but an earlier attempt may still reach the store. */
   mayArriveLate(object: string): void;
 }
 

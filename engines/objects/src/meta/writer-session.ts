@@ -43,23 +43,23 @@ export class WriterSession {
   /** Returns the next log object number, which is already reserved in Meta. @throws FENCED, CLOSED */
   async number(): Promise<number> {
     while (this.#next >= this.#reserved) await this.#reserve();
-    // a failure is reported later, when the numbers run out
+    // Reserve ahead of time. A failure is reported later, when the numbers run out.
     if (this.#reserved - this.#next < RESERVE_BELOW) this.#reserve().catch(() => {});
-    const nextLogNumber = this.#next++;
-    this.#unsettled.add(nextLogNumber);
-    return nextLogNumber;
+    const logNumber = this.#next++;
+    this.#unsettled.add(logNumber);
+    return logNumber;
   }
 
   /** Records that a row points to the object with this number. */
-  settled(nextLogNumber: number): void {
-    this.#unsettled.delete(nextLogNumber);
+  settled(logNumber: number): void {
+    this.#unsettled.delete(logNumber);
   }
 
   /** Records that an object was deleted and cannot reappear. */
   gone(object: string): void {
-    const nextLogNumber = Number(object.slice(object.lastIndexOf('/') + 1));
-    if (this.#unsettled.has(nextLogNumber) && object === logObject(this.name, this.uid, nextLogNumber))
-      this.#unsettled.delete(nextLogNumber);
+    const logNumber = Number(object.slice(object.lastIndexOf('/') + 1));
+    if (this.#unsettled.has(logNumber) && object === logObject(this.name, this.uid, logNumber))
+      this.#unsettled.delete(logNumber);
   }
 
   #reserve(): Promise<void> {
@@ -72,8 +72,8 @@ export class WriterSession {
   async #reserveMore(): Promise<void> {
     const { meta, node, random } = this.#options;
     const reserved = this.#reserved + RESERVATION_SIZE;
-    const [markSettled = this.#next] = this.#unsettled;
-    const value = reservationCodec.encode({ life: this.#sessionNumber, reserved, settled: markSettled });
+    const [settledBelow = this.#next] = this.#unsettled;
+    const value = reservationCodec.encode({ life: this.#sessionNumber, reserved, settled: settledBelow });
     const result = await meta.commit({
       id: random.uuid(),
       guards: [this.guard],

@@ -108,7 +108,7 @@ class TokenBucket {
       const onAbort = (): void => {
         leave();
         reject(abortedError());
-        this.#arm();
+        this.#scheduleTimer();
       };
       const waiting: Waiter = {
         resolve: () => {
@@ -122,7 +122,7 @@ class TokenBucket {
       };
       signal?.addEventListener('abort', onAbort, { once: true });
       queue.add(waiting);
-      this.#arm();
+      this.#scheduleTimer();
     });
   }
 
@@ -160,7 +160,7 @@ class TokenBucket {
   }
 
   /** Sets the timer for the first waiter in line. A later request with a higher priority may become the first. */
-  #arm(): void {
+  #scheduleTimer(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     const priority = PRIORITIES.find((one) => this.#waiting[one].size > 0);
@@ -169,7 +169,7 @@ class TokenBucket {
     const delay = Math.max(0, (this.#minTokens(priority) - this.#tokens) / this.#perMs);
     this.#timer = this.#clock.timer(Math.ceil(delay), () => {
       this.#serve();
-      this.#arm();
+      this.#scheduleTimer();
     });
   }
 

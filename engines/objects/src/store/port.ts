@@ -129,7 +129,7 @@ export interface ObjectInfo {
 export interface ListedObject {
   readonly key: string;
   readonly bytes: number;
-  /** Milliseconds since 1970, by the store's clock. */
+  /** When the object was put, in milliseconds since 1970 by the store's clock. */
   readonly putAt: number;
 }
 

@@ -31,9 +31,9 @@ const MAX_TRUNCATED_READS = 3;
 type Request = (typeof REQUEST_NAMES)[number];
 
 interface RequestOptions<T> extends RetryingOptions {
-  /** One attempt may take longer than the whole retry timeout, so the timeout starts at the first failure. */
+  /** Set if one attempt may take longer than the whole retry timeout. The timeout then starts at the first failure. */
   readonly isSlow?: boolean;
-  /** Called after the request has ended. */
+  /** Returns the bytes sent. Called after the request has ended. */
   readonly bytesOut?: () => number;
   readonly bytesIn?: (result: T) => number;
 }
@@ -104,8 +104,9 @@ export class RetriedRequests {
       } catch (error) {
         if (!(error instanceof StoreError) && !signal.aborted) throw error;
         if (error instanceof StoreError && error.mayBeApplied && MUTATING_ACCESS.has(access)) mayBeApplied = true;
-        if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, error);
-        if (!(error instanceof StoreError)) throw ended('ABORTED', 'The request was aborted', mayBeApplied, error);
+        if (this.#closing.signal.aborted) throw interruptedError('CLOSED', 'The engine is closed', mayBeApplied, error);
+        if (!(error instanceof StoreError))
+          throw interruptedError('ABORTED', 'The request was aborted', mayBeApplied, error);
         failure = error;
       }
       backoff ??= beginBackoff();
@@ -118,8 +119,8 @@ export class RetriedRequests {
         damaged >= MAX_TRUNCATED_READS ||
         (isAuthError(trouble) && backoff.elapsedMs >= Math.min(retryTimeoutMs, DENIED_TIMEOUT_MS));
       if (!isFinal && (await backoff.wait(signal))) continue;
-      if (this.#closing.signal.aborted) throw ended('CLOSED', 'The engine is closed', mayBeApplied, failure);
-      if (signal.aborted) throw ended('ABORTED', 'The request was aborted', mayBeApplied, failure);
+      if (this.#closing.signal.aborted) throw interruptedError('CLOSED', 'The engine is closed', mayBeApplied, failure);
+      if (signal.aborted) throw interruptedError('ABORTED', 'The request was aborted', mayBeApplied, failure);
       // with fewer truncated responses than the limit, the network may be at fault
       const isUnsure = trouble === 'truncated' && damaged < MAX_TRUNCATED_READS;
       const error = asStorageError(failure, key === '' ? this.#where : `${this.#where}, ${key}`, {
@@ -191,6 +192,11 @@ function isAuthError(trouble: StoreErrorKind): boolean {
   return trouble === 'denied' || trouble === 'credentials' || trouble === 'expired' || trouble === 'clock-skew';
 }
 
-function ended(code: 'CLOSED' | 'ABORTED', message: string, mayBeApplied: boolean, cause: unknown): StorageError {
+function interruptedError(
+  code: 'CLOSED' | 'ABORTED',
+  message: string,
+  mayBeApplied: boolean,
+  cause: unknown,
+): StorageError {
   return new StorageError(code, message, { outcome: mayBeApplied ? 'unknown' : 'none', cause });
 }

@@ -86,7 +86,7 @@ describe('a growing file', () => {
   });
 
   test.each(['STORE_UNAVAILABLE', 'SEGMENT_LOST'] as const)(
-    'rolls after a transient failure or its deletion: %s',
+    'rolls after a transient failure, or when it was deleted externally: %s',
     async (code) => {
       const { file, tried, told, settled } = world([succeeds, fails(code)]);
       await file.append(fourBytes, {});

@@ -2,7 +2,10 @@
 export class SegmentLedger {
   readonly id: string;
   readonly base: number;
-  /** Tags by offset: the acknowledged one, and all that may be stored. */
+  /**
+   * The tag of the append that was acknowledged at each offset. `possible` has the tags of all appends that may be
+   * stored there.
+   */
   readonly acknowledged = new Map<number, string>();
   readonly possible = new Map<number, Set<string>>();
   end: number | undefined;

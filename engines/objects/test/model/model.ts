@@ -7,7 +7,7 @@
 import { encodeBatch, isStorageError, type SegmentReader, type SegmentWriter } from '@robustmq/core';
 import { decodeRecords, forEachBatch } from '@robustmq/core/batch';
 import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
-import { at } from '../../../../conformance/src/batches.ts';
+import { withBaseOffset } from '../../../../conformance/src/batches.ts';
 import { segmentKey } from '../../src/meta/rows.ts';
 import { Bucket } from '../support/bucket.ts';
 import { SegmentLedger, Violation } from './ledger.ts';
@@ -135,7 +135,7 @@ class Model {
     if (sealed) return;
     const tag = `t${this.#tags++}`;
     ledger.submit(base, tag);
-    const bytes = at(base, encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(tag) }]));
+    const bytes = withBaseOffset(base, encodeBatch([{ timestamp: 1, key: null, value: Buffer.from(tag) }]));
     this.#spawn(`append ${tag} to ${ledger.id}`, async () => {
       try {
         await writer.append([bytes], { base });

@@ -42,7 +42,8 @@ export async function leaksOf(meta: Meta, bucket: Bucket, segments: readonly str
   }
   for (const object of needed)
     if (![...bucket.objects.keys()].some((key) => key.endsWith(`/${object}`))) leaks.push(`MISSING object ${object}`);
-  // an upload whose start was never answered has no parts and costs nothing, and its ID is unknown (decision 053)
+  // An upload without parts is not a leak: if the request that began it got no response, its ID is unknown, and it
+  // costs nothing (decision 053).
   for (const { key, parts } of bucket.uploads.values()) if (parts.size > 0) leaks.push(`upload ${key}`);
   return leaks;
 }

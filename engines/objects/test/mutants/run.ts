@@ -17,8 +17,9 @@ const { values } = parseArgs({
 // a mutant may leave a rejection unhandled; only its effect on the data counts
 process.on('unhandledRejection', () => {});
 const keepAlive = setInterval(() => {}, 60_000);
-const sound = await findFailingSeed({ name: 'the unmodified engine', incident: '', changes: [] }, 100);
-if (sound !== undefined) throw new Error(`the unmodified engine fails the model: seed ${sound.seed}, ${sound.seen}`);
+const baselineFailure = await findFailingSeed({ name: 'the unmodified engine', incident: '', changes: [] }, 100);
+if (baselineFailure !== undefined)
+  throw new Error(`the unmodified engine fails the model: seed ${baselineFailure.seed}, ${baselineFailure.seen}`);
 let caught = 0;
 const selected = OBJECT_MUTANTS.filter(({ name }) => name.includes(values.only));
 for (const mutant of selected) {

@@ -162,15 +162,18 @@ describe('a newly started process', () => {
     [60, 6],
     [600, START_REQUESTS.put],
     [3600, START_REQUESTS.put],
-  ])('with a budget of %i per hour gets %i immediately, and the full burst later', async (perHour, atOnce) => {
-    const client = new BudgetClient(perHour);
-    expect(client.budget.left('put')).toBe(atOnce);
-    expect(client.budget.burst('put')).toBe(perHour / 10);
-    for (let i = 0; i < atOnce + 1; i++) void client.request('hot');
-    expect(client.admitted).toHaveLength(atOnce);
-    await client.clock.advance(2 * HOUR_MS);
-    expect(client.budget.left('put')).toBe(perHour / 10);
-  });
+  ])(
+    'with a budget of %i puts per hour gets %i puts immediately, and the full burst later',
+    async (perHour, atOnce) => {
+      const client = new BudgetClient(perHour);
+      expect(client.budget.left('put')).toBe(atOnce);
+      expect(client.budget.burst('put')).toBe(perHour / 10);
+      for (let i = 0; i < atOnce + 1; i++) void client.request('hot');
+      expect(client.admitted).toHaveLength(atOnce);
+      await client.clock.advance(2 * HOUR_MS);
+      expect(client.budget.left('put')).toBe(perHour / 10);
+    },
+  );
 
   test('exceeds the hourly limit by at most the startup requests, however often it restarts', async () => {
     const lifetimes = fc.array(fc.integer({ min: 1, max: 20 * MINUTE_MS }), { minLength: 1, maxLength: 20 });

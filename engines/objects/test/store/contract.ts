@@ -12,8 +12,8 @@ export interface ContractOptions {
 }
 
 /**
- * The contract of every client on a healthy store. Runs on test doubles here, and on real servers in `npm test --
- * native`.
+ * The contract that every client must satisfy on a healthy store. Runs on test doubles here, and on real servers in
+ * `npm test -- native`.
  */
 export function storeContract(
   name: string,

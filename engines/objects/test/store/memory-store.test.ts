@@ -54,7 +54,7 @@ test('the HEAVY_FAULTS profile produces every kind of fault', async () => {
 });
 
 describe('a request', () => {
-  test('that is late arrives after its timeout, later calls and the close of its connection', async () => {
+  test('that is delayed still arrives after it has timed out, later calls have completed and its connection has closed', async () => {
     const { clock, bucket, store, connect } = world(1, { requestTimeoutMs: 1000 });
     const zombie = connect({ interfere: () => ({ kind: 'late', byMs: 60_000 }) });
     const putting = errorKindOf(zombie.put('a', BODY, { uid: 'zombie' }));

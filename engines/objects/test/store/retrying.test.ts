@@ -173,7 +173,7 @@ describe('a read', () => {
     await retrying.getRange('a', 0, 1);
     expect(ended.length).toBeLessThan(11);
     await advanceUntilSettled(clock, Promise.all(cold));
-    // one second's worth immediately, then ten per second
+    // one second's worth of reads completes immediately, then ten per second
     expect(ended.at(-1)).toBeGreaterThanOrEqual(2900);
   });
 });
@@ -265,7 +265,7 @@ describe('cancellation', () => {
     await put(retrying, 'next');
   });
 
-  test('by close leaves no requests or timers', async () => {
+  test('by close() leaves no requests or timers', async () => {
     const { clock, retrying, store, health } = world({
       hotRequests: 1,
       coldGetsPerSecond: 1,
@@ -393,17 +393,20 @@ describe('health', () => {
     ['no-bucket', 'STORE_MISCONFIGURED', false],
     ['wrong-region', 'STORE_MISCONFIGURED', false],
     ['refused', 'STORE_MISCONFIGURED', false],
-  ] as const)('%s is %s with outcome none, and fails sooner than an outage', async (trouble, code, retryable) => {
-    const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
-    bucket.trouble = trouble;
-    await expect(advanceUntilSettled(clock, put(retrying, 'a'))).rejects.toMatchObject({
-      code,
-      retryable,
-      outcome: 'none',
-    });
-    expect(clock.monotonic()).toBeLessThan(10_000);
-    expect(health).toEqual([{ status: 'failed', detail: expect.stringContaining(code) }]);
-  });
+  ] as const)(
+    'the store error %s is reported as %s with outcome none, and fails sooner than an outage',
+    async (trouble, code, retryable) => {
+      const { clock, bucket, retrying, health } = world({ patienceMs: 600_000 });
+      bucket.trouble = trouble;
+      await expect(advanceUntilSettled(clock, put(retrying, 'a'))).rejects.toMatchObject({
+        code,
+        retryable,
+        outcome: 'none',
+      });
+      expect(clock.monotonic()).toBeLessThan(10_000);
+      expect(health).toEqual([{ status: 'failed', detail: expect.stringContaining(code) }]);
+    },
+  );
 
   test('is unaffected by credentials that are renewed in time', async () => {
     const { clock, bucket, retrying, health } = world();
@@ -427,7 +430,7 @@ test('under faults, every successful put is stored intact, and every failure is 
         expect(Buffer.from(bucket.get(key).bytes).toString(), `seed ${seed}`).toBe(`body of ${key}`);
       else expect(outcome.reason, `seed ${seed}`).toMatchObject({ code: 'STORE_UNAVAILABLE' });
     });
-    // late requests do not change that
+    // requests that arrive late must not overwrite any object
     await clock.advance(3_600_000);
     expect(bucket.overwritten, `seed ${seed}`).toEqual([]);
     const read = await advanceUntilSettled(

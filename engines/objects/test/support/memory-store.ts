@@ -13,8 +13,8 @@ export interface MemoryStoreOptions {
   /** The initial fault profile. It can be changed later through {@link MemoryStore.weather}. */
   readonly weather?: FaultProfile;
   /**
-   * `racy`: checks, then puts a moment later regardless of concurrent writes; `ignored`: always puts; `refused`: does
-   * not support conditional requests.
+   * How conditional creates behave. `racy`: checks, then puts a moment later regardless of concurrent writes;
+   * `ignored`: always puts; `refused`: does not support conditional requests.
    */
   readonly conditionalCreates?: 'atomic' | 'racy' | 'ignored' | 'refused';
   readonly requestTimeoutMs?: number;

@@ -177,7 +177,7 @@ export async function ignoreAlreadyOwned(run: Promise<unknown>): Promise<void> {
   }
 }
 
-/** Bucket creation must name the region, except for this one. */
+/** A request to create a bucket must name the region, unless it is this default region. */
 export const DEFAULT_REGION = 'us-east-1';
 
 /** Runs a deletion. A missing object or upload counts as success. */

@@ -83,7 +83,7 @@ function toMinioCredentials({ accessKeyId, secretAccessKey, sessionToken }: Cred
   };
 }
 
-interface Parts {
+interface MinioStoreOptions {
   readonly client: Client;
   readonly settings: S3Settings;
   readonly clock: Clock;
@@ -100,7 +100,7 @@ class MinioStore implements S3Store {
   readonly #closeSockets: () => void;
   readonly #bucketTraits = new BucketTraits();
 
-  constructor({ client, settings, clock, exchanges, closeSockets }: Parts) {
+  constructor({ client, settings, clock, exchanges, closeSockets }: MinioStoreOptions) {
     this.#client = client;
     this.#settings = settings;
     this.#clock = clock;

@@ -9,7 +9,7 @@ import engineS3 from '../../src/index.ts';
 import { settingsOf } from '../support/settings.ts';
 
 const BATCHES = 60;
-/** Large enough for a multipart image. */
+/** Large enough that the segment's image needs a multipart upload. */
 const PAYLOAD_BYTES = 200 * 1024;
 
 /** The requests that the engine's metrics report, by kind. */

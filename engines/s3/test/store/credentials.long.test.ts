@@ -174,7 +174,8 @@ describe.each(['aws', 'minio'] as const)('the %s client', (client) => {
     });
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     try {
-      await run(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests); // it listens on a port
+      // the server listens on a TCP port, so its address is an AddressInfo
+      await run(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests);
     } finally {
       server.closeAllConnections();
       await new Promise((resolve) => server.close(resolve));

@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import type { WireRequest } from './http-store.ts';
 
 export interface AwsRulesOptions {
-  /** Default retention by Object Lock. */
+  /** The bucket has an Object Lock default retention, so every put needs a checksum. */
   readonly isLocked?: boolean;
   readonly keepsVersions?: boolean;
   /** The lifecycle rules as XML. If omitted, the bucket has no lifecycle configuration. */

@@ -38,7 +38,8 @@ export class HttpStore {
   }
 
   get endpoint(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`; // it listens on a port
+    // the server listens on a TCP port, so its address is an AddressInfo
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
   connections(): Promise<number> {

@@ -14,7 +14,7 @@ export interface OpenSegmentFacts {
 /** A segment that still depends on the write-ahead log: it is unsealed, or sealed but without a durable footer. */
 export class OpenSegment {
   readonly id: SegmentId;
-  /** Identifies the segment in the write-ahead log. */
+  /** The number by which entries in the write-ahead log refer to this segment. */
   readonly number: number;
   readonly nonce: number;
   readonly base: number;
@@ -43,7 +43,10 @@ export class OpenSegment {
   failure: StorageError | undefined;
   /** The segment already has a durable footer, which only needs rewriting. */
   hasFooter = false;
-  /** Set when lost WAL data may have belonged to this segment. A seal entry that matches the replayed end clears it. */
+  /**
+   * The reason to suspect that lost WAL data belonged to this segment. A seal entry that matches the replayed end
+   * clears it.
+   */
   suspicion: string | undefined;
   /** The WAL was found truncated at this startup, so the segment may have had more data. */
   mayBeShort = false;
@@ -59,7 +62,7 @@ export class OpenSegment {
   unwritten = false;
   /** The segment's files lag behind the write-ahead log. */
   dirty = false;
-  /** Bytes of the tail's memory that are included in the write-back total. */
+  /** Bytes of the tail's memory that are counted in the total that `WriteBack` holds for all segments. */
   counted = 0;
 
   constructor(facts: OpenSegmentFacts) {

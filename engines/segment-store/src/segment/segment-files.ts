@@ -16,7 +16,7 @@ export class SegmentPaths {
     return join(this.dir, `${id}.${kind}`);
   }
 
-  /** The path used while a file is being written. Such files are swept at open. */
+  /** The path used while a file is being written. Leftover files with such a path are removed when the store opens. */
   temporary(id: SegmentId, kind: FileKind): string {
     return join(this.dir, `${id}.${kind}.tmp`);
   }

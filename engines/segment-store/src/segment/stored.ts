@@ -68,8 +68,11 @@ async function readSnapshot(
   return facts && body && { at: facts.end, state: body.state };
 }
 
-/** Encodes a segment's descriptor: its head while open, its footer once sealed, or a snapshot of `state` at `end`. */
-export function footerOf(segment: OpenSegment, state: Uint8Array, end: number = segment.log.end): Buffer {
+/**
+ * Encodes a segment's descriptor, which is the content of its `.head` file while it is open, of its `.footer` file once
+ * it is sealed, or of its `.snapshot` file with `state` as of offset `end`.
+ */
+export function descriptorBytesOf(segment: OpenSegment, state: Uint8Array, end: number = segment.log.end): Buffer {
   const { log } = segment;
   return encodeDescriptor(
     {

@@ -37,7 +37,7 @@ export interface WorkerStart {
   readonly dir: string;
   readonly fileBytes: number;
   readonly generation: number;
-  /** Where the entries of this generation begin. */
+  /** The WAL position at which the entries of this generation begin. */
   readonly position: number;
 }
 

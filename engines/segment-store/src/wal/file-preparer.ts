@@ -10,8 +10,9 @@ export interface PreparerOptions {
 }
 
 /**
- * Each piece is synced separately, because a WAL write waits for earlier writes on the same disk: a millisecond or two
- * at this size. Smaller pieces would fragment the file in the page cache and slow down every later WAL write.
+ * Size of the pieces in which a file is zeroed. Each piece is synced separately, because a WAL write waits for earlier
+ * writes on the same disk, which takes a millisecond or two at this size. Smaller pieces would fragment the file in the
+ * page cache and slow down every later WAL write.
  */
 const PIECE_BYTES = 1024 * 1024;
 const TEMPORARY_SUFFIX = '.new';

@@ -163,8 +163,8 @@ export class GroupWriter {
   }
 
   /**
-   * Overwriting allocated blocks takes one disk write, whereas extending the file also waits for the file system's
-   * journal.
+   * Zero-fills the file up to at least `end`. Overwriting allocated blocks takes one disk write, whereas extending the
+   * file also waits for the file system's journal.
    */
   #zeroAhead(end: number): void {
     const file = this.#file;

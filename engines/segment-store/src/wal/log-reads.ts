@@ -82,7 +82,7 @@ export class LogFile {
     return this.#handle.size();
   }
 
-  /** Fewer bytes than asked for only at the end of the file. */
+  /** Returns the number of bytes read, which is less than `length` only at the end of the file. */
   async read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number> {
     // a closed handle's descriptor may already belong to another file
     if (this.#ended) throw new StorageError('CLOSED', 'The file of the log was closed', { where: this.path });

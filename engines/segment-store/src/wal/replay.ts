@@ -43,8 +43,8 @@ export interface ReplayEnd {
 /**
  * Replays the log from a position. Each group header records the end of the data committed before it. Damage below any
  * such end is corruption of committed data, and is reported. Damage at or above all of them is a torn write, and the
- * log ends at the last intact entry before it. Data that a later file voids (above its first group's `previousEnd`) is
- * skipped.
+ * log ends at the last intact entry before it. Data above the `previousEnd` of the next file's first group was never
+ * committed, and is skipped.
  */
 export async function replay(
   reads: LogReads,
@@ -104,7 +104,9 @@ class FileWalk {
   readonly #window: LogWindow;
   readonly #source: LogFile;
   readonly #file: ReplayFile;
-  /** If finite, everything below it is committed and everything above it is void. */
+  /**
+   * The position at which replay stops. If finite, everything below it is committed and everything above it is ignored.
+   */
   readonly #bound: number;
   readonly #maxGroupBytes: number;
   readonly #visitor: ReplayVisitor;
@@ -134,8 +136,8 @@ class FileWalk {
     while (position < this.#bound) {
       const header = await this.#headerAt(at, position);
       const group = header ?? (await this.#inferDamagedGroup(at, position));
-      // data of a failed write that no group claims is void; data that the next group claims but that is missing is
-      // lost
+      // a gap before this group is harmless if it was left by a failed write, but data below `previousEnd` was
+      // committed and is therefore lost
       if (group.previousEnd > position) this.#visitor.lost(position, group.previousEnd);
       const end = Math.min(group.start + group.bytes, this.#bound);
       const reached = await this.#visitEntries(at, group.start, end, group.next);

@@ -90,7 +90,7 @@ export class Ring {
     this.#written += bytes;
   }
 
-  /** True if the worker is idle and enough is unpublished to be worth a write. */
+  /** True if the worker is idle and enough bytes are unpublished to be worth a write. */
   get isWaitedFor(): boolean {
     return this.#written - this.#published >= EARLY_PUBLISH_BYTES && Atomics.load(this.#ints, CONTROL.sleeping) === 1;
   }

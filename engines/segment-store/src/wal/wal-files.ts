@@ -3,7 +3,10 @@ import type { FileSystem } from '@robustmq/core';
 import type { FileGrant } from './channel.ts';
 import type { FilePreparer } from './file-preparer.ts';
 
-/** Limits disk usage: each retired file may be full size, and none is freed while all writes fail. */
+/**
+ * Maximum number of files retired after failed writes. It limits disk usage: each retired file may be full size, and
+ * none is freed while all writes fail.
+ */
 const MAX_RETIRED = 24;
 
 export interface WalFile {
@@ -155,7 +158,7 @@ export class WalFiles {
     return this.hasFree || this.#mayGrow;
   }
 
-  /** Where the next group goes if nothing was written yet. */
+  /** Sequence number of the lowest granted file, which is where the next group goes if nothing was written yet. */
   get firstGranted(): number {
     let first = this.nextSequence;
     for (const file of this.#files) if (file.state === 'granted') first = Math.min(first, file.sequence);

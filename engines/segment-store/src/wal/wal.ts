@@ -47,8 +47,8 @@ export interface WalOptions {
 const MAX_SETTLED_PER_TICK = 1024;
 
 /**
- * The next file is prepared once the file size divided by this number has been written to the current one, so a nearly
- * idle node writes no zeros.
+ * The next file is prepared only after `fileBytes / PREPARE_AFTER_DIVISOR` bytes have been written to the current one,
+ * so that a nearly idle node does not write zeros.
  */
 const PREPARE_AFTER_DIVISOR = 16;
 

@@ -18,7 +18,7 @@ let published = 0;
 let messageCount = 0;
 /** While true, the worker cannot proceed until it receives a message. */
 let waitsForMessage = false;
-/** While true, the file in use has failed, and what is published is void until `resume`. */
+/** While true, the file in use has failed, and published entries are discarded until `resume`. */
 let failed = false;
 let running = true;
 

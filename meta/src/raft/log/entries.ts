@@ -37,7 +37,7 @@ export class EntryIndex<Where> {
   }
 
   /** Truncates the log after this entry. If the log does not contain it, the log is reset to start after it. */
-  follow(place: LogPosition): void {
+  truncateAfter(place: LogPosition): void {
     if (this.term(place.index) !== place.term) {
       this.#before = place;
       this.#runs = [];
@@ -71,7 +71,7 @@ export class EntryIndex<Where> {
     while (this.#terms[0] !== undefined && this.#terms[0].index <= last) this.#terms.shift();
   }
 
-  /** The index in `runs` of the run that contains this entry. */
+  /** The position in `runs` of the run that contains the entry with this log index. */
   find(index: number): number {
     return countWhile(this.#runs.length, (i) => (this.#runs[i]?.last ?? 0) < index);
   }

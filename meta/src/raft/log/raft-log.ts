@@ -198,7 +198,7 @@ export class RaftLog implements Omit<LogView, 'snapshot'> {
 
   #add(file: LogFile, at: number, bytes: number, follows: LogPosition, frames: readonly Frame[]): void {
     file.bytes = at + bytes;
-    this.#entries.follow(follows);
+    this.#entries.truncateAfter(follows);
     const stored: StoredRecord = { file, at, bytes, first: follows.index + 1, frames: undefined };
     this.#entries.add(frames, stored);
     if (frames.length > 0) this.#cache(stored, frames);

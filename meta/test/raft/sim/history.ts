@@ -30,7 +30,7 @@ export class History {
     this.#learn(key, revision);
   }
 
-  /** Checks that each value is written by exactly one commit. A value names the revision that it replaces. */
+  /** Checks that each value is written by exactly one commit. Each value includes the revision that it replaces. */
   event({ key, value, revision }) {
     const text = `${key} ${Buffer.from(value)}`;
     const known = this.#events.get(revision) ?? text;

@@ -1,6 +1,6 @@
 /**
- * Failures that random faults rarely combine into. Each starts on a healthy cluster, while the world's clients keep
- * checking that nothing is lost.
+ * Failure scenarios that random faults rarely produce. Each starts on a healthy cluster, while the simulated clients
+ * keep checking that nothing is lost.
  */
 import { admit } from '../../../src/raft/join.ts';
 import { KILLED, Node } from './node.ts';

@@ -33,11 +33,11 @@ export function describeStatus({ shards, shardsNotOpen, manifests, silent = [] }
     shard.topic,
     shard.shard,
     shard.to === 'none' ? '(its engine)' : shard.to,
-    amount(shard.waiting),
+    formatAmount(shard.waiting),
     shard.lagMs === 0 ? '' : formatUnit('ms', Math.round(shard.lagMs)),
     movingText(shard),
-    amount(shard.archived),
-    amount(shard.copies),
+    formatAmount(shard.archived),
+    formatAmount(shard.copies),
     failedText(shard),
   ]);
   if (shards.length > 1) rows.push(totalRow(shards));
@@ -54,7 +54,7 @@ function worstFirst(a: ShardArchiveStatus, b: ShardArchiveStatus): number {
 }
 
 function totalRow(shards: readonly ShardArchiveStatus[]): string[] {
-  const sum = (of: 'waiting' | 'archived' | 'copies'): string => amount(sumOf(shards.map((shard) => shard[of])));
+  const sum = (of: 'waiting' | 'archived' | 'copies'): string => formatAmount(sumOf(shards.map((shard) => shard[of])));
   const failing = shards.filter(({ failed }) => failed !== undefined).length;
   return [
     '(total)',
@@ -69,7 +69,7 @@ function totalRow(shards: readonly ShardArchiveStatus[]): string[] {
   ];
 }
 
-function amount({ segments, bytes }: Amount): string {
+function formatAmount({ segments, bytes }: Amount): string {
   return segments === 0 ? '0' : `${segments} (${roughSize(bytes)})`;
 }
 

@@ -21,7 +21,10 @@ interface InstanceForecast {
    */
   readonly how: 'written' | 'archived' | undefined;
   readonly forecast: EngineForecast | undefined;
-  /** How much of the load fits, as a duration, if that is less than the retention. */
+  /**
+   * Set if the engine cannot hold the data for the whole retention period: how many milliseconds of the load it can
+   * hold.
+   */
   readonly holdsOnlyMs?: number;
 }
 
@@ -135,7 +138,7 @@ function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly 
     const wait = isThrottled ? '; its requestBudget is too low, so writers will be throttled' : '';
     const short = holdsOnlyMs === undefined ? '' : `; it holds only the newest ${roughDuration(holdsOnlyMs)}`;
     return [
-      `${instance}, ${how}: ${loadText}: ${formatCount(putsPerHour)} PUT/h, $${money(totalOf(forecast))} a month${minimumBillingText}${read}${wait}${short}\n`,
+      `${instance}, ${how}: ${loadText}: ${formatCount(putsPerHour)} PUT/h, $${formatMoney(totalOf(forecast))} a month${minimumBillingText}${read}${wait}${short}\n`,
     ];
   });
   const rows = [
@@ -163,19 +166,19 @@ function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly 
   ].join('');
 }
 
-/** The cost as configured, printed before the cost of keeping everything on each engine. */
+/** Formats the cost of the configured tiers. It is printed before the cost of keeping all data on a single engine. */
 function tieredText(
   { topic, localMs, local, archiveAfterMs, archive, perMonth }: TieredForecast,
   loadText: string,
 ): string {
   const part = (line: InstanceForecast, what: string): string => {
-    const price = line.forecast === undefined ? 'not priced' : `$${money(totalOf(line.forecast))}`;
+    const price = line.forecast === undefined ? 'not priced' : `$${formatMoney(totalOf(line.forecast))}`;
     const short = line.holdsOnlyMs === undefined ? '' : ` (which holds only ${roughDuration(line.holdsOnlyMs)})`;
     return `${what} ${line.instance}${short} ${price}`;
   };
   const isThrottled = [local, archive].some(({ forecast }) => forecast?.isThrottled === true);
   return [
-    `As configured for ${topic === undefined ? 'topics that match no rule' : `topic ${topic}`}: ${loadText}: $${money(perMonth)} a month: `,
+    `As configured for ${topic === undefined ? 'topics that match no rule' : `topic ${topic}`}: ${loadText}: $${formatMoney(perMonth)} a month: `,
     part(local, `the newest ${formatUnit('ms', localMs)} on`),
     ', ',
     part(archive, `data older than ${formatUnit('ms', archiveAfterMs)} in`),
@@ -196,9 +199,9 @@ function rowOf(
     holds ?? '',
     formatCount(forecast.putsPerHour),
     formatCount(forecast.getsPerHour),
-    money(forecast.requestsPerMonth),
-    `${money(forecast.storagePerMonth)} (${(forecast.storedBytes / 2 ** 30).toFixed(1)} GiB)`,
-    money(totalOf(forecast)),
+    formatMoney(forecast.requestsPerMonth),
+    `${formatMoney(forecast.storagePerMonth)} (${(forecast.storedBytes / 2 ** 30).toFixed(1)} GiB)`,
+    formatMoney(totalOf(forecast)),
     holdsOnlyMs === undefined ? roughDuration(retentionMs) : `${roughDuration(holdsOnlyMs)} only`,
   ];
 }
@@ -231,7 +234,7 @@ function formatCount(count: number): string {
   return count.toLocaleString('en-US');
 }
 
-function money(amount: number): string {
+function formatMoney(amount: number): string {
   return amount.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 }
 

@@ -107,7 +107,10 @@ function actionCommand(action: string, done: string, summary: string): Command {
   return command;
 }
 
-/** Skips dead letters that arrive in the meantime, because a retried message may be dead-lettered again immediately. */
+/**
+ * Yields the ids of all pending dead letters, a page at a time. Skips those that arrive after the first page was read,
+ * because a retried message may be dead-lettered again immediately.
+ */
 async function* allIds(call: Call): AsyncGenerator<readonly string[]> {
   let until: number | undefined;
   for (let from: string | undefined = '0:0'; from !== undefined && !call.io.signal.aborted; ) {

@@ -161,7 +161,10 @@ async function schemaOf({ operands: [, file = ''], flags, io }: Call): Promise<S
   return { schemaType: !flags.has('type') && isAvro(schema) ? 'AVRO' : schemaType, schema, references };
 }
 
-/** Avro is often kept in files that end in .json. No JSON Schema has one of these types. */
+/**
+ * Detects Avro by its top-level type, because Avro schemas are often kept in .json files. No JSON Schema has one of
+ * these types.
+ */
 function isAvro(schema: string): boolean {
   try {
     return ['record', 'enum', 'fixed'].includes(JSON.parse(schema).type);

@@ -194,7 +194,7 @@ const prune: Command = {
       const folder = folders.find(({ cluster }) => cluster === running) ?? onlyFolder(folders);
       if (folder === undefined)
         return printResult(call, { deleted: [], files: 0 }, () => 'There is nothing to delete\n');
-      // the age of an unreadable snapshot is unknown
+      // skip snapshots with an unreadable manifest, because their age is unknown
       const dated = (await snapshotsIn([folder])).filter(({ manifest }) => !(manifest instanceof RobustError));
       const names = keep === undefined ? [] : dated.slice(0, -keep).map(({ name }) => name);
       return pruneAndPrint(folder, names, call);
@@ -205,9 +205,9 @@ const prune: Command = {
 export const snapshotCommands: readonly Command[] = [create, ls, verify, restore, remove, prune];
 
 /**
- * Returns the cluster id of the node at this configuration's admin port. It ignores `data`, because after `restore
- * --data` the file still points to the old directory, and ROBUST_ADMIN_URL, which may be left over from work on another
- * cluster.
+ * Returns the cluster id of the node at this configuration's admin port. The `data` setting is not used, because after
+ * `restore --data` the configuration file still points to the old directory. ROBUST_ADMIN_URL is not used either,
+ * because it may be left over from work on another cluster.
  */
 async function runningCluster({ io }: Call, { admin }: Config): Promise<string | undefined> {
   const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[admin.host] ?? admin.host;

@@ -310,7 +310,11 @@ async function printTopicChange(call: Call, topic: TopicJson, done: string): Pro
 }
 
 function describe(topic: TopicWithShards): string {
-  const settings = flatten(topic.settings).map(([path, value]) => [path, pretty(path, value), originOf(topic, path)]);
+  const settings = flatten(topic.settings).map(([path, value]) => [
+    path,
+    formatSettingValue(path, value),
+    originOf(topic, path),
+  ]);
   const segments = topic.shards.flatMap((shard) =>
     shard.segments.map((segment) => [
       shard.index,
@@ -353,7 +357,7 @@ function flatten(settings: Readonly<Record<string, Json>>, prefix = ''): [string
   );
 }
 
-function pretty(path: string, value: Json): string {
+function formatSettingValue(path: string, value: Json): string {
   if (typeof value !== 'number') return typeof value === 'string' ? value : JSON.stringify(value);
   if (/(^|\.)ms$|Ms$|^archive\./.test(path)) return formatUnit('ms', value);
   return /(^|\.)bytes$|Bytes$/.test(path) ? formatUnit('bytes', value) : String(value);

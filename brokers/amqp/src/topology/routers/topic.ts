@@ -4,7 +4,7 @@ import type { FieldTable } from '../../model/message.ts';
 import type { Route, Router } from './router.ts';
 
 interface Branch {
-  /** Reached through `#`, so it also matches any further word. */
+  /** True if the branch is reached through `#`, and so also matches any further word. */
   readonly repeats: boolean;
   children?: Map<string, Branch>;
   routes?: Set<Route>;
@@ -68,7 +68,7 @@ function enter(first: Branch | undefined, reached: Set<Branch>): void {
     reached.add(branch);
 }
 
-/** @returns whether the branch is now empty */
+/** Removes the route, and the branches that become empty. @returns whether this branch is now empty */
 function prune(branch: Branch, [word, ...rest]: readonly string[], route: Route): boolean {
   if (word === undefined) branch.routes?.delete(route);
   else {

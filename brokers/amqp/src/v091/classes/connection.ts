@@ -102,7 +102,10 @@ export function proposedTuning({ maxChannels, maxFrameBytes, heartbeatMs }: Amqp
   return { channelMax: maxChannels, frameMax: maxFrameBytes, heartbeat: Math.ceil(heartbeatMs / 1000) };
 }
 
-/** A client that asks for no limit gets the broker's limit. @throws NOT_ALLOWED */
+/**
+ * Checks the client's `tune-ok` values against those offered. A client that asks for no limit gets the broker's limit.
+ * @throws NOT_ALLOWED
+ */
 export function negotiate(offered: Tuning, { channelMax, frameMax, heartbeat }: Tuning): Tuning {
   const within = (name: string, value: number, min: number, max: number): number => {
     if (value === 0) return max;

@@ -12,7 +12,7 @@ import { Writer } from './writer.ts';
 /** Maximum nesting depth of tables and arrays. */
 export const MAX_DEPTH = 64;
 
-/** The result includes the size prefix. */
+/** Encodes a table, including its size prefix. */
 export function encodeTable(table: FieldTable): Buffer {
   const writer = new Writer();
   writeTable(writer, table);

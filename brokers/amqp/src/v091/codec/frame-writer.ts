@@ -17,8 +17,9 @@ const MAX_COPIED_BODY_BYTES = 4096;
 const scratch = new Writer(16_384);
 
 /**
- * `content = header-frame *body-frame`, `header = class-id weight body-size properties`.
- * @returns the bytes that were written
+ * Writes a method frame, followed by the content if there is any: `content = header-frame *body-frame`, `header =
+ * class-id weight body-size properties`.
+ * @returns the number of bytes written
  */
 export function writeFrames(
   output: Output,

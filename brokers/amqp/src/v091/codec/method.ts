@@ -63,7 +63,7 @@ export function readMethod(reader: Reader): Method {
       method[field] = (bits & (1 << bit++)) !== 0;
     } else {
       bit = 0;
-      method[field] = type === 'table' ? readOwnTable(reader) : reader[type]();
+      method[field] = type === 'table' ? readTableCopy(reader) : reader[type]();
     }
   }
   reader.finish();
@@ -71,7 +71,7 @@ export function readMethod(reader: Reader): Method {
 }
 
 /** Decodes from a copy, because arguments are long-lived and would pin the whole receive buffer. */
-function readOwnTable(reader: Reader): FieldTable {
+function readTableCopy(reader: Reader): FieldTable {
   const from = reader.at;
   if (reader.longstr().length === 0) return NO_FIELDS;
   return decodeTable(new Uint8Array(reader.bytes.subarray(from, reader.at)));

@@ -14,7 +14,7 @@ export function encodeProperties(properties: Properties): Buffer {
   return writer.written;
 }
 
-/** Strings and bytes in its headers are views of `bytes`. @throws FRAME_ERROR */
+/** Strings and byte arrays in the decoded headers are views of `bytes`. @throws FRAME_ERROR */
 export function decodeProperties(bytes: Uint8Array): Properties {
   const reader = new Reader(bytes);
   const properties = readProperties(reader);
@@ -46,30 +46,37 @@ export function readProperties(reader: Reader): Properties {
 export function writeProperties(writer: Writer, properties: Properties): void {
   const at = writer.claim(2);
   const { headers, timestamp } = properties;
-  let flags = text(writer, properties.contentType, 0x8000) | text(writer, properties.contentEncoding, 0x4000);
+  let flags =
+    writeOptionalText(writer, properties.contentType, 0x8000) |
+    writeOptionalText(writer, properties.contentEncoding, 0x4000);
   if (headers !== undefined) {
     flags |= 0x2000;
     writeTable(writer, headers);
   }
-  flags |= octet(writer, properties.deliveryMode, 0x1000) | octet(writer, properties.priority, 0x0800);
-  flags |= text(writer, properties.correlationId, 0x0400) | text(writer, properties.replyTo, 0x0200);
-  flags |= text(writer, properties.expiration, 0x0100) | text(writer, properties.messageId, 0x0080);
+  flags |=
+    writeOptionalOctet(writer, properties.deliveryMode, 0x1000) |
+    writeOptionalOctet(writer, properties.priority, 0x0800);
+  flags |=
+    writeOptionalText(writer, properties.correlationId, 0x0400) | writeOptionalText(writer, properties.replyTo, 0x0200);
+  flags |=
+    writeOptionalText(writer, properties.expiration, 0x0100) | writeOptionalText(writer, properties.messageId, 0x0080);
   if (timestamp !== undefined) {
     flags |= 0x0040;
     writeBigInt(writer, timestamp);
   }
-  flags |= text(writer, properties.type, 0x0020) | text(writer, properties.userId, 0x0010);
-  flags |= text(writer, properties.appId, 0x0008) | text(writer, properties.clusterId, 0x0004);
+  flags |= writeOptionalText(writer, properties.type, 0x0020) | writeOptionalText(writer, properties.userId, 0x0010);
+  flags |=
+    writeOptionalText(writer, properties.appId, 0x0008) | writeOptionalText(writer, properties.clusterId, 0x0004);
   writer.bytes.writeUInt16BE(flags, at);
 }
 
-function text(writer: Writer, value: string | undefined, flag: number): number {
+function writeOptionalText(writer: Writer, value: string | undefined, flag: number): number {
   if (value === undefined) return 0;
   writer.shortstr(value);
   return flag;
 }
 
-function octet(writer: Writer, value: number | undefined, flag: number): number {
+function writeOptionalOctet(writer: Writer, value: number | undefined, flag: number): number {
   if (value === undefined) return 0;
   writer.octet(value);
   return flag;

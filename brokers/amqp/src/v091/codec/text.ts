@@ -5,7 +5,7 @@
 import { utf8Text } from '@robustmq/broker-common';
 
 const ESCAPE = 0xdc00;
-/** With the `u` flag, halves of a surrogate pair do not match. */
+/** Matches an escaped byte. Because of the `u` flag, it does not match half of a valid surrogate pair. */
 const ESCAPED = /[\udc80-\udcff]/u;
 
 export function textOf(bytes: Buffer, from = 0, to: number = bytes.length): string {

@@ -53,9 +53,12 @@ export class Writer {
     this.bytes.set(bytes, at);
   }
 
-  /** Truncates to 255 bytes at a character boundary, because other protocols have longer keys and names. */
+  /**
+   * Writes a short string. A longer one, such as a key or name from another protocol, is truncated to 255 bytes at a
+   * character boundary.
+   */
   shortstr(text: string): void {
-    if (text.length <= MAX_SHORT_STRING && this.#ascii(text)) return;
+    if (text.length <= MAX_SHORT_STRING && this.#tryWriteAscii(text)) return;
     const bytes = bytesOf(text);
     let length = Math.min(bytes.length, MAX_SHORT_STRING);
     while (length > 0 && ((bytes[length] ?? 0) & 0xc0) === 0x80) length--;
@@ -73,7 +76,7 @@ export class Writer {
     this.bytes.writeUInt32BE(this.at - at - 4, at);
   }
 
-  #ascii(text: string): boolean {
+  #tryWriteAscii(text: string): boolean {
     const at = this.claim(1 + text.length);
     const { bytes } = this;
     let all = 0;

@@ -36,7 +36,7 @@ import {
 } from './shared-groups.ts';
 import type { Subscription } from './subscription.ts';
 
-/** Messages that a member requests at a time. */
+/** Maximum messages that a member requests in one poll. */
 const POLL_MAX_MESSAGES = 32;
 /** Poll interval of a member without capacity. These polls act as heartbeats. */
 const FULL_POLL_INTERVAL_MS = 500;
@@ -222,7 +222,7 @@ class Membership implements GroupMembership {
         continue;
       }
       this.#sequence++;
-      this.#take(response as TakeResponse);
+      this.#handleResponse(response as TakeResponse);
       started();
       if (!hasRoom) await sleep({ clock: this.#options.clock, signal: this.#wake.signal }, FULL_POLL_INTERVAL_MS);
     }
@@ -242,7 +242,7 @@ class Membership implements GroupMembership {
     };
   }
 
-  #take({ messages, positions, since }: TakeResponse): void {
+  #handleResponse({ messages, positions, since }: TakeResponse): void {
     const { storage, logger } = this.#options;
     if (positions !== undefined) {
       this.#positions = positionsIn(unpackShardOffsets(storage, positions));
@@ -260,7 +260,7 @@ class Membership implements GroupMembership {
   }
 }
 
-/** Gives up after a few tries. */
+/** Sends a request to the node that hosts the group, and gives up after a few attempts. */
 async function notifyHost(options: MembershipOptions, request: GroupRequest): Promise<void> {
   for (let tries = 0; tries < NOTIFY_ATTEMPTS && (await callHost(options, request)) === undefined; tries++)
     await sleep(options, RETRY_MS);

@@ -73,7 +73,7 @@ export class FeedTails {
     }
     const use: FilterEntry = { count: 1, tails: new Set() };
     this.#filters.set(filter, use);
-    for (const topic of this.#candidates(filter))
+    for (const topic of this.#candidateTopics(filter))
       if (this.#options.mapping.mayHold(topic, filter)) this.#addTopic(use, topic, 'end');
   }
 
@@ -126,7 +126,7 @@ export class FeedTails {
         this.#releaseTail(tail);
       }
     }
-    for (const filter of this.#readersOf(topic)) {
+    for (const filter of this.#filtersThatMayRead(topic)) {
       const use = this.#filters.get(filter);
       if (use === undefined || !this.#options.mapping.mayHold(topic, filter)) continue;
       // shards that are already being read keep their position
@@ -171,7 +171,7 @@ export class FeedTails {
   }
 
   /** Topics that the filter may read. A topic's name is a single level, so most filters match at most one. */
-  #candidates(filter: string): Iterable<Topic> {
+  #candidateTopics(filter: string): Iterable<Topic> {
     const { storage, mapping } = this.#options;
     const [first = ''] = filter.split('/', 1);
     if (hasWildcard(first)) return storage.topics();
@@ -209,7 +209,7 @@ export class FeedTails {
    * Filters that may read the topic. Unless the mapping mentions the topic, its name is a single level, which few
    * filters match.
    */
-  #readersOf({ name }: Topic): Iterable<string> {
+  #filtersThatMayRead({ name }: Topic): Iterable<string> {
     const { rules, catchAll } = this.#options.mapping;
     if (name === catchAll || rules.some(({ topic }) => topic === name)) return this.#filters.keys();
     return [name, `${name}/#`, '+', '+/#', '#'];

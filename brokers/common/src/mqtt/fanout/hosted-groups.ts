@@ -125,7 +125,7 @@ class RemoteMember implements GroupMember {
   #last: { readonly number: number; readonly answer: Promise<TakeResponse> } | undefined;
   #isPolling = false;
   #polledAt: number;
-  /** When to send the member the group's positions again. */
+  /** The time at which the group's positions are next sent to the member. */
   #positionsAt = Number.NEGATIVE_INFINITY;
   #wake: () => void = () => {};
 
@@ -162,15 +162,15 @@ class RemoteMember implements GroupMember {
   answer(number: number, make: () => Promise<TakeResponse>): Promise<TakeResponse> {
     if (this.#last?.number === number) return this.#last.answer;
     this.#isPolling = true;
-    const respondOnce = make().finally(() => {
+    const response = make().finally(() => {
       this.#isPolling = false;
       this.#polledAt = this.#clock.monotonic();
     });
-    this.#last = { number, answer: respondOnce };
-    return respondOnce;
+    this.#last = { number, answer: response };
+    return response;
   }
 
-  /** A new poll confirms that the member received the last response. */
+  /** Records the state that a new poll reports. The poll also confirms that the member received the last response. */
   onPoll(held: readonly ShardOffset[], room: number): void {
     this.#held = held;
     this.#sent = [];
@@ -216,7 +216,10 @@ class RemoteMember implements GroupMember {
     };
   }
 
-  /** `number`: the last response that the member received. @returns the messages to redeliver to other members */
+  /**
+   * Handles the member leaving. `number` is the sequence number of the last response that it received.
+   * @returns the messages to redeliver to other members
+   */
   left(held: readonly ShardOffset[], number: number): readonly ShardOffset[] {
     const unconfirmed = this.#last?.number === number ? [] : redeliverableOffsetsOf(this.#sent);
     const open = [...held, ...unconfirmed, ...redeliverableOffsetsOf(this.#waiting)];

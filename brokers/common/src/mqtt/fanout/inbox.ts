@@ -64,7 +64,7 @@ export class Inbox {
     for (const tail of [...this.#cursors.keys()]) this.caughtUp(tail);
   }
 
-  /** Everything below this was offered to the subscriber. */
+  /** Every message below this offset was offered to the subscriber. */
   position(tail: TailReader): number {
     return this.#cursors.get(tail)?.cursor ?? tail.position;
   }
@@ -75,7 +75,8 @@ export class Inbox {
   }
 
   /**
-   * A new subscription does not receive the backlog behind the tail, unless it replaces one that does [MQTT-3.8.4-3].
+   * Adds a subscription. It does not receive the backlog behind the tail, unless it replaces a subscription that does
+   * [MQTT-3.8.4-3].
    */
   joined(subscription: Subscription): void {
     const before = this.subscriptions.get(subscription.filter);
@@ -101,7 +102,10 @@ export class Inbox {
     if (cursor !== position) this.#fallBehind(tail, { cursor, ahead: cursor >= position, awayUntil: position });
   }
 
-  /** Called by the shared scan once the tail's first offset is known, which shows what the subscriber has missed. */
+  /**
+   * Called by the shared scan once the tail's first offset is known. Only then is it clear which messages the
+   * subscriber has missed.
+   */
   tailBegan(tail: TailReader): void {
     const behind = this.#cursors.get(tail);
     if (behind === undefined) return;

@@ -2,7 +2,7 @@ import type { SubscriptionTrie } from '../mapping/trie.ts';
 import type { Inbox } from './inbox.ts';
 import { Match, type Subscription } from './subscription.ts';
 
-/** The last lookup, valid until the subscriptions change. */
+/** The result of the last subscriber lookup, valid until the subscriptions change. */
 export interface LastMatch {
   readonly name: string;
   readonly client: string | undefined;

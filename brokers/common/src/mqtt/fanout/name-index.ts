@@ -37,7 +37,7 @@ interface OwnedBlock {
 
 /** The memory that the indexes of a node share. */
 export class NameIndexes {
-  /** The depths to index. */
+  /** The depths to index. A depth is the number of leading levels of a topic name. */
   readonly depths: Set<number> = new Set();
   readonly #maxBytes: number;
   readonly #blocks: OwnedBlock[] = [];
@@ -92,7 +92,7 @@ export class NameIndex {
   add(from: number, next: number, records: Iterable<{ readonly offset: number; readonly name: string }>): void {
     const { depths } = this.#shared;
     for (let at = Math.floor(from / OFFSETS_PER_BLOCK); at * OFFSETS_PER_BLOCK < next; at++)
-      this.#cover(at, Math.max(from, at * OFFSETS_PER_BLOCK), next);
+      this.#extendBlock(at, Math.max(from, at * OFFSETS_PER_BLOCK), next);
     let added = 0;
     for (const { offset, name } of records) {
       const block = this.#blocks.get(Math.floor(offset / OFFSETS_PER_BLOCK));
@@ -132,7 +132,7 @@ export class NameIndex {
     this.#blocks.delete(at);
   }
 
-  #cover(at: number, from: number, next: number): void {
+  #extendBlock(at: number, from: number, next: number): void {
     const to = Math.min(next, (at + 1) * OFFSETS_PER_BLOCK);
     const known = this.#blocks.get(at);
     if (known !== undefined && known.to !== from) return; // there is a gap, but the range indexed so far is still valid
@@ -148,7 +148,7 @@ export class NameIndex {
 
 export interface NextMatch {
   readonly at: number;
-  /** The neighbouring records do not match. */
+  /** Matches are sparse here, so the record can be read on its own, without its neighbours. */
   readonly isAlone: boolean;
 }
 
@@ -157,7 +157,7 @@ interface Key {
   readonly hash: number;
 }
 
-/** `undefined`: the filter begins with a wildcard. */
+/** The index key for the filter's literal prefix, or `undefined` if the filter begins with a wildcard. */
 function keyOf(filter: string): Key | undefined {
   const levels = literalLevels(filter);
   let key: Key | undefined;
@@ -197,7 +197,7 @@ function matchesIn(
   };
 }
 
-/** The index of the first element that is not below `least`. */
+/** The index of the first element that is not below `value`. */
 function lowerBound(list: readonly number[], value: number): number {
   let low = 0;
   let high = list.length;

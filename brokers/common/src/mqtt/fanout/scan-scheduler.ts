@@ -2,8 +2,8 @@ import type { Clock, Timer } from '@robustmq/core';
 import type { CatchUpCursor } from './catch-up-cursor.ts';
 
 /**
- * Two readers, so that a subscriber that was just passed does not wait for a scan of the whole log. One more is allowed
- * for connected subscribers that just fell behind.
+ * Maximum concurrent readers. With two, a subscriber whose cursor a reader has just passed need not wait for that
+ * reader to scan the whole log. One more is allowed for connected subscribers that just fell behind.
  */
 const MAX_READERS = 2;
 /**
@@ -16,12 +16,18 @@ const MAX_BURST_WAIT_MS = 30_000;
 /** A reader that finished within this time was not worth sharing, so the waiting subscribers start early. */
 const QUICK_READER_MS = 50;
 /**
- * Waiting subscribers that start early do so after this multiple of the quick reader's duration, which is enough to
- * notice a burst.
+ * After a quick reader, the next reader starts after this multiple of its duration. The pause is long enough to detect
+ * a burst of reconnections.
  */
 const PAUSE_FACTOR = 5;
 
-/** `few`: the reconnected subscribers have little to read, and more may be about to reconnect. */
+/**
+ * Why a reader is started.
+ *
+ * - `live`: connected subscribers fell behind.
+ * - `away`: subscribers reconnected, and the burst of reconnections is over.
+ * - `few`: reconnected subscribers have little to read, so the reader starts although more may be about to reconnect.
+ */
 export type ReaderKind = 'live' | 'away' | 'few';
 
 export interface ScanSchedulerOptions {

@@ -27,8 +27,8 @@ export interface GroupMembership {
   /** The group's position in each shard that it reads. */
   positions(): Map<Shard, number>;
   /**
-   * Like {@link positions}, but lowered to the members' unacknowledged messages. Implemented where {@link positions}
-   * does not already account for them.
+   * Like {@link positions}, but moved back to the oldest message that a member has not acknowledged. Needed only if
+   * {@link positions} does not already account for such messages.
    */
   floor?(): Map<Shard, number>;
 }
@@ -57,7 +57,10 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   since: number = Number.POSITIVE_INFINITY;
   /** Monotonic ms until which the group waits for offline members. */
   until = 0;
-  /** The same deadline for each offline member, by client id. '' stands for all members without one. */
+  /**
+   * The time until which the group waits for each offline member, by client id. '' stands for all members without an
+   * id.
+   */
   readonly #offlineDeadlines = new Map<string, number>();
   readonly #feed: LiveFeed;
   readonly #queues: GiveBack | undefined;
@@ -115,8 +118,8 @@ export class SharedGroup implements DeliverySink, GroupMembership {
   }
 
   /**
-   * Applies positions that a member learned from a previous host. The group rewinds to them if their `since` is earlier
-   * than its own.
+   * Applies positions that a member learned from the node that previously hosted the group. The group rewinds to them
+   * if their `since` is earlier than its own.
    */
   continueFrom(positions: ReadonlyMap<Shard, number>, since: number): void {
     if (since >= this.since) return;
@@ -146,7 +149,7 @@ export class SharedGroup implements DeliverySink, GroupMembership {
     this.pump();
   }
 
-  /** `unacknowledged` is redelivered to the other members. */
+  /** Removes a member. Its `unacknowledged` messages are redelivered to the other members. */
   leave(member: GroupMember, unacknowledged: readonly ShardOffset[]): void {
     const at = this.#members.findIndex((each) => each.member === member);
     if (at >= 0) this.#members.splice(at, 1);

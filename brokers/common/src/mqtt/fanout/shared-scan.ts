@@ -29,7 +29,7 @@ export interface SharedScanOptions {
 interface Reader {
   position: number;
   readonly attached: Set<Inbox>;
-  /** Subscribers that detached during the piece being delivered. */
+  /** Subscribers that detached because their queue filled up while the current records were delivered. */
   readonly detached: Set<Inbox>;
   /** Started for a connected subscriber that just fell behind. */
   readonly isForLive: boolean;
@@ -155,7 +155,8 @@ export class SharedScan {
     while (!this.#tail.stopped) {
       const next = this.#skip(reader);
       if (next === undefined) break;
-      // many have reconnected and would need another reader, so stop and let one reader serve them all
+      // many more subscribers have reconnected and would need a second reader, so stop this one and let a single new
+      // reader serve them all
       if (
         kind === 'few' &&
         this.#cursors.size > MANY_SUBSCRIBERS &&
@@ -168,11 +169,11 @@ export class SharedScan {
       const read = await this.#options.read(begin, amount, pace);
       if (this.#tail.stopped) break;
       if (read === undefined || (read.next <= begin && begin < this.#tail.position)) {
-        // the tail reader gets the same error
+        // the shard is unreadable; the tail reader gets the same error, so wait and retry
         await this.#tail.caughtUp();
         await this.#waitForCapacity(100);
       } else await this.#serveInPieces(reader, read.records, Math.max(read.next, begin), pace);
-      if (this.#hasMetAnother(reader, begin)) break;
+      if (this.#hasReachedOtherReader(reader, begin)) break;
     }
     this.#readers.delete(reader);
     for (const inbox of reader.attached) this.#detach(reader, inbox, reader.position);
@@ -180,7 +181,7 @@ export class SharedScan {
   }
 
   /** Whether this reader has caught up with another one, which then takes over. */
-  #hasMetAnother(reader: Reader, begin: number): boolean {
+  #hasReachedOtherReader(reader: Reader, begin: number): boolean {
     for (const other of this.#readers)
       if (other !== reader && other.position > begin && other.position <= reader.position) return true;
     return false;

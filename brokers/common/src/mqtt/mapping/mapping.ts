@@ -8,7 +8,7 @@ import {
   topicNameProblem,
 } from './names.ts';
 
-/** One rule of the config: MQTT names that match go to one topic. First match wins. */
+/** A mapping rule from the configuration: MQTT names that match it go to one topic. The first matching rule wins. */
 export interface MappingRule {
   /** A topic filter: `sensors/#`. */
   readonly match: string;
@@ -80,7 +80,7 @@ export class TopicMapping {
     return name;
   }
 
-  /** May a record of this topic have a name that `filter` matches? */
+  /** Whether this topic can contain records whose MQTT names match `filter`. */
   mayHold(topic: NamedTopic, filter: string): boolean {
     if (topic.internal) return false;
     const rules = this.rules.filter((rule) => rule.topic === topic.name);

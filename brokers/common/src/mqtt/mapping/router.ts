@@ -39,7 +39,7 @@ export class TopicRouter {
     const destination = this.#mapping.destination(name, (topic) => this.#storage.topic(topic)?.internal === false);
     const topic = this.#storage.topic(destination.topic);
     if (topic !== undefined) return { destination, topic };
-    return this.#createFor(name, destination, client).then((made) => ({ destination, topic: made }));
+    return this.#authorizeAndCreate(name, destination, client).then((made) => ({ destination, topic: made }));
   }
 
   /** Chooses the shard by the record's key, as Kafka's clients do, or by the MQTT name if the record has no key. */
@@ -49,24 +49,24 @@ export class TopicRouter {
     return this.#storage.shard(topic, index);
   }
 
-  async #createFor(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {
+  async #authorizeAndCreate(name: string, destination: Destination, client: Principal | undefined): Promise<Topic> {
     const authorizer = this.#authorizer;
-    if (authorizer === undefined || client === undefined) return this.#create(destination);
+    if (authorizer === undefined || client === undefined) return this.#createOnce(destination);
     if (!authorizer.authorize(client, 'create', { type: 'mqtt-topic', name, topics: () => [destination.topic] }))
       throw new RobustError('NOT_AUTHORIZED', `${client.name} may not create the topic ${destination.topic}`);
-    return reportAutoCreated(authorizer, client, await this.#create(destination));
+    return reportAutoCreated(authorizer, client, await this.#createOnce(destination));
   }
 
-  #create({ topic, shards }: Destination): Promise<Topic> {
+  #createOnce({ topic, shards }: Destination): Promise<Topic> {
     let creating = this.#creating.get(topic);
     if (creating === undefined) {
-      creating = this.#make(topic, shards).finally(() => this.#creating.delete(topic));
+      creating = this.#createTopic(topic, shards).finally(() => this.#creating.delete(topic));
       this.#creating.set(topic, creating);
     }
     return creating;
   }
 
-  async #make(name: string, shards: number | undefined): Promise<Topic> {
+  async #createTopic(name: string, shards: number | undefined): Promise<Topic> {
     if (shards === undefined) return this.#storage.ensureTopic(name);
     try {
       return await this.#storage.createTopic(name, { overrides: { shards } });

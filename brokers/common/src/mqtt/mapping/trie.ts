@@ -61,7 +61,7 @@ export class SubscriptionTrie<Subscriber, Value> {
     });
   }
 
-  /** Is anybody subscribed to `name`? */
+  /** Whether any subscription matches `name`. */
   has(name: string): boolean {
     return walk(this.#root, name.split('/', MAX_LEVELS + 1), 0, !name.startsWith('$'), () => true);
   }

@@ -9,7 +9,7 @@ export interface Message {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly qos: QoS;
-  /** As the publisher set it. */
+  /** The retain flag, as the publisher set it. */
   readonly retain: boolean;
   /** When the broker received it, in ms since 1970. */
   readonly timestamp: number;

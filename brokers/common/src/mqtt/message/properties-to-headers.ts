@@ -144,14 +144,14 @@ function toHeader([name, value]: UserProperty): RecordHeader {
 
 /** The header from which {@link toProperty} produced this property, if any. */
 function unescaped(name: string, value: string): RecordHeader | undefined {
-  const candidate = candidateOf(name, value);
+  const candidate = decodeEscapedHeader(name, value);
   if (candidate === undefined || fieldOf(candidate) !== undefined) return undefined;
   if (candidate.key.startsWith(USER_PREFIX + RESERVED_PREFIX) && name.startsWith(TEXT_PREFIX)) return undefined;
   const [roundTripName, text] = toProperty(candidate);
   return roundTripName === name && text === value ? candidate : undefined;
 }
 
-function candidateOf(name: string, value: string): RecordHeader | undefined {
+function decodeEscapedHeader(name: string, value: string): RecordHeader | undefined {
   if (name.startsWith(NULL_PREFIX)) return { key: name.slice(NULL_PREFIX.length), value: null };
   if (name.startsWith(BASE64_PREFIX))
     return { key: name.slice(BASE64_PREFIX.length), value: Buffer.from(value, 'base64') };

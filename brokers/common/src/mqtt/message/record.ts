@@ -17,8 +17,9 @@ export const KEY_BASE64 = 'robust.key.base64';
 export const KEY_NULL = 'robust.key.null';
 
 /**
- * `client`: the publisher's id, when one of its own subscriptions is no-local. `robust.key` is honoured only where the
- * key is not needed for the name: in a topic that has exactly the message's name.
+ * Converts a message to a record. `client` is the publisher's id, given when one of its own subscriptions is no-local.
+ * `robust.key` is honoured only if the topic has exactly the message's name, because otherwise the key is needed to
+ * recover the name.
  */
 export function toRecord(message: Message, destination: Destination, client?: string): RecordToWrite {
   let key: Uint8Array | null = keyOf(destination.key);

@@ -5,12 +5,12 @@ const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }); // a 
  * decoder.
  */
 export function utf8Text(bytes: Uint8Array, from = 0, to: number = bytes.length): string | undefined {
-  for (let at = from; at < to; at++) if ((bytes[at] ?? 0) >= 0x80) return wellFormed(bytes.subarray(from, to));
+  for (let at = from; at < to; at++) if ((bytes[at] ?? 0) >= 0x80) return decodeStrict(bytes.subarray(from, to));
   if (Buffer.isBuffer(bytes)) return bytes.toString('latin1', from, to);
   return Buffer.from(bytes.buffer, bytes.byteOffset + from, to - from).toString('latin1');
 }
 
-function wellFormed(bytes: Uint8Array): string | undefined {
+function decodeStrict(bytes: Uint8Array): string | undefined {
   try {
     return strict.decode(bytes);
   } catch {

@@ -13,7 +13,10 @@ const TIMEOUT_MS = 30_000;
 const NODE_DOWN_TIMEOUT_MS = 5000;
 const RETRY_MS = 50;
 
-/** A user topic, and the shards of `__retained` that it is copied to. */
+/**
+ * Identifies the copies to wait for: a user topic, and the shards of `__retained` (`homes`) that its retained messages
+ * are copied to.
+ */
 export interface CopyWaitRequest {
   readonly topicId: string;
   readonly homes: readonly number[];
@@ -35,13 +38,13 @@ export interface RemoteCopiesOptions {
 }
 
 /**
- * Waits for copies on other nodes. In a cluster, each shard of `__retained` is written by its owner and read by all
- * nodes.
+ * Waits until other nodes have copied a topic's retained messages into `__retained`. In a cluster, each shard of
+ * `__retained` is written by its owner and read by all nodes.
  */
 export class RemoteCopies {
   readonly #options: RemoteCopiesOptions;
   readonly #service: Service<readonly CopyWaitRequest[], unknown>;
-  /** The next request to each node. */
+  /** The request that is being batched for each node, by node id. */
   readonly #pendingCalls = new Map<number, { readonly wanted: CopyWaitRequest[]; readonly answer: Promise<unknown> }>();
   readonly close: () => void;
 

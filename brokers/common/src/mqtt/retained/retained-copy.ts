@@ -1,5 +1,5 @@
 import { type Counter, Pace, type RecordToWrite, type Shard, type StorageAdapter, sleep } from '@robustmq/core';
-import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
+import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
 import { ShardOutage } from '../../state/retry-until.ts';
 import type { FoundMessage } from './retained-in.ts';
 import { checkpointRecord, type KeyedRecord, messageRecord, sourceText } from './retained-records.ts';
@@ -8,11 +8,11 @@ import { maxRecordBytes, smallBatches } from './small-batches.ts';
 
 /** Limit of one append. A single message may be larger. */
 const APPEND_BYTES = 1024 * 1024;
-/** Reserved for the rest of an append that holds a message of the maximum size. */
+/** Bytes of an append kept free for other records, such as checkpoints, beside a message of the maximum size. */
 const SPARE_BYTES = 65_536;
 /**
- * A source's position is stored with its messages, or after this many records without any. A restart rereads the
- * records after the stored position.
+ * A source's position is stored whenever messages are copied, and otherwise after this many records. A restart rereads
+ * the records after the stored position.
  */
 const CHECKPOINT_EVERY = 100_000;
 /** Pause between rounds when everything is copied and no caller is waiting, so that messages can share an append. */
@@ -104,7 +104,7 @@ export class RetainedCopy {
       source.isFailing = true; // releases callers waiting for this source
       this.#sources.delete(key);
     }
-    this.#settle();
+    this.#resolveWaiters();
   }
 
   /** Resolves when the keys are removed or the attempt has failed, in which case it can be retried. */
@@ -144,7 +144,7 @@ export class RetainedCopy {
   stop(): void {
     this.#stop.abort();
     this.#wake();
-    this.#settle();
+    this.#resolveWaiters();
   }
 
   /** Never rejects. */
@@ -159,7 +159,7 @@ export class RetainedCopy {
           await this.#round();
           this.#isFailing = false;
           this.#outage.note(undefined);
-          this.#settle();
+          this.#resolveWaiters();
           await this.#waitForWork();
         }
       } catch (error) {
@@ -190,7 +190,7 @@ export class RetainedCopy {
       this.#options.logger.warn({ topic: topic.name, shard: index, err }, 'cannot store retained messages; retrying');
     this.#isFailing = true;
     this.#outage.note(err);
-    this.#settle();
+    this.#resolveWaiters();
     await this.#pause(RETRY_MS);
   }
 
@@ -252,12 +252,12 @@ export class RetainedCopy {
   async #put(draft: PendingAppend, record: KeyedRecord): Promise<void> {
     const bytes = maxRecordBytes(record);
     if (draft.bytes > 0 && draft.bytes + bytes > APPEND_BYTES) await this.#append(draft);
-    draft.records.set(nameIn(record.key), record);
+    draft.records.set(keyToName(record.key), record);
     draft.bytes += bytes;
   }
 
   #isRefused({ message: { topic } }: FoundMessage): boolean {
-    return this.#options.isFull() && this.#index.sourcesOf(nameIn(Buffer.from(topic))).length === 0;
+    return this.#options.isFull() && this.#index.sourcesOf(keyToName(Buffer.from(topic))).length === 0;
   }
 
   #recordOf({ id }: RetainedSource, found: FoundMessage): KeyedRecord {
@@ -294,7 +294,7 @@ export class RetainedCopy {
   }
 
   /** Resolves the callers whose wait is over. */
-  #settle(): void {
+  #resolveWaiters(): void {
     const isOver = this.#isStalled;
     if (isOver) for (const { resolve } of this.#removals.splice(0)) resolve();
     const isDue = ({ until }: Waiter): boolean => isOver || !until.some(isNotCopiedYet);

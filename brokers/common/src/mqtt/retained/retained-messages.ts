@@ -17,7 +17,7 @@ import {
 } from '@robustmq/core';
 import { Loop } from '@robustmq/core/internal';
 import type { Filterable } from '../../filter/record-filter.ts';
-import { KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
+import { KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
 import { recordsAt } from '../../log/records-at.ts';
 import { followTopics } from '../../topics/follow-topics.ts';
 import { shardOf } from '../../topics/partitioner.ts';
@@ -38,7 +38,10 @@ import {
 import { RETAINED_SINCE } from './retained-source.ts';
 import { sweepRetained } from './retained-sweep.ts';
 
-/** Marks a topic whose retained messages are copied. Other topics are never scanned for them. */
+/**
+ * The annotation that enrols a topic, so that its retained messages are copied into `__retained`. Other topics are
+ * never scanned for them.
+ */
 const ANNOTATION = 'mqtt.retained';
 const RETRY_MS = 100;
 const SWEEP_MS = 60_000;
@@ -85,7 +88,7 @@ export class RetainedMessages {
   readonly #enrolling = new Map<string, Promise<void>>();
   /** By topic id: the running and the next check that the index has caught up. */
   readonly #checks = new Map<string, { readonly now: Promise<void>; next: Promise<void> | undefined }>();
-  /** How far each source has been copied, according to the log. */
+  /** How far each source (a shard of an enrolled topic) has been copied, according to `__retained`. */
   readonly #copiedOffsets = new Map<string, number>();
   /** Keys (name and source) of deleted retained messages. Their records have an empty payload. */
   readonly #deleted = new Set<string>();
@@ -126,7 +129,7 @@ export class RetainedMessages {
       },
     });
     metrics.gauge('robust_retained_messages', 'Retained messages of MQTT', () => this.count);
-    for (const known of storage.topics()) this.#changed(known);
+    for (const known of storage.topics()) this.#onTopicChanged(known);
     void followTopics(this.#options, { signal: this.#stop.signal, retryMs: RETRY_MS }, (event) => this.#onTopic(event));
     const { clock, logger } = this.#options;
     this.#sweeps = new Loop({
@@ -160,7 +163,7 @@ export class RetainedMessages {
     if (this.#topics.has(topic.id)) return undefined;
     let joining = this.#enrolling.get(topic.id);
     if (joining === undefined) {
-      joining = this.#enrol(topic).finally(() => this.#enrolling.delete(topic.id));
+      joining = this.#annotateTopic(topic).finally(() => this.#enrolling.delete(topic.id));
       this.#enrolling.set(topic.id, joining);
     }
     return joining;
@@ -188,7 +191,7 @@ export class RetainedMessages {
     let last = { topicId: '', shard: 0, home: 0 };
     const homeOf = (source: SourceId): number => {
       if (source.topicId !== last.topicId || source.shard !== last.shard)
-        last = { ...source, home: this.#homeOf(source) };
+        last = { ...source, home: this.#retainedShardOf(source) };
       return last.home;
     };
     const matching = after === undefined ? this.#index.match(filter) : this.#index.matchSorted(filter, after);
@@ -239,37 +242,40 @@ export class RetainedMessages {
   }
 
   #has(name: string): boolean {
-    return this.#index.sourcesOf(nameIn(Buffer.from(name))).length > 0;
+    return this.#index.sourcesOf(keyToName(Buffer.from(name))).length > 0;
   }
 
   /** Resolves when everything now stable in these topics is in the index. */
   async #waitUntilIndexed(isWanted: (topic: Topic) => boolean): Promise<void> {
     const topics = [...this.#topics.values()].filter(isWanted);
-    await Promise.all(topics.map(({ id }) => this.#settled(id)));
+    await Promise.all(topics.map(({ id }) => this.#waitForTopicIndexed(id)));
   }
 
-  /** Checking ten thousand shards takes a while, so callers that arrive meanwhile share the next check. */
-  #settled(topicId: string): Promise<void> {
+  /**
+   * Resolves when the topic's retained messages are in the index. Checking ten thousand shards takes a while, so
+   * callers that arrive during a check share the next one.
+   */
+  #waitForTopicIndexed(topicId: string): Promise<void> {
     const check = this.#checks.get(topicId);
     if (check !== undefined) {
-      check.next ??= check.now.then(() => this.#settled(topicId));
+      check.next ??= check.now.then(() => this.#waitForTopicIndexed(topicId));
       return check.next;
     }
-    const now = this.#check(topicId).finally(() => this.#checks.delete(topicId));
+    const now = this.#checkTopicIndexed(topicId).finally(() => this.#checks.delete(topicId));
     this.#checks.set(topicId, { now, next: undefined });
     return now;
   }
 
-  async #check(topicId: string): Promise<void> {
+  async #checkTopicIndexed(topicId: string): Promise<void> {
     const done = new Set<number>();
-    for (let left = this.#homesOf(topicId); left.length > 0; left = left.filter((home) => !done.has(home)))
+    for (let left = this.#retainedShardsOf(topicId); left.length > 0; left = left.filter((home) => !done.has(home)))
       await Promise.all(
         left.map(async (home) => {
           const copy = this.#copies.get(home);
           await (copy === undefined
             ? this.#remote?.caughtUp({ topicId, homes: [home] })
             : copy.waitUntilCopied(topicId));
-          // otherwise the shard has moved to or from this node meanwhile
+          // if the copy job changed, the shard has moved to or from this node meanwhile and is checked again
           if (this.#copies.get(home) === copy) done.add(home);
         }),
       );
@@ -277,9 +283,9 @@ export class RetainedMessages {
   }
 
   /** Shards of `__retained` that a topic is copied to. */
-  #homesOf(topicId: string): number[] {
+  #retainedShardsOf(topicId: string): number[] {
     const shards = this.#topics.get(topicId)?.shards ?? 0;
-    return [...new Set(Array.from({ length: shards }, (_, shard) => this.#homeOf({ topicId, shard })))];
+    return [...new Set(Array.from({ length: shards }, (_, shard) => this.#retainedShardOf({ topicId, shard })))];
   }
 
   /** @throws NOT_OWNER */
@@ -297,7 +303,7 @@ export class RetainedMessages {
   /** Called for each record of `__retained`, in order. */
   #indexRecord(record: StoredRecord): RecordIdentity | undefined {
     const { value } = record;
-    const key = nameIn(record.key ?? NO_BYTES);
+    const key = keyToName(record.key ?? NO_BYTES);
     const meaning = parseRetainedKey(key);
     if (meaning === undefined) return undefined;
     const { name, source } = meaning;
@@ -319,7 +325,7 @@ export class RetainedMessages {
       index: this.#index,
       deleted: this.#deleted,
       sources: this.#copiedOffsets.keys(),
-      copyTo: (source) => this.#copies.get(this.#homeOf(source)),
+      copyTo: (source) => this.#copies.get(this.#retainedShardOf(source)),
       settled: async () => {
         await this.#waitUntilIndexed(() => true);
         return ![...this.#copies.values()].some(({ isFailing }) => isFailing);
@@ -330,7 +336,7 @@ export class RetainedMessages {
   }
 
   /** The shard of `__retained` that a source is copied to. */
-  #homeOf({ topicId, shard }: SourceId): number {
+  #retainedShardOf({ topicId, shard }: SourceId): number {
     return shardOf(Buffer.from(`${topicId}/${shard}`), this.#topic.shards);
   }
 
@@ -344,12 +350,12 @@ export class RetainedMessages {
     for (const topic of this.#topics.values()) this.#addTo(topic, copy);
   }
 
-  async #enrol({ name }: Topic): Promise<void> {
+  async #annotateTopic({ name }: Topic): Promise<void> {
     const { storage, clock } = this.#options;
     for (;;)
       try {
         const annotations = { [ANNOTATION]: 'true', [RETAINED_SINCE]: String(clock.wall()) };
-        this.#changed(await storage.alterTopic(name, { annotations }));
+        this.#onTopicChanged(await storage.alterTopic(name, { annotations }));
         return;
       } catch (error) {
         // the topic was changed concurrently
@@ -359,7 +365,7 @@ export class RetainedMessages {
   }
 
   /** Called when a topic may have been enrolled or gained shards. */
-  #changed(topic: Topic): void {
+  #onTopicChanged(topic: Topic): void {
     if (topic.annotations?.[ANNOTATION] === undefined || this.#topics.get(topic.id)?.shards === topic.shards) return;
     this.#topics.set(topic.id, topic);
     for (const copy of this.#copies.values()) this.#addTo(topic, copy);
@@ -367,12 +373,12 @@ export class RetainedMessages {
 
   #addTo(topic: Topic, copy: RetainedCopy): void {
     for (let shard = 0; shard < topic.shards; shard++)
-      if (this.#homeOf({ topicId: topic.id, shard }) === copy.shard.index)
+      if (this.#retainedShardOf({ topicId: topic.id, shard }) === copy.shard.index)
         copy.add(this.#options.storage.shard(topic, shard));
   }
 
   #onTopic({ type, topic }: TopicEvent): void {
-    if (type !== 'deleted') this.#changed(topic);
+    if (type !== 'deleted') this.#onTopicChanged(topic);
     else if (this.#topics.delete(topic.id)) for (const copy of this.#copies.values()) copy.drop(topic.id);
   }
 }

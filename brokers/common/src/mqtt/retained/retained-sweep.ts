@@ -1,5 +1,5 @@
 import type { StorageAdapter } from '@robustmq/core';
-import { type KeyIndex, nameIn, type RecordIdentity } from '../../log/key-index.ts';
+import { type KeyIndex, keyToName, type RecordIdentity } from '../../log/key-index.ts';
 import type { RemovedKey, RetainedCopy } from './retained-copy.ts';
 import { checkpointKey, messageKey, parseRetainedKey, parseSource, type SourceId } from './retained-records.ts';
 
@@ -11,7 +11,7 @@ export interface SweepOptions {
   readonly index: KeyIndex;
   /** Keys of the records that mark a name as deleted. */
   readonly deleted: ReadonlySet<string>;
-  /** Every source that something was copied from. */
+  /** Every source shard that has been copied from. */
   readonly sources: Iterable<string>;
   copyTo(source: SourceId): RetainedCopy | undefined;
   /** Resolves when everything published so far is in the index, or to false if some of it is unreadable now. */
@@ -40,8 +40,8 @@ interface RecordLocation {
 }
 
 /**
- * The obsolete records of the name in a deletion's key. Offsets are looked up first, so that messages published
- * meanwhile are kept.
+ * The obsolete records for the MQTT name in a deletion marker's key. Offsets are looked up first, so that messages
+ * published meanwhile are kept.
  */
 async function superseded({ index, deleted }: SweepOptions, key: string): Promise<readonly RecordLocation[]> {
   const name = parseRetainedKey(key)?.name;
@@ -50,7 +50,7 @@ async function superseded({ index, deleted }: SweepOptions, key: string): Promis
   const locations = locationsOf(index, indexKeys);
   if (locations.length === 1) return locations;
   const newest = await index.newestOf(name);
-  const source = newest?.key && parseRetainedKey(nameIn(newest.key))?.source;
+  const source = newest?.key && parseRetainedKey(keyToName(newest.key))?.source;
   return source ? locations.filter(({ about }) => about.source !== source) : [];
 }
 

@@ -1,4 +1,4 @@
-/** The rules of "Schema Resolution" in Avro's specification. */
+/** Checks the compatibility of two Avro schemas by the "Schema Resolution" rules of Avro's specification. */
 import type { AvroType, NamedType } from './types.ts';
 
 /** The types to which a writer's primitive can be promoted. */

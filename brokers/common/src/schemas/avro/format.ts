@@ -9,13 +9,13 @@ export const format: Format<{ readonly text: string; readonly type: AvroType }> 
 
   forms({ text, type }) {
     const { exact, normal } = jsonForms(parseJson(text));
-    // clients write a primitive in either form
+    // clients write a primitive type as either "int" or {"type":"int"}
     const short = `"${type.kind}"`;
     return exact === `{"type":${short}}` ? { exact: short, normal: short } : { exact, normal };
   },
 
   findMismatch({ type }, payload, isFramed) {
-    // Confluent's serializers send the bytes of a schema "bytes" without their length
+    // if the whole schema is "bytes", Confluent's serializers send the payload without a length prefix
     if (!(isFramed && type.kind === 'bytes')) checkAvro(type, payload);
     return undefined;
   },

@@ -96,7 +96,7 @@ export function avroTypeOf({ schema, imports }: Source): AvroType {
 
 /** Avoids `avsc.parse`, which treats a string as a file name. */
 function parse(json: unknown, options: Options): AvscType {
-  // avsc validates the input and creates the output
+  // the casts are safe: avsc validates its input, and its result has the fields of `AvscType`
   return avsc.Type.forSchema(json as avsc.Schema, options) as unknown as AvscType;
 }
 

@@ -40,8 +40,8 @@ class Comparison {
   #reversed: Comparison | undefined;
 
   /**
-   * `split`: the writer's unions that are narrowed to one branch. `only`: consider only the writer's documents of this
-   * kind.
+   * Returns the first conflict between the writer's schemas and the reader's, if any. `split` lists the writer's unions
+   * that are already narrowed to one branch. `only` restricts the check to the writer's documents of that kind.
    */
   of(given: Writer, reader: SchemaNode, path: string, split: readonly string[] = [], only?: Kind): Conflict {
     const writer = withReferencedSchemas(given);
@@ -50,7 +50,7 @@ class Comparison {
     const before = this.#order.push(pair) - 1;
     this.#compatible.add(pair);
     const conflict = this.#compare(writer, reader, path, split, only);
-    // later results may depend on the assumption about this pair
+    // the pair was wrongly assumed compatible, so discard it and every result that may depend on that assumption
     if (conflict !== undefined) for (const assumed of this.#order.splice(before)) this.#compatible.delete(assumed);
     return conflict;
   }

@@ -57,7 +57,8 @@ export const format: Format<JsonSchema> = {
     const validate = ajv.getSchema(ROOT);
     // an async validator returns a promise, which would count as success
     if (validate === undefined || '$async' in validate) throw new Error('$async is not a JSON Schema keyword');
-    // V8 compiles on the first call, which must not count against a payload's time; this also detects a $ref to itself
+    // call once now, so that V8's compile time does not count against a payload's time limit; this also detects a
+    // schema that is a $ref to itself
     validate(null);
     return { root, validate };
   },

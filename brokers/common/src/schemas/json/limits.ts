@@ -1,4 +1,4 @@
-/** Keywords of JSON Schema that hold no schemas: types, bounds, patterns, required properties. */
+/** Compares the JSON Schema keywords that contain no subschemas: types, bounds, patterns and required properties. */
 import type { JsonObject } from '../json-text.ts';
 import type { SchemaNode } from './node.ts';
 
@@ -53,7 +53,10 @@ export function limitConflict(parts: readonly SchemaNode[], reader: SchemaNode, 
   return missing === undefined ? undefined : `the reader requires ${missing}, which the writer may leave out`;
 }
 
-/** `sign` turns an upper bound into a lower one. */
+/**
+ * Describes a numeric bound of the reader that the writer does not guarantee. `sign` is -1 for an upper bound, so that
+ * it can be compared as a lower one.
+ */
 function boundConflict(
   writer: readonly JsonObject[],
   reader: JsonObject,

@@ -29,7 +29,7 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
   for (const { name } of writer.file.messageType) add(`${from}.${name}`);
   for (const [writtenName, readName] of pairs.values()) {
     const [written, read] = [writer.messages.get(writtenName), reader.messages.get(readName)];
-    if (written === undefined) continue; // built in
+    if (written === undefined) continue; // a built-in type, which is not compared
     if (read === undefined) {
       conflicts.push(`the reader has no message ${writtenName.slice(1)}`);
       continue;
@@ -40,7 +40,7 @@ export function protobufConflicts(reader: LinkedFile, writer: LinkedFile): strin
     for (const [number, field] of written.fields) {
       const other = read.fields.get(number);
       if (other === undefined) continue;
-      // the entries of a map are named after its field
+      // a map's entry type is named after its field, so the type names of two maps may differ
       const areMaps = isMap(writer, field) && isMap(reader, other);
       const conflict = areMaps ? undefined : fieldConflict(other, field);
       if (conflict !== undefined) found.push(`field ${number} (${field.name}) ${conflict}`);

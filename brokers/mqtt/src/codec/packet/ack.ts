@@ -12,7 +12,7 @@ export interface Ack {
 }
 
 /**
- * The layout shared by PUBACK, PUBREC, PUBREL and PUBCOMP:
+ * Decodes a PUBACK, PUBREC, PUBREL or PUBCOMP, which share one layout. Fields marked (5) exist only in MQTT 5.
  *
  *     packet id u16 | reason u8 (5, may be omitted with all that follows) | properties (5, may be omitted)
  */

@@ -10,7 +10,7 @@ export interface Connack {
   readonly properties: Properties;
 }
 
-/** `20 | acknowledge flags u8 | code u8 | properties (5)` */
+/** Layout: `0x20 | acknowledge flags u8 | code u8 | properties (MQTT 5 only)` */
 export function encodeConnack(packet: Connack, version: Version): Buffer {
   const writer = new ByteWriter().u8(packet.sessionPresent ? 1 : 0).u8(packet.code);
   if (version === 5) writeProperties(writer, packet.properties, new ByteWriter());

@@ -10,7 +10,7 @@ export interface Disconnect {
   readonly properties: Properties;
 }
 
-/** `E0 | reason u8 (5, may be left out) | properties (5, may be left out)` */
+/** Layout: `0xE0 | reason u8 | properties`. Both fields are optional, and exist only in MQTT 5. */
 export function decodeDisconnect(firstByte: number, body: Uint8Array, version: Version): Disconnect {
   if ((firstByte & 0x0f) !== 0) throw protocolError('flags of a DISCONNECT that are not 0 [MQTT-3.14.1-1]');
   const reader = new ByteReader(body);

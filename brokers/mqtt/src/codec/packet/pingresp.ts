@@ -4,7 +4,7 @@ export interface Pingresp {
   readonly type: 'pingresp';
 }
 
-/** `D0 00` */
+/** A PINGRESP is always the two bytes `D0 00`. */
 export function writePingresp(out: PacketOutput): number {
   const at = out.claim(2);
   out.page[at] = 0xd0;

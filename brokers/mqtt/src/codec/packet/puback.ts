@@ -6,7 +6,7 @@ export interface Puback extends Ack {
   readonly type: 'puback';
 }
 
-/** `40 | packet id u16 | reason u8 (5) | properties (5)` */
+/** Layout: `0x40 | packet id u16 | reason u8 | properties`. The last two fields exist only in MQTT 5. */
 export function decodePuback(firstByte: number, body: Uint8Array, version: Version): Puback {
   checkFlags(firstByte, 0, 'PUBACK');
   return { type: 'puback', ...decodeAck(body, version, 'PUBACK', REASONS) };

@@ -6,7 +6,7 @@ export interface Pubcomp extends Ack {
   readonly type: 'pubcomp';
 }
 
-/** `70 | packet id u16 | reason u8 (5) | properties (5)` */
+/** Layout: `0x70 | packet id u16 | reason u8 | properties`. The last two fields exist only in MQTT 5. */
 export function decodePubcomp(firstByte: number, body: Uint8Array, version: Version): Pubcomp {
   checkFlags(firstByte, 0, 'PUBCOMP');
   return { type: 'pubcomp', ...decodeAck(body, version, 'PUBCOMP', REASONS) };

@@ -22,7 +22,7 @@ export interface Publish {
 }
 
 /**
- * `3x | topic name string | packet id u16 (QoS 1, 2) | properties (5) | payload`
+ * Layout: `0x30 + flags | topic name string | packet id u16 (QoS 1, 2) | properties (MQTT 5 only) | payload`
  *
  * Bit masks of the flags in the first byte: DUP 0x08, QoS 0x06, RETAIN 0x01.
  */
@@ -60,7 +60,7 @@ export function writePublish(out: PacketOutput, packet: Publish, version: Versio
   const { topic, payload, qos } = packet;
   const first = 0x30 | (packet.dup ? 0x08 : 0) | (qos << 1) | (packet.retain ? 0x01 : 0);
   if (version !== 5 && last.payload === payload && last.topic === topic && last.first === first)
-    return writeAgain(out, packet.packetId);
+    return copyLastPacket(out, packet.packetId);
   const topicBytes = Buffer.byteLength(topic);
   let properties: Buffer = NO_BYTES;
   if (version === 5) {
@@ -109,7 +109,7 @@ let last: WrittenPacket = {
   idAt: 0,
 };
 
-function writeAgain(out: PacketOutput, packetId: number): number {
+function copyLastPacket(out: PacketOutput, packetId: number): number {
   const { page, start, bytes, idAt } = last;
   const at = out.claim(bytes);
   page.copy(out.page, at, start, start + bytes);

@@ -6,7 +6,7 @@ export interface Pubrec extends Ack {
   readonly type: 'pubrec';
 }
 
-/** `50 | packet id u16 | reason u8 (5) | properties (5)` */
+/** Layout: `0x50 | packet id u16 | reason u8 | properties`. The last two fields exist only in MQTT 5. */
 export function decodePubrec(firstByte: number, body: Uint8Array, version: Version): Pubrec {
   checkFlags(firstByte, 0, 'PUBREC');
   return { type: 'pubrec', ...decodeAck(body, version, 'PUBREC', REASONS) };

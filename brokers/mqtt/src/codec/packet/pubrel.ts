@@ -7,7 +7,7 @@ export interface Pubrel extends Ack {
   readonly type: 'pubrel';
 }
 
-/** `62 | packet id u16 | reason u8 (5) | properties (5)` */
+/** Layout: `0x62 | packet id u16 | reason u8 | properties`. The last two fields exist only in MQTT 5. */
 export function decodePubrel(firstByte: number, body: Uint8Array, version: Version): Pubrel {
   if ((firstByte & 0x0f) !== 2) throw protocolError('flags of a PUBREL that are not 2 [MQTT-3.6.1-1]');
   return { type: 'pubrel', ...decodeAck(body, version, 'PUBREL', REASONS) };

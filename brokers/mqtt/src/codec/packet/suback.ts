@@ -11,7 +11,7 @@ export interface Suback {
   readonly reason?: string;
 }
 
-/** `90 | packet id u16 | properties (5) | { code u8 }+` */
+/** Layout: `0x90 | packet id u16 | properties (MQTT 5 only) | { code u8 }+` */
 export function encodeSuback({ packetId, codes, reason }: Suback, version: Version): Buffer {
   const writer = new ByteWriter().u16(packetId);
   if (version === 5) writeProperties(writer, reason === undefined ? {} : { reasonString: reason }, new ByteWriter());

@@ -11,7 +11,7 @@ export interface Subscribe {
   readonly type: 'subscribe';
   readonly packetId: number;
   readonly identifier: number | undefined;
-  /** User properties (5). */
+  /** User properties (MQTT 5 only). */
   readonly user?: readonly UserProperty[] | undefined;
   readonly requests: readonly SubscribeRequest[];
 }
@@ -25,7 +25,7 @@ export interface SubscribeRequest {
 }
 
 /**
- * `82 | packet id u16 | properties (5) | { filter string | options u8 }+`
+ * Layout: `0x82 | packet id u16 | properties (MQTT 5 only) | { filter string | options u8 }+`
  *
  * Option bit masks: QoS 0x03, and in MQTT 5 no local 0x04, retain as published 0x08, retain handling 0x30.
  */

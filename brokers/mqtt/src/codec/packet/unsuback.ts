@@ -8,7 +8,7 @@ export interface Unsuback {
   readonly codes: readonly number[];
 }
 
-/** `B0 | packet id u16 | properties (5) | { reason u8 }+ (5)` */
+/** Layout: `0xB0 | packet id u16 | properties | { reason u8 }+`. The properties and reasons exist only in MQTT 5. */
 export function encodeUnsuback({ packetId, codes }: Unsuback, version: Version): Buffer {
   const writer = new ByteWriter().u16(packetId);
   if (version === 5) writer.u8(0).raw(Uint8Array.from(codes));

@@ -12,7 +12,7 @@ export interface Unsubscribe {
   readonly filters: readonly string[];
 }
 
-/** `A2 | packet id u16 | properties (5) | { filter string }+` */
+/** Layout: `0xA2 | packet id u16 | properties (MQTT 5 only) | { filter string }+` */
 export function decodeUnsubscribe(firstByte: number, body: Uint8Array, version: Version): Unsubscribe {
   checkFlags(firstByte, 2, 'UNSUBSCRIBE'); // [MQTT-3.10.1-1]
   const reader = new ByteReader(body);

@@ -1,9 +1,11 @@
 /**
- * The pure state machine for half messages, which are transactional messages that are not yet committed.
+ * The pure state machine for half messages, which are transactional messages that are not yet committed. Its
+ * transitions are:
  *
- *     open -> rolled back: deleted
- *     open -> publishing -> deleted atomically with the append to its topic: a crash leaves both done or neither
- *             publishing -> rejected by the topic: the commit is final, and the append is retried
+ *     open, rolled back       the half message is deleted
+ *     open, committed         it is publishing
+ *     publishing, appended    it is deleted atomically with the append: a crash leaves both done or neither
+ *     publishing, rejected    the commit is final, and the append to its topic is retried
  *
  * The first commit or rollback wins. A half message is stored here and not in its topic, so it blocks no reader.
  */
@@ -34,7 +36,10 @@ export interface HalfOptions {
   /** Receives due messages and responds with a `checked` or `end` command. */
   readonly host: Reply<DueHalf>;
   shardAt(place: ShardRef): Shard | undefined;
-  /** When the disk is full, the internal topic's reserve is kept for offsets and locks. */
+  /**
+   * Whether the disk is full. New half messages are then refused, so that the internal topic's reserved space is kept
+   * for offsets and locks.
+   */
   isDiskFull(): boolean;
 }
 
@@ -67,7 +72,10 @@ export class HalfMessages {
     else this.#progress.set(id, progress);
   }
 
-  /** Gives a producer that was checked just before a restart the full time to answer. */
+  /**
+   * Reschedules the checked messages after a load, so that a producer that got a transaction check just before a
+   * restart has the full time to answer.
+   */
   loaded(now: number): void {
     for (const [id, { isCommitted }] of this.#progress)
       if (this.#halves.has(id)) this.due.set(id, isCommitted ? now : now + this.#options.checkMs);
