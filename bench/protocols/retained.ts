@@ -84,11 +84,11 @@ async function step(name: string, work: () => Promise<number>): Promise<void> {
   await new Promise((resolve) => setImmediate(resolve));
   await turns.take();
   const since = performance.now();
-  const matchCount = await work();
+  const found = await work();
   const ms = performance.now() - since;
   const turn = await turns.take();
   const longest = `longest turn ${turn.all.toFixed(1)} ms, ${turn.work.toFixed(1)} ms without garbage collection`;
-  console.log(`${name}: ${ms.toFixed(1)} ms, ${matchCount} found; ${longest}`);
+  console.log(`${name}: ${ms.toFixed(1)} ms, ${found} found; ${longest}`);
 }
 
 /** Memory in use, in bytes. */

@@ -69,7 +69,6 @@ export async function runCheck(
   // most claims depend only on the declared capabilities, so do not open a harness for an unclaimed check
   const claimed = (canCrash: boolean): boolean => isClaimed(check, definition, stage.kind, { canCrash });
   if (!claimed(true)) return false;
-  const effort = effortOf(options);
   const timeoutMs = timeoutOf(check, options);
   // the harness's timers do not keep the process alive, so it could otherwise exit in the middle of a check
   const alive = setInterval(() => {}, 60_000);

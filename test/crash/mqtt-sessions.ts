@@ -164,11 +164,11 @@ class Reader extends Client {
   #next = new Map();
   #isStaying = false;
 
-  constructor(name, port, random, publishers, report) {
+  constructor(name, port, random, publishers, found) {
     super(name, port);
     this.#random = random;
     this.#publishers = publishers;
-    this.#report = report;
+    this.#report = found;
   }
 
   describe() {
@@ -232,9 +232,9 @@ class RetainedChecker extends Client {
   #sent = 0;
   #stopping = false;
 
-  constructor(port, report) {
+  constructor(port, found) {
     super('retained', port);
-    this.#report = report;
+    this.#report = found;
   }
 
   stop() {

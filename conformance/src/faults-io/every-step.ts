@@ -145,17 +145,17 @@ export function environmentFor({ harness }: EngineTrial, run: number): FaultEnvi
 /** Counts the steps of one run: all of them, and those that the fault applies to. */
 export async function countSteps(
   { definition }: EngineTrial,
-  environment: FaultEnvironment,
+  place: FaultEnvironment,
   { of }: StepFault,
 ): Promise<{ readonly all: number; readonly steps: number }> {
   try {
-    const engine = await environment.open();
-    const workload = new Workload(environment.prefix, definition.capabilities.append);
+    const engine = await place.open();
+    const workload = new Workload(place.prefix, definition.capabilities.append);
     await workload.run(engine);
     await engine.close();
-    return { all: environment.steps(), steps: environment.steps(of) };
+    return { all: place.steps(), steps: place.steps(of) };
   } finally {
-    await environment.dispose();
+    await place.dispose();
   }
 }
 
@@ -176,26 +176,26 @@ export async function noteIoBypassingCtxFs({ definition, harness, note }: Engine
 
 /** @returns whether the fault was triggered */
 async function runWithFault(
-  environment: FaultEnvironment,
+  place: FaultEnvironment,
   appends: boolean,
   { nth, fault, crash }: { readonly nth: number; readonly fault: StepFault; readonly crash: boolean },
 ): Promise<boolean> {
   try {
-    const hits = environment.arm(nth, fault);
-    const workload = new Workload(environment.prefix, appends);
-    const opened = await outcomeOf('open', environment.open());
+    const hits = place.arm(nth, fault);
+    const workload = new Workload(place.prefix, appends);
+    const opened = await outcomeOf('open', place.open());
     const engine: StorageEngine | undefined = opened.came === 'done' ? opened.value : undefined;
     if (engine !== undefined) await workload.run(engine);
     // a fault during `close` can only be triggered if the engine is closed
     const abandon = crash && hits() > 0;
     if (engine !== undefined && !abandon) await outcomeOf('close', engine.close());
-    environment.heal();
-    const again = await withTimeout('open', environment.reopen(abandon));
+    place.heal();
+    const again = await withTimeout('open', place.reopen(abandon));
     await workload.verify(again);
     await withTimeout('close', again.close());
     return hits() > 0;
   } finally {
-    await environment.dispose();
+    await place.dispose();
   }
 }
 

@@ -55,34 +55,34 @@ it('a cluster shrinks from five nodes to three, even if a topic has five replica
 it('removing the node with the last copies is rejected, and a forced removal reports the loss immediately', () =>
   withNodes(
     3,
-    async ({ cluster, load, at: storageOf, metric }) => {
+    async ({ cluster, load, at, metric }) => {
       await load.finish();
-      const index = [0, 1, 2].find((one) => storageOf(1).ownerOf(storageOf(1).topic('orders'), one).node === 3);
+      const index = [0, 1, 2].find((one) => at(1).ownerOf(at(1).topic('orders'), one).node === 3);
       await cluster.stop(3);
       await cluster.pause(100);
       const affected = [{ topic: 'orders', shards: [index], segments: expect.any(Number) }];
       expect((await cluster.status(1)).replicas).toMatchObject({ offline: affected, lost: [] });
-      await expect(storageOf(1).cluster.remove(3)).rejects.toMatchObject({
+      await expect(at(1).cluster.remove(3)).rejects.toMatchObject({
         code: 'DATA_AT_RISK',
         message: expect.stringContaining(`orders (shard ${index})`),
       });
 
-      await storageOf(1).cluster.remove(3, { acceptDataLoss: true });
+      await at(1).cluster.remove(3, { acceptDataLoss: true });
       cluster.machines.delete(3);
       await cluster.pause(100);
       expect((await cluster.status(1)).replicas).toMatchObject({ offline: [], lost: affected });
-      expect(warningCodes(storageOf(2))).toContain('SEGMENT_LOST');
+      expect(warningCodes(at(2))).toContain('SEGMENT_LOST');
       expect(metric(2, 'robust_cluster_unavailable_segments')).toBeGreaterThan(0);
 
       await cluster.pause(2000);
-      const topic = storageOf(1).topic('orders');
-      const owner = storageOf(storageOf(1).ownerOf(topic, index).node);
+      const topic = at(1).topic('orders');
+      const owner = at(at(1).ownerOf(topic, index).node);
       await owner.acceptLosses('orders');
       const { base } = await owner.shard(topic, index).append([batch(['after'])]);
       expect(await readAll(owner.shard(topic, index))).toEqual([`${base}:after`]);
       expect((await cluster.status(1)).replicas.lost).toEqual([]);
       await cluster.pause(15_000);
-      expect([...warningCodes(storageOf(1)), ...warningCodes(storageOf(2))]).not.toContain('SEGMENT_LOST');
+      expect([...warningCodes(at(1)), ...warningCodes(at(2))]).not.toContain('SEGMENT_LOST');
     },
     { engineSettings: { replicas: 1 } },
   ));
@@ -90,27 +90,27 @@ it('removing the node with the last copies is rejected, and a forced removal rep
 it.each(['lost with its node', 'missing from a restored disk'])(
   'a segment that is %s leaves no warning once its loss is accepted',
   (how) =>
-    withNodes(4, async ({ cluster, load, at: storageOf }) => {
+    withNodes(4, async ({ cluster, load, at }) => {
       const { disk } = cluster.machines.get(4);
       const backup = disk.backup();
-      const topic = await storageOf(4).createTopic('single', { overrides: { engineSettings: { replicas: 1 } } });
-      await storageOf(4).moveShard(topic, 0, 4);
+      const topic = await at(4).createTopic('single', { overrides: { engineSettings: { replicas: 1 } } });
+      await at(4).moveShard(topic, 0, 4);
       await cluster.pause(1000);
       for (let count = 0; count < 50; count++)
-        await storageOf(4)
+        await at(4)
           .shard(topic, 0)
           .append([batch(['x'])]);
       cluster.kill(4);
       await cluster.pause(4000);
       if (how === 'lost with its node') {
-        await storageOf(1).cluster.remove(4, { acceptDataLoss: true });
+        await at(1).cluster.remove(4, { acceptDataLoss: true });
         cluster.machines.delete(4);
       } else {
         disk.restore(backup);
         await cluster.start(4);
       }
       await cluster.pause(40_000);
-      const owner = storageOf(storageOf(1).ownerOf(topic, 0).node);
+      const owner = at(at(1).ownerOf(topic, 0).node);
       expect(owner.status().problems).toMatchObject([
         { code: 'SEGMENT_LOST', detail: expect.stringContaining('--accept-loss') },
       ]);
@@ -122,53 +122,51 @@ it.each(['lost with its node', 'missing from a restored disk'])(
 );
 
 it("a node in an open segment's quorum cannot be removed while another of its nodes is down", () =>
-  withNodes(5, async ({ cluster, load, at: storageOf }) => {
+  withNodes(5, async ({ cluster, load, at }) => {
     await load.add('wide', { shards: 20 });
     await cluster.pause(1000);
     for (const node of [4, 5]) cluster.kill(node);
     await cluster.pause(5000);
-    await expect(storageOf(1).cluster.remove(4)).rejects.toMatchObject({ code: 'DATA_AT_RISK' });
+    await expect(at(1).cluster.remove(4)).rejects.toMatchObject({ code: 'DATA_AT_RISK' });
     await cluster.start(5);
     await cluster.pause(1000);
-    await storageOf(1).cluster.remove(4);
+    await at(1).cluster.remove(4);
     cluster.machines.delete(4);
     await load.finish();
   }));
 
 it('a node is not drained while stopping it would break a quorum', () =>
-  withNodes(3, async ({ cluster, at: storageOf }) => {
+  withNodes(3, async ({ cluster, at }) => {
     const refusal = (text) => ({ code: 'QUORUM_AT_RISK', message: expect.stringContaining(text) });
-    await storageOf(1).cluster.drain(2);
-    await expect(storageOf(1).cluster.drain(3)).rejects.toMatchObject(
+    await at(1).cluster.drain(2);
+    await expect(at(1).cluster.drain(3)).rejects.toMatchObject(
       refusal('Meta needs 2 of the voters 1, 2, 3, and node 2 is draining'),
     );
     await cluster.stop(2);
-    await expect(storageOf(1).cluster.drain(3)).rejects.toMatchObject(
+    await expect(at(1).cluster.drain(3)).rejects.toMatchObject(
       refusal('engine journal needs 2 of the journal nodes 1, 2, 3, and node 2 is down'),
     );
-    await storageOf(1).cluster.drain(3, { force: true });
+    await at(1).cluster.drain(3, { force: true });
     await cluster.pause(5000);
     expect((await cluster.nodeStatus(3, 1)).drain).toMatchObject({ shardsLeft: 0, canStop: false });
     await cluster.start(2);
     expect(await cluster.within(20_000, async () => (await cluster.nodeStatus(3, 1)).drain.canStop)).toBe(true);
 
-    await storageOf(1).cluster.undrain(3);
-    await storageOf(1).createTopic('ledger', { overrides: { engineSettings: { quorum: 3 } } });
-    await expect(storageOf(1).cluster.drain(3)).rejects.toMatchObject(
-      refusal('topic ledger needs 3 of the journal nodes'),
-    );
+    await at(1).cluster.undrain(3);
+    await at(1).createTopic('ledger', { overrides: { engineSettings: { quorum: 3 } } });
+    await expect(at(1).cluster.drain(3)).rejects.toMatchObject(refusal('topic ledger needs 3 of the journal nodes'));
   }));
 
 it.each(['stop', 'kill'])('a decommission survives a %s of the node, but a drain does not', (end) =>
-  withNodes(5, async ({ cluster, at: storageOf }) => {
-    await storageOf(1).cluster.drain(4);
-    await storageOf(1).cluster.drain(5, { decommission: true });
+  withNodes(5, async ({ cluster, at }) => {
+    await at(1).cluster.drain(4);
+    await at(1).cluster.drain(5, { decommission: true });
     for (const node of [4, 5]) await cluster[end](node);
     for (const node of [4, 5]) await cluster.start(node);
     await cluster.pause(100);
     expect(await cluster.nodeStatus(4, 1)).toMatchObject({ state: 'up' });
     expect(await cluster.nodeStatus(5, 1)).toMatchObject({ state: 'draining', drain: { isDecommission: true } });
-    await storageOf(1).cluster.undrain(5);
+    await at(1).cluster.undrain(5);
     expect(await cluster.nodeStatus(5, 1)).toMatchObject({ state: 'up' });
   }),
 );
@@ -176,9 +174,9 @@ it.each(['stop', 'kill'])('a decommission survives a %s of the node, but a drain
 it("a decommission waits for a topic that is migrating off the node's disk", () =>
   withNodes(
     4,
-    async ({ cluster, load, at: storageOf }) => {
-      await expect(storageOf(4).cluster.drain(1, { decommission: true })).rejects.toMatchObject({ code: 'ONLY_COPY' });
-      await storageOf(4).alterTopic('orders', { engine: 'journal' });
+    async ({ cluster, load, at }) => {
+      await expect(at(4).cluster.drain(1, { decommission: true })).rejects.toMatchObject({ code: 'ONLY_COPY' });
+      await at(4).alterTopic('orders', { engine: 'journal' });
       await decommission(cluster, 1, 4);
       await load.finish();
     },
@@ -186,17 +184,17 @@ it("a decommission waits for a topic that is migrating off the node's disk", () 
   ));
 
 it('misplaced segments are counted as soon as a node is drained', () =>
-  withNodes(3, async ({ cluster, at: storageOf, metric }) => {
+  withNodes(3, async ({ cluster, at, metric }) => {
     await cluster.join();
     await cluster.pause(6000);
     expect(metric(2, 'robust_journal_misplaced_segments')).toBe(0);
-    await storageOf(2).cluster.drain(1);
+    await at(2).cluster.drain(1);
     await cluster.pause(50);
     for (const node of cluster.ids) expect(metric(node, 'robust_journal_misplaced_segments')).toBeGreaterThan(0);
   }));
 
 it('a dead node shows in the warnings and metrics of the others', () =>
-  withNodes(3, async ({ cluster, at: storageOf, metric }) => {
+  withNodes(3, async ({ cluster, at, metric }) => {
     const names = ['nodes_up', 'nodes_expected', 'tolerated_failures', 'ownerless_shards', 'failovers_total'];
     const gauges = () => Object.fromEntries(names.map((name) => [name, metric(1, `robust_cluster_${name}`)]));
     const healthyGauges = {
@@ -207,41 +205,41 @@ it('a dead node shows in the warnings and metrics of the others', () =>
       failovers_total: 0,
     };
     expect(gauges()).toEqual(healthyGauges);
-    expect(warningCodes(storageOf(1))).toEqual([]);
+    expect(warningCodes(at(1))).toEqual([]);
     cluster.kill(3);
     await cluster.pause(4000);
     expect(gauges()).toEqual({ ...healthyGauges, nodes_up: 2, tolerated_failures: 0, failovers_total: 1 });
     expect(metric(2, 'robust_cluster_under_replicated_segments')).toBeGreaterThan(0);
-    expect(storageOf(2).status()).toMatchObject({
+    expect(at(2).status()).toMatchObject({
       ready: true,
       warnings: [{ code: 'NO_REDUNDANCY', detail: expect.stringContaining('Start or repair node 3') }],
     });
     await cluster.start(3);
     const isReplicated = async () => metric(2, 'robust_cluster_under_replicated_segments') === 0;
     expect(await cluster.within(40_000, isReplicated)).toBe(true);
-    expect(warningCodes(storageOf(2))).toEqual([]);
+    expect(warningCodes(at(2))).toEqual([]);
   }));
 
 it('an impaired node keeps the shards on its own disk and reports why it is not ready', () =>
-  withNodes(3, async ({ cluster, load, at: storageOf, metric }) => {
+  withNodes(3, async ({ cluster, load, at, metric }) => {
     await load.add('local', { shards: 3, engine: 'disk' });
     await cluster.pause(2000);
     cluster.machines.get(2).disk.delayMs = Number.POSITIVE_INFINITY;
     await cluster.pause(15_000);
     expect(await cluster.nodeStatus(2, 1)).toMatchObject({ state: 'up', impaired: 'disk', shards: 1 });
     expect(load.takeOutage(['local']).ms).toBeLessThan(10_000);
-    expect(storageOf(2).status()).toMatchObject({ ready: false, problems: [{ code: 'NODE_IMPAIRED' }] });
-    expect(warningCodes(storageOf(1))).toEqual(['NODE_IMPAIRED', 'NO_REDUNDANCY']);
+    expect(at(2).status()).toMatchObject({ ready: false, problems: [{ code: 'NODE_IMPAIRED' }] });
+    expect(warningCodes(at(1))).toEqual(['NODE_IMPAIRED', 'NO_REDUNDANCY']);
     expect(metric(1, 'robust_cluster_nodes_impaired')).toBe(1);
-    expect(storageOf(2).isIsolated()).toBe(false);
+    expect(at(2).isIsolated()).toBe(false);
   }));
 
 it('no node is isolated while Meta is down for all of them', () =>
-  withNodes(3, async ({ cluster, at: storageOf }) => {
+  withNodes(3, async ({ cluster, at }) => {
     for (const machine of cluster.machines.values()) machine.isCutOffFromMeta = true;
     await cluster.pause(15_000);
-    expect(cluster.ids.map((node) => storageOf(node).isIsolated())).toEqual([false, false, false]);
+    expect(cluster.ids.map((node) => at(node).isIsolated())).toEqual([false, false, false]);
     for (const node of [1, 2]) cluster.machines.get(node).isCutOffFromMeta = false;
     await cluster.pause(4000);
-    expect(cluster.ids.map((node) => storageOf(node).isIsolated())).toEqual([false, false, true]);
+    expect(cluster.ids.map((node) => at(node).isIsolated())).toEqual([false, false, true]);
   }));

@@ -70,7 +70,7 @@ test('the ring grows for an oversized entry once it is empty, and notifies the w
 });
 
 test('published data wakes the worker, or keeps it from sleeping', () => {
-  const { ring, ints, asleep: markWorkerAsleep } = setUp(100);
+  const { ring, ints, asleep } = setUp(100);
   ring.write(Buffer.from('abc'));
   expect(ints[CONTROL.published]).toBe(0);
   const before = ints[CONTROL.wake];
@@ -78,25 +78,25 @@ test('published data wakes the worker, or keeps it from sleeping', () => {
   expect(ints[CONTROL.published]).toBe(3);
   // the worker may be about to wait on the old value
   expect(ints[CONTROL.wake]).not.toBe(before);
-  markWorkerAsleep();
+  asleep();
   ring.write(Buffer.from('d'));
   ring.publish();
   expect([ints[CONTROL.published], woken]).toEqual([4, 1]);
 });
 
 test('a message wakes the worker, and increments the mail counter', () => {
-  const { ring, ints, asleep: markWorkerAsleep } = setUp(100);
-  markWorkerAsleep();
+  const { ring, ints, asleep } = setUp(100);
+  asleep();
   ring.mailSent();
   expect([ints[CONTROL.mail], ints[CONTROL.wake], woken]).toEqual([1, 1, 1]);
 });
 
 test('an early publish is wanted only when the worker sleeps and much data is pending', () => {
-  const { ring, ints, asleep: markWorkerAsleep } = setUp(1024 * 1024);
+  const { ring, ints, asleep } = setUp(1024 * 1024);
   const largeBytes = 64 * 1024;
   ring.skip(largeBytes);
   expect(ring.isWaitedFor).toBe(false);
-  markWorkerAsleep();
+  asleep();
   expect(ring.isWaitedFor).toBe(true);
   ring.publish();
   expect(ring.isWaitedFor).toBe(false);

@@ -163,7 +163,7 @@ class RelaySession {
 
   #reply(id: number, answered: Promise<unknown>): undefined {
     answered.then(
-      (handleRequest) => this.#emit({ id, answer: handleRequest }),
+      (result) => this.#emit({ id, answer: result }),
       (error: unknown) => this.#emit({ id, refusal: toRelayError(error) }),
     );
     return undefined;
