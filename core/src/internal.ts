@@ -9,6 +9,20 @@ export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync } from './batch/validate.ts';
 export { initCluster } from './cluster/cluster.ts';
+export {
+  admittedNodeRow,
+  DISPOSABLE_IDS_KEY,
+  type DisposableIds,
+  disposableIdsCodec,
+  FIRST_DISPOSABLE_ID,
+  findNodeWithoutDisposables,
+  isSpentId,
+  LAST_DISPOSABLE_ID,
+  MEMBER_PREFIX,
+  readDisposableIds,
+  removeDisposable,
+  wasDisposed,
+} from './cluster/disposable-rows.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';

@@ -35,6 +35,8 @@ export interface StorageOptions {
   readonly pings?: Nodes;
   /** How long this node may miss heartbeats before it is declared down; 2000 by default. */
   readonly failureTimeoutMs?: number;
+  /** For a disposable broker: how long it may be down before the controller removes it; five minutes by default. */
+  readonly removeAfterMs?: number;
   /** True until the rest of the node has started. Until then its heartbeat timeout is longer. */
   readonly isStarting?: () => boolean;
   /** The voting members of Meta, if the nodes store Meta themselves. */

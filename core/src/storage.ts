@@ -429,6 +429,8 @@ class NodeStorage implements Storage {
       throw new StorageError('INVALID_ARGUMENT', `no node ${to} is up in this cluster as a broker`, {
         hint: 'Specify a node that `robust-server cluster status` shows as up, with the role broker',
       });
+    if (!cluster.mayOwn(to, topic))
+      throw new StorageError('INVALID_ARGUMENT', `node ${to} is disposable, and ${topic.name} is on a node-local engine`);
     this.ownerOf(topic, index);
     if (refusePinned) await refusePinnedShard({ ...this.#environment, cluster }, { topic, index, to });
     await cluster.move(topic.id, index, to);

@@ -1,4 +1,5 @@
 import type { SecureContextOptions } from 'node:tls';
+import type { RobustError } from '@robustmq/core';
 import type { MemberStatus } from './raft/member-status.ts';
 
 /** This node's cluster membership, and the operator's commands for managing members. */
@@ -25,4 +26,6 @@ export interface MetaMember {
   transfer(to?: number): Promise<void>;
   /** Anyone with the token in this file can join. */
   readonly tokenFile: string;
+  /** On a node without the role meta: resolves when the members refuse it for good, for example after its removal. */
+  readonly refused?: Promise<RobustError>;
 }

@@ -151,6 +151,11 @@ export class Link {
     this.#connect();
   }
 
+  /** It has no connection and no call. */
+  get isIdle(): boolean {
+    return this.#connection === undefined && this.#waiting.length === 0;
+  }
+
   get lastError(): string | undefined {
     return this.#lastError?.message;
   }

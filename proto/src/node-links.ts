@@ -231,6 +231,7 @@ export class NodeLinks implements Nodes {
     let link = this.#links.get(name);
     if (link === undefined) {
       const { address, logger } = this.#options;
+      this.#forgetDeparted();
       link = new Link({
         ...this.#options,
         to: node,
@@ -243,6 +244,12 @@ export class NodeLinks implements Nodes {
       this.#links.set(name, link);
     }
     return link;
+  }
+
+  /** Drops the links to nodes that have no address, which would otherwise pile up as disposable brokers come and go. */
+  #forgetDeparted(): void {
+    for (const [name, link] of this.#links)
+      if (link.isIdle && this.#options.address(Number.parseInt(name, 10)) === undefined) this.#links.delete(name);
   }
 
   #callLocal(service: string, request: Body, { timeoutMs = 10_000, signal }: CallOptions): Promise<Uint8Array> {

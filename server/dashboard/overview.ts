@@ -58,11 +58,11 @@ function stateOf({ state, impaired, drain }: ClusterJson['nodes'][number]): stri
 }
 
 function Cluster(): View {
-  const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) =>
+  const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) => [
     table(cluster.nodes, {
       Node: ({ id }) => (id === cluster.asked ? `${id} (this node)` : id),
       State: (node) => h('span', { class: node.state === 'up' && !node.impaired ? 'good' : 'bad' }, stateOf(node)),
-      Roles: ({ roles }) => roles?.join(', ') ?? 'all',
+      Roles: ({ roles, isDisposable }) => (isDisposable ? 'disposable broker' : (roles?.join(', ') ?? 'all')),
       Zone: ({ zone }) => zone,
       Leads: ({ id }) =>
         [id === cluster.controller && 'placement', id === cluster.meta?.leader && 'metadata']
@@ -71,6 +71,8 @@ function Cluster(): View {
       Version: ({ version }) => version,
       '#Shards': ({ shards }) => count(shards),
     }),
-  );
+    cluster.disposable !== undefined &&
+      h('p', {}, `Disposable brokers: ${count(cluster.disposable.joined)} joined, ${count(cluster.disposable.removed)} removed.`),
+  ]);
   return card('Cluster', nodes);
 }

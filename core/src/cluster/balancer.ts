@@ -5,12 +5,18 @@
 import type { Topic } from '../adapter.ts';
 import type { MetaGuard } from '../meta/port.ts';
 import type { Cluster } from './cluster.ts';
+import { planFirstShare } from './first-share.ts';
 import type { ScanOptions } from './only-copies.ts';
 import { Placement } from './placement.ts';
 import { shardName } from './rows.ts';
 
 /** Maximum number of moves in progress. */
 const MAX_CONCURRENT_MOVES = 20;
+/** The same while a disposable broker is new or stopping, since it has only seconds. */
+const MAX_URGENT_MOVES = 200;
+const MOVES_PER_COMMIT = 50;
+/** A disposable broker is new from the first of these times after it has registered until the second. */
+const NEWCOMER_MS = { from: 1000, until: 60_000 };
 /** After a move is requested, the shard is not moved again for this long. */
 const COOLDOWN_MS = 600_000;
 /** Cooldown on a draining node: whatever prevented the last move may have cleared. */
@@ -53,6 +59,7 @@ export class Balancer {
     const nodes = cluster.upBrokers();
     for (const { node, session } of nodes)
       if (this.#seen.get(node)?.session !== session) this.#seen.set(node, { session, since: now });
+    for (const node of this.#seen.keys()) if (cluster.stateOf(node) === undefined) this.#seen.delete(node);
     const moves = [...cluster.moves()];
     const recordRequest = (name: string): void =>
       void this.#requested.set(name, { at: now, from: cluster.ownerByName(name)?.node });
@@ -67,7 +74,9 @@ export class Balancer {
       overdue.has(name) || !cluster.acceptsShards(to) || !isOwnedByOtherLiveNode(cluster, name, to);
     const obsolete = moves.filter(isObsolete);
     await cluster.cancelMoves(obsolete.map(([name]) => name));
-    const freeSlots = MAX_CONCURRENT_MOVES - (moves.length - obsolete.length);
+    const newcomers = nodes.flatMap(({ node }) => (this.#isNewcomer(node) ? node : []));
+    const isUrgent = newcomers.length > 0 || nodes.some(({ node, isDraining }) => isDraining && cluster.isDisposable(node));
+    const freeSlots = (isUrgent ? MAX_URGENT_MOVES : MAX_CONCURRENT_MOVES) - (moves.length - obsolete.length);
     if (freeSlots <= 0) return;
     const isSettled = (node: number): boolean => this.#isSettled(node);
     const isInCooldown = (name: string, isDraining: boolean): boolean => {
@@ -78,12 +87,17 @@ export class Balancer {
         ? request.from === cluster.ownerByName(name)?.node && now - request.at < DRAIN_COOLDOWN_MS
         : now - request.at < COOLDOWN_MS;
     };
-    const planned = this.#plan({ capacity: freeSlots, isSettled, isInCooldown });
-    const movable = await this.#withoutLocalData(planned);
-    if (movable.length > 0 && !(await cluster.ask(movable, [guard]))) return;
-    for (const { name } of planned) {
-      this.#requested.delete(name);
-      recordRequest(name);
+    const constraints = { capacity: freeSlots, isSettled, isInCooldown };
+    let planned = this.#planFirstShare(newcomers, constraints);
+    if (planned.length === 0) planned = this.#plan(constraints);
+    while (planned.length > 0) {
+      const some = planned.splice(0, MOVES_PER_COMMIT);
+      const movable = await this.#withoutLocalData(some);
+      if (movable.length > 0 && !(await cluster.ask(movable, [guard]))) return;
+      for (const { name } of some) {
+        this.#requested.delete(name);
+        recordRequest(name);
+      }
     }
   }
 
@@ -95,8 +109,17 @@ export class Balancer {
     return this.#options.cluster.failuresOf(node) > 1 && !this.#isSettled(node);
   }
 
+  /** A disposable broker that has just joined. It has never failed, so it need not prove that it stays up. */
+  #isNewcomer(node: number): boolean {
+    const { cluster, clock } = this.#options;
+    if (!cluster.isDisposable(node) || !cluster.acceptsShards(node) || cluster.failuresOf(node) > 0) return false;
+    const ageMs = clock.monotonic() - (this.#seen.get(node)?.since ?? Number.POSITIVE_INFINITY);
+    return ageMs >= NEWCOMER_MS.from && ageMs < NEWCOMER_MS.until;
+  }
+
   #isSettled(node: number): boolean {
     const { cluster, clock } = this.#options;
+    if (this.#isNewcomer(node)) return true;
     const seen = this.#seen.get(node);
     const isCurrent = cluster.upBrokers().some((one) => one.node === node && one.session === seen?.session);
     const doublings = Math.min(Math.max(cluster.failuresOf(node) - 1, 0), MAX_DOUBLINGS);
@@ -129,6 +152,30 @@ export class Balancer {
     return movable;
   }
 
+  /** Shards that have moved recently may move again, since brokers often join one after the other. */
+  #planFirstShare(newcomers: readonly number[], { capacity, isInCooldown }: PlanConstraints): Move[] {
+    const { cluster } = this.#options;
+    const [anyNewcomer] = newcomers;
+    if (anyNewcomer === undefined) return [];
+    const nodes = cluster.upBrokers();
+    const placement = new Placement(cluster);
+    // the shards of a draining node move first, and may fill the newcomers up
+    const isBusyDraining = nodes.some(
+      ({ node, isDraining }) => isDraining && cluster.isDisposable(node) && placement.of(node) > 0,
+    );
+    if (isBusyDraining) return [];
+    const moving = new Set([...cluster.moves()].map(([name]) => name));
+    const isExcluded = (name: string, topic: Topic): boolean =>
+      moving.has(name) || isInCooldown(name, true) || !cluster.mayOwn(anyNewcomer, topic);
+    return planFirstShare({
+      placement,
+      newcomers,
+      brokers: nodes.flatMap(({ node, isDraining }) => (isDraining ? [] : node)),
+      capacity,
+      shardsOf: (node) => this.#movable(node, isExcluded),
+    }).map((move) => ({ ...move, isLocal: false }));
+  }
+
   #plan({ capacity: freeSlots, isSettled, isInCooldown }: PlanConstraints): Move[] {
     const { cluster } = this.#options;
     const nodes = cluster.upBrokers();
@@ -144,13 +191,15 @@ export class Balancer {
     for (const { node: from, isDraining } of nodes) {
       if (!isDraining && !isOverloaded(from)) continue;
       const targets = settled.length > 0 || !isDraining ? settled : eligible;
+      if (targets.length === 0) continue;
       for (const { topic, name } of this.#movable(from, (shard) => isInCooldown(shard, isDraining))) {
         const to = placement.chooseNode(
           isDraining ? targets : targets.filter((node) => placement.of(node) < mean),
           topic,
           from,
         );
-        if (moves.length >= freeSlots || to === undefined) break;
+        if (moves.length >= freeSlots) break;
+        if (to === undefined) continue;
         if (!isDraining && placement.of(from) <= Math.ceil(mean)) break;
         placement.put(topic, to, from);
         const isLocal = this.#options.engines.get(topic.settings.engine)?.capabilities.placement !== 'cluster';
@@ -161,12 +210,12 @@ export class Balancer {
   }
 
   /** Yields the node's movable shards, each time from the topic that has the most of them left. */
-  *#movable(node: number, isInCooldown: (name: string) => boolean): Generator<{ topic: Topic; name: string }> {
+  *#movable(node: number, isExcluded: (name: string, topic: Topic) => boolean): Generator<{ topic: Topic; name: string }> {
     const { cluster, topics } = this.#options;
     const left: { topic: Topic; names: string[] }[] = [];
     for (const topic of topics()) {
       const names = Array.from({ length: topic.shards }, (_, index) => shardName(topic.id, index)).filter(
-        (name) => cluster.assignedNodeOf(name) === node && !isInCooldown(name),
+        (name) => cluster.assignedNodeOf(name) === node && !isExcluded(name, topic),
       );
       if (names.length > 0) left.push({ topic, names });
     }

@@ -3,7 +3,10 @@ import type { ClusterNode, Topic } from '../adapter.ts';
 import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
+import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Logger, Random } from '../world.ts';
+import { wasDisposed } from './disposable-rows.ts';
+import { localInstanceOf } from './local-topics.ts';
 import { hasRole, type Impairment, type NodeRole, type NodeTraits, type RegisteredNode, traitsOf } from './roles.ts';
 import {
   CLUSTER_KEY,
@@ -26,6 +29,7 @@ export interface ClusterOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly engines: ReadonlyMap<string, EngineInstance>;
   /** Called when a shard's owner or move target changes. */
   changed(topicId: string, shard: number): void;
   /** A node has started, stopped, or changed its state. */
@@ -41,7 +45,8 @@ export async function founderOf(meta: Meta): Promise<number | undefined> {
 /** Whether the node was permanently removed from the cluster. */
 export async function isRemoved(meta: Meta, node: number): Promise<boolean> {
   const found = await meta.get(`${NODES}${node}`);
-  return found !== undefined && nodeCodec.decode(found.value, found.key).state === 'removed';
+  if (found === undefined) return await wasDisposed(meta, node);
+  return nodeCodec.decode(found.value, found.key).state === 'removed';
 }
 
 export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
@@ -51,9 +56,9 @@ export async function registeredNodes(meta: Meta): Promise<RegisteredNode[]> {
   return nodes;
 }
 
-/** @returns an empty array for a removed node */
+/** @returns an empty array for a node that is not expected to return */
 function asRegistered(id: string, row: NodeRow): RegisteredNode[] {
-  if (row.state === 'removed') return [];
+  if (row.state === 'removed' || (row.state === 'down' && row.isDisposable === true)) return [];
   const isUp = row.state === 'up';
   const impairment = impairmentOf(row);
   const isDraining = (isUp && row.draining === true) || row.decommissioning === true;
@@ -90,6 +95,7 @@ export class Cluster {
   readonly #founder: number;
   readonly #meta: Meta;
   readonly #random: Random;
+  readonly #engines: ClusterOptions['engines'];
   readonly #nodes: FollowedRows<NodeRow>;
   readonly #owners: FollowedRows<OwnerRow>;
   readonly #moves: FollowedRows<MoveRow>;
@@ -103,6 +109,7 @@ export class Cluster {
     this.#founder = founder;
     this.#meta = options.meta;
     this.#random = options.random;
+    this.#engines = options.engines;
     [this.#nodes, this.#owners, this.#moves] = rows;
   }
 
@@ -256,6 +263,21 @@ export class Cluster {
   /** Whether the node is a broker that is up and not draining. */
   acceptsShards(node: number): boolean {
     return this.isUpAs(node, 'broker') && !this.isDraining(node);
+  }
+
+  isDisposable(node: number): boolean {
+    return this.traitsOf(node).isDisposable === true;
+  }
+
+  /**
+   * A disposable broker may not own a shard that stores records on its owner. If only the topic's archive does, it may
+   * stand in while no other broker can serve, and archiving waits.
+   */
+  mayOwn(node: number, { settings }: Topic): boolean {
+    const local = this.isDisposable(node) ? localInstanceOf(settings, this.#engines) : undefined;
+    if (local === undefined) return true;
+    if (local === settings.engine) return false;
+    return !this.upBrokers().some((other) => !this.isDisposable(other.node) && this.canServe(other.node));
   }
 
   isDraining(node: number): boolean {

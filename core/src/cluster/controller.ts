@@ -135,6 +135,8 @@ export class Controller {
     const { cluster, clock, lastHeartbeatOf, failureTimeoutMs = DEFAULT_FAILURE_TIMEOUT_MS } = this.#options;
     const now = clock.monotonic();
     const silent: number[] = [];
+    for (const node of this.#lastHeartbeats.keys())
+      if (cluster.stateOf(node) === undefined) this.#lastHeartbeats.delete(node);
     for (const [id, { state, session }] of cluster.nodes()) {
       const node = Number(id);
       const { at, count, timeoutMs = failureTimeoutMs } = lastHeartbeatOf(node) ?? {};
@@ -255,8 +257,9 @@ export class Controller {
   #needsOwner(topic: Topic, index: number, serving: ReadonlySet<number>): boolean {
     const { cluster } = this.#options;
     const owner = cluster.ownerOf(topic.id, index);
+    if (owner !== undefined && serving.has(owner.node) && cluster.mayOwn(owner.node, topic)) return false;
+    if (![...serving].some((node) => cluster.mayOwn(node, topic))) return false;
     if (owner === undefined) return true;
-    if (serving.has(owner.node)) return false;
     return this.#waiting.get(shardName(topic.id, index)) !== this.#waitKey(topic, owner.epoch, owner.node);
   }
 
@@ -321,7 +324,7 @@ export class Controller {
       this.#waiting.set(name, this.#waitKey(topic, epoch, former));
       return undefined;
     }
-    const node = home ?? placement.chooseNode(fit, topic);
+    const node = home ?? placement.chooseNode(fit, topic) ?? placement.chooseNode([...serving], topic);
     if (node !== undefined) placement.put(topic, node);
     return node;
   }

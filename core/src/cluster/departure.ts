@@ -2,6 +2,7 @@
 import type { SegmentReplicas } from '../engine.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import { mayMove } from '../shard/moves.ts';
+import type { Random } from '../world.ts';
 import { registeredNodes } from './cluster.ts';
 import { storedSegments } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, quorumsOf } from './quorums.ts';
@@ -15,6 +16,7 @@ import {
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 export interface DepartureOptions extends CensusOptions {
+  readonly random: Random;
   /** The voting members of Meta. Empty with etcd. */
   voters(): Promise<readonly number[]>;
 }

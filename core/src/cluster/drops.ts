@@ -72,10 +72,10 @@ export function deleteLater(environment: ShardEnvironment, rows: readonly Segmen
   });
 }
 
-/** Asks every other node to delete what a deleted topic has left on its disks. */
+/** Asks every other node that may store segments to delete what a deleted topic has left on its disks. */
 export function delegateTopicDeletion({ cluster }: Pick<ShardEnvironment, 'cluster'>, prefix: string): Put[] {
-  return [...(cluster?.nodes() ?? [])].flatMap(([node, { state }]) =>
-    state === 'removed' || Number(node) === cluster?.node
+  return [...(cluster?.nodes() ?? [])].flatMap(([node, { state, isDisposable }]) =>
+    state === 'removed' || isDisposable === true || Number(node) === cluster?.node
       ? []
       : [{ key: `drop/${node}/${prefix}`, value: dropCodec.encode({ prefix }) }],
   );

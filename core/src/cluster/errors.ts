@@ -1,4 +1,5 @@
 import { StorageError } from '../errors.ts';
+import { FIRST_DISPOSABLE_ID } from './disposable-rows.ts';
 import type { OwnerRow } from './rows.ts';
 
 export function notOwner(where: string, owner: number | OwnerRow | undefined): StorageError {
@@ -17,9 +18,13 @@ export function nodeDown(where: string, node: number): StorageError {
 
 /** The shard's owner is down. Another node may take the shard over shortly. */
 export function ownerDown(where: string, node: number): StorageError {
+  const remedy =
+    node >= FIRST_DISPOSABLE_ID
+      ? 'start a broker'
+      : `start node ${node}; if its disk is gone for good: robust-server cluster remove ${node}`;
   return new StorageError('NODE_DOWN', `its owner, node ${node}, is down`, {
     where,
-    hint: `Try again. If the error persists, start node ${node}; if its disk is gone for good: robust-server cluster remove ${node}`,
+    hint: `Try again. If the error persists, ${remedy}`,
   });
 }
 

@@ -21,12 +21,14 @@ import {
 } from '../shard/chain.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import type { Random } from '../world.ts';
+import { skipDisposableIds } from './disposable-rows.ts';
 import { OWNERS, ownerCodec, shardName } from './rows.ts';
 
 const SKIPPED_OFFSETS: number = 2 ** 40;
 const SKIPPED_EPOCHS: number = 2 ** 20;
 const SKIPPED_SEGMENTS: number = 10 ** 6;
 const SKIPPED_PRODUCER_IDS: number = 10 ** 9;
+const SKIPPED_NODE_IDS: number = 10 ** 6;
 const COMMIT_BATCH_SIZE = 64;
 
 /**
@@ -51,6 +53,7 @@ export async function skipLostCommits(meta: Meta, random: Random): Promise<numbe
     mutations = [];
   }
   await meta.commitEach(mutations);
+  await skipDisposableIds(meta, random, SKIPPED_NODE_IDS);
   await skipProducerIds(meta, random, SKIPPED_PRODUCER_IDS);
   return count;
 }

@@ -7,12 +7,14 @@ import type { Meta, MetaGuard } from '../meta/port.ts';
 import type { Clock, Logger, Metrics, Random } from '../world.ts';
 import { Balancer } from './balancer.ts';
 import { Controller } from './controller.ts';
+import { Disposal } from './disposal.ts';
 import { NodeHealth, type NodeHealthOptions } from './health/node-health.ts';
 import {
   HEARTBEAT_INTERVAL_MS,
   HEARTBEATS,
   type HeartbeatRow,
   heartbeatCodec,
+  NODE_FEATURES,
   NODES,
   type NodeRow,
   nodeCodec,
@@ -24,6 +26,8 @@ const FORGET_FAILURES_MS = 3_600_000;
 export interface MemberOptions extends NodeHealthOptions {
   /** The program's version. */
   readonly version?: string | undefined;
+  /** For a disposable broker: how long it may be down before it is removed. */
+  readonly removeAfterMs?: number;
   /** The names of this node's engine instances. */
   readonly instances: readonly string[];
   readonly meta: Meta;
@@ -47,6 +51,7 @@ export class Member {
   readonly balancer: Balancer;
   readonly health: NodeHealth;
   readonly #controller: Controller;
+  readonly #disposal: Disposal;
   /** Separate from the heartbeat loop, which may block on Meta. */
   readonly #healthLoop: Loop;
   readonly #heartbeatLoop: Loop;
@@ -72,6 +77,7 @@ export class Member {
     this.#options = options;
     this.#heartbeats = heartbeats;
     this.balancer = new Balancer(options);
+    this.#disposal = new Disposal(options);
     this.#controller = new Controller({
       ...options,
       balancer: this.balancer,
@@ -100,7 +106,7 @@ export class Member {
       prefix: HEARTBEATS,
       codec: heartbeatCodec,
       took: (node, known) => {
-        if (known !== undefined) health.onHeartbeat(Number(node), known.row);
+        health.onHeartbeat(Number(node), known?.row);
         if (Number(node) !== options.cluster.node) options.onWallTime(node, known?.row.at);
       },
     });
@@ -109,6 +115,7 @@ export class Member {
     member.#healthLoop.run();
     member.#heartbeatLoop.run();
     member.#controllerLoop.run();
+    member.#disposal.start();
     return member;
   }
 
@@ -126,18 +133,29 @@ export class Member {
   /** Marks this node as down, so that the others do not wait for its failure timeout. */
   async leave(): Promise<void> {
     this.health.close();
-    await Promise.all([this.#healthLoop.stop(), this.#heartbeatLoop.stop(), this.#controllerLoop.stop()]);
+    const loops = [this.#healthLoop, this.#heartbeatLoop, this.#controllerLoop, this.#disposal];
+    await Promise.all(loops.map((loop) => loop.stop()));
     await this.#heartbeats.close();
     if (this.#isReplaced) return;
-    const { meta, random, traits } = this.#options;
+    const { meta, random } = this.#options;
     await this.#controller.leave();
     // an operator may have changed the row since this node wrote it
     const { key } = this.#guard;
     const found = await meta.get(key);
     const row = found && nodeCodec.decode(found.value, key);
     if (found === undefined || row?.state !== 'up' || !this.#ownSessions.has(row.session)) return;
-    const value = nodeCodec.encode({ session: row.session, state: 'down', ...traits, ...persistentFieldsOf(row) });
+    const value = nodeCodec.encode({ session: row.session, state: 'down', ...this.#profile, ...persistentFieldsOf(row) });
     await meta.commit({ id: random.uuid(), guards: [{ key, revision: found.revision }], puts: [{ key, value }] });
+  }
+
+  /** The fields of the node's row that come from its configuration and its release. */
+  get #profile(): Partial<NodeRow> {
+    const { traits, removeAfterMs } = this.#options;
+    return {
+      ...traits,
+      features: NODE_FEATURES,
+      ...(traits?.isDisposable === true && removeAfterMs !== undefined && { removeAfterMs }),
+    };
   }
 
   #checkHealth(): void {
@@ -196,7 +214,9 @@ export class Member {
     for (;;) {
       const found = await meta.get(key);
       const row = found && nodeCodec.decode(found.value, key);
-      if (row?.state === 'removed') return this.#refuse(nodeRemovedError(cluster.node));
+      // a disposable broker has a row from its admission until its removal
+      const isRemoved = row === undefined ? this.#options.traits?.isDisposable === true : row.state === 'removed';
+      if (isRemoved) return this.#refuse(nodeRemovedError(cluster.node));
       if (row !== undefined && this.#session !== '' && !this.#ownSessions.has(row.session))
         return this.#refuse(duplicateNodeError(cluster.node));
       const { impairment } = this.health;
@@ -204,7 +224,7 @@ export class Member {
       const next: NodeRow = {
         session: random.uuid(),
         state: 'up',
-        ...this.#options.traits,
+        ...this.#profile,
         instances: this.#options.instances,
         ...(this.#options.version !== undefined && { version: this.#options.version }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),

@@ -3,6 +3,7 @@
  */
 import { RobustError, StorageError } from '../errors.ts';
 import { type DepartureOptions, lossesOfRemoval, quorumRisks, segmentsOnlyOnNode } from './departure.ts';
+import { removeDisposable } from './disposable-rows.ts';
 import { namesOf } from './only-copies.ts';
 import { countSegments, type TopicSegments } from './replica-census.ts';
 import { NODES, type NodeRow, nodeCodec } from './rows.ts';
@@ -44,6 +45,11 @@ export async function removeNode(
 ): Promise<void> {
   const checked = requireStopped(node, await rowOf(options, node));
   if (checked.state === 'removed') return;
+  if (checked.isDisposable === true) {
+    // if its state has just changed, check again
+    if (!(await removeDisposable(options, node, ({ state }) => state === 'down'))) await removeNode(options, node, {});
+    return;
+  }
   const losses = acceptDataLoss ? [] : await lossesOfRemoval(options, node);
   if (losses.length > 0)
     throw new RobustError(

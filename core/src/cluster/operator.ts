@@ -5,6 +5,8 @@ import type { Meta } from '../meta/port.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import type { Balancer } from './balancer.ts';
 import { type DepartureOptions, type DrainProgress, drainProgress } from './departure.ts';
+import { readDisposableIds } from './disposable-rows.ts';
+import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
 import { type ReplicaCensus, takeCensus } from './replica-census.ts';
@@ -48,6 +50,8 @@ export interface ClusterStatus {
   readonly onlyCopies: readonly (ShardsOnNode & { readonly bytes: number })[] | undefined;
   /** The state of the journal's replicas, unless Meta is unavailable. */
   readonly replicas?: ReplicaCensus;
+  /** How many disposable brokers have ever joined and been removed. Absent if none has, or if Meta is unavailable. */
+  readonly disposable?: { readonly joined: number; readonly removed: number };
 }
 
 export interface ClusterOperator {
@@ -62,6 +66,8 @@ export interface ClusterOperator {
    */
   drain(node: number, options?: { readonly force?: boolean; readonly decommission?: boolean }): Promise<void>;
   undrain(node: number): Promise<void>;
+  /** Drains this node without any checks, and waits until it owns no shard, no broker can take one, or time is up. */
+  handOverShards?(timeoutMs: number): Promise<void>;
   /**
    * Removes a node permanently. Its machine must be off.
    * @throws INVALID_ARGUMENT: it is up, or there is no such node; DATA_AT_RISK without `acceptDataLoss`: records would
@@ -92,7 +98,8 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
     status: async ({ withoutMeta = false } = {}) => {
       const ifMetaAvailable = <T>(query: () => Promise<T>): Promise<T | undefined> | undefined =>
         withoutMeta ? undefined : query().catch(ignoreMetaUnavailable);
-      const [controller, copies] = await Promise.all([
+      const [disposable, controller, copies] = await Promise.all([
+        ifMetaAvailable(() => countDisposables(options)),
         ifMetaAvailable(() => controllerOf(options.meta)),
         ifMetaAvailable(() => onlyCopies(options)),
       ]);
@@ -106,10 +113,12 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
         waiting: waitingShards(options),
         onlyCopies: copies,
         ...(replicas !== undefined && { replicas }),
+        ...(disposable !== undefined && { disposable }),
       };
     },
     drain: (node, how = {}) => drainNode(options, node, how),
     undrain: (node) => undrainNode(options, node),
+    handOverShards: (timeoutMs) => handOverShards(options, timeoutMs),
     remove: (node, how = {}) => removeNode(options, node, how),
     rules: () => ({ shared: policy.get() ?? policy.own, own: policy.own, areSame: !policy.isDifferent }),
     applyRules: () => policy.set(policy.own),
@@ -146,6 +155,12 @@ function withProgress(options: OperatorOptions, nodes: readonly NodeInCluster[])
 async function controllerOf(meta: Meta): Promise<number | undefined> {
   const found = await meta.get(CONTROLLER_KEY);
   return found && controllerCodec.decode(found.value, found.key).node;
+}
+
+async function countDisposables({ cluster, meta }: OperatorOptions): Promise<ClusterStatus['disposable']> {
+  const { joined } = await readDisposableIds(meta);
+  const present = [...cluster.nodes()].filter(([, { isDisposable, state }]) => isDisposable && state !== 'removed');
+  return joined === 0 ? undefined : { joined, removed: Math.max(0, joined - present.length) };
 }
 
 function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): NodeInCluster[] {

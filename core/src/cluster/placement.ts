@@ -26,7 +26,8 @@ export class Placement {
    * the node with the fewest shards in total, then the node with the fewest of the topic.
    * @param from the shard's current owner
    */
-  chooseNode(nodes: readonly number[], topic: Topic, from?: number): number | undefined {
+  chooseNode(candidates: readonly number[], topic: Topic, from?: number): number | undefined {
+    const nodes = candidates.filter((node) => this.#cluster.mayOwn(node, topic));
     const own = this.#ofTopic(topic);
     const zoneOf = (node: number): string | undefined => this.#cluster.traitsOf(node).zone;
     const zones = new Map<string | undefined, number>();

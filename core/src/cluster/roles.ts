@@ -9,6 +9,8 @@ export interface NodeTraits {
   readonly roles?: readonly NodeRole[];
   /** Nodes of one zone may fail together. */
   readonly zone?: string;
+  /** A broker that keeps no state, and is removed from the cluster when it stops. */
+  readonly isDisposable?: boolean;
 }
 
 /**
@@ -17,7 +19,7 @@ export interface NodeTraits {
  */
 export type Impairment = 'disk' | 'network';
 
-/** A node that has started at least once, and was not removed. */
+/** A node that has started at least once, and was not removed. A disposable broker counts only while it is up. */
 export interface RegisteredNode extends NodeTraits {
   readonly id: number;
   readonly isUp: boolean;
@@ -36,6 +38,10 @@ export function isSplit(traits: NodeTraits): boolean {
 }
 
 /** Picks the traits from a larger object. */
-export function traitsOf({ roles, zone }: NodeTraits): NodeTraits {
-  return { ...(roles !== undefined && { roles }), ...(zone !== undefined && { zone }) };
+export function traitsOf({ roles, zone, isDisposable }: NodeTraits): NodeTraits {
+  return {
+    ...(roles !== undefined && { roles }),
+    ...(zone !== undefined && { zone }),
+    ...(isDisposable === true && { isDisposable }),
+  };
 }

@@ -13,6 +13,7 @@ import { isStorageError, StorageError } from '../errors.ts';
 import type { AbandonedRanges } from '../shard/give-up.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { LogShard } from '../shard/shard.ts';
+import { FIRST_DISPOSABLE_ID } from './disposable-rows.ts';
 import { ownerDown } from './errors.ts';
 import { ForwardedAppends, type Route } from './forwarded-appends.ts';
 import type { Peer, Peers } from './peer.ts';
@@ -163,7 +164,10 @@ export class RoutedShard extends LogShard {
 
   get #ownerIsDown(): boolean {
     const node = this.#owner?.node;
-    return node !== undefined && this.log.environment.cluster?.stateOf(node) === 'down';
+    if (node === undefined) return false;
+    const state = this.log.environment.cluster?.stateOf(node);
+    // the last disposable broker remains the owner after its row is deleted
+    return state === 'down' || (state !== 'up' && node >= FIRST_DISPOSABLE_ID);
   }
 
   get #isLocal(): boolean {

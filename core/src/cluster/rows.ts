@@ -2,6 +2,7 @@
  * The rows in Meta through which the nodes of a cluster coordinate:
  *
  *     cluster                        there may be several nodes; without this row a single node owns everything
+ *     cluster/disposable-ids         the counter for the ids of disposable brokers (disposable-rows.ts)
  *     node/<id>                      a node and the addresses of its process
  *     beat/<id>                      the heartbeat, which increases while the process runs
  *     controller                     the node that assigns owners
@@ -47,6 +48,10 @@ export interface NodeRow extends NodeTraits {
   readonly failures?: number;
   /** The program's version. */
   readonly version?: string;
+  /** What its release supports. Earlier releases omit this. */
+  readonly features?: readonly string[];
+  /** For a disposable broker: how long it may be down before it is removed. */
+  readonly removeAfterMs?: number;
   /** The names of its engine instances. Earlier releases omit this. */
   readonly instances?: readonly string[];
   /** The addresses at which clients reach it, keyed by the listener's setting. */
@@ -54,6 +59,7 @@ export interface NodeRow extends NodeTraits {
 }
 
 export const NODES = 'node/';
+export const NODE_FEATURES: readonly string[] = ['disposable'];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   const { session, state } = json;

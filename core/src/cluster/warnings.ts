@@ -87,6 +87,6 @@ function shardsOnDownNodes(cluster: Cluster): Map<number, number> {
   const found = new Map<number, number>();
   if (![...cluster.nodes()].some(([, { state }]) => state === 'down')) return found;
   for (const [, { node }] of cluster.owners())
-    if (cluster.stateOf(node) === 'down') found.set(node, (found.get(node) ?? 0) + 1);
+    if (cluster.stateOf(node) === 'down' && !cluster.isDisposable(node)) found.set(node, (found.get(node) ?? 0) + 1);
   return found;
 }

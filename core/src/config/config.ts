@@ -21,6 +21,8 @@ export interface Config {
     readonly zone?: string;
     readonly failureTimeoutMs?: number;
     readonly restoreCheck?: RestoreCheck;
+    readonly disposable?: boolean;
+    readonly removeAfterMs?: number;
   };
   /** Absent: all roles. */
   readonly roles?: readonly NodeRole[];

@@ -6,6 +6,7 @@ import type { JsonSchema } from '../plugin/schema.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { findConflicts } from './conflicts.ts';
+import { disposableIssues } from './disposable.ts';
 import { Draft, dotted, isObject, type Json, type Path } from './draft.ts';
 import { suggestVariable, variablesOf } from './env-names.ts';
 import { inferUnits } from './infer-units.ts';
@@ -77,6 +78,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     ...findConflicts(draft, values, engines, brokers),
     ...metaIssues(draft, meta),
     ...clusterIssues(draft, cluster),
+    ...disposableIssues(draft, values),
     ...snapshotIssues(draft, values, engines),
   ]);
 

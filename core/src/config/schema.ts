@@ -1,3 +1,4 @@
+import { DEFAULT_REMOVE_AFTER_MS } from '../cluster/disposable-rows.ts';
 import { NODE_ROLES } from '../cluster/roles.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { ACCESS_SCHEMA } from './access-schema.ts';
@@ -41,6 +42,17 @@ export const CORE_SCHEMA: JsonSchema = {
       failureTimeoutMs: duration(
         'In a cluster: how long this node may miss heartbeats before its shards go to other nodes. Up to three times as long while it starts or is overloaded',
         2000,
+        1000,
+      ),
+      disposable: {
+        type: 'boolean',
+        default: false,
+        description:
+          'A broker that keeps no state: it joins as a new node at every start, and is removed when it stops. Needs roles: [broker]',
+      },
+      removeAfterMs: duration(
+        'How long this node, if it is disposable, may be down before the controller removes it',
+        DEFAULT_REMOVE_AFTER_MS,
         1000,
       ),
       restoreCheck: {

@@ -8,7 +8,7 @@ import { isStorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { type HeadRow, type SegmentRow, segmentId } from './chain.ts';
 import type { ChainChange, ChainStore } from './chain-store.ts';
-import { ownDisk, remoteDiskOf, type ShardEnvironment } from './environment.ts';
+import { mayStoreOn, ownDisk, remoteDiskOf, type ShardEnvironment } from './environment.ts';
 import { OffsetRate } from './offset-rate.ts';
 
 /** The minimum number of offsets reserved in Meta at a time. */
@@ -168,7 +168,7 @@ export class ChainRecorder {
   /** Registers upcoming segments in Meta until `count` are prepared. */
   prepare(instance: EngineInstance, epoch: number, count: number, failed: (error: unknown) => void): void {
     const missing = count - this.#prepared.length;
-    if (missing <= 0 || this.#preparing !== undefined) return;
+    if (missing <= 0 || this.#preparing !== undefined || !mayStoreOn(this.#environment, instance)) return;
     const rows = Array.from({ length: missing }, () => this.newRow(instance, epoch));
     this.#preparing = this.#store
       .commit({ head: { nextSeq: this.#nextSeq }, puts: rows })

@@ -1,5 +1,6 @@
 import type { Cluster } from '../cluster/cluster.ts';
 import { lostWithNodeError, nodeDown } from '../cluster/errors.ts';
+import { disposableDiskError } from '../cluster/local-topics.ts';
 import type { SegmentReader } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import type { SnapshotPause } from '../snapshot/pause.ts';
@@ -69,10 +70,19 @@ export function instanceOf(environment: ShardEnvironment, name: string): EngineI
   return instance;
 }
 
-/** The `node` field for a new segment's row. It is set for node-local engines in a cluster. */
-export function ownDisk(environment: ShardEnvironment, { capabilities }: EngineInstance): { readonly node?: number } {
-  const { cluster } = environment;
-  return cluster === undefined || capabilities.placement === 'cluster' ? {} : { node: cluster.node };
+/** False for a node-local engine on a disposable broker. */
+export function mayStoreOn({ traits }: ShardEnvironment, { capabilities }: EngineInstance): boolean {
+  return traits?.isDisposable !== true || capabilities.placement === 'cluster';
+}
+
+/**
+ * The `node` field for a new segment's row. It is set for node-local engines in a cluster.
+ * @throws NODE_DOWN unless {@link mayStoreOn}
+ */
+export function ownDisk(environment: ShardEnvironment, instance: EngineInstance): { readonly node?: number } {
+  const { cluster, nodeId } = environment;
+  if (!mayStoreOn(environment, instance)) throw disposableDiskError(instance.name, nodeId);
+  return cluster === undefined || instance.capabilities.placement === 'cluster' ? {} : { node: cluster.node };
 }
 
 /** In a cluster, the node that has the only copy of a segment. */

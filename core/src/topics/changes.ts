@@ -1,5 +1,6 @@
 import type { AlterTopicOptions, CreateTopicOptions, InternalTopic, Topic, TopicOverrides } from '../adapter.ts';
 import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
+import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
@@ -61,6 +62,7 @@ export class TopicChanges {
     checkSettings(settings, this.#environment.engines);
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
+    await refuseLocalTopic(this.#environment, settings);
     const row: TopicRow = { id: this.#environment.random.uuid(), name, shards: settings.shards, overrides };
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     const result = await this.#environment.meta.commit({
@@ -108,6 +110,7 @@ export class TopicChanges {
     const { settings } = changed;
     checkSettings(settings, this.#environment.engines);
     if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
+    if (changes.engine !== undefined || changes.archive !== undefined) await refuseLocalTopic(this.#environment, settings);
     checkInternalCleanup(known.topic, settings);
     const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
     if (weaker !== undefined && options.allowWeakerDurability !== true)

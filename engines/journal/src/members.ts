@@ -70,6 +70,8 @@ export class Members {
   /** Publishes this node's disk in Meta. @throws INSTANCE_CHANGED on a standalone node whose disk was replaced */
   async join({ isUnverified }: { readonly isUnverified: boolean }): Promise<void> {
     const { meta, nodes, logger, random, traits } = this.#options;
+    // a disposable broker's disk never counts as a replica, so the other nodes need not know it
+    if (traits.isDisposable === true) return;
     const row = { ...this.self, ...traits, ...(isUnverified && { isUnverified }) };
     const key = `${NODE_PREFIX}${this.self.node}`;
     for (;;) {
@@ -143,6 +145,7 @@ export class Members {
       this.#reads.taken = read;
       this.#roster = roster;
       this.#lastReadAt = now;
+      this.#forgetOthers();
     }
     return this.known;
   }
@@ -179,6 +182,13 @@ export class Members {
   downMs(node: number): number {
     const now = this.#options.clock.monotonic();
     return now - (this.#downSince.get(node) ?? now);
+  }
+
+  /** Drops what is known about nodes that are not members, such as disposable brokers that a copy was fetched from. */
+  #forgetOthers(): void {
+    const known = new Set([this.self.node, ...this.#roster.map(({ node }) => node)]);
+    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince])
+      for (const node of byNode.keys()) if (!known.has(node)) byNode.delete(node);
   }
 
   #trackReachability<Result>(node: number, call: Promise<Result>): Promise<Result> {

@@ -38,7 +38,7 @@ interface References {
 }
 
 /** How often to check for removed nodes, which leave objects behind. */
-const NODE_CHECK_INTERVAL_MS = 60 * 60 * 1000;
+const NODE_CHECK_INTERVAL_MS = 60 * 1000;
 /** The interval between full scans, which find this node's objects whose references another node has dropped. */
 const SCAN_INTERVAL_MS = 6 * 60 * 60 * 1000;
 

@@ -5,6 +5,7 @@ import type { Member } from '../raft/member.ts';
 import type { MemberStatus } from '../raft/member-status.ts';
 import { MAX_GROUP } from '../raft/numbered-commits.ts';
 import type { ChangeFeed } from './change-feed.ts';
+import type { Response } from './schema.ts';
 import type { Caller, Handlers } from './server.ts';
 
 /** Interval between proposals to begin a session. */
@@ -24,11 +25,13 @@ export function metaHandlers({ member, admit, feed, clock }: HandlerOptions): Ha
     if (member().isRemoved(node)) throw refusal(removed(node));
     return member();
   };
+  const join = async (request: JoinRequest): Promise<Response<'Join'>> => {
+    const { id, seeds } = admitted(await admit(request));
+    return { id, seeds: Object.entries(seeds).map(([seed, address]) => ({ id: Number(seed), address })) };
+  };
   return {
-    Join: async ({ id: wanted, ...request }) => {
-      const { id, seeds } = admitted(await admit({ ...request, ...(wanted > 0 && { id: wanted }) }));
-      return { id, seeds: Object.entries(seeds).map(([seed, address]) => ({ id: Number(seed), address })) };
-    },
+    Join: ({ id, ...request }) => join({ ...request, ...(id > 0 && { id }) }),
+    JoinDisposable: ({ disk }) => join({ disk, address: '', roles: ['broker'], isDisposable: true }),
     BeginSession: async ({ session }, caller) => {
       checkSession(session, caller);
       for (; ; await sleep({ clock }, BEGIN_RETRY_MS)) {

@@ -67,6 +67,9 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
     remove: (node) => removeMember(meta, node, { clock, random }),
     transfer: (to) => meta.transfer(to),
     tokenFile: directory.tokenFile,
+    refused: new Promise((resolve) => {
+      void meta.ended.then((error) => error !== undefined && error.code !== 'CLOSED' && resolve(error));
+    }),
   };
   return Object.assign(meta, { member });
 }

@@ -7,6 +7,7 @@ import {
   type MetaEntry,
   type MetaMutation,
   messageWithHint,
+  type RobustError,
   type SentMutation,
   StorageError,
   sleep,
@@ -62,6 +63,11 @@ export class RemoteMeta implements Meta {
   /** Whether the first poll has returned. Watches start at its revision. */
   get isFollowing(): boolean {
     return this.#revision > 0;
+  }
+
+  /** Resolves with the error after which all calls fail. */
+  get ended(): Promise<RobustError | undefined> {
+    return this.#following.then(() => this.#options.members.ended);
   }
 
   health(): MetaHealth {

@@ -27,6 +27,7 @@ interface Calls {
     { disk: string; address: string; id: number; roles: readonly NodeRole[] },
     { id: number; seeds: readonly { id: number; address: string }[] },
   ];
+  JoinDisposable: Calls['Join'];
   BeginSession: [{ session: string }, Empty];
   Get: [{ key: string }, { row: MetaEntry | null }];
   List: [{ prefix: string; after: string; limit: number }, Awaited<ReturnType<Meta['list']>>];

@@ -12,7 +12,9 @@ import {
   sleep,
   unpackError,
 } from '@robustmq/core';
-import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
+import { FIRST_DISPOSABLE_ID, findNodeWithoutDisposables, isSpentId, readDisposableIds, wasDisposed } from '@robustmq/core/internal';
+import { disposablesUnsupported, IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
+import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';
 
 /** Sent by a node that wants to join, and by a member that has moved to another address. */
@@ -23,6 +25,8 @@ export interface JoinRequest {
   readonly roles?: readonly NodeRole[];
   /** If omitted, a free id is assigned. */
   readonly id?: number;
+  /** Asks for an id for a new disposable broker. */
+  readonly isDisposable?: boolean;
 }
 
 export interface Admission {
@@ -49,30 +53,46 @@ export async function admit(meta: Meta, random: Random, request: JoinRequest): P
     ? (await registeredNodes(meta)).find(({ id, roles }) => roles === undefined && id !== request.id)
     : undefined;
   if (old !== undefined) return { refused: rolesUnsupported(old.id) };
+  const older = request.isDisposable === true ? await findNodeWithoutDisposables(meta) : undefined;
+  if (older !== undefined) return { refused: disposablesUnsupported(`node ${older}`) };
   for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
-    const members = new Map<number, MemberRow & { readonly revision: number }>();
-    const { entries } = await meta.list({ prefix: MEMBER_PREFIX });
-    for (const { key, value, revision } of entries)
-      members.set(Number(key.slice(MEMBER_PREFIX.length)), { ...memberCodec.decode(value, key), revision });
+    // read the counter first: the guard on it then covers every disposable broker that the list may lack
+    const ids = await readDisposableIds(meta);
+    const members = await readMembers(meta);
     const seeds = Object.fromEntries(
       [...members].filter(([, row]) => isInRaft(row)).map(([id, row]) => [id, row.address]),
     );
     const [known] = [...members].find(([, row]) => row.disk === disk) ?? [];
-    const id = known ?? request.id ?? 1 + Math.max(0, ...members.keys());
+    if (known === undefined && request.isDisposable === true) {
+      const next = nextDisposable(disk, members, ids);
+      if (next === undefined) return { refused: IDS_USED_UP };
+      if ((await meta.commit({ ...next.change, id: random.uuid() })).ok) return { id: next.id, seeds };
+      continue;
+    }
+    const id = known ?? request.id ?? freeId(members, ids);
     const row = members.get(id);
-    if (row?.isRemoved === true) return { refused: removed(id) };
+    if (row === undefined ? isSpentId(id, ids) : row.isRemoved === true) return { refused: removed(id) };
     if (row !== undefined && row.disk !== disk) return { refused: idTaken(id, row.address) };
     if (row !== undefined && isInRaft(row) !== isInRaft(request)) return { refused: rolesChanged(id) };
     if (row?.address === address) return { id, seeds };
     const key = `${MEMBER_PREFIX}${id}`;
     const result = await meta.commit({
       id: random.uuid(),
-      guards: [{ key, revision: row?.revision ?? 0 }],
+      guards: [{ key, revision: row?.revision ?? 0 }, ...(id >= FIRST_DISPOSABLE_ID ? [ids.guard] : [])],
       puts: [{ key, value: memberCodec.encode({ address, disk }) }],
     });
     if (result.ok) return { id, seeds };
   }
   throw new StorageError('META_UNAVAILABLE', 'the list of members keeps changing', { outcome: 'none' });
+}
+
+/** The id after the highest one of a node that is not disposable, but none that the counter has passed. */
+function freeId(members: ReadonlyMap<number, MemberRow>, ids: { readonly next: number }): number {
+  let id = 1;
+  for (const [other, { isDisposable }] of members) if (isDisposable !== true) id = Math.max(id, other + 1);
+  if (isSpentId(id, ids)) id = ids.next;
+  while (members.has(id)) id++;
+  return id;
 }
 
 /** @throws the reason for the refusal */
@@ -87,6 +107,7 @@ export async function removeMember(
   id: number,
   { clock, random }: { clock: Clock; random: Random },
 ): Promise<void> {
+  if (await wasDisposed(client, id)) return;
   const key = `${MEMBER_PREFIX}${id}`;
   const found = await client.get(key);
   const { members } = await client.status();

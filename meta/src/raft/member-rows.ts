@@ -2,7 +2,14 @@
  * Cluster membership, stored as the Meta rows `member/<id>`. The leader reconciles Raft's configuration with them, so
  * an operator requests a change with one commit at any member, and it survives leader changes.
  */
-import { type RowCodec, rowCodec } from '@robustmq/core';
+import { type Meta, type RowCodec, rowCodec } from '@robustmq/core';
+import {
+  DISPOSABLE_IDS_KEY,
+  disposableIdsCodec,
+  isSpentId,
+  MEMBER_PREFIX,
+  rowsOf,
+} from '@robustmq/core/internal';
 import type { Address } from '@robustmq/proto';
 import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';
@@ -17,14 +24,26 @@ export interface MemberRow {
   readonly disk: string;
   /** Removal is permanent: the id is never reused. */
   readonly isRemoved?: boolean;
+  /** A disposable broker's row is deleted when it is removed. */
+  readonly isDisposable?: boolean;
 }
 
-export const MEMBER_PREFIX = 'member/';
+export { MEMBER_PREFIX };
 
-export const memberCodec: RowCodec<MemberRow> = rowCodec('E', 1, ({ address, disk, isRemoved }) => {
+export const memberCodec: RowCodec<MemberRow> = rowCodec('E', 1, ({ address, disk, isRemoved, isDisposable }) => {
   if (typeof address !== 'string' || typeof disk !== 'string') throw new Error('address or disk is missing');
-  return { address, disk, ...(isRemoved === true && { isRemoved }) };
+  return { address, disk, ...(isRemoved === true && { isRemoved }), ...(isDisposable === true && { isDisposable }) };
 });
+
+/** All member rows, by node id. */
+export async function readMembers(
+  meta: Pick<Meta, 'list'>,
+): Promise<Map<number, MemberRow & { readonly revision: number }>> {
+  const members = new Map<number, MemberRow & { readonly revision: number }>();
+  for await (const { key, value, revision } of rowsOf(meta, MEMBER_PREFIX))
+    members.set(idOf(key), { ...memberCodec.decode(value, key), revision });
+  return members;
+}
 
 /** Whether the node should be in Raft's configuration. */
 export function isInRaft({ address, isRemoved }: MemberRow): boolean {
@@ -62,7 +81,8 @@ export function nextChange(
 
 /** This member's view of the membership rows, which may be stale. */
 export class MemberRows {
-  readonly #rows = new Map<number, MemberRow>();
+  #rows = new Map<number, MemberRow>();
+  #disposableIds = { next: 0 };
 
   get all(): ReadonlyMap<number, MemberRow> {
     return this.#rows;
@@ -72,21 +92,33 @@ export class MemberRows {
     return this.#rows.get(id);
   }
 
-  async read(replica: Pick<Replica, 'list'>): Promise<void> {
-    this.#rows.clear();
-    const { entries } = await replica.list({ prefix: MEMBER_PREFIX });
-    for (const { key, value } of entries) this.#store(key, value);
+  /** A removed node has a row that says so, or was disposable and has none. */
+  isRemoved(id: number): boolean {
+    const row = this.#rows.get(id);
+    return row === undefined ? isSpentId(id, this.#disposableIds) : row.isRemoved === true;
+  }
+
+  async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {
+    const ids = await replica.get(DISPOSABLE_IDS_KEY);
+    this.#rows = await readMembers(replica);
+    this.#disposableIds = ids === undefined ? { next: 0 } : disposableIdsCodec.decode(ids.value, ids.key);
   }
 
   follow(commits: readonly PublishedCommit[]): void {
     for (const { events } of commits)
-      for (const event of events)
-        if (event.type === 'put' && event.key.startsWith(MEMBER_PREFIX)) this.#store(event.key, event.value);
+      for (const event of events) {
+        const { key } = event;
+        if (event.type === 'put' && key === DISPOSABLE_IDS_KEY)
+          this.#disposableIds = disposableIdsCodec.decode(event.value, key);
+        if (!key.startsWith(MEMBER_PREFIX)) continue;
+        if (event.type === 'put') this.#rows.set(idOf(key), memberCodec.decode(event.value, key));
+        else this.#rows.delete(idOf(key));
+      }
   }
+}
 
-  #store(key: string, value: Uint8Array): void {
-    this.#rows.set(Number(key.slice(MEMBER_PREFIX.length)), memberCodec.decode(value, key));
-  }
+function idOf(key: string): number {
+  return Number(key.slice(MEMBER_PREFIX.length));
 }
 
 /** `host:port`, also `[::1]:9646`. */

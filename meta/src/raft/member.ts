@@ -286,7 +286,7 @@ export class Member {
    */
   isRemoved(id: number): boolean {
     const { voters, learners } = this.#config.members;
-    return this.#rows.get(id)?.isRemoved === true && !voters.includes(id) && !learners.includes(id);
+    return this.#rows.isRemoved(id) && !voters.includes(id) && !learners.includes(id);
   }
 
   status(): MemberStatus {

@@ -31,6 +31,8 @@ export interface RaftMetaOptions {
    * All roles by default. Without `meta` the node is not a member, does not listen, and calls the members over gRPC.
    */
   readonly roles?: readonly NodeRole[];
+  /** The node joins as a disposable broker, with an id from the cluster's counter. */
+  readonly isDisposable?: boolean | undefined;
   readonly begin?: Bootstrap | undefined;
   readonly clock?: Clock;
   readonly random?: Random;

@@ -2,7 +2,7 @@ import { type Random, RobustError } from '@robustmq/core';
 import { readFrame } from '@robustmq/raft-core';
 import { encodeEntry, encodeMutations, entryOfMutations } from './entries.ts';
 import { MemberDirectory } from './member-directory.ts';
-import { isInRaft, MEMBER_PREFIX, memberCodec } from './member-rows.ts';
+import { isInRaft, MEMBER_PREFIX, memberCodec, readMembers } from './member-rows.ts';
 import { type CommittedEntry, Replica } from './replica.ts';
 
 const READ_BYTES: number = 4 * 1024 * 1024;
@@ -70,12 +70,11 @@ export async function recoverMember(
 
 /** Entries that remove all other members. Nodes without the role meta stay in the cluster with their records. */
 async function withoutOthers(rows: Replica, id: number, term: number, random: Random): Promise<CommittedEntry[]> {
-  const { entries } = await rows.list({ prefix: MEMBER_PREFIX });
-  const puts = entries
-    .filter(({ key, value }) => key !== `${MEMBER_PREFIX}${id}` && isInRaft(memberCodec.decode(value, key)))
-    .map(({ key, value }) => ({
-      key,
-      value: memberCodec.encode({ ...memberCodec.decode(value, key), isRemoved: true }),
+  const puts = [...(await readMembers(rows))]
+    .filter(([other, row]) => other !== id && isInRaft(row))
+    .map(([other, { address, disk }]) => ({
+      key: `${MEMBER_PREFIX}${other}`,
+      value: memberCodec.encode({ address, disk, isRemoved: true }),
     }));
   const session = `${id}-recovery`;
   const mutation = { id: random.uuid(), puts };

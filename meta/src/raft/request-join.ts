@@ -1,7 +1,8 @@
 import { isSplit, NODE_ROLES, RobustError, StorageError, silentLogger } from '@robustmq/core';
 import { type Address, NodeLinks, type NodeLinksOptions } from '@robustmq/proto';
 import { Channel } from '../grpc/channel.ts';
-import { type Admission, admitted, JOIN, type JoinAnswer, type JoinRequest, otherToken } from './join.ts';
+import { disposablesUnsupported } from './disposable-ids.ts';
+import { type Admission, admitted, JOIN, type JoinAnswer, type JoinRequest, otherToken, refusal } from './join.ts';
 import { nameOfCluster } from './member-directory.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -40,12 +41,14 @@ export async function requestJoin(request: JoinRequest, options: JoinOptions): P
   // no logging: failures are reported in the thrown error
   const links = new NodeLinks({ ...world, self, logger: silentLogger, address: () => undefined });
   const channel = new Channel(where, { ...world, token, node });
+  // a separate call, because an older member would ignore a flag and admit an ordinary broker
+  const call = request.isDisposable === true ? 'JoinDisposable' : 'Join';
   const interrupt = (): void => channel.close();
   signal?.addEventListener('abort', interrupt);
   try {
     if (listen !== undefined) await links.listen({ ...listen, setting: 'meta' });
     try {
-      const { id, seeds } = await channel.call('Join', { ...request, id: node, roles }, TIMEOUT_MS);
+      const { id, seeds } = await channel.call(call, { ...request, id: node, roles }, TIMEOUT_MS);
       return { id, seeds: Object.fromEntries(seeds.map((seed) => [seed.id, seed.address])) };
     } catch (error) {
       // a member without gRPC would assume that the node has all roles
@@ -73,6 +76,8 @@ function explainJoinError(cause: unknown, request: JoinRequest, { where, tls }: 
   if (cause instanceof StorageError && cause.cause instanceof RobustError) return cause.cause;
   if (!isUnanswered(cause)) return cause;
   if (/is of cluster/.test(cause.message)) return otherToken(`at ${where}`);
+  if (request.isDisposable === true && /does not implement/.test(cause.message))
+    return refusal(disposablesUnsupported(`the node at ${where}`));
   const hints = ['Specify meta.host and meta.port of a running node that has the role meta'];
   const wasDropped = cause.code !== 'NOT_SUPPORTED' && !NOT_RUNNING_PATTERN.test(cause.message);
   if (wasDropped) {

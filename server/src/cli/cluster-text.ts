@@ -12,9 +12,10 @@ type MetaJson = NonNullable<ClusterJson['meta']>;
 export function statusText(cluster: ClusterJson): string {
   const { asked, controller, nodes, moving, waiting, onlyCopies, meta } = cluster;
   const rows = nodes.map(
-    ({ id, state, impaired, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '' }) => {
+    ({ id, state, impaired, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '', isDisposable }) => {
       const member = meta?.members.find((one) => one.id === id);
       const duties = [
+        ...(isDisposable === true ? ['disposable'] : []),
         ...(id === controller ? ['controller'] : []),
         ...(member === undefined ? [] : [id === meta?.leader ? 'metadata leader' : memberText(member)]),
       ];
@@ -50,6 +51,8 @@ export function statusText(cluster: ClusterJson): string {
       lines.push(
         `\nNode ${id} was stopped for its decommission. Remove it, or start it again if \`cluster remove\` refuses.\n`,
       );
+  if (cluster.disposable !== undefined)
+    lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
   lines.push(replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
   if (waiting.length > 0) lines.push(`\nWaiting for a node that is down:\n${shardTable(waiting)}`);

@@ -13,6 +13,7 @@ export const DATA_FORMAT = 1;
  *     FORMAT              identifies the directory and its format version
  *     CLOCK               when it was last in use
  *     CLUSTER             the id of the cluster whose data it holds
+ *     DISPOSABLE          only on a disposable broker, which empties the directory at every start
  *     LOCK.level/         held while a node runs
  *     meta/               the Meta Service's database
  *     raft/               the metadata and Raft state of a cluster member

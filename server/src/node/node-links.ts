@@ -55,6 +55,8 @@ export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: Ope
     peers: (other) => {
       let peer = peers.get(other);
       if (peer === undefined) {
+        // forget the nodes that have left, since disposable brokers never return
+        for (const known of peers.keys()) if (!storage?.nodes?.().some(({ id }) => id === known)) peers.delete(known);
         peer = new RemotePeer(nodes, other);
         peers.set(other, peer);
       }

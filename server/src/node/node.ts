@@ -1,6 +1,7 @@
 import { founderOf } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
 import { bridgeIssues } from './config-issues.ts';
+import { handOverShards } from './disposable.ts';
 import { journalOf, withJournal } from './journal.ts';
 import { createLogger } from './logger.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
@@ -67,7 +68,9 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   await serveStorage(parts, storage, admin);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
+  const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;
   return {
+    ...(removed !== undefined && { removed }),
     config: effectiveConfig,
     clusterId,
     ...(firstPassword !== undefined && { firstPassword }),
@@ -90,7 +93,10 @@ async function stop(
   if (readiness.phase !== 'failed') readiness.phase = 'draining';
   storage.release?.();
   await shutdown.stop({
-    drain: () => Promise.all(brokers.map((broker) => broker.drain())),
+    drain: async () => {
+      if (parts.traits.isDisposable === true) await handOverShards(parts, storage);
+      await Promise.all(brokers.map((broker) => broker.drain()));
+    },
     isMetaAvailable: meta.isAvailable,
     abandon: () => {
       expedite.abort();

@@ -1,4 +1,4 @@
-import type { Listener, Storage } from '@robustmq/core';
+import type { Listener, RobustError, Storage } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { NodeStatus } from './readiness.ts';
@@ -10,6 +10,8 @@ export interface RunningNode {
   readonly firstPassword?: string;
   readonly storage: Storage;
   readonly metrics: PrometheusMetrics;
+  /** For a disposable broker: resolves when the cluster has removed it. Stop it then, and start a new one. */
+  readonly removed?: Promise<RobustError>;
   status(): NodeStatus;
   listeners(): readonly Listener[];
   /**

@@ -14,6 +14,7 @@ import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { addNodeMetrics } from '../metrics/node-metrics.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
+import { prepareDirectory } from './disposable.ts';
 import { addDiskUsageMetric } from './engine-facts.ts';
 import type { NodeParts } from './node-parts.ts';
 import { openAdmin } from './open-admin.ts';
@@ -34,6 +35,7 @@ export async function startLocal(parts: NodeParts): Promise<LocalParts> {
   const { config, machineClock, random, logger, metrics, readiness, steps, shutdown } = parts;
   const data = await steps.run(`data directory ${config.data}`, () => openDataDirectory(config.data));
   shutdown.add('data directory', () => data.release());
+  await prepareDirectory(data, config.node.disposable === true);
   const deletion = await DeletionWatch.open({
     dataDir: config.data,
     clock: machineClock,

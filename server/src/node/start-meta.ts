@@ -7,6 +7,7 @@ import { makeFirstAdmin, watchAdmins } from '../access/first-admin.ts';
 import { watchStoredRules } from '../access/stored-rule-watch.ts';
 import { clusterIdOf } from './cluster-id.ts';
 import { refuseOtherCluster } from './data-directory.ts';
+import { removeSelf } from './disposable.ts';
 import { refuseSecondCluster } from './empty-disk.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
@@ -46,6 +47,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   const closeMeta = once(() => opened.close());
   shutdown.add('meta', closeMeta);
   const meta = world.wrapMeta?.(opened) ?? opened;
+  if (config.node.disposable === true) shutdown.add('membership', () => removeSelf(parts, meta));
   // must run before the engines open, or an engine could find its part of a half-restored Meta empty
   await steps.run('meta', () => refuseHalfRestored(meta));
   const clusterId = await steps.run('the cluster id in meta', () => clusterIdOf(meta, random));

@@ -108,6 +108,7 @@ export async function startStorage(
       tuning: config.storage,
       ...(links !== undefined && { peers: links.peers, pings: links.nodes.pings }),
       ...(config.node.failureTimeoutMs !== undefined && { failureTimeoutMs: config.node.failureTimeoutMs }),
+      ...(config.node.removeAfterMs !== undefined && { removeAfterMs: config.node.removeAfterMs }),
       isStarting: () => readiness.phase === 'starting',
       voters: async () => (await member?.status())?.members.flatMap(({ id, isVoter }) => (isVoter ? id : [])) ?? [],
     }),

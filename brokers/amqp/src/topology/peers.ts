@@ -68,6 +68,9 @@ export class Peers {
       this.#unresponsive.delete(node);
       return response as PeerResponse<Name>; // the result of the handler with this name
     } catch (error) {
+      // forget the nodes that have left, since disposable brokers never return
+      const up = this.reachable();
+      for (const other of this.#unresponsive) if (!up.includes(other)) this.#unresponsive.delete(other);
       this.#unresponsive.add(node);
       throw error;
     }

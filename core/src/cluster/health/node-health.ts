@@ -92,9 +92,10 @@ export class NodeHealth {
     this.#heartbeatTick = this.#ticks;
   }
 
-  /** Call this when a heartbeat of any node arrives. */
-  onHeartbeat(node: number, row: HeartbeatRow): void {
-    this.#heartbeats.set(node, { row, tick: this.#ticks });
+  /** Call this when a heartbeat of any node arrives, and with `undefined` when its row is deleted. */
+  onHeartbeat(node: number, row: HeartbeatRow | undefined): void {
+    if (row === undefined) this.#heartbeats.delete(node);
+    else this.#heartbeats.set(node, { row, tick: this.#ticks });
   }
 
   /** Called every {@link HEARTBEAT_INTERVAL_MS}, whether or not Meta answers. */

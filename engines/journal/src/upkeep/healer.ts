@@ -48,7 +48,9 @@ export class Healer {
     const ensemble = ensembleOf(id, { ...row, wanted }, members);
     const completeCopies = row.replicas.filter((disk) => isAmong(disk, members));
     const isListed = isAmong(self, row.replicas);
-    if (isAmong(self, ensemble) ? !isListed : hasLocalCopy && completeCopies.length === 0)
+    // a disposable broker is not a member, and must not replace the disks in the row with its own
+    const hasLastCopy = hasLocalCopy && completeCopies.length === 0 && isAmong(self, members);
+    if (isAmong(self, ensemble) ? !isListed : hasLastCopy)
       return async () => {
         if ((hasLocalCopy && (await this.#isIntact(row))) || (await this.#copy(known, completeCopies, hasLocalCopy)))
           await this.#addSelfToRow(known);

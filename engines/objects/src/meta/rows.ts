@@ -28,6 +28,8 @@ export interface SessionRow {
   readonly life: number;
   /** Part of the session's object names, which keeps them unique even if Meta ever issues a number twice. */
   readonly uid: string;
+  /** The node is a disposable broker. Its id is never used again, so its rows are deleted when it is gone. */
+  readonly isDisposable?: boolean;
 }
 
 export interface ReservationRow {

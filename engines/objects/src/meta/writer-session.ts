@@ -12,6 +12,7 @@ export interface SessionOptions {
   readonly node: number;
   readonly random: Random;
   readonly clock: Clock;
+  readonly isDisposable?: boolean;
 }
 
 /**
@@ -98,7 +99,7 @@ export async function endSession(options: SessionOptions): Promise<void> {
 }
 
 async function replaceSession(options: SessionOptions, uid: string): Promise<{ life: number; revision: number }> {
-  const { meta, node, random, clock } = options;
+  const { meta, node, random, clock, isDisposable } = options;
   for (;;) {
     const found = await meta.get(sessionKey(node));
     const reservationEntry = await meta.get(reservationKey(node));
@@ -107,6 +108,8 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
       reservationEntry === undefined
         ? undefined
         : reservationCodec.decode(reservationEntry.value, reservationEntry.key);
+    // another node has just ended the session
+    if (uid === '' && before === undefined) return { life: 0, revision: 0 };
     const life = (before?.life ?? 0) + 1;
     const ended =
       before === undefined || before.uid === ''
@@ -129,10 +132,12 @@ async function replaceSession(options: SessionOptions, uid: string): Promise<{ l
         { key: reservationKey(node), revision: reservationEntry?.revision ?? 0 },
       ],
       puts: [
-        { key: sessionKey(node), value: sessionCodec.encode({ life, uid }) },
+        { key: sessionKey(node), value: sessionCodec.encode({ life, uid, ...(isDisposable && { isDisposable }) }) },
         { key: reservationKey(node), value: reservationCodec.encode({ life, reserved: 0, settled: 0 }) },
         ...ended,
       ],
+      // a deletion overrides the put, and fences the session just as well
+      ...(uid === '' && before?.isDisposable === true && { deletes: [sessionKey(node), reservationKey(node)] }),
     });
     if (result.ok) return { life, revision: result.revision };
   }

@@ -61,7 +61,8 @@ export const start: Command = {
         .catch((err: unknown) => logger.error({ err }, 'the configuration is invalid; keeping the previous one'));
     });
 
-    await Promise.race([stopRequested(io.signal), guard.failed]);
+    const removal = await Promise.race([stopRequested(io.signal), guard.failed, ...(node.removed ? [node.removed] : [])]);
+    if (removal) logger.error({ code: removal.code }, `${removal.message}: start this broker again to join as a new node`);
     logger.info({}, 'stopping');
     try {
       await node.stop();
@@ -72,7 +73,8 @@ export const start: Command = {
     }
     logger.info({}, 'stopped');
     await killIfFileOperationHangs(logger);
-    return guard.hasFailed() ? EXIT.internal : EXIT.ok;
+    if (guard.hasFailed()) return EXIT.internal;
+    return removal ? EXIT.failed : EXIT.ok;
   },
 };
 

@@ -1,0 +1,19 @@
+import type { CoreValues } from './config.ts';
+import { type Draft, dotted, type Path } from './draft.ts';
+import type { ConfigIssue } from './issue.ts';
+
+/** Checks the settings that contradict `node.disposable`. */
+export function disposableIssues(draft: Draft, { node, roles, meta }: CoreValues): ConfigIssue[] {
+  if (node.disposable !== true) return [];
+  const path: Path = ['node', 'disposable'];
+  const issues: ConfigIssue[] = [];
+  const add = (message: string, hint: string): void =>
+    void issues.push({ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint });
+  if (roles.join() !== 'broker')
+    add('a disposable node keeps no state, so it can only have the role broker', 'Set roles: [broker]');
+  if (draft.exactOrigin(['node', 'id']).kind !== 'default')
+    add('a disposable broker gets a new id at every start', 'Leave out node.id');
+  if (meta.use === 'etcd')
+    add('disposable brokers get their ids from the built-in Meta, and this node uses etcd', 'Leave out node.disposable');
+  return issues;
+}
