@@ -71,7 +71,7 @@ export class Router {
   }
 
   #tick(): void {
-    for (const id of this.#nodes.ids) if (!this.#polled.has(id)) void this.#poll(id);
+    for (const id of this.#nodes.brokers) if (!this.#polled.has(id)) void this.#poll(id);
     for (const [partition, connection] of this.#connections) {
       const acknowledged = this.#history.acknowledgedEnd(connection.producer.name);
       if (acknowledged > connection.acknowledged) connection.idleSince = performance.now();
@@ -105,12 +105,12 @@ export class Router {
   #mostReportedOwners(partition: number): number[] {
     const reported = [...this.#views.values()].map((owners) => owners[partition]);
     const votes = (id: number): number => reported.filter((owner) => owner === id).length;
-    const maxVotes = Math.max(1, ...this.#nodes.ids.map(votes));
-    return this.#nodes.ids.filter((id) => votes(id) === maxVotes);
+    const maxVotes = Math.max(1, ...this.#nodes.brokers.map(votes));
+    return this.#nodes.brokers.filter((id) => votes(id) === maxVotes);
   }
 
   #responsive(): readonly number[] {
-    const ids = this.#nodes.ids.filter((id) => this.#views.has(id));
-    return ids.length > 0 ? ids : this.#nodes.ids;
+    const ids = this.#nodes.brokers.filter((id) => this.#views.has(id));
+    return ids.length > 0 ? ids : this.#nodes.brokers;
   }
 }

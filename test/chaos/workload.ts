@@ -271,6 +271,6 @@ export class Workload {
 
   #roundRobinPorts(protocol: 'kafka' | 'mqtt'): () => number {
     let turn = this.#count;
-    return () => this.#nodes.portsOf(this.#nodes.ids[turn++ % this.#nodes.ids.length] ?? 1)[protocol];
+    return () => this.#nodes.portsOf(this.#nodes.brokers[turn++ % this.#nodes.brokers.length] ?? 1)[protocol];
   }
 }

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ClusterJson } from '../../server/src/admin/cluster-routes.ts';
@@ -37,17 +37,27 @@ export interface NodePorts extends Ports {
 /** A cluster of real servers on this machine. It starts with three nodes. */
 export class ClusterNodes {
   ids: readonly number[] = [];
+  /** The disposable brokers that are running. They are not among {@link ids}. */
+  disposables: readonly number[] = [];
   readonly #options: ClusterOptions;
   readonly #token: string;
   readonly #running = new Map<number, ServerProcess>();
   readonly #ports = new Map<number, NodePorts>();
   readonly #bins = new Map<number, string>();
+  /** The nodes that were last started without the role broker. */
+  readonly #withoutBroker = new Set<number>();
+  #disposablesStarted = 0;
   #turn = 0;
   #isClosed = false;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
     this.#token = join(options.folder, 'token');
+  }
+
+  /** The nodes that clients connect to. */
+  get brokers(): number[] {
+    return [...this.ids.filter((id) => !this.#withoutBroker.has(id)), ...this.disposables];
   }
 
   async begin(): Promise<void> {
@@ -88,7 +98,7 @@ export class ClusterNodes {
     this.#ports.set(id, { kafka, mqtt, amqp, admin, rocketmq, remoting, meta, cluster });
   }
 
-  async start(id: number, flags: readonly string[] = []): Promise<void> {
+  async start(id: number, flags: readonly string[] = [], ownSets: readonly string[] = []): Promise<void> {
     if (this.#isClosed) throw new Error('the cluster is closed');
     const { folder, sets, gidOf, amqp = false, rocketmq = false } = this.#options;
     const ports = this.portsOf(id);
@@ -101,11 +111,47 @@ export class ClusterNodes {
       gid: gidOf?.(id),
       logFile: join(folder, `${id}.log`),
       bin: this.#binOf(id),
-      sets: [`node.id=${id}`, `meta.port=${ports.meta}`, `cluster.port=${ports.cluster}`, ...sets],
+      sets: [`node.id=${id}`, `meta.port=${ports.meta}`, `cluster.port=${ports.cluster}`, ...sets, ...ownSets],
     });
+    if (ownSets.some((set) => set.startsWith('roles=') && !set.includes('broker'))) this.#withoutBroker.add(id);
+    else this.#withoutBroker.delete(id);
     // register first, so that a node that fails to start is also killed
     this.#running.set(id, server);
     await server.ready(this.#options.startMs);
+  }
+
+  /** Starts a disposable broker that serves all four protocols. */
+  async startDisposable(ownSets: readonly string[]): Promise<void> {
+    const { folder, sets, startMs } = this.#options;
+    // until the broker has an id, it is registered under a negative number, so that it is killed if it fails to start
+    const number = -++this.#disposablesStarted;
+    const [kafka, mqtt, amqp, admin, rocketmq, remoting, cluster] = await freePorts(7);
+    if (this.#isClosed) throw new Error('the cluster is closed');
+    const ports = { kafka, mqtt, amqp, admin, rocketmq, remoting, cluster, meta: 0 };
+    const server = new ServerProcess({
+      flags: this.joinFlags(this.ids[0] ?? 1),
+      ports,
+      amqp: true,
+      rocketmq: true,
+      data: join(folder, `broker-${kafka}`),
+      logFile: join(folder, `broker${number}.log`),
+      sets: ['roles=[broker]', 'node.disposable=true', `cluster.port=${cluster}`, ...sets, ...ownSets],
+    });
+    this.#running.set(number, server);
+    await server.ready(startMs);
+    const status = await fetch(`http://127.0.0.1:${admin}/status.json`);
+    const { nodeId } = (await status.json()) as { nodeId: number };
+    this.#running.delete(number);
+    this.#running.set(nodeId, server);
+    this.#ports.set(nodeId, ports);
+    this.disposables = [...this.disposables, nodeId];
+  }
+
+  /** Ends a disposable broker with SIGTERM or kill -9, and deletes its directory. */
+  async endDisposable(id: number, how: 'stop' | 'kill'): Promise<void> {
+    this.disposables = this.disposables.filter((other) => other !== id);
+    await (how === 'stop' ? this.stop(id) : this.node(id).kill());
+    await rm(join(this.#options.folder, `broker-${this.portsOf(id).kafka}`), { recursive: true });
   }
 
   /** Stops the node gracefully, as an operator would. */
@@ -225,7 +271,7 @@ export class ClusterNodes {
       return port;
     };
     await until(`an owner of ${topic}/${partition}`, async () => {
-      const answers = await Promise.allSettled(this.ids.map(serves));
+      const answers = await Promise.allSettled(this.brokers.map(serves));
       const ports = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
       [found = 0] = ports;
       return ports.length === 1 || answers.map((answer) => ('reason' in answer ? answer.reason : 'serves')).join(', ');
@@ -266,7 +312,7 @@ export class ClusterNodes {
 
   /** @returns the new node's ID */
   async #add(): Promise<number> {
-    const id = this.#ports.size + 1;
+    const id = this.#ports.size - this.#disposablesStarted + 1;
     await this.assignPorts(id);
     await this.#options.prepare?.(this.diskOf(id));
     this.ids = [...this.ids, id];

@@ -2,6 +2,7 @@ import type { Scenarios } from '../scenario.ts';
 import { BAD_DISKS } from './bad-disk.ts';
 import { DAMAGES } from './damage.ts';
 import { DATA_PORT_CUTS } from './data-port.ts';
+import { DISPOSABLE_BROKERS } from './disposable.ts';
 import { FULL_DISKS } from './full-disk.ts';
 import { INSTABILITIES } from './instability.ts';
 import { ISOLATIONS } from './isolation.ts';
@@ -30,4 +31,5 @@ export const SCENARIOS: Scenarios = {
   ...RESTORES,
   ...RESTARTS,
   ...MEMBERSHIP_CHANGES,
+  ...DISPOSABLE_BROKERS,
 };

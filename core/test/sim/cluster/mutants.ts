@@ -19,6 +19,22 @@ export const OPERATOR_MUTANTS = [
     'canStop && toRemove === 0 && ownDisk.length === 0',
     'shardsLeft === 0',
   ),
+  mutant(
+    'a removed disposable broker registers again',
+    'member.ts',
+    'row === undefined ? this.#options.traits?.isDisposable === true :',
+    'row === undefined ? false :',
+  ),
+  mutant(
+    'a removed disposable broker keeps the rows of its engines',
+    'disposable-rows.ts',
+    'keys.push(key);\n  }',
+    '}',
+  ),
+  {
+    name: 'a disposable broker stores records on its own disk',
+    changes: [{ file: 'shard/environment.ts', from: 'traits?.isDisposable !== true ||', to: 'true ||' }],
+  },
 ];
 
 export const HALF_DEAD_MUTANTS = [

@@ -1,8 +1,10 @@
+import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';
 
 const STEPS = 16;
 const MAX_NODES = 6;
+const MAX_DISPOSABLE = 3;
 const MAX_OUTAGE_MS = 10_000;
 /** While all nodes run, a drain that was accepted finishes within this time. */
 const DRAIN_TIMEOUT_MS = 90_000;
@@ -17,16 +19,18 @@ const REPLICATION_SETTINGS = [
 /**
  * An operator runs random commands under load, never with a flag that accepts data loss, and no record may be lost. A
  * removed node's disks are destroyed. With an even seed, the operator stops a node only when `drain` reports that it is
- * safe, and topics on the journal must then also stay available.
+ * safe, and topics on the journal must then also stay available. Meanwhile disposable brokers come and go.
  */
 export class OperatorWorld {
   readonly #cluster;
   readonly #load;
+  readonly #disposable;
   readonly #isCareful;
 
   constructor(seed, core) {
     this.#cluster = new SimCluster(seed, core);
     this.#load = new Load(this.#cluster);
+    this.#disposable = new DisposableBrokers(this.#cluster);
     this.#isCareful = seed % 2 === 0;
   }
 
@@ -63,7 +67,9 @@ export class OperatorWorld {
     for (let step = 0; step < STEPS && cluster.violations.length === 0; step++) {
       if (cluster.running.length < 2 || cluster.random.next() < 0.25) await this.#startStopped();
       await cluster.pick(steps).call(this);
+      if (cluster.random.next() < 0.4) await this.#scaleDisposable();
       await cluster.pause(cluster.random.next() * 2000);
+      await this.#disposable.checkSegments();
       const { ms, what } = this.#load.takeOutage(['usual', 'altered']);
       if (this.#isCareful && ms > MAX_OUTAGE_MS) cluster.violation(`${what} accepted no records for ${ms} ms`);
     }
@@ -71,6 +77,16 @@ export class OperatorWorld {
     // a topic with a quorum of three needs three nodes
     while (cluster.ids.length < 3) await cluster.join();
     await this.#load.finish();
+    await this.#disposable.checkRemoved();
+  }
+
+  async #scaleDisposable() {
+    const cluster = this.#cluster;
+    const { ids } = this.#disposable;
+    // a broker can neither start nor stop cleanly without a majority of Meta
+    await this.#startStopped();
+    if (cluster.random.next() >= ids.length / MAX_DISPOSABLE) await this.#disposable.join();
+    else await this.#disposable[cluster.pick(['stop', 'kill', 'pauseUntilRemoved'])](cluster.pick(ids));
   }
 
   /** @returns whether the cluster accepted the command */
@@ -170,7 +186,7 @@ export class OperatorWorld {
     const [name, index, to] = [
       cluster.pick(['usual', 'altered', 'local']),
       cluster.pick([0, 1]),
-      cluster.pick(cluster.ids),
+      cluster.pick([...cluster.machines.keys()]),
     ];
     await this.#command(`move ${name}/${index} to ${to}`, (storage) =>
       storage.moveShard(storage.topic(name), index, to),

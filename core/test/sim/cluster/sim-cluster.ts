@@ -12,6 +12,8 @@ import { Process } from '../process.ts';
 
 const { silentLogger, sleep, StorageError, noopMetrics } = coreSource;
 const REQUEST_TIMEOUT_MS = 3000;
+/** How long a disposable broker may be down. */
+export const REMOVE_AFTER_MS = 8000;
 
 /**
  * Nodes with the real storage layer and journal, on simulated disks and a simulated network. Meta is available while a
@@ -77,8 +79,14 @@ export class SimCluster {
     return false;
   }
 
+  /** Direct access to Meta, without faults. */
+  get meta() {
+    return this.#meta;
+  }
+
+  /** Excludes disposable brokers. */
   get ids() {
-    return [...this.machines.keys()];
+    return [...this.machines.values()].flatMap(({ node, traits }) => (traits?.isDisposable ? [] : node));
   }
 
   get running() {
@@ -91,19 +99,18 @@ export class SimCluster {
     return ids.slice(0, Math.min(5, ids.length - ((ids.length + 1) % 2)));
   }
 
-  async bootstrap(size) {
+  async bootstrap(size, traits) {
     await this.#core.foundCluster(this.#meta, { id: 'sim', founder: 1, random: this.random });
-    for (let count = 0; count < size; count++) await this.join();
+    for (let count = 0; count < size; count++) await this.join(traits);
     await this.pause(1000);
   }
 
   /** @returns the new node's id */
-  async join() {
-    const node = ++this.#lastId;
+  async join(traits, node = ++this.#lastId) {
     const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: this.random, metrics: noopMetrics };
     const ownDisk = await memoryEngine.open({ ...context, health: () => {} });
     const disk = Object.assign(new SimDisk(this), { calm: true });
-    this.machines.set(node, { node, disk, ownDisk, isCutOffFromMeta: false, isStarting: false });
+    this.machines.set(node, { node, traits, disk, ownDisk, isCutOffFromMeta: false, isStarting: false });
     await this.start(node);
     return node;
   }
@@ -121,6 +128,7 @@ export class SimCluster {
       clock,
       random,
       logger: silentLogger,
+      traits: machine.traits,
       metrics: readableMetrics(machine),
       meta: this.#metaFaults.of(this.#meta, process),
     };
@@ -150,6 +158,7 @@ export class SimCluster {
         nodeId: node,
         engines,
         busy: () => 0,
+        removeAfterMs: REMOVE_AFTER_MS,
         peers: (other) => this.machines.get(other)?.storage,
         pings: this.network.of(node, process, 'pings'),
         isStarting: () => machine.isStarting,

@@ -1,0 +1,126 @@
+import { registeredNodes } from '@robustmq/core';
+import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
+import { expect, it } from 'vitest';
+import { isRemoved } from '../../../core/src/cluster/cluster.ts';
+import {
+  DISPOSABLE_IDS_KEY,
+  deleteRowsOf,
+  disposableIdsCodec,
+  FIRST_DISPOSABLE_ID as FIRST,
+  LAST_DISPOSABLE_ID,
+  removeDisposable,
+} from '../../../core/src/cluster/disposable-rows.ts';
+import { skipLostCommits } from '../../../core/src/cluster/lost-commits.ts';
+import { nodeCodec } from '../../../core/src/cluster/rows.ts';
+import { admit } from '../../src/raft/join.ts';
+import { MemberRows, memberCodec, readMembers } from '../../src/raft/member-rows.ts';
+
+async function threeMembers() {
+  const world = { meta: new MemoryMeta(), random: new SeededRandom(1) };
+  const { meta, random } = world;
+  const join = (request) => admit(meta, random, { disk: random.uuid(), address: '', ...request });
+  for (const id of [1, 2, 3]) await join({ address: `member-${id}:9646` });
+  return {
+    meta,
+    random,
+    join,
+    joinDisposable: (request) => join({ roles: ['broker'], isDisposable: true, ...request }),
+    put: (key, value) => meta.commit({ id: random.uuid(), puts: [{ key, value }] }),
+    keys: async () => (await meta.list({ prefix: '' })).entries.map(({ key }) => key),
+    async dispose(id) {
+      await removeDisposable(world, id);
+      await deleteRowsOf(world, id);
+    },
+  };
+}
+
+it('2,500 brokers join and leave with different ids, and leave only the counter and its placeholder', async () => {
+  const { joinDisposable, dispose, keys } = await threeMembers();
+  const before = await keys();
+  for (let count = 0; count < 2500; count++) {
+    const { id, seeds } = await joinDisposable();
+    expect([id, Object.keys(seeds).length]).toEqual([FIRST + count, 3]);
+    await dispose(id);
+  }
+  expect(await keys()).toEqual([DISPOSABLE_IDS_KEY, ...before, `member/${FIRST + 2500}`].sort());
+});
+
+it('more member rows than fit in one page are all read', async () => {
+  const { meta, join, put } = await threeMembers();
+  for (let id = 4; id <= 2100; id++) await put(`member/${id}`, memberCodec.encode({ address: '', disk: `${id}` }));
+  const { id, seeds } = await join({ roles: ['broker'] });
+  expect([id, Object.keys(seeds)]).toEqual([2101, ['1', '2', '3']]);
+  const rows = new MemberRows();
+  await rows.read(meta);
+  expect(rows.all.size).toBe(2101);
+});
+
+it('brokers that join at once get different ids, and a repeated request gets the same id', async () => {
+  const { joinDisposable } = await threeMembers();
+  const joinAll = () => Promise.all([...'abcdef'].map(async (disk) => (await joinDisposable({ disk })).id));
+  const ids = await joinAll();
+  expect(new Set(ids).size).toBe(6);
+  expect(await joinAll()).toEqual(ids);
+});
+
+it('a broker is gone from its removal on, also when its rows are deleted, and its id is refused', async () => {
+  const { meta, random, join, joinDisposable, dispose } = await threeMembers();
+  const { id } = await joinDisposable({ disk: 'kept' });
+  const gone = async () => {
+    const rows = new MemberRows();
+    await rows.read(meta);
+    return [await isRemoved(meta, id), rows.isRemoved(id)];
+  };
+  expect(await gone()).toEqual([false, false]);
+  await removeDisposable({ meta, random }, id);
+  expect(await gone()).toEqual([true, true]);
+  await dispose(id);
+  expect(await gone()).toEqual([true, true]);
+  expect(await join({ id, disk: 'kept', roles: ['broker'] })).toMatchObject({ refused: { code: 'MEMBER_REMOVED' } });
+  expect(await Promise.all([3, 4, id + 1, id + 2].map((other) => isRemoved(meta, other)))).not.toContain(true);
+});
+
+it('other nodes keep getting small ids, and the counter skips an id that one of them has chosen', async () => {
+  const { meta, join, joinDisposable } = await threeMembers();
+  await join({ id: FIRST + 1 });
+  expect([(await joinDisposable()).id, (await joinDisposable()).id]).toEqual([FIRST, FIRST + 2]);
+  expect(await isRemoved(meta, FIRST + 1)).toBe(false);
+  expect((await join({ id: 7 })).id).toBe(7);
+  const other = await threeMembers();
+  await other.joinDisposable();
+  expect((await other.join({ address: 'member-4:9646' })).id).toBe(4);
+});
+
+it('after a rollback, the rule of the older release gives an id that was never used', async () => {
+  const { meta, joinDisposable, dispose } = await threeMembers();
+  const [first, second] = [await joinDisposable(), await joinDisposable()];
+  await dispose(second.id);
+  const idFromOlderRelease = 1 + Math.max(...(await readMembers(meta)).keys());
+  expect(idFromOlderRelease).toBeGreaterThan(Math.max(first.id, second.id));
+});
+
+it('no disposable broker joins while a node of an older release is registered', async () => {
+  const { meta, joinDisposable, put } = await threeMembers();
+  const row = { session: 's', state: 'up', roles: ['meta'] };
+  await put('node/2', nodeCodec.encode(row));
+  expect((await joinDisposable()).refused.message).toMatch(/node 2 runs a release that does not support disposable/);
+  await put('node/2', nodeCodec.encode({ ...row, features: ['disposable'] }));
+  expect((await joinDisposable()).id).toBe(FIRST);
+  // a broker that has not started is not expected to run
+  expect((await registeredNodes(meta)).map(({ id }) => id)).toEqual([2]);
+});
+
+it('a recovered cluster skips the ids that its lost members may have assigned', async () => {
+  const { meta, random, joinDisposable } = await threeMembers();
+  await joinDisposable();
+  await skipLostCommits(meta, random);
+  expect((await joinDisposable()).id).toBeGreaterThan(FIRST + 100_000);
+  expect((await readMembers(meta)).size).toBe(3 + 2 + 1);
+});
+
+it('the last id is a valid Kafka broker id, and one more broker is refused', async () => {
+  const { joinDisposable, put } = await threeMembers();
+  await put(DISPOSABLE_IDS_KEY, disposableIdsCodec.encode({ next: LAST_DISPOSABLE_ID, joined: 1 }));
+  expect((await joinDisposable()).id).toBeLessThan(2 ** 31);
+  expect(await joinDisposable()).toMatchObject({ refused: { code: 'JOIN_REFUSED' } });
+});
