@@ -430,7 +430,10 @@ class NodeStorage implements Storage {
         hint: 'Specify a node that `robust-server cluster status` shows as up, with the role broker',
       });
     if (!cluster.mayOwn(to, topic))
-      throw new StorageError('INVALID_ARGUMENT', `node ${to} is disposable, and ${topic.name} is on a node-local engine`);
+      throw new StorageError(
+        'INVALID_ARGUMENT',
+        `node ${to} is disposable, and ${topic.name} is on a node-local engine`,
+      );
     this.ownerOf(topic, index);
     if (refusePinned) await refusePinnedShard({ ...this.#environment, cluster }, { topic, index, to });
     await cluster.move(topic.id, index, to);

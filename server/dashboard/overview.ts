@@ -72,7 +72,11 @@ function Cluster(): View {
       '#Shards': ({ shards }) => count(shards),
     }),
     cluster.disposable !== undefined &&
-      h('p', {}, `Disposable brokers: ${count(cluster.disposable.joined)} joined, ${count(cluster.disposable.removed)} removed.`),
+      h(
+        'p',
+        {},
+        `Disposable brokers: ${count(cluster.disposable.joined)} joined, ${count(cluster.disposable.removed)} removed.`,
+      ),
   ]);
   return card('Cluster', nodes);
 }

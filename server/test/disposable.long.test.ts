@@ -52,7 +52,11 @@ const cli = (line) => command(line.split(' '), { node: member });
 const brokers = async () => JSON.parse((await cli('cluster status --json')).out).nodes.slice(1);
 
 async function http(node, path, body) {
-  const request = body && { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+  const request = body && {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  };
   const url = node === member ? urlOf(member) : `http://127.0.0.1:${node.ports.admin}`;
   return await (await fetch(`${url}/${path}`, request)).text();
 }
@@ -147,7 +151,8 @@ test(
 );
 
 test('the data directories of disposable and other nodes cannot be exchanged', async () => {
-  const startIn = async (data, sets) => startNode(await configIn(folder, [`data=${data}`, ...sets]), { logger: silentLogger });
+  const startIn = async (data, sets) =>
+    startNode(await configIn(folder, [`data=${data}`, ...sets]), { logger: silentLogger });
   await (await startIn('alone', [])).stop();
   const files = await readdir(join(folder, 'alone', 'engines'), { recursive: true });
   await expect(startIn('alone', DISPOSABLE)).rejects.toThrow(/holds the data of a node that is not disposable/);

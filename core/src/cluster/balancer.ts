@@ -75,7 +75,8 @@ export class Balancer {
     const obsolete = moves.filter(isObsolete);
     await cluster.cancelMoves(obsolete.map(([name]) => name));
     const newcomers = nodes.flatMap(({ node }) => (this.#isNewcomer(node) ? node : []));
-    const isUrgent = newcomers.length > 0 || nodes.some(({ node, isDraining }) => isDraining && cluster.isDisposable(node));
+    const isUrgent =
+      newcomers.length > 0 || nodes.some(({ node, isDraining }) => isDraining && cluster.isDisposable(node));
     const freeSlots = (isUrgent ? MAX_URGENT_MOVES : MAX_CONCURRENT_MOVES) - (moves.length - obsolete.length);
     if (freeSlots <= 0) return;
     const isSettled = (node: number): boolean => this.#isSettled(node);
@@ -210,7 +211,10 @@ export class Balancer {
   }
 
   /** Yields the node's movable shards, each time from the topic that has the most of them left. */
-  *#movable(node: number, isExcluded: (name: string, topic: Topic) => boolean): Generator<{ topic: Topic; name: string }> {
+  *#movable(
+    node: number,
+    isExcluded: (name: string, topic: Topic) => boolean,
+  ): Generator<{ topic: Topic; name: string }> {
     const { cluster, topics } = this.#options;
     const left: { topic: Topic; names: string[] }[] = [];
     for (const topic of topics()) {

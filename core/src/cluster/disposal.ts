@@ -80,7 +80,9 @@ export class Disposal {
 
   #isDue(node: number, { state, session, removeAfterMs = DEFAULT_REMOVE_AFTER_MS }: NodeRow): boolean {
     const down = this.#down.get(node);
-    return state === 'down' && down?.session === session && this.#options.clock.monotonic() - down.since >= removeAfterMs;
+    return (
+      state === 'down' && down?.session === session && this.#options.clock.monotonic() - down.since >= removeAfterMs
+    );
   }
 }
 

@@ -144,7 +144,12 @@ export class Member {
     const found = await meta.get(key);
     const row = found && nodeCodec.decode(found.value, key);
     if (found === undefined || row?.state !== 'up' || !this.#ownSessions.has(row.session)) return;
-    const value = nodeCodec.encode({ session: row.session, state: 'down', ...this.#profile, ...persistentFieldsOf(row) });
+    const value = nodeCodec.encode({
+      session: row.session,
+      state: 'down',
+      ...this.#profile,
+      ...persistentFieldsOf(row),
+    });
     await meta.commit({ id: random.uuid(), guards: [{ key, revision: found.revision }], puts: [{ key, value }] });
   }
 

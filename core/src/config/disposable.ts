@@ -14,6 +14,9 @@ export function disposableIssues(draft: Draft, { node, roles, meta }: CoreValues
   if (draft.exactOrigin(['node', 'id']).kind !== 'default')
     add('a disposable broker gets a new id at every start', 'Leave out node.id');
   if (meta.use === 'etcd')
-    add('disposable brokers get their ids from the built-in Meta, and this node uses etcd', 'Leave out node.disposable');
+    add(
+      'disposable brokers get their ids from the built-in Meta, and this node uses etcd',
+      'Leave out node.disposable',
+    );
   return issues;
 }

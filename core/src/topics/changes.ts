@@ -110,7 +110,8 @@ export class TopicChanges {
     const { settings } = changed;
     checkSettings(settings, this.#environment.engines);
     if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
-    if (changes.engine !== undefined || changes.archive !== undefined) await refuseLocalTopic(this.#environment, settings);
+    if (changes.engine !== undefined || changes.archive !== undefined)
+      await refuseLocalTopic(this.#environment, settings);
     checkInternalCleanup(known.topic, settings);
     const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
     if (weaker !== undefined && options.allowWeakerDurability !== true)

@@ -26,7 +26,11 @@ export async function joinWith(
   // loaded lazily: a member's main thread needs gRPC only to join
   const { joinWhenUp } = await import('./join-when-up.ts');
   const request = { disk, address, ...(roles && { roles }), ...(nodeId !== undefined && { id: nodeId }) };
-  const { id, seeds } = await joinWhenUp({ ...request, ...(options.isDisposable && { isDisposable: true }) }, { members, token }, options);
+  const { id, seeds } = await joinWhenUp(
+    { ...request, ...(options.isDisposable && { isDisposable: true }) },
+    { members, token },
+    options,
+  );
   logger.info({ id }, 'this node has joined the cluster');
   return { id, disk, seeds, token };
 }

@@ -12,7 +12,13 @@ import {
   sleep,
   unpackError,
 } from '@robustmq/core';
-import { FIRST_DISPOSABLE_ID, findNodeWithoutDisposables, isSpentId, readDisposableIds, wasDisposed } from '@robustmq/core/internal';
+import {
+  FIRST_DISPOSABLE_ID,
+  findNodeWithoutDisposables,
+  isSpentId,
+  readDisposableIds,
+  wasDisposed,
+} from '@robustmq/core/internal';
 import { disposablesUnsupported, IDS_USED_UP, nextDisposable } from './disposable-ids.ts';
 import { isInRaft, MEMBER_PREFIX, type MemberRow, memberCodec, readMembers } from './member-rows.ts';
 import type { MemberStatus } from './member-status.ts';

@@ -3,13 +3,7 @@
  * an operator requests a change with one commit at any member, and it survives leader changes.
  */
 import { type Meta, type RowCodec, rowCodec } from '@robustmq/core';
-import {
-  DISPOSABLE_IDS_KEY,
-  disposableIdsCodec,
-  isSpentId,
-  MEMBER_PREFIX,
-  rowsOf,
-} from '@robustmq/core/internal';
+import { DISPOSABLE_IDS_KEY, disposableIdsCodec, isSpentId, MEMBER_PREFIX, rowsOf } from '@robustmq/core/internal';
 import type { Address } from '@robustmq/proto';
 import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';

@@ -32,7 +32,7 @@ export interface RaftMetaOptions {
    */
   readonly roles?: readonly NodeRole[];
   /** The node joins as a disposable broker, with an id from the cluster's counter. */
-  readonly isDisposable?: boolean | undefined;
+  readonly isDisposable?: boolean;
   readonly begin?: Bootstrap | undefined;
   readonly clock?: Clock;
   readonly random?: Random;

@@ -12,7 +12,18 @@ type MetaJson = NonNullable<ClusterJson['meta']>;
 export function statusText(cluster: ClusterJson): string {
   const { asked, controller, nodes, moving, waiting, onlyCopies, meta } = cluster;
   const rows = nodes.map(
-    ({ id, state, impaired, version = '', shards, aheadMs = 0, listeners, roles = NODE_ROLES, zone = '', isDisposable }) => {
+    ({
+      id,
+      state,
+      impaired,
+      version = '',
+      shards,
+      aheadMs = 0,
+      listeners,
+      roles = NODE_ROLES,
+      zone = '',
+      isDisposable,
+    }) => {
       const member = meta?.members.find((one) => one.id === id);
       const duties = [
         ...(isDisposable === true ? ['disposable'] : []),

@@ -76,7 +76,11 @@ export class NodeParts {
     this.machineClock = clock;
     this.random = world.random ?? systemRandom;
     this.logger = logger;
-    this.traits = traitsOf({ roles: config.roles ?? NODE_ROLES, ...config.node, isDisposable: config.node.disposable === true });
+    this.traits = traitsOf({
+      roles: config.roles ?? NODE_ROLES,
+      ...config.node,
+      isDisposable: config.node.disposable === true,
+    });
     this.#startedAt = clock.monotonic();
     this.metrics = new PrometheusMetrics(clock);
     this.metrics.addProcessMetrics();

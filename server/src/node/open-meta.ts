@@ -66,7 +66,7 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
     dir: data.raftDir,
     alone: data.metaDir,
     nodeId: isNodeIdExplicit ? node.id : undefined,
-    isDisposable: node.disposable,
+    isDisposable: node.disposable === true,
     restoreCheck: node.restoreCheck,
     ...(tls && { tls: readTlsFiles(tls, TLS) }),
   }).catch((error: unknown) => {

@@ -82,8 +82,10 @@ it('a topic on a node-local engine is refused, or moves to a broker that is not 
   simulate(async ({ cluster, brokers, admin, shards }) => {
     const disposable = await brokers.join();
     const create = (name, overrides) => admin((storage) => storage.createTopic(name, { overrides }));
-    const alter = () => admin((storage) => storage.alterTopic('t', { engine: 'disk' }, { allowWeakerDurability: true }));
-    const append = (node) => cluster.ask(node, (storage) => storage.shard(storage.topic('t'), 0).append([batch(['a'])]));
+    const alter = () =>
+      admin((storage) => storage.alterTopic('t', { engine: 'disk' }, { allowWeakerDurability: true }));
+    const append = (node) =>
+      cluster.ask(node, (storage) => storage.shard(storage.topic('t'), 0).append([batch(['a'])]));
     await create('t', { shards: 1 });
     await append(disposable);
     await expect(create('local', { engine: 'disk' })).rejects.toThrow(/has only disposable brokers/);
@@ -109,7 +111,9 @@ it('a merged segment replaces the originals only when a quorum of journal nodes 
     const node = await brokers.join();
     const count = async (prefix) => (await cluster.meta.list({ prefix })).entries.length;
     const isReplaced = async () =>
-      (await cluster.meta.list({ prefix: 'chain/' })).entries.some(({ value }) => `${Buffer.from(value)}`.includes('DELETING'));
+      (await cluster.meta.list({ prefix: 'chain/' })).entries.some(({ value }) =>
+        `${Buffer.from(value)}`.includes('DELETING'),
+      );
     const atShard = (run) => cluster.ask(brokers.ids[0], (storage) => run(storage.shard(storage.topic('t'), 0)));
     await admin((storage) => storage.createTopic('t', { overrides: { shards: 1 } }));
     await cluster.pause(1000);

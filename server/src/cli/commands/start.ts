@@ -61,8 +61,13 @@ export const start: Command = {
         .catch((err: unknown) => logger.error({ err }, 'the configuration is invalid; keeping the previous one'));
     });
 
-    const removal = await Promise.race([stopRequested(io.signal), guard.failed, ...(node.removed ? [node.removed] : [])]);
-    if (removal) logger.error({ code: removal.code }, `${removal.message}: start this broker again to join as a new node`);
+    const removal = await Promise.race([
+      stopRequested(io.signal),
+      guard.failed,
+      ...(node.removed ? [node.removed] : []),
+    ]);
+    if (removal)
+      logger.error({ code: removal.code }, `${removal.message}: start this broker again to join as a new node`);
     logger.info({}, 'stopping');
     try {
       await node.stop();
