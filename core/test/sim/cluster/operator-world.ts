@@ -1,3 +1,4 @@
+import { NODE_ROLES } from '@robustmq/core';
 import { DisposableBrokers } from './disposable-brokers.ts';
 import { Load } from './load.ts';
 import { SimCluster } from './sim-cluster.ts';
@@ -44,7 +45,7 @@ export class OperatorWorld {
 
   async #scenario() {
     const cluster = this.#cluster;
-    await cluster.bootstrap(3);
+    await cluster.bootstrap(3, { roles: NODE_ROLES });
     await this.#load.add('usual', { shards: 3 });
     await this.#load.add('altered', { shards: 2, engineSettings: cluster.pick(REPLICATION_SETTINGS) });
     await this.#load.add('local', { shards: 2, engine: cluster.pick(['disk', 'journal', 'journal']) });
@@ -75,7 +76,7 @@ export class OperatorWorld {
     }
     await this.#startStopped();
     // a topic with a quorum of three needs three nodes
-    while (cluster.ids.length < 3) await cluster.join();
+    while (cluster.ids.length < 3) await cluster.join({ roles: NODE_ROLES });
     await this.#load.finish();
     await this.#disposable.checkRemoved();
   }
@@ -115,7 +116,7 @@ export class OperatorWorld {
   async #join() {
     if (this.#cluster.ids.length >= MAX_NODES) return;
     await this.#startStopped();
-    await this.#cluster.join();
+    await this.#cluster.join({ roles: NODE_ROLES });
   }
 
   /** @returns whether the node is stopped */
