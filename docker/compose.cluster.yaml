@@ -1,7 +1,6 @@
-# docker/up.sh cluster starts this: three nodes that are one cluster, with their topics in a bucket. Ports are bound on loopback: keys and token are no secret.
+# docker/up.sh cluster starts this: a cluster of three nodes, with topics on the journal and an optional bucket. Ports are bound on loopback: keys and token are no secret.
 x-node: &node
   image: robustmq/server:dev
-  # a member that others join has to be there first
   restart: on-failure
   depends_on:
     bucket: { condition: service_completed_successfully }
@@ -30,7 +29,6 @@ services:
 
   one:
     <<: *node
-    command: ['start', '-c', '/etc/robust.yaml', '--cluster', 'init', '--token-file', '/etc/token']
     environment:
       <<: *environment
       ROBUST_META__ADVERTISED: one:9646
@@ -41,7 +39,6 @@ services:
 
   two:
     <<: *node
-    command: ['start', '-c', '/etc/robust.yaml', '--join', 'one:9646', '--token-file', '/etc/token']
     environment:
       <<: *environment
       ROBUST_META__ADVERTISED: two:9646
@@ -52,7 +49,6 @@ services:
 
   three:
     <<: *node
-    command: ['start', '-c', '/etc/robust.yaml', '--join', 'one:9646', '--token-file', '/etc/token']
     environment:
       <<: *environment
       ROBUST_META__ADVERTISED: three:9646

@@ -37,12 +37,9 @@ await mkdir(folder, { recursive: true });
 if (!existsSync(tokenFile)) await writeFile(tokenFile, randomUUID() + randomUUID(), { mode: 0o600 });
 const ports = new Map<number, Ports>();
 for (const node of NODES) ports.set(node, await portsOf(node));
-// existing members must start together, and a joining node needs a running member
-const members = NODES.filter((node) => existsSync(join(folder, `${node}/data/raft`)));
-const first = members.length > 0 ? members : NODES.slice(0, 1);
+for (const node of NODES) await writeConfig(node);
 try {
-  await Promise.all(first.map(start));
-  await Promise.all(NODES.filter((node) => !first.includes(node)).map(start));
+  await Promise.all(NODES.map(start));
   printAddresses();
 } catch (error) {
   if (!isStopping) console.error(String(error));
@@ -55,28 +52,33 @@ function stop(): void {
   for (const child of processes) child.kill('SIGTERM');
 }
 
-/** The first start chooses the ports and writes them to the node's configuration. */
+/** The first start chooses the ports. Later starts read them from the node's configuration. */
 async function portsOf(node: number): Promise<Ports> {
-  const file = join(folder, `${node}/robust.yaml`);
-  if (!existsSync(file)) {
-    await mkdir(join(folder, `${node}`), { recursive: true });
-    const port = async () => ({ port: await freePort() });
-    const brokers = { kafka: await port(), mqtt: await port() };
-    await writeFile(
-      file,
-      stringify({ node: { id: node }, data: './data', meta: await port(), admin: await port(), brokers }),
-    );
-  }
-  return parse(await readFile(file, 'utf8')) as Ports; // written above
+  const file = configFileOf(node);
+  if (existsSync(file)) return parse(await readFile(file, 'utf8')) as Ports; // see writeConfig
+  const port = async () => ({ port: await freePort() });
+  return { meta: await port(), admin: await port(), brokers: { kafka: await port(), mqtt: await port() } };
+}
+
+/** Keeps the other settings of an existing file. */
+async function writeConfig(node: number): Promise<void> {
+  const own = ports.get(node) as Ports; // each node has ports
+  if ('addrs' in own.meta) return;
+  const addrs = [...ports.values()].map(({ meta }) => `127.0.0.1:${meta.port}`);
+  const config = { node: { id: node }, data: './data', ...own, meta: { ...own.meta, addrs, tokenFile: '../token' } };
+  await mkdir(join(folder, `${node}`), { recursive: true });
+  await writeFile(configFileOf(node), stringify(config));
+}
+
+function configFileOf(node: number): string {
+  return join(folder, `${node}/robust.yaml`);
 }
 
 /** Resolves when the node is ready. */
 async function start(node: number): Promise<void> {
   const home = join(folder, `${node}`);
-  const founder = `127.0.0.1:${ports.get(1)?.meta.port}`;
-  const begin = node === 1 ? ['--cluster', 'init'] : ['--join', founder];
   await using log = await open(join(home, 'log'), 'a');
-  const flags = ['start', '-c', 'robust.yaml', ...begin, '--token-file', tokenFile, '--json', ...args];
+  const flags = ['start', '-c', 'robust.yaml', '--json', ...args];
   const child = spawn(SERVER, flags, { cwd: home, stdio: ['ignore', 'pipe', log.fd] });
   processes.push(child);
   const ready = once(createInterface({ input: child.stdout }), 'line');

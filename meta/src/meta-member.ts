@@ -17,6 +17,11 @@ export interface MetaMember {
   passed(): Promise<void>;
   /** Starts accepting join requests. */
   letIn(): void;
+  /**
+   * Present if this node founded the cluster for `addrs` and may still be its only member. Resolves once a second
+   * member has the log. Call it after `letIn`, and serve no clients before: only this node knows of the cluster.
+   */
+  formed?(): Promise<void>;
   /** Applies to new connections. Has no effect if the member was started without TLS. */
   useTls(tls: SecureContextOptions): void;
   status(): Promise<MemberStatus>;

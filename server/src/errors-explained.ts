@@ -129,11 +129,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
   },
   NOT_A_MEMBER: {
     means: '`meta.use` is `raft` or `meta.seeds` is set, but the node is not a member of a cluster yet.',
-    todo: 'Start the node once with `--cluster init` to create a cluster, or with `--join HOST:PORT --token-file FILE` to join one.',
+    todo: 'Set `meta.addrs`. Or start the node once with `--cluster init` to create a cluster, or with `--join HOST:PORT --token-file FILE` to join one.',
   },
   CLUSTER_EXISTS: {
     means:
-      'The node has no metadata and would start a new cluster, but it belongs to an existing one: members contact its address, or a member responds at an address in `meta.seeds`.',
+      'The node has no metadata and would start a new cluster, but it belongs to an existing one: members contact its address, or a member responds at an address in `meta.addrs` or `meta.seeds`.',
     todo: 'Remove its old id with `cluster remove ID --machine-is-off` on a running node, then start it with `cluster join` and an empty data directory. To start a new cluster instead, first stop all nodes of the old one.',
   },
   JOIN_REFUSED: {

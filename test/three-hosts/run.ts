@@ -20,7 +20,7 @@ if (!enterNamespaces()) {
 }
 const { yaml, blocks } = readManual();
 assert.equal(blocks.length, 4, 'the shell blocks of the section: secrets, start, administration, client');
-const [[secrets], starts, [admin], [client]] = blocks;
+const [[secrets], [start], [admin], [client]] = blocks;
 const folder = await mkdtemp(join(tmpdir(), 'robust-three-hosts-'));
 const hosts = new Hosts(folder, [...NODES, 'client']);
 /** Everything that has been acknowledged. */
@@ -29,9 +29,10 @@ console.log(`data and logs in ${folder}`);
 
 for (const node of NODES) await writeFile(hosts.path(node, 'robust.yaml'), yaml);
 await hosts.run(secrets.host, secrets.script);
-for (const node of ['two', 'three']) await copyFile(hosts.path('one', 'token'), hosts.path(node, 'token'));
+for (const node of ['two', 'three'])
+  for (const file of ['token', 'admin-password']) await copyFile(hosts.path('one', file), hosts.path(node, file));
 await copyFile(hosts.path('one', 'app-password'), hosts.path('client', 'app-password'));
-for (const { host, script } of starts) await hosts.start(host, script);
+await Promise.all(NODES.toReversed().map(startNode));
 await untilThreeVoters();
 console.log(await hosts.run(admin.host, admin.script));
 
@@ -54,7 +55,7 @@ assert.deepEqual(linesOf(await subscribe('three', `-W 60 -C ${queued.length}`)),
 console.log('ok: two nodes serve all records and the MQTT session');
 
 hosts.powerOn('one');
-await hosts.start('one', starts[0].script);
+await startNode('one');
 await untilThreeVoters();
 await writeEverywhere('after', NODES);
 await runClientStep();
@@ -62,6 +63,11 @@ console.log('ok: the lost host rejoins with the same command');
 
 for (const node of NODES) await hosts.powerOff(node);
 await rm(folder, { recursive: true });
+
+/** The manual shows the command for the first host. */
+function startNode(host: string): Promise<void> {
+  return hosts.start(host, start.script.replace('NODE_HOST=one.', `NODE_HOST=${host}.`));
+}
 
 /** Runs a command in the shell of a step of the manual, with the variables that the step exports. */
 function runInStep({ host, script }: Step, command: string): Promise<string> {

@@ -1,4 +1,5 @@
 import type { JsonSchema } from '../plugin/schema.ts';
+import { hostPortProblem } from './addresses.ts';
 import { type Draft, dotted, type Path } from './draft.ts';
 import { NODE_INSECURE_SCHEMA } from './insecure-schema.ts';
 import type { ConfigIssue } from './issue.ts';
@@ -10,6 +11,8 @@ export interface MetaValues {
   readonly port: number;
   readonly advertised?: string;
   readonly insecure?: boolean;
+  readonly addrs?: readonly string[];
+  readonly tokenFile?: string;
   readonly seeds?: readonly string[];
   readonly endpoints: readonly string[];
   readonly prefix: string;
@@ -17,6 +20,12 @@ export interface MetaValues {
   readonly password?: string;
   readonly tls?: { readonly authorities?: string; readonly certificate?: string; readonly key?: string };
 }
+
+const ADDRESS_LIST: JsonSchema = {
+  type: 'array',
+  maxItems: 16,
+  items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$', description: 'host:port' },
+};
 
 export const META_SCHEMA: JsonSchema = {
   type: 'object',
@@ -52,12 +61,21 @@ export const META_SCHEMA: JsonSchema = {
       description: 'For a Raft member: host:port at which the other members reach it, if it differs from host and port',
     },
     insecure: NODE_INSECURE_SCHEMA,
-    seeds: {
-      type: 'array',
-      maxItems: 16,
-      items: { type: 'string', format: 'host-port', pattern: '^(\\[.+\\]|[^:]+):[0-9]+$', description: 'host:port' },
+    addrs: {
+      ...ADDRESS_LIST,
       description:
-        'Addresses of members, tried when the stored ones do not answer. A node with an empty disk does not create a new cluster while one of them answers',
+        'Addresses of the nodes that found the cluster, the same list on every node. A new node joins their cluster. The first of them founds it once all have answered that they are empty',
+    },
+    tokenFile: {
+      type: 'string',
+      format: 'input-file',
+      minLength: 1,
+      description: 'File with the cluster token: a secret of at least 16 characters, the same on all nodes',
+    },
+    seeds: {
+      ...ADDRESS_LIST,
+      description:
+        'Addresses of members, tried when the stored ones do not answer. `cluster init` on an empty disk refuses while one of them answers. Not needed with meta.addrs',
     },
     endpoints: {
       type: 'array',
@@ -103,7 +121,7 @@ export const META_SCHEMA: JsonSchema = {
 
 /** Checks for invalid combinations of settings. */
 export function metaIssues(draft: Draft, values: MetaValues): ConfigIssue[] {
-  const { use, host, advertised, endpoints, user, password, tls } = values;
+  const { use, host, advertised, addrs = [], endpoints, user, password, tls } = values;
   const issue = (name: string, message: string, hint: string): ConfigIssue[] => {
     const path: Path = ['meta', ...name.split('.')];
     return [{ code: 'CONFIG_VALUE', origin: draft.origin(path), path: dotted(path), message, hint }];
@@ -118,6 +136,14 @@ export function metaIssues(draft: Draft, values: MetaValues): ConfigIssue[] {
     );
   if (use === 'etcd' && endpoints.length === 0)
     return issue('use', 'etcd needs endpoints', 'Set meta.endpoints to the URLs of its members');
+  if (use === 'etcd' && addrs.length > 0)
+    return issue('addrs', 'has no effect while meta.use is etcd', 'Remove it: nodes that share an etcd form a cluster');
+  for (const [index, address] of addrs.entries()) {
+    const isRepeated = addrs.slice(0, index).some((other) => other.toLowerCase() === address.toLowerCase());
+    const problem = isRepeated ? 'is listed twice' : hostPortProblem(address)?.message;
+    if (problem !== undefined)
+      return issue('addrs', `${JSON.stringify(address)} ${problem}`, 'List the host and meta.port of each node once');
+  }
   if (password !== undefined && user === undefined)
     return issue('password', 'is set without a user', 'Also set meta.user');
   if ((tls?.certificate === undefined) !== (tls?.key === undefined))

@@ -68,6 +68,9 @@ function typedValue(schema: JsonSchema, data: Json, certain: boolean): Json | un
   if (schema.allowNever === true && isRecord(schema.properties) && 'ms' in schema.properties) return ageLimitOf(data);
   if (typeof data === 'string' && typeof unit === 'string') return parseUnit(unit === 'bytes' ? 'bytes' : 'ms', data);
   if (!certain) return undefined;
+  // a list of addresses may be separated by commas, which is the usual form in an environment variable
+  if (typeof data === 'string' && isRecord(schema.items) && schema.items.format === 'host-port')
+    return data.split(',').flatMap((address) => address.trim() || []);
   const choice = Array.isArray(choices) ? choiceOf(choices, data) : undefined;
   const types: readonly unknown[] = Array.isArray(type) ? type : [type];
   if (choice !== undefined || types.includes('string') || typeof data !== 'string') return choice;

@@ -3,11 +3,13 @@
 //   --from N      the first seed
 //   --seed N      run one seed and print its trace
 //   --mutants     run each mutant until a seed detects it
-//   --only NAME   `nodes`, `operators`, `half-dead`, `members`, `meta` or `journal`
+//   --only NAME   `nodes`, `operators`, `half-dead`, `members`, `meta`, `founding` or `journal`
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { MUTANTS as JOURNAL_MUTANTS } from '../../../engines/journal/test/sim/mutants.ts';
 import { World as Journal } from '../../../engines/journal/test/sim/world.ts';
+import { FOUNDING_MUTANTS } from '../../../meta/test/raft/founding/mutants.ts';
+import { World as Founding } from '../../../meta/test/raft/founding/world.ts';
 import { loadMetaWorld } from '../../../meta/test/raft/sim/load.ts';
 import { LOG_MUTANTS, META_MUTANTS } from '../../../meta/test/raft/sim/mutants.ts';
 import { World as Members } from '../../../meta/test/raft/sim/world.ts';
@@ -50,6 +52,12 @@ const WORLDS = [
     what: 'clients of a Meta that is replicated with Raft',
     run: async (seed, _source, mutant) => runWorld(new (await metaWorld(mutant?.copy))(seed)),
     mutants: { folder: join(ROOT, 'meta'), entry: 'raft/log/raft-log.ts', all: META_MUTANTS },
+  },
+  {
+    name: 'founding',
+    what: 'nodes that found a cluster from meta.addrs',
+    run: async (seed, source) => runWorld(new Founding(seed, source)),
+    mutants: { folder: join(ROOT, 'meta'), entry: 'raft/founding.ts', all: FOUNDING_MUTANTS },
   },
   {
     name: 'journal',

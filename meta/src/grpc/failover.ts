@@ -69,7 +69,7 @@ export class Failover {
     const each = this.#candidates.map((address) => `${address} (${this.#errors.get(address) ?? 'no answer yet'})`);
     return new StorageError('META_UNAVAILABLE', `no member of Meta serves this node: ${each.join(', ')}`, {
       outcome: 'unknown',
-      hint: 'More than half of the nodes with the role meta must run, with the token and the cluster.tls authority of this one. If their addresses have changed, list the new ones in meta.seeds. If their token has, start this node with --join and --token-file',
+      hint: 'More than half of the nodes with the role meta must run, with the token and the cluster.tls authority of this one. If their addresses have changed, list the new ones in meta.addrs or meta.seeds. If their token has, start this node with --join and --token-file',
     });
   }
 

@@ -2,7 +2,8 @@ import { NODE_ROLES, RobustError, sleep, systemClock, systemRandom } from '@robu
 import { isSendingHeartbeats } from '@robustmq/core/internal';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
-import { joinWith, parseAddress, refuseOtherId, retryUntilReady, seedsOf } from '../raft/begin.ts';
+import { joinWith, parseAddress, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from '../raft/begin.ts';
+import { discover } from '../raft/discover.ts';
 import { removeMember } from '../raft/join.ts';
 import { type ClientIdentity, MemberDirectory, readToken } from '../raft/member-directory.ts';
 import { MEMBER_PREFIX, memberCodec } from '../raft/member-rows.ts';
@@ -23,7 +24,8 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
   if (given !== undefined) parseAddress(given.at);
   const stored = await directory.token();
   // the token file may have been removed
-  const token = given === undefined ? stored : await readToken(given.tokenFile).catch(() => stored);
+  const tokenFile = given?.tokenFile ?? options.tokenFile;
+  const token = tokenFile === undefined ? stored : await readToken(tokenFile).catch(() => stored);
   const members = new Failover(addresses, { token, node: id, tls, clock, random }, seedsOf(options));
   const session = `${id}-${random.uuid()}`;
   let isOwnCluster = false;
@@ -75,19 +77,26 @@ export async function openClient(options: RaftMetaOptions): Promise<LevelMeta & 
 }
 
 async function join(directory: MemberDirectory, options: RaftMetaOptions): Promise<ClientIdentity> {
-  const { begin } = options;
   if (await directory.isMember())
     throw new RobustError('ROLES_INVALID', 'this node is a member of Meta, and roles lacks meta', {
       hint: 'Add meta to roles. Or remove the node from the cluster, and let it join again with an empty data directory',
     });
-  if (begin?.kind !== 'join')
-    throw new RobustError('ROLES_INVALID', 'a node without the role meta can only join a cluster', {
-      hint: 'Start it with --join HOST:PORT --token-file FILE, or add meta to roles',
-    });
-  const { id, disk, seeds, token } = await joinWith(directory, { ...begin, address: '' }, options);
+  const { id, disk, seeds, token } = await requestAdmission(directory, options);
   const identity = { id, disk, addresses: Object.values(seeds) };
   await directory.saveClient(identity, token);
   return identity;
+}
+
+async function requestAdmission(directory: MemberDirectory, options: RaftMetaOptions): ReturnType<typeof joinWith> {
+  const { begin, logger } = options;
+  if (begin?.kind === 'join') return joinWith(directory, { ...begin, address: '' }, options);
+  const found = usesAddrs(options) ? await discover(directory, '', options) : undefined;
+  if (found?.admission === undefined)
+    throw new RobustError('ROLES_INVALID', 'a node without the role meta can only join a cluster', {
+      hint: 'Set meta.addrs, start it with --join HOST:PORT --token-file FILE, or add meta to roles',
+    });
+  logger.info({ id: found.admission.id }, 'this node has joined the cluster');
+  return { ...found.admission, disk: found.disk, token: found.token };
 }
 
 async function refuseForeignDirectory(meta: RemoteMeta, id: number, disk: string): Promise<void> {

@@ -1,6 +1,7 @@
 /** Startup steps shared by nodes with and without the role meta. */
 import { RobustError, StorageError, sleep, systemClock, systemRandom } from '@robustmq/core';
 import type { Address } from '@robustmq/proto';
+import type { JoinRequest } from './join.ts';
 import { type Identity, type MemberDirectory, readToken } from './member-directory.ts';
 import { addressOf } from './member-rows.ts';
 import type { RaftMetaOptions } from './options.ts';
@@ -16,7 +17,7 @@ export async function joinWith(
   how: { readonly at: string; readonly tokenFile: string; readonly address: string },
   options: RaftMetaOptions,
 ): Promise<Identity & { readonly token: string }> {
-  const { nodeId, roles, random = systemRandom, logger } = options;
+  const { random = systemRandom, logger } = options;
   const { address } = how;
   const others = seedsOf(options).filter((seed) => seed !== how.at && seed !== address);
   const members = [how.at, ...others].map((where) => ({ where, at: parseAddress(where) }));
@@ -25,19 +26,32 @@ export async function joinWith(
   const disk = await directory.disk(random);
   // loaded lazily: a member's main thread needs gRPC only to join
   const { joinWhenUp } = await import('./join-when-up.ts');
-  const request = { disk, address, ...(roles && { roles }), ...(nodeId !== undefined && { id: nodeId }) };
-  const { id, seeds } = await joinWhenUp(
-    { ...request, ...(options.isDisposable && { isDisposable: true }) },
-    { members, token },
-    options,
-  );
+  const { id, seeds } = await joinWhenUp(joinRequestOf({ disk, address }, options), { members, token }, options);
   logger.info({ id }, 'this node has joined the cluster');
   return { id, disk, seeds, token };
 }
 
+export function joinRequestOf(
+  { disk, address }: Pick<JoinRequest, 'disk' | 'address'>,
+  { nodeId, roles, isDisposable }: RaftMetaOptions,
+): JoinRequest {
+  return {
+    disk,
+    address,
+    ...(roles && { roles }),
+    ...(nodeId !== undefined && { id: nodeId }),
+    ...(isDisposable === true && { isDisposable }),
+  };
+}
+
+/** Whether the node finds its cluster through `addrs`. An explicit `begin` takes precedence. */
+export function usesAddrs({ begin, addrs = [] }: Pick<RaftMetaOptions, 'begin' | 'addrs'>): boolean {
+  return begin === undefined && addrs.length > 0;
+}
+
 /** Where to look for members: the address on the command line, then those in the configuration. */
-export function seedsOf({ begin, seeds = [] }: RaftMetaOptions): string[] {
-  return [...new Set([...(begin?.kind === 'join' ? [begin.at] : []), ...seeds])];
+export function seedsOf({ begin, addrs = [], seeds = [] }: RaftMetaOptions): string[] {
+  return [...new Set([...(begin?.kind === 'join' ? [begin.at] : []), ...addrs, ...seeds])];
 }
 
 /** @throws JOIN_REFUSED */

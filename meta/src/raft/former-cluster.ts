@@ -2,17 +2,13 @@
 import { type Clock, type Random, RobustError, silentLogger, sleep } from '@robustmq/core';
 import { NodeLinks } from '@robustmq/proto';
 import type { Greeting } from './address-book.ts';
+import { LISTEN_MS } from './founding.ts';
 import { clusterExists } from './join.ts';
 import { isNameOfCluster, nameOfCluster } from './member-directory.ts';
 import { addressOf } from './member-rows.ts';
 import type { RaftMetaOptions } from './options.ts';
 import { fromJson, GREET, WHO } from './peer-calls.ts';
 
-/**
- * How long to listen. Members redial a missing member at least twice a second. If one connects only later, the newly
- * started member detects the conflict itself.
- */
-const LISTEN_MS = 600;
 const SEED_TIMEOUT_MS = 2000;
 
 export interface FormerClusterOptions extends Pick<RaftMetaOptions, 'host' | 'port' | 'tls' | 'seeds' | 'signal'> {
@@ -51,7 +47,7 @@ export async function refuseFormerCluster(options: FormerClusterOptions, token?:
     const at = addressOf(seed);
     if (at === undefined) return;
     const isMember = await links.callAt(at, WHO, [], { timeoutMs: SEED_TIMEOUT_MS }).then(() => true, hasOtherToken);
-    if (isMember) found ??= clusterExists(`a member of a cluster answers at ${seed}, which is in meta.seeds`);
+    if (isMember) found ??= clusterExists(`a member of a cluster answers at ${seed}, which is in meta.addrs or meta.seeds`);
   };
   try {
     await links.listen({ host, port, setting: 'meta' });

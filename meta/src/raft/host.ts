@@ -26,6 +26,7 @@ import { checkRows, isDamageOf, replaceRows } from './damaged-rows.ts';
 import { refuseDuplicate } from './duplicate-member.ts';
 import { forkedLog, isForkedLog } from './forked-log.ts';
 import { healthDetail } from './health-detail.ts';
+import { answerOf, INQUIRE } from './inquiry.ts';
 import { JOIN, type JoinAnswer, type JoinRequest, removed } from './join.ts';
 import { Member } from './member.ts';
 import { type Identity, type MemberDirectory, nameOfCluster } from './member-directory.ts';
@@ -63,6 +64,8 @@ export interface HostOptions {
   readonly tls?: SecureContextOptions | undefined;
   /** Where to look for other members that are not at their stored addresses. */
   readonly seeds?: readonly string[] | undefined;
+  /** The length of `meta.addrs`. */
+  readonly listed?: number | undefined;
   readonly restoreCheck?: RestoreCheck | undefined;
   readonly session: string;
   readonly port: MessagePort;
@@ -183,6 +186,7 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(WHO, async () => Buffer.from(`${this.#identity.id}`));
+    this.#links.serve(INQUIRE, async () => toJson(answerOf(this.#member, this.#options.listed ?? 0)));
     this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
     this.#links.serve(REPORT, async (_, from) => {
       // a restored member sends no Raft messages, so it would not otherwise learn of its removal

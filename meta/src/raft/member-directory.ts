@@ -44,6 +44,8 @@ export interface Identity {
    * members may have reached.
    */
   readonly isRecovered?: boolean;
+  /** This member founded the cluster for a list of nodes, and none of the others is known to have joined yet. */
+  readonly isForming?: boolean;
   /** A leader relied on entries that this log lacks. Persisted because the next leader would not notice. */
   readonly hasOlderLog?: boolean;
   /**

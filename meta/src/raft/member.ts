@@ -280,6 +280,10 @@ export class Member {
     return this.#rows.get(id)?.address;
   }
 
+  diskOf(id: number): string | undefined {
+    return this.#rows.get(id)?.disk;
+  }
+
   /**
    * Whether the member is marked as removed and has also left Raft's configuration. Until then it may even be the
    * leader.

@@ -3,12 +3,13 @@ import { MessageChannel, Worker } from 'node:worker_threads';
 import { type Clock, RobustError, StorageError, systemClock, systemRandom, unpackError } from '@robustmq/core';
 import type { LevelMeta } from '../level-meta.ts';
 import type { MetaMember } from '../meta-member.ts';
-import { joinWith, refuseOtherId, retryUntilReady, seedsOf } from './begin.ts';
+import { joinWith, refuseOtherId, retryUntilReady, seedsOf, usesAddrs } from './begin.ts';
 import { RaftClient } from './client.ts';
 import { refuseFormerCluster } from './former-cluster.ts';
+import { finishForming } from './forming.ts';
 import { admit, admitted, removeMember } from './join.ts';
 import { MemberDirectory, readToken } from './member-directory.ts';
-import type { Bootstrap, RaftMetaOptions } from './options.ts';
+import type { RaftMetaOptions } from './options.ts';
 import { ThreadWatch } from './thread-watch.ts';
 import type { ThreadMessage, ToThread, WorkerStart } from './worker.ts';
 
@@ -22,7 +23,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
   const { dir, alone, host, port, tls, roles, clock = systemClock, random = systemRandom, logger } = options;
   const { advertised: address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}` } = options;
   const directory = new MemberDirectory(dir, alone);
-  if (await directory.isMember()) await refuseOtherCluster(directory, options.begin);
+  if (await directory.isMember()) await refuseOtherCluster(directory, options);
   else await begin(directory, address, options);
   const identity = await directory.identity();
   const { id, disk, seeds } = identity;
@@ -38,6 +39,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
     address,
     tls,
     seeds: seedsOf(options),
+    listed: options.addrs?.length,
     restoreCheck: options.restoreCheck,
     session,
     port: port2,
@@ -70,6 +72,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
       letIn: () => client.letIn((request) => admit(client, random, request)),
+      ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       status: () => client.status(),
       remove: (member) => removeMember(client, member, { clock, random }),
       transfer: (to) => client.transfer(to),
@@ -86,10 +89,17 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
 }
 
 /** Rejects join flags for another cluster. The flags that this node joined with may stay on the command line. */
-async function refuseOtherCluster(directory: MemberDirectory, begin: Bootstrap | undefined): Promise<void> {
-  if (begin?.kind !== 'join') return;
-  const asked = await readToken(begin.tokenFile).catch(() => undefined); // the token file may have been removed
+async function refuseOtherCluster(directory: MemberDirectory, options: RaftMetaOptions): Promise<void> {
+  const { begin, logger } = options;
+  const tokenFile = begin?.kind === 'join' ? begin.tokenFile : options.tokenFile;
+  if (tokenFile === undefined) return;
+  const asked = await readToken(tokenFile).catch(() => undefined); // the token file may have been removed
   if (asked === undefined || asked === (await directory.token())) return;
+  if (begin?.kind !== 'join') {
+    // a recovered member has a new token, and must start with its usual configuration
+    logger.warn({ tokenFile }, `the token file is ignored: this node's cluster has the token in ${directory.tokenFile}`);
+    return;
+  }
   throw new RobustError('DATA_FOREIGN', 'this node is a member of another cluster: it has another token', {
     hint: 'Use an empty data directory to join this cluster, or omit --join to stay in the other one',
   });
@@ -101,19 +111,34 @@ async function begin(directory: MemberDirectory, address: string, options: RaftM
     throw new RobustError('ROLES_INVALID', 'this node has joined without the role meta, and roles has it now', {
       hint: 'Take meta out of roles. To add a member of Meta, let a node join with an empty data directory',
     });
+  if (usesAddrs(options)) return beginWithAddrs(directory, address, options);
   if (how === undefined)
     throw new RobustError('NOT_A_MEMBER', 'this node is not a member of a cluster yet', {
-      hint: 'Start it once with --cluster init to found one, or with --join HOST:PORT --token-file FILE to join one',
+      hint: 'Set meta.addrs. Or start it once with --cluster init to found one, or with --join HOST:PORT --token-file FILE to join one',
     });
   if (how.kind === 'init') {
     const token = how.tokenFile === undefined ? `${random.uuid()}${random.uuid()}` : await readToken(how.tokenFile);
-    if (!(await directory.hasOwnData())) await refuseFormerCluster({ ...options, clock, random }, token);
+    if (!(await directory.hasOwnData())) await refuseFormerCluster({ ...options, seeds: seedsOf(options), clock, random }, token);
     await directory.createCluster({ id: nodeId ?? 1, disk: await directory.disk(random), seeds: {} }, token);
     logger.info({ tokenFile: directory.tokenFile }, 'this node has founded a cluster: others join with this token');
     return;
   }
   const { token, ...identity } = await joinWith(directory, { ...how, address }, options);
   await directory.join(identity, token);
+}
+
+async function beginWithAddrs(directory: MemberDirectory, address: string, options: RaftMetaOptions): Promise<void> {
+  const { addrs = [], nodeId = 1, logger } = options;
+  // loaded lazily: a member's main thread needs gRPC only to join
+  const { discover } = await import('./discover.ts');
+  const { token, disk, admission } = await discover(directory, address, options);
+  if (admission === undefined) {
+    await directory.createCluster({ id: nodeId, disk, seeds: {}, isForming: addrs.length > 1 }, token);
+    logger.info({ addrs }, 'this node has founded a cluster');
+    return;
+  }
+  await directory.join({ ...admission, disk }, token);
+  logger.info({ id: admission.id }, 'this node has joined the cluster');
 }
 
 /** The member's thread. */

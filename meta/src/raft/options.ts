@@ -19,6 +19,13 @@ export interface RaftMetaOptions {
   readonly port: number;
   /** The `host:port` at which other members reach this one, if it differs from `host` and `port`. */
   readonly advertised?: string | undefined;
+  /**
+   * `host:port` of the nodes that found the cluster, the same on every node. Without `begin`, a new node joins their
+   * cluster, and the first of them founds it once all have answered that they are empty. They also serve as `seeds`.
+   */
+  readonly addrs?: readonly string[] | undefined;
+  /** The file with the cluster's token, which a new node with `addrs` needs. */
+  readonly tokenFile?: string | undefined;
   /** `host:port` of members, tried when the stored addresses do not answer. */
   readonly seeds?: readonly string[] | undefined;
   /** When `dir` is suspected of being restored from a backup; `copies` by default. */
@@ -40,8 +47,8 @@ export interface RaftMetaOptions {
   /** Receives an object that reports health while the node waits for the other members. */
   readonly opening?: ((meta: Pick<LevelMeta, 'health'>) => void) | undefined;
   /**
-   * Receives a function that replaces the certificates. Called before the wait, since an expired certificate may be its
-   * cause.
+   * Receives a function that replaces the certificates. Called before each wait, since an expired certificate may be its
+   * cause. The latest function replaces the earlier ones.
    */
   readonly renewable?: (useTls: MetaMember['useTls']) => void;
   /** Ends the wait for the other members. */

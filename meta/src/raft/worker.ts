@@ -8,7 +8,7 @@ import { type FromMember, packFailure } from './service.ts';
 import { HEARTBEAT_MS } from './thread-watch.ts';
 
 export interface WorkerStart
-  extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'restoreCheck' | 'session' | 'port'> {
+  extends Pick<HostOptions, 'listen' | 'address' | 'tls' | 'seeds' | 'listed' | 'restoreCheck' | 'session' | 'port'> {
   readonly dir: string;
   readonly alone: string;
 }

@@ -62,7 +62,7 @@ export function clusterRoutes(app: FastifyInstance, context: AdminContext): void
     const { cluster } = context.storage();
     if (cluster !== undefined) return cluster;
     throw new RobustError('NOT_SUPPORTED', 'this node is not part of a cluster', {
-      hint: 'To create a cluster from this node: robust-server start --cluster init',
+      hint: 'To create a cluster from this node, list it first in meta.addrs, or run robust-server start --cluster init',
     });
   };
 

@@ -8,7 +8,8 @@ import type { MetaDependencies } from './open-meta.ts';
 
 /**
  * A node without metadata may be a member that has lost its disk. If it created a cluster or ran alone, it would
- * acknowledge records that its cluster never sees. `cluster init` also looks for running members, in `openRaftMeta`.
+ * acknowledge records that its cluster never sees. With `cluster init` or `meta.addrs`, `openRaftMeta` looks for
+ * running members.
  * @throws CLUSTER_EXISTS, DATA_FOREIGN, NOT_A_MEMBER
  */
 export async function refuseSecondCluster(config: Config, world: MetaDependencies): Promise<void> {
@@ -19,7 +20,7 @@ export async function refuseSecondCluster(config: Config, world: MetaDependencie
   const journalDir = config.engines.find(({ definition }) => definition.name === 'journal')?.config.dir;
   const leftover = await leftoverClusterDataError(config.data, typeof journalDir === 'string' ? journalDir : undefined);
   if (leftover !== undefined) throw leftover;
-  if (begin !== undefined) return;
+  if (begin !== undefined || (meta.addrs ?? []).length > 0) return;
   if (meta.seeds !== undefined && meta.seeds.length > 0)
     throw new RobustError('NOT_A_MEMBER', 'meta.seeds names a cluster, and this node is not a member of it yet', {
       hint: 'Start it once with `cluster join HOST:PORT --token-file FILE`, or with `cluster init` if it is the first node. If it has lost its disk, first run `cluster remove ID --machine-is-off` on a running node',

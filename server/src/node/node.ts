@@ -66,6 +66,8 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const startedStorage = await startStorage(parts, context, { policy: effectiveConfig.policy, engines });
   const { storage } = startedStorage;
   await serveStorage(parts, storage, admin);
+  const formed = parts.member?.formed;
+  if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;

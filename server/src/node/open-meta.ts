@@ -41,24 +41,35 @@ export async function openMeta(config: Config, world: MetaDependencies): Promise
       hint: 'Omit --cluster and --join: nodes that share an etcd form a cluster. Or set meta.use to raft',
     });
   }
-  if (meta.use === 'level' && begin === undefined && !(await isRaftMember(data.raftDir))) {
+  const { host, port, advertised, addrs = [], tokenFile, seeds } = meta;
+  if (meta.use === 'level' && begin === undefined && addrs.length === 0 && !(await isRaftMember(data.raftDir))) {
     if (hasRole(config, 'meta') && hasRole(config, 'broker')) return openLevelMeta({ ...rest, dir: data.metaDir });
     throw new RobustError('ROLES_INVALID', `a node with the roles [${roles.join(', ')}] cannot run alone`, {
-      hint: 'Omit roles, or make the node part of a cluster: robust-server cluster init, or cluster join HOST:PORT',
+      hint: 'Omit roles, or make the node part of a cluster: set meta.addrs, or use robust-server cluster init or cluster join HOST:PORT',
     });
   }
   const isNodeIdExplicit = draft.exactOrigin(['node', 'id']).kind !== 'default';
-  const { host, port, advertised, seeds } = meta;
   const { tls } = cluster;
   let unwatch = (): void => {};
-  const renewable = (changed: (now: SecureContextOptions) => void): void => {
-    if (tls !== undefined) unwatch = watchTlsFiles(tls, { setting: TLS, changed, ...rest });
+  let renewed: SecureContextOptions | undefined;
+  let useTls: ((now: SecureContextOptions) => void) | undefined;
+  const renewable = (use: (now: SecureContextOptions) => void): void => {
+    const changed = (now: SecureContextOptions): void => {
+      renewed = now;
+      useTls?.(now);
+    };
+    if (tls !== undefined && useTls === undefined) unwatch = watchTlsFiles(tls, { setting: TLS, changed, ...rest });
+    useTls = use;
+    // the certificates may have been renewed while the node waited for its cluster
+    if (renewed !== undefined) use(renewed);
   };
   const opened = await openRaftMeta({
     ...rest,
     host,
     port,
     advertised,
+    addrs,
+    tokenFile,
     seeds,
     begin,
     roles,

@@ -63,7 +63,9 @@ async function restore(
 ): Promise<RestoreReport> {
   const data = await openDataDirectory(config.data);
   try {
-    const meta = await openMeta(config, { data, clock: systemClock, random: systemRandom, logger: silentLogger });
+    // restore into a local database, which the node keeps when it founds a cluster
+    const standalone = { ...config, meta: { ...config.meta, addrs: [] } };
+    const meta = await openMeta(standalone, { data, clock: systemClock, random: systemRandom, logger: silentLogger });
     try {
       return await restoreArchive({
         meta,

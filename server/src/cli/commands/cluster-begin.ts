@@ -10,7 +10,7 @@ export const clusterInit: Command = {
   flags: FLAGS,
   notes: [
     'The same as `start --cluster init`.',
-    'With an empty data directory, it refuses to start while members of an existing cluster contact its address or respond at meta.seeds.',
+    'With an empty data directory, it refuses to start while members of an existing cluster contact its address or respond at meta.addrs or meta.seeds.',
     RESTART_NOTE,
   ],
   run: (call) => startWith(call, 'cluster', ['init']),

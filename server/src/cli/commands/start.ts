@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import type { Config } from '@robustmq/core/config';
 import type { Bootstrap } from '@robustmq/meta';
 import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
 import { configure } from '../configure.ts';
@@ -11,19 +12,20 @@ export const start: Command = {
     ...CONFIG_FLAGS,
     cluster: { value: 'init', help: 'Create a cluster from this node, keeping its data; other nodes then join it' },
     join: { value: 'HOST:PORT', help: "Join a cluster, given a member's meta.host and meta.port" },
-    'token-file': { value: 'FILE', help: 'File with the join token: a secret of your choice, the same on all nodes' },
+    'token-file': { value: 'FILE', help: 'File with the cluster token, the same on all nodes; overrides meta.tokenFile' },
     json: { help: 'Print the start-up message as one line of JSON' },
   },
   notes: [
     'Without flags: MQTT on 1883, Kafka on 9092, admin on 9644, all on 127.0.0.1, data in ./data.',
     'SIGHUP reloads the configuration: topic rules, defaults and the log level apply immediately, other settings need a restart.',
+    'With meta.addrs and a token, the nodes of a cluster all start with this command, in any order.',
     'A node creates or joins a cluster only once. On later starts these flags are optional.',
     'The first SIGINT or SIGTERM drains and stops the node; a second one exits immediately.',
   ],
   async run(call) {
     const { flags, io } = call;
-    const begin = parseBootstrap(flags, io.cwd);
-    const config = await configure(call);
+    const config = withTokenFile(await configure(call), flags, io.cwd);
+    const begin = parseBootstrap(flags, config);
     // imported lazily, since only a node needs them
     const [
       { startNode },
@@ -83,17 +85,22 @@ export const start: Command = {
   },
 };
 
+/** `--token-file` overrides `meta.tokenFile`. */
+function withTokenFile(config: Config, flags: Flags, cwd: string): Config {
+  const file = flags.get('token-file') ?? config.meta.tokenFile;
+  return file === undefined ? config : { ...config, meta: { ...config.meta, tokenFile: resolve(cwd, file) } };
+}
+
 /** @throws USAGE */
-function parseBootstrap(flags: Flags, cwd: string): Bootstrap | undefined {
-  const [cluster, at, file] = [flags.get('cluster'), flags.get('join'), flags.get('token-file')];
-  const tokenFile = file === undefined ? undefined : resolve(cwd, file);
+function parseBootstrap(flags: Flags, { meta: { addrs = [], tokenFile } }: Config): Bootstrap | undefined {
+  const [cluster, at] = [flags.get('cluster'), flags.get('join')];
   if (cluster !== undefined && cluster !== 'init')
     throw usage(start, `--cluster ${cluster} is not valid`, 'Use --cluster init');
   if (cluster !== undefined && at !== undefined)
     throw usage(start, 'a node can either create a cluster or join one', 'Omit --cluster or --join');
   if (cluster !== undefined) return { kind: 'init', tokenFile };
-  if (at === undefined && tokenFile !== undefined)
-    throw usage(start, '--token-file has no effect alone', 'Add --cluster init, or --join HOST:PORT');
+  if (at === undefined && addrs.length === 0 && flags.get('token-file') !== undefined)
+    throw usage(start, '--token-file has no effect alone', 'Set meta.addrs, or add --cluster init or --join HOST:PORT');
   if (at === undefined) return undefined;
   if (tokenFile === undefined)
     throw usage(start, 'joining needs --token-file', 'Each member has the token in its data directory, in raft/TOKEN');

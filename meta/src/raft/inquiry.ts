@@ -1,0 +1,81 @@
+/** The call with which a node asks an address of `meta.addrs` whether the node there belongs to a cluster. */
+import { isStorageError } from '@robustmq/core';
+import { errorMessage } from '@robustmq/core/internal';
+import type { NodeLinks } from '@robustmq/proto';
+import type { Channel } from '../grpc/channel.ts';
+import { parseAddress } from './begin.ts';
+import { type Answer, isEstablished, type MemberAnswer } from './founding.ts';
+import type { Member } from './member.ts';
+import { isInRaft, MEMBER_PREFIX, memberCodec } from './member-rows.ts';
+import { fromJson } from './peer-calls.ts';
+
+export const INQUIRE = 'meta.inquire';
+
+const TIMEOUT_MS = 2000;
+const PAGE_ROWS = 1000;
+
+export interface InquiryOptions {
+  readonly links: NodeLinks;
+  readonly signal: AbortSignal | undefined;
+  /** Opens a gRPC channel to an address. */
+  connect(address: string): Channel;
+}
+
+/** A failed call results in a `silent` answer. */
+export async function inquire(address: string, options: InquiryOptions): Promise<Answer> {
+  const { links, signal } = options;
+  const at = parseAddress(address);
+  try {
+    return fromJson(await links.callAt(at, INQUIRE, [], { timeoutMs: TIMEOUT_MS, ...(signal && { signal }) }));
+  } catch (error) {
+    if (isStorageError(error, 'NOT_SUPPORTED')) return inquireOfOlderRelease(address, options);
+    return { kind: 'silent', reason: describeSilence(errorMessage(error)) };
+  }
+}
+
+/** @param member `undefined` while it is not open @param listed the length of its `meta.addrs` */
+export function answerOf(member: Member | undefined, listed: number): MemberAnswer {
+  if (member === undefined) return { kind: 'member', commit: 0, hasLeader: false, isEstablished: false, members: [] };
+  const { id: own, commit, leader, members } = member.status();
+  const voters = members.filter(({ isVoter }) => isVoter);
+  return {
+    kind: 'member',
+    commit,
+    // a new member hears from the leader before it has the list of members
+    hasLeader: leader !== 0 && voters.length > 0,
+    isEstablished: isEstablished(listed, { voters: voters.length, isVoter: voters.some(({ id }) => id === own) }),
+    members: members.map(({ id, address = '' }) => ({ id, address, disk: member.diskOf(id) ?? '' })).filter(hasAddress),
+  };
+}
+
+function hasAddress({ address }: { readonly address: string }): boolean {
+  return address !== '';
+}
+
+/** An older release can only show that it is a member, by serving the membership rows. */
+async function inquireOfOlderRelease(address: string, { connect, signal }: InquiryOptions): Promise<Answer> {
+  const channel = connect(address);
+  const interrupt = (): void => channel.close();
+  signal?.addEventListener('abort', interrupt);
+  try {
+    const { entries } = await channel.call('List', { prefix: MEMBER_PREFIX, after: '', limit: PAGE_ROWS }, TIMEOUT_MS);
+    const members = entries
+      .map(({ key, value }) => ({ id: Number(key.slice(MEMBER_PREFIX.length)), ...memberCodec.decode(value, key) }))
+      .filter(isInRaft);
+    return { kind: 'member', commit: 0, hasLeader: true, isEstablished: true, members };
+  } catch {
+    return { kind: 'silent', reason: 'runs an older release, or was started with `cluster init` or `cluster join`' };
+  } finally {
+    signal?.removeEventListener('abort', interrupt);
+    channel.close();
+  }
+}
+
+/** The result appears in /readyz, which is public, so it must not contain the cluster name derived from the token. */
+function describeSilence(message: string): string {
+  if (/is of cluster|does not know the secret/.test(message)) return 'has another token, or is not a meta.port';
+  if (/ENOTFOUND|EAI_AGAIN/.test(message)) return 'does not resolve';
+  if (/ECONNREFUSED/.test(message)) return 'refuses connections';
+  if (/UNREACH|ETIMEDOUT|not answered in|no hello came/.test(message)) return 'does not answer';
+  return 'closed the connection: if this persists, check that it is a meta.port and that cluster.tls matches';
+}

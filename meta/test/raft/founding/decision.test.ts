@@ -1,0 +1,55 @@
+import { expect, it } from 'vitest';
+import { Founding, LISTEN_MS } from '../../../src/raft/founding.ts';
+
+const addrs = ['a:1', 'b:1', 'c:1'];
+const LATER = 10 * LISTEN_MS;
+const node = (name: string, more = {}) =>
+  new Founding({ addrs, session: name, disk: `disk-${name}`, address: `${name}:1`, hasOwnData: false, ...more }, 0);
+const empty = (name: string, more = {}) => node(name, more).answer(0);
+const silent = { kind: 'silent', reason: 'does not resolve' };
+const member = (more = {}) => ({ kind: 'member', commit: 5, hasLeader: true, isEstablished: true, members: [], ...more });
+const waits = (text: string) => ({ kind: 'wait', reason: expect.stringContaining(text) });
+
+it('only the first node founds the cluster, after it has listened for members', () => {
+  const answers = [empty('a'), empty('b'), empty('c')];
+  expect(node('a').decide(answers, LISTEN_MS - 1).kind).toBe('wait');
+  expect(node('a').decide(answers, LISTEN_MS)).toEqual({ kind: 'found' });
+  for (const other of ['b', 'unlisted']) expect(node(other).decide(answers, LATER)).toEqual(waits('a:1 is about to'));
+});
+
+it.each([
+  ['c:1 does not resolve', silent],
+  ['c:1 has a different list, [c:1, b:1, a:1]', empty('c', { addrs: addrs.toReversed() })],
+  ['c:1 is the same node as b:1', empty('b')],
+  ['c:1 has data of its own', empty('c', { hasOwnData: true })],
+])('no cluster is founded while %s', (reason, third) => {
+  expect(node('a').decide([empty('a'), empty('b'), third], LATER)).toEqual(waits(reason));
+});
+
+it('no cluster is founded while a member of another one calls a listed node', () => {
+  const called = node('b');
+  called.called(LATER);
+  const decide = (now: number) => node('a').decide([empty('a'), called.answer(now), empty('c')], now);
+  expect(decide(LATER + 1000)).toEqual(waits('b:1 is being called'));
+  expect(decide(LATER + 10_000)).toEqual({ kind: 'found' });
+});
+
+it('a node with data of its own founds the cluster if it is first, and never joins one', () => {
+  const [a, b] = ['a', 'b'].map((name) => node(name, { hasOwnData: true }));
+  expect(a.decide([a.answer(0), empty('b'), empty('c')], LATER)).toEqual({ kind: 'found' });
+  expect(a.decide([a.answer(0), member(), silent], LATER).kind).toBe('refuse');
+  expect(b.decide([empty('a'), b.answer(0), silent], LATER).kind).toBe('refuse');
+});
+
+it('a node waits for the removal of its former self, by the most recent answer', () => {
+  const members = [{ id: 7, address: 'a:1', disk: 'lost' }];
+  const first = node('a', { address: '10.0.0.9:1' });
+  expect(first.decide([empty('a'), member({ members }), silent], LATER)).toEqual(waits('cluster remove 7 '));
+  const answers = [empty('a'), member({ members }), member({ commit: 6 })];
+  expect(first.decide(answers, LATER)).toEqual({ kind: 'join', at: 'c:1' });
+});
+
+it('a node whose join was interrupted does not take its own row for a former self', () => {
+  const members = [{ id: 2, address: 'b:1', disk: 'disk-b' }];
+  expect(node('b').decide([member({ members }), empty('b'), silent], LATER)).toEqual({ kind: 'join', at: 'a:1' });
+});

@@ -1,0 +1,81 @@
+import { expect, it } from 'vitest';
+import { freePort } from '../../../../test/support/free-port.ts';
+import { realNodes, TOKEN, tlsOf, votersOf } from '../real-nodes.ts';
+
+const { node, opening, token } = realNodes();
+
+async function listed(count: number, options = {}) {
+  const tokenFile = await token(TOKEN);
+  const nodes = await Promise.all(Array.from({ length: count }, () => node({ tokenFile, ...options })));
+  const addrs = nodes.map(({ port }) => `127.0.0.1:${port}`);
+  return { nodes: nodes.map((one) => ({ ...one, addrs })), addrs, tokenFile };
+}
+
+/** Opens a node, and lets it admit others as a server does. */
+function start(options) {
+  const started = opening(options);
+  const opened = started.opened.then((meta) => {
+    meta.member.letIn();
+    return meta;
+  });
+  opened.catch(() => {}); // tests that stop the node do not await it
+  return { ...started, opened };
+}
+
+it('nodes with TLS form one cluster, admit unlisted nodes, and find each other at new addresses', async () => {
+  const tls = tlsOf('server', 'authority');
+  const { nodes, addrs, tokenFile } = await listed(3, { tls });
+  const unlisted = [await node({ addrs, tokenFile, tls, roles: ['broker'] }), await node({ addrs, tokenFile, tls })];
+  const early = [...unlisted, nodes[2], nodes[0]].map(start);
+  for (const { detail } of early) await expect.poll(detail).toMatch(`meta.addrs: ${addrs[1]} refuses connections`);
+  const metas = await Promise.all([...early, start(nodes[1])].map(({ opened }) => opened));
+  expect(metas.map(({ member }) => member.isFounder)).toEqual([false, false, false, true, false]);
+  expect(metas.slice(0, 2).map(({ member }) => member.nodeId > 3)).toEqual([true, true]);
+  await metas[0].commit({ id: 'one', puts: [{ key: 'key', value: Buffer.from('value') }] });
+  for (const meta of metas) await meta.close();
+
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const moved = [...nodes.map((one, index) => ({ ...one, port: ports[index] })), unlisted[0]];
+  const newAddrs = ports.map((port) => `127.0.0.1:${port}`);
+  for (const { opened } of moved.map((one) => start({ ...one, addrs: newAddrs })))
+    expect(await (await opened).get('key')).toBeDefined();
+});
+
+it('a node names the listed nodes that have another token, list or TLS setting', async () => {
+  const { nodes, addrs } = await listed(4);
+  start({ ...nodes[1], tokenFile: await token('another secret that somebody chose') });
+  start({ ...nodes[2], addrs: addrs.slice(0, 3) });
+  start({ ...nodes[3], tls: tlsOf('server', 'authority') });
+  const { detail, stop } = start(nodes[0]);
+  await expect
+    .poll(detail)
+    .toMatch(new RegExp(`${addrs[1]} has another token.*${addrs[2]} has a different list.*${addrs[3]} .*cluster.tls`));
+  expect(detail()).not.toMatch(/meta-[0-9a-f]{32}/);
+  expect(await stop()).toBe('interrupted');
+});
+
+it('a founder serves only once a second node has joined, also after a restart, and is not replaced if wiped', async () => {
+  const { nodes, addrs, tokenFile } = await listed(2);
+  const second = opening(nodes[1]);
+  // it admits nobody, as if it had crashed right after founding
+  await (await opening(nodes[0]).opened).close();
+  await second.stop();
+
+  const warnings: string[] = [];
+  const logger = { ...nodes[0].logger, warn: (_: object, text: string) => warnings.push(text) };
+  const founder = await start({ ...nodes[0], logger }).opened;
+  const formed = founder.member.formed();
+  await expect.poll(() => warnings.join()).toContain(`waits for one of ${addrs[1]} to join`);
+  await start(nodes[1]).opened;
+  await formed;
+  expect(await votersOf(founder)).toEqual([1]);
+
+  await founder.close();
+  const wiped = start(await node({ addrs, tokenFile, port: nodes[0].port }));
+  await expect.poll(wiped.detail).toMatch(/has no leader.*cluster recover/);
+});
+
+it('a list without a token is refused', async () => {
+  const { nodes } = await listed(1, { tokenFile: undefined });
+  await expect(start(nodes[0]).opened).rejects.toMatchObject({ code: 'TOKEN_INVALID' });
+});
