@@ -77,7 +77,7 @@ test('three nodes with one command form a cluster around the data of the first, 
       const nodes = [2, 1, 0].map(start);
       await Promise.all(nodes.map((node) => node.ready()));
       await expect.poll(voters).toEqual([1, 2, 3]);
-      expect((await run(1, 'topic', 'list')).out).toContain('orders');
+      expect((await run(1, 'topic', 'ls')).out).toContain('orders');
 
       await nodes[2].kill();
       await rm(dataOf(0), { recursive: true });

@@ -47,7 +47,8 @@ export async function refuseFormerCluster(options: FormerClusterOptions, token?:
     const at = addressOf(seed);
     if (at === undefined) return;
     const isMember = await links.callAt(at, WHO, [], { timeoutMs: SEED_TIMEOUT_MS }).then(() => true, hasOtherToken);
-    if (isMember) found ??= clusterExists(`a member of a cluster answers at ${seed}, which is in meta.addrs or meta.seeds`);
+    if (isMember)
+      found ??= clusterExists(`a member of a cluster answers at ${seed}, which is in meta.addrs or meta.seeds`);
   };
   try {
     await links.listen({ host, port, setting: 'meta' });

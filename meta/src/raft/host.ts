@@ -186,7 +186,7 @@ export class MemberHost {
       return [];
     });
     this.#links.serve(WHO, async () => Buffer.from(`${this.#identity.id}`));
-    this.#links.serve(INQUIRE, async () => toJson(answerOf(this.#member, this.#options.listed ?? 0)));
+    this.#links.serve(INQUIRE, async () => toJson(answerOf(this.#member, this.#links, this.#options.listed ?? 0)));
     this.#links.serve(GREET, async (greeting) => toJson(this.#addresses.answer(fromJson(greeting))));
     this.#links.serve(REPORT, async (_, from) => {
       // a restored member sends no Raft messages, so it would not otherwise learn of its removal

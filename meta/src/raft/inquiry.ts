@@ -34,15 +34,15 @@ export async function inquire(address: string, options: InquiryOptions): Promise
 }
 
 /** @param member `undefined` while it is not open @param listed the length of its `meta.addrs` */
-export function answerOf(member: Member | undefined, listed: number): MemberAnswer {
+export function answerOf(member: Member | undefined, links: NodeLinks, listed: number): MemberAnswer {
   if (member === undefined) return { kind: 'member', commit: 0, hasLeader: false, isEstablished: false, members: [] };
   const { id: own, commit, leader, members } = member.status();
   const voters = members.filter(({ isVoter }) => isVoter);
   return {
     kind: 'member',
     commit,
-    // a new member hears from the leader before it has the list of members
-    hasLeader: leader !== 0 && voters.length > 0,
+    // a new member hears from the leader before it has the list of members, and a learner never forgets a dead leader
+    hasLeader: leader !== 0 && voters.length > 0 && links.lastError(leader) === undefined,
     isEstablished: isEstablished(listed, { voters: voters.length, isVoter: voters.some(({ id }) => id === own) }),
     members: members.map(({ id, address = '' }) => ({ id, address, disk: member.diskOf(id) ?? '' })).filter(hasAddress),
   };

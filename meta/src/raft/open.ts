@@ -97,7 +97,10 @@ async function refuseOtherCluster(directory: MemberDirectory, options: RaftMetaO
   if (asked === undefined || asked === (await directory.token())) return;
   if (begin?.kind !== 'join') {
     // a recovered member has a new token, and must start with its usual configuration
-    logger.warn({ tokenFile }, `the token file is ignored: this node's cluster has the token in ${directory.tokenFile}`);
+    logger.warn(
+      { tokenFile },
+      `the token file is ignored: this node's cluster has the token in ${directory.tokenFile}`,
+    );
     return;
   }
   throw new RobustError('DATA_FOREIGN', 'this node is a member of another cluster: it has another token', {
@@ -118,7 +121,8 @@ async function begin(directory: MemberDirectory, address: string, options: RaftM
     });
   if (how.kind === 'init') {
     const token = how.tokenFile === undefined ? `${random.uuid()}${random.uuid()}` : await readToken(how.tokenFile);
-    if (!(await directory.hasOwnData())) await refuseFormerCluster({ ...options, seeds: seedsOf(options), clock, random }, token);
+    if (!(await directory.hasOwnData()))
+      await refuseFormerCluster({ ...options, seeds: seedsOf(options), clock, random }, token);
     await directory.createCluster({ id: nodeId ?? 1, disk: await directory.disk(random), seeds: {} }, token);
     logger.info({ tokenFile: directory.tokenFile }, 'this node has founded a cluster: others join with this token');
     return;

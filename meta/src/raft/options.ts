@@ -47,8 +47,8 @@ export interface RaftMetaOptions {
   /** Receives an object that reports health while the node waits for the other members. */
   readonly opening?: ((meta: Pick<LevelMeta, 'health'>) => void) | undefined;
   /**
-   * Receives a function that replaces the certificates. Called before each wait, since an expired certificate may be its
-   * cause. The latest function replaces the earlier ones.
+   * Receives a function that replaces the certificates. Called before each wait, since an expired certificate may be
+   * its cause. The latest function replaces the earlier ones.
    */
   readonly renewable?: (useTls: MetaMember['useTls']) => void;
   /** Ends the wait for the other members. */

@@ -7,7 +7,14 @@ const node = (name: string, more = {}) =>
   new Founding({ addrs, session: name, disk: `disk-${name}`, address: `${name}:1`, hasOwnData: false, ...more }, 0);
 const empty = (name: string, more = {}) => node(name, more).answer(0);
 const silent = { kind: 'silent', reason: 'does not resolve' };
-const member = (more = {}) => ({ kind: 'member', commit: 5, hasLeader: true, isEstablished: true, members: [], ...more });
+const member = (more = {}) => ({
+  kind: 'member',
+  commit: 5,
+  hasLeader: true,
+  isEstablished: true,
+  members: [],
+  ...more,
+});
 const waits = (text: string) => ({ kind: 'wait', reason: expect.stringContaining(text) });
 
 it('only the first node founds the cluster, after it has listened for members', () => {

@@ -1,4 +1,7 @@
-const mutant = (name: string, from: string, to: string) => ({ name, changes: [{ file: 'raft/founding.ts', from, to }] });
+const mutant = (name: string, from: string, to: string) => ({
+  name,
+  changes: [{ file: 'raft/founding.ts', from, to }],
+});
 
 /** Each mutant breaks one rule of founding, and at least one seed must end with two clusters. */
 export const FOUNDING_MUTANTS = [

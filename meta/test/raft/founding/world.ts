@@ -1,6 +1,6 @@
 /**
  * Simulates nodes with `meta.addrs` that start in any order, crash and lose their disks, on a network that loses and
- * delays messages. The founding decision and the choice of voters are the real code. Raft is reduced to its quorum rule.
+ * delays messages. The founding decision and the choice of voters are the real code. Raft is only a quorum rule.
  */
 import { SeededRandom } from '@robustmq/core/testing';
 import * as real from '../../../src/raft/founding.ts';
@@ -108,7 +108,9 @@ export class World {
       return;
     }
     const admit = (member) => this.#admit(member, { address, disk: disk.id });
-    this.#call(node, decision.at, JOIN_TIMEOUT_MS, admit, (cluster) => (cluster ? this.#store(node, cluster) : again()));
+    this.#call(node, decision.at, JOIN_TIMEOUT_MS, admit, (cluster) =>
+      cluster ? this.#store(node, cluster) : again(),
+    );
   }
 
   #answerOf({ disk: { cluster, id: own }, process }) {
@@ -207,7 +209,9 @@ export class World {
       isDone = true;
       done(response);
     };
-    const [there, back] = [this.#transit(), this.#transit()];
+    // a call with a longer timeout can be answered later
+    const stallMs = this.#now < FAULTS_MS && this.#chance(0.3) && timeoutMs === JOIN_TIMEOUT_MS ? 6000 : 0;
+    const [there, back] = [this.#transit(), this.#transit() + stallMs];
     if (there + back >= timeoutMs) this.#after(timeoutMs, finish);
     this.#after(there, () => {
       const to = this.#nodeAt(address);

@@ -12,7 +12,10 @@ export const start: Command = {
     ...CONFIG_FLAGS,
     cluster: { value: 'init', help: 'Create a cluster from this node, keeping its data; other nodes then join it' },
     join: { value: 'HOST:PORT', help: "Join a cluster, given a member's meta.host and meta.port" },
-    'token-file': { value: 'FILE', help: 'File with the cluster token, the same on all nodes; overrides meta.tokenFile' },
+    'token-file': {
+      value: 'FILE',
+      help: 'File with the cluster token, the same on all nodes; overrides meta.tokenFile',
+    },
     json: { help: 'Print the start-up message as one line of JSON' },
   },
   notes: [
