@@ -32,6 +32,8 @@ export interface ChainChange {
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
 const REPORT_ERROR_AFTER_MS = 3000;
+/** Replaces the owner row's revision once this node has given the shard to another. */
+const HANDED_OVER = -1;
 
 /**
  * One shard's rows in Meta. Changes are sent one at a time, each guarded by the head row as this node last wrote it, so
@@ -165,6 +167,9 @@ export class ChainStore {
   }
 
   async #send(change: ChainChange): Promise<void> {
+    // never send this as a guard: a negative revision cannot be encoded for Meta's members
+    if (this.#ownerRevision === HANDED_OVER)
+      throw new StorageError('NOT_OWNER', 'the shard was handed over', { where: this.#ownerKey });
     const key = headKey(this.#topicId, this.#shard);
     const handover = change.owner === undefined ? {} : { epoch: this.#head.epoch + 1, owner: change.owner };
     const head: HeadRow = { ...this.#head, ...change.head, ...handover };
@@ -205,7 +210,7 @@ export class ChainStore {
       this.#headRevision = result.revision;
     }
     // -1 matches no row, so all later commits for a shard that this node has handed over fail
-    if (writesOwnerRow) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : -1;
+    if (writesOwnerRow) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : HANDED_OVER;
   }
 
   async #withRetries<Result>(call: () => Promise<Result>): Promise<Result> {
