@@ -7,7 +7,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Meta, silentLogger, systemRandom } from '@robustmq/core';
+import { type Meta, RobustError, silentLogger, systemRandom } from '@robustmq/core';
 import { removeDisposable, rowsOf } from '@robustmq/core/internal';
 import memoryEngine from '@robustmq/engine-memory';
 import { openRaftMeta } from '@robustmq/meta';
@@ -74,9 +74,14 @@ async function joinAndVanish(number: number): Promise<void> {
   if (isKilled) await client.close();
   await node.close();
   await engine.close();
-  if (!isKilled) await removeDisposable({ meta: client, random: systemRandom }, nodeId);
+  if (!isKilled) await removeDisposable({ meta: client, random: systemRandom }, nodeId).catch(ignoreRefusal);
   await client.close();
   await rm(data, { recursive: true });
+}
+
+/** Meta may refuse the broker before the reply to its own removal has arrived. */
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof RobustError && error.code === 'MEMBER_REMOVED')) throw error;
 }
 
 /** Waits until the controller has removed every broker, and counts all rows. */

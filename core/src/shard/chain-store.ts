@@ -209,7 +209,6 @@ export class ChainStore {
       this.#head = head;
       this.#headRevision = result.revision;
     }
-    // -1 matches no row, so all later commits for a shard that this node has handed over fail
     if (writesOwnerRow) this.#ownerRevision = owner === this.#cluster?.node ? result.revision : HANDED_OVER;
   }
 
