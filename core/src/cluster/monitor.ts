@@ -1,10 +1,11 @@
 import { Loop } from '../async/loop.ts';
+import { isStorageError } from '../errors.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';
 import { namesOf } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, type Quorum, quorumsOf } from './quorums.ts';
-import { countSegments, type ReplicaCensus, takeCensus } from './replica-census.ts';
+import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
 
 const INTERVAL_MS = 2000;
 /**
@@ -26,7 +27,7 @@ export class ClusterMonitor {
   readonly #votersLoop: Loop;
   readonly #censusLoop: Loop;
   #voters: readonly number[] = [];
-  #census: ReplicaCensus = { underReplicated: 0, offline: [], lost: [], unreplicated: [] };
+  #census: Omit<ReplicaCensus, 'unreplicated'> = { underReplicated: 0, offline: [], lost: [] };
   #censusDueAt = 0;
 
   constructor(options: MonitorOptions) {
@@ -94,7 +95,13 @@ export class ClusterMonitor {
     const now = clock.monotonic();
     if (now < this.#censusDueAt) return;
     this.#censusDueAt = now + DEGRADED_CENSUS_MS;
-    this.#census = await takeCensus(this.#options, cluster.registered());
+    try {
+      this.#census = await estimateCensus(this.#options, cluster.registered());
+    } catch (error) {
+      // a broker asks other nodes, which may be starting or stopping: keep the last count until the next attempt
+      if (isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED')) return;
+      throw error;
+    }
     const wasRefreshed = this.#censusDueAt < now;
     if (this.#census.underReplicated === 0 && !wasRefreshed) this.#censusDueAt = now + CENSUS_MS;
   }

@@ -1,7 +1,7 @@
 /** Which segments of replicating engines lack replicas, read from Meta's current rows. */
 
 import { Pace } from '../async/pace.ts';
-import type { SegmentConfigs, SegmentReplicas } from '../engine.ts';
+import type { SegmentCensus, SegmentConfigs, SegmentReplicas } from '../engine.ts';
 import { type ScanOptions, storedSegments } from './only-copies.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
@@ -45,6 +45,25 @@ export async function takeCensus(options: CensusOptions, nodes: readonly Registe
     offline: await byTopic(options, offline),
     lost: await byTopic(options, lost),
     unreplicated: await byTopic(options, unreplicated),
+  };
+}
+
+/** Like {@link takeCensus}, but uses the engines' own summaries, which may lag by seconds. */
+export async function estimateCensus(
+  options: CensusOptions,
+  nodes: readonly RegisteredNode[],
+): Promise<Omit<ReplicaCensus, 'unreplicated'>> {
+  const summaries: SegmentCensus[] = [];
+  for (const { name, engine } of options.engines.values()) {
+    if (engine.replication === undefined) continue;
+    const summary = await engine.replication.census?.(options.configs(name), nodes);
+    if (summary === undefined) return await takeCensus(options, nodes);
+    summaries.push(summary);
+  }
+  return {
+    underReplicated: summaries.reduce((sum, { underReplicated }) => sum + underReplicated, 0),
+    offline: await byTopic(options, new Set(summaries.flatMap(({ offline }) => offline))),
+    lost: await byTopic(options, new Set(summaries.flatMap(({ lost }) => lost))),
   };
 }
 

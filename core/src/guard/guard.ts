@@ -89,6 +89,10 @@ class GuardedEngine implements StorageEngine {
           throw context.failure(error, 'list its replicas', context.instance);
         }
       },
+      census: (configs, nodes) =>
+        Promise.resolve(replication.census?.(configs, nodes)).catch((error: unknown) => {
+          throw context.failure(error, 'count its replicas', context.instance);
+        }),
       ...(replication.replicas && { replicas: replication.replicas.bind(replication) }),
       writeQuorum: (config, nodes) => replication.writeQuorum(config, nodes),
       probeDisk: () => this.#call('probe its disk', 'all', () => replication.probeDisk()),

@@ -10,6 +10,10 @@ export function newCopyName(id: SegmentId, random: Random, mayUseReserve = false
   return `${id}.${mayUseReserve ? `r${digits.slice(1)}` : digits}`;
 }
 
+export function segmentOfCopy(copy: string): SegmentId {
+  return copy.slice(0, copy.lastIndexOf('.'));
+}
+
 export function copyMayUseReserve(copy: string): boolean {
   return /\.r[^.]{7}$/.test(copy);
 }

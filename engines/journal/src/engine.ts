@@ -210,14 +210,14 @@ export class JournalEngine implements StorageEngine {
     // The batches can be iterated only once, so store them here and let the other replicas pull them. The local store's
     // epoch is the segment's term (1), not core's epoch.
     const result = await store.ingest(copy, { ...options, epoch: 1 }, batches).catch(dropCopyAndRethrow);
+    // unless the row lists the local copy, upkeep deletes it once all replicas have theirs
+    this.#parts.replica.onNewCopy(copy);
     const placed = await placeSegment(this.#parts, { id, copy, config, make: createCopy }).catch(dropCopyAndRethrow);
     const row: SegmentRow = { copy, base, end, epoch, ...placed, state: 'SEALED', term: 1, ingest: { uid, ...result } };
     if ((await rows.put(id, row, 0)) === undefined) {
       await dropCopies(members, copy, [self, ...row.replicas]);
       return resultOfSameIngest(await this.#requireRow(id), uid);
     }
-    // upkeep (background replica maintenance) deletes the local copy once all replicas have theirs
-    if (!isAmong(self, row.replicas)) this.#parts.replica.suspects.add(id);
     return result;
   }
 

@@ -15,6 +15,7 @@ import type { Member } from './placement.ts';
 import type { ReplicaPort } from './replica/port.ts';
 import { RemoteReplica } from './replica/remote-replica.ts';
 import { type Disk, diskCodec, NODE_PREFIX } from './rows.ts';
+import type { Space } from './space.ts';
 
 /** How long the member list is cached. Joins and removals are seen within this time. */
 const MEMBERS_CACHE_MS = 5000;
@@ -32,6 +33,8 @@ export interface MembersOptions {
   readonly logger: Logger;
   readonly traits: NodeTraits;
   readonly replaceAfterMs: number;
+  /** Whether the local disk has any copy. */
+  hasCopies(): Promise<boolean>;
   isGone(node: number): Promise<boolean>;
   registered(): Promise<readonly RegisteredNode[]>;
 }
@@ -48,6 +51,9 @@ export class Members {
   readonly #reads = { begun: 0, taken: 0 };
   /** Per node, the time since which it has failed every ping in `pingAll`. */
   readonly #missingSince = new Map<number, number>();
+  /** Per node, its disk use as of its last ping. */
+  readonly #spaces = new Map<number, Space>();
+  #hasReplicas = false;
   #lastReadAt = Number.NEGATIVE_INFINITY;
   /** Per node, when it last failed to respond. */
   readonly #unresponsiveAt = new Map<number, number>();
@@ -67,11 +73,26 @@ export class Members {
     this.#ports.set(this.self.node, replica);
   }
 
-  /** Publishes this node's disk in Meta. @throws INSTANCE_CHANGED on a standalone node whose disk was replaced */
+  /** Whether segment rows may list this node's disk. A node that has never had the role `journal` is not a member. */
+  get hasReplicas(): boolean {
+    return this.#hasReplicas;
+  }
+
+  /**
+   * Publishes this node's disk in Meta, unless the node is only a broker. Those come and go, and leave no row behind.
+   * @throws INSTANCE_CHANGED on a standalone node whose disk was replaced
+   */
   async join({ isUnverified }: { readonly isUnverified: boolean }): Promise<void> {
+    const { meta, nodes, traits, hasCopies } = this.#options;
+    const isJournal = nodes === undefined || hasRole(traits, 'journal');
+    // A node that has lost the role keeps its row, and remains a replica until other nodes have taken its copies.
+    if (!isJournal && (await meta.get(`${NODE_PREFIX}${this.self.node}`)) === undefined) return;
+    await this.#putRow(isUnverified);
+    this.#hasReplicas ||= isJournal || isUnverified || (await hasCopies());
+  }
+
+  async #putRow(isUnverified: boolean): Promise<void> {
     const { meta, nodes, logger, random, traits } = this.#options;
-    // a disposable broker's disk never counts as a replica, so the other nodes need not know it
-    if (traits.isDisposable === true) return;
     const row = { ...this.self, ...traits, ...(isUnverified && { isUnverified }) };
     const key = `${NODE_PREFIX}${this.self.node}`;
     for (;;) {
@@ -117,10 +138,16 @@ export class Members {
   /** The members as last read, including this node and unresponsive nodes. */
   get known(): readonly Member[] {
     const { clock, replaceAfterMs } = this.#options;
+    const allReportSpace = this.#roster.every(
+      ({ node, isJournal }) => !isJournal || this.#spaces.has(node) || this.#missingSince.has(node),
+    );
     return this.#roster.map((member) => {
       const since = this.#missingSince.get(member.node);
-      if (since === undefined) return { ...member, presence: 'up' };
-      return { ...member, presence: clock.monotonic() - since < replaceAfterMs ? 'silent' : 'away' };
+      if (since !== undefined)
+        return { ...member, presence: clock.monotonic() - since < replaceAfterMs ? 'silent' : 'away' };
+      const space = this.#spaces.get(member.node);
+      if (space === undefined) return { ...member, presence: 'up' };
+      return { ...member, presence: 'up', space, isNearlyFull: allReportSpace && space.isNearlyFull };
     });
   }
 
@@ -145,7 +172,6 @@ export class Members {
       this.#reads.taken = read;
       this.#roster = roster;
       this.#lastReadAt = now;
-      this.#forgetOthers();
     }
     return this.known;
   }
@@ -158,6 +184,7 @@ export class Members {
         .hello()
         .catch(() => port.hello())
         .catch(() => undefined);
+      if (response !== undefined) this.#setSpace(node, response.space);
       if (response?.storage === storage && hasBadDisk !== true) this.#missingSince.delete(node);
       else {
         this.avoid(node);
@@ -165,7 +192,15 @@ export class Members {
       }
     };
     await Promise.all((await this.refresh()).map(ping));
+    this.#forgetNonMembers();
     return this.known;
+  }
+
+  /** Asks a node for its current disk use. */
+  async spaceOf(node: number): Promise<Space | undefined> {
+    const { space } = await this.of(node).hello();
+    this.#setSpace(node, space);
+    return space;
   }
 
   /** Records that the node did not respond. */
@@ -184,11 +219,16 @@ export class Members {
     return now - (this.#downSince.get(node) ?? now);
   }
 
-  /** Drops what is known about nodes that are not members, such as disposable brokers that a copy was fetched from. */
-  #forgetOthers(): void {
-    const known = new Set([this.self.node, ...this.#roster.map(({ node }) => node)]);
-    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince])
-      for (const node of byNode.keys()) if (!known.has(node)) byNode.delete(node);
+  #setSpace(node: number, space: Space | undefined): void {
+    if (space === undefined) this.#spaces.delete(node);
+    else this.#spaces.set(node, space);
+  }
+
+  /** Drops what is known about removed nodes, and about brokers that this node has fetched a segment from. */
+  #forgetNonMembers(): void {
+    const kept = new Set([this.self.node, ...this.#roster.map(({ node }) => node)]);
+    for (const byNode of [this.#ports, this.#missingSince, this.#unresponsiveAt, this.#downSince, this.#spaces])
+      for (const node of byNode.keys()) if (!kept.has(node)) byNode.delete(node);
   }
 
   #trackReachability<Result>(node: number, call: Promise<Result>): Promise<Result> {
@@ -201,14 +241,17 @@ export class Members {
   }
 
   async #read(): Promise<Omit<Member, 'presence'>[]> {
-    const { meta, nodes, isGone, registered } = this.#options;
+    const { meta, nodes, random, isGone, registered } = this.#options;
     if (nodes === undefined) return [{ ...this.self, isJournal: true, isDraining: false }];
-    const states = await meta.retry(registered);
+    const states = new Map((await meta.retry(registered)).map((state) => [state.id, state]));
     const roster: Omit<Member, 'presence'>[] = [];
-    for await (const { key, value } of meta.rows(NODE_PREFIX)) {
+    for await (const { key, value, revision } of meta.rows(NODE_PREFIX)) {
       const row = diskCodec.decode(value, key);
-      const state = states.find(({ id }) => id === row.node);
-      if (state === undefined && row.node !== this.self.node && (await meta.retry(() => isGone(row.node)))) continue;
+      const state = states.get(row.node);
+      if (state === undefined && row.node !== this.self.node && (await meta.retry(() => isGone(row.node)))) {
+        await meta.commit({ id: random.uuid(), guards: [{ key, revision }], deletes: [key] });
+        continue;
+      }
       roster.push({
         ...row,
         isJournal: hasRole(row, 'journal'),

@@ -1,8 +1,8 @@
 import { type Clock, isStorageError, type SegmentId, StorageError } from '@robustmq/core';
 import type { Members } from './members.ts';
-import { acceptsCopies, isAmong } from './placement.ts';
+import { acceptsCopies, chooseAcrossZones, type Member } from './placement.ts';
 import { recruit } from './recruit.ts';
-import type { Disk, SegmentRow } from './rows.ts';
+import { type Disk, isSameDisk, type SegmentRow } from './rows.ts';
 import { type JournalSettings, type ReplicationSettings, replicationOf, writeQuorumOf } from './settings.ts';
 
 export interface PlacementOptions {
@@ -20,7 +20,7 @@ export interface NewSegment {
 }
 
 /**
- * Creates the copies of a new segment: a local one if this node accepts copies, and up to the configured number on
+ * Creates the copies of a new segment: a local one if this node has room for it, and up to the configured number on
  * nodes that respond, at least `quorum` in total.
  * @throws NODE_DOWN, NOT_SUPPORTED, or a disk's error
  */
@@ -36,7 +36,7 @@ export async function placeSegment(
     attempted.push(disk);
     return make(disk);
   };
-  const have = isAmong(self, candidates.filter(acceptsCopies)) ? [self] : [];
+  const have = wantsLocalCopy(members, id, wanted) ? [self] : [];
   const localCreation = Promise.all(have.map(attempt));
   localCreation.catch(() => {}); // awaited below
   try {
@@ -61,6 +61,15 @@ export async function placeSegment(
 /** Best effort: if a copy cannot be deleted now, its node later removes it as an orphan. */
 export async function dropCopies(members: Members, copy: string, disks: readonly Disk[]): Promise<void> {
   await Promise.allSettled(disks.map(async ({ node, storage }) => await members.of(node).delete({ copy, storage })));
+}
+
+/** A nearly full node keeps a copy of its own segment only if it would be chosen for another node's. */
+function wantsLocalCopy(members: Members, id: SegmentId, wanted: number): boolean {
+  const eligible = members.known.filter(acceptsCopies);
+  const self = eligible.find((member) => isSameDisk(member, members.self));
+  if (self?.isNearlyFull !== true) return self !== undefined;
+  const rank = ({ node }: Member): number => Number(members.isAvoided(node));
+  return chooseAcrossZones(eligible, { id, count: wanted, rank, byFreeSpace: true }).includes(self);
 }
 
 /** Reports a disk error in preference to NODE_DOWN: a node whose disk rejected the copy is not down. */

@@ -8,6 +8,7 @@ import {
   StorageError,
 } from '@robustmq/core';
 import { openSegmentStore } from '@robustmq/engine-segment-store';
+import { Census } from './census.ts';
 import { DiskProbe } from './disk-probe.ts';
 import { JournalEngine } from './engine.ts';
 import { Members } from './members.ts';
@@ -18,6 +19,7 @@ import { RestoredDisk } from './restored-disk.ts';
 import { ENSEMBLE_KEY, ensembleCodec } from './rows.ts';
 import { SegmentRows } from './segment-rows.ts';
 import { DEFAULT_SETTINGS, type JournalSettings } from './settings.ts';
+import { SpaceGauge } from './space.ts';
 import { Upkeep } from './upkeep/upkeep.ts';
 
 /** Opens this node's disk and serves it to the other nodes. */
@@ -40,7 +42,13 @@ export async function openJournal(ctx: EngineContext<Partial<JournalSettings>>):
   };
   try {
     marker = await ctx.markDirectory?.(dir);
-    return await openOn(ctx, { store, marker, close, probe: () => probe.run() });
+    return await openOn(ctx, {
+      store,
+      marker,
+      close,
+      probe: () => probe.run(),
+      freeBytes: () => ctx.fs.freeBytes(dir),
+    });
   } catch (error) {
     await close();
     throw error;
@@ -52,6 +60,7 @@ export interface JournalDisk {
   readonly marker?: DirectoryMarker | undefined;
   /** Resolves once a small write is durable. */
   probe(): Promise<void>;
+  freeBytes(): Promise<number>;
   close(): Promise<void>;
 }
 
@@ -74,12 +83,12 @@ type JournalContext = Pick<
 /** Creates the engine on an already open disk. */
 export async function openOn(
   ctx: JournalContext,
-  { store, marker, probe, close }: JournalDisk,
+  { store, marker, probe, freeBytes, close }: JournalDisk,
 ): Promise<StorageEngine> {
   const { instance, node, nodes, clock, random, logger, metrics } = ctx;
   const settings = { ...DEFAULT_SETTINGS, ...ctx.config };
   const meta = new RetryingMeta(ctx.meta, clock);
-  const rows = new SegmentRows(meta, random);
+  const rows = new SegmentRows(meta, random, ctx.meta);
   const members = new Members({
     instance,
     nodes,
@@ -90,6 +99,7 @@ export async function openOn(
     self: { node, storage: store.incarnation },
     traits: ctx.traits ?? {},
     replaceAfterMs: settings.replaceAfterMs,
+    hasCopies: async () => (await store.list({ prefix: '', limit: 1 })).length > 0,
     registered: async () => (await ctx.registeredNodes?.()) ?? [],
     isGone: async (other) => (await ctx.isGone?.(other)) ?? false,
   });
@@ -98,21 +108,30 @@ export async function openOn(
     await marker.trust();
   }
   const restored = marker?.isCopy === true ? await RestoredDisk.open(marker, store, logger) : undefined;
-  const replica = new Replica({ store, restored: restored?.copies, of: (other) => members.of(other) });
+  const gauge = new SpaceGauge({ freeBytes, reserveBytes: settings.reserveBytes });
+  await gauge.measure();
+  const replica = new Replica({ store, gauge, restored: restored?.copies, of: (other) => members.of(other) });
   members.serve(replica);
   const incarnation = await getOrCreateEnsembleId(meta, ctx);
   await members.join({ isUnverified: restored !== undefined });
   if (nodes === undefined)
     logger.warn({}, 'there is one node: data on this engine is not replicated until the node joins a cluster');
-  const upkeep = new Upkeep({ settings, rows, members, replica, store, restored, clock, random, logger });
   const labels = { instance };
-  metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.lacking, labels);
-  metrics.gauge('robust_journal_misplaced_segments', HELP.misplaced, () => upkeep.misplaced, labels);
+  const upkeep = new Upkeep(
+    { settings, rows, members, replica, store, gauge, restored, clock, random, logger },
+    metrics.counter('robust_journal_rebalanced_bytes_total', HELP.rebalanced, labels),
+  );
+  metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.audit.lacking.size, labels);
+  metrics.gauge('robust_journal_misplaced_segments', HELP.misplaced, () => upkeep.audit.misplaced.size, labels);
+  metrics.gauge('robust_journal_replica_bytes', HELP.replicaBytes, () => gauge.usedBytes, labels);
+  metrics.gauge('robust_journal_rebalancing', HELP.rebalancing, () => Number(upkeep.rebalancer.isMoving), labels);
   const counters = {
     leftOut: metrics.counter('robust_journal_left_out_total', HELP.leftOut, labels),
     takeovers: metrics.counter('robust_journal_takeovers_total', HELP.takeovers, labels),
   };
   const end = nodes === undefined ? undefined : serveReplica(nodes, members.service, replica);
+  const census = new Census({ settings, nodes, members, index: upkeep.index, clock });
+  const endCensus = census.serve();
   const probeDisk = async (): Promise<void> => void (await Promise.all([probe(), store.copies.synced()]));
   return new JournalEngine({
     incarnation,
@@ -127,8 +146,11 @@ export async function openOn(
     settings,
     upkeep,
     counters,
-    replication: describeReplication({ settings, rows, members, probeDisk }),
-    leave: () => end?.(),
+    replication: describeReplication({ settings, rows, members, probeDisk, census: census.take.bind(census) }),
+    leave: () => {
+      end?.();
+      endCensus();
+    },
     closeDisk: close,
   });
 }
@@ -144,8 +166,11 @@ async function getOrCreateEnsembleId(meta: RetryingMeta, { random }: Pick<Journa
 }
 
 const HELP = {
-  lacking: 'Under-replicated sealed segments, as of the last check by this node',
+  lacking: 'Under-replicated sealed segments, as of the last check by this node; 0 without the role journal',
   misplaced: 'Segments with a copy that still has to be created, moved or deleted, as of the last check by this node',
+  replicaBytes: 'Total size of the sealed replicas on this node',
+  rebalancing: '1 while this node is taking replicas from fuller nodes',
+  rebalanced: 'Bytes of replicas that this node has taken from fuller nodes',
   leftOut: 'Unresponsive replicas that were dropped from segments written by this node',
   takeovers: 'Segments that this node has recovered',
 } as const;

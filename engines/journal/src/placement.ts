@@ -4,6 +4,10 @@
  */
 import type { SegmentId } from '@robustmq/core';
 import { type Disk, isSameDisk } from './rows.ts';
+import type { Space } from './space.ts';
+
+/** The node with the most free space gets at most about this many times as many new segments as another. */
+const MAX_WEIGHT_RATIO = 4;
 
 export interface Member extends Disk {
   /** A member without a zone counts as its own zone. */
@@ -15,6 +19,10 @@ export interface Member extends Disk {
   readonly hasBadDisk?: boolean;
   /** See `DiskRow.isUnverified`. */
   readonly isUnverified?: boolean;
+  /** As of its last ping. Absent for nodes of earlier releases. */
+  readonly space?: Space;
+  /** Set only while all responding nodes report their space, since nodes of earlier releases would disagree. */
+  readonly isNearlyFull?: boolean;
   /** `silent`: unresponsive, but not yet replaced. `away`: unresponsive for long enough that other nodes replace it. */
   readonly presence: 'up' | 'silent' | 'away';
 }
@@ -28,6 +36,8 @@ export interface Choice {
   rank(member: Member): number;
   /** Breaks ties between members with the same zone spread. */
   isPreferred?(member: Member): boolean;
+  /** Makes the remaining ties favor members with more free space. Nodes may then reach different results. */
+  readonly byFreeSpace?: boolean;
 }
 
 /**
@@ -45,17 +55,45 @@ export function ensembleOf(
   return chooseAcrossZones(candidates, { id, count: wanted, rank, isPreferred: holds });
 }
 
-/** Picks members one at a time, each from the zone that has the fewest so far. */
+/** The responding members that should have a copy but do not, or have one but should not. */
+export function misplacedMembers(
+  id: SegmentId,
+  segment: { readonly replicas: readonly Disk[]; readonly wanted: number },
+  members: readonly Member[],
+): Member[] {
+  const ensemble = ensembleOf(id, segment, members);
+  return members.filter((one) => one.presence === 'up' && ensemble.includes(one) !== isAmong(one, segment.replicas));
+}
+
+/** Whether `target` may take the place of `source` among `replicas`: all of them respond, and no zone is given up. */
+export function canReplace(replicas: readonly Disk[], source: Disk, target: Disk, members: readonly Member[]): boolean {
+  if (!isAmong(source, replicas) || isAmong(target, replicas)) return false;
+  const usable = members.filter((member) => member.presence === 'up' && acceptsCopies(member) && !member.isUnverified);
+  const before = usable.filter((member) => isAmong(member, replicas));
+  const after = usable.filter((one) => isSameDisk(one, target) || (before.includes(one) && !isSameDisk(one, source)));
+  return before.length === replicas.length && after.length === before.length && keepsSpread(before, after);
+}
+
+/** Whether the largest number of replicas in one zone does not grow, and the number of zones does not shrink. */
+function keepsSpread(before: readonly Member[], after: readonly Member[]): boolean {
+  // The sum is that of the squared zone sizes. Moving one replica raises it exactly if the spread gets less even.
+  const crowding = (chosen: readonly Member[]): number =>
+    chosen.reduce((sum, member) => sum + Math.max(1, countInZone(member, chosen)), 0);
+  return crowding(after) <= crowding(before);
+}
+
+/** Picks members one at a time, each from the zone that has the fewest so far, avoiding nearly full ones within it. */
 export function chooseAcrossZones(candidates: readonly Member[], choice: Choice): Member[] {
   const { id, count, alreadyChosen = [], rank, isPreferred = () => false } = choice;
   const chosen = [...alreadyChosen];
-  const inZone = ({ zone }: Member): number =>
-    zone === undefined ? 0 : chosen.filter((other) => other.zone === zone).length;
+  const inZone = (member: Member): number => countInZone(member, chosen);
+  const score = choice.byFreeSpace ? weightedScore(id, candidates) : ({ node }: Member) => rendezvousHash(id, node);
   const order = (a: Member, b: Member): number =>
     rank(a) - rank(b) ||
     inZone(a) - inZone(b) ||
     Number(isPreferred(b)) - Number(isPreferred(a)) ||
-    rendezvousHash(id, a.node) - rendezvousHash(id, b.node);
+    Number(a.isNearlyFull === true) - Number(b.isNearlyFull === true) ||
+    score(a) - score(b);
   for (let left = candidates; left.length > 0 && chosen.length < alreadyChosen.length + count; ) {
     const best = left.reduce((a, b) => (order(a, b) <= 0 ? a : b));
     chosen.push(best);
@@ -70,6 +108,17 @@ export function acceptsCopies({ isJournal, isDraining }: Member): boolean {
 
 export function isAmong(disk: Disk, disks: readonly Disk[]): boolean {
   return disks.some((other) => isSameDisk(other, disk));
+}
+
+function countInZone({ zone }: Member, members: readonly Member[]): number {
+  return zone === undefined ? 0 : members.filter((other) => other.zone === zone).length;
+}
+
+/** Weighted rendezvous hashing: a member's chance of having the lowest score is proportional to its free space. */
+function weightedScore(id: SegmentId, members: readonly Member[]): (member: Member) => number {
+  const most = Math.max(1, ...members.map(({ space }) => space?.freeBytes ?? 0));
+  return ({ node, space }) =>
+    -Math.log1p(-rendezvousHash(id, node) / 2 ** 32) / Math.max(space?.freeBytes ?? most, most / MAX_WEIGHT_RATIO);
 }
 
 /** Rendezvous hash. For a given segment, no two nodes get the same value. */

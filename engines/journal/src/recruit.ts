@@ -34,7 +34,13 @@ export async function recruit(
     const notDraining = untried.filter(({ isDraining }) => !isDraining);
     const [from, upTo] = notDraining.length > 0 ? [notDraining, wanted] : [untried, quorum];
     const holders = members.known.filter((member) => isAmong(member, succeeded));
-    const next = chooseAcrossZones(from, { id, count: upTo - succeeded.length, alreadyChosen: holders, rank });
+    const next = chooseAcrossZones(from, {
+      id,
+      count: upTo - succeeded.length,
+      alreadyChosen: holders,
+      rank,
+      byFreeSpace: true,
+    });
     untried = untried.filter((member) => !next.includes(member));
     const round = await gather(clock, next.map(createCopy), { enough: quorum - succeeded.length, graceMs: GRACE_MS });
     succeeded.push(...round.succeeded);

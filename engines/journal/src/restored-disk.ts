@@ -1,7 +1,6 @@
 import type { DirectoryMarker, Logger } from '@robustmq/core';
 import type { Members } from './members.ts';
 import { allCopies, type CopyStore } from './replica/replica.ts';
-import type { SegmentRow } from './rows.ts';
 
 /**
  * Represents this node's disk when its directory was copied or restored from a backup, and so may be older than the
@@ -36,7 +35,7 @@ export class RestoredDisk {
   }
 
   /** Whether the replica of an open segment was created by this process. */
-  async isCurrent({ copy }: SegmentRow): Promise<boolean> {
+  async isCurrent(copy: string): Promise<boolean> {
     if (this.copies.has(copy)) return false;
     return await this.#store.copies.reader(copy).then(
       () => true,

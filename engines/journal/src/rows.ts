@@ -3,7 +3,7 @@
  * segment's row says which replicas count.
  *
  *     ensemble        identifies the instance's set of disks
- *     node/<node>     a node's disk
+ *     node/<node>     a node's disk; deleted once the node is removed. Nodes that are only brokers have none
  *     segment/<id>    a segment
  *     fold/<copy>     core's latest checkpoint of an open segment; deleted when the segment is sealed or deleted
  */

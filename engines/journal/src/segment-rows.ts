@@ -1,4 +1,4 @@
-import type { MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
+import type { Meta, MetaEntry, MetaMutation, Random, RetryingMeta, SegmentCheckpoint, SegmentId } from '@robustmq/core';
 import { pagesOf } from '@robustmq/core/internal';
 import { CHECKPOINT_PREFIX, checkpointCodec, SEGMENT_PREFIX, type SegmentRow, segmentCodec } from './rows.ts';
 
@@ -10,12 +10,20 @@ export interface KnownSegment {
   readonly revision: number;
 }
 
+export interface RowChange {
+  readonly id: SegmentId;
+  /** `undefined` if the row was deleted. */
+  readonly row: SegmentRow | undefined;
+}
+
 /** Access to segment rows. Each change is guarded by the revision that it was based on. */
 export class SegmentRows {
   readonly #meta: RetryingMeta;
   readonly #random: Random;
+  readonly #watched: Pick<Meta, 'watch'>;
 
-  constructor(meta: RetryingMeta, random: Random) {
+  constructor(meta: RetryingMeta, random: Random, watched: Pick<Meta, 'watch'>) {
+    this.#watched = watched;
     this.#meta = meta;
     this.#random = random;
   }
@@ -75,9 +83,17 @@ export class SegmentRows {
   }
 
   /** All segments, a page at a time. */
-  async *pages(): AsyncGenerator<readonly KnownSegment[]> {
+  async *pages(): AsyncGenerator<{ readonly segments: readonly KnownSegment[]; readonly revision: number }> {
     for await (const page of pagesOf(this.#meta, { prefix: SEGMENT_PREFIX, limit: PAGE_SIZE }))
-      yield page.entries.map(segmentOf);
+      yield { segments: page.entries.map(segmentOf), revision: page.revision };
+  }
+
+  /** The changes after revision `from`, grouped by commit. @throws META_COMPACTED */
+  async *watch(from: number, signal: AbortSignal): AsyncGenerator<readonly RowChange[]> {
+    for await (const events of this.#watched.watch({ prefix: SEGMENT_PREFIX, from, signal }))
+      yield events.map((event) =>
+        event.type === 'put' ? segmentOf(event) : { id: event.key.slice(SEGMENT_PREFIX.length), row: undefined },
+      );
   }
 
   /** @returns the commit's revision, or `undefined` if a guard failed */

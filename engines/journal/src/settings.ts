@@ -21,16 +21,25 @@ export interface JournalSettings extends SegmentStoreSettings {
   readonly backfillBytesPerSecond: number;
   readonly slowAppendMs: number;
   readonly replaceAfterMs: number;
+  /** Defaults to true. */
+  readonly rebalance?: boolean;
+  readonly rebalanceThresholdBytes?: number;
   /** Used for cost forecasts. */
   readonly prices: { readonly perGbMonth: number };
 }
 
-export const DEFAULT_SETTINGS: JournalSettings = {
+/** The settings with all defaults filled in. */
+export type ResolvedSettings = JournalSettings &
+  Required<Pick<JournalSettings, 'rebalance' | 'rebalanceThresholdBytes'>>;
+
+export const DEFAULT_SETTINGS: ResolvedSettings = {
   ...STORE_DEFAULTS,
   replicas: 3,
   backfillBytesPerSecond: 20_000_000,
   slowAppendMs: 20,
   replaceAfterMs: 600_000,
+  rebalance: true,
+  rebalanceThresholdBytes: 1024 ** 3,
   prices: { perGbMonth: 0.08 },
 };
 
@@ -79,6 +88,19 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       minimum: 1000,
       default: DEFAULT_SETTINGS.replaceAfterMs,
       description: "Re-replicate a node's copies to other nodes once it has been unresponsive for this long",
+    },
+    rebalance: {
+      type: 'boolean',
+      default: DEFAULT_SETTINGS.rebalance,
+      description: 'Move replicas of sealed segments from fuller nodes to this one, to even out disk use',
+    },
+    rebalanceThresholdBytes: {
+      type: 'integer',
+      unit: 'bytes',
+      minimum: 1,
+      default: DEFAULT_SETTINGS.rebalanceThresholdBytes,
+      description:
+        "Rebalancing starts when evening out two nodes would move more than this, and more than 5 % of the fuller node's replicas",
     },
     ...STORE_PROPERTIES,
     prices: {
@@ -132,6 +154,15 @@ export function writeQuorumOf(
 /** A topic that sets only a quorum gets at least that many replicas. */
 export function replicasOf(settings: Pick<JournalSettings, 'replicas'>, topic: Partial<ReplicationSettings>): number {
   return topic.replicas ?? Math.max(settings.replicas, topic.quorum ?? 0);
+}
+
+/** A segment's target number of copies. `topic` is `undefined` if its topic is unknown or uses another instance. */
+export function wantedReplicas(
+  settings: Pick<JournalSettings, 'replicas'>,
+  topic: Partial<ReplicationSettings> | undefined,
+  row: { readonly wanted: number },
+): number {
+  return topic === undefined ? row.wanted : replicasOf(settings, topic);
 }
 
 /** @throws TOPIC_INVALID */

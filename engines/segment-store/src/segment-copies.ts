@@ -5,6 +5,7 @@ import type { IdLocks } from './id-locks.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
 import { SealedReader } from './segment/segment-reader.ts';
 import { type CopyWriter, fencedError, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
+import { readFooter } from './segment/stored.ts';
 
 export interface CopyFacts {
   readonly base: number;
@@ -21,6 +22,7 @@ interface CopiesOptions {
   readonly locks: IdLocks;
   /** @throws SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT */
   sealed(id: SegmentId): Promise<SegmentReader>;
+  hasFiles(id: SegmentId): Promise<boolean>;
 }
 
 /**
@@ -79,6 +81,17 @@ export class SegmentCopies {
     const open = this.#options.parts.table.get(id);
     if (open === undefined || open.sealed || open.corrupt !== undefined) return await this.#options.sealed(id);
     return new SealedReader(open.log, () => this.#options.services.state(open));
+  }
+
+  /** Whether the store has any part of the segment, even a damaged one. */
+  async has(id: SegmentId): Promise<boolean> {
+    return this.#options.parts.table.get(id) !== undefined || (await this.#options.hasFiles(id));
+  }
+
+  /** Total size of the segment's batches, or 0 if there is no such segment. @throws CORRUPT */
+  async size(id: SegmentId): Promise<number> {
+    const { table, ctx, paths } = this.#options.parts;
+    return table.get(id)?.log.bytes ?? (await readFooter(ctx.fs, paths, id))?.bytes ?? 0;
   }
 
   /**

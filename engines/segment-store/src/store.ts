@@ -65,6 +65,7 @@ export class SegmentStoreEngine implements SegmentStore {
       services: this.#services,
       locks: this.#locks,
       sealed: (id) => this.openReader(id),
+      hasFiles: (id) => this.#hasFiles(id),
     });
   }
 

@@ -5,6 +5,7 @@
  */
 import type { SegmentId, SegmentRead } from '@robustmq/core';
 import type { Disk } from '../rows.ts';
+import type { Space } from '../space.ts';
 
 export interface Target {
   /** See {@link SegmentRow.copy}. */
@@ -68,9 +69,16 @@ export interface ReadOptions {
   readonly maxBytes: number;
 }
 
+export interface Greeting {
+  /** The storage id of the node's disk. */
+  readonly storage: string;
+  /** Nodes of earlier releases do not report it. */
+  readonly space?: Space | undefined;
+}
+
 export interface ReplicaPort {
-  /** Liveness check. Returns the storage id of the node's disk. */
-  hello(): Promise<{ readonly storage: string }>;
+  /** Liveness check. */
+  hello(): Promise<Greeting>;
   /** Creates a copy for a writer in term 1. */
   create(target: Target, content: Content): Promise<void>;
   /**
@@ -101,6 +109,8 @@ export interface ReplicaPort {
   verify(target: Target, options: { readonly base: number; readonly end: number }): Promise<void>;
   /** Reports that the replica's copy of segment `id` is unreadable or missing. */
   suspect(target: Target, options: { readonly id: SegmentId }): Promise<void>;
+  /** Total size of the copy's batches. Only nodes that report their {@link Greeting.space} support it. */
+  size(target: Target): Promise<number>;
   state(target: Target): Promise<Uint8Array>;
   /** See `SegmentReader.offsetForTimestamp`. */
   search(target: Target, options: { readonly timestamp: number }): Promise<number | undefined>;

@@ -15,6 +15,7 @@ import type {
   FencedCopy,
   FillOptions,
   FillResult,
+  Greeting,
   RaiseOptions,
   ReadOptions,
   ReplicaPort,
@@ -53,8 +54,8 @@ export class RemoteReplica implements ReplicaPort {
     });
   }
 
-  async hello(): Promise<{ readonly storage: string }> {
-    return (await this.#call<{ storage: string }>('hello', NO_TARGET, {}, { timeoutMs: REPLICA_TIMEOUT_MS })).json;
+  async hello(): Promise<Greeting> {
+    return (await this.#call<Greeting>('hello', NO_TARGET, {}, { timeoutMs: REPLICA_TIMEOUT_MS })).json;
   }
 
   async create(target: Target, { base, state }: Content): Promise<void> {
@@ -92,6 +93,10 @@ export class RemoteReplica implements ReplicaPort {
 
   async suspect(target: Target, options: { readonly id: SegmentId }): Promise<void> {
     await this.#call('suspect', target, options);
+  }
+
+  async size(target: Target): Promise<number> {
+    return (await this.#call<{ bytes: number }>('size', target, {})).json.bytes;
   }
 
   async state(target: Target): Promise<Uint8Array> {

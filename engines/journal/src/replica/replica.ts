@@ -4,6 +4,7 @@ import type { CopyWriter, SegmentStore } from '@robustmq/engine-segment-store';
 import { copyMayUseReserve } from '../copy-name.ts';
 import { WINDOW_BYTES } from '../limits.ts';
 import type { Disk } from '../rows.ts';
+import type { SpaceGauge } from '../space.ts';
 import { baseOf, batchesBelow, nextOf, splitBatches } from './batches.ts';
 import type {
   AppendOptions,
@@ -11,6 +12,7 @@ import type {
   FencedCopy,
   FillOptions,
   FillResult,
+  Greeting,
   RaiseOptions,
   ReadOptions,
   ReplicaPort,
@@ -20,7 +22,6 @@ import type {
 /** Bytes requested from another replica per read. */
 const READ_BYTES = 1024 * 1024;
 const MAX_READERS = 256;
-const PAGE_SIZE = 1000;
 
 /** The part of the segment store that a replica uses. */
 export type CopyStore = Pick<
@@ -32,6 +33,7 @@ export interface ReplicaOptions {
   readonly store: CopyStore;
   /** See `RestoredDisk.copies`. */
   readonly restored?: ReadonlySet<string> | undefined;
+  readonly gauge: Pick<SpaceGauge, 'space'>;
   /** Returns the replica on a given node. */
   of(node: number): ReplicaPort;
 }
@@ -52,6 +54,8 @@ interface WriterEntry {
 export class Replica implements ReplicaPort {
   /** Segments whose local copy the next maintenance pass (`Upkeep`) has to check. */
   readonly suspects: Set<SegmentId> = new Set();
+  /** Called after each attempt to create a copy, since even a failed one may leave files. */
+  onNewCopy: (copy: string) => void = () => {};
   readonly #options: ReplicaOptions;
   readonly #writers = new Map<string, WriterEntry>();
   /** Per copy, the committed offset reported by its writer. */
@@ -66,14 +70,21 @@ export class Replica implements ReplicaPort {
     return this.#options.store.incarnation;
   }
 
-  async hello(): Promise<{ storage: string }> {
-    return { storage: this.storage };
+  async hello(): Promise<Greeting> {
+    return { storage: this.storage, space: this.#options.gauge.space };
+  }
+
+  /** Whether the disk has a complete, partial or damaged copy with this name. */
+  async has(copy: string): Promise<boolean> {
+    return await this.#options.store.copies.has(copy);
   }
 
   async create(target: Target, { base, state }: Content): Promise<void> {
     this.#checkStorageId(target);
     const mayUseReserve = copyMayUseReserve(target.copy);
-    await this.#options.store.create(target.copy, { base, epoch: 1, config: {}, state, mayUseReserve });
+    await this.#options.store
+      .create(target.copy, { base, epoch: 1, config: {}, state, mayUseReserve })
+      .finally(() => this.onNewCopy(target.copy));
   }
 
   /** Direct access for a segment writer on this node, bypassing the network. */
@@ -164,7 +175,9 @@ export class Replica implements ReplicaPort {
       }
     };
     const mayUseReserve = copyMayUseReserve(copy);
-    const filled = await this.#options.store.ingest(copy, { ...options, epoch: term, state, mayUseReserve }, batches());
+    const filled = await this.#options.store
+      .ingest(copy, { ...options, epoch: term, state, mayUseReserve }, batches())
+      .finally(() => this.onNewCopy(copy));
     this.#forget(copy);
     return filled;
   }
@@ -200,6 +213,11 @@ export class Replica implements ReplicaPort {
     this.#checkStorageId(target);
     const reader = await this.#reader(target.copy);
     return batchesBelow(await reader.read(at, { maxBytes }), to);
+  }
+
+  async size(target: Target): Promise<number> {
+    this.#checkStorageId(target);
+    return await this.#options.store.copies.size(target.copy);
   }
 
   async state(target: Target): Promise<Uint8Array> {
@@ -309,12 +327,8 @@ export class Replica implements ReplicaPort {
 
 /** The names of all copies on a disk. */
 export async function allCopies(store: Pick<CopyStore, 'list'>): Promise<Set<string>> {
-  const found = new Set<string>();
-  for (let page = await store.list({ prefix: '', limit: PAGE_SIZE }); page.length > 0; ) {
-    for (const copy of page) found.add(copy);
-    page = await store.list({ prefix: '', limit: PAGE_SIZE, after: page.at(-1) ?? '' });
-  }
-  return found;
+  // one call, because the store reads its whole directory for each page
+  return new Set(await store.list({ prefix: '', limit: Number.MAX_SAFE_INTEGER }));
 }
 
 /** Appends the batches that the copy does not have yet. @returns the end offset, below which everything is synced */

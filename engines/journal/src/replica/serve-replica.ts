@@ -72,6 +72,8 @@ async function handleRequest(replica: ReplicaPort, request: Uint8Array): Promise
     case 'suspect':
       await replica.suspect(target, head);
       return encodeMessage({});
+    case 'size':
+      return encodeMessage({ bytes: await replica.size(target) });
     case 'state':
       return encodeMessage({}, await replica.state(target));
     case 'search':

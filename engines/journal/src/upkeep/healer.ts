@@ -1,25 +1,30 @@
 import { isStorageError, type SegmentId, type StorageError, sleep } from '@robustmq/core';
 import { isDamage } from '../any-copy.ts';
-import { acceptsCopies, ensembleOf, isAmong } from '../placement.ts';
+import { acceptsCopies, canReplace, ensembleOf, isAmong } from '../placement.ts';
 import type { Target } from '../replica/port.ts';
 import type { ByteThrottle } from '../replica/replica.ts';
 import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
 import type { UpkeepOptions } from './options.ts';
+import type { Placement } from './segment-index.ts';
 
 export interface HealerOptions extends UpkeepOptions {
   readonly signal: AbortSignal;
   /** Throttles back-fill. */
   readonly pace: ByteThrottle;
   /** The segment's current target number of copies. */
-  wanted(id: SegmentId, row: SegmentRow): number;
+  wanted(id: SegmentId, placement: Placement): number;
   /** See {@link Upkeep.damaged}. */
   damaged(id: SegmentId, copy: string, disk: Disk, error: StorageError): void;
 }
 
+type Step =
+  | { readonly type: 'copy' }
+  | { readonly type: 'drop'; readonly ensemble: readonly Disk[]; readonly wanted: number };
+
 /**
  * Copies a sealed segment to this node if it belongs here, and deletes the local copy if it does not. A node only ever
- * adds or removes itself.
+ * adds or removes itself, or takes the place of another.
  */
 export class Healer {
   readonly #options: HealerOptions;
@@ -28,37 +33,61 @@ export class Healer {
     this.#options = options;
   }
 
+  /** Whether {@link heal} would do anything for a segment that has no unlisted copy on this node. */
+  hasStep(id: SegmentId, placement: Placement): boolean {
+    return this.#stepFor(id, placement, false) !== undefined;
+  }
+
+  /** Performs the next repair step for the segment, if this node is responsible for it. The row must be freshly read. */
+  async heal(known: KnownSegment): Promise<void> {
+    const hasLocalCopy = await this.#options.replica.has(known.row.copy);
+    const step = this.#stepFor(known.id, known.row, hasLocalCopy);
+    if (step?.type === 'drop') await this.#drop(known, step.ensemble, step.wanted);
+    else if (step?.type === 'copy' && (await this.#obtain(known, hasLocalCopy))) await this.#addSelfToRow(known);
+  }
+
   /**
-   * Performs the next repair step for the segment, if this node is responsible for it. `hasLocalCopy`: the local disk
-   * has a full or partial copy.
-   * @returns whether there was such a step
+   * Copies a segment to this node, and then replaces `source` in the row with one commit, so the row never lists fewer
+   * replicas or zones. Whichever of the two the row does not list afterwards drops its copy as a surplus one.
+   * @returns whether the row now lists this node instead of `source`
    */
-  async heal(listed: KnownSegment, hasLocalCopy: boolean): Promise<boolean> {
-    if (this.#stepFor(listed, hasLocalCopy) === undefined) return false;
-    // reload the row, because the listing may be hours old
-    const known = await this.#options.rows.get(listed.id);
-    if (known?.row.copy === listed.row.copy) await this.#stepFor(known, hasLocalCopy)?.();
+  async replace(known: KnownSegment, source: Disk): Promise<boolean> {
+    const { members, rows, replica, logger } = this.#options;
+    const { id, row } = known;
+    const { self } = members;
+    if (!(await this.#obtain(known, await replica.has(row.copy)))) return false;
+    // the copy may have taken minutes
+    const current = await rows.get(id);
+    if (current?.row.copy !== row.copy) return false;
+    if (!canReplace(current.row.replicas, source, self, await members.refresh())) return false;
+    const replicas = current.row.replicas.map((disk) => (isSameDisk(disk, source) ? self : disk));
+    if ((await rows.put(id, { ...current.row, replicas }, current.revision)) === undefined) return false;
+    logger.debug({ segment: id, node: source.node }, 'a replica was moved here from a fuller node');
     return true;
   }
 
-  #stepFor(known: KnownSegment, hasLocalCopy: boolean): (() => Promise<void>) | undefined {
-    const { id, row } = known;
+  #stepFor(id: SegmentId, placement: Placement, hasLocalCopy: boolean): Step | undefined {
     const { self, known: members } = this.#options.members;
-    const wanted = this.#options.wanted(id, row);
-    const ensemble = ensembleOf(id, { ...row, wanted }, members);
-    const completeCopies = row.replicas.filter((disk) => isAmong(disk, members));
-    const isListed = isAmong(self, row.replicas);
-    // a disposable broker is not a member, and must not replace the disks in the row with its own
+    const { replicas } = placement;
+    const wanted = this.#options.wanted(id, placement);
+    const ensemble = ensembleOf(id, { replicas, wanted }, members);
+    const completeCopies = replicas.filter((disk) => isAmong(disk, members));
+    const isListed = isAmong(self, replicas);
+    // a node that is only a broker is not a member, and must not replace the disks in the row with its own
     const hasLastCopy = hasLocalCopy && completeCopies.length === 0 && isAmong(self, members);
-    if (isAmong(self, ensemble) ? !isListed : hasLastCopy)
-      return async () => {
-        if ((hasLocalCopy && (await this.#isIntact(row))) || (await this.#copy(known, completeCopies, hasLocalCopy)))
-          await this.#addSelfToRow(known);
-      };
+    if (isAmong(self, ensemble) ? !isListed : hasLastCopy) return { type: 'copy' };
     if (isAmong(self, ensemble) || !(isListed || hasLocalCopy)) return undefined;
     const isReplaced = ensemble.every((member) => member.presence === 'up' && isAmong(member, completeCopies));
     const isFull = ensemble.length >= Math.min(wanted, Math.max(1, members.filter(acceptsCopies).length));
-    return isReplaced && isFull ? () => this.#drop(known, ensemble, wanted) : undefined;
+    return isReplaced && isFull ? { type: 'drop', ensemble, wanted } : undefined;
+  }
+
+  /** @returns whether this node now has a complete, intact copy */
+  async #obtain(known: KnownSegment, hasLocalCopy: boolean): Promise<boolean> {
+    if (hasLocalCopy && (await this.#isIntact(known.row))) return true;
+    const { known: members } = this.#options.members;
+    const completeCopies = known.row.replicas.filter((disk) => isAmong(disk, members));
+    return await this.#copy(known, completeCopies, hasLocalCopy);
   }
 
   /** Deletes the local copy after every remaining replica has verified its own. */

@@ -1,56 +1,63 @@
-import type { MaintainOptions, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
-import { ensembleOf, isAmong, type Member } from '../placement.ts';
-import { allCopies } from '../replica/replica.ts';
+import type { Counter, MaintainOptions, SegmentConfigs, SegmentId, StorageError } from '@robustmq/core';
+import { isAmong, type Member, misplacedMembers } from '../placement.ts';
 import type { Disk, SegmentRow } from '../rows.ts';
 import type { KnownSegment } from '../segment-rows.ts';
-import { replicasOf } from '../settings.ts';
+import { wantedReplicas } from '../settings.ts';
 import type { JournalWriter } from '../writer/journal-writer.ts';
 import { Healer } from './healer.ts';
 import type { UpkeepOptions } from './options.ts';
+import { PlacementAudit } from './placement-audit.ts';
+import { Rebalancer } from './rebalancer.ts';
 import { Scrubber } from './scrubber.ts';
+import { type Placement, SegmentIndex } from './segment-index.ts';
+import { StrayCopies } from './stray-copies.ts';
 import { throttle } from './throttle.ts';
 
-/** Grace period before deleting a copy that no row references: its row may be about to be written. */
-const ORPHAN_GRACE_MS = 3_600_000;
-/** Interval between scans of all rows while nothing is missing and membership is stable. */
-const IDLE_SCAN_INTERVAL_MS = 60_000;
 const SCRUB_BYTES_PER_SECOND = 10_000_000;
 
 /**
  * Background replica maintenance. Moves copies to the nodes where they belong, by rolling open segments and by copying
- * sealed ones.
+ * sealed ones. It reads all rows once, and from then on only those of segments that need work.
  */
 export class Upkeep {
+  readonly index: SegmentIndex;
+  readonly audit: PlacementAudit;
+  readonly rebalancer: Rebalancer;
   readonly #options: UpkeepOptions;
   readonly #healer: Healer;
   readonly #scrubber: Scrubber;
+  readonly #strays: StrayCopies;
   readonly #closing = new AbortController();
-  /** Local copies that no row references, and since when. */
-  readonly #orphans = new Map<string, number>();
-  /** Number of under-replicated segments at this node's last check. */
-  lacking = 0;
-  /** Number of segments with a copy to create, move or delete. */
-  misplaced = 0;
-  /** The members and settings that `lacking` and `misplaced` were computed with. */
-  #countedView: string | undefined;
   #configs: SegmentConfigs | undefined;
-  #healing: Promise<void> | undefined;
-  /** When, and with which members and settings, a pass last found nothing to do. */
-  #lastCleanPass: { readonly at: number; readonly view: string } | undefined;
+  #working: Promise<void> | undefined;
+  #isRepairDue = false;
 
-  constructor(options: UpkeepOptions) {
+  constructor(options: UpkeepOptions, movedBytes: Counter) {
     this.#options = options;
-    const { clock, settings, store } = options;
+    const { clock, settings, store, members, replica } = options;
     const { signal } = this.#closing;
     const paced = { clock, signal, slowAppendMs: settings.slowAppendMs, synced: () => store.copies.synced() };
-    this.#scrubber = new Scrubber(options, throttle({ ...paced, bytesPerSecond: SCRUB_BYTES_PER_SECOND }));
-    this.#healer = new Healer({
+    const wanted = (id: SegmentId, placement: Placement): number => this.#wanted(id, placement);
+    const index = new SegmentIndex({ ...options, onRow: (id, row) => this.#onRow(id, row) });
+    const healer = new Healer({
       ...options,
       signal,
+      wanted,
       pace: throttle({ ...paced, bytesPerSecond: settings.backfillBytesPerSecond }),
-      wanted: (id, row) => this.#wanted(id, row),
       damaged: (...seen) => this.damaged(...seen),
     });
+    this.index = index;
+    this.audit = new PlacementAudit({ self: members.self, index, clock, wanted });
+    this.rebalancer = new Rebalancer({ ...options, index, healer, movedBytes, signal });
+    this.#healer = healer;
+    this.#scrubber = new Scrubber(options, throttle({ ...paced, bytesPerSecond: SCRUB_BYTES_PER_SECOND }));
+    this.#strays = new StrayCopies({
+      ...options,
+      healer,
+      isListed: (id, copy) => this.#scrubber.copyOf(id) === copy,
+      hasNoRow: (id) => index.isLoaded && index.get(id) === undefined,
+    });
+    replica.onNewCopy = (copy) => this.#strays.add(copy);
   }
 
   /**
@@ -75,7 +82,7 @@ export class Upkeep {
 
   /**
    * Notifies the nodes that have to create or delete a copy of a newly sealed segment, so that they need not wait for
-   * their next scan.
+   * their watch.
    */
   sealed(id: SegmentId, row: SegmentRow): void {
     for (const disk of this.#misplacedMembers(id, row, this.#options.members.known))
@@ -87,8 +94,9 @@ export class Upkeep {
    * continues in the background.
    */
   async runRound(writers: ReadonlyMap<SegmentId, JournalWriter>, { signal, configs }: MaintainOptions): Promise<void> {
-    const { members, logger } = this.#options;
+    const { members, gauge, logger } = this.#options;
     this.#configs = configs;
+    void gauge.measure();
     const all = await members.pingAll();
     const liveMembers = all.filter(({ presence }) => presence === 'up');
     for (const [id, writer] of writers) {
@@ -97,133 +105,118 @@ export class Upkeep {
       if (this.#misplacedMembers(id, writer.row, liveMembers).length > 0) writer.rollSoon();
       for (const { node, isUnverified } of liveMembers) if (isUnverified === true) await writer.rollUnlessIntact(node);
     }
-    const view = JSON.stringify([all, configs?.revision]);
-    if (this.#canSkipPass(view)) return;
-    if (view !== this.#countedView) await this.#updateCounts(view);
-    this.#healing ??= this.#heal(view)
+    if (members.hasReplicas) {
+      await this.index.start();
+      if (!this.index.isLoaded) return;
+      if (await this.audit.update(members.known, configs?.revision)) this.rebalancer.reset();
+    }
+    this.#isRepairDue = true;
+    this.#working ??= this.#work()
       .catch((error: unknown) => {
         if (!this.#closing.signal.aborted) logger.warn({ err: error }, 'replica maintenance failed');
       })
       .finally(() => {
-        this.#healing = undefined;
+        this.#working = undefined;
       });
   }
 
   async close(): Promise<void> {
     this.#closing.abort();
-    await this.#healing;
+    await Promise.all([this.#working, this.index.close()]);
   }
 
-  #wanted(id: SegmentId, row: SegmentRow): number {
-    const config = this.#configs?.of(id);
-    return config === undefined ? row.wanted : replicasOf(this.#options.settings, config);
+  #wanted(id: SegmentId, row: Placement): number {
+    return wantedReplicas(this.#options.settings, this.#configs?.of(id), row);
   }
 
   /** Members that should have a copy but do not, or have one but should not. */
   #misplacedMembers(id: SegmentId, row: SegmentRow, members: readonly Member[]): Member[] {
-    const ensemble = ensembleOf(id, { ...row, wanted: this.#wanted(id, row) }, members);
-    return members.filter((one) => one.presence === 'up' && isAmong(one, ensemble) !== isAmong(one, row.replicas));
+    return misplacedMembers(id, { replicas: row.replicas, wanted: this.#wanted(id, row) }, members);
   }
 
   #requestCheck(id: SegmentId, copy: string, { node, storage }: Disk): void {
     this.#options.members
       .of(node)
       .suspect({ copy, storage }, { id })
-      .catch(() => {}); // that node's periodic scan will find it anyway
+      .catch(() => {}); // that node will find it anyway
   }
 
-  #canSkipPass(view: string): boolean {
-    const { clock, replica } = this.#options;
-    if (this.#lastCleanPass?.view !== view || replica.suspects.size > 0) return false;
-    return clock.monotonic() - this.#lastCleanPass.at < IDLE_SCAN_INTERVAL_MS;
+  #onRow(id: SegmentId, row: SegmentRow | undefined): void {
+    const { members, gauge } = this.#options;
+    const before = this.#scrubber.copyOf(id);
+    this.#scrubber.track(id, row !== undefined && isAmong(members.self, row.replicas) ? row : undefined);
+    gauge.usedBytes = this.#scrubber.bytes;
+    if (before !== undefined) this.#strays.add(before);
+    if (row !== undefined) this.#strays.rowChanged(row.copy);
+    this.audit.rowChanged(id);
   }
 
-  /** Updates the gauges without waiting for a pass, which may have hours of copying ahead. */
-  async #updateCounts(view: string): Promise<void> {
-    const found = { lacking: 0, misplaced: 0 };
-    for await (const page of this.#options.rows.pages()) this.#addToCounts(page, found);
-    this.lacking = found.lacking;
-    this.misplaced = found.misplaced;
-    this.#countedView = view;
+  /** One task does all the work, so that two steps never handle the same local copy at once. Repairs come first. */
+  async #work(): Promise<void> {
+    do {
+      if (this.#isRepairDue) await this.#repair();
+      await this.#scrub();
+    } while (!this.#closing.signal.aborted && (await this.rebalancer.step()));
   }
 
-  #addToCounts(page: readonly KnownSegment[], found: { lacking: number; misplaced: number }): void {
-    const { known: members } = this.#options.members;
-    found.lacking += page.filter((known) => known.row.state === 'SEALED' && this.#isUnderReplicated(known)).length;
-    found.misplaced += page.filter(({ id, row }) => this.#misplacedMembers(id, row, members).length > 0).length;
+  async #repair(): Promise<void> {
+    const { replica, restored, members } = this.#options;
+    this.#isRepairDue = false;
+    await this.#forEach([...replica.suspects], (id) => this.#checkSuspect(id));
+    await this.#forEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
+    await this.#forEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
+    if (restored?.isUnverified !== true) return;
+    await this.#scrub();
+    if (await this.#hasAllListedCopies()) await restored.verified(members);
   }
 
-  async #heal(view: string): Promise<void> {
-    const { rows, store, members, replica, clock, restored } = this.#options;
-    const localCopies = await allCopies(store);
-    const referenced = new Set<string>();
-    const began = clock.monotonic();
-    const found = { lacking: 0, misplaced: 0, busy: 0 };
-    for await (const page of rows.pages()) {
-      this.#addToCounts(page, found);
-      // a pass with much to copy takes a long time, so publish partial counts
-      this.lacking = Math.max(this.lacking, found.lacking);
-      this.misplaced = Math.max(this.misplaced, found.misplaced);
-      for (const known of page) {
-        if (this.#closing.signal.aborted) return;
-        referenced.add(known.row.copy);
-        const hadWork =
-          known.row.state === 'SEALED' && (await this.#checkSegment(known, localCopies.has(known.row.copy)));
-        if (hadWork || (await this.#isUnverifiedHere(known))) found.busy++;
+  async #scrub(): Promise<void> {
+    const { gauge } = this.#options;
+    this.#scrubber.schedule();
+    await this.#forEach([...this.#scrubber.pending], (id) => this.#scrubber.checkPending(id));
+    gauge.usedBytes = this.#scrubber.bytes;
+    gauge.isPartial = false;
+  }
+
+  /** A failure does not stop the other segments. Its cause remains, so the next round retries it. */
+  async #forEach(segments: readonly string[], run: (segment: string) => Promise<void>): Promise<void> {
+    const { signal } = this.#closing;
+    for (const segment of segments)
+      try {
+        signal.throwIfAborted();
+        await run(segment);
+      } catch (error) {
+        if (signal.aborted) throw error;
+        this.#options.logger.warn({ segment, err: error }, 'maintenance of a segment copy failed and will be retried');
       }
-    }
-    for (const id of [...replica.suspects]) if ((await rows.get(id)) === undefined) replica.suspects.delete(id);
-    this.#scrubber.retainOnly(localCopies);
-    if (view === this.#countedView) {
-      this.lacking = found.lacking;
-      this.misplaced = found.misplaced;
-    }
-    this.#lastCleanPass = found.misplaced + found.busy === 0 ? { at: began, view } : undefined;
-    if (restored?.isUnverified === true && found.busy === 0) await restored.verified(members);
-    // If Meta has no segments at all, it is not the Meta that these copies belong to, so delete nothing.
-    if (referenced.size > 0)
-      await this.#deleteOrphans(new Set([...localCopies].filter((copy) => !referenced.has(copy))));
   }
 
-  /** Whether the row lists this node's restored disk, which may lack the data that the row describes. */
-  async #isUnverifiedHere({ row }: KnownSegment): Promise<boolean> {
-    const { restored, members } = this.#options;
-    if (restored?.isUnverified !== true || !isAmong(members.self, row.replicas)) return false;
-    return row.state === 'SEALED' ? this.#scrubber.isDamaged(row.copy) : !(await restored.isCurrent(row));
-  }
-
-  #isUnderReplicated({ id, row }: KnownSegment): boolean {
-    const { known } = this.#options.members;
-    const holders = known.filter((member) => member.presence !== 'away' && isAmong(member, row.replicas));
-    return holders.length < Math.min(this.#wanted(id, row), known.filter(({ isJournal }) => isJournal).length);
-  }
-
-  /** @returns whether this node had something to do for the segment */
-  async #checkSegment(known: KnownSegment, hasLocalCopy: boolean): Promise<boolean> {
-    const { members, replica, logger } = this.#options;
-    const isSuspect = replica.suspects.delete(known.id);
+  async #checkSuspect(id: SegmentId): Promise<void> {
+    const { rows, members, replica } = this.#options;
+    replica.suspects.delete(id);
     try {
-      if (isAmong(members.self, known.row.replicas) && !(await this.#scrubber.check(known, isSuspect))) return true;
-      return await this.#healer.heal(known, hasLocalCopy);
+      const known = await rows.get(id);
+      if (known?.row.state !== 'SEALED') return;
+      if (isAmong(members.self, known.row.replicas) && !(await this.#scrubber.checkSuspect(known))) return;
+      await this.#healer.heal(known);
     } catch (error) {
-      if (this.#closing.signal.aborted) throw error;
-      if (isSuspect) replica.suspects.add(known.id);
-      logger.warn({ segment: known.id, err: error }, 'maintenance of a segment copy failed and will be retried');
-      return true;
+      replica.suspects.add(id);
+      throw error;
     }
   }
 
-  async #deleteOrphans(unreferenced: ReadonlySet<string>): Promise<void> {
-    const { clock, replica, members, logger } = this.#options;
-    const now = clock.monotonic();
-    for (const copy of [...this.#orphans.keys()]) if (!unreferenced.has(copy)) this.#orphans.delete(copy);
-    for (const copy of unreferenced) {
-      const since = this.#orphans.get(copy) ?? now;
-      this.#orphans.set(copy, since);
-      if (now - since < ORPHAN_GRACE_MS || this.#closing.signal.aborted) continue;
-      await replica.delete({ copy, storage: members.self.storage });
-      this.#orphans.delete(copy);
-      logger.info({ copy }, 'a copy that belongs to no segment was deleted');
-    }
+  async #healMisplaced(id: SegmentId): Promise<void> {
+    const placement = this.index.get(id);
+    // a node that waits for its replacement does not read the row
+    if (placement === undefined || !this.#healer.hasStep(id, placement)) return;
+    const known = await this.#options.rows.get(id);
+    if (known?.row.state === 'SEALED') await this.#healer.heal(known);
+  }
+
+  /** Whether a restored disk has everything that the rows say it has. */
+  async #hasAllListedCopies(): Promise<boolean> {
+    const { restored } = this.#options;
+    for (const copy of [...this.#scrubber.open.values()]) if (!(await restored?.isCurrent(copy))) return false;
+    return this.#scrubber.pending.size === 0;
   }
 }

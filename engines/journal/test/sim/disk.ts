@@ -13,6 +13,8 @@ export class SimDisk {
   calm = false;
   /** Latency added to each sync. With `Infinity`, syncs hang until the value is lowered. */
   delayMs = 0;
+  /** Only affects the reported free space. */
+  capacityBytes = 2 ** 40;
   readonly marker = {
     isCopy: false,
     trust: async () => {
@@ -55,7 +57,14 @@ export class SimDisk {
   /** Returns the argument for `openOn`. */
   forJournal(process) {
     const store = this.open(process);
-    return { store, marker: this.marker, probe: store.probe, close: store.close };
+    const freeBytes = async () => this.capacityBytes - this.usedBytes;
+    return { store, marker: this.marker, probe: store.probe, freeBytes, close: store.close };
+  }
+
+  get usedBytes() {
+    let sum = 0;
+    for (const { bytes } of this.copies.values()) sum += bytes;
+    return sum;
   }
 
   /** Opens the disk for one process. */
@@ -141,6 +150,8 @@ export class SimDisk {
       close: async () => {},
       probe: () => whileRunning(() => write(() => {})),
       copies: {
+        has: async (id) => this.copies.has(id),
+        size: async (id) => this.copies.get(id)?.bytes ?? 0,
         synced: () => whileRunning(() => {}),
         fence: (id, { epoch }) =>
           whileRunning(async () => {

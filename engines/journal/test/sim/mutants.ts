@@ -92,6 +92,20 @@ export const MUTANTS = [
     changes: [{ file: 'writer/ensemble.ts', from: 'row.quorum - this.#localDisks.length', to: 'row.quorum - 1' }],
   },
   {
+    name: 'the rebalancer moves a replica into a zone that already has one',
+    changes: [{ file: 'placement.ts', from: 'return crowding(after) <= crowding(before);', to: 'return true;' }],
+  },
+  {
+    name: 'the rebalancer updates the row before it has the copy',
+    changes: [
+      {
+        file: 'upkeep/healer.ts',
+        from: 'if (!(await this.#obtain(known, await replica.has(row.copy)))) return false;',
+        to: '',
+      },
+    ],
+  },
+  {
     name: 'placement ignores zones',
     changes: [{ file: 'placement.ts', from: 'inZone(a) - inZone(b) ||', to: '' }],
   },

@@ -1,4 +1,5 @@
 import { hasRole } from '@robustmq/core';
+import { segmentCodec } from '../../src/rows.ts';
 
 /**
  * Describes the placement errors of a sealed segment after faults have ended. Shares no code with the engine's
@@ -20,6 +21,28 @@ export function misplacements({ copy, replicas, end }, wanted, machines) {
     if (!isReplica && found !== undefined) errors.push(`${where}, and is left over on node ${node}`);
   }
   return errors;
+}
+
+/** Checks each commit in which a sealed segment's replica is replaced by one on another running disk. */
+export async function watchMoves(world, meta) {
+  const rows = new Map();
+  const holdersOf = (row) =>
+    world.machines.filter(({ disk }) => row.replicas.some((one) => one.storage === disk.storage));
+  for await (const events of meta.watch({ prefix: 'segment/', from: 0, signal: new AbortController().signal }))
+    for (const { key, value } of events) {
+      const [old, row] = [rows.get(key), segmentCodec.decode(value, key)];
+      rows.set(key, row);
+      if (old?.state !== 'SEALED') continue;
+      const [before, after] = [holdersOf(old), holdersOf(row)];
+      const target = after.find((machine) => !before.includes(machine));
+      if (target === undefined || before.every((machine) => after.includes(machine))) continue;
+      world.moves++;
+      world.say(`${row.copy} has moved to node ${target.node}`);
+      if (after.length < before.length) world.violation(`${row.copy} has fewer replicas after a move`);
+      if (zones(after) < zones(before)) world.violation(`${row.copy} is in fewer zones after a move`);
+      if (!target.disk.marker.isCopy && !(target.disk.copies.get(row.copy)?.end >= row.end))
+        world.violation(`${row.copy} has moved to node ${target.node}, which does not have all of it`);
+    }
 }
 
 function zones(machines) {

@@ -5,8 +5,13 @@ import { World } from './world.ts';
 const SEEDS = cases(24);
 
 it('no acknowledged record is lost under crashes, pauses, partitions, wipes and corruption', async () => {
-  for (let seed = 1; seed <= SEEDS; seed++)
-    expect(await new World(seed).run(), `seed ${seed}: npm run sim:journal -- --seed ${seed}`).toEqual([]);
+  let moves = 0;
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const world = new World(seed);
+    expect(await world.run(), `seed ${seed}: npm run sim:journal -- --seed ${seed}`).toEqual([]);
+    moves += world.moves;
+  }
+  expect(moves).toBeGreaterThan(0);
 });
 
 it('the same seed gives the same run', async () => {

@@ -8,7 +8,7 @@ import { SimDisk } from './disk.ts';
 import { injectFault } from './faults.ts';
 import { LAYOUTS } from './layouts.ts';
 import { SimNetwork } from './network.ts';
-import { misplacements } from './placement-check.ts';
+import { misplacements, watchMoves } from './placement-check.ts';
 import { SimShard } from './shard.ts';
 
 const SHARDS = ['a', 'b'];
@@ -31,6 +31,8 @@ export class World {
   alterations = 0;
   /** The number of wiped or restored disks and flipped bits. */
   losses = 0;
+  /** The number of replicas that the rebalancer has moved. */
+  moves = 0;
   readonly shards;
   readonly #source;
   isOver = false;
@@ -46,6 +48,8 @@ export class World {
     for (const traits of this.layout.nodes) {
       const disk = new SimDisk({ clock, random });
       disk.forgetsFences = forgetsFences;
+      // disks of different sizes keep the rebalancer busy
+      disk.capacityBytes *= 1 + 2 * (this.machines.length % 3);
       this.machines.push({ node: this.machines.length + 1, disk, traits, isDraining: false });
     }
     this.shards = SHARDS.map((name) => Object.assign(new SimShard(name, this), { fencesNewestOnly }));
@@ -88,6 +92,7 @@ export class World {
     await Promise.all(this.machines.map(({ node }) => this.start(node)));
     for (const shard of this.shards) shard.take(this.pick(this.brokers));
     void this.#runController();
+    void watchMoves(this, this.#meta);
     while (this.clock.monotonic() < CHAOS_MS && this.violations.length === 0) {
       await this.pause(this.random.next() * 500);
       await injectFault(this);
@@ -113,7 +118,7 @@ export class World {
       {
         instance: 'j',
         node,
-        config: { replaceAfterMs: 2000 },
+        config: { replaceAfterMs: 2000, rebalanceThresholdBytes: 1 },
         traits: machine.traits,
         clock,
         random: this.random,
