@@ -48,6 +48,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
   disposable: { what: "Meta's rows after 5,000 brokers have joined and vanished", file: 'cluster/disposable.ts' },
   journal: { what: 'the journal compared with local-file, without a protocol layer', file: 'cluster/journal.ts' },
   backfill: { what: 'restoring the replicas of a wiped node under producer load', file: 'cluster/backfill.ts' },
+  segments: { what: 'the load on Meta of 50 simulated nodes and a million segments', file: 'cluster/segments.ts' },
   forwarded: { what: 'appends to a remote shard compared with appends to a local one', file: 'cluster/forwarded.ts' },
   checks: { what: 'Produce with and without decoding each record', file: 'protocols/checks.ts' },
   filters: { what: 'Fetch with and without a filter', file: 'protocols/filters.ts', needs: ['commands kcat'] },

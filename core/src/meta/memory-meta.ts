@@ -1,3 +1,4 @@
+import { countWhile } from '../search.ts';
 import {
   checkMutation,
   META_LIMITS,
@@ -13,6 +14,8 @@ import { WatchHub } from './watch-hub.ts';
 /** An in-memory Meta for tests of core and of engines. It follows the same rules as the durable one. */
 export class MemoryMeta implements Meta {
   readonly #rows = new Map<string, MetaEntry>();
+  /** The keys of `#rows` in ascending order. */
+  readonly #keys: string[] = [];
   readonly #state = emptyMetaState();
   readonly #client = new MetaClientSession('memory');
   readonly #hub = new WatchHub(0);
@@ -27,9 +30,9 @@ export class MemoryMeta implements Meta {
 
   async list(options: { prefix: string; after?: string; limit?: number }): ReturnType<Meta['list']> {
     const limit = Math.min(options.limit ?? META_LIMITS.page, META_LIMITS.page);
-    const keys = [...this.#rows.keys()]
-      .filter((key) => key.startsWith(options.prefix) && (options.after === undefined || key > options.after))
-      .sort();
+    const { prefix, after } = options;
+    const first = Math.max(this.#keysBelow(prefix), after === undefined ? 0 : this.#keysBelow(`${after}\0`));
+    const keys = this.#keys.slice(first, first + limit + 1).filter((key) => key.startsWith(prefix));
     const entries = keys.slice(0, limit).flatMap((key) => this.#rows.get(key) ?? []);
     return { entries, revision: this.#state.revision, more: keys.length > limit };
   }
@@ -51,14 +54,20 @@ export class MemoryMeta implements Meta {
     return this.#hub.watch(options);
   }
 
+  #keysBelow(key: string): number {
+    return countWhile(this.#keys.length, (at) => (this.#keys[at] ?? key) < key);
+  }
+
   #apply(entry: MetaLogEntry): ReturnType<typeof applyMeta>['results'] {
     const outcome = applyMeta(entry, this.#state, (key) => this.#rows.get(key)?.revision ?? 0);
     settleMeta(entry, outcome, this.#state);
     for (const { revision, events } of outcome.commits) {
       for (const event of events) {
         const { key } = event;
-        if (event.type === 'put') this.#rows.set(key, { key, value: event.value, revision });
-        else this.#rows.delete(key);
+        if (event.type === 'put') {
+          if (!this.#rows.has(key)) this.#keys.splice(this.#keysBelow(key), 0, key);
+          this.#rows.set(key, { key, value: event.value, revision });
+        } else if (this.#rows.delete(key)) this.#keys.splice(this.#keysBelow(key), 1);
       }
       this.#hub.publish(revision, events);
     }

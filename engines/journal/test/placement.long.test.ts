@@ -1,9 +1,11 @@
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
 import { encodeBatch, sleep } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { ensembleOf } from '../src/placement.ts';
 import { throttle } from '../src/upkeep/throttle.ts';
-import { append, createSegment, Nodes, nodesOf, read } from './nodes.ts';
+import { append, createSegment, Nodes, nodesOf, read, until } from './nodes.ts';
 
 test('an ensemble has a disk in each zone, and the disks in a zone share its load', () => {
   const members = [...'aaabbc'].map((zone, node) => ({ node, zone, storage: '', isJournal: true, presence: 'up' }));
@@ -97,6 +99,39 @@ test('no copy is dropped in favour of a damaged one', async () => {
   await all.settle('s', [1]);
   await all.stop(2);
   expect(await read(all.engines.get(1), 's')).toBe(10);
+}, 120_000);
+
+test('an added node takes replicas from the others, across a restart, and every segment keeps its zones', async () => {
+  const all = await Nodes.start();
+  const config = { rebalanceThresholdBytes: 1 };
+  for (const [at, zone] of [...'abc'].entries()) await all.start(at + 1, { zone, config });
+  const ids = [...'stuvwxyz'];
+  for (const id of ids) {
+    const writer = await createSegment(all.engines.get(1), id);
+    await append(writer, 0, 5);
+    await writer.seal();
+    await all.settle(id, [1, 2, 3]);
+  }
+  const filesOn = async (node) =>
+    (await readdir(join(all.dirOf(node), 'segments'))).filter((name) => name.endsWith('.log')).length;
+  const placements = () => Promise.all(ids.map(async (id) => nodesOf(await all.row(id)).join()));
+  await all.start(4, { zone: 'a', config });
+  await until(async () => {
+    await all.maintain();
+    expect(await filesOn(4)).toBeGreaterThan(0);
+  });
+  await all.stop(4);
+  await all.start(4, { zone: 'a', config });
+  await until(async () => {
+    await all.maintain();
+    // free space on the shared file system varies between two measurements, which decides a tie
+    const moved = (await placements()).filter((nodes) => nodes === '2,3,4').length;
+    expect([3, 4]).toContain(moved);
+    expect([await filesOn(1), await filesOn(4)]).toEqual([8 - moved, moved]);
+  });
+  expect(new Set(await placements())).toEqual(new Set(['1,2,3', '2,3,4']));
+  for (const node of [2, 3]) await all.stop(node);
+  for (const id of ids) expect(await read(all.engines.get(4), id)).toBe(5);
 }, 120_000);
 
 test('back-fill respects its rate limit, and halves it while appends are slow', async () => {

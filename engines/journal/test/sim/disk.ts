@@ -15,6 +15,8 @@ export class SimDisk {
   delayMs = 0;
   /** Only affects the reported free space. */
   capacityBytes = 2 ** 40;
+  /** Added to the size of each ingested copy, so that empty segments can stand for large ones. */
+  bytesOfNewCopies = 0;
   readonly marker = {
     isCopy: false,
     trust: async () => {
@@ -123,7 +125,7 @@ export class SimDisk {
           const copy = {
             base,
             end: base,
-            bytes: 0,
+            bytes: this.bytesOfNewCopies,
             batches: [],
             state: Buffer.from(state),
             fenced: epoch,

@@ -1,0 +1,95 @@
+import { metaOfInstance } from '@robustmq/core';
+import { expect, test } from 'vitest';
+import { LargeCluster } from './large-cluster.ts';
+
+const LACKING = 'robust_journal_lacking_segments';
+const UNDER_REPLICATED = 'robust_cluster_under_replicated_segments';
+const BROKER = { roles: ['broker'] };
+
+async function started(size, segments, { bytes, ...config } = {}) {
+  const cluster = await LargeCluster.found(config);
+  const nodes = Array.from({ length: size }, () => cluster.add());
+  await cluster.addSegments(segments, nodes, { bytes });
+  await cluster.start(...nodes);
+  await cluster.clock.advance(20_000);
+  return cluster;
+}
+
+const copiesOn = (cluster, node) => cluster.machines.get(node).disk.copies.size;
+
+test('an idle cluster reads no segment rows, and makes the same calls to Meta with ten times as many', async () => {
+  const counts = [];
+  for (const segments of [150, 1500]) {
+    const cluster = await started(5, segments);
+    counts.push(await cluster.count(() => cluster.clock.advance(120_000)));
+  }
+  expect(counts[1].segmentRows).toBe(0);
+  for (const name of ['reads', 'rows', 'commits']) expect(counts[1][name] / counts[0][name]).toBeCloseTo(1, 1);
+});
+
+test('a broker reads no segment rows, has no journal row, and still reports missing replicas', async () => {
+  const cluster = await started(4, 200);
+  const broker = cluster.add(BROKER);
+  const { segmentRows } = await cluster.count(async () => {
+    await cluster.start(broker);
+    cluster.kill(4);
+    await cluster.until(() => cluster.metric(broker, UNDER_REPLICATED) === copiesOn(cluster, 4));
+  });
+  expect(segmentRows).toBe(0);
+  const { entries } = await metaOfInstance(cluster.meta, 'journal').list({ prefix: 'node/' });
+  expect(entries.map(({ key }) => key)).toEqual(['node/1', 'node/2', 'node/3', 'node/4']);
+});
+
+test("replacing a dead node reads only its segments' rows, and removing it deletes its row", async () => {
+  const cluster = await started(8, 400, { replaceAfterMs: 10_000 });
+  const lost = copiesOn(cluster, 8);
+  const { segmentRows } = await cluster.count(async () => {
+    cluster.kill(8);
+    await cluster.until(() => cluster.metric(1, LACKING) > 0);
+    await cluster.until(() => cluster.metric(1, LACKING) === 0);
+  });
+  expect(segmentRows).toBeLessThanOrEqual(3 * lost);
+  const removal = cluster.machines.get(1).storage.cluster.remove(8, { force: true });
+  await cluster.until(async () => (await cluster.meta.get('engines/journal/node/8')) === undefined);
+  await removal;
+});
+
+test('a node whose watch is lost catches up with added and deleted segments', async () => {
+  const cluster = await started(3, 10, { bytes: 100 });
+  const { engine, disk } = cluster.machines.get(1);
+  const [id] = await engine.list({ prefix: '', limit: 1 });
+  cluster.machines.get(1).losesWatches = true;
+  await cluster.addSegments(5, [1, 2, 3], { bytes: 100 });
+  await cluster.meta.commit({ id: 'delete', deletes: [`engines/journal/segment/${id}`] });
+  await cluster.until(() => cluster.metric(1, 'robust_journal_replica_bytes') === 1400);
+  expect(disk.copies.size).toBe(15);
+});
+
+test('a copy without a row is deleted after an hour, also on a broker', async () => {
+  const cluster = await LargeCluster.found();
+  const nodes = [cluster.add(), cluster.add(), cluster.add(), cluster.add(BROKER)];
+  await cluster.addSegments(2, [1, 2, 3]);
+  for (const node of [1, 4]) cluster.machines.get(node).disk.copies.set('orphan.00000000', { bytes: 0 });
+  await cluster.start(...nodes);
+  const afterMs = await cluster.until(() => copiesOn(cluster, 1) === 2 && copiesOn(cluster, 4) === 0, 4_000_000);
+  expect(afterMs).toBeGreaterThan(3_600_000);
+}, 240_000);
+
+test('a new node takes replicas until the disks are even, and then nothing moves', async () => {
+  const cluster = await started(4, 100, { bytes: 1e8 });
+  const added = cluster.add();
+  for (const { disk } of cluster.machines.values()) disk.bytesOfNewCopies = 1e8;
+  await cluster.start(added);
+  await cluster.clock.advance(90_000);
+  const copies = [1, 2, 3, 4, 5].map((node) => copiesOn(cluster, node));
+  expect(copies.reduce((sum, count) => sum + count)).toBe(300);
+  expect(Math.max(...copies) - Math.min(...copies)).toBeLessThanOrEqual(8);
+  expect((await cluster.count(() => cluster.clock.advance(60_000))).segmentRows).toBe(0);
+});
+
+test('nothing moves with rebalance: false', async () => {
+  const cluster = await started(3, 100, { bytes: 1e8, rebalance: false });
+  await cluster.start(cluster.add());
+  await cluster.clock.advance(30_000);
+  expect(copiesOn(cluster, 4)).toBe(0);
+});
