@@ -112,6 +112,9 @@ test('an added node takes replicas from the others, across a restart, and every 
     await writer.seal();
     await all.settle(id, [1, 2, 3]);
   }
+  // a small segment is only in the WAL until the node stops
+  await all.stop(1);
+  await all.start(1, { zone: 'a', config });
   const filesOn = async (node) =>
     (await readdir(join(all.dirOf(node), 'segments'))).filter((name) => name.endsWith('.log')).length;
   const placements = () => Promise.all(ids.map(async (id) => nodesOf(await all.row(id)).join()));

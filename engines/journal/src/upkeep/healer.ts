@@ -38,7 +38,7 @@ export class Healer {
     return this.#stepFor(id, placement, false) !== undefined;
   }
 
-  /** Performs the next repair step for the segment, if this node is responsible for it. The row must be freshly read. */
+  /** Performs the segment's next repair step, if this node is responsible for it. The row must be freshly read. */
   async heal(known: KnownSegment): Promise<void> {
     const hasLocalCopy = await this.#options.replica.has(known.row.copy);
     const step = this.#stepFor(known.id, known.row, hasLocalCopy);

@@ -21,7 +21,7 @@ interface ListedCopy extends Pick<SegmentRow, 'copy' | 'base' | 'end' | 'term'> 
   checkAt: number | undefined;
 }
 
-/** Tracks the copies that the rows list for this node, verifies the sealed ones periodically and discards damaged ones. */
+/** Tracks the copies that the rows list for this node, verifies them periodically and discards damaged ones. */
 export class Scrubber {
   /** Total size of the sealed copies that have had their first check. */
   bytes = 0;
