@@ -28,8 +28,8 @@ export const OPERATOR_MUTANTS = [
   mutant(
     'a removed disposable broker keeps the rows of its engines',
     'disposable-rows.ts',
-    'keys.push(key);\n  }',
-    '}',
+    "rowsOf(meta, 'instances/')",
+    '[]',
   ),
   {
     name: 'a disposable broker stores records on its own disk',
