@@ -45,7 +45,7 @@ async function runFirstNode(folder: string): Promise<void> {
 async function main(): Promise<void> {
   const folder = await mkdtemp(join(flags.dir, 'robust-bench-'));
   for (const name of ['one', 'two']) await mkdir(join(folder, name));
-  await writeFile(join(folder, 'token'), 'of this benchmark alone');
+  await writeFile(join(folder, 'token'), 'benchmark-only-cluster-token');
   const [port, own] = [await freePort(), await freePort()];
   const child = spawn(process.execPath, [import.meta.filename, '--child', folder, '--port', `${port}`], {
     stdio: ['ignore', 'pipe', 'inherit'],

@@ -80,7 +80,7 @@ async function main(): Promise<void> {
   const folder = await mkdtemp(join(flags.dir, 'robust-bench-'));
   const children: ChildProcess[] = [];
   try {
-    await writeFile(join(folder, 'token'), 'of this benchmark alone');
+    await writeFile(join(folder, 'token'), 'benchmark-only-cluster-token');
     console.log(await machineFacts(folder));
     const founder = await freePort();
     for (const id of NODES) {

@@ -349,7 +349,7 @@ export class Link {
 }
 
 function nameOf(node: number | undefined): string {
-  return node === undefined ? 'the node there' : `node ${node}`;
+  return node === undefined ? 'the remote node' : `node ${node}`;
 }
 
 function refused(body: Uint8Array): Error {

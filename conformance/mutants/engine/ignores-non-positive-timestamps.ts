@@ -3,7 +3,7 @@ import { brokenReader, MEMORY_ENGINE, type Mutant } from '../mutant.ts';
 export const mutant: Mutant = {
   name: 'ignores zero and negative timestamps',
   incident:
-    "Redpanda #4010: batches with timestamps before their segment's had a negative delta in the index, which decoded to the wrong timestamp",
+    "Redpanda #4010: a batch older than its segment's timestamp had a negative delta in the index, which decoded to the wrong timestamp",
   stage: 'engine',
   caughtBy: 'SHARD-082',
   alsoFails: [],

@@ -46,7 +46,7 @@ export class GuardedReader implements SegmentReader {
     this.#throwIfClosed();
     const state = await this.#callAsync('read the state', () => this.#inner.state());
     if (!(state instanceof Uint8Array) || state.length > MAX_STATE_BYTES)
-      throw this.#violation('the state is not bytes within the limit');
+      throw this.#violation('the state is not a Uint8Array, or exceeds the size limit');
     return state;
   }
 
@@ -108,7 +108,9 @@ export class GuardedReader implements SegmentReader {
     // no batch: valid only at the end, or in a gap that extends to the end
     const atEnd = from === committedBefore && read.next === from;
     if (!atEnd && (this.#dense || read.next !== committed))
-      throw this.#violation(`a read from ${from} returned no data below ${committedBefore}, and next ${read.next}`);
+      throw this.#violation(
+        `a read from ${from} returned no data, with next ${read.next}; the committed offset was ${committedBefore}`,
+      );
     return read;
   }
 

@@ -65,7 +65,7 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
     );
   if (!['delete', 'compact', 'compact,delete'].includes(settings.cleanup))
     throw new StorageError('TOPIC_INVALID', `cleanup is ${JSON.stringify(settings.cleanup)}`, {
-      hint: 'Use one of: delete, compact, compact,delete',
+      hint: 'Use "delete", "compact" or "compact,delete"',
     });
   checkEngineSettings(settings, engine);
   checkArchive(settings, engine, engines);

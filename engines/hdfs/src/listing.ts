@@ -51,10 +51,10 @@ export class Listing {
     limit: number,
     options: CallOptions,
   ): ReturnType<FileStore['list']> {
-    const { directory, letters } = this.#paths.clusters;
-    const above = prefix.slice(0, prefix.length - letters.length);
+    const { directory, namePrefix } = this.#paths.clusters;
+    const above = prefix.slice(0, prefix.length - namePrefix.length);
     const prefixes = (await this.#client.list(directory, options))
-      .filter(({ type, pathSuffix }) => type === 'DIRECTORY' && pathSuffix.startsWith(letters))
+      .filter(({ type, pathSuffix }) => type === 'DIRECTORY' && pathSuffix.startsWith(namePrefix))
       .map(({ pathSuffix }) => `${above}${pathSuffix}/`)
       .filter((folder) => compare(folder, after) > 0)
       .toSorted(compare);

@@ -42,9 +42,9 @@ export class Paths {
   }
 
   /** The parent directory of all cluster directories, and the prefix that their names share. */
-  get clusters(): { readonly directory: string; readonly letters: string } {
+  get clusters(): { readonly directory: string; readonly namePrefix: string } {
     const samplePath = `${this.#path}/${this.#prefix}x`;
-    return { directory: dirname(samplePath), letters: basename(samplePath).slice(0, -1) };
+    return { directory: dirname(samplePath), namePrefix: basename(samplePath).slice(0, -1) };
   }
 
   /**

@@ -103,14 +103,14 @@ describe('the HDFS path of an object', () => {
   });
 
   test.each([
-    ['', { directory: '/robust', letters: '' }],
-    ['a/', { directory: '/robust/a', letters: '' }],
-    ['team-', { directory: '/robust', letters: 'team-' }],
-    ['a/team-', { directory: '/robust/a', letters: 'team-' }],
+    ['', { directory: '/robust', namePrefix: '' }],
+    ['a/', { directory: '/robust/a', namePrefix: '' }],
+    ['team-', { directory: '/robust', namePrefix: 'team-' }],
+    ['a/team-', { directory: '/robust/a', namePrefix: 'team-' }],
   ])('places clusters under the prefix %j where listings look for them', (keyPrefix, clusters) => {
     const paths = new Paths('/robust', keyPrefix);
     expect(paths.clusters).toEqual(clusters);
-    expect(paths.rootOf('c')).toBe(`${clusters.directory}/${clusters.letters}c`);
+    expect(paths.rootOf('c')).toBe(`${clusters.directory}/${clusters.namePrefix}c`);
   });
 
   test.each(['other/c/medium', 'a/c', 'a/'])('is refused for %s, which is not a key of this store', (key) => {

@@ -1,6 +1,6 @@
 /**
  * Stores segments in an object store. An open segment is a row in Meta plus runs of batches in write-ahead objects that
- * all segments of the node share. A sealed segment becomes one image. Rewriting a segment's row fences its writer
+ * all segments of the node share. A sealed segment is compacted into one contiguous copy, its image. Rewriting a segment's row fences its writer
  * without contacting it, because the commit of every run is guarded by that row's revision.
  */
 import { createHash } from 'node:crypto';
@@ -75,7 +75,7 @@ export class ObjectEngine implements StorageEngine {
     const uid = random.uuid();
     const row: SegmentRow = {
       uid,
-      life: session.name,
+      life: session.name, // `life` is the stored field name for the writer session
       base,
       epoch,
       end: -1,

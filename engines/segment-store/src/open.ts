@@ -237,7 +237,7 @@ function checkWalComplete(dir: string, found: Checkpoint, survey: Survey): void 
       where: join(dir, 'checkpoint'),
       outcome: 'none',
       hint:
-        `Restore the file as of the directory's current state. If it is permanently lost, move ${join(dir, 'checkpoint')} and ` +
+        `Restore the checkpoint from a copy that matches the directory's current contents. If there is no such copy, move ${join(dir, 'checkpoint')} and ` +
         `the files in ${join(dir, 'wal')} away and use topic recover --accept-loss`,
     });
   }

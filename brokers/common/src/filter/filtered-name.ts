@@ -35,7 +35,7 @@ export function filteredName(name: string): FilteredName | undefined {
   return { source: name.slice(0, where), suffix: name.slice(where), filter: words.map(toFilterSyntax).join('') };
 }
 
-/** The topic whose records and offsets a reader of this name gets. */
+/** Returns the topic with this name or, if there is none and the name is a filtered name, its source topic. */
 export function topicReadAs(storage: Pick<StorageAdapter, 'topic'>, name: string): Topic | undefined {
   const topic = storage.topic(name);
   const source = topic === undefined ? filteredName(name)?.source : undefined;

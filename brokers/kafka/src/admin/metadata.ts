@@ -53,8 +53,8 @@ function isForAll({ topics }: Request, { version }: RequestContext): boolean {
 }
 
 /**
- * Whether the request covers a topic whose shards may have moved, or that may have been created, without an isolated
- * node knowing.
+ * Whether an isolated node's answer could be out of date: a requested topic may have been created, or its shards may
+ * have moved, since the node was cut off.
  */
 function needsCluster(request: Request, context: RequestContext): boolean {
   const { storage } = context.services;

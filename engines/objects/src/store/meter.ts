@@ -24,7 +24,7 @@ export interface Attempt {
 
 const NO_SEGMENT: Shares = [{ segment: '', share: 1 }];
 
-/** Counts requests as they are billed: every attempt, for the instance and for the segments it was made for. */
+/** Counts every attempt of a request, as the store bills it. Charges each to the instance and the request's segments. */
 export class Meter {
   readonly #instance: string;
   readonly #metrics: Metrics;
