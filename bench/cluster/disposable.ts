@@ -39,7 +39,7 @@ const member = await startNode(await configIn(directory, ['roles=[meta,journal]'
   wrapMeta: (opened) => (meta = opened),
 });
 try {
-  // the first broker creates the id counter and its placeholder, which stay
+  // the first broker leaves two permanent rows: the id counter, and a placeholder that reserves the next id
   await joinAndVanish(0);
   const before = await rowsWithoutBrokers();
   const began = performance.now();

@@ -124,5 +124,7 @@ test('an engine that bypasses the link is caught, at the latest when its request
     },
   };
   const stage = { kind: 'engine', open: () => openServiceWorld(bypassingEngine, options) } as const;
-  await expect(runCheck(check, bypassingEngine, stage)).rejects.toThrow('no request came through the link');
+  await expect(runCheck(check, bypassingEngine, stage)).rejects.toThrow(
+    'no request came through the fault-injecting proxy',
+  );
 });

@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { DISPOSABLE_IDS_KEY, disposableIdsCodec } from '../../core/src/cluster/disposable-rows.ts';
 import { freePort } from '../../test/support/free-port.ts';
 import { ServerProcess } from '../../test/support/server-process.ts';
+import { prepareDirectory } from '../src/node/disposable.ts';
 import { command, configIn, urlOf } from './node-fixture.ts';
 
 const DISPOSABLE = ['roles=[broker]', 'node.disposable=true'];
@@ -161,8 +162,21 @@ test('the data directories of disposable and other nodes cannot be exchanged', a
   await expect(startIn('unjoined', [])).rejects.toThrow(/belongs to a disposable broker/);
 });
 
+test('a disposable broker deletes nothing from a directory into which metadata was copied', async () => {
+  const path = await mkdtemp(join(folder, 'copied-'));
+  const data = { path, metaDir: join(path, 'meta'), raftDir: join(path, 'raft') };
+  await prepareDirectory(data, true);
+  for (const name of ['meta', 'engines']) {
+    await mkdir(join(path, name));
+    await writeFile(join(path, name, 'file'), 'restored');
+  }
+  await expect(prepareDirectory(data, true)).rejects.toMatchObject({ code: 'DATA_FOREIGN' });
+  expect(await readdir(join(path, 'engines'))).toEqual(['file']);
+});
+
 test.each([
   [['node.disposable=true'], /can only have the role broker/],
+  [[...DISPOSABLE, 'engines.journal.use=journal', 'engines.journal.dir=/journal'], /in its data directory only/],
   [[...DISPOSABLE, 'node.id=7'], /gets a new id at every start/],
   [[...DISPOSABLE, 'meta.use=etcd', 'meta.endpoints=[http://127.0.0.1:1]'], /this node uses etcd/],
 ])('the settings %j are refused', (sets, message) => expect(configIn(folder, sets)).rejects.toThrow(message));

@@ -131,7 +131,9 @@ export class TimeBoxedSteps implements StepSchedule {
 }
 
 export function noRequestsError(): Error {
-  return new Error('no request came through the link: the engine does not connect to the address in its settings');
+  return new Error(
+    'no request came through the fault-injecting proxy: the engine does not connect to the address in its settings',
+  );
 }
 
 /** A fresh environment for one run. @throws NotClaimed if the harness cannot inject I/O faults */

@@ -3,7 +3,7 @@ import { type Draft, dotted, type Path } from './draft.ts';
 import type { ConfigIssue } from './issue.ts';
 
 /** Checks the settings that contradict `node.disposable`. */
-export function disposableIssues(draft: Draft, { node, roles, meta }: CoreValues): ConfigIssue[] {
+export function disposableIssues(draft: Draft, { node, roles, meta, engines }: CoreValues): ConfigIssue[] {
   if (node.disposable !== true) return [];
   const path: Path = ['node', 'disposable'];
   const issues: ConfigIssue[] = [];
@@ -18,5 +18,8 @@ export function disposableIssues(draft: Draft, { node, roles, meta }: CoreValues
       'disposable brokers get their ids from the built-in Meta, and this node uses etcd',
       'Leave out node.disposable',
     );
+  for (const [name, settings] of Object.entries(engines))
+    if (settings.use === 'journal' && 'dir' in settings)
+      add('a disposable broker keeps its files in its data directory only', `Leave out engines.${name}.dir`);
   return issues;
 }

@@ -81,6 +81,6 @@ function tryCheckSync(batch: Uint8Array): boolean {
 
 function keyMissingError({ offset, header }: RecordCursor): StorageError {
   return new StorageError('KEY_MISSING', `record ${offset - header.baseOffset} of the batch has no key`, {
-    hint: 'The topic is compacted: the newest record of each key stays. Send a key, or take compact out of cleanup',
+    hint: 'The topic is compacted, so it keeps the newest record of each key. Send a key, or remove "compact" from its cleanup setting',
   });
 }

@@ -98,7 +98,7 @@ describe('creating', () => {
     }
   });
 
-  test('segments concurrently gives each its own number and data', async () => {
+  test('segments that are created concurrently each get their own number and data', async () => {
     const disk = new MemoryDisk();
     const { engine } = await openInMemory(disk);
     const ids = ['a', 'b', 'c', 'd'];
@@ -276,7 +276,7 @@ describe('recovering', () => {
     await engine.close();
   });
 
-  test('a segment whose sync failed first rewrites its file from the log, and fails until the rewrite succeeds', async () => {
+  test('after a failed sync rewrites the segment file from the log first, and fails until the rewrite succeeds', async () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 4096 } });
@@ -348,7 +348,7 @@ test('sealed segments stay sealed even if one of their files cannot be removed',
   const disk = new MemoryDisk();
   const clock = new VirtualClock();
   const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 80_000 } });
-  // the first group triggers a checkpoint round
+  // the WAL's first group commit triggers a checkpoint round
   await create(engine, 'first');
   await settle();
   const ids = ['a', 'b', 'c'];
@@ -398,7 +398,7 @@ describe('ingesting', () => {
       none('SEGMENT_EXISTS'),
     );
     expect(disk.calls).toEqual([]);
-    // recording a new epoch puts the segment in the table
+    // recording a new epoch puts the segment in the engine's table of open segments
     await engine.recover('a', { epoch: 4 });
     expect(await engine.ingest('a', INGEST_OPTIONS, unreadSource)).toEqual(result);
     await expect(engine.ingest('a', { ...INGEST_OPTIONS, uid: 'two' }, unreadSource)).rejects.toMatchObject(
@@ -460,10 +460,10 @@ describe('ingesting', () => {
     const { engine } = await openInMemory(disk);
     for (const end of [3, 2, 1]) {
       const options = { ...INGEST_OPTIONS, end, uid: `${end}` };
-      const of = Buffer.concat([batch(0, 50 * end)]);
-      await engine.ingest('a', options, chunks(of));
+      const content = Buffer.concat([batch(0, 50 * end)]);
+      await engine.ingest('a', options, chunks(content));
       const reader = await engine.openReader('a');
-      expect(Buffer.from((await reader.read(0, { maxBytes: 1 << 20 })).bytes)).toEqual(of);
+      expect(Buffer.from((await reader.read(0, { maxBytes: 1 << 20 })).bytes)).toEqual(content);
       await engine.delete('a');
     }
     await engine.close();
@@ -754,7 +754,7 @@ describe('when the disk has space again', () => {
     const disk = new MemoryDisk();
     const clock = new VirtualClock();
     const { engine } = await openInMemory(disk, { clock, config: { checkpointBytes: 6000 } });
-    // the first group triggers a checkpoint round
+    // the WAL's first group commit triggers a checkpoint round
     await create(engine, 'first');
     await settle();
     disk.fault = (call) => (/segments|checkpoint/.test(call) ? errorWithCode('ENOSPC') : undefined);

@@ -89,7 +89,9 @@ export class MemberRows {
   /** A removed node has a row that says so, or was disposable and has none. */
   isRemoved(id: number): boolean {
     const row = this.#rows.get(id);
-    return row === undefined ? isSpentId(id, this.#disposableIds) : row.isRemoved === true;
+    if (row === undefined) return isSpentId(id, this.#disposableIds);
+    // the placeholder for the next disposable broker is marked as removed, and a lagging member may still have it
+    return row.isRemoved === true && row.isDisposable !== true;
   }
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {

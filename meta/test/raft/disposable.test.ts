@@ -77,6 +77,9 @@ it('a broker is gone from its removal on, also when its rows are deleted, and it
   await dispose(id);
   expect(await gone()).toEqual([true, true]);
   expect(await join({ id, disk: 'kept', roles: ['broker'] })).toMatchObject({ refused: { code: 'MEMBER_REMOVED' } });
+  const lagging = new MemberRows();
+  await lagging.read(meta);
+  expect(lagging.isRemoved(id + 1), 'the id of the next broker').toBe(false);
   expect(await Promise.all([3, 4, id + 1, id + 2].map((other) => isRemoved(meta, other)))).not.toContain(true);
 });
 

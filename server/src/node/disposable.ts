@@ -25,7 +25,8 @@ export async function prepareDirectory(data: DataDirectory, isDisposable: boolea
     });
   }
   const state = [raftDir, join(path, 'engines'), join(path, 'CLUSTER')];
-  if (wasDisposable) {
+  // a disposable broker never writes to `metaDir`, so files there were restored or copied from another node
+  if (wasDisposable && !(await hasFiles(metaDir))) {
     for (const entry of state) await rm(entry, { recursive: true, force: true });
     return;
   }

@@ -15,7 +15,7 @@ import { openDataDirectory } from '../node/data-directory.ts';
 import { openEngine } from '../node/open-engine.ts';
 
 /** A directory with one of these entries has been used by a node. It is refused before anything in it is opened. */
-const NODE_MARKERS = ['CLUSTER', 'raft'];
+const NODE_MARKERS = ['CLUSTER', 'raft', 'DISPOSABLE'];
 
 /** @throws DATA_NOT_EMPTY, and as `openDataDirectory` and `restoreSnapshot` */
 export async function restoreData(

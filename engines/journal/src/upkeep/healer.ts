@@ -56,6 +56,8 @@ export class Healer {
     const { id, row } = known;
     const { self } = members;
     if (!(await this.#obtain(known, await replica.has(row.copy)))) return false;
+    // read the new copy back, because the source may have the only other one
+    if (!(await this.#isIntact(row))) return false;
     // the copy may have taken minutes
     const current = await rows.get(id);
     if (current?.row.copy !== row.copy) return false;

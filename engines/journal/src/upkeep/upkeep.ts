@@ -196,7 +196,9 @@ export class Upkeep {
     replica.suspects.delete(id);
     try {
       const known = await rows.get(id);
-      if (known?.row.state !== 'SEALED') return;
+      if (known === undefined) return;
+      // only a sealed segment can be repaired, so keep the report until then
+      if (known.row.state !== 'SEALED') return void replica.suspects.add(id);
       if (isAmong(members.self, known.row.replicas) && !(await this.#scrubber.checkSuspect(known))) return;
       await this.#healer.heal(known);
     } catch (error) {

@@ -132,7 +132,7 @@ class DefaultRetryingStore implements RetryingStore {
     return await putStream(chunks, {
       partBytes,
       partsAtOnce: this.#parts.settings.partsAtOnce,
-      returnsParts: isFileStore(this.#store),
+      canReuseBuffers: isFileStore(this.#store),
       whole: (body) => this.put(key, body, uid, retrying),
       begin: async () => {
         const upload = await this.#requests.request('POST', key, retrying, (signal) =>

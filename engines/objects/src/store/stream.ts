@@ -2,10 +2,10 @@ export interface StreamTarget {
   readonly partBytes: number;
   readonly partsAtOnce: number;
   /**
-   * Whether a part's buffer may be reused once the part is put. With a store that is retried after a lost response, an
-   * earlier attempt may still be sending it.
+   * Whether a part's buffer may be reused once the part is uploaded. False if requests are retried after a lost
+   * response, because an earlier attempt may still be sending the buffer.
    */
-  readonly returnsParts: boolean;
+  readonly canReuseBuffers: boolean;
   /** Puts the whole stream if it is smaller than one part. */
   whole(body: readonly Uint8Array[]): Promise<void>;
   begin(): Promise<string>;
@@ -97,7 +97,7 @@ class StreamUpload {
       .then(
         (etag) => {
           this.#etags[index] = etag;
-          if (this.#target.returnsParts) this.#freeParts.push(part);
+          if (this.#target.canReuseBuffers) this.#freeParts.push(part);
         },
         (error: unknown) => {
           this.#failure ??= { error };

@@ -14,13 +14,13 @@ const expectedBytes = (chunks: number, bytes: number): Buffer =>
   Buffer.concat(Array.from({ length: chunks }, (_, i) => Buffer.alloc(bytes, i)));
 
 /** Returns the part buffers, and a copy of each taken when it was uploaded. */
-async function put(returnsParts: boolean) {
+async function put(canReuseBuffers: boolean) {
   const bodies: Uint8Array[] = [];
   const copies: Buffer[] = [];
   await putStream(source(37, 270), {
     partBytes: PART_BYTES,
     partsAtOnce: 3,
-    returnsParts,
+    canReuseBuffers,
     whole: () => Promise.reject(new Error('it is larger than a part')),
     begin: async () => 'upload',
     part: async (_, part, [body = new Uint8Array(0)]) => {
