@@ -7,13 +7,13 @@ import {
   disposableIdsCodec,
   LAST_DISPOSABLE_ID,
 } from '@robustmq/core/internal';
-import { MEMBER_PREFIX, type MemberRow, memberCodec } from './member-rows.ts';
+import { MEMBER_PREFIX, type MemberRow, memberCodec, PLACEHOLDER_DISK } from './member-rows.ts';
 
 /**
  * A member row that reserves the counter's next id. An older release knows no counter, and gives a node the highest id
  * of a member row plus one. This row keeps it from reusing an id after a rollback.
  */
-const PLACEHOLDER: MemberRow = { address: '', disk: 'next disposable broker', isRemoved: true, isDisposable: true };
+const PLACEHOLDER: MemberRow = { address: '', disk: PLACEHOLDER_DISK, isRemoved: true, isDisposable: true };
 
 /** The id for a new disposable broker and the change that admits it, or `undefined` if the ids are used up. */
 export function nextDisposable(

@@ -8,6 +8,9 @@ import type { Address } from '@robustmq/proto';
 import type { PublishedCommit } from './entries.ts';
 import type { Members, Replica } from './replica.ts';
 
+/** The `disk` of the row that reserves the next disposable broker's id. */
+export const PLACEHOLDER_DISK = 'next disposable broker';
+
 export interface MemberRow {
   /**
    * The `host:port` at which the other members reach this node. Empty for a node without the role meta, whose row only
@@ -91,7 +94,7 @@ export class MemberRows {
     const row = this.#rows.get(id);
     if (row === undefined) return isSpentId(id, this.#disposableIds);
     // the placeholder for the next disposable broker is marked as removed, and a lagging member may still have it
-    return row.isRemoved === true && row.isDisposable !== true;
+    return row.isRemoved === true && !(row.isDisposable === true && row.disk === PLACEHOLDER_DISK);
   }
 
   async read(replica: Pick<Replica, 'get' | 'list'>): Promise<void> {
