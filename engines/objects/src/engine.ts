@@ -1,7 +1,8 @@
 /**
  * Stores segments in an object store. An open segment is a row in Meta plus runs of batches in write-ahead objects that
- * all segments of the node share. A sealed segment is compacted into one contiguous copy, its image. Rewriting a segment's row fences its writer
- * without contacting it, because the commit of every run is guarded by that row's revision.
+ * all segments of the node share. A sealed segment is compacted into one contiguous copy, its image. Rewriting a
+ * segment's row fences its writer without contacting it, because the commit of every run is guarded by that row's
+ * revision.
  */
 import { createHash } from 'node:crypto';
 import {

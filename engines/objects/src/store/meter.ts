@@ -24,7 +24,9 @@ export interface Attempt {
 
 const NO_SEGMENT: Shares = [{ segment: '', share: 1 }];
 
-/** Counts every attempt of a request, as the store bills it. Charges each to the instance and the request's segments. */
+/**
+ * Counts every attempt of a request, as the store bills it. Charges each to the instance and the request's segments.
+ */
 export class Meter {
   readonly #instance: string;
   readonly #metrics: Metrics;
