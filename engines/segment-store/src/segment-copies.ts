@@ -22,7 +22,8 @@ interface CopiesOptions {
   readonly locks: IdLocks;
   /** @throws SEGMENT_UNKNOWN, SEGMENT_LOST, CORRUPT */
   sealed(id: SegmentId): Promise<SegmentReader>;
-  hasFiles(id: SegmentId): Promise<boolean>;
+  /** Without it, `has` knows only of open segments. */
+  hasFiles?(id: SegmentId): Promise<boolean>;
 }
 
 /**
@@ -85,7 +86,7 @@ export class SegmentCopies {
 
   /** Whether the store has any part of the segment, even a damaged one. */
   async has(id: SegmentId): Promise<boolean> {
-    return this.#options.parts.table.get(id) !== undefined || (await this.#options.hasFiles(id));
+    return this.#options.parts.table.get(id) !== undefined || (await this.#options.hasFiles?.(id)) === true;
   }
 
   /** Total size of the segment's batches, or 0 if there is no such segment. @throws CORRUPT */
