@@ -41,6 +41,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     needs: ['commands etcd'],
   },
   failover: { what: 'time until two nodes take over the shards of a killed third', file: 'cluster/failover.ts' },
+  idle: { what: 'three idle nodes with 100,000 shards: processor time and cluster status', file: 'cluster/idle.ts' },
   cluster: {
     what: 'a three-node journal cluster compared with three standalone nodes and three Kafka brokers',
     file: 'cluster/cluster.ts',

@@ -8,15 +8,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { encodeBatch } from '@robustmq/core';
 import { ClusterNodes } from '../../test/support/cluster-nodes.ts';
-import { KafkaWire } from '../../test/support/kafka-wire.ts';
 import { until } from '../../test/support/wait.ts';
+import { liveOwners, writeToShards } from './shard-writes.ts';
 
 const TOPIC = 'failover';
-const GOALS_MS = { elected: 2000, named: 3000, 'named, leader killed': 4000, served: 5000 };
-/** Connections per node. */
-const CONNECTIONS = 64;
+const GOALS_MS = { elected: 2000, named: 3000, 'named, leader killed': 4000, served: 4000 };
 
 const { values: flags } = parseArgs({
   options: { kills: { type: 'string', default: '6' }, shards: { type: 'string', default: '100' } },
@@ -71,36 +68,12 @@ async function round(killsLeader: boolean): Promise<Record<string, number>> {
   return { victim, owned, ...times, served };
 }
 
-/** Returns each partition's owner, once all owners are in `living`. */
-async function owners(living: readonly number[]): Promise<number[]> {
-  const wire = await KafkaWire.open(nodes.portsOf(living[0] ?? 1).kafka);
-  let found: number[] = [];
-  await until('all shards to have live owners', async () => {
-    found = await wire.leaders(TOPIC);
-    return found.length === shards && found.every((owner) => living.includes(owner));
-  });
-  wire.close();
-  return found;
+function owners(living: readonly number[]): Promise<number[]> {
+  return liveOwners(nodes, { topic: TOPIC, shards, living });
 }
 
-async function writeToAll(living: readonly number[]): Promise<void> {
-  const left = new Set(Array.from({ length: shards }, (_, partition) => partition));
-  const batch = encodeBatch([{ timestamp: Date.now(), key: null, value: Buffer.alloc(1000) }]);
-  const write = async (id: number, partitions: number[]): Promise<void> => {
-    const wire = await KafkaWire.open(nodes.portsOf(id).kafka);
-    for (let next = partitions.pop(); next !== undefined; next = partitions.pop())
-      if ((await wire.produce(TOPIC, next, batch)).error === 0) left.delete(next);
-    wire.close();
-  };
-  await until('a record in each shard', async () => {
-    const found = await owners(living);
-    const writing = living.flatMap((id) => {
-      const own = [...left].filter((partition) => found[partition] === id);
-      return own.slice(0, CONNECTIONS).map(() => write(id, own));
-    });
-    await Promise.all(writing);
-    return left.size === 0;
-  });
+function writeToAll(living: readonly number[]): Promise<void> {
+  return writeToShards(nodes, { topic: TOPIC, shards, living });
 }
 
 /**

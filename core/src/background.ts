@@ -11,6 +11,7 @@ import type { ShardLog } from './shard/log.ts';
 import { relievePressure } from './shard/pressure.ts';
 import { upkeep } from './shard/upkeep.ts';
 import { absentEngine } from './storage-status.ts';
+import { ScanSchedule } from './topics/scan-schedule.ts';
 import { followSegmentConfigs } from './topics/segment-configs.ts';
 import { sweepDeletedTopics, unopenedShardsWithWork } from './topics/sweep.ts';
 import type { TopicTable } from './topics/table.ts';
@@ -18,7 +19,7 @@ import type { TopicTable } from './topics/table.ts';
 /** Requests that an engine may make to its store in one round of housekeeping. */
 const MAINTENANCE_REQUESTS = 200;
 const REOPEN_CONCURRENCY = 8;
-/** How often unopened shards are scanned for pending work. */
+/** How often the topics that {@link ScanSchedule} finds due are scanned for unopened shards with pending work. */
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 
 export interface BackgroundOptions {
@@ -37,6 +38,7 @@ export class Background {
   readonly loops: readonly Loop[];
   /** Engine instances that hold segments but are missing from the configuration, with the affected topics. */
   absent: ReadonlyMap<string, ReadonlySet<string>> = new Map();
+  readonly scans: ScanSchedule = new ScanSchedule();
   readonly #options: BackgroundOptions;
   readonly #environment: ShardEnvironment;
   readonly #table: TopicTable;
@@ -57,7 +59,7 @@ export class Background {
     this.loops = [
       loop('upkeep', maintenanceIntervalMs, (topicIds) => (topicIds ? this.#sweep(topicIds) : this.#upkeep())),
       loop('overdue', 1000, () => this.#timeOutOverdue()),
-      loop('scan', SCAN_INTERVAL_MS, (topicIds) => this.#scan(topicIds)),
+      loop('scan', SCAN_INTERVAL_MS, (topicIds) => (topicIds ? this.#scan(topicIds) : this.#scanDue())),
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
       loop('moves', maintenanceIntervalMs, () => this.#runMoves()),
       loop('engines', maintenanceIntervalMs, () => this.#maintainEngines()),
@@ -83,6 +85,8 @@ export class Background {
 
   /** Runs a round now for one topic: `upkeep` after a deletion, `scan` after a change. */
   runFor(name: 'upkeep' | 'scan', topicId: string): void {
+    // a full round replaces the requested parts, and a full `scan` covers only the scheduled topics
+    if (name === 'scan') this.scans.add(topicId);
     this.#loop(name)?.runFor(topicId);
   }
 
@@ -97,7 +101,7 @@ export class Background {
    * upkeep loop too.
    */
   async #timeOutOverdue(): Promise<void> {
-    await this.#pace().map(this.#options.logs(), (log) => log.timeOutOverdue());
+    await this.#pace().map([...this.#environment.appending], (log) => log.timeOutOverdue());
   }
 
   /**
@@ -177,12 +181,22 @@ export class Background {
     }
   }
 
+  async #scanDue(): Promise<void> {
+    // only a scan of all topics shows that a missing instance is no longer needed
+    if (this.absent.size > 0) this.scans.addAll();
+    await this.#scan(this.scans.take(this.#environment.clock.wall())).catch((error: unknown) => {
+      this.scans.addAll();
+      throw error;
+    });
+  }
+
   /** Opens shards that have not been used since startup but have segments to recover, move or delete. */
   async #scan(topicIds?: readonly string[]): Promise<void> {
     const absent = new Map<string, Set<string>>();
     const shardsWithWork = unopenedShardsWithWork(this.#environment, this.#table, {
       topicIds,
       isOpen: (id, index) => this.#options.isOpen(id, index),
+      dueAt: (id, wall) => this.scans.add(id, wall),
       absent: (instance, topic) => absent.set(instance, (absent.get(instance) ?? new Set()).add(topic)),
     });
     for await (const { topicId, shard } of shardsWithWork) {
@@ -191,9 +205,13 @@ export class Background {
       await this.#options
         .log(topic, shard)
         .opened()
-        .catch(() => {}); // the shard is unavailable, which the status reports
+        .catch(() => this.scans.add(topicId)); // the shard is unavailable, which the status reports
     }
-    if (topicIds !== undefined) return;
+    if (topicIds !== undefined) {
+      if (absent.size === 0) return;
+      this.scans.addAll();
+      return this.run('scan');
+    }
     for (const [instance, topics] of absent)
       if (!this.absent.has(instance)) {
         const { code, detail } = absentEngine(instance, [...topics]);

@@ -49,7 +49,8 @@ export class StorageCluster {
     const { cluster } = this.#environment;
     if (cluster === undefined) return;
     const topics = (): Iterable<Topic> => this.#parts.table.all();
-    await refuseStrandedRecords({ ...this.#environment, cluster, topics }, this.#environment.traits);
+    const topicById = (id: string): Topic | undefined => this.#parts.table.byId(id)?.topic;
+    await refuseStrandedRecords({ ...this.#environment, cluster, topics, topicById }, this.#environment.traits);
     this.member = await Member.join({
       ...this.#options,
       ...this.#environment,
@@ -57,7 +58,8 @@ export class StorageCluster {
       instances: [...this.#environment.engines.keys()],
       clock: this.#options.clock,
       topics,
-      topicById: (id) => this.#parts.table.byId(id)?.topic,
+      topicById,
+      onTopicChanged: (listener) => this.#parts.table.listen(({ topic }) => listener(topic.id)),
       onWallTime: (node, at) => this.#clock?.recordTime(node, at),
       replaced: (error) => {
         this.replaced = error;
@@ -69,7 +71,7 @@ export class StorageCluster {
     );
     this.sharedPolicy = policy;
     const { voters = async () => [] } = this.#options;
-    const parts = { ...this.#environment, cluster, topics, voters, configs: this.#parts.background.configs };
+    const parts = { ...this.#environment, cluster, topics, topicById, voters, configs: this.#parts.background.configs };
     this.monitor = new ClusterMonitor(parts);
     this.operator = clusterOperator({
       ...parts,

@@ -30,5 +30,6 @@ export function shardEnvironment(
     counters,
     pause: new SnapshotPause(options.clock),
     guards: new AppendGuards(),
+    appending: new Set(),
   };
 }

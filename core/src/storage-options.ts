@@ -58,6 +58,8 @@ export interface StorageTuning {
   readonly movesAtOnce: number;
   /** Interval between archive manifests. */
   readonly manifestIntervalMs: number;
+  /** Creating or growing a topic is refused if all topics, except internal ones, would have more shards than this. */
+  readonly maxShards?: number;
 }
 
 /** An open engine and what core knows about it. Created by `openInstance` (guard/instance.ts). */
@@ -97,7 +99,8 @@ export interface StorageProblem {
     | 'RULES_DIFFER'
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
-    | 'NO_REDUNDANCY';
+    | 'NO_REDUNDANCY'
+    | 'TOO_MANY_SHARDS';
   readonly where: string;
   readonly detail: string;
 }

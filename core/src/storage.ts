@@ -51,6 +51,7 @@ import { checkPolicy } from './topics/check-policy.ts';
 import { policyFor, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
+import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { storedOnInstances } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
 import { topicEvents } from './topics/topic-events.ts';
@@ -110,7 +111,10 @@ class NodeStorage implements Storage {
       clock: clock ?? options.clock,
       cluster,
       signal: this.#stopping.signal,
-      lost: (topicId, index) => this.#shards.lost(topicId, index),
+      lost: (topicId, index) => {
+        this.#shards.lost(topicId, index);
+        this.#background.scans.add(topicId);
+      },
       mayDelete: (row) => this.#manifests.mayDelete(row),
     });
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
@@ -130,7 +134,7 @@ class NodeStorage implements Storage {
       table: this.#table,
       manifests: this.#manifests,
       logs: () => this.#shards.logs(),
-      isOpen: (id, index) => this.#shards.isInUse(id, index),
+      isOpen: (id, index) => this.#shards.isInUse(id, index) && this.#shards.log(id, index)?.phase !== 'loading',
       log: (topic, index) => this.#shards.shard(topic, index).log,
     });
     this.#cluster = new StorageCluster(options, {
@@ -370,7 +374,10 @@ class NodeStorage implements Storage {
       absent: this.#background.absent,
       draining: this.#draining,
       replaced: this.#cluster.replaced,
-      cluster: this.#cluster.warnings(),
+      cluster: [
+        ...this.#cluster.warnings(),
+        ...shardLimitWarnings(this.#table.shards, this.#environment.tuning.maxShards),
+      ],
       impaired:
         this.#cluster.member === undefined
           ? []
@@ -521,13 +528,19 @@ class NodeStorage implements Storage {
     const { cluster, clock } = this.#environment;
     if (this.#shards.isInUse(topicId, index) || cluster?.owns(topicId, index) !== true) return;
     // the shard is unused here, but may still have pending work
+    this.#background.scans.add(topicId);
     this.#scanTimer?.cancel();
     this.#scanTimer = clock.timer(SCAN_AFTER_GAIN_MS, () => this.#background.run('scan'));
   }
 
   #topicChanged(event: TopicEvent): void {
     this.#shards.topicChanged(event);
-    if (event.type !== 'deleted') this.#cluster.member?.scheduleAssignment(event.topic.id);
+    const { id } = event.topic;
+    if (event.type === 'deleted') this.#background.scans.delete(id);
+    else {
+      this.#background.scans.add(id);
+      this.#cluster.member?.scheduleAssignment(id);
+    }
   }
 
   /** Opens the shards that can be opened. An unavailable one reports its error when it is used. */

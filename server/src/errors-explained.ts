@@ -577,6 +577,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
       "The topic rules and defaults in this node's configuration differ from the cluster's. The cluster's rules apply.",
     todo: '`robust-server cluster rules` shows both. Correct the file, or apply its rules to all nodes with --apply.',
   },
+  TOO_MANY_SHARDS: {
+    means:
+      'All topics together have more shards than `storage.maxShards`, or than 100,000 if that is unset. They are still served, but memory use and failover time grow with their number.',
+    todo: 'Delete unused topics, or raise `storage.maxShards`.',
+  },
   ONLY_COPY: {
     means: 'The node cannot be drained, or the shard cannot be moved, because no other node can read the records.',
     todo: 'Accept a short outage with `robust-server cluster drain NODE --force`, or first move these topics to an engine that all nodes can reach.',

@@ -47,9 +47,16 @@ export class Balancer {
   readonly #seen = new Map<number, { readonly session: string; readonly since: number }>();
   /** When a move was last requested for each shard, oldest first. */
   readonly #requested = new Map<string, { readonly at: number; readonly from: number | undefined }>();
+  /** Set while the cluster is unchanged since a plan without moves, so that a lasting imbalance costs nothing. */
+  #inputsOfEmptyPlan: string | undefined;
 
-  constructor(options: ScanOptions) {
+  constructor(options: ScanOptions & { onTopicChanged(listener: () => void): void }) {
     this.#options = options;
+    const onChange = (): void => {
+      this.#inputsOfEmptyPlan = undefined;
+    };
+    options.cluster.listen(onChange);
+    options.onTopicChanged(onChange);
   }
 
   /** Runs one balancing round on the controller. `guard` ensures that this node is still the controller. */
@@ -88,9 +95,14 @@ export class Balancer {
         ? request.from === cluster.ownerByName(name)?.node && now - request.at < DRAIN_COOLDOWN_MS
         : now - request.at < COOLDOWN_MS;
     };
+    const settled = nodes.flatMap(({ node }) => (isSettled(node) ? node : []));
+    const inputs = `${this.#requested.size} ${settled} ${newcomers}`;
+    const dependsOnTime = newcomers.length > 0 || nodes.some(({ isDraining }) => isDraining);
+    if (inputs === this.#inputsOfEmptyPlan && !dependsOnTime) return;
     const constraints = { capacity: freeSlots, isSettled, isInCooldown };
     let planned = this.#planFirstShare(newcomers, constraints);
     if (planned.length === 0) planned = this.#plan(constraints);
+    this.#inputsOfEmptyPlan = planned.length === 0 ? inputs : undefined;
     while (planned.length > 0) {
       const some = planned.splice(0, MOVES_PER_COMMIT);
       const movable = await this.#withoutLocalData(some);
@@ -192,7 +204,7 @@ export class Balancer {
     for (const { node: from, isDraining } of nodes) {
       if (!isDraining && !isOverloaded(from)) continue;
       const targets = settled.length > 0 || !isDraining ? settled : eligible;
-      if (targets.length === 0) continue;
+      if (!targets.some((node) => isDraining || placement.of(node) < mean)) continue;
       for (const { topic, name } of this.#movable(from, (shard) => isInCooldown(shard, isDraining))) {
         const to = placement.chooseNode(
           isDraining ? targets : targets.filter((node) => placement.of(node) < mean),
@@ -215,20 +227,19 @@ export class Balancer {
     node: number,
     isExcluded: (name: string, topic: Topic) => boolean,
   ): Generator<{ topic: Topic; name: string }> {
-    const { cluster, topics } = this.#options;
-    const left: { topic: Topic; names: string[] }[] = [];
-    for (const topic of topics()) {
-      const names = Array.from({ length: topic.shards }, (_, index) => shardName(topic.id, index)).filter(
-        (name) => cluster.assignedNodeOf(name) === node && !isExcluded(name, topic),
-      );
-      if (names.length > 0) left.push({ topic, names });
-    }
-    while (left.length > 0) {
-      const largest = left.reduce((a, b) => (b.names.length > a.names.length ? b : a));
-      const name = largest.names.pop();
-      if (name === undefined) return;
-      yield { topic: largest.topic, name };
-    }
+    const { cluster, topicById } = this.#options;
+    const left = [...cluster.owned.shardsOf(node)].flatMap(([id, indexes]) => {
+      const topic = topicById(id);
+      return topic === undefined ? [] : { topic, count: indexes.size, indexes: indexes.values() };
+    });
+    left.sort((a, b) => b.count - a.count);
+    // each pass takes one shard from every topic that has `level` shards left
+    for (let level = left[0]?.count ?? 0; level > 0; level--)
+      for (const { topic, count, indexes } of left) {
+        if (count < level) break;
+        const name = shardName(topic.id, indexes.next().value ?? -1);
+        if (cluster.assignedNodeOf(name) === node && !isExcluded(name, topic)) yield { topic, name };
+      }
   }
 }
 

@@ -7,10 +7,15 @@ import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import { wasDisposed } from './disposable-rows.ts';
 import { localInstanceOf } from './local-topics.ts';
+import { LocalSegments } from './local-segments.ts';
+import { OwnerIndex } from './owner-index.ts';
 import { hasRole, type Impairment, type NodeRole, type NodeTraits, type RegisteredNode, traitsOf } from './roles.ts';
 import {
   CLUSTER_KEY,
+  CONTROLLER_KEY,
+  type ControllerRow,
   clusterCodec,
+  controllerCodec,
   MOVES,
   type MoveRow,
   moveCodec,
@@ -20,6 +25,7 @@ import {
   OWNERS,
   type OwnerRow,
   ownerCodec,
+  parseShardName,
   shardName,
 } from './rows.ts';
 
@@ -92,6 +98,10 @@ export class Cluster {
    * outdated.
    */
   isStale = false;
+  readonly owned: OwnerIndex;
+  readonly localSegments: LocalSegments;
+  /** The `controller` row, under the key `''`. */
+  readonly controller: FollowedRows<ControllerRow>;
   readonly #founder: number;
   readonly #meta: Meta;
   readonly #random: Random;
@@ -99,39 +109,54 @@ export class Cluster {
   readonly #nodes: FollowedRows<NodeRow>;
   readonly #owners: FollowedRows<OwnerRow>;
   readonly #moves: FollowedRows<MoveRow>;
+  readonly #listeners: ((topicId?: string) => void)[] = [];
 
   private constructor(
     options: ClusterOptions,
     founder: number,
-    rows: readonly [FollowedRows<NodeRow>, FollowedRows<OwnerRow>, FollowedRows<MoveRow>],
+    owned: OwnerIndex,
+    rows: readonly [FollowedRows<NodeRow>, FollowedRows<OwnerRow>, FollowedRows<MoveRow>, FollowedRows<ControllerRow>],
   ) {
     this.node = options.nodeId;
     this.#founder = founder;
     this.#meta = options.meta;
     this.#random = options.random;
     this.#engines = options.engines;
-    [this.#nodes, this.#owners, this.#moves] = rows;
+    this.owned = owned;
+    [this.#nodes, this.#owners, this.#moves, this.controller] = rows;
+    this.localSegments = new LocalSegments({
+      ...options,
+      isLocal: (row) => this.diskOf(row, options.engines.get(row.instance)?.capabilities.placement) !== undefined,
+    });
   }
 
   /** @returns `undefined` for a single node without a cluster */
   static async open(options: ClusterOptions): Promise<Cluster | undefined> {
     const founder = await founderOf(options.meta);
     if (founder === undefined) return undefined;
-    const took = (key: string): void => {
-      const at = key.lastIndexOf('/');
-      options.changed(key.slice(0, at), Number(key.slice(at + 1)));
-    };
     const { meta, clock, random, logger } = options;
     const common = { meta, clock, random, logger };
     let cluster: Cluster | undefined;
+    const owned = new OwnerIndex();
+    const took = (name: string): void => {
+      const { topicId, index } = parseShardName(name);
+      if (cluster !== undefined) cluster.#notify(topicId);
+      options.changed(topicId, index);
+    };
+    const onOwnerRow = (name: string, known: FollowedRow<OwnerRow> | undefined): void => {
+      owned.set(name, known?.row.node);
+      took(name);
+    };
     // retry the handovers to this node that could not happen while it was down
     const onNodeRow = (id: string, known: FollowedRow<NodeRow> | undefined): void => {
+      if (cluster !== undefined) cluster.#notify();
       if (known?.row.state !== 'up') return;
       for (const [name, { to }] of cluster?.moves() ?? []) if (to === Number(id)) took(name);
     };
     cluster = new Cluster(
       options,
       founder,
+      owned,
       await Promise.all([
         FollowedRows.open<NodeRow>({
           ...common,
@@ -140,11 +165,21 @@ export class Cluster {
           took: onNodeRow,
           changed: options.nodesChanged,
         }),
-        FollowedRows.open<OwnerRow>({ ...common, prefix: OWNERS, codec: ownerCodec, took }),
+        FollowedRows.open<OwnerRow>({ ...common, prefix: OWNERS, codec: ownerCodec, took: onOwnerRow }),
         FollowedRows.open<MoveRow>({ ...common, prefix: MOVES, codec: moveCodec, took }),
+        FollowedRows.open<ControllerRow>({ ...common, prefix: CONTROLLER_KEY, codec: controllerCodec }),
       ]),
     );
     return cluster;
+  }
+
+  /** Calls the listener with the topic's id when an owner or a move changes, and without one when a node changes. */
+  listen(listener: (topicId?: string) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  #notify(topicId?: string): void {
+    for (const listener of this.#listeners) listener(topicId);
   }
 
   ownerOf(topicId: string, shard: number): OwnerRow | undefined {
@@ -172,19 +207,10 @@ export class Cluster {
     return { key: OWNERS + name, revision: this.#owners.revisionOf(name) };
   }
 
-  /** The owners of all shards, by shard name. */
-  owners(): IterableIterator<[string, OwnerRow]> {
-    return this.#owners.entries();
-  }
-
   /** The node that owns a shard, or that will own it after a pending handover. */
   assignedNodeOf(name: string): number | undefined {
     const owner = this.#owners.get(name)?.node;
     return owner === undefined ? undefined : (this.#moves.get(name)?.to ?? owner);
-  }
-
-  *seats(): IterableIterator<[string, number]> {
-    for (const [name, { node }] of this.#owners.entries()) yield [name, this.#moves.get(name)?.to ?? node];
   }
 
   /** Shards that their owners were asked to hand over, by name. */
@@ -315,6 +341,7 @@ export class Cluster {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#nodes.close(), this.#owners.close(), this.#moves.close()]);
+    this.localSegments.close();
+    await Promise.all([this.#nodes.close(), this.#owners.close(), this.#moves.close(), this.controller.close()]);
   }
 }

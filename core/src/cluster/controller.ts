@@ -2,13 +2,14 @@
  * Assigns shard owners. It is active on one node at a time. Every change is guarded by the `controller` row, so two
  * nodes that both believe they are the controller do no harm. A node is declared down when it has sent no heartbeat for
  * its failure timeout, by this node's clock, while Meta accepted this node's own heartbeats. A slow Meta therefore
- * makes no node look dead. The shards of a node that is down or impaired get new owners.
+ * makes no node look dead. The shards of a node that is down or impaired get new owners. A round examines all topics
+ * only after a node has changed. Otherwise it examines those whose settings or owners have changed.
  */
 import type { Topic } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
-import { META_LIMITS, type Meta, type MetaEntry, type MetaGuard } from '../meta/port.ts';
-import { rowsOf } from '../meta/rows-of.ts';
-import { headKey, isUnsealed, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { META_LIMITS, type Meta, type MetaGuard } from '../meta/port.ts';
+import { headKey, isUnsealed, type SegmentRow } from '../shard/chain.ts';
+import { readChains, readHeads } from '../shard/read-chains.ts';
 import { epochOfHead } from '../shard/stored-epochs.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Counter, Logger, Metrics, Random } from '../world.ts';
@@ -23,7 +24,9 @@ const MIN_OWN_HEARTBEATS = 2;
 /** Owners assigned per commit. Each takes two guards and one row. */
 const OWNERS_PER_COMMIT: number = Math.floor((META_LIMITS.operations - 1) / 3);
 /** Number of topics whose segments are read concurrently. */
-const TOPIC_CONCURRENCY = 16;
+const TOPIC_CONCURRENCY = 64;
+/** Commits per round trip to Meta. More would delay the heartbeats that queue behind them. */
+const COMMITS_PER_CALL = 24;
 
 export interface ControllerOptions {
   readonly cluster: Cluster;
@@ -38,6 +41,8 @@ export interface ControllerOptions {
   readonly failureTimeoutMs?: number;
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
+  /** Registers a listener for topics that are created or altered. */
+  onTopicChanged(listener: (topicId: string) => void): void;
   /** The node's last heartbeat. */
   lastHeartbeatOf(node: number): HeartbeatRow | undefined;
 }
@@ -66,6 +71,11 @@ interface UnassignedShard {
   readonly head: MetaGuard;
 }
 
+interface UnassignedTopic {
+  readonly topic: Topic;
+  readonly indexes: readonly number[];
+}
+
 interface Assignment {
   readonly shard: UnassignedShard;
   readonly node: number;
@@ -86,6 +96,9 @@ export class Controller {
   readonly #lastHeartbeats = new Map<number, LastHeartbeat>();
   /** Shards that are waiting for a node that is down, by name, with the state that this decision was based on. */
   readonly #waiting = new Map<string, string>();
+  /** The ids of topics that may have shards without a serving owner. */
+  readonly #pending = new Set<string>();
+  #areAllPending = false;
   /** The number of removed nodes at the last check. */
   #removed = 0;
   #guard: MetaGuard | undefined;
@@ -95,6 +108,12 @@ export class Controller {
 
   constructor(options: ControllerOptions) {
     this.#options = options;
+    const onChange = (topicId?: string): void => {
+      if (topicId === undefined) this.#areAllPending = true;
+      else if (this.#guard !== undefined) this.#pending.add(topicId);
+    };
+    options.onTopicChanged(onChange);
+    options.cluster.listen(onChange);
     this.#failovers = options.metrics.counter(
       'robust_cluster_failovers_total',
       'Shards that this node, as the controller, has taken from an owner that was down or impaired',
@@ -108,18 +127,19 @@ export class Controller {
   async round(session: string, ownHeartbeats: number): Promise<void> {
     this.#placement = undefined;
     const silent = this.#findSilentNodes(ownHeartbeats);
+    const before = this.#guard;
     this.#guard = await this.#acquireRole(session, silent);
     this.#options.cluster.isController = this.#guard !== undefined;
     if (this.#guard === undefined) return;
+    if (this.#guard.revision !== before?.revision) this.#areAllPending = true;
     for (const node of silent) await this.#markDown(node, this.#guard);
-    await this.#assignOwners(this.#options.topics(), this.#guard);
+    await this.#assignOwners(this.#guard);
     await this.#options.balancer.round(this.#guard);
   }
 
   /** Assigns owners in these topics only, so that creating a topic does not scan all the others. */
   async place(topicIds: readonly string[]): Promise<void> {
-    const topics = topicIds.flatMap((id) => this.#options.topicById(id) ?? []);
-    if (this.#guard !== undefined) await this.#assignOwners(topics, this.#guard);
+    if (this.#guard !== undefined) await this.#assignOwners(this.#guard, topicIds);
   }
 
   /** Gives up the controller role so that another node can take it. */
@@ -159,10 +179,9 @@ export class Controller {
   /** @returns the guard for the controller's changes, if this node is the controller */
   async #acquireRole(session: string, silent: readonly number[]): Promise<MetaGuard | undefined> {
     const { cluster, meta, random, logger } = this.#options;
-    const found = await meta.get(CONTROLLER_KEY);
-    const holder = found && controllerCodec.decode(found.value, found.key);
-    if (found !== undefined && holder?.node === cluster.node && holder.session === session)
-      return { key: CONTROLLER_KEY, revision: found.revision };
+    const holder = cluster.controller.get('');
+    const guard = { key: CONTROLLER_KEY, revision: cluster.controller.revisionOf('') };
+    if (holder?.node === cluster.node && holder.session === session) return guard;
     const isFree =
       holder === undefined ||
       holder.node === cluster.node ||
@@ -171,10 +190,11 @@ export class Controller {
     if (!isFree || this.#defersToMetaNode(silent)) return undefined;
     const result = await meta.commit({
       id: random.uuid(),
-      guards: [{ key: CONTROLLER_KEY, revision: found?.revision ?? 0 }],
+      guards: [guard],
       puts: [{ key: CONTROLLER_KEY, value: controllerCodec.encode({ node: cluster.node, session }) }],
     });
     if (!result.ok) return undefined;
+    cluster.controller.take('', { node: cluster.node, session }, result.revision);
     logger.info({ node: cluster.node }, 'this node is now the controller');
     return { key: CONTROLLER_KEY, revision: result.revision };
   }
@@ -201,8 +221,8 @@ export class Controller {
     if (result.ok) logger.warn({ node }, 'a node missed its heartbeats: reassigning its shards where possible');
   }
 
-  async #assignOwners(topics: Iterable<Topic>, guard: MetaGuard): Promise<void> {
-    const { cluster, clock, balancer } = this.#options;
+  async #assignOwners(guard: MetaGuard, topicIds?: readonly string[]): Promise<void> {
+    const { cluster, meta, balancer } = this.#options;
     const up = cluster.upBrokers();
     if (up.length === 0) return;
     const living = new Set(up.map(({ node }) => node));
@@ -213,42 +233,57 @@ export class Controller {
     // shards no longer wait for a removed node
     if (removed !== this.#removed) this.#waiting.clear();
     this.#removed = removed;
-    const pace = new Pace(clock);
-    const unassigned: { readonly topic: Topic; readonly indexes: readonly number[] }[] = [];
-    for (const topic of topics) {
-      const indexes: number[] = [];
-      for (let index = 0; index < topic.shards; index++)
-        if (this.#needsOwner(topic, index, serving)) indexes.push(index);
-      if (indexes.length > 0) unassigned.push({ topic, indexes });
-      await pace.step();
-    }
+    const unassigned = await this.#findUnassigned(topicIds ?? this.#takePending(), serving);
     if (unassigned.length === 0) return;
     this.#placement ??= new Placement(cluster);
     const targets = { living, serving, fit, placement: this.#placement };
     const assignments: Assignment[] = [];
-    const load = async ({ topic, indexes }: (typeof unassigned)[number]) => {
-      const shards = await this.#loadUnassigned(topic.id, indexes);
-      return { topic, asked: shards, chains: await this.#chainsOf(topic.id) };
+    const load = async ({ topic, indexes }: UnassignedTopic) => {
+      const shards = await this.#loadUnassigned(topic, indexes);
+      return { topic, shards, chains: await readChains(meta, topic, indexes) };
     };
-    unassigned.sort((a, b) => this.#priorityOf(a) - this.#priorityOf(b));
     for (let at = 0; at < unassigned.length; at += TOPIC_CONCURRENCY) {
-      for (const { topic, asked: shards, chains } of await Promise.all(
-        unassigned.slice(at, at + TOPIC_CONCURRENCY).map(load),
-      ))
+      for (const { topic, shards, chains } of await Promise.all(unassigned.slice(at, at + TOPIC_CONCURRENCY).map(load)))
         for (const shard of shards) {
           const node = this.#choose(topic, shard, chains.get(shard.index) ?? [], targets);
           if (node !== undefined) assignments.push({ shard, node });
-          if (assignments.length === OWNERS_PER_COMMIT) await this.#commit(assignments.splice(0), guard);
+          if (assignments.length === COMMITS_PER_CALL * OWNERS_PER_COMMIT) await this.#commit(assignments, guard);
         }
+      if (assignments.length > 0) await this.#commit(assignments, guard);
     }
-    if (assignments.length > 0) await this.#commit(assignments, guard);
+  }
+
+  #takePending(): string[] {
+    const topicIds = this.#areAllPending ? Array.from(this.#options.topics(), ({ id }) => id) : [...this.#pending];
+    this.#areAllPending = false;
+    this.#pending.clear();
+    return topicIds;
+  }
+
+  /** Returns the shards that need an owner, most urgent first. A topic stays pending until it has none of them. */
+  async #findUnassigned(topicIds: readonly string[], serving: ReadonlySet<number>): Promise<UnassignedTopic[]> {
+    const pace = new Pace(this.#options.clock);
+    const unassigned: UnassignedTopic[] = [];
+    for (const id of topicIds) {
+      const topic = this.#options.topicById(id);
+      if (topic === undefined) continue;
+      const indexes: number[] = [];
+      for (let index = 0; index < topic.shards; index++)
+        if (this.#needsOwner(topic, index, serving)) indexes.push(index);
+      if (indexes.length > 0) {
+        unassigned.push({ topic, indexes });
+        this.#pending.add(id);
+      }
+      await pace.step(topic.shards);
+    }
+    return unassigned.sort((a, b) => this.#priorityOf(a) - this.#priorityOf(b));
   }
 
   /**
    * Assignment priority: first internal topics, which brokers depend on, then new topics, which a client is waiting
    * for.
    */
-  #priorityOf({ topic, indexes: [first = 0] }: { readonly topic: Topic; readonly indexes: readonly number[] }): number {
+  #priorityOf({ topic, indexes: [first = 0] }: UnassignedTopic): number {
     if (topic.internal) return 0;
     return this.#options.cluster.ownerOf(topic.id, first) === undefined ? 1 : 2;
   }
@@ -268,8 +303,9 @@ export class Controller {
     return `${epoch} ${settings.engine} ${this.#options.cluster.stateOf(owner)}`;
   }
 
-  async #loadUnassigned(topicId: string, unassigned: readonly number[]): Promise<UnassignedShard[]> {
+  async #loadUnassigned(topic: Topic, unassigned: readonly number[]): Promise<UnassignedShard[]> {
     const { cluster, meta } = this.#options;
+    const topicId = topic.id;
     const before = unassigned.map((index) => ({
       index,
       name: shardName(topicId, index),
@@ -277,24 +313,12 @@ export class Controller {
       epoch: cluster.ownerOf(topicId, index)?.epoch ?? 0,
       owner: cluster.ownerGuard(topicId, index),
     }));
-    const heads = new Map<string, MetaEntry>();
-    for await (const row of rowsOf(meta, `shard/${topicId}/`)) heads.set(row.key, row);
+    const heads = await readHeads(meta, topic, unassigned);
     return before.map((shard) => {
       const key = headKey(topicId, shard.index);
       const head = heads.get(key);
       return { ...shard, headEpoch: epochOfHead(head), head: { key, revision: head?.revision ?? 0 } };
     });
-  }
-
-  /** Segments by shard. */
-  async #chainsOf(topicId: string): Promise<Map<number, SegmentRow[]>> {
-    const prefix = `chain/${topicId}/`;
-    const chains = new Map<number, SegmentRow[]>();
-    for await (const { key, value } of rowsOf(this.#options.meta, prefix)) {
-      const shard = Number(key.slice(prefix.length, key.lastIndexOf('/')));
-      chains.set(shard, [...(chains.get(shard) ?? []), segmentCodec.decode(value, key)]);
-    }
-    return chains;
   }
 
   /**
@@ -329,17 +353,23 @@ export class Controller {
     return node;
   }
 
-  async #commit(assignments: readonly Assignment[], guard: MetaGuard): Promise<void> {
+  /** Commits the assignments in one round trip, and empties the array. */
+  async #commit(assignments: Assignment[], guard: MetaGuard): Promise<void> {
     const { meta, random } = this.#options;
-    const result = await meta.commit({
-      id: random.uuid(),
-      guards: [guard, ...assignments.flatMap(({ shard: { owner, head } }) => [owner, head])],
-      puts: assignments.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
-        key: owner.key,
-        value: ownerCodec.encode({ node, epoch: Math.max(epoch, headEpoch) + 1 }),
+    const groups: Assignment[][] = [];
+    while (assignments.length > 0) groups.push(assignments.splice(0, OWNERS_PER_COMMIT));
+    const results = await meta.commitEach(
+      groups.map((group) => ({
+        id: random.uuid(),
+        guards: [guard, ...group.flatMap(({ shard: { owner, head } }) => [owner, head])],
+        puts: group.map(({ shard: { owner, epoch, headEpoch }, node }) => ({
+          key: owner.key,
+          value: ownerCodec.encode({ node, epoch: Math.max(epoch, headEpoch) + 1 }),
+        })),
       })),
-    });
-    if (result.ok) this.#failovers.value += assignments.filter(({ shard }) => shard.former !== undefined).length;
+    );
+    const stored = groups.filter((_, at) => results[at]?.ok === true).flat();
+    this.#failovers.value += stored.filter(({ shard }) => shard.former !== undefined).length;
   }
 }
 

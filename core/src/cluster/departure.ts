@@ -4,7 +4,7 @@ import type { SegmentRow } from '../shard/chain.ts';
 import { mayMove } from '../shard/moves.ts';
 import type { Random } from '../world.ts';
 import { registeredNodes } from './cluster.ts';
-import { storedSegments } from './only-copies.ts';
+import { localSegments } from './only-copies.ts';
 import { describeQuorum, failuresTolerated, healthyOf, quorumsOf } from './quorums.ts';
 import {
   byTopic,
@@ -114,7 +114,7 @@ export async function segmentsOnlyOnNode(options: DepartureOptions, node: number
     return mayMove(engines, settings, row, settings.engine);
   };
   const found: OwnSegment[] = [];
-  for await (const { topic, row, node: holder } of storedSegments(options))
+  for (const { topic, row, node: holder } of await localSegments(options))
     if (holder === node)
       found.push({
         id: row.id,

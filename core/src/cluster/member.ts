@@ -36,6 +36,8 @@ export interface MemberOptions extends NodeHealthOptions {
   readonly metrics: Metrics;
   topics(): Iterable<Topic>;
   topicById(id: string): Topic | undefined;
+  /** Registers a listener for topics that are created or altered. */
+  onTopicChanged(listener: (topicId: string) => void): void;
   /** Called when a node reports its wall time. `undefined`: it will never report again. */
   onWallTime(node: string, at: number | undefined): void;
   /** Called when another process runs with this node's id. This process must stop serving. */

@@ -125,10 +125,10 @@ export class ClusterMonitor {
       return Math.max(0, Math.min(...this.#quorums().map((quorum) => failuresTolerated(quorum, healthy))));
     });
     metrics.gauge('robust_cluster_ownerless_shards', 'Shards without an owner that is up', () => {
+      const served = cluster.upBrokers().map(({ node }) => cluster.owned.shardsOf(node));
       let count = 0;
       for (const { id, shards } of topics())
-        for (let index = 0; index < shards; index++)
-          if (!cluster.isUpAs(cluster.ownerOf(id, index)?.node ?? -1, 'broker')) count++;
+        count += Math.max(0, shards - served.reduce((sum, owned) => sum + (owned.get(id)?.size ?? 0), 0));
       return count;
     });
     metrics.gauge(

@@ -26,6 +26,7 @@ export interface ScanOptions {
   readonly clock: Clock;
   readonly engines: ReadonlyMap<string, EngineInstance>;
   topics(): Iterable<Topic>;
+  topicById(id: string): Topic | undefined;
 }
 
 /** A segment that is part of a shard. */
@@ -37,25 +38,27 @@ export interface StoredSegment {
   readonly node: number | undefined;
 }
 
-/** Every segment that holds or may hold records, from Meta's current rows. */
-export async function* storedSegments(options: ScanOptions): AsyncGenerator<StoredSegment> {
-  const { cluster, engines, meta, clock, topics } = options;
-  const names = new Map([...topics()].map(({ id, name }) => [id, name]));
-  const pace = new Pace(clock);
-  for await (const { key, value } of rowsOf(meta, 'chain/')) {
-    const [, topicId = '', shard = ''] = key.split('/');
-    const topic = names.get(topicId);
-    const row = segmentCodec.decode(value, key);
-    const node = cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement);
-    const isGivenUp = row.state === 'LOST' || (node !== undefined && cluster.stateOf(node) === 'removed');
-    if (topic !== undefined && !isGivenUp && row.state !== 'DELETING') yield { topic, shard: Number(shard), row, node };
-    await pace.step();
-  }
+/** The segments that only one node stores, and that hold or may hold records. From Meta's current rows. */
+export async function localSegments(options: ScanOptions): Promise<StoredSegment[]> {
+  const rows = await options.cluster.localSegments.current();
+  const segments = await new Pace(options.clock).map(rows, ([key, row]) => storedSegment(options, key, row) ?? []);
+  return segments.flat();
+}
+
+/** Describes the chain row under `key`. `undefined` if its records were deleted or lost. */
+export function storedSegment(options: ScanOptions, key: string, row: SegmentRow): StoredSegment | undefined {
+  const { cluster, engines, topicById } = options;
+  const [, topicId = '', shard = ''] = key.split('/');
+  const topic = topicById(topicId)?.name;
+  const node = cluster.diskOf(row, engines.get(row.instance)?.capabilities.placement);
+  const isGivenUp = row.state === 'LOST' || (node !== undefined && cluster.stateOf(node) === 'removed');
+  if (topic === undefined || isGivenUp || row.state === 'DELETING') return undefined;
+  return { topic, shard: Number(shard), row, node };
 }
 
 export async function onlyCopies(options: ScanOptions): Promise<(ShardsOnNode & { readonly bytes: number })[]> {
   const found = new ShardsByNode();
-  for await (const { node, topic, shard, row } of storedSegments(options))
+  for (const { node, topic, shard, row } of await localSegments(options))
     if (node !== undefined) found.add(node, topic, shard, row.bytes);
   return found.all();
 }

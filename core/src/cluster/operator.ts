@@ -11,7 +11,7 @@ import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
 import { type ReplicaCensus, takeCensus } from './replica-census.ts';
 import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
-import { CONTROLLER_KEY, controllerCodec, shardName } from './rows.ts';
+import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
 export interface NodeInCluster extends NodeTraits {
@@ -166,8 +166,6 @@ async function countDisposables({ cluster, meta }: OperatorOptions): Promise<Clu
 function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): NodeInCluster[] {
   const { cluster } = options;
   const clocks = options.ahead();
-  const shards = new Map<number, number>();
-  for (const [, { node }] of cluster.owners()) shards.set(node, (shards.get(node) ?? 0) + 1);
   const impairment = (id: string): Pick<NodeInCluster, 'impaired'> => {
     const impaired = cluster.impairmentOf(Number(id));
     return impaired === undefined ? {} : { impaired };
@@ -182,7 +180,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
       ...(decommissioning === true && { isDecommissioning: true }),
       ...(failures !== undefined && { failures }),
       listeners,
-      shards: shards.get(Number(id)) ?? 0,
+      shards: cluster.owned.countOf(Number(id)),
       ...(cluster.isDraining(Number(id)) && { leaving: countShardsToMove(options, Number(id), copies) }),
       ...(clocks.has(id) && state === 'up' && { aheadMs: Math.round(clocks.get(id) ?? 0) }),
     }),
@@ -191,27 +189,26 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
 }
 
 /** Counts the shards that must leave the node: all except those with records that only this node has. */
-function countShardsToMove(
-  { cluster, topics }: OperatorOptions,
-  node: number,
-  copies: readonly ShardsOnNode[],
-): number {
+function countShardsToMove(options: OperatorOptions, node: number, copies: readonly ShardsOnNode[]): number {
+  const held = new Map(copies.flatMap((copy) => (copy.node === node ? [[copy.topic, new Set(copy.shards)]] : [])));
   let count = 0;
-  for (const { id, name, shards } of topics()) {
-    const held = copies.find((copy) => copy.node === node && copy.topic === name)?.shards ?? [];
-    for (let index = 0; index < shards; index++)
-      if (cluster.ownerOf(id, index)?.node === node && !held.includes(index)) count++;
-  }
+  for (const { topic, index } of shardsOf(options, node)) if (held.get(topic)?.has(index) !== true) count++;
   return count;
 }
 
 /** Shards whose owner is down and that cannot get another owner. */
-function waitingShards({ cluster, topics }: OperatorOptions): ShardsOnNode[] {
+function waitingShards(options: OperatorOptions): ShardsOnNode[] {
+  const { cluster } = options;
   const found = new ShardsByNode();
-  for (const { id, name, shards } of topics())
-    for (let index = 0; index < shards; index++) {
-      const node = cluster.ownerByName(shardName(id, index))?.node;
-      if (node !== undefined && !cluster.isUpAs(node, 'broker')) found.add(node, name, index, 0);
-    }
+  for (const node of cluster.owned.nodes())
+    if (!cluster.isUpAs(node, 'broker'))
+      for (const { topic, index } of shardsOf(options, node)) found.add(node, topic, index, 0);
   return found.all().map(({ bytes, ...shards }) => shards);
+}
+
+function* shardsOf({ cluster, topicById }: OperatorOptions, node: number): Generator<{ topic: string; index: number }> {
+  for (const [id, indexes] of cluster.owned.shardsOf(node)) {
+    const topic = topicById(id)?.name;
+    if (topic !== undefined) for (const index of indexes) yield { topic, index };
+  }
 }

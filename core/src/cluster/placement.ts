@@ -1,6 +1,6 @@
 import type { Topic } from '../adapter.ts';
 import type { Cluster } from './cluster.ts';
-import { shardName } from './rows.ts';
+import { parseShardName } from './rows.ts';
 
 /** The imbalance in shards that is accepted to spread a topic over zones. It is too small for the balancer to undo. */
 const ZONE_SLACK = 4;
@@ -11,10 +11,23 @@ export class Placement {
   readonly #all = new Map<number, number>();
   /** By topic id. Computed on demand. */
   readonly #byTopic = new Map<string, Map<number, number>>();
+  /** How the pending moves change each node's count, by topic id. */
+  readonly #moving = new Map<string, Map<number, number>>();
 
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
-    for (const [, node] of cluster.seats()) add(this.#all, node, 1);
+    for (const node of cluster.owned.nodes()) this.#all.set(node, cluster.owned.countOf(node));
+    for (const [name, { to }] of cluster.moves()) {
+      const from = cluster.ownerByName(name)?.node;
+      if (from === undefined) continue;
+      const { topicId } = parseShardName(name);
+      const moving = this.#moving.get(topicId) ?? new Map();
+      this.#moving.set(topicId, moving);
+      for (const counts of [this.#all, moving]) {
+        add(counts, to, 1);
+        add(counts, from, -1);
+      }
+    }
   }
 
   of(node: number): number {
@@ -48,15 +61,13 @@ export class Placement {
     }
   }
 
-  #ofTopic({ id, shards }: Topic): Map<number, number> {
+  #ofTopic({ id }: Topic): Map<number, number> {
     let counts = this.#byTopic.get(id);
     if (counts === undefined) {
-      counts = new Map();
+      counts = new Map(this.#moving.get(id));
       this.#byTopic.set(id, counts);
-      for (let index = 0; index < shards; index++) {
-        const node = this.#cluster.assignedNodeOf(shardName(id, index));
-        if (node !== undefined) add(counts, node, 1);
-      }
+      const { owned } = this.#cluster;
+      for (const node of owned.nodes()) add(counts, node, owned.shardsOf(node).get(id)?.size ?? 0);
     }
     return counts;
   }

@@ -2,7 +2,8 @@
 
 import { Pace } from '../async/pace.ts';
 import type { SegmentCensus, SegmentConfigs, SegmentReplicas } from '../engine.ts';
-import { type ScanOptions, storedSegments } from './only-copies.ts';
+import { findSegments } from './find-segments.ts';
+import type { ScanOptions } from './only-copies.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 export interface CensusOptions extends ScanOptions {
@@ -80,8 +81,7 @@ export async function* replicatedSegments({ engines, clock, configs }: CensusOpt
 export async function byTopic(options: ScanOptions, ids: ReadonlySet<string>): Promise<TopicSegments[]> {
   if (ids.size === 0) return [];
   const found = new Map<string, number[]>();
-  for await (const { topic, shard, row } of storedSegments(options)) {
-    if (!ids.has(row.id)) continue;
+  for (const { topic, shard } of await findSegments(options, ids)) {
     const shards = found.get(topic) ?? [];
     found.set(topic, shards);
     shards.push(shard);

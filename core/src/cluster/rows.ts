@@ -137,6 +137,11 @@ export function shardName(topicId: string, shard: number): string {
   return `${topicId}/${shard}`;
 }
 
+export function parseShardName(name: string): { readonly topicId: string; readonly index: number } {
+  const at = name.lastIndexOf('/');
+  return { topicId: name.slice(0, at), index: Number(name.slice(at + 1)) };
+}
+
 function requireInteger(value: unknown): number {
   if (typeof value !== 'number' || !Number.isSafeInteger(value)) throw new Error(`${value} is not a whole number`);
   return value;

@@ -82,11 +82,8 @@ function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInsta
   return needed.filter((role) => !up.some((node) => hasRole(node, role)));
 }
 
-/** Counts the shards owned by each node that is down. Skips the scan if none is down. */
+/** Counts the shards owned by each node that is down. */
 function shardsOnDownNodes(cluster: Cluster): Map<number, number> {
-  const found = new Map<number, number>();
-  if (![...cluster.nodes()].some(([, { state }]) => state === 'down')) return found;
-  for (const [, { node }] of cluster.owners())
-    if (cluster.stateOf(node) === 'down' && !cluster.isDisposable(node)) found.set(node, (found.get(node) ?? 0) + 1);
-  return found;
+  const down = [...cluster.owned.nodes()].filter((node) => cluster.stateOf(node) === 'down' && !cluster.isDisposable(node));
+  return new Map(down.map((node) => [node, cluster.owned.countOf(node)]));
 }

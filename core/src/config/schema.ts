@@ -201,6 +201,12 @@ export const CORE_SCHEMA: JsonSchema = {
         default: 2,
         description: 'Number of shards whose segments are archived, restored or moved to another engine concurrently',
       },
+      maxShards: {
+        type: 'integer',
+        minimum: 1,
+        description:
+          'Refuse to create or grow a topic if all topics, except internal ones, would have more shards than this. If unset, the node only warns above 100,000',
+      },
       manifestIntervalMs: duration('Interval between manifests, which list the contents of an archive', 60_000, 10),
       maxClockStepMs: duration(
         'If the clock is more than this ahead of the time when the data was last used, nothing is deleted by age until you run `robust-server clock accept`',

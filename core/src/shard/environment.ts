@@ -21,6 +21,8 @@ export interface ShardEnvironment extends Omit<StorageOptions, 'tuning' | 'polic
   readonly counters: ShardCounters;
   readonly pause: SnapshotPause;
   readonly guards: AppendGuards;
+  /** The shards that may have unsettled appends. */
+  readonly appending: Set<{ timeOutOverdue(): void }>;
   /** `undefined` for a single node, which owns everything. */
   readonly cluster: Cluster | undefined;
   /** False for a segment that its archive's newest manifest still references. */

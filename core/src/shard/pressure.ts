@@ -12,8 +12,10 @@ const MAX_DROPS = 1000;
  * largest open segment is sealed first. A full instance loses only local copies of archived segments.
  */
 export async function relievePressure(environment: ShardEnvironment, all: Iterable<ShardLog>): Promise<void> {
+  const instances = [...environment.engines.values()];
+  if (!instances.some(({ health }) => health.status === 'full' || health.status === 'pressure')) return;
   const logs = [...all].filter((log) => log.phase !== 'stopped');
-  for (const instance of environment.engines.values()) {
+  for (const instance of instances) {
     if (instance.health.status === 'full') await dropCopies(logs, instance.name);
     for (let drops = 0; instance.health.status === 'pressure' && drops < MAX_DROPS; drops++) {
       const log = logWithOldestSegment(logs, instance.name);

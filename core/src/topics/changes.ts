@@ -6,6 +6,7 @@ import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
 import { internalEngine, internalSettings, isInternal } from './internal.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
+import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
 import { checkInternalCleanup, checkSettings, checkShards, checkTopicName, weakerStorage } from './validate.ts';
 
@@ -63,6 +64,7 @@ export class TopicChanges {
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
     await refuseLocalTopic(this.#environment, settings);
+    this.#checkShardLimit(name, settings.shards);
     const row: TopicRow = { id: this.#environment.random.uuid(), name, shards: settings.shards, overrides };
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     const result = await this.#environment.meta.commit({
@@ -75,6 +77,10 @@ export class TopicChanges {
     });
     if (!result.ok) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
     return this.#table.put(row, result.revision);
+  }
+
+  #checkShardLimit(name: string, added: number): void {
+    if (!isInternal(name)) checkShardLimit(this.#table.shards, added, this.#environment.tuning.maxShards);
   }
 
   async ensure(name: string): Promise<Topic> {
@@ -112,6 +118,7 @@ export class TopicChanges {
     if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);
+    this.#checkShardLimit(name, row.shards - known.row.shards);
     checkInternalCleanup(known.topic, settings);
     const weaker = weakerStorage(known.topic.settings, settings, this.#environment.engines);
     if (weaker !== undefined && options.allowWeakerDurability !== true)

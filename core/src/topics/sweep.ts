@@ -1,6 +1,6 @@
 /** Background work for shards that are not open: those of deleted topics, and those unused since startup. */
 
-import type { TopicOverrides, TopicSettings } from '../adapter.ts';
+import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
 import { deletionTime } from '../deletion-clock.ts';
@@ -173,6 +173,8 @@ export interface ScanOptions {
   /** All topics if absent. */
   readonly topicIds?: readonly string[] | undefined;
   isOpen(topicId: string, shard: number): boolean;
+  /** Called with the wall time at which a segment of an unopened shard will need work because of its age. */
+  dueAt(topicId: string, wall: number): void;
   /** Called when a segment of the topic is on an instance that is not configured. */
   absent(instance: string, topicName: string): void;
 }
@@ -193,6 +195,7 @@ async function* unopenedUnderPrefix(
   table: TopicTable,
   options: ScanOptions,
 ): AsyncGenerator<{ topicId: string; shard: number }> {
+  const wall = environment.clock.wall();
   let lastYielded = '';
   let size: ShardSize | undefined;
   if (environment.signal.aborted) return;
@@ -207,7 +210,10 @@ async function* unopenedUnderPrefix(
       if (row.state !== 'LOST' && !environment.engines.has(row.instance)) options.absent(row.instance, topic.name);
       if (name === lastYielded || options.isOpen(topicId, shard)) continue;
       size = addToShardSize(row, name, size);
-      if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) continue;
+      if (!needsMaintenance(environment, row, topic.settings) && !isTooLarge(size, topic.settings)) {
+        options.dueAt(topicId, nextDueAt(row, topic.settings, wall));
+        continue;
+      }
       lastYielded = name;
       yield { topicId, shard };
     }
@@ -229,6 +235,15 @@ function addToShardSize(row: SegmentRow, name: string, before: ShardSize | undef
 
 function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicSettings): boolean {
   return cleanup !== 'compact' && retention.bytes >= 0 && bytes - oldest.bytes >= retention.bytes;
+}
+
+/** When the segment passes its retention or becomes old enough to archive. Infinite if neither lies ahead. */
+function nextDueAt({ appendMaxTs }: SegmentRow, { retention, archive }: TopicSettings, wall: number): number {
+  const archiveAt = appendMaxTs + archive.after;
+  return Math.min(
+    retention.ms >= 0 ? appendMaxTs + retention.ms : Number.POSITIVE_INFINITY,
+    archive.to !== NO_ARCHIVE && archiveAt > wall ? archiveAt : Number.POSITIVE_INFINITY,
+  );
 }
 
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {

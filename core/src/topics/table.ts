@@ -67,6 +67,8 @@ export class TopicTable {
   readonly #dotted = new Map<string, readonly string[]>();
   readonly #listeners = new Set<(event: TopicEvent) => void>();
   #rows: FollowedRows<TopicRow> | undefined;
+  /** The number of shards of all topics except the internal ones. */
+  shards = 0;
 
   constructor(
     options: Pick<FollowedRowsOptions<TopicRow>, 'meta' | 'clock' | 'random' | 'logger'>,
@@ -156,6 +158,7 @@ export class TopicTable {
   #applyRow(name: string, known: FollowedRow<TopicRow> | undefined): void {
     if (name.includes('.')) this.#indexDotted(name, known !== undefined);
     const before = this.#byName.get(name);
+    if (!isInternal(name)) this.shards += (known?.row.shards ?? 0) - (before?.row.shards ?? 0);
     const isSame = before !== undefined && before.row.id === known?.row.id;
     if (before !== undefined && !isSame) {
       this.#byName.delete(name);

@@ -159,10 +159,11 @@ export class Replica {
   }
 
   async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
-    await this.#waitForFlush();
+    const hasChanges = this.#hasUnflushed(options.prefix);
+    if (hasChanges) await this.#waitForFlush();
     // read the revision first: the page is then at least that new, so a watch from it may repeat changes but never
     // skips any
-    const revision = this.#revision;
+    const revision = hasChanges ? this.#revision : this.#state.revision;
     return { revision, ...(await this.#rows.list(options)) };
   }
 
@@ -291,6 +292,11 @@ export class Replica {
 
   #noteSession(name: string, auxiliary: Map<string, Uint8Array | undefined>): void {
     auxiliary.set(SESSION_PREFIX + name, new ByteWriter().f64(this.#state.sessions.get(name)?.seen ?? 0).done());
+  }
+
+  #hasUnflushed(prefix: string): boolean {
+    for (const key of this.#changed.keys()) if (key.startsWith(prefix)) return true;
+    return false;
   }
 
   #scheduleFlush(): void {

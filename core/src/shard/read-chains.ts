@@ -1,0 +1,45 @@
+/** Reads the rows of some shards of a topic from Meta, at a cost that follows the number of those shards. */
+import type { Topic } from '../adapter.ts';
+import type { Meta, MetaEntry } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { chainPrefix, headKey, type SegmentRow, segmentCodec } from './chain.ts';
+
+/** A request to Meta costs about as much as listing the rows of this many shards. */
+const SHARDS_PER_REQUEST = 32;
+
+type Shards = Pick<Topic, 'id' | 'shards'>;
+
+/** The head rows of at least these shards, by key. A shard that was never written has none. */
+export async function readHeads(
+  meta: Meta,
+  topic: Shards,
+  indexes: readonly number[],
+): Promise<Map<string, MetaEntry>> {
+  const rows = isSmallPart(topic, indexes)
+    ? await Promise.all(indexes.map((index) => meta.get(headKey(topic.id, index))))
+    : rowsOf(meta, `shard/${topic.id}/`);
+  const heads = new Map<string, MetaEntry>();
+  for await (const row of rows) if (row !== undefined) heads.set(row.key, row);
+  return heads;
+}
+
+/** The segments of these shards in the order of their creation, by shard index. */
+export async function readChains(
+  meta: Meta,
+  topic: Shards,
+  indexes: readonly number[],
+): Promise<Map<number, SegmentRow[]>> {
+  const all = `chain/${topic.id}/`;
+  const chains = new Map<number, SegmentRow[]>(indexes.map((index) => [index, []]));
+  const read = async (prefix: string): Promise<void> => {
+    for await (const { key, value } of rowsOf(meta, prefix))
+      chains.get(Number(key.slice(all.length, key.lastIndexOf('/'))))?.push(segmentCodec.decode(value, key));
+  };
+  const prefixes = isSmallPart(topic, indexes) ? indexes.map((index) => chainPrefix(topic.id, index)) : [all];
+  await Promise.all(prefixes.map(read));
+  return chains;
+}
+
+function isSmallPart({ shards }: Shards, indexes: readonly number[]): boolean {
+  return indexes.length * SHARDS_PER_REQUEST <= shards;
+}

@@ -1,0 +1,25 @@
+/**
+ * The limit on the shards of all topics together. Released versions accepted any number, so by default exceeding it is
+ * only a warning, and `storage.maxShards` makes it an error.
+ */
+import { StorageError } from '../errors.ts';
+import type { StorageProblem } from '../storage-options.ts';
+
+/** The number of shards that the benchmarks cover, not counting internal topics. */
+const SUPPORTED_SHARDS = 100_000;
+
+/** @throws TOPIC_INVALID if adding shards would exceed `maxShards` */
+export function checkShardLimit(existing: number, added: number, maxShards: number | undefined): void {
+  if (maxShards === undefined || added <= 0 || existing + added <= maxShards) return;
+  throw new StorageError(
+    'TOPIC_INVALID',
+    `all topics together may have ${maxShards} shards: they have ${existing}, and this would add ${added}`,
+    { hint: 'Use fewer shards, delete unused topics, or raise storage.maxShards' },
+  );
+}
+
+export function shardLimitWarnings(existing: number, maxShards: number = SUPPORTED_SHARDS): StorageProblem[] {
+  if (existing <= maxShards) return [];
+  const detail = `all topics together have ${existing} shards, and the limit is ${maxShards}. Delete unused topics, or raise storage.maxShards`;
+  return [{ code: 'TOO_MANY_SHARDS', where: 'topics', detail }];
+}
