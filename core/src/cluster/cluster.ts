@@ -6,8 +6,8 @@ import { rowsOf } from '../meta/rows-of.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import { wasDisposed } from './disposable-rows.ts';
-import { localInstanceOf } from './local-topics.ts';
 import { LocalSegments } from './local-segments.ts';
+import { localInstanceOf } from './local-topics.ts';
 import { OwnerIndex } from './owner-index.ts';
 import { hasRole, type Impairment, type NodeRole, type NodeTraits, type RegisteredNode, traitsOf } from './roles.ts';
 import {

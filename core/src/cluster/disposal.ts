@@ -97,10 +97,7 @@ export async function handOverShards(
     if (row === undefined) throw new Error(`node ${self} has no row`);
     return { ...row, draining: true };
   });
-  const ownsShards = (): boolean => {
-    for (const [, { node }] of cluster.owners()) if (node === self) return true;
-    return false;
-  };
+  const ownsShards = (): boolean => cluster.owned.countOf(self) > 0;
   const hasSuccessor = (): boolean => cluster.upBrokers().some(({ isDraining }) => !isDraining);
   while (clock.monotonic() < until && hasSuccessor() && ownsShards()) await sleep({ clock }, HANDOVER_POLL_MS);
 }

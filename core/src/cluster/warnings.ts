@@ -84,6 +84,8 @@ function missingRoles(cluster: Cluster, engines: ReadonlyMap<string, EngineInsta
 
 /** Counts the shards owned by each node that is down. */
 function shardsOnDownNodes(cluster: Cluster): Map<number, number> {
-  const down = [...cluster.owned.nodes()].filter((node) => cluster.stateOf(node) === 'down' && !cluster.isDisposable(node));
+  const down = [...cluster.owned.nodes()].filter(
+    (node) => cluster.stateOf(node) === 'down' && !cluster.isDisposable(node),
+  );
   return new Map(down.map((node) => [node, cluster.owned.countOf(node)]));
 }

@@ -5,7 +5,7 @@
 import { StorageError } from '../errors.ts';
 import type { StorageProblem } from '../storage-options.ts';
 
-/** The number of shards that the benchmarks cover, not counting internal topics. */
+/** The number of shards that a cluster is designed for, not counting internal topics. */
 const SUPPORTED_SHARDS = 100_000;
 
 /** @throws TOPIC_INVALID if adding shards would exceed `maxShards` */

@@ -66,11 +66,16 @@ async function costOf({ meta }, work) {
   return cost;
 }
 
-test('an idle cluster visits no shard and reads no row', async () => {
-  const { clock, nodes } = await startCluster({ shards: 600, written: 30 });
-  const cost = await costOf(nodes, () => clock.advance(MINUTE));
-  expect(cost).toMatchObject({ rows: 0, visitedShards: 0 });
-  expect(cost.requests).toBeLessThanOrEqual(10);
+test('an idle cluster visits no shard, reads no row, and makes no more requests when it is larger', async () => {
+  const idleCost = async (size) => {
+    const { clock, nodes } = await startCluster(size);
+    // a shard's first round of upkeep looks for unfinished copies
+    await clock.advance(MINUTE);
+    return costOf(nodes, () => clock.advance(MINUTE));
+  };
+  const small = await idleCost({ shards: 3, written: 3 });
+  expect(small).toMatchObject({ rows: 0, visitedShards: 0 });
+  expect(await idleCost({ shards: 600, written: 30 })).toEqual(small);
 });
 
 test('unopened shards are scanned again only when a segment passes its retention', async () => {
