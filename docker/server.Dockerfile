@@ -7,6 +7,7 @@ RUN echo 'access: { anonymous: refused }' > /etc/robust.yaml
 COPY node /usr/local/bin/node
 COPY app /app
 COPY create-bucket.mjs /app/
+RUN ln -s /app/node_modules/@robustmq/server/bin/robust-server.js /usr/local/bin/robust-server
 USER 10001:10001
 WORKDIR /data
 VOLUME /data

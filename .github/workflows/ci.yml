@@ -46,6 +46,9 @@ jobs:
       - if: github.event_name == 'push' || github.event_name == 'pull_request'
         run: .ci/run
         timeout-minutes: 45
+      # the suite `helm` installs Kubernetes with it
+      - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+        uses: mamba-org/setup-micromamba@v2
       # as root: some suites mount file systems and create network namespaces
       - if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
         run: |

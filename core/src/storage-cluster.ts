@@ -6,6 +6,7 @@ import { Member } from './cluster/member.ts';
 import { ClusterMonitor } from './cluster/monitor.ts';
 import { refuseStrandedRecords } from './cluster/only-copies.ts';
 import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
+import { hasRole } from './cluster/roles.ts';
 import { SharedPolicy } from './cluster/shared-policy.ts';
 import { clusterWarnings } from './cluster/warnings.ts';
 import type { StorageError } from './errors.ts';
@@ -86,6 +87,17 @@ export class StorageCluster {
     if (cluster === undefined || this.#clock === undefined) return [];
     const own = clusterWarnings({ cluster, engines, clock: this.#clock, policy: this.sharedPolicy });
     return [...own, ...(this.monitor?.warnings() ?? [])];
+  }
+
+  nodeProblems(): readonly StorageProblem[] {
+    const { nodeId, traits } = this.#environment;
+    const where = `node ${nodeId}`;
+    if (this.replaced !== undefined) return [{ code: this.replaced.code, where, detail: this.replaced.message }];
+    if (this.isIsolated()) return [{ code: 'NODE_IMPAIRED', where, detail: 'it is cut off from the other nodes' }];
+    // A broker with a bad disk still serves clients. Any other node is then missing from the journal's quorum.
+    if (this.member?.health.impairment === 'disk' && !hasRole(traits ?? {}, 'broker'))
+      return [{ code: 'NODE_IMPAIRED', where, detail: 'its journal disk is full, broken or slow' }];
+    return [];
   }
 
   isIsolated(): boolean {

@@ -10,6 +10,8 @@ import type { TopicPolicy } from './topics/policy.ts';
 /** A node's storage: the adapter that brokers use, and the operations that only the server calls. */
 export interface Storage extends StorageAdapter, Peer {
   status(): StorageStatus;
+  /** Why this node cannot take part in its cluster. Unlike `status`, it ignores topics and stores that nodes share. */
+  nodeProblems?(): StorageStatus['problems'];
   /**
    * The status of this node's shards: those of one topic, which are opened if necessary, or all that are open.
    * @throws TOPIC_UNKNOWN

@@ -60,6 +60,8 @@ export interface StorageTuning {
   readonly manifestIntervalMs: number;
   /** Creating or growing a topic is refused if all topics, except internal ones, would have more shards than this. */
   readonly maxShards?: number;
+  /** Shards of each internal topic, from 1 to 100; 16 by default. Ignored once an internal topic exists. */
+  readonly internalShards?: number;
 }
 
 /** An open engine and what core knows about it. Created by `openInstance` (guard/instance.ts). */

@@ -159,6 +159,7 @@ class NodeStorage implements Storage {
 
   async start(): Promise<void> {
     await this.#table.start();
+    this.#changes.warnIfInternalShardsDiffer();
     await this.#shards.start();
     // join before storing timestamps or deleting anything, since the cluster time also depends on the other nodes'
     // clocks
@@ -383,6 +384,10 @@ class NodeStorage implements Storage {
           ? []
           : localNodeProblems(this.#environment.nodeId, this.#cluster.member.health),
     });
+  }
+
+  nodeProblems(): StorageStatus['problems'] {
+    return this.#cluster.nodeProblems();
   }
 
   async archiveStatus(topicName?: string): Promise<ArchiveStatus> {

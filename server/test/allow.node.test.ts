@@ -3,7 +3,7 @@ import { systemClock } from '@robustmq/core';
 import { expect, onTestFinished, test } from 'vitest';
 import { AdminServer } from '../src/admin/server.ts';
 
-const PUBLIC_ROUTES = ['get /livez', 'get /readyz', 'get /openapi.json', 'get /dashboard/{file}'];
+const PUBLIC_ROUTES = ['get /livez', 'get /readyz', 'get /readyz/node', 'get /openapi.json', 'get /dashboard/{file}'];
 
 /** Valid bodies for the routes that validate the body before checking permissions. */
 const BODIES = {
@@ -55,6 +55,7 @@ async function serverFor(login) {
     groups,
     queues: () => ({ list: async () => [{ name: 'q', members: 0 }] }),
     status,
+    readiness: { nodeProblems: () => [] },
     schemas,
     later,
   });

@@ -41,6 +41,9 @@ test('a node that advertises a wrong data port is excluded, even from shared sub
     expect.stringMatching(/NODE_IMPAIRED.*cluster.advertised/),
   ]);
 
+  const probe = async (node) => (await fetch(`${urlOf(node)}/readyz/node`)).status;
+  expect(await Promise.all(nodes.map(probe))).toEqual([200, 200, 503]);
+
   await nodes[0].storage.createTopic('jobs');
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf(nodes[0], 'mqtt')}`);
   onTestFinished(() => client.endAsync(true));

@@ -296,7 +296,7 @@ export const http = {
   connect: connectHttp,
   rows: [node, access, topics, reading, writing, groups, queues, deadLetters, registryRows, managementRows].flat(),
   exempt: {
-    'public: they expose no user data': ['GET /livez', 'GET /readyz', 'GET /dashboard/{file}'],
+    'public: they expose no user data': ['GET /livez', 'GET /readyz', 'GET /readyz/node', 'GET /dashboard/{file}'],
     'any user may ask what the node is, and who they are': [
       'GET /schemas/types',
       'GET /contexts',

@@ -2,20 +2,16 @@
  * Three nodes of an earlier release are upgraded one at a time under the chaos load, as docs/cluster.md describes.
  * Nothing acknowledged may be lost.
  */
-import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
-import { homedir, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LoadedCluster } from '../chaos/loaded-cluster.ts';
-import { UNAVAILABLE } from '../chaos/namespaces.ts';
 import { describeOutages } from '../chaos/results.ts';
 import { seed } from '../support/seeds.ts';
 import { BIN } from '../support/server-process.ts';
+import { requireRelease } from './release.ts';
 
-const RELEASE = '015ad3f6';
-/** Where tools/install/release.sh installs that release. */
-const INSTALLED = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'releases', RELEASE);
-const BINS = { old: join(INSTALLED, 'bin/robust-server'), new: BIN };
+const BINS = { old: requireRelease(), new: BIN };
 
 type Step = readonly [node: number, version: keyof typeof BINS];
 
@@ -26,12 +22,6 @@ const CASES: Readonly<Record<string, readonly Step[]>> = {
   'a rollback after two nodes, then the whole upgrade': [...upgrade(3, 2), ...rollBack(2, 3), ...upgrade(2, 3, 1)],
 };
 
-if (!existsSync(join(INSTALLED, '.installed'))) {
-  console.log(
-    `Commit ${RELEASE} is not installed. Run \`npm test -- upgrade\`; in a shallow clone, \`git fetch --unshallow\` first.`,
-  );
-  process.exit(UNAVAILABLE);
-}
 let failed = 0;
 for (const [name, steps] of Object.entries(CASES)) {
   const folder = await mkdtemp(join(tmpdir(), 'robust-upgrade-'));

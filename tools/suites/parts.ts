@@ -45,7 +45,13 @@ export const SUITES: Readonly<Record<string, Part>> = {
   upgrade: {
     what: 'a rolling upgrade under load loses nothing, nor does a rollback halfway',
     needs: ['release 015ad3f6'],
-    run: 'node test/upgrade/run.ts',
+    run: 'node test/upgrade/internal-shards.ts && node test/upgrade/run.ts',
+  },
+  helm: {
+    what: 'the Helm chart on a real Kubernetes control plane, with its pods run as processes; needs root',
+    needs: ['commands kcat mosquitto_pub openssl ip', 'kubernetes'],
+    // the image's entry point runs server/dist, which may be outdated
+    run: 'tsc -b && node test/helm/run.ts',
   },
   'crash-delayed': {
     what: 'delayed messages on three nodes arrive exactly once despite kills and pauses',

@@ -1,6 +1,7 @@
 import { DEFAULT_REMOVE_AFTER_MS } from '../cluster/disposable-rows.ts';
 import { NODE_ROLES } from '../cluster/roles.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
+import { DEFAULT_INTERNAL_SHARDS, MAX_INTERNAL_SHARDS } from '../topics/internal.ts';
 import { ACCESS_SCHEMA } from './access-schema.ts';
 import { CLUSTER_SCHEMA } from './cluster-schema.ts';
 import { INSECURE_SCHEMA } from './insecure-schema.ts';
@@ -213,6 +214,12 @@ export const CORE_SCHEMA: JsonSchema = {
         86_400_000,
       ),
       shardWindowBytes: size('Limit for appends of one shard that are not durable yet', 8_388_608, 2_097_152),
+      internalShards: {
+        type: 'integer',
+        minimum: 1,
+        maximum: MAX_INTERNAL_SHARDS,
+        description: `Shards of each internal topic, and so the most nodes that can hold groups, sessions and queues; ${DEFAULT_INTERNAL_SHARDS} unless set. Ignored once an internal topic exists`,
+      },
     }),
   },
 };

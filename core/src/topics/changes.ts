@@ -1,10 +1,23 @@
-import type { AlterTopicOptions, CreateTopicOptions, InternalTopic, Topic, TopicOverrides } from '../adapter.ts';
+import {
+  type AlterTopicOptions,
+  type CreateTopicOptions,
+  INTERNAL_TOPICS,
+  type InternalTopic,
+  type Topic,
+  type TopicOverrides,
+} from '../adapter.ts';
 import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { liveKey } from '../shard/chain.ts';
 import { instanceOf, type ShardEnvironment } from '../shard/environment.ts';
-import { internalEngine, internalSettings, isInternal } from './internal.ts';
+import {
+  DEFAULT_INTERNAL_SHARDS,
+  existingInternalShards,
+  internalEngine,
+  internalSettings,
+  isInternal,
+} from './internal.ts';
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
@@ -33,7 +46,37 @@ export class TopicChanges {
     const { maxBatchBytes } = instanceOf(this.#environment, engine).definition.capabilities;
     const settings = internalSettings(name, engine, maxBatchBytes);
     if (known !== undefined) return this.#moveToSharedEngine(known.topic, settings);
-    return this.#orExisting(name, this.#create(name, { overrides: settings }));
+    return this.#orExisting(name, this.#createInternal(name, settings));
+  }
+
+  /** Logs a warning if this node's `internalShards` has no effect, because internal topics with another count exist. */
+  warnIfInternalShardsDiffer(): void {
+    const configured = this.#environment.tuning.internalShards;
+    const shards = this.#existingInternalShards();
+    if (configured === undefined || shards === undefined || shards === configured) return;
+    this.#environment.logger.warn(
+      { configured, shards },
+      'storage.internalShards is ignored: internal topics keep the shard count that they were created with',
+    );
+  }
+
+  /** The first internal topic fixes the shard count for all, whatever the configuration of other nodes says. */
+  async #createInternal(name: InternalTopic, settings: TopicOverrides): Promise<Topic> {
+    const configured = this.#environment.tuning.internalShards ?? DEFAULT_INTERNAL_SHARDS;
+    if (this.#existingInternalShards() === undefined) {
+      try {
+        return await this.#create(name, { overrides: { ...settings, shards: configured } }, INTERNAL_TOPICS);
+      } catch (error) {
+        if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
+        await Promise.all(INTERNAL_TOPICS.map((other) => this.#load(other)));
+        this.warnIfInternalShardsDiffer();
+      }
+    }
+    return this.#create(name, { overrides: { ...settings, shards: this.#existingInternalShards() ?? configured } });
+  }
+
+  #existingInternalShards(): number | undefined {
+    return existingInternalShards((name) => this.#table.get(name)?.topic);
   }
 
   /** Moves an internal topic from a node's own disk to an engine that all nodes can reach, once there is a cluster. */
@@ -57,7 +100,8 @@ export class TopicChanges {
     }
   }
 
-  async #create(name: string, options: CreateTopicOptions): Promise<Topic> {
+  /** @throws TOPIC_EXISTS if one of the topics in `absent` exists */
+  async #create(name: string, options: CreateTopicOptions, absent: readonly string[] = [name]): Promise<Topic> {
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
     checkSettings(settings, this.#environment.engines);
@@ -69,7 +113,7 @@ export class TopicChanges {
     if (options.validateOnly) return topicOf(row, this.#table.policy);
     const result = await this.#environment.meta.commit({
       id: this.#environment.random.uuid(),
-      guards: [{ key: topicKey(name), revision: 0 }],
+      guards: absent.map((other) => ({ key: topicKey(other), revision: 0 })),
       puts: [
         { key: topicKey(name), value: topicCodec.encode(row) },
         { key: liveKey(row.id), value: new Uint8Array(0) },
@@ -96,11 +140,16 @@ export class TopicChanges {
       return await created;
     } catch (error) {
       if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
-      // read the row from Meta, since the watch may not have delivered it yet
-      const row = await this.#environment.meta.get(topicKey(name));
-      if (row === undefined) throw error;
-      return this.#table.put(topicCodec.decode(row.value, row.key), row.revision);
+      const topic = await this.#load(name);
+      if (topic === undefined) throw error;
+      return topic;
     }
+  }
+
+  /** Reads a topic's row from Meta, since the watch may not have delivered it yet. */
+  async #load(name: string): Promise<Topic | undefined> {
+    const row = await this.#environment.meta.get(topicKey(name));
+    return row && this.#table.put(topicCodec.decode(row.value, row.key), row.revision);
   }
 
   async alter(name: string, changes: TopicOverrides, options: AlterTopicOptions = {}): Promise<Topic> {

@@ -34,12 +34,24 @@ export function reserveFor({ name, internal }: Topic): { readonly mayUseReserve?
   return internal && CONSUMER_STATE_TOPICS.has(name) ? { mayUseReserve: true } : {};
 }
 
+export const DEFAULT_INTERNAL_SHARDS = 16;
+/** The id of a delayed message has at most two digits for its shard of `__later`, also on nodes of earlier releases. */
+export const MAX_INTERNAL_SHARDS = 100;
+
+/**
+ * The shard count of the internal topics that exist, which new ones adopt. Their counts differ only if a node of an
+ * earlier release has created one. That is harmless, because keys are routed by the count of their own topic.
+ */
+export function existingInternalShards(topic: (name: string) => Topic | undefined): number | undefined {
+  const counts = INTERNAL_TOPICS.flatMap((name) => topic(name)?.shards ?? []);
+  return counts.length === 0 ? undefined : Math.max(...counts);
+}
+
 /** Everything is set on the topic itself, so that rules written for users' topics cannot change it. */
 export function internalSettings(name: InternalTopic, engine: string, maxBatchBytes: number): TopicOverrides {
   return {
     engine,
     engineSettings: {},
-    shards: 16,
     retention: { ms: -1, bytes: -1 },
     // startup reads about two segments per shard, however little live data there is: 128 MiB in total, about 2 s
     segment: { bytes: 4 * 1024 * 1024, ms: 24 * 60 * 60 * 1000 },

@@ -5,10 +5,10 @@ import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
 
 /**
- * `/livez`, `/readyz`, `/status.json`, `/metrics`. The first two need no password, because load balancers and
- * supervisors call them.
+ * `/livez`, `/readyz`, `/readyz/node`, `/status.json`, `/metrics`. The first three need no password, because load
+ * balancers and supervisors call them.
  */
-export function healthRoutes(app: FastifyInstance, { status, metrics }: AdminContext): void {
+export function healthRoutes(app: FastifyInstance, { status, metrics, readiness }: AdminContext): void {
   // a node that can respond is alive
   app.get(
     '/livez',
@@ -38,6 +38,21 @@ export function healthRoutes(app: FastifyInstance, { status, metrics }: AdminCon
         ...problems.map(problemText),
         ...warnings.map((warning) => `warning: ${problemText(warning)}`),
       ];
+      return reply.type('text/plain').send(`${lines.join('\n')}\n`);
+    },
+  );
+
+  app.get(
+    '/readyz/node',
+    documented({
+      summary: 'Readiness of this process alone: it has started, takes part in its cluster and is not stopping',
+      responses: { 200: 'yes', 503: 'no, with the codes of the reasons' },
+      config: { isPublic: true },
+    }),
+    async (_request, reply) => {
+      const codes = readiness.nodeProblems().map(({ code }) => code);
+      const lines = codes.length === 0 ? ['ok'] : ['not ready', ...codes];
+      reply.code(codes.length === 0 ? 200 : 503);
       return reply.type('text/plain').send(`${lines.join('\n')}\n`);
     },
   );

@@ -59,12 +59,7 @@ export class Readiness {
     loops: StorageStatus['loops'];
   } {
     const storage = this.storage?.status();
-    const problems: Problem[] = [];
-    if (this.#failure !== undefined) problems.push(this.#failure);
-    if (this.phase === 'starting')
-      problems.push({ code: 'NODE_STARTING', where: 'node', detail: `the node is starting: opening ${this.step}` });
-    if (this.phase === 'draining')
-      problems.push({ code: 'NODE_DRAINING', where: 'node', detail: 'the node is stopping: use another one' });
+    const problems = this.#phaseProblems();
     const meta = this.meta?.health();
     if (meta?.status === 'failed') problems.push({ code: 'META_UNAVAILABLE', where: 'meta', detail: meta.detail });
     const engines = storage?.engines ?? [];
@@ -86,6 +81,24 @@ export class Readiness {
     warnings.push(...this.warningSources.flatMap((source) => source()));
     const ready = this.phase === 'running' && problems.length === 0 && (storage?.ready ?? false);
     return { ready, problems, warnings, engines, loops: storage?.loops ?? [] };
+  }
+
+  /**
+   * What `/readyz/node` reports: the problems of this process alone. A member finishes starting only after it has
+   * caught up with Meta's log and registered as up, so a rolling update that waits for this keeps both quorums.
+   */
+  nodeProblems(): readonly Problem[] {
+    return [...this.#phaseProblems(), ...(this.storage?.nodeProblems?.() ?? [])];
+  }
+
+  #phaseProblems(): Problem[] {
+    const problems: Problem[] = [];
+    if (this.#failure !== undefined) problems.push(this.#failure);
+    if (this.phase === 'starting')
+      problems.push({ code: 'NODE_STARTING', where: 'node', detail: `the node is starting: opening ${this.step}` });
+    if (this.phase === 'draining')
+      problems.push({ code: 'NODE_DRAINING', where: 'node', detail: 'the node is stopping: use another one' });
+    return problems;
   }
 }
 

@@ -9,7 +9,7 @@ import { handledRecord, nextRecord, queueRecord, type Source, topicRecord } from
 import { DEFAULT_QUEUE_SETTINGS } from './settings.ts';
 import { WINDOW_SIZE } from './window.ts';
 
-/** Maximum queues in each of the 16 shards of `__queues`. */
+/** Maximum queues in each shard of `__queues`. */
 const MAX_QUEUES = 10_000;
 export const MAX_MEMBERS = 2000;
 /** A member without a heartbeat for this long is removed. */

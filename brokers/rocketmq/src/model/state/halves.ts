@@ -14,7 +14,7 @@ import { decodeRecords, type Shard } from '@robustmq/core';
 import { answer, type CommandOf, type DueHalf, type ShardRef } from './commands.ts';
 import { type Half, halfRecord, type Progress, progressRecord } from './records.ts';
 
-/** The memory limit for each of the 16 shards. Every message counts as its size plus {@link OVERHEAD_BYTES}. */
+/** The memory limit for each shard. Every message counts as its size plus {@link OVERHEAD_BYTES}. */
 const MAX_BYTES = 16 * 1024 * 1024;
 const OVERHEAD_BYTES = 512;
 /**

@@ -6,7 +6,7 @@ import type { Answer, StateRecord, Step } from '@robustmq/broker-common';
 import { answer, type CommandOf, type ShardRef } from './commands.ts';
 import { lockRecord, offsetRecord, placeKey } from './records.ts';
 
-/** The limit on offsets, and separately on locks, in each of the 16 shards. */
+/** The limit on offsets, and separately on locks, in each shard. */
 const MAX_ENTRIES = 100_000;
 /** RocketMQ's value. Clients renew every 20 s and consider a lock valid for 30 s. */
 const LOCK_DURATION_MS = 60_000;

@@ -1,0 +1,178 @@
+{{/* The pod template of members and brokers. Takes (list $ COMPONENT), where COMPONENT is member or broker. */}}
+{{- define "robustmq.pod" -}}
+{{- $root := index . 0 -}}
+{{- $component := index . 1 -}}
+{{- $values := $root.Values -}}
+{{- $own := get $values (printf "%ss" $component) -}}
+metadata:
+  labels:
+    {{- include "robustmq.selector" . | nindent 4 }}
+  annotations:
+    {{- merge (dict "checksum/config" (sha256sum $values.config)) $own.podAnnotations | toYaml | nindent 4 }}
+spec:
+  # a Service named robust-... would otherwise add ROBUST_ variables, which nodes read as settings
+  enableServiceLinks: false
+  automountServiceAccountToken: false
+  {{- with $values.serviceAccountName }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
+  {{- with $values.image.pullSecrets }}
+  imagePullSecrets:
+    {{- range . }}
+    - name: {{ quote . }}
+    {{- end }}
+  {{- end }}
+  terminationGracePeriodSeconds: 60
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: { type: RuntimeDefault }
+  nodeSelector: {{ toJson $own.nodeSelector }}
+  tolerations: {{ toJson $own.tolerations }}
+  affinity:
+    {{- if $own.affinity }}
+    {{- toYaml $own.affinity | nindent 4 }}
+    {{- else }}
+    podAntiAffinity:
+      preferredDuringSchedulingIgnoredDuringExecution:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: {{ . }}
+            labelSelector:
+              matchLabels:
+                {{- include "robustmq.selector" (list $root $component) | nindent 16 }}
+        {{- end }}
+    {{- end }}
+  containers:
+    - {{ include "robustmq.container" . | indent 6 | trim }}
+  volumes:
+    {{- include "robustmq.volumes" . | nindent 4 }}
+{{- end -}}
+
+{{- define "robustmq.container" -}}
+{{- $root := index . 0 -}}
+{{- $isBroker := eq (index . 1) "broker" -}}
+{{- $values := $root.Values -}}
+{{- $scheme := ternary "HTTP" "HTTPS" (empty $values.tls.clientSecret) -}}
+name: robustmq
+image: {{ printf "%s:%s" $values.image.repository $values.image.tag | quote }}
+imagePullPolicy: {{ $values.image.pullPolicy }}
+{{- if $isBroker }}
+# Kubernetes has no field for a pod's IP address with dashes, as DNS names contain it
+command:
+  - bash
+  - -c
+  - |
+    ROBUST_BROKERS__KAFKA__LISTENERS=${ROBUST_BROKERS__KAFKA__LISTENERS//'{podIPDashed}'/${POD_IP//./-}}
+    exec robust-server "$@"
+  - bash
+{{- end }}
+args: [start, -c, /etc/robustmq/config/robust.yaml]
+env:
+  {{- include "robustmq.env" . | nindent 2 }}
+envFrom: {{ toJson $values.envFrom }}
+ports:
+  - { name: admin, containerPort: 9644 }
+  - { name: cluster, containerPort: 9645 }
+  - { name: meta, containerPort: 9646 }
+  {{- if $isBroker }}
+  {{- range $name, $port := include "robustmq.clientPorts" $root | fromYaml }}
+  - { name: {{ $name }}, containerPort: {{ $port }} }
+  {{- end }}
+  {{- with $values.kafka.external }}
+  {{- if .enabled }}
+  - { name: kafka-external, containerPort: {{ .port }}{{ if .hostPort }}, hostPort: {{ .port }}{{ end }} }
+  {{- end }}
+  {{- end }}
+  {{- end }}
+# /livez answers from the start, so a member that waits for the others is not restarted
+livenessProbe:
+  httpGet: { path: /livez, port: admin, scheme: {{ $scheme }} }
+  periodSeconds: 10
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: { path: /readyz/node, port: admin, scheme: {{ $scheme }} }
+  periodSeconds: 2
+  timeoutSeconds: 2
+  failureThreshold: 3
+resources: {{ toJson (ternary $values.brokers $values.members $isBroker).resources }}
+securityContext:
+  readOnlyRootFilesystem: true
+  allowPrivilegeEscalation: false
+  capabilities: { drop: [ALL] }
+volumeMounts:
+  - { name: data, mountPath: /data }
+  - { name: tmp, mountPath: /tmp }
+  - { name: config, mountPath: /etc/robustmq/config, readOnly: true }
+  - { name: token, mountPath: /etc/robustmq/token, readOnly: true }
+  - { name: admin, mountPath: /etc/robustmq/admin, readOnly: true }
+  {{- if $values.tls.clientSecret }}
+  - { name: client-tls, mountPath: /etc/robustmq/client-tls, readOnly: true }
+  {{- end }}
+  {{- if $values.tls.nodeSecret }}
+  - { name: node-tls, mountPath: /etc/robustmq/node-tls, readOnly: true }
+  {{- end }}
+  {{- range $values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end -}}
+
+{{- define "robustmq.env" -}}
+{{- $root := index . 0 -}}
+{{- $component := index . 1 -}}
+{{- $values := $root.Values -}}
+{{- $settings := include "robustmq.settings.common" $root | fromYaml -}}
+{{- $settings = merge $settings (include (printf "robustmq.settings.%s" $component) $root | fromYaml) -}}
+{{- range $name, $text := $values.env -}}
+  {{- /* Kubernetes would expand $(NAME), and turns $$ into $ */ -}}
+  {{- $_ := set $settings $name (replace "$" "$$" $text) -}}
+{{- end -}}
+- { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+- { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+- { name: NODE_NAME, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+- { name: NODE_IP, valueFrom: { fieldRef: { fieldPath: status.hostIP } } }
+{{- if and (eq $component "member") (not (hasKey $settings "ROBUST_PASSWORD")) }}
+- name: ROBUST_PASSWORD
+  valueFrom:
+    secretKeyRef:
+      name: {{ include "robustmq.adminSecret" $root | quote }}
+      key: {{ quote $values.auth.adminPassword.key }}
+{{- end }}
+{{- range $name, $text := $settings }}
+- { name: {{ toJson $name }}, value: {{ toJson $text }} }
+{{- end }}
+{{- end -}}
+
+{{- define "robustmq.volumes" -}}
+{{- $root := index . 0 -}}
+{{- $values := $root.Values -}}
+- { name: tmp, emptyDir: {} }
+{{- if eq (index . 1) "broker" }}
+- { name: data, emptyDir: {} }
+{{- end }}
+- { name: config, configMap: { name: {{ include "robustmq.name" $root | quote }} } }
+- name: token
+  secret:
+    secretName: {{ include "robustmq.tokenSecret" $root | quote }}
+    defaultMode: 0440
+    items: [{ key: {{ quote $values.auth.token.key }}, path: token }]
+- name: admin
+  secret:
+    secretName: {{ include "robustmq.adminSecret" $root | quote }}
+    defaultMode: 0440
+    items: [{ key: {{ quote $values.auth.adminPassword.key }}, path: password }]
+{{- with $values.tls.clientSecret }}
+- { name: client-tls, secret: { secretName: {{ quote . }}, defaultMode: 0440 } }
+{{- end }}
+{{- with $values.tls.nodeSecret }}
+- { name: node-tls, secret: { secretName: {{ quote . }}, defaultMode: 0440 } }
+{{- end }}
+{{- range $values.extraVolumes }}
+- {{ toJson . }}
+{{- end }}
+{{- end -}}

@@ -1,0 +1,115 @@
+# docs/kubernetes.md explains these values. None of them is evaluated as a template.
+
+# Prefix of all object names. By default the release name, followed by "-robustmq" unless it contains that.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+# Build the image with docker/up.sh and push it to your registry.
+image:
+  repository: robustmq/server
+  tag: dev
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Members store the metadata and the journal.
+members:
+  # 1, 3 or 5
+  replicas: 3
+  # How long an updated member must be ready before the next one stops. Writers use this time to add it to their
+  # open segments.
+  minReadySeconds: 15
+  # Kubernetes does not allow changing these after the installation.
+  storage:
+    size: 20Gi
+    className: ""
+  resources:
+    requests: { cpu: 500m, memory: 1Gi }
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  # By default, pods prefer different machines and zones.
+  affinity: {}
+
+# Brokers serve the clients and keep no state.
+brokers:
+  # May be 0. Ignored with autoscaling.
+  replicas: 2
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    # Percent of resources.requests.cpu
+    targetCpuUtilization: 70
+  resources:
+    requests: { cpu: 500m, memory: 1Gi }
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+
+# Lets evictions stop at most one member and one broker at a time.
+disruptionBudget:
+  enabled: true
+
+auth:
+  # The role of clients that do not log in: refused, none, read, write or admin
+  anonymous: refused
+  # Both secrets are generated unless you name an existing Secret.
+  token:
+    existingSecret: ""
+    key: token
+  adminPassword:
+    existingSecret: ""
+    key: password
+
+# Names of Secrets with the keys tls.crt, tls.key and ca.crt. Empty means no TLS.
+tls:
+  # For all client ports and the admin port
+  clientSecret: ""
+  # For the ports between nodes
+  nodeSecret: ""
+
+# Kafka and MQTT are always enabled.
+amqp:
+  enabled: false
+rocketmq:
+  enabled: false
+
+# The Service that clients connect to.
+service:
+  type: ClusterIP
+  annotations: {}
+
+kafka:
+  # A second Kafka listener, for clients outside Kubernetes.
+  external:
+    enabled: false
+    port: 9094
+    # Also opens the port on the pod's machine, which limits each machine to one broker.
+    hostPort: true
+    # The address at which outside clients reach one broker. It must contain {nodeIP}, {nodeName}, {podIP} or
+    # {podIPDashed}.
+    host: "{nodeIP}"
+    # The Service for a client's first connection.
+    service:
+      type: LoadBalancer
+      annotations: {}
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  labels: {}
+  # A Secret with the keys username and password. By default, Prometheus logs in as admin.
+  existingSecret: ""
+
+# The text of robust.yaml for all nodes. The chart sets roles, addresses, listeners and the data directory.
+config: ""
+# Environment variables for all nodes, as NAME: "text". They override the chart's own.
+env: {}
+# Kubernetes envFrom entries, such as a Secret with the keys of S3.
+envFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+# An existing ServiceAccount. The nodes do not use the Kubernetes API.
+serviceAccountName: ""

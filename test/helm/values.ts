@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse, parseAllDocuments } from 'yaml';
+import { CHART, type Release } from './release.ts';
+import { report } from './steps.ts';
+
+const ALL_OPTIONS = {
+  fullnameOverride: 'no',
+  image: { tag: '1.10', pullSecrets: ['123'] },
+  members: { replicas: 5, storage: { className: 'true' }, nodeSelector: { disk: 'on' }, podAnnotations: { a: '1' } },
+  brokers: { autoscaling: { enabled: true }, tolerations: [{ operator: 'Exists' }], affinity: { nodeAffinity: {} } },
+  auth: { anonymous: 'write' },
+  service: { type: 'NodePort', annotations: { b: '{{ .Release.Name }}' } },
+  kafka: { external: { enabled: true, hostPort: false, host: '{podIPDashed}.example.com' } },
+  serviceMonitor: { enabled: true, existingSecret: 'reader', labels: { release: '007' } },
+  extraVolumes: [{ name: 'extra', emptyDir: {} }],
+  extraVolumeMounts: [{ name: 'extra', mountPath: '/extra' }],
+  serviceAccountName: 'null',
+};
+
+const REFUSED: readonly (readonly [values: object, message: RegExp])[] = [
+  [{ member: { replicas: 3 } }, /'member' not allowed/],
+  [{ members: { replicas: 2 } }, /members\/replicas/],
+  [{ brokers: { replicas: -1 } }, /brokers\/replicas/],
+  [{ env: { PORT: 1 } }, /env\/PORT/],
+  [{ config: { log: { level: 'debug' } } }, /config.*want string/],
+  [{ kafka: { external: { host: 'kafka.example.com' } } }, /external\/host/],
+  [{ kafka: { external: { port: 9092 } } }, /external\/port/],
+  [{ kafka: { external: { enabled: true, hostPort: false } } }, /must contain \{podIP\}/],
+];
+
+/** What the chart renders, checked by the API server without starting pods. */
+export async function values({ plane, namespace }: Release): Promise<void> {
+  const render = (given: object): Promise<string> =>
+    plane.run('helm', ['template', 'mq', CHART, '-n', namespace, '-f', '-'], JSON.stringify(given));
+  await plane.run('helm', ['lint', '--strict', CHART]);
+  const manual = readFileSync(join(CHART, '../../docs/kubernetes.md'), 'utf8');
+  const examples = [...manual.matchAll(/^```yaml\n(.*?)^```/gms)].map(([, yaml]) => parse(yaml));
+  assert.ok(examples.length > 0);
+  for (const given of [{}, ALL_OPTIONS, ...examples])
+    await plane.run('kubectl', ['apply', '--dry-run=server', '--validate=strict', '-f', '-'], await render(given));
+  const objects = parseAllDocuments(await render(ALL_OPTIONS)).map((document) => document.toJS());
+  const ofKind = (kind: string) => objects.find((object) => object?.kind === kind);
+  assert.equal(ofKind('HorizontalPodAutoscaler').spec.scaleTargetRef.name, ofKind('Deployment').metadata.name);
+  assert.equal(ofKind('Deployment').spec.replicas, undefined, 'an upgrade must not reset the autoscaler');
+  assert.equal(ofKind('ServiceMonitor').metadata.labels.release, '007');
+  for (const [given, message] of REFUSED) await assert.rejects(render(given), message);
+  report("the API server accepts all options and the manual's examples, and invalid values are refused");
+}
