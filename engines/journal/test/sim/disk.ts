@@ -116,7 +116,8 @@ export class SimDisk {
         whileRunning(async () => {
           const copy = find(id);
           if (epoch < copy.fenced) throw new StorageError('FENCED', `${id} is fenced at epoch ${copy.fenced}`);
-          await write(() => Object.assign(copy, { sealed: true, fenced: Math.max(epoch, copy.fenced) }));
+          if (!copy.sealed || epoch > copy.fenced)
+            await write(() => Object.assign(copy, { sealed: true, fenced: Math.max(epoch, copy.fenced) }));
           return { end: copy.end };
         }),
       ingest: (id, { base, end, epoch, state, uid }, chunks) =>
@@ -227,6 +228,12 @@ export class SimDisk {
       else for (const { apply, done } of group) void done(apply());
     });
   }
+}
+
+/** Flips a bit in a stored copy. A second call flips it back. */
+export function flipFirstBatch({ batches }) {
+  batches[0] = Buffer.from(batches[0]);
+  batches[0][batches[0].length - 1] ^= 1;
 }
 
 function add(copy, batch) {

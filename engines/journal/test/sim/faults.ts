@@ -1,5 +1,7 @@
-/** Injects a random fault or operator action into the simulated world. */
+import { REPLICA_TIMEOUT_MS } from '../../src/limits.ts';
+import { flipFirstBatch } from './disk.ts';
 
+/** Injects a random fault or operator action into the simulated world. */
 export async function injectFault(world) {
   const machine = world.pick(world.machines);
   const { process, node, disk } = machine;
@@ -89,11 +91,15 @@ async function injectFaultCombination(world) {
       `node ${one.node} takes over ${shard.name} without node ${owner.node} noticing; node ${two.node} restarts`,
     );
     for (const cut of [`${one.node}>${owner.node}`, `${owner.node}>${one.node}`]) cuts.add(cut);
+    // a paused owner does not meet the fence before the restart
+    if (world.random.next() < 0.7) owner.process.pause();
+    shard.keepsSegmentOpen = true;
     shard.take(one);
-    await pauseUpTo(40);
+    await pauseUpTo(60);
     world.kill(two);
     await pauseUpTo(100);
     await world.start(two.node);
+    owner.process.resume();
     await pauseUpTo(1500);
   } else if (kind < 0.5) {
     world.say(
@@ -121,17 +127,21 @@ async function injectFaultCombination(world) {
     if (!owner.process.isDead) world.kill(owner);
   } else {
     world.say(
-      `node ${owner.node} is cut off from node ${one.node}, and reconnects as it is cut off from node ${two.node}; Meta is slow`,
+      `node ${owner.node} is cut off from node ${one.node}, and from node ${two.node} while it removes that replica; Meta is slow`,
     );
     world.weather.slowMs = 1500;
+    shard.keepsSegmentOpen = true;
     cuts.add(`${owner.node}>${one.node}`);
-    await world.pause(900 + world.random.next() * 600);
+    // the lost request times out after the link is back, so the retry succeeds while the replica is being removed
+    await world.pause(REPLICA_TIMEOUT_MS - 100);
     cuts.delete(`${owner.node}>${one.node}`);
+    await world.pause(100 + world.random.next() * 300);
     cuts.add(`${owner.node}>${two.node}`);
-    await pauseUpTo(1500);
+    await world.pause(500 + world.random.next() * 1000);
     if (!owner.process.isDead) world.kill(owner);
     world.weather.slowMs = 0;
   }
+  shard.keepsSegmentOpen = false;
   for (const cut of allLinks) cuts.delete(cut);
   await pauseUpTo(1000);
   if (owner.process.isDead) await world.start(owner.node);
@@ -175,9 +185,7 @@ async function flipBit(world, disk) {
       row.state === 'SEALED' && copy?.sealed && copy.batches.length > 0 && spareReplicas(world, row, disk) >= 0;
     if (!canCorrupt) continue;
     world.say(`a bit is flipped in ${row.copy}`);
-    const [first] = copy.batches;
-    copy.batches[0] = Buffer.from(first);
-    copy.batches[0][first.length - 1] ^= 1;
+    flipFirstBatch(copy);
     copy.isBad = true;
     world.losses++;
     return;

@@ -103,6 +103,7 @@ export const MUTANTS = [
         from: 'if (!(await this.#obtain(known, await replica.has(row.copy)))) return false;',
         to: '',
       },
+      { file: 'upkeep/healer.ts', from: 'if (!(await this.#isIntact(row))) return false;', to: '' },
     ],
   },
   {

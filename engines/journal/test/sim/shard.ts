@@ -15,6 +15,8 @@ export class SimShard {
   /** Recovers only the newest segment, and trusts the observed ends of the others. */
   fencesNewestOnly = false;
   isSettled = false;
+  /** The owner keeps appending to its open segment, so that the segment outlasts a replica's timeout. */
+  keepsSegmentOpen = false;
   /** The settings of its topic. */
   config = {};
   readonly #world;
@@ -135,7 +137,7 @@ export class SimShard {
     const { random } = this.#world;
     let end = segment.base;
     let hasFailed = false;
-    for (let left = 3 + Math.floor(random.next() * 60); left > 0 && !hasFailed; left--) {
+    for (let left = 3 + Math.floor(random.next() * 60); (left > 0 || this.keepsSegmentOpen) && !hasFailed; left--) {
       await process.pass();
       const batches = [];
       const append = { base: end, next: end, bytes: undefined, isAcknowledged: false };
@@ -165,7 +167,8 @@ export class SimShard {
         break;
       }
       end = append.next;
-      if (random.next() < 0.5) await sleep({ clock }, random.next() * (random.next() < 0.03 ? 2000 : 30));
+      if (this.keepsSegmentOpen) await sleep({ clock }, random.next() * 60);
+      else if (random.next() < 0.5) await sleep({ clock }, random.next() * (random.next() < 0.03 ? 2000 : 30));
     }
     return hasFailed ? undefined : end;
   }

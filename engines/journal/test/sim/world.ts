@@ -162,11 +162,14 @@ export class World {
     return this.shards.find(({ name }) => id.startsWith(name)).config;
   }
 
-  /** Checks that every replica in the row has the complete segment. */
+  /** Checks that every replica in the row has the complete segment, and that there are enough of them. */
   async checkWhole({ id }) {
     const found = await this.#meta.get(`segment/${id}`);
     const row = found && segmentCodec.decode(found.value, found.key);
     if (row?.state !== 'SEALED') return;
+    // only a disk loss or an operator may leave a sealed segment with fewer replicas than its quorum
+    if (this.losses === 0 && this.layout.configs.length === 1 && row.replicas.length < row.quorum)
+      this.violation(`${id} was sealed with ${row.replicas.length} replicas, but its quorum is ${row.quorum}`);
     for (const { node, storage } of row.replicas) {
       const { disk, traits } = this.machines[node - 1];
       if (!hasRole(traits, 'journal')) this.violation(`${id} is on node ${node}, which does not have the journal role`);
