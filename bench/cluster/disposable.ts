@@ -26,6 +26,7 @@ const { values: flags } = parseArgs({
     dir: { type: 'string', default: tmpdir() },
   },
 });
+const PROGRESS_INTERVAL = 250;
 const directory = await mkdtemp(join(flags.dir, 'robust-bench-'));
 const tokenFile = join(directory, 'token');
 const port = await freePort();
@@ -43,13 +44,19 @@ try {
   await joinAndVanish(0);
   const before = await rowsWithoutBrokers();
   const began = performance.now();
+  const seconds = (): number => Math.round((performance.now() - began) / 1000);
   let started = 0;
   const work = async (): Promise<void> => {
-    while (started < Number(flags.brokers)) await joinAndVanish(++started);
+    while (started < Number(flags.brokers)) {
+      const number = ++started;
+      await joinAndVanish(number);
+      if (number % PROGRESS_INTERVAL === 0)
+        console.log(`  broker ${number} after ${seconds()} s: ${await countRows('')} rows in Meta`);
+    }
   };
   await Promise.all(Array.from({ length: Number(flags['at-once']) }, work));
   const after = await rowsWithoutBrokers();
-  console.log(`${started} brokers joined and vanished in ${Math.round((performance.now() - began) / 1000)} s`);
+  console.log(`${started} brokers joined and vanished in ${seconds()} s`);
   console.log(`different ids: ${ids.size - 1} (target: ${started})`);
   console.log(`rows in Meta: ${after} (target: ${before}, as before)`);
   if (after !== before || ids.size - 1 !== started) process.exitCode = 1;

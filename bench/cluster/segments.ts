@@ -41,6 +41,7 @@ async function measure(rows: number): Promise<void> {
   };
   console.log(`${rows} rows, ${journals.length} journal nodes, ${brokers.length} brokers`);
   await cluster.addSegments(rows, journals);
+  console.log(`  rows written after ${Math.round(process.uptime())} s`);
   const heapBefore = heapBytes();
   const first = await cluster.count(() => start(...journals));
   const perRow = (heapBytes() - heapBefore) / journals.length / rows;
@@ -54,6 +55,9 @@ async function measure(rows: number): Promise<void> {
   console.log(
     `  idle, per second: ${rate(idle.reads)} reads of ${rate(idle.rows)} rows, ${rate(idle.commits)} commits, ${rate(idle.segmentRows)} segment rows (target: the same at every size)`,
   );
+
+  const status = await cluster.count(() => cluster.status(1));
+  console.log(`  cluster status: ${status.segmentRows} segment rows read`);
 
   const dead = journals.length;
   const lost = cluster.machines.get(dead).disk.copies.size;
