@@ -57,6 +57,19 @@ function stateOf({ state, impaired, drain }: ClusterJson['nodes'][number]): stri
   return `${drain.isDecommission ? 'decommissioning' : state}: ${isDone ? 'can be stopped' : left}`;
 }
 
+type Disk = NonNullable<ClusterJson['nodes'][number]['disks']>[number];
+
+function diskUse(disk: Disk, showsInstance: boolean): View {
+  const parts = [
+    `${showsInstance ? `${disk.instance}: ` : ''}${size(disk.usedBytes)} sealed`,
+    `${size(disk.freeBytes)} free`,
+    disk.isNearlyFull && 'nearly full',
+    disk.isPartial && 'still measuring',
+    disk.isRebalancing && 'receiving replicas',
+  ];
+  return h('div', { class: disk.isNearlyFull ? 'warn' : '' }, parts.filter(Boolean).join(', '));
+}
+
 function Cluster(): View {
   const nodes = whenLoaded(useJson<ClusterJson>(url(['cluster'])), (cluster) => [
     table(cluster.nodes, {
@@ -68,6 +81,7 @@ function Cluster(): View {
         [id === cluster.controller && 'placement', id === cluster.meta?.leader && 'metadata']
           .filter(Boolean)
           .join(', '),
+      'Journal disk': ({ disks = [] }) => disks.map((disk) => diskUse(disk, disks.length > 1)),
       Version: ({ version }) => version,
       '#Shards': ({ shards }) => count(shards),
     }),

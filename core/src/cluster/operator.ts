@@ -1,5 +1,6 @@
 /** Cluster status and node operations for operators. Any node can serve these calls. */
 import type { ClusterNode } from '../adapter.ts';
+import type { DiskUse } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
@@ -9,7 +10,7 @@ import { readDisposableIds } from './disposable-rows.ts';
 import { handOverShards } from './disposal.ts';
 import { drainNode, removeNode, undrainNode } from './node-commands.ts';
 import { onlyCopies, ShardsByNode, type ShardsOnNode } from './only-copies.ts';
-import { type ReplicaCensus, takeCensus } from './replica-census.ts';
+import { type ReplicaCensus, statusCensus } from './replica-census.ts';
 import { type Impairment, type NodeTraits, traitsOf } from './roles.ts';
 import { CONTROLLER_KEY, controllerCodec } from './rows.ts';
 import type { SharedPolicy } from './shared-policy.ts';
@@ -36,6 +37,8 @@ export interface NodeInCluster extends NodeTraits {
    * How far its clock is ahead of the responding node's, or of the majority's if the responding node's clock is off.
    */
   readonly aheadMs?: number;
+  /** Its disk use in each journal instance, as of the last ping. Absent if it is down or has not reported any. */
+  readonly disks?: readonly (DiskUse & { readonly instance: string })[];
 }
 
 export interface ClusterStatus {
@@ -105,7 +108,7 @@ export function clusterOperator(options: OperatorOptions): ClusterOperator {
       ]);
       const nodes = nodesOf(options, copies ?? []);
       // an engine may keep waiting for Meta where core gives up, so query it only if Meta has just answered
-      const replicas = copies && (await ifMetaAvailable(() => takeCensus(options, cluster.registered())));
+      const replicas = copies && (await ifMetaAvailable(() => statusCensus(options, cluster.registered())));
       return {
         controller,
         nodes: (copies && (await ifMetaAvailable(() => withProgress(options, nodes)))) ?? nodes,
@@ -170,6 +173,7 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
     const impaired = cluster.impairmentOf(Number(id));
     return impaired === undefined ? {} : { impaired };
   };
+  const disks = disksByNode(options);
   const nodes = [...cluster.nodes()].map(
     ([id, { state, draining, decommissioning, version, failures, listeners = {} }]) => ({
       id: Number(id),
@@ -183,9 +187,18 @@ function nodesOf(options: OperatorOptions, copies: readonly ShardsOnNode[]): Nod
       shards: cluster.owned.countOf(Number(id)),
       ...(cluster.isDraining(Number(id)) && { leaving: countShardsToMove(options, Number(id), copies) }),
       ...(clocks.has(id) && state === 'up' && { aheadMs: Math.round(clocks.get(id) ?? 0) }),
+      ...(disks.has(id) && state === 'up' && { disks: disks.get(id) ?? [] }),
     }),
   );
   return nodes.toSorted((a, b) => a.id - b.id);
+}
+
+function disksByNode({ engines }: OperatorOptions): Map<string, NonNullable<NodeInCluster['disks']>> {
+  const disks = new Map<string, NonNullable<NodeInCluster['disks']>>();
+  for (const { name: instance, engine } of engines.values())
+    for (const [node, use] of engine.replication?.diskUse?.() ?? [])
+      disks.set(`${node}`, [...(disks.get(`${node}`) ?? []), { instance, ...use }]);
+  return disks;
 }
 
 /** Counts the shards that must leave the node: all except those with records that only this node has. */

@@ -2,6 +2,7 @@
 
 import { Pace } from '../async/pace.ts';
 import type { SegmentCensus, SegmentConfigs, SegmentReplicas } from '../engine.ts';
+import { isStorageError } from '../errors.ts';
 import { findSegments } from './find-segments.ts';
 import type { ScanOptions } from './only-copies.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
@@ -54,18 +55,49 @@ export async function estimateCensus(
   options: CensusOptions,
   nodes: readonly RegisteredNode[],
 ): Promise<Omit<ReplicaCensus, 'unreplicated'>> {
+  const summaries = await summariesOf(options, nodes);
+  if (summaries === undefined) return await takeCensus(options, nodes);
+  return {
+    underReplicated: countUnderReplicated(summaries),
+    offline: await byTopic(options, new Set(summaries.flatMap(({ offline }) => offline))),
+    lost: await byTopic(options, new Set(summaries.flatMap(({ lost }) => lost))),
+  };
+}
+
+/**
+ * The census for `cluster status`. It uses the engines' summaries, unless they are incomplete or report unreadable
+ * segments: an operator acts on those, so they are read from Meta's current rows.
+ */
+export async function statusCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
+  const summaries = await summariesOf(options, nodes).catch((error: unknown) => {
+    // a broker asks other nodes, which may be starting or stopping
+    if (!isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED')) throw error;
+    return undefined;
+  });
+  const isSufficient = ({ offline, lost, unreplicated }: SegmentCensus): boolean =>
+    offline.length === 0 && lost.length === 0 && unreplicated !== undefined;
+  if (summaries === undefined || !summaries.every(isSufficient)) return await takeCensus(options, nodes);
+  const unreplicated = await byTopic(options, new Set(summaries.flatMap((summary) => summary.unreplicated ?? [])));
+  return { underReplicated: countUnderReplicated(summaries), offline: [], lost: [], unreplicated };
+}
+
+/** @returns `undefined` if a replicating engine has no summary */
+async function summariesOf(
+  options: CensusOptions,
+  nodes: readonly RegisteredNode[],
+): Promise<SegmentCensus[] | undefined> {
   const summaries: SegmentCensus[] = [];
   for (const { name, engine } of options.engines.values()) {
     if (engine.replication === undefined) continue;
     const summary = await engine.replication.census?.(options.configs(name), nodes);
-    if (summary === undefined) return await takeCensus(options, nodes);
+    if (summary === undefined) return undefined;
     summaries.push(summary);
   }
-  return {
-    underReplicated: summaries.reduce((sum, { underReplicated }) => sum + underReplicated, 0),
-    offline: await byTopic(options, new Set(summaries.flatMap(({ offline }) => offline))),
-    lost: await byTopic(options, new Set(summaries.flatMap(({ lost }) => lost))),
-  };
+  return summaries;
+}
+
+function countUnderReplicated(summaries: readonly SegmentCensus[]): number {
+  return summaries.reduce((sum, { underReplicated }) => sum + underReplicated, 0);
 }
 
 export async function* replicatedSegments({ engines, clock, configs }: CensusOptions): AsyncGenerator<SegmentReplicas> {

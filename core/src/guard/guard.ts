@@ -94,6 +94,7 @@ class GuardedEngine implements StorageEngine {
           throw context.failure(error, 'count its replicas', context.instance);
         }),
       ...(replication.replicas && { replicas: replication.replicas.bind(replication) }),
+      ...(replication.diskUse && { diskUse: replication.diskUse.bind(replication) }),
       writeQuorum: (config, nodes) => replication.writeQuorum(config, nodes),
       probeDisk: () => this.#call('probe its disk', 'all', () => replication.probeDisk()),
     };

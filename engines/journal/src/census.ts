@@ -20,7 +20,7 @@ import type { Placement, SegmentIndex } from './upkeep/segment-index.ts';
 
 /** How long one count answers the brokers that ask for it. */
 const SHARED_FOR_MS = 5000;
-/** A broker is sent at most this many offline and lost segments each. */
+/** A broker is sent at most this many segments in each list. */
 const MAX_SENT_SEGMENTS = 50_000;
 /** How many journal nodes a broker tries. */
 const MAX_ASKED = 3;
@@ -60,8 +60,13 @@ export class Census {
       const now = this.#options.clock.monotonic();
       if (this.#shared?.key !== key || now >= this.#shared.until)
         this.#shared = { key, until: now + SHARED_FOR_MS, census: this.#count(request) };
-      const { underReplicated, offline, lost } = await this.#shared.census;
-      return { underReplicated, offline: offline.slice(0, MAX_SENT_SEGMENTS), lost: lost.slice(0, MAX_SENT_SEGMENTS) };
+      const { underReplicated, offline, lost, unreplicated = [] } = await this.#shared.census;
+      return {
+        underReplicated,
+        offline: offline.slice(0, MAX_SENT_SEGMENTS),
+        lost: lost.slice(0, MAX_SENT_SEGMENTS),
+        ...(unreplicated.length <= MAX_SENT_SEGMENTS && { unreplicated }),
+      };
     });
   }
 
@@ -102,6 +107,7 @@ export class Census {
     const disks = await members.all();
     const counts = new Map<Placement, { readonly holders: number; readonly running: number }>();
     const census = { underReplicated: 0, offline: [] as SegmentId[], lost: [] as SegmentId[] };
+    const unreplicated: SegmentId[] = [];
     const pace = new Pace(clock);
     for (const [id, placement] of index.entries()) {
       let found = counts.get(placement);
@@ -111,12 +117,13 @@ export class Census {
         counts.set(placement, found);
       }
       const minimum = minimumReplicas(placement);
-      if (found.running < Math.min(wantedReplicas(settings, this.#configs?.of(id), placement), count))
-        census.underReplicated++;
+      const wanted = wantedReplicas(settings, this.#configs?.of(id), placement);
+      if (found.running < Math.min(wanted, count)) census.underReplicated++;
+      if (wanted === 1 && found.running === 1) unreplicated.push(id);
       if (found.running < minimum) (found.holders < minimum ? census.lost : census.offline).push(id);
       const turn = pace.step();
       if (turn !== undefined) await turn;
     }
-    return census;
+    return { ...census, unreplicated };
   }
 }

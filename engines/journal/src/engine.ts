@@ -184,6 +184,7 @@ export class JournalEngine implements StorageEngine {
       logger,
       leftOut: counters.leftOut,
       sealed: (sealed) => this.#notifySealed(id, sealed).then(() => this.#readerOf(id, sealed)),
+      damaged: (disk, error) => this.#parts.upkeep.damaged(id, copy, disk, error),
       over: () => {
         if (this.#writers.get(id) === writer) this.#writers.delete(id);
       },

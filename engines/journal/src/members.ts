@@ -196,6 +196,11 @@ export class Members {
     return this.known;
   }
 
+  /** Each member's disk use as of its last answered ping. */
+  get spaces(): ReadonlyMap<number, Space> {
+    return this.#spaces;
+  }
+
   /** Asks a node for its current disk use. */
   async spaceOf(node: number): Promise<Space | undefined> {
     const { space } = await this.of(node).hello();

@@ -124,7 +124,7 @@ export async function openOn(
   metrics.gauge('robust_journal_lacking_segments', HELP.lacking, () => upkeep.audit.lacking.size, labels);
   metrics.gauge('robust_journal_misplaced_segments', HELP.misplaced, () => upkeep.audit.misplaced.size, labels);
   metrics.gauge('robust_journal_replica_bytes', HELP.replicaBytes, () => gauge.usedBytes, labels);
-  metrics.gauge('robust_journal_rebalancing', HELP.rebalancing, () => Number(upkeep.rebalancer.isMoving), labels);
+  metrics.gauge('robust_journal_rebalancing', HELP.rebalancing, () => Number(gauge.isRebalancing), labels);
   const counters = {
     leftOut: metrics.counter('robust_journal_left_out_total', HELP.leftOut, labels),
     takeovers: metrics.counter('robust_journal_takeovers_total', HELP.takeovers, labels),

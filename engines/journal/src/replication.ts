@@ -29,6 +29,7 @@ export function describeReplication(options: ReplicationOptions): EngineReplicat
     replicas: (config) => replicasOf(settings, config),
     census,
     probeDisk,
+    diskUse: () => members.spaces,
   };
 }
 

@@ -1,3 +1,5 @@
+import type { DiskUse } from '@robustmq/core';
+
 const GiB = 1024 ** 3;
 /** A disk is nearly full if less than this share of its capacity, or less than {@link MIN_FREE_BYTES}, is free. */
 const MIN_FREE_SHARE = 0.1;
@@ -6,15 +8,7 @@ const MIN_FREE_BYTES = GiB;
 const RECOVERY_FACTOR = 1.25;
 
 /** A node's disk use. Its capacity is `usedBytes + freeBytes`, which excludes other data on the same file system. */
-export interface Space {
-  /** Total size of its sealed replicas. */
-  readonly usedBytes: number;
-  /** Free space beyond the reserve. */
-  readonly freeBytes: number;
-  readonly isNearlyFull: boolean;
-  /** `usedBytes` is too low, because the node has not measured all its replicas since it started. */
-  readonly isPartial?: boolean;
-}
+export type Space = DiskUse;
 
 export interface SpaceGaugeOptions {
   readonly reserveBytes: number;
@@ -25,6 +19,7 @@ export interface SpaceGaugeOptions {
 export class SpaceGauge {
   usedBytes = 0;
   isPartial = true;
+  isRebalancing = false;
   readonly #options: SpaceGaugeOptions;
   #freeBytes: number | undefined;
   #isNearlyFull = false;
@@ -36,9 +31,9 @@ export class SpaceGauge {
 
   /** The last measurement, or `undefined` if the file system does not report its free space. */
   get space(): Space | undefined {
-    const { usedBytes, isPartial } = this;
+    const { usedBytes, isPartial, isRebalancing } = this;
     if (this.#freeBytes === undefined) return undefined;
-    return { usedBytes, freeBytes: this.#freeBytes, isNearlyFull: this.#isNearlyFull, isPartial };
+    return { usedBytes, freeBytes: this.#freeBytes, isNearlyFull: this.#isNearlyFull, isPartial, isRebalancing };
   }
 
   /** Never rejects. */

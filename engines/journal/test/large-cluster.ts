@@ -64,11 +64,7 @@ export class LargeCluster {
   }
 
   async start(...nodes) {
-    let left = nodes.length;
-    const started = Promise.all(nodes.map((node) => this.#open(this.machines.get(node)).finally(() => left--)));
-    started.catch(() => {}); // awaited below
-    while (left > 0) await this.clock.advance(50);
-    await started;
+    await this.finish(Promise.all(nodes.map((node) => this.#open(this.machines.get(node)))));
   }
 
   kill(node) {
@@ -92,6 +88,20 @@ export class LargeCluster {
       await this.clock.advance(1000);
     }
     return this.clock.monotonic() - began;
+  }
+
+  /** Advances the clock until the promise settles. */
+  async finish(promise) {
+    let isDone = false;
+    const result = promise.finally(() => (isDone = true));
+    result.catch(() => {}); // awaited below
+    while (!isDone) await this.clock.advance(50);
+    return await result;
+  }
+
+  /** Runs `cluster status` on a node. */
+  status(node) {
+    return this.finish(this.machines.get(node).storage.cluster.status());
   }
 
   metric(node, name) {

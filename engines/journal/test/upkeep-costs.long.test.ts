@@ -27,13 +27,15 @@ test('an idle cluster reads no segment rows, and makes the same calls to Meta wi
   for (const name of ['reads', 'rows', 'commits']) expect(counts[1][name] / counts[0][name]).toBeCloseTo(1, 1);
 });
 
-test('a broker reads no segment rows, has no journal row, and still reports missing replicas', async () => {
+test('a broker reads no segment rows, has no journal row, and reports missing replicas in metrics and cluster status', async () => {
   const cluster = await started(4, 200);
   const broker = cluster.add(BROKER);
   const { segmentRows } = await cluster.count(async () => {
     await cluster.start(broker);
     cluster.kill(4);
     await cluster.until(() => cluster.metric(broker, UNDER_REPLICATED) === copiesOn(cluster, 4));
+    for (const node of [1, broker])
+      expect((await cluster.status(node)).replicas.underReplicated).toBe(copiesOn(cluster, 4));
   });
   expect(segmentRows).toBe(0);
   const { entries } = await metaOfInstance(cluster.meta, 'journal').list({ prefix: 'node/' });
@@ -52,6 +54,22 @@ test("replacing a dead node reads only its segments' rows, and removing it delet
   const removal = cluster.machines.get(1).storage.cluster.remove(8, { force: true });
   await cluster.until(async () => (await cluster.meta.get('engines/journal/node/8')) === undefined);
   await removal;
+});
+
+test('a node repairs segments while it is still checking its own copies after a start', async () => {
+  const cluster = await LargeCluster.found({ replaceAfterMs: 10_000 });
+  const nodes = Array.from({ length: 4 }, () => cluster.add());
+  await cluster.addSegments(2000, [1, 2, 3]);
+  await cluster.addSegments(5, [2, 3, 4]);
+  // each first check on node 1 waits 50 ms for the disk
+  const { disk } = cluster.machines.get(1);
+  for (const [name, copy] of disk.copies) disk.copies.set(name, { ...copy, sealed: false });
+  disk.delayMs = 50;
+  await cluster.start(...nodes);
+  await cluster.clock.advance(10_000);
+  cluster.kill(4);
+  await cluster.until(() => copiesOn(cluster, 1) === 2005);
+  expect((await cluster.status(2)).nodes[0].disks).toMatchObject([{ isPartial: true }]);
 });
 
 test('a node whose watch is lost catches up with added and deleted segments', async () => {
@@ -85,6 +103,23 @@ test('a new node takes replicas until the disks are even, and then nothing moves
   expect(copies.reduce((sum, count) => sum + count)).toBe(300);
   expect(Math.max(...copies) - Math.min(...copies)).toBeLessThanOrEqual(8);
   expect((await cluster.count(() => cluster.clock.advance(60_000))).segmentRows).toBe(0);
+});
+
+test('cluster status on a broker shows the disk use of the running journal nodes, and a rebalance', async () => {
+  const cluster = await started(3, 1000, { bytes: 1e8 });
+  const [added, broker] = [cluster.add(), cluster.add(BROKER)];
+  cluster.machines.get(added).disk.bytesOfNewCopies = 1e8;
+  const disks = async () => (await cluster.status(broker)).nodes.map(({ disks }) => disks?.[0]);
+  await cluster.start(broker);
+  await cluster.clock.advance(20_000);
+  const use = { instance: 'journal', usedBytes: 1e11, isNearlyFull: false, isPartial: false, isRebalancing: false };
+  expect(await disks()).toMatchObject([use, use, use, undefined]);
+  await cluster.start(added);
+  await cluster.until(async () => (await disks())[3]?.isRebalancing);
+  cluster.machines.get(1).disk.capacityBytes = 1e11;
+  await cluster.until(async () => (await disks())[0].isNearlyFull);
+  cluster.kill(2);
+  await cluster.until(async () => (await disks())[1] === undefined);
 });
 
 test('nothing moves with rebalance: false', async () => {

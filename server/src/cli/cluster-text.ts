@@ -2,6 +2,7 @@
 import { type DrainProgress, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
+import { roughSize } from './progress.ts';
 import { table } from './table.ts';
 
 /** Clock skew below this is not shown: heartbeats are sent twice a second and take time to arrive. */
@@ -64,7 +65,7 @@ export function statusText(cluster: ClusterJson): string {
       );
   if (cluster.disposable !== undefined)
     lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
-  lines.push(replicasText(cluster));
+  lines.push(disksText(cluster), replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
   if (waiting.length > 0) lines.push(`\nWaiting for a node that is down:\n${shardTable(waiting)}`);
   if (onlyCopies === undefined)
@@ -90,6 +91,21 @@ export function drainText({
   if (risks.length > 0) return `stopping it would cause an outage: ${risks.join('; ')}`;
   if (!canStop || segmentsLeft > 0) return `${shardsLeft} shards to move, ${segmentsLeft} segments to copy`;
   return isDecommission && canRemove ? 'it can be stopped and removed' : 'it can be stopped';
+}
+
+function disksText({ nodes }: ClusterJson): string {
+  const rows = nodes.flatMap(({ id, disks = [] }) =>
+    disks.map(({ instance, usedBytes, freeBytes, isNearlyFull, isPartial, isRebalancing }) => [
+      id,
+      instance,
+      roughSize(usedBytes),
+      roughSize(freeBytes),
+      [isNearlyFull && 'nearly full', isPartial && 'still measuring', isRebalancing && 'receiving replicas']
+        .filter(Boolean)
+        .join(', '),
+    ]),
+  );
+  return rows.length === 0 ? '' : `\nJournal disks:\n${table(['NODE', 'ENGINE', 'SEALED', 'FREE', 'NOTES'], rows)}`;
 }
 
 function replicasText({ replicas }: ClusterJson): string {

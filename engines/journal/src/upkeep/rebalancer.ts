@@ -33,16 +33,10 @@ export class Rebalancer {
   readonly #options: RebalancerOptions;
   readonly #skippedUntil = new Map<number, number>();
   #cursor: Iterator<[SegmentId, Placement]> | undefined;
-  #isMoving = false;
   #misses = 0;
 
   constructor(options: RebalancerOptions) {
     this.#options = options;
-  }
-
-  /** Whether this node is taking replicas from fuller ones. */
-  get isMoving(): boolean {
-    return this.#isMoving;
   }
 
   /** Call when the members or topic settings have changed. */
@@ -53,7 +47,7 @@ export class Rebalancer {
   /** Tries to move one segment to this node. @returns false if there is nothing to move */
   async step(): Promise<boolean> {
     const source = this.#fullestSource();
-    this.#isMoving = source !== undefined;
+    this.#options.gauge.isRebalancing = source !== undefined;
     if (source === undefined) return false;
     const id = await this.#nextSegmentOn(source);
     const isMoved = id !== undefined && (await this.#move(id, source));
@@ -66,7 +60,7 @@ export class Rebalancer {
   }
 
   #fullestSource(): MeasuredMember | undefined {
-    const { members, settings, clock } = this.#options;
+    const { members, settings, clock, gauge } = this.#options;
     if (!settings.rebalance) return undefined;
     const eligible = members.known.filter((member) => acceptsCopies(member) && member.presence !== 'away');
     // wait for nodes that are restarting, are still measuring their copies, or run an earlier release
@@ -76,7 +70,7 @@ export class Rebalancer {
     const isSource = ({ node, space }: MeasuredMember): boolean => {
       const startBytes = Math.max(settings.rebalanceThresholdBytes, START_SHARE * space.usedBytes);
       const isSkipped = (this.#skippedUntil.get(node) ?? 0) > clock.monotonic();
-      return !isSkipped && excessBytes(space, self.space) > startBytes * (this.#isMoving ? STOP_FRACTION : 1);
+      return !isSkipped && excessBytes(space, self.space) > startBytes * (gauge.isRebalancing ? STOP_FRACTION : 1);
     };
     return eligible.filter(isSource).toSorted((a, b) => usedRatio(b.space) - usedRatio(a.space))[0];
   }

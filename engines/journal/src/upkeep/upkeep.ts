@@ -22,8 +22,8 @@ const SCRUB_BYTES_PER_SECOND = 10_000_000;
 export class Upkeep {
   readonly index: SegmentIndex;
   readonly audit: PlacementAudit;
-  readonly rebalancer: Rebalancer;
   readonly #options: UpkeepOptions;
+  readonly #rebalancer: Rebalancer;
   readonly #healer: Healer;
   readonly #scrubber: Scrubber;
   readonly #strays: StrayCopies;
@@ -48,7 +48,7 @@ export class Upkeep {
     });
     this.index = index;
     this.audit = new PlacementAudit({ self: members.self, index, clock, wanted });
-    this.rebalancer = new Rebalancer({ ...options, index, healer, movedBytes, signal });
+    this.#rebalancer = new Rebalancer({ ...options, index, healer, movedBytes, signal });
     this.#healer = healer;
     this.#scrubber = new Scrubber(options, throttle({ ...paced, bytesPerSecond: SCRUB_BYTES_PER_SECOND }));
     this.#strays = new StrayCopies({
@@ -108,7 +108,7 @@ export class Upkeep {
     if (members.hasReplicas) {
       await this.index.start();
       if (!this.index.isLoaded) return;
-      if (await this.audit.update(members.known, configs?.revision)) this.rebalancer.reset();
+      if (await this.audit.update(members.known, configs?.revision)) this.#rebalancer.reset();
     }
     this.#isRepairDue = true;
     this.#working ??= this.#work()
@@ -154,26 +154,38 @@ export class Upkeep {
   /** One task does all the work, so that two steps never handle the same local copy at once. Repairs come first. */
   async #work(): Promise<void> {
     do {
-      if (this.#isRepairDue) await this.#repair();
+      await this.#repairIfDue();
       await this.#scrub();
-    } while (!this.#closing.signal.aborted && (await this.rebalancer.step()));
+      await this.#verifyRestored();
+    } while (!this.#closing.signal.aborted && (await this.#rebalancer.step()));
   }
 
-  async #repair(): Promise<void> {
-    const { replica, restored, members } = this.#options;
-    this.#isRepairDue = false;
-    await this.#forEach([...replica.suspects], (id) => this.#checkSuspect(id));
-    await this.#forEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
-    await this.#forEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
-    if (restored?.isUnverified !== true) return;
-    await this.#scrub();
-    if (await this.#hasAllListedCopies()) await restored.verified(members);
+  async #repairIfDue(): Promise<void> {
+    if (!this.#isRepairDue) return;
+    const { replica } = this.#options;
+    try {
+      await this.#forEach([...replica.suspects], (id) => this.#checkSuspect(id));
+      await this.#forEach([...this.audit.misplacedHere], (id) => this.#healMisplaced(id));
+      await this.#forEach(await this.#strays.due(), (copy) => this.#strays.check(copy));
+    } finally {
+      // cleared last, so that slow repairs leave the rest of a round to the scrubber
+      this.#isRepairDue = false;
+    }
+  }
+
+  async #verifyRestored(): Promise<void> {
+    const { restored, members } = this.#options;
+    if (restored?.isUnverified === true && (await this.#hasAllListedCopies())) await restored.verified(members);
   }
 
   async #scrub(): Promise<void> {
     const { gauge } = this.#options;
     this.#scrubber.schedule();
-    await this.#forEach([...this.#scrubber.pending], (id) => this.#scrubber.checkPending(id));
+    await this.#forEach([...this.#scrubber.pending], async (id) => {
+      // after a start every local copy is pending, which can take minutes
+      await this.#repairIfDue();
+      await this.#scrubber.checkPending(id);
+    });
     gauge.usedBytes = this.#scrubber.bytes;
     gauge.isPartial = false;
   }

@@ -16,7 +16,7 @@ import {
 import type { CopyWriter } from '@robustmq/engine-segment-store';
 import type { Members } from '../members.ts';
 import { batchesBelow, nextOf, splitBatches } from '../replica/batches.ts';
-import { checkpointCodec, type SegmentRow } from '../rows.ts';
+import { checkpointCodec, type Disk, type SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 import { AppendWindow } from './append-window.ts';
 import { Ensemble } from './ensemble.ts';
@@ -39,6 +39,8 @@ export interface JournalWriterOptions {
   /** Called when the writer has stopped. */
   over(): void;
   sealed(row: SegmentRow): Promise<SegmentReader>;
+  /** Called when a read finds that another node's copy is damaged. */
+  damaged(disk: Disk, error: StorageError): void;
 }
 
 /** Writes a segment to its replicas. An append is acknowledged once a quorum has synced it and all earlier appends. */
@@ -77,7 +79,7 @@ export class JournalWriter implements SegmentWriter {
       advanced: () => this.#settle(),
       ended: (error) => this.fail(error),
     });
-    this.#local = options.local ?? new RemoteCopy(members, this.#ensemble);
+    this.#local = options.local ?? new RemoteCopy(members, this.#ensemble, options.damaged);
   }
 
   /** The segment's current row. */

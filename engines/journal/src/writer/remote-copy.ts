@@ -3,6 +3,7 @@ import type { CopyWriter } from '@robustmq/engine-segment-store';
 import { type Copies, callAnyReplica, readChecked } from '../any-copy.ts';
 import type { Members } from '../members.ts';
 import { nextOf } from '../replica/batches.ts';
+import type { Disk } from '../rows.ts';
 import type { Ensemble } from './ensemble.ts';
 
 /** The operations that a writer needs from its local copy. */
@@ -15,8 +16,12 @@ export type LocalCopy = Pick<CopyWriter, 'take' | 'ready' | 'state' | 'read' | '
 export class RemoteCopy implements LocalCopy {
   readonly #members: Members;
   readonly #ensemble: Ensemble;
+  readonly #damaged: (disk: Disk, error: StorageError) => void;
+  /** The nodes whose copy has been reported as damaged. */
+  readonly #reported = new Set<number>();
 
-  constructor(members: Members, ensemble: Ensemble) {
+  constructor(members: Members, ensemble: Ensemble, damaged: (disk: Disk, error: StorageError) => void) {
+    this.#damaged = damaged;
     this.#members = members;
     this.#ensemble = ensemble;
   }
@@ -52,6 +57,11 @@ export class RemoteCopy implements LocalCopy {
   }
 
   #copiesSyncedTo(end: number): Copies {
-    return { members: this.#members, copy: this.#ensemble.row.copy, replicas: this.#ensemble.disksSyncedTo(end) };
+    const damaged = (disk: Disk, error: StorageError): void => {
+      if (!this.#reported.has(disk.node)) this.#damaged(disk, error);
+      this.#reported.add(disk.node);
+    };
+    const { row } = this.#ensemble;
+    return { members: this.#members, copy: row.copy, replicas: this.#ensemble.disksSyncedTo(end), damaged };
   }
 }
