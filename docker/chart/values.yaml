@@ -13,7 +13,7 @@ image:
 
 # Members store the metadata and the journal.
 members:
-  # 1, 3 or 5
+  # 1, 3 or 5. Read docs/kubernetes.md before changing it in a running cluster.
   replicas: 3
   # How long an updated member must be ready before the next one stops. Writers use this time to add it to their
   # open segments.

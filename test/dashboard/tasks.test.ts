@@ -2,7 +2,7 @@
  * Performs each dashboard task in a real browser, and verifies the result on the node. `ROBUST_PICTURES=docs/dashboard`
  * takes the screenshots for the manual.
  */
-import { readFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import avro from 'avsc';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -257,3 +257,19 @@ test('a password-protected cluster node shows its nodes after login', async () =
     await expectText(/1 \(this node\)\s+up/, own.locator('main'));
   });
 });
+
+test('a disposable broker is marked in the list of nodes, and counted after it has left', () =>
+  inFolder(async (folder) => {
+    const [port, tokenFile] = [await freePort(), join(folder, 'token')];
+    await writeFile(tokenFile, 'a secret of brokers that come and go');
+    const cluster = [`meta.addrs=127.0.0.1:${port}`, `meta.tokenFile=${tokenFile}`];
+    await withNode({ sets: [...cluster, `meta.port=${port}`, 'roles=[meta,journal]'] }, async (member) => {
+      const own = await browser.newPage();
+      await withNode({ sets: [...cluster, 'roles=[broker]', 'node.disposable=true'] }, async () => {
+        await own.goto(urlOf(member));
+        await expectText(/1000000\s+up\s+disposable broker.*1 joined, 0 removed/s, own.locator('main'));
+      });
+      await expectText(/Disposable brokers: 1 joined, 1 removed/, own.locator('main'));
+      await own.close();
+    });
+  }));

@@ -12,7 +12,8 @@ import { until } from '../support/wait.ts';
 /** Where tools/install/kubernetes.sh installs the programs. */
 const PROGRAMS = join(process.env.ROBUST_CACHE ?? join(homedir(), '.cache/robustmq'), 'kubernetes/bin');
 const SERVER = 'https://127.0.0.1:6443';
-const CONTROLLERS = 'statefulset,deployment,replicaset,serviceaccount,disruption,endpointslice,garbagecollector';
+const CONTROLLERS =
+  'statefulset,deployment,replicaset,serviceaccount,disruption,endpointslice,garbagecollector,pvc-protection';
 
 /**
  * A real etcd, API server and controller manager on loopback. The caller must run in its own network and PID

@@ -48,17 +48,17 @@ export class Release {
   }
 
   /** Waits until the controllers have finished, and exactly the expected nodes are up. */
-  async settled(brokers: number): Promise<void> {
+  async settled(brokers: number, members = 3): Promise<void> {
     for (const workload of [`statefulset/${NAME}-members`, `deployment/${NAME}-brokers`])
       await this.plane.run('kubectl', ['rollout', 'status', workload, '-n', this.namespace, '--timeout=5m']);
-    await until(`3 members and ${brokers} brokers`, () => {
+    await until(`${members} members and ${brokers} brokers`, () => {
       const pods = [...this.kubelet.pods.values()];
-      return pods.length === 3 + brokers && pods.every(({ isReady }) => isReady);
+      return pods.length === members + brokers && pods.every(({ isReady }) => isReady);
     });
     await until('the cluster to agree', async () => {
       const { nodes, meta } = await this.status();
       const voters = meta.members.filter(({ isVoter }) => isVoter);
-      return voters.length === 3 && nodes.filter(({ state }) => state === 'up').length === 3 + brokers;
+      return voters.length === members && nodes.filter(({ state }) => state === 'up').length === members + brokers;
     });
     for (const running of this.kubelet.pods.values())
       assert.ok(await passes(running, running.pod.spec.containers[0].livenessProbe));

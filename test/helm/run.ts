@@ -1,6 +1,6 @@
 /**
  * Installs docker/chart on a real Kubernetes control plane, and runs its pods as processes. Arguments select parts:
- * `values`, `plain`, `tls`.
+ * `values`, `plain`, `tls`, `resize`.
  */
 import assert from 'node:assert/strict';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -11,10 +11,11 @@ import { ControlPlane } from './control-plane.ts';
 import { Kubelet } from './kubelet.ts';
 import { plain } from './plain.ts';
 import { Release } from './release.ts';
+import { resize } from './resize.ts';
 import { tls } from './tls.ts';
 import { values } from './values.ts';
 
-const PARTS = { values, plain, tls };
+const PARTS = { values, plain, tls, resize };
 /** Stands in for the Prometheus Operator's definition, and accepts any fields. */
 const SERVICE_MONITOR = {
   metadata: { name: 'servicemonitors.monitoring.coreos.com' },
