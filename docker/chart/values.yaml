@@ -24,6 +24,8 @@ members:
     className: ""
   resources:
     requests: { cpu: 500m, memory: 1Gi }
+  priorityClassName: ""
+  podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
@@ -42,6 +44,8 @@ brokers:
     targetCpuUtilization: 70
   resources:
     requests: { cpu: 500m, memory: 1Gi }
+  priorityClassName: ""
+  podLabels: {}
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []

@@ -9,7 +9,13 @@ const ALL_OPTIONS = {
   fullnameOverride: 'no',
   image: { tag: '1.10', pullSecrets: ['123'] },
   members: { replicas: 5, storage: { className: 'true' }, nodeSelector: { disk: 'on' }, podAnnotations: { a: '1' } },
-  brokers: { autoscaling: { enabled: true }, tolerations: [{ operator: 'Exists' }], affinity: { nodeAffinity: {} } },
+  brokers: {
+    autoscaling: { enabled: true },
+    tolerations: [{ operator: 'Exists' }],
+    affinity: { nodeAffinity: {} },
+    podLabels: { team: '1' },
+    priorityClassName: 'system-cluster-critical',
+  },
   auth: { anonymous: 'write' },
   service: { type: 'NodePort', annotations: { b: '{{ .Release.Name }}' } },
   kafka: { external: { enabled: true, hostPort: false, host: '{podIPDashed}.example.com' } },
@@ -25,8 +31,12 @@ const REFUSED: readonly (readonly [values: object, message: RegExp])[] = [
   [{ brokers: { replicas: -1 } }, /brokers\/replicas/],
   [{ env: { PORT: 1 } }, /env\/PORT/],
   [{ config: { log: { level: 'debug' } } }, /config.*want string/],
-  [{ kafka: { external: { host: 'kafka.example.com' } } }, /external\/host/],
-  [{ kafka: { external: { port: 9092 } } }, /external\/port/],
+  [{ config: 'storage: [oops' }, /text of a robust.yaml/],
+  [{ config: 'defaults: { engine: local }' }, /brokers have no disk/],
+  [{ brokers: { autoscaling: { enabled: true, minReplicas: 12 } } }, /must not exceed maxReplicas/],
+  [{ brokers: { resources: { limit: { memory: '1Gi' } } } }, /'limit' not allowed/],
+  [{ kafka: { external: { host: 'kafka.example.com' } } }, /each broker needs its own address/],
+  [{ kafka: { external: { port: 9092 } } }, /another listener uses/],
   [{ kafka: { external: { enabled: true, hostPort: false } } }, /must contain \{podIP\}/],
 ];
 
@@ -44,6 +54,8 @@ export async function values({ plane, namespace }: Release): Promise<void> {
   const ofKind = (kind: string) => objects.find((object) => object?.kind === kind);
   assert.equal(ofKind('HorizontalPodAutoscaler').spec.scaleTargetRef.name, ofKind('Deployment').metadata.name);
   assert.equal(ofKind('Deployment').spec.replicas, undefined, 'an upgrade must not reset the autoscaler');
+  assert.equal(ofKind('Deployment').spec.template.metadata.labels.team, '1');
+  assert.equal(ofKind('Deployment').spec.template.spec.priorityClassName, 'system-cluster-critical');
   assert.equal(ofKind('ServiceMonitor').metadata.labels.release, '007');
   for (const [given, message] of REFUSED) await assert.rejects(render(given), message);
   report("the API server accepts all options and the manual's examples, and invalid values are refused");

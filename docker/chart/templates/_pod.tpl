@@ -6,7 +6,7 @@
 {{- $own := get $values (printf "%ss" $component) -}}
 metadata:
   labels:
-    {{- include "robustmq.selector" . | nindent 4 }}
+    {{- merge (include "robustmq.selector" . | fromYaml) ($own.podLabels | default dict) | toYaml | nindent 4 }}
   annotations:
     {{- merge (dict "checksum/config" (sha256sum $values.config)) $own.podAnnotations | toYaml | nindent 4 }}
 spec:
@@ -21,6 +21,9 @@ spec:
     {{- range . }}
     - name: {{ quote . }}
     {{- end }}
+  {{- end }}
+  {{- with $own.priorityClassName }}
+  priorityClassName: {{ quote . }}
   {{- end }}
   terminationGracePeriodSeconds: 60
   securityContext:

@@ -1,7 +1,4 @@
 {{- $external := .Values.kafka.external -}}
-{{- if and $external.enabled (not $external.hostPort) (not (contains "{podIP" $external.host)) -}}
-  {{- fail "without kafka.external.hostPort, kafka.external.host must contain {podIP} or {podIPDashed}" -}}
-{{- end -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

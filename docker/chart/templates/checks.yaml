@@ -1,0 +1,27 @@
+{{- /* Checks that the schema cannot express, or cannot explain. This template renders nothing. */ -}}
+{{- $config := regexReplaceAll "\\$\\{[^}]*\\}" .Values.config "variable" | fromYaml -}}
+{{- with $config.Error -}}
+  {{- fail (printf "config must be the text of a robust.yaml: %s" .) -}}
+{{- end -}}
+{{- $engine := dig "engine" "" (ternary $config.defaults dict (kindIs "map" $config.defaults)) -}}
+{{- if and (eq (toString $engine) "local") (not (dig "engines" "local" "use" "" $config)) -}}
+  {{- fail "config sets defaults.engine to local, but brokers have no disk. Use the journal, S3 or HDFS" -}}
+{{- end -}}
+
+{{- with .Values.brokers.autoscaling -}}
+  {{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) -}}
+    {{- fail (printf "brokers.autoscaling.minReplicas must not exceed maxReplicas, which is %d" (int .maxReplicas)) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- with .Values.kafka.external -}}
+  {{- if has (int .port) (list 1883 5671 5672 8081 8883 9092 9644 9645 9646 9876) -}}
+    {{- fail (printf "kafka.external.port cannot be %d, which another listener uses. The default is 9094" (int .port)) -}}
+  {{- end -}}
+  {{- if not (regexMatch "^([-a-zA-Z0-9.]*\\{(nodeIP|nodeName|podIP|podIPDashed)\\})+[-a-zA-Z0-9.]*$" .host) -}}
+    {{- fail "kafka.external.host must be a host name that contains {nodeIP}, {nodeName}, {podIP} or {podIPDashed}, because each broker needs its own address" -}}
+  {{- end -}}
+  {{- if and .enabled (not .hostPort) (not (contains "{podIP" .host)) -}}
+    {{- fail "without kafka.external.hostPort, kafka.external.host must contain {podIP} or {podIPDashed}" -}}
+  {{- end -}}
+{{- end -}}
