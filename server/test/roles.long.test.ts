@@ -57,6 +57,17 @@ test('only brokers listen for clients and own shards, and a node that is not a b
   expect((await runCli(4, 'group', 'ls')).error).toBe('');
 });
 
+test('cluster status shows the disk use of exactly the journal nodes', async () => {
+  const withDisk = async () => (await status(6)).nodes.flatMap(({ id, disks }) => (disks?.[0].freeBytes > 0 ? id : []));
+  const journalNodes = (await status(6)).nodes.flatMap(({ id, roles }) =>
+    roles?.includes('journal') === false ? [] : id,
+  );
+  await expect.poll(withDisk, POLL_OPTIONS).toEqual(journalNodes);
+  expect((await runCli(6, 'cluster', 'status')).out).toMatch(
+    /^Journal disks:\n.*\n(.*\n)*5 +journal +[\d.]+\w+ +[\d.]+[MGT]iB/m,
+  );
+});
+
 test('MQTT clients of different brokers reach each other', async () => {
   const [from, to] = await Promise.all(
     [3, 6].map((id) => mqtt.connectAsync(`mqtt://127.0.0.1:${nodes.get(id).ports.mqtt}`)),

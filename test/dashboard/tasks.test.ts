@@ -255,6 +255,7 @@ test('a password-protected cluster node shows its nodes after login', async () =
     const own = await browser.newPage({ httpCredentials: { username: 'admin', password: member.firstPassword } });
     await own.goto(urlOf(member));
     await expectText(/1 \(this node\)\s+up/, own.locator('main'));
+    await expectText(/sealed, [\d.]+\s?\w+ free/, own.locator('main'));
   });
 });
 

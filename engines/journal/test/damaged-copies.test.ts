@@ -38,7 +38,13 @@ test('a replica is not moved to a disk that damages it', async () => {
     return Map.prototype.set.call(copies, name, copy);
   };
   await cluster.start(4);
-  await cluster.clock.advance(30_000);
+  const { replication } = cluster.machines.get(1).engine;
+  // check throughout, because a wrong move would be repaired a few seconds later
+  for (let step = 0; step < 150; step++) {
+    await cluster.clock.advance(200);
+    const segments = await Array.fromAsync(replication.segments({ revision: 0, of: () => undefined }));
+    expect(segments.map(({ nodes }) => nodes)).toEqual(Array(4).fill([1, 2, 3]));
+  }
   expect(damaged).toBeGreaterThan(0);
   expect([1, 2, 3].map((node) => copiesOn(cluster, node).length)).toEqual([4, 4, 4]);
 });
