@@ -148,7 +148,8 @@ export class Background {
     const { clock, tuning } = this.#environment;
     const until = clock.monotonic() + tuning.maintenanceIntervalMs;
     const move = async (log: ShardLog) => !this.#stopping.signal.aborted && (await this.#move(log, until));
-    const hasMoreMoves = await this.#pace().map([...this.#options.logs()], move, tuning.movesAtOnce);
+    const withSealedSegments = [...this.#options.logs()].filter((log) => log.rows.length > 0);
+    const hasMoreMoves = await this.#pace().map(withSealedSegments, move, tuning.movesAtOnce);
     if (hasMoreMoves.includes(true)) this.run('moves');
   }
 

@@ -100,6 +100,19 @@ export class LevelRows {
     return row === undefined ? undefined : { key, value: row.value, revision: row.revision };
   }
 
+  /** Like {@link get}, but blocks the thread. That costs a fraction of the processor time of the thread pool. */
+  getBlocking(key: string): MetaEntry | undefined {
+    let bytes: Uint8Array | undefined;
+    try {
+      bytes = this.#db.getSync(`d/${key}`);
+    } catch (cause) {
+      throw readError(cause, this.#dir);
+    }
+    if (bytes === undefined) return undefined;
+    const { value, revision } = this.#open(`d/${key}`, bytes);
+    return { key, value, revision };
+  }
+
   async list(options: Parameters<Meta['list']>[0]): Promise<{ readonly entries: MetaEntry[]; readonly more: boolean }> {
     const limit = Math.min(options.limit ?? META_LIMITS.page, META_LIMITS.page);
     const prefix = `d/${options.prefix}`;

@@ -13,7 +13,7 @@ export interface SealedRow {
 export const SEAL_BYTES = 14;
 
 export function seal(key: string, revision: number, value: Uint8Array): Uint8Array {
-  const bytes = Buffer.alloc(SEAL_BYTES + value.length);
+  const bytes = Buffer.allocUnsafe(SEAL_BYTES + value.length);
   bytes.write('M1', 0, 'latin1');
   bytes.writeBigUInt64BE(BigInt(revision), 6);
   bytes.set(value, SEAL_BYTES);

@@ -23,6 +23,8 @@ import type { OwnerRow } from './rows.ts';
 const OWNER_CHANGE_TIMEOUT_MS = 1000;
 /** Maximum number of successive owners that one call tries. */
 const MAX_OWNERS = 5;
+/** Shared, because the default reason captures a stack trace for each shard of a failed node. */
+const OWNER_CHANGED = new DOMException('the shard has another owner', 'AbortError');
 
 /** A shard that is served locally if this node owns it, and forwarded to its owner otherwise. */
 export class RoutedShard extends LogShard {
@@ -71,7 +73,7 @@ export class RoutedShard extends LogShard {
     if (this.#owner?.node === node) return;
     const before = this.#moved;
     this.#moved = new AbortController();
-    before.abort();
+    before.abort(OWNER_CHANGED);
   }
 
   override append(batches: readonly Uint8Array[], options?: ShardAppendOptions): Promise<AppendResult> {

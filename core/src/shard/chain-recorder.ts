@@ -121,10 +121,15 @@ export class ChainRecorder {
 
   /**
    * Commits the result of recovery. It may need several commits, each of which leaves a chain that can be recovered
-   * again.
+   * again. The last one also stores `next`, the row of the next segment.
    */
   async recovered(
-    change: { head: Partial<HeadRow>; puts: readonly SegmentRow[]; deletes: readonly SegmentRow[] },
+    change: {
+      head: Partial<HeadRow>;
+      puts: readonly SegmentRow[];
+      deletes: readonly SegmentRow[];
+      next?: SegmentRow | undefined;
+    },
     end: number,
   ): Promise<void> {
     const reserved = Math.max(this.#reserved, end + RESERVE_STEP);
@@ -136,8 +141,10 @@ export class ChainRecorder {
     }
     const head = { ...change.head, reserved, nextSeq: this.#nextSeq };
     const otherPuts = deleteLater(this.#environment, change.deletes.slice(-MAX_DEFERRED_DELETES));
-    await this.#store.commit({ head, puts, deletes, otherPuts });
+    const prepared = change.next === undefined ? [] : [change.next];
+    await this.#store.commit({ head, puts: [...puts, ...prepared], deletes, otherPuts });
     this.#reserved = reserved;
+    this.#prepared = prepared;
   }
 
   newRow(instance: EngineInstance, epoch: number): SegmentRow {

@@ -74,7 +74,8 @@ async function recover(parts: Parts, rows: readonly SegmentRow[], options: TakeO
   }
   const puts = recovered.changed.filter((row) => kept.includes(row));
   const deletes = [...recovered.dropped, ...lost];
-  await recorder.recovered({ head: { logStart }, puts, deletes }, endOf(live, logStart));
+  const next = options.next === undefined ? undefined : recorder.newRow(options.next, options.epoch);
+  await recorder.recovered({ head: { logStart }, puts, deletes, next }, endOf(live, logStart));
   // a replicating engine would try forever to repair an abandoned segment
   const isReplicated = (row: SegmentRow): boolean =>
     environment.engines.get(row.instance)?.engine.replication !== undefined;

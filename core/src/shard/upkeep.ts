@@ -18,6 +18,11 @@ export async function upkeep(log: ShardLog): Promise<void> {
   const { pause } = log.environment;
   if (!pause.isRetentionPaused) await applyRetention(log);
   if (log.deleting.length > 0) await sweepDeleting(log);
+  if (log.open?.row.base === 0) {
+    // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
+    log.copiesSwept = true;
+    return;
+  }
   if (log.rewriting || pause.isRewritingPaused(log)) return;
   // a copy started during the sweep would be mistaken for an unfinished one
   log.rewriting = true;

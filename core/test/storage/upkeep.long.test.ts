@@ -53,9 +53,14 @@ describe('Upkeep', () => {
       ['memory', await openMemoryInstance('memory', meta)],
       ['other', await openMemoryInstance('other', meta)],
     ]);
+    // only a shard with sealed segments from an earlier process is swept
+    const before = await node({ meta, engines });
+    await (await shardOf(before.storage, 't')).append([batch(['a'])]);
+    await before.storage.drain();
+    await before.close();
     const { storage } = await node({ ...FAST_MAINTENANCE, meta: slow, engines });
-    const shard = await shardOf(storage, 't');
-    await shard.append([batch(['a'])]);
+    const shard = storage.shard(await storage.ensureTopic('t'), 0);
+    await shard.offsets();
     await sweepStarted.promise;
     await storage.alterTopic('t', { engine: 'other' });
     await expect

@@ -18,6 +18,7 @@ import type { JoinAnswer, JoinRequest } from './join.ts';
 import { closed } from './member.ts';
 import type { MemberStatus } from './member-status.ts';
 import { NumberedCommits } from './numbered-commits.ts';
+import { PortBatcher } from './port-batcher.ts';
 import { type CallMessage, type Calls, type FromMember, packFailure, type ToMember } from './service.ts';
 
 interface Call {
@@ -29,6 +30,7 @@ interface Call {
 /** The Meta port on the main thread of a node whose member runs in a worker thread. */
 export class RaftClient implements Meta {
   readonly #port: MessagePort;
+  readonly #outbox: PortBatcher<ToMember>;
   readonly #commits: NumberedCommits;
   readonly #hub = new WatchHub(0);
   readonly #calls = new Map<number, Call>();
@@ -45,9 +47,12 @@ export class RaftClient implements Meta {
 
   constructor(port: MessagePort, session: string, logger: Logger) {
     this.#port = port;
+    this.#outbox = new PortBatcher(port);
     this.#logger = logger;
     this.#commits = new NumberedCommits(session, (sent) => this.#send(sent));
-    port.on('message', (message: FromMember) => this.#onMessage(message));
+    port.on('message', (messages: readonly FromMember[]) => {
+      for (const message of messages) this.#onMessage(message);
+    });
   }
 
   health(): MetaHealth {
@@ -103,6 +108,7 @@ export class RaftClient implements Meta {
     this.#hub.close();
     for (const { reject } of this.#calls.values()) reject(closed());
     this.#calls.clear();
+    this.#outbox.flush();
     this.#port.close();
   }
 
@@ -166,7 +172,7 @@ export class RaftClient implements Meta {
   }
 
   #post(message: ToMember): void {
-    if (!this.#isClosed) this.#port.postMessage(message);
+    if (!this.#isClosed) this.#outbox.post(message);
   }
 
   #take(number: number): Call | undefined {

@@ -154,7 +154,8 @@ export class Replica {
 
   async get(key: string): Promise<MetaEntry | undefined> {
     const event = this.#changed.get(key);
-    if (event === undefined) return this.#rows.get(key);
+    // a member has its own thread, which also blocks on the writes to its log
+    if (event === undefined) return this.#rows.getBlocking(key);
     return event.type === 'put' ? { key, value: event.value, revision: event.revision } : undefined;
   }
 

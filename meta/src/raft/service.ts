@@ -15,6 +15,7 @@ import { encodeCommits, type PublishedCommit } from './entries.ts';
 import type { JoinAnswer, JoinRequest } from './join.ts';
 import type { Member } from './member.ts';
 import type { MemberStatus } from './member-status.ts';
+import { PortBatcher } from './port-batcher.ts';
 
 /** Slightly longer than a member itself waits for a leader. */
 const TIMEOUT_MS = 11_000;
@@ -71,7 +72,7 @@ export function packFailure(error: unknown): SerializedError {
 
 /** Handles calls from the message port. `member` returns the current member, if one is open. */
 export class MemberService {
-  readonly #port: MessagePort;
+  readonly #outbox: PortBatcher<FromMember>;
   readonly #member: () => Member | undefined;
   /** Join requests waiting for the main thread's response. */
   readonly #pendingJoins = new Map<number, (answer: JoinAnswer) => void>();
@@ -80,11 +81,12 @@ export class MemberService {
   #count = 0;
 
   constructor(port: MessagePort, member: () => Member | undefined) {
-    this.#port = port;
+    this.#outbox = new PortBatcher(port);
     this.#member = member;
-    port.on('message', (message: ToMember) => {
-      if (message.kind === 'call') void this.#handleCall(message);
-      else this.#pendingJoins.get(message.question)?.(message.answer);
+    port.on('message', (messages: readonly ToMember[]) => {
+      for (const message of messages)
+        if (message.kind === 'call') void this.#handleCall(message);
+        else this.#pendingJoins.get(message.question)?.(message.answer);
     });
   }
 
@@ -113,12 +115,15 @@ export class MemberService {
 
   tell(message: FromMember): void {
     if ('call' in message) this.#open.delete(message.call);
-    this.#port.postMessage(message);
+    this.#outbox.post(message);
+    // the thread may block on its disk or exit after a notification
+    if (!('call' in message)) this.#outbox.flush();
   }
 
   committed(commits: readonly PublishedCommit[]): void {
     const bytes = encodeCommits(commits);
-    this.#port.postMessage({ kind: 'committed', commits: bytes } satisfies FromMember, [bytes.buffer]);
+    this.#outbox.post({ kind: 'committed', commits: bytes });
+    this.#outbox.flush([bytes.buffer]);
   }
 
   async #handleCall({ call, name, args }: CallMessage): Promise<void> {

@@ -27,7 +27,7 @@ function loggerTo(port: MessagePort, more: object = {}): Logger {
   const logAt =
     (level: Extract<FromMember, { readonly kind: 'log' }>['level']) =>
     (fields: object, text: string): void =>
-      port.postMessage({ kind: 'log', level, fields: { ...more, ...fields }, text } satisfies FromMember);
+      port.postMessage([{ kind: 'log', level, fields: { ...more, ...fields }, text }] satisfies FromMember[]);
   return {
     debug: logAt('debug'),
     info: logAt('info'),

@@ -85,6 +85,8 @@ interface PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response> {
   answer(requested: PartitionRequest, found: Topic | KafkaFailure): Answer | Promise<Answer>;
   /** Builds the topic's response from its partition results, which are in request order. */
   respond(topic: TopicRequest, answers: readonly Answer[]): Response;
+  /** How many answers of a large request may be pending at once. */
+  readonly concurrency?: number;
 }
 
 /** Answers each partition in a request. Small requests are processed in one go, and large ones in chunks. */
@@ -112,18 +114,20 @@ export function allResolved<Answer>(answers: (Answer | Promise<Answer>)[][]): an
 async function inChunks<TopicRequest, PartitionRequest, Answer, Response>(
   pace: Pace,
   topics: readonly TopicRequest[],
-  { partitionsOf, find, answer, respond }: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
+  {
+    partitionsOf,
+    find,
+    answer,
+    respond,
+    concurrency = MAX_CONCURRENT_PARTITIONS,
+  }: PartitionCallbacks<TopicRequest, PartitionRequest, Answer, Response>,
 ): Promise<readonly Response[]> {
   const found = await pace.map(topics, (topic) => ({ topic, target: find(topic) }));
   function* all() {
     for (const { topic, target } of found)
       for (const requested of partitionsOf(topic)) yield { asked: requested, target };
   }
-  const answers = await pace.map(
-    all(),
-    ({ asked: requested, target }) => answer(requested, target),
-    MAX_CONCURRENT_PARTITIONS,
-  );
+  const answers = await pace.map(all(), ({ asked: requested, target }) => answer(requested, target), concurrency);
   let from = 0;
   return pace.map(topics, (topic) => {
     const to = from + partitionsOf(topic).length;
