@@ -47,7 +47,8 @@ async function fill(): Promise<void> {
   for (const name of names) await nodes.admin(1, 'POST', 'topics', { name, settings: { shards } });
   const created = performance.now();
   const written = Math.ceil(Number(flags.written) / topics);
-  for (const name of names) await writeToShards(nodes, { topic: name, shards: written, living: nodes.ids });
+  for (const name of names)
+    await writeToShards(nodes, { topic: name, shards: written, living: nodes.ids, perRequest: 1000 });
   const seconds = [created - began, performance.now() - created].map((ms) => (ms / 1000).toFixed(1));
   if (topics > 0) console.log(`${topics} topics: created in ${seconds[0]} s, written in ${seconds[1]} s`);
 }
