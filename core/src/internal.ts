@@ -39,3 +39,4 @@ export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
+export { isShardLimitError } from './topics/shard-limit.ts';

@@ -8,7 +8,7 @@ import { refuseStrandedRecords } from './cluster/only-copies.ts';
 import { type ClusterOperator, clusterOperator } from './cluster/operator.ts';
 import { hasRole } from './cluster/roles.ts';
 import { SharedPolicy } from './cluster/shared-policy.ts';
-import { clusterWarnings } from './cluster/warnings.ts';
+import { clusterWarnings, nodeLimitWarnings } from './cluster/warnings.ts';
 import type { StorageError } from './errors.ts';
 import type { ShardEnvironment } from './shard/environment.ts';
 import type { Shards } from './shard/shards.ts';
@@ -86,7 +86,8 @@ export class StorageCluster {
     const { cluster, engines } = this.#environment;
     if (cluster === undefined || this.#clock === undefined) return [];
     const own = clusterWarnings({ cluster, engines, clock: this.#clock, policy: this.sharedPolicy });
-    return [...own, ...(this.monitor?.warnings() ?? [])];
+    const tooMany = nodeLimitWarnings(cluster.registered().length, this.#options.maxNodes);
+    return [...own, ...tooMany, ...(this.monitor?.warnings() ?? [])];
   }
 
   nodeProblems(): readonly StorageProblem[] {

@@ -37,6 +37,8 @@ export interface StorageOptions {
   readonly failureTimeoutMs?: number;
   /** For a disposable broker: how long it may be down before the controller removes it; five minutes by default. */
   readonly removeAfterMs?: number;
+  /** The status has a warning while the cluster has more nodes than this; 50 by default. */
+  readonly maxNodes?: number;
   /** True until the rest of the node has started. Until then its heartbeat timeout is longer. */
   readonly isStarting?: () => boolean;
   /** The voting members of Meta, if the nodes store Meta themselves. */
@@ -102,6 +104,7 @@ export interface StorageProblem {
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'
+    | 'TOO_MANY_NODES'
     | 'TOO_MANY_SHARDS';
   readonly where: string;
   readonly detail: string;

@@ -15,8 +15,8 @@ export interface MetaMember {
   readonly isRecovered: boolean;
   /** Clears `isRecovered`. */
   passed(): Promise<void>;
-  /** Starts accepting join requests. */
-  letIn(): void;
+  /** Starts accepting join requests. A new node is refused if the cluster has `maxNodes` already. */
+  letIn(limits?: { readonly maxNodes?: number | undefined }): void;
   /**
    * Present if this node founded the cluster for `addrs` and may still be its only member. Resolves once a second
    * member has the log. Call it after `letIn`, and serve no clients before: only this node knows of the cluster.

@@ -577,6 +577,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
       "The topic rules and defaults in this node's configuration differ from the cluster's. The cluster's rules apply.",
     todo: '`robust-server cluster rules` shows both. Correct the file, or apply its rules to all nodes with --apply.',
   },
+  TOO_MANY_NODES: {
+    means:
+      'The cluster has more nodes than `cluster.maxNodes`, or than 50 if that is unset. They keep serving, but the load on Meta grows with their number.',
+    todo: 'Remove nodes, or raise `cluster.maxNodes`.',
+  },
   TOO_MANY_SHARDS: {
     means:
       'All topics together have more shards than `storage.maxShards`, or than 100,000 if that is unset. They are still served, but memory use and failover time grow with their number.',

@@ -1,4 +1,5 @@
 import { isStorageError, type Logger, type StorageCode } from '@robustmq/core';
+import { isShardLimitError } from '@robustmq/core/internal';
 import { ERRORS, type ErrorName } from './error-codes.ts';
 
 /**
@@ -76,7 +77,8 @@ export function failure(error: ErrorName, message: string): KafkaFailure {
 export function failureOf(error: unknown, logger: Logger): KafkaFailure {
   if (isStorageError(error)) {
     const hint = error.hint === undefined ? '' : `. ${error.hint}`;
-    return failure(STORAGE_TO_KAFKA[error.code], `${error.code}: ${error.message}${hint}`);
+    const name = isShardLimitError(error) ? 'POLICY_VIOLATION' : STORAGE_TO_KAFKA[error.code];
+    return failure(name, `${error.code}: ${error.message}${hint}`);
   }
   logger.error({ err: error }, 'unexpected error in a Kafka request');
   return failure('UNKNOWN_SERVER_ERROR', 'internal error, see the log of the server');

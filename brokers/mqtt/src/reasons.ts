@@ -1,9 +1,11 @@
 import { isStorageError, RobustError } from '@robustmq/core';
+import { isShardLimitError } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
 
 /** The MQTT 5 reason code for a message that could not be stored. */
 export function publishReason(error: unknown): number {
   if (isStorageError(error, 'DISK_FULL', 'BACKPRESSURE', 'BATCH_TOO_LARGE', 'QUEUE_FULL')) return REASON.quotaExceeded;
+  if (isShardLimitError(error)) return REASON.quotaExceeded;
   if (isStorageError(error, 'TOPIC_UNKNOWN', 'TOPIC_INVALID')) return REASON.topicNameInvalid;
   if (isStorageError(error, 'SCHEMA_MISMATCH')) return REASON.payloadFormatInvalid;
   if (isStorageError(error) && error.cause instanceof RobustError && error.cause.code === 'NOT_AUTHORIZED')

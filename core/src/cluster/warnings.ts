@@ -5,6 +5,9 @@ import type { NodeHealth } from './health/node-health.ts';
 import { hasRole, type Impairment, type NodeRole } from './roles.ts';
 import type { SharedPolicy } from './shared-policy.ts';
 
+/** The largest cluster that has been simulated. */
+const SUPPORTED_NODES = 50;
+
 /** Warnings about the cluster that do not stop this node from serving its own shards. */
 export function clusterWarnings(parts: {
   readonly cluster: Cluster;
@@ -44,6 +47,12 @@ export function clusterWarnings(parts: {
         'topics follow the rules of the cluster, which differ from those in its configuration. `robust-server cluster rules` shows them, and --apply applies the rules of this node to all nodes',
     });
   return warnings;
+}
+
+export function nodeLimitWarnings(nodes: number, maxNodes: number = SUPPORTED_NODES): StorageProblem[] {
+  if (nodes <= maxNodes) return [];
+  const detail = `it has ${nodes} nodes, and the limit is ${maxNodes}. Remove nodes, or raise cluster.maxNodes`;
+  return [{ code: 'TOO_MANY_NODES', where: 'cluster', detail }];
 }
 
 /** Why this node cannot serve. A disk that is full or broken is reported by its engine. */

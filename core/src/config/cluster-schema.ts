@@ -9,6 +9,7 @@ export interface ClusterValues {
   readonly host: string;
   readonly port: number;
   readonly advertised?: string;
+  readonly maxNodes?: number;
   readonly insecure?: boolean;
   readonly tls?: TlsValues;
 }
@@ -38,6 +39,12 @@ export const CLUSTER_SCHEMA: JsonSchema = {
       format: 'host-port',
       pattern: '^(\\[.+\\]|[^:]+):[0-9]+$',
       description: 'host:port at which the other nodes reach this one, if it differs from host and port',
+    },
+    maxNodes: {
+      type: 'integer',
+      minimum: 1,
+      description:
+        'Refuse to admit a new node if the cluster would have more nodes than this. If unset, or with etcd, the node only warns, by default above 50',
     },
     insecure: NODE_INSECURE_SCHEMA,
     tls: {

@@ -2,7 +2,7 @@
  * The limit on the shards of all topics together. Released versions accepted any number, so by default exceeding it is
  * only a warning, and `storage.maxShards` makes it an error.
  */
-import { StorageError } from '../errors.ts';
+import { isStorageError, RobustError, StorageError } from '../errors.ts';
 import type { StorageProblem } from '../storage-options.ts';
 
 /** The number of shards that a cluster is designed for, not counting internal topics. */
@@ -14,8 +14,16 @@ export function checkShardLimit(existing: number, added: number, maxShards: numb
   throw new StorageError(
     'TOPIC_INVALID',
     `all topics together may have ${maxShards} shards: they have ${existing}, and this would add ${added}`,
-    { hint: 'Use fewer shards, delete unused topics, or raise storage.maxShards' },
+    {
+      hint: 'Use fewer shards, delete unused topics, or raise storage.maxShards',
+      cause: new RobustError('TOO_MANY_SHARDS', 'storage.maxShards is reached'),
+    },
   );
+}
+
+/** Whether {@link checkShardLimit} threw the error. Protocols report it as a quota, not as an invalid name. */
+export function isShardLimitError(error: unknown): boolean {
+  return isStorageError(error) && error.cause instanceof RobustError && error.cause.code === 'TOO_MANY_SHARDS';
 }
 
 export function shardLimitWarnings(existing: number, maxShards: number = SUPPORTED_SHARDS): StorageProblem[] {

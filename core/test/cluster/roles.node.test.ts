@@ -20,6 +20,15 @@ async function ownersOf(storage, name, shards) {
   return Array.from({ length: shards }, (_, index) => storage.ownerOf(topic, index).node);
 }
 
+it('a cluster that is larger than maxNodes serves, with a warning', async () => {
+  const { storage } = await nodes.start(1, { maxNodes: 1 });
+  const codes = () => storage.status().warnings.map(({ code }) => code);
+  expect(codes()).not.toContain('TOO_MANY_NODES');
+  await nodes.start(2, { maxNodes: 1 });
+  await expect.poll(codes, POLL_OPTIONS).toContain('TOO_MANY_NODES');
+  expect(storage.status().ready).toBe(true);
+});
+
 describe('Roles and zones', () => {
   it('are listed for every node, including stopped ones', async () => {
     const { storage } = await nodes.start(1);

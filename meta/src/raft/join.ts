@@ -50,9 +50,14 @@ const MAX_ATTEMPTS = 10;
 
 /**
  * Handles a join request: assigns a node id and stores the node's membership row. Idempotent: the same data directory
- * always gets the same id.
+ * always gets the same id. `maxNodes` applies only to new nodes, and concurrent requests can exceed it.
  */
-export async function admit(meta: Meta, random: Random, request: JoinRequest): Promise<JoinAnswer> {
+export async function admit(
+  meta: Meta,
+  random: Random,
+  request: JoinRequest,
+  maxNodes: number = Number.POSITIVE_INFINITY,
+): Promise<JoinAnswer> {
   const { disk, address } = request;
   // an older release would assign shards, replicas and the Raft log to every node, regardless of roles
   const old = isSplit(request)
@@ -69,6 +74,9 @@ export async function admit(meta: Meta, random: Random, request: JoinRequest): P
       [...members].filter(([, row]) => isInRaft(row)).map(([id, row]) => [id, row.address]),
     );
     const [known] = [...members].find(([, row]) => row.disk === disk) ?? [];
+    const count = [...members.values()].filter(({ isRemoved }) => isRemoved !== true).length;
+    const isNew = known === undefined && !members.has(request.id ?? 0);
+    if (isNew && count >= maxNodes) return { refused: tooManyNodes(count, maxNodes) };
     if (known === undefined && request.isDisposable === true) {
       const next = nextDisposable(disk, members, ids);
       if (next === undefined) return { refused: IDS_USED_UP };
@@ -176,6 +184,14 @@ function idTaken(id: number, address: string): ErrorJson {
     code: 'JOIN_REFUSED',
     message: `the cluster has a node ${id} already${address === '' ? '' : `, at ${address}`}`,
     hint: `If this machine was node ${id} and has lost its disk: ${replacementHint(id)}. If it is an additional node, leave out node.id or choose an unused one`,
+  };
+}
+
+function tooManyNodes(count: number, maxNodes: number): ErrorJson {
+  return {
+    code: 'JOIN_REFUSED',
+    message: `the cluster may have ${maxNodes} nodes, and has ${count}`,
+    hint: 'Remove nodes that will not return with `robust-server cluster remove`, or raise cluster.maxNodes on the members',
   };
 }
 

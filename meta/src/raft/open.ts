@@ -71,7 +71,7 @@ export async function openMember(options: RaftMetaOptions): Promise<LevelMeta & 
       isRecovered: identity.isRecovered === true,
       passed: () => directory.saveIdentity({ id, disk, seeds }),
       useTls: (now) => thread.useTls(now),
-      letIn: () => client.letIn((request) => admit(client, random, request)),
+      letIn: (limits) => client.letIn((request) => admit(client, random, request, limits?.maxNodes)),
       ...(identity.isForming === true && { formed: () => finishForming(directory, client, options) }),
       status: () => client.status(),
       remove: (member) => removeMember(client, member, { clock, random }),

@@ -127,3 +127,15 @@ it('the last id is a valid Kafka broker id, and one more broker is refused', asy
   expect((await joinDisposable()).id).toBeLessThan(2 ** 31);
   expect(await joinDisposable()).toMatchObject({ refused: { code: 'JOIN_REFUSED' } });
 });
+
+it('at maxNodes new nodes are refused until one is removed, and the members of a larger cluster may still move', async () => {
+  const { meta, random, joinDisposable, dispose } = await threeMembers();
+  const { id } = await joinDisposable({ disk: 'broker' });
+  const refused = { refused: { code: 'JOIN_REFUSED', message: 'the cluster may have 4 nodes, and has 4' } };
+  const member = { disk: 'new', address: 'member-4:9646' };
+  expect(await admit(meta, random, member, 4)).toMatchObject(refused);
+  expect(await admit(meta, random, { disk: 'new', address: '', isDisposable: true }, 4)).toMatchObject(refused);
+  await dispose(id);
+  expect(await admit(meta, random, member, 4)).toMatchObject({ id: 4 });
+  expect(await admit(meta, random, { ...member, address: 'moved:9646' }, 2)).toMatchObject({ id: 4 });
+});

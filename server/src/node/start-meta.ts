@@ -65,7 +65,7 @@ export async function startMeta(parts: NodeParts, { data, clock }: LocalParts): 
   // other nodes may share this etcd, or join this member
   if (config.meta.use === 'etcd' || member?.isFounder === true)
     await initCluster(meta, { id: clusterId, founder: parts.nodeId, random });
-  member?.letIn();
+  member?.letIn({ maxNodes: config.cluster.maxNodes });
   return { meta, clusterId, isAvailable: () => opened.health().status !== 'failed', close: closeMeta };
 }
 

@@ -109,6 +109,7 @@ export async function startStorage(
       ...(links !== undefined && { peers: links.peers, pings: links.nodes.pings }),
       ...(config.node.failureTimeoutMs !== undefined && { failureTimeoutMs: config.node.failureTimeoutMs }),
       ...(config.node.removeAfterMs !== undefined && { removeAfterMs: config.node.removeAfterMs }),
+      ...(config.cluster.maxNodes !== undefined && { maxNodes: config.cluster.maxNodes }),
       isStarting: () => readiness.phase === 'starting',
       voters: async () => (await member?.status())?.members.flatMap(({ id, isVoter }) => (isVoter ? id : [])) ?? [],
     }),

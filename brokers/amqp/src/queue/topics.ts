@@ -1,7 +1,15 @@
 /** Names, creates and deletes the topic of a topic-backed queue. */
 import { createHash } from 'node:crypto';
 import { type DispatchedQueue, intakeRefusal } from '@robustmq/broker-common';
-import { isStorageError, type Shard, type StorageAdapter, type Topic, type TopicOverrides } from '@robustmq/core';
+import {
+  isStorageError,
+  messageWithHint,
+  type Shard,
+  type StorageAdapter,
+  type Topic,
+  type TopicOverrides,
+} from '@robustmq/core';
+import { isShardLimitError } from '@robustmq/core/internal';
 import { AmqpError } from '../errors.ts';
 import type { Message } from '../model/message.ts';
 import type { QueueIdentity } from '../model/stored-queue.ts';
@@ -95,6 +103,8 @@ async function makeTopic(storage: StorageAdapter, name: string, overrides: Topic
   try {
     return await storage.createTopic(name, { overrides });
   } catch (error) {
+    if (isStorageError(error) && isShardLimitError(error))
+      throw new AmqpError('PRECONDITION_FAILED', messageWithHint(error));
     if (!isStorageError(error, 'TOPIC_EXISTS')) throw error;
     return storage.topic(name) ?? (await storage.ensureTopic(name));
   }

@@ -1,5 +1,6 @@
 import { topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic, type TopicOverrides } from '@robustmq/core';
+import { isShardLimitError } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, type RequestContext } from '../api/api.ts';
 import { reportChange } from '../api/changes.ts';
 import { clusterBrokers } from '../api/cluster-brokers.ts';
@@ -75,7 +76,8 @@ async function create(
       reportChange(context, 'create', { type: 'topic', name }, 'CreateTopics', { partitions: topic.shards, configs });
     return topic;
   } catch (error) {
-    if (!isStorageError(error, 'TOPIC_INVALID', 'NOT_SUPPORTED')) return failureOf(error, logger);
+    if (isShardLimitError(error) || !isStorageError(error, 'TOPIC_INVALID', 'NOT_SUPPORTED'))
+      return failureOf(error, logger);
     // Storage uses one error code for invalid names and invalid settings, while Kafka has two. If the topic is also
     // rejected without settings, the name is the cause.
     return storage.createTopic(name, { validateOnly: true }).then(

@@ -1,6 +1,6 @@
 import { filteredName, topicInTenant } from '@robustmq/broker-common';
 import { isStorageError, type Topic } from '@robustmq/core';
-import { wouldAllow } from '@robustmq/core/internal';
+import { isShardLimitError, wouldAllow } from '@robustmq/core/internal';
 import { type Api, defineApi, MAX_CONCURRENT_CHANGES, NO_RESPONSE, type RequestContext } from '../api/api.ts';
 import { authorizedOperations } from '../api/authorized-operations.ts';
 import { autoCreate } from '../api/changes.ts';
@@ -103,7 +103,8 @@ async function findOrCreate(ref: TopicRef, request: Request, context: RequestCon
     const validation = services.storage.createTopic(topicInTenant(principal, name), { validateOnly: true });
     return validation.then(
       () => found,
-      (error: unknown) => (isStorageError(error, 'TOPIC_INVALID') ? failureOf(error, logger) : found),
+      (error: unknown) =>
+        isStorageError(error, 'TOPIC_INVALID') && !isShardLimitError(error) ? failureOf(error, logger) : found,
     );
   }
   if (!services.authorizer.authorize(principal, 'create', { type: 'topic', name })) return found;
