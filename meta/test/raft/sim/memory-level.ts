@@ -26,6 +26,10 @@ export class Level {
     return this.#rows.get(key);
   }
 
+  getSync(key) {
+    return this.#rows.get(key);
+  }
+
   batch() {
     const changes = [];
     const chain = {
