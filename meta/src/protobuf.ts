@@ -79,7 +79,10 @@ export class Protobuf {
   }
 
   #decoded(type: string, value: bigint | Buffer): Value {
-    if (typeof value === 'bigint') return type === 'uint64' ? value : type === 'bool' ? value !== 0n : Number(value);
+    if (typeof value === 'bigint') {
+      if (type === 'uint64') return value;
+      return type === 'bool' ? value !== 0n : Number(BigInt.asIntN(type === 'int32' ? 32 : 64, value));
+    }
     if (type === 'bytes') return value;
     return type === 'string' ? value.toString() : this.decode(type, value);
   }
@@ -112,7 +115,8 @@ function fieldsOf(fields: Fields): Field[] {
 
 function varint(value: number | bigint | boolean): Uint8Array {
   const bytes: number[] = [];
-  let left = BigInt(value);
+  // a negative number is sent as its two's complement in 64 bits, also in an `int32` field
+  let left = BigInt.asUintN(64, BigInt(value));
   for (; left > 127n; left >>= 7n) bytes.push(Number(left & 127n) | 128);
   bytes.push(Number(left));
   return Uint8Array.from(bytes);
