@@ -7,7 +7,7 @@ const SLOW_SYNC_MS = 50;
 const SLOW_FACTOR = 10;
 const STALL_MS = 3000;
 /** A minimum number of checks, because time also passes while the process is paused and not observing its disk. */
-const STALL_CHECKS = 20;
+const STALL_CHECKS = 12;
 
 /**
  * Notices a disk that is slow, or on which the database hangs. A hanging log needs no watch: its writes block the

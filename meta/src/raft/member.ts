@@ -39,12 +39,15 @@ import { Reads } from './reads.ts';
 import { Replica } from './replica.ts';
 import { tryPropose } from './unless-dropped.ts';
 
+/** The interval between ticks during an election. */
 const TICK_MS = 100;
+/** While there is a leader, ticks are this many times as long. Each one makes the leader send heartbeats. */
+const STEADY_TICK_FACTOR = 2.5;
 /**
  * Election timeout: a follower campaigns after between one and two times this many ticks without hearing from the
  * leader.
  */
-const ELECTION_TICKS = 10;
+const ELECTION_TICKS = 5;
 /** Maximum bytes of committed entries applied in one batch. */
 const APPLY_BYTES: number = 4 * 1024 * 1024;
 /**
@@ -80,6 +83,8 @@ export class Member {
   #retryIn = 0;
   /** Members whose connection has ended since the last tick. */
   readonly #disconnected = new Set<number>();
+  /** The connection to the leader has ended, and the leader has sent nothing since. */
+  #isLeaderSuspect = false;
   #tick: Timer;
   #isScheduled = false;
   #isClosed = false;
@@ -229,6 +234,7 @@ export class Member {
 
   /** Handles a message from another member. It is dropped if this member cannot process it now. */
   take(from: number, kind: 'raft' | 'propose', bytes: Uint8Array): void {
+    if (from === this.#status.leader) this.#isLeaderSuspect = false;
     if (kind === 'raft') this.#run(() => this.#step(from, bytes));
     else if (this.#status.role === 'leader') this.#run(() => this.#propose(readParts(bytes)));
   }
@@ -273,6 +279,10 @@ export class Member {
   /** Called when the connection to another member has closed. */
   peerDisconnected(id: number): void {
     this.#disconnected.add(id);
+    if (id !== this.#status.leader || this.#isLeaderSuspect || this.#isClosed) return;
+    this.#isLeaderSuspect = true;
+    // a random delay, because all followers notice at the same moment and would split the vote
+    this.#scheduleTick(this.#options.random.next() * this.#tickMs);
   }
 
   /** Where another member is reached. */
@@ -362,9 +372,14 @@ export class Member {
     return this.#options.tickMs ?? TICK_MS;
   }
 
+  #scheduleTick(delayMs: number): void {
+    this.#tick.cancel();
+    this.#tick = this.#options.clock.timer(delayMs, () => this.#onTick());
+  }
+
   #onTick(): void {
-    const { clock } = this.#options;
-    this.#tick = clock.timer(this.#tickMs, () => this.#onTick());
+    const isSteady = this.#status.leader !== 0 && !this.#isLeaderSuspect && this.#backup.quarantine === undefined;
+    this.#scheduleTick(isSteady ? STEADY_TICK_FACTOR * this.#tickMs : this.#tickMs);
     this.#run(() => {
       // If the leader disconnected, skip the election timeout. If it is alive, its next heartbeat undoes this, and
       // pre-vote keeps it as leader
@@ -389,7 +404,7 @@ export class Member {
     });
   }
 
-  /** Retries a failed election early. Raft itself would wait a full election timeout, another one to two seconds. */
+  /** Retries a failed election early. Raft itself would wait a full election timeout. */
   #retryElection(): void {
     if (this.#status.role !== 'candidate') this.#retryIn = RETRY_TICKS + this.#options.random.next() * RETRY_TICKS;
     else if (--this.#retryIn <= 0) {
@@ -524,6 +539,8 @@ export class Member {
     if (leader !== 0) this.#leaderSeenAt = this.#options.clock.monotonic();
     if (role !== 'leader') this.#resigned?.();
     if (this.#leader === before) return;
+    this.#isLeaderSuspect = false;
+    if (leader === 0) this.#scheduleTick(this.#tickMs);
     this.#options.logger.info(
       { leader, term: this.#status.term },
       leader === 0 ? 'Meta has no leader' : 'Meta has a leader',

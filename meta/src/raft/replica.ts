@@ -25,6 +25,7 @@ import {
   systemClock,
   type Timer,
 } from '@robustmq/core';
+import { HEARTBEATS } from '@robustmq/core/internal';
 import { Level } from 'level';
 import { corrupt, openError } from '../level-errors.ts';
 import { type Database, LevelRows, type RowsCopy } from '../level-rows.ts';
@@ -60,6 +61,9 @@ export interface Applied {
 
 /** How long the database may lag. Changes made meanwhile share one batch, which leaves the disk free for the log. */
 const FLUSH_DELAY_MS = 50;
+/** The same while only the nodes' heartbeats have changed. It must stay well below the limit of `DiskWatch`. */
+const IDLE_FLUSH_DELAY_MS = 1000;
+const MAX_CACHED_REVISIONS = 1024;
 /** Maximum number of commits not yet in the database. */
 const MAX_UNFLUSHED_COMMITS = 10_000;
 export interface ReplicaListener {
@@ -88,6 +92,10 @@ export class Replica {
   #auxiliary = new Map<string, Uint8Array | undefined>();
   /** The newest event of each row that may not be in the database yet. */
   readonly #changed = new Map<string, MetaEvent>();
+  /** The revisions of recently used rows, so that a recurring guard needs no database read. 0: the row is absent. */
+  readonly #revisions = new Map<string, number>();
+  /** Whether something other than heartbeats waits to be written. */
+  #isFlushUrgent = false;
   #writing: Promise<void> | undefined;
   readonly #clock: Clock;
   #flushTimer: Timer | undefined;
@@ -175,7 +183,8 @@ export class Replica {
     const decoded = entries.map(({ data, members }) =>
       data.length === 0 || members !== undefined ? undefined : decodeEntry(data),
     );
-    const revisions = await this.#revisionsFor(decoded);
+    await this.#loadRevisions(decoded);
+    const revisions = this.#revisions;
     const applied: Applied[] = [];
     for (const entry of decoded) {
       if (entry === undefined) continue;
@@ -194,7 +203,7 @@ export class Replica {
     for (const entry of entries) ({ index, term, members = members } = entry);
     this.#next = { index, term, members };
     if (this.#commits.length > MAX_UNFLUSHED_COMMITS) await this.#waitForFlush();
-    else this.#scheduleFlush();
+    else this.#scheduleFlush(!decoded.every(isHeartbeat));
     return applied;
   }
 
@@ -254,13 +263,15 @@ export class Replica {
     }
   }
 
-  async #revisionsFor(entries: readonly (MetaLogEntry | undefined)[]): Promise<Map<string, number>> {
+  async #loadRevisions(entries: readonly (MetaLogEntry | undefined)[]): Promise<void> {
+    if (this.#revisions.size > MAX_CACHED_REVISIONS) this.#revisions.clear();
     const keys = new Set<string>();
     for (const entry of entries)
       if (entry?.type === 'mutations')
         for (const { mutation } of entry.mutations) for (const key of keysOfMutation(mutation)) keys.add(key);
-    const found = await Promise.all([...keys].map((key) => this.get(key)));
-    return new Map(found.flatMap((row) => (row === undefined ? [] : [[row.key, row.revision]])));
+    const missing = [...keys].filter((key) => !this.#revisions.has(key));
+    const found = await Promise.all(missing.map((key) => this.get(key)));
+    for (const [at, key] of missing.entries()) this.#revisions.set(key, found[at]?.revision ?? 0);
   }
 
   /** Applies an entry's outcome to the state, and adds the parts that must be persisted to `auxiliary`. */
@@ -300,8 +311,15 @@ export class Replica {
     return false;
   }
 
-  #scheduleFlush(): void {
-    this.#flushTimer ??= this.#clock.timer(FLUSH_DELAY_MS, () => this.#flush());
+  #scheduleFlush(isUrgent = false): void {
+    if (isUrgent && !this.#isFlushUrgent) {
+      this.#isFlushUrgent = true;
+      this.#flushTimer?.cancel();
+      this.#flushTimer = undefined;
+    }
+    if (this.#next === this.#place) return;
+    const delayMs = this.#isFlushUrgent ? FLUSH_DELAY_MS : IDLE_FLUSH_DELAY_MS;
+    this.#flushTimer ??= this.#clock.timer(delayMs, () => this.#flush());
   }
 
   /** Writes the in-memory changes to the database. */
@@ -328,6 +346,7 @@ export class Replica {
     const [place, commits, auxiliary] = [this.#next, this.#commits, this.#auxiliary];
     this.#commits = [];
     this.#auxiliary = new Map();
+    this.#isFlushUrgent = false;
     auxiliary.set(POSITION_KEY, Buffer.from(JSON.stringify({ ...place, featureLevel })));
     await this.#rows.write(commits, auxiliary);
     this.#place = place;
@@ -345,6 +364,13 @@ export class Replica {
       await this.#writing;
     }
   }
+}
+
+function isHeartbeat(entry: MetaLogEntry | undefined): boolean {
+  return (
+    entry?.type === 'mutations' &&
+    entry.mutations.every(({ mutation: { puts = [] } }) => puts.length === 1 && puts[0]?.key.startsWith(HEARTBEATS))
+  );
 }
 
 function resultKey(session: string, number: number): string {

@@ -17,6 +17,12 @@ export class LocalMembers {
   /** Return true to drop a message from `from` to `to`. */
   lose = (_from, _to) => false;
   readonly #folder = mkdtemp(join(tmpdir(), 'robust-members-'));
+  readonly #options;
+
+  /** @param options replace those that each member is opened with */
+  constructor(options = {}) {
+    this.#options = options;
+  }
 
   /** @param voters the initial voters; if empty, the member waits for a leader to contact it */
   async start(id, voters = []) {
@@ -69,6 +75,7 @@ export class LocalMembers {
       failed: (error) => {
         one.failure = error;
       },
+      ...this.#options,
     });
     one.service.tell({ kind: 'opened', revision: one.member.revision });
     return one.client;

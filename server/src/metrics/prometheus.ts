@@ -1,5 +1,6 @@
 import { type Clock, type Counter, type Histogram, type Metrics, Pace, systemClock } from '@robustmq/core';
-import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
+import { type Metric, Registry } from 'prom-client';
+import { registerProcessMetrics } from './process-metrics.ts';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -27,7 +28,7 @@ export class PrometheusMetrics implements Metrics {
 
   /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
   addProcessMetrics(): void {
-    collectDefaultMetrics({ register: this.#registry });
+    registerProcessMetrics(this.#registry);
   }
 
   counter(name: string, help: string, labels: Labels = {}): Counter {

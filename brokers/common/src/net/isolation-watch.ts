@@ -1,6 +1,7 @@
 import type { BrokerContext, Timer } from '@robustmq/core';
 
-const CHECK_INTERVAL_MS = 250;
+/** As often as the node checks its own health. */
+const CHECK_INTERVAL_MS = 500;
 
 /**
  * Calls `onIsolated` each time this node becomes isolated from its cluster, so that a broker can disconnect its
