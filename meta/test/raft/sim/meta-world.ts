@@ -1,4 +1,4 @@
-import { sleep } from '@robustmq/core';
+import { nodeFileSystem, sleep } from '@robustmq/core';
 import { SeededRandom, VirtualClock } from '@robustmq/core/testing';
 import { memberCodec } from '../../../src/raft/member-rows.ts';
 import { survivors } from '../survivors.ts';
@@ -46,6 +46,17 @@ export class MetaWorld {
 
   /** @returns descriptions of the violations */
   async run() {
+    // opening the rows creates their directory, and virtual time would race ahead while the real disk does that
+    const { mkdir } = nodeFileSystem;
+    nodeFileSystem.mkdir = async () => {};
+    try {
+      return await this.#runToEnd();
+    } finally {
+      nodeFileSystem.mkdir = mkdir;
+    }
+  }
+
+  async #runToEnd() {
     let isDone = false;
     void this.#scenario()
       .catch((error) => this.blame(`the run failed: ${error?.stack ?? error}`))
