@@ -11,7 +11,7 @@ groups:
         expr: robust_ready == 0
         for: 2m
         labels: { severity: critical }
-        annotations: { summary: '{{ $labels.instance }} cannot serve every topic' }
+        annotations: { summary: '{{ $labels.instance }} is not ready' }
       - alert: RobustRecordsLost
         expr: increase(robust_lost_offsets_total[15m]) > 0
           or (robust_lost_offsets_total > 0 and time() - process_start_time_seconds < 900)
@@ -90,6 +90,11 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations: { summary: 'The next node failure stops the cluster' }
+      - alert: RobustNoBroker
+        expr: max by (job) (robust_cluster_brokers_up) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: 'No broker is running, so clients cannot connect' }
       - alert: RobustShardsWithoutOwner
         expr: max by (job) (robust_cluster_ownerless_shards) > 0
         for: 1m

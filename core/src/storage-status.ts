@@ -26,7 +26,7 @@ export interface StatusParts {
 /** The maximum number of topics listed in a message. */
 const MAX_NAMED_TOPICS = 5;
 
-/** Ready means that every topic can be written and read. A problem that only delays archiving is a warning. */
+/** Ready means that this node's shards can be written and read. Archive delays and other nodes cause warnings. */
 export function storageStatus(parts: StatusParts): StorageStatus {
   const problems: StorageProblem[] = [...(parts.impaired ?? [])];
   const warnings: StorageProblem[] = [...(parts.cluster ?? [])];

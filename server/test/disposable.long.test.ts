@@ -111,6 +111,19 @@ async function expectState(broker) {
   await Promise.all([device.endAsync(), consumer.disconnect(), connection.close()]);
 }
 
+async function expectNoBroker() {
+  const lines = ['group ls', 'group describe g', 'queue ls', 'later ls', 'pub orders hi'];
+  for (const [index, result] of (await Promise.all(lines.map(cli))).entries())
+    expect(result, lines[index]).toMatchObject({ code: 1, error: expect.stringContaining('no broker is running') });
+  expect(await http(member, 'api/v1/sessions')).toContain('no broker is running');
+  const { out } = await cli('cluster status');
+  expect(out).toContain('No broker is running');
+  expect(out).not.toContain('Waiting for a node');
+  expect(await http(member, 'readyz')).toMatch(/^ok\n.*ROLE_MISSING/s);
+  expect(await http(member, 'readyz/node')).toBe('ok\n');
+  expect(await http(member, 'metrics')).toMatch(/^robust_cluster_brokers_up 0$/m);
+}
+
 test(
   'groups, sessions, queues and delayed messages outlive the last broker, and brokers leave no rows',
   async () => {
@@ -120,10 +133,12 @@ test(
     expect((await cli('cluster status')).out).toMatch(/^1999999001 +up .* broker +disposable$/m);
     expect(await http(member, 'metrics')).toMatch(/^robust_cluster_disposable_brokers 2$/m);
     await leaveState(one);
+    expect((await cli('queue set work')).error).toBe('');
     expect([await one.stop(), await two.stop()]).toEqual([0, 0]);
     await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([`member/${FIRST_ID + 2}`]);
     expect((await cli('cluster status')).out).toContain('Disposable brokers: 2 joined, 2 removed.');
     await expect.poll(() => http(member, 'metrics')).toMatch(/^robust_cluster_disposable_removals_total 2$/m);
+    await expectNoBroker();
     const three = await start('three');
     onTestFinished(() => three.stop());
     await expectState(three);
@@ -147,6 +162,48 @@ test(
     expect(await brokers()).toMatchObject([{ id: nodeId + 1, state: 'up' }]);
     await again.kill();
     await expect.poll(rowsOfBrokers, POLL_OPTIONS).toEqual([`member/${nodeId + 2}`]);
+  },
+  TEST_TIMEOUT_MS,
+);
+
+test(
+  'listings are complete or name the missing broker, right after one of two is killed',
+  async () => {
+    const [kept, killed] = await Promise.all([start('kept'), start('killed')]);
+    onTestFinished(() => kept.stop());
+    const admin = kafkaOf(kept).admin();
+    const groups = Array.from({ length: 8 }, (_, index) => `listed-${index}`);
+    await admin.connect();
+    await cli('cluster balance');
+    const partitions = [{ partition: 0, offset: '1' }];
+    await Promise.all(groups.map((groupId) => admin.setOffsets({ groupId, topic: 'orders', partitions })));
+    await admin.disconnect();
+    await expect.poll(async () => (await cli('group ls')).error, POLL_OPTIONS).toBe('');
+    await killed.kill();
+    const [{ out, error }, sessions] = await Promise.all([cli('group ls'), http(member, 'api/v1/sessions')]);
+    // on a slow machine the shards may have failed over already
+    expect(groups.every((group) => out.includes(group)) || error.includes('the list is incomplete')).toBe(true);
+    expect(sessions).toMatch(/"silent"|"device"/);
+  },
+  TEST_TIMEOUT_MS,
+);
+
+test(
+  'a broker with a wrong token says so, and check warns of one that cannot find a cluster',
+  async () => {
+    const wrong = join(folder, 'wrong-token');
+    await writeFile(wrong, 'a secret of some other cluster');
+    const sets = [...DISPOSABLE, `meta.addrs=[127.0.0.1:${metaPort}]`];
+    const broker = new ServerProcess({ flags: ['--token-file', wrong], sets, data: join(folder, 'stranger') });
+    processes.push(broker);
+    await expect.poll(() => broker.log, POLL_OPTIONS).toContain("this node's token differs from the cluster's");
+    expect(await broker.stop()).toBe(0);
+    const check = (given) => command(['check', ...given.flatMap((set) => ['--set', set])]);
+    expect(await check(DISPOSABLE)).toMatchObject({
+      code: 0,
+      error: expect.stringContaining('cannot find its cluster'),
+    });
+    expect((await check(sets)).error).not.toContain('cannot find its cluster');
   },
   TEST_TIMEOUT_MS,
 );

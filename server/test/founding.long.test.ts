@@ -70,7 +70,8 @@ test('three nodes with one command form a cluster around the data of the first, 
       await expect.poll(() => readyz(2)).toContain(`${addrs[0]} refuses connections; ${addrs[1]} refuses connections`);
       expect((await fetch(`${url(2)}/livez`)).status).toBe(200);
       await expect.poll(() => waiting.log).toContain(`${addrs[1]} refuses connections`);
-      await waiting.stop();
+      expect((await run(2, 'cluster', 'status')).error).toContain(`${addrs[1]} refuses connections`);
+      expect(await waiting.stop()).toBe(0);
       expect(waiting.log).toContain('START_INTERRUPTED');
       expect(waiting.log).not.toContain('did not finish');
 

@@ -42,6 +42,7 @@ const CASES = {
 const HEALTHY = {
   robust_cluster_nodes_up: '3+0',
   robust_cluster_nodes_expected: '3+0',
+  robust_cluster_brokers_up: '3+0',
   robust_cluster_nodes_impaired: '0+0',
   robust_cluster_tolerated_failures: '1+0',
   robust_cluster_ownerless_shards: '0+0',
@@ -59,6 +60,7 @@ const CLUSTER_CASES = {
   RobustClusterNodeMissing: { robust_cluster_nodes_up: '2+0' },
   RobustNodeImpaired: { robust_cluster_nodes_impaired: '1+0' },
   RobustNoFailureTolerated: { robust_cluster_tolerated_failures: '0+0' },
+  RobustNoBroker: { robust_cluster_brokers_up: '0+0' },
   RobustShardsWithoutOwner: { robust_cluster_ownerless_shards: '4+0' },
   RobustSegmentsUnavailable: { robust_cluster_unavailable_segments: '1+0' },
   RobustSegmentsUnderReplicated: { robust_cluster_under_replicated_segments: '5+0' },

@@ -55,8 +55,9 @@ export class ClusterMonitor {
     const warnings: StorageProblem[] = [];
     const nodes = this.#options.cluster.registered();
     const healthy = healthyOf(nodes);
-    const quorumAtRisk =
-      nodes.length > 1 ? this.#quorums().find((quorum) => failuresTolerated(quorum, healthy) <= 0) : undefined;
+    // a role that no node has is reported as ROLE_MISSING
+    const isAtRisk = (quorum: Quorum): boolean => quorum.members.length > 0 && failuresTolerated(quorum, healthy) <= 0;
+    const quorumAtRisk = nodes.length > 1 ? this.#quorums().find(isAtRisk) : undefined;
     if (quorumAtRisk !== undefined) {
       const missing = quorumAtRisk.members.filter((node) => !healthy.includes(node));
       const advice = missing.length > 0 ? `Start or repair node ${missing.join(', ')}` : 'Let more nodes join';
@@ -110,6 +111,11 @@ export class ClusterMonitor {
     const { cluster, metrics, topics } = this.#options;
     const up = () => cluster.registered().filter(({ isUp }) => isUp);
     metrics.gauge('robust_cluster_nodes_up', 'Nodes that send heartbeats', () => up().length);
+    metrics.gauge(
+      'robust_cluster_brokers_up',
+      'Nodes with the role broker that send heartbeats',
+      () => cluster.upBrokers().length,
+    );
     metrics.gauge(
       'robust_cluster_nodes_expected',
       'Nodes that have joined the cluster and were not removed',

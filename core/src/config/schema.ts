@@ -206,7 +206,7 @@ export const CORE_SCHEMA: JsonSchema = {
         type: 'integer',
         minimum: 1,
         description:
-          'Refuse to create or grow a topic if all topics, except internal ones, would have more shards than this. If unset, the node only warns above 100,000',
+          'Refuse to create or grow a topic if all topics, except internal ones, would have more shards than this. If unset, the node only warns above 100,000. The node that handles the request checks it, so set it on every node',
       },
       manifestIntervalMs: duration('Interval between manifests, which list the contents of an archive', 60_000, 10),
       maxClockStepMs: duration(

@@ -44,6 +44,9 @@ describe('Roles and zones', () => {
   it('only brokers own shards, and a cluster without a broker warns', async () => {
     const { storage } = await nodes.start(1, { traits: { roles: ['meta'] } });
     await expect.poll(() => storage.status().warnings, POLL_OPTIONS).toMatchObject([{ code: 'ROLE_MISSING' }]);
+    await nodes.start(3, { traits: { roles: ['meta'] } });
+    await expect.poll(() => storage.nodes(), POLL_OPTIONS).toHaveLength(2);
+    expect(storage.status().warnings).toMatchObject([{ code: 'ROLE_MISSING' }]);
     await nodes.start(2, { traits: { roles: ['broker'] } });
     expect(new Set(await ownersOf(storage, 't', 20))).toEqual(new Set([2]));
     expect(storage.status().warnings).toMatchObject([{ code: 'NO_REDUNDANCY' }]);

@@ -48,6 +48,9 @@ export const LISTEN_MS = 600;
 /** How long a member's call counts as evidence that its cluster is running. */
 const EXPECTED_MS = 3000;
 
+/** The reason of a `silent` answer from a node that rejected this node's token. */
+export const OTHER_TOKEN = 'has another token, or is not a meta.port';
+
 const NOT_EMPTY = {
   standalone: 'has data of its own, so it must be first in the list',
   joining: 'is joining a cluster',
@@ -108,10 +111,22 @@ export class Founding {
       const obstacle = this.#obstacle(answer, index, answers);
       return obstacle === undefined ? [] : [`${addrs[index]} ${obstacle}`];
     });
+    if (obstacles.length > 0 && this.#self.address === '') return wait(this.#whyCannotJoin(answers, obstacles));
     if (obstacles.length > 0)
       return wait(`no cluster was found, and founding one needs every node of meta.addrs: ${obstacles.join('; ')}`);
     if (position !== 0 || now - this.#startedAt < LISTEN_MS) return wait(`${addrs[0]} is about to found the cluster`);
     return { kind: 'found' };
+  }
+
+  /** For a node without the role meta, which never founds a cluster. */
+  #whyCannotJoin(answers: readonly Answer[], obstacles: readonly string[]): string {
+    const rejecting = this.#self.addrs.filter((_, index) => {
+      const answer = answers[index];
+      return answer?.kind === 'silent' && answer.reason === OTHER_TOKEN;
+    });
+    if (rejecting.length === 0)
+      return `no node of meta.addrs answers as a member of a cluster: ${obstacles.join('; ')}`;
+    return `this node's token differs from the cluster's at ${rejecting.join(', ')}. Give it the members' token with meta.tokenFile or --token-file, and restart it. If the tokens match, check that meta.addrs lists each node's meta.port`;
   }
 
   /** Why the answer of the listed node at `index` does not allow founding a cluster. */

@@ -4,7 +4,7 @@ import { errorMessage } from '@robustmq/core/internal';
 import type { NodeLinks } from '@robustmq/proto';
 import type { Channel } from '../grpc/channel.ts';
 import { parseAddress } from './begin.ts';
-import { type Answer, isEstablished, type MemberAnswer } from './founding.ts';
+import { type Answer, isEstablished, type MemberAnswer, OTHER_TOKEN } from './founding.ts';
 import type { Member } from './member.ts';
 import { isInRaft, MEMBER_PREFIX, memberCodec } from './member-rows.ts';
 import { fromJson } from './peer-calls.ts';
@@ -73,7 +73,7 @@ async function inquireOfOlderRelease(address: string, { connect, signal }: Inqui
 
 /** The result appears in /readyz, which is public, so it must not contain the cluster name derived from the token. */
 function describeSilence(message: string): string {
-  if (/is of cluster|does not know the secret/.test(message)) return 'has another token, or is not a meta.port';
+  if (/is of cluster|does not know the secret/.test(message)) return OTHER_TOKEN;
   if (/ENOTFOUND|EAI_AGAIN/.test(message)) return 'does not resolve';
   if (/ECONNREFUSED/.test(message)) return 'refuses connections';
   if (/UNREACH|ETIMEDOUT|not answered in|no hello came/.test(message)) return 'does not answer';

@@ -2,6 +2,7 @@ import type { ConnectedClient, SessionInfo } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
+import { withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { parseLimit } from './query.ts';
 
@@ -30,7 +31,7 @@ export interface SessionsJson extends Listing {
 type ListRequest = { Querystring: { limit?: string; user?: string; search?: string } };
 
 /** Lists connected clients and persistent sessions across all nodes of the cluster. */
-export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): void {
+export function clientRoutes(app: FastifyInstance, { reports, storage }: AdminContext): void {
   app.get<ListRequest>(
     CLIENTS,
     documented({
@@ -72,7 +73,8 @@ export function clientRoutes(app: FastifyInstance, { reports }: AdminContext): v
       allow(request, 'describe');
       const { limit = '100', search = '' } = request.query;
       const maxResults = parseLimit(limit, MAX_SESSIONS);
-      const { answers, ...silent } = await reports.all('sessions', { most: maxResults + 1, search });
+      const gathered = await reports.all('sessions', { most: maxResults + 1, search });
+      const { answers, ...silent } = withAbsentCoordinators(gathered, storage(), '__sessions');
       const all = answers.flatMap(({ answer }) => answer);
       return { sessions: all.slice(0, maxResults), more: all.length > maxResults, ...silent };
     },

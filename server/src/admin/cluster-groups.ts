@@ -5,12 +5,14 @@ import {
   type ConsumerGroups,
   type ErrorJson,
   type GroupPosition,
+  hasRole,
   type Nodes,
   packError,
   RobustError,
   unpackError,
 } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import type { NodeResponses } from './node-reports.ts';
 
 const SERVICE = 'admin.groups';
 /** Timeout for a call to another node. */
@@ -58,7 +60,12 @@ export class ClusterGroups implements ConsumerGroups {
   }
 
   async list(): Promise<readonly ConsumerGroup[]> {
-    return (await this.#callAll<ConsumerGroup[]>({ what: 'list' })).flat();
+    return (await this.listByNode()).answers.flatMap(({ answer }) => answer);
+  }
+
+  /** Unlike `list`, this shows which nodes are missing from the result. */
+  listByNode(): Promise<NodeResponses<readonly ConsumerGroup[]>> {
+    return this.#callAll({ what: 'list' });
   }
 
   describe(group: string): Promise<ConsumerGroupDetails> {
@@ -74,7 +81,7 @@ export class ClusterGroups implements ConsumerGroups {
   }
 
   async *committed(): AsyncGenerator<CommittedOffsets> {
-    for (const found of await this.#callAll<CommittedOffsets[]>({ what: 'committed' })) yield* found;
+    for (const { answer } of (await this.#callAll<CommittedOffsets[]>({ what: 'committed' })).answers) yield* answer;
   }
 
   async #handleLocally(request: GroupRequest): Promise<unknown> {
@@ -97,10 +104,21 @@ export class ClusterGroups implements ConsumerGroups {
     }
   }
 
-  /** Nodes that do not respond are omitted. */
-  async #callAll<Answer>(request: GroupRequest): Promise<Answer[]> {
-    const answers = this.#ids().map((node) => this.#callNode<Answer>(node, request).catch(() => undefined));
-    return (await Promise.all(answers)).filter((answer) => answer !== undefined);
+  /** A node that coordinates no groups is neither among the answers nor silent. */
+  async #callAll<Answer>(request: GroupRequest): Promise<NodeResponses<Answer>> {
+    const brokers = this.#options.up().flatMap((node) => (hasRole(node, 'broker') ? node.id : []));
+    const silent: number[] = [];
+    const calls = this.#ids().map(async (node) => {
+      try {
+        return [{ node, answer: await this.#callNode<Answer>(node, request) }];
+      } catch (error) {
+        const hasNoGroups = error instanceof RobustError && (error as RobustError).code === 'NOT_COORDINATOR';
+        if (brokers.includes(node) && !hasNoGroups) silent.push(node);
+        return [];
+      }
+    });
+    const answers = (await Promise.all(calls)).flat();
+    return { answers, ...(silent.length > 0 && { silent }) };
   }
 
   /** @throws the error returned by the group's coordinator */

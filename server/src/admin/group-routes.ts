@@ -1,5 +1,6 @@
 import { topicReadAs } from '@robustmq/broker-common';
 import {
+  type ConsumerGroup,
   type ConsumerGroupDetails,
   type GroupPosition,
   type JsonSchema,
@@ -9,8 +10,10 @@ import {
 } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
 import { allow, mayDo } from './allow.ts';
+import { ClusterGroups } from './cluster-groups.ts';
 import type { AdminContext } from './context.ts';
 import { addLag, type Lag, LagReader, lagBetween, NO_LAG } from './group-lag.ts';
+import { type NodeResponses, withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
@@ -77,7 +80,8 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
     GROUPS,
     documented({ summary: 'Consumer groups: state, member count, lag', responses: { 200: 'the groups' } }),
     async (request) => {
-      const groups = await context.groups().list();
+      const { answers, ...silent } = await listGroups(context);
+      const groups = answers.flatMap(({ answer }) => answer);
       const visible = groups.filter(({ group }) => mayDo(request, 'describe', groupOf(group)));
       const lags = await lagOfAll(context);
       const rows = visible.map(({ group, state, members }) => ({
@@ -86,7 +90,7 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
         members,
         lag: lags.get(group) ?? NO_LAG,
       }));
-      return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[] };
+      return { groups: rows.toSorted((a, b) => (a.group < b.group ? -1 : 1)) satisfies GroupJson[], ...silent };
     },
   );
 
@@ -137,6 +141,12 @@ export function groupRoutes(app: FastifyInstance, context: AdminContext): void {
       return reply.code(204).send();
     },
   );
+}
+
+async function listGroups(context: AdminContext): Promise<NodeResponses<readonly ConsumerGroup[]>> {
+  const groups = context.groups();
+  if (!(groups instanceof ClusterGroups)) return { answers: [{ answer: await groups.list() }] };
+  return withAbsentCoordinators(await groups.listByNode(), context.storage(), '__groups');
 }
 
 function groupOf(name: string): Resource {

@@ -1,5 +1,6 @@
-import type { Nodes, Storage, Topic } from '@robustmq/core';
+import type { InternalTopic, Nodes, Storage, Topic } from '@robustmq/core';
 import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { lacksBrokers, noBrokerError } from './explain-error.ts';
 import type { OwnReports } from './own-reports.ts';
 
 const SERVICE = 'admin.reports';
@@ -84,4 +85,19 @@ export function withAbsentOwners<T>(
       if (node >= 0 && !answered.has(node)) silent.add(node);
     }
   return silent.size === 0 ? gathered : { ...gathered, silent: [...silent] };
+}
+
+/**
+ * Like {@link withAbsentOwners}, for a listing of the state in an internal topic.
+ * @throws NODE_DOWN if there is such state and no broker to list any of it
+ */
+export function withAbsentCoordinators<T>(
+  gathered: NodeResponses<T>,
+  storage: Storage,
+  name: InternalTopic,
+): NodeResponses<T> {
+  const topic = storage.topic(name);
+  if (topic === undefined) return gathered;
+  if (lacksBrokers(storage)) throw noBrokerError();
+  return withAbsentOwners(gathered, storage, [topic]);
 }

@@ -12,12 +12,13 @@ import {
   type Topic,
 } from '@robustmq/core';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
+import type { Phase } from '../node/readiness.ts';
 import { notReady } from './errors.ts';
 
 export interface ReportParts {
   readonly clock: Clock;
   readonly metrics: PrometheusMetrics;
-  readonly readiness: { readonly storage: Storage | undefined };
+  readonly readiness: { readonly storage: Storage | undefined; readonly phase?: Phase };
   nodeId(): number;
   clients(): readonly ConnectedClients[];
 }
@@ -58,6 +59,8 @@ export class OwnReports {
   async sessions(query: SessionQuery): Promise<readonly SessionInfo[]> {
     // two brokers of the same protocol share one session store
     const broker = this.#parts.clients().find(({ sessions }) => sessions !== undefined);
+    // a node owns shards before its brokers are open, and must not report those as empty
+    if (broker === undefined && this.#parts.readiness.phase === 'starting') throw notReady();
     return (await broker?.sessions?.(query)) ?? [];
   }
 

@@ -20,6 +20,7 @@ import { deadLetterRoutes } from './dead-letter-routes.ts';
 import { delayedMessageRoutes } from './delayed-message-routes.ts';
 import { notFound, notReady, sendError } from './errors.ts';
 import { eventRoutes } from './event-routes.ts';
+import { explainError } from './explain-error.ts';
 import { groupRoutes } from './group-routes.ts';
 import { healthRoutes } from './health-routes.ts';
 import { newestRoutes } from './newest-routes.ts';
@@ -98,7 +99,9 @@ export class AdminServer {
         (this.#app.server as unknown as TlsServer).setSecureContext(now);
       this.#unwatch = watchTlsFiles(tls, { setting, clock, logger, changed });
     }
-    this.#app.setErrorHandler((error, request, reply) => sendError(error, request, reply, parts.logger));
+    this.#app.setErrorHandler((error, request, reply) =>
+      sendError(explainError(error, request, parts.readiness), request, reply, parts.logger),
+    );
     this.#app.setNotFoundHandler(notFound);
     authenticateClients(this.#app, parts.access, new BrowserGuard(parts.names));
     this.#app.addHook('onRequest', async (request) => keepLastParameters(request));

@@ -1,5 +1,5 @@
 /** Formats cluster status for display. */
-import { type DrainProgress, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
+import { type DrainProgress, hasRole, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
 import { roughSize } from './progress.ts';
@@ -11,7 +11,7 @@ const CLOCK_SKEW_MS = 10_000;
 type MetaJson = NonNullable<ClusterJson['meta']>;
 
 export function statusText(cluster: ClusterJson): string {
-  const { asked, controller, nodes, moving, waiting, onlyCopies, meta } = cluster;
+  const { asked, controller, nodes, moving, onlyCopies, meta } = cluster;
   const rows = nodes.map(
     ({
       id,
@@ -67,7 +67,7 @@ export function statusText(cluster: ClusterJson): string {
     lines.push(`\nDisposable brokers: ${cluster.disposable.joined} joined, ${cluster.disposable.removed} removed.\n`);
   lines.push(disksText(cluster), replicasText(cluster));
   if (moving > 0) lines.push(`\n${moving} shards are moving to another node.\n`);
-  if (waiting.length > 0) lines.push(`\nWaiting for a node that is down:\n${shardTable(waiting)}`);
+  lines.push(waitingText(cluster));
   if (onlyCopies === undefined)
     lines.push('\nCannot list data stored on only one node while the metadata is unavailable.\n');
   else if (onlyCopies.length > 0)
@@ -106,6 +106,17 @@ function disksText({ nodes }: ClusterJson): string {
     ]),
   );
   return rows.length === 0 ? '' : `\nJournal disks:\n${table(['NODE', 'ENGINE', 'SEALED', 'FREE', 'NOTES'], rows)}`;
+}
+
+function waitingText({ nodes, waiting }: ClusterJson): string {
+  const section = (found: readonly ShardsOnNode[]): string =>
+    found.length === 0 ? '' : `\nWaiting for a node that is down:\n${shardTable(found)}`;
+  if (nodes.some((node) => (node.state === 'up' || node.state === 'draining') && hasRole(node, 'broker')))
+    return section(waiting);
+  // the last disposable broker remains the owner of its shards, even after its removal, but any broker can take them
+  const permanent = new Set(nodes.flatMap(({ id, isDisposable }) => (isDisposable === true ? [] : id)));
+  const needTheirNode = waiting.filter(({ node }) => permanent.has(node));
+  return `\nNo broker is running, so no topic is served. Start a node with the role broker.\n${section(needTheirNode)}`;
 }
 
 function replicasText({ replicas }: ClusterJson): string {

@@ -98,6 +98,11 @@ export function printResult({ flags, io }: Call, data: unknown, text: () => stri
   return EXIT.ok;
 }
 
+/** Writes to standard error, so that the warning also accompanies `--json`. */
+export function warnIfIncomplete({ io }: Call, silent: readonly number[] | undefined): void {
+  if (silent !== undefined) io.error(`warning: the list is incomplete: no response from node ${silent.join(', ')}\n`);
+}
+
 export const CONFIG_FLAGS: Readonly<Record<string, Flag>> = {
   config: { short: 'c', value: 'FILE', help: 'Configuration file (YAML); without one the defaults apply' },
   data: { value: 'DIR', help: 'Data directory (the data setting)' },

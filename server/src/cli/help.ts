@@ -45,5 +45,5 @@ const EXIT_WORDS: Readonly<Record<string, string>> = {
   unreachable: 'node unreachable',
   notReady: 'not ready',
   internal: 'internal error',
-  interrupted: 'interrupted by a signal during startup, or by a second signal',
+  interrupted: 'interrupted by a signal during startup without meta.addrs, or by a second signal',
 };

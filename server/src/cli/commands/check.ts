@@ -16,7 +16,7 @@ export const check: Command = {
     const issues = configIssues(config);
     const [first, ...rest] = [...issues, ...(await unusableFiles(config, issues))];
     if (first !== undefined) throw new ConfigError([first, ...rest]);
-    const warnings = [...checkWarnings(config), ...securityWarnings(config).map(problemText)];
+    const warnings = [...checkWarnings(config), ...joinWarnings(config), ...securityWarnings(config).map(problemText)];
     for (const warning of warnings) io.error(`warning: ${warning}\n`);
     const engines = config.engines.map(({ name, use, source }) => ({ name, use, source }));
     const brokers = config.brokers.map(({ name, source }) => ({ name, source }));
@@ -29,6 +29,12 @@ export const check: Command = {
     return EXIT.ok;
   },
 };
+
+/** Only `check` warns of this, because `start` knows whether it was given `--join`. */
+function joinWarnings({ node, meta: { addrs = [] } }: Config): string[] {
+  if (node.disposable !== true || addrs.length > 0) return [];
+  return ['node.disposable: this broker cannot find its cluster. Set meta.addrs, or start it with --join HOST:PORT'];
+}
 
 /**
  * Checks the keys and certificates that the node itself reads at startup. Brokers have already checked those of their

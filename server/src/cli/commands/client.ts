@@ -1,6 +1,6 @@
 import { CLIENTS, type ClientsJson } from '../../admin/client-routes.ts';
 import { AdminClient } from '../admin-client.ts';
-import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../command.ts';
+import { ADMIN_FLAG, type Command, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
 import { printable, table } from '../table.ts';
 
 export const clientLs: Command = {
@@ -15,7 +15,8 @@ export const clientLs: Command = {
   async run(call) {
     const [user, limit = '1000'] = [call.flags.get('user'), call.flags.get('limit')];
     const query = new URLSearchParams({ limit, ...(user !== undefined && { user }) });
-    const { clients, more, silent = [] } = await new AdminClient(call).json<ClientsJson>('GET', `${CLIENTS}?${query}`);
+    const { clients, more, silent } = await new AdminClient(call).json<ClientsJson>('GET', `${CLIENTS}?${query}`);
+    warnIfIncomplete(call, silent);
     const isCluster = clients.some(({ node }) => node !== undefined);
     const rows = clients.map(({ protocol, clientId, user: name, peer, connectedMs, node }) => [
       ...[printable(clientId) || '-', protocol, printable(name) || '-', peer],
@@ -27,7 +28,6 @@ export const clientLs: Command = {
       [
         rows.length === 0 ? 'No clients.\n' : table(heads, rows),
         more ? 'More clients are connected: raise --limit.\n' : '',
-        ...silent.map((node) => `Node ${node} did not respond.\n`),
       ].join(''),
     );
   },

@@ -7,7 +7,15 @@ import {
   type ResetJson,
 } from '../../admin/group-routes.ts';
 import { AdminClient } from '../admin-client.ts';
-import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, JSON_FLAG, printResult } from '../command.ts';
+import {
+  ADMIN_FLAG,
+  type Call,
+  type Command,
+  DRY_RUN_FLAG,
+  JSON_FLAG,
+  printResult,
+  warnIfIncomplete,
+} from '../command.ts';
 import { usage } from '../parse.ts';
 import { printable, table } from '../table.ts';
 
@@ -19,10 +27,14 @@ export const groupLs: Command = {
   summary: 'List consumer groups and their lag',
   flags: { ...ADMIN_FLAG, json: JSON_FLAG },
   async run(call) {
-    const { groups } = await new AdminClient(call).json<{ groups: GroupJson[] }>('GET', GROUPS);
+    const { groups, silent } = await new AdminClient(call).json<{ groups: GroupJson[]; silent?: number[] }>(
+      'GET',
+      GROUPS,
+    );
+    warnIfIncomplete(call, silent);
     const rows = groups.map(({ group, state, members, lag }) => [group, state, members, lagText(lag)]);
     return printResult(call, groups, () =>
-      rows.length > 0
+      rows.length > 0 || silent !== undefined
         ? table(['GROUP', 'STATE', 'MEMBERS', 'LAG'], rows)
         : 'No consumer groups yet. A group is created when a Kafka consumer uses its group.id.\n',
     );

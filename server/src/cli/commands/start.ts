@@ -1,4 +1,5 @@
 import { resolve } from 'node:path';
+import { RobustError } from '@robustmq/core';
 import type { Config } from '@robustmq/core/config';
 import type { Bootstrap } from '@robustmq/meta';
 import { CONFIG_FLAGS, type Command, EXIT, type Flags } from '../command.ts';
@@ -50,7 +51,11 @@ export const start: Command = {
     const logger = createLogger(config.log);
     for (const warning of configWarnings(config)) logger.warn({}, warning);
     const guard = guardProcess(logger);
-    const node = await startNode(config, { logger, signal: io.signal, begin });
+    const node = await startNode(config, { logger, signal: io.signal, begin }).catch((error: unknown) => {
+      if (!isStopWhileWaiting(error, config)) throw error;
+      logger.info({ code: error.code }, `stopped: ${error.message}`);
+    });
+    if (node === undefined) return EXIT.ok;
     guard.watch(node);
     io.out(flags.has('json') ? startUpJson(node) : startUpText(node, io.env.ROBUST_SERVER_COMMAND));
     settleMemory();
@@ -108,6 +113,11 @@ function parseBootstrap(flags: Flags, { meta: { addrs = [], tokenFile } }: Confi
   if (tokenFile === undefined)
     throw usage(start, 'joining needs --token-file', 'Each member has the token in its data directory, in raft/TOKEN');
   return { kind: 'join', at, tokenFile };
+}
+
+/** A node with `meta.addrs` may wait for the other nodes indefinitely, so stopping it during startup is routine. */
+function isStopWhileWaiting(error: unknown, { meta: { addrs = [] } }: Config): error is RobustError {
+  return addrs.length > 0 && error instanceof RobustError && (error as RobustError).code === 'START_INTERRUPTED';
 }
 
 function stopRequested(signal: AbortSignal): Promise<void> {
