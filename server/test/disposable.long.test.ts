@@ -169,16 +169,20 @@ test(
 test(
   'listings are complete or name the missing broker, right after one of two is killed',
   async () => {
-    const [kept, killed] = await Promise.all([start('kept'), start('killed')]);
+    const kept = await start('kept');
     onTestFinished(() => kept.stop());
     const admin = kafkaOf(kept).admin();
     const groups = Array.from({ length: 8 }, (_, index) => `listed-${index}`);
+    const listsAll = () => expect.poll(async () => (await cli('group ls')).error, POLL_OPTIONS).toBe('');
+    // kafkajs's setOffsets fails if the group's coordinator moves, so the second broker starts afterwards
+    await listsAll();
     await admin.connect();
-    await cli('cluster balance');
     const partitions = [{ partition: 0, offset: '1' }];
     await Promise.all(groups.map((groupId) => admin.setOffsets({ groupId, topic: 'orders', partitions })));
     await admin.disconnect();
-    await expect.poll(async () => (await cli('group ls')).error, POLL_OPTIONS).toBe('');
+    const killed = await start('killed');
+    await cli('cluster balance');
+    await listsAll();
     await killed.kill();
     const [{ out, error }, sessions] = await Promise.all([cli('group ls'), http(member, 'api/v1/sessions')]);
     // on a slow machine the shards may have failed over already
