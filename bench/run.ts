@@ -19,6 +19,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     what: 'this node compared with Apache Kafka, mosquitto, aedes, RabbitMQ and Apache RocketMQ',
     file: 'peers.ts',
   },
+  events: { what: 'JSON events from kcat and the Java client, compared with Apache Kafka', file: 'events/events.ts' },
   storage: { what: 'local-file and memory compared with the raw disk', file: 'storage/storage.ts' },
   engine: { what: 'the engines given as arguments, on the same workloads', file: 'storage/engine.ts' },
   engines: {

@@ -14,6 +14,7 @@ import { usageOf } from '../peers/brokers.ts';
 import { median } from '../support/closed-loop.ts';
 import { machineFacts } from '../support/machine.ts';
 import { allowProfiles, printProfile } from '../support/profile.ts';
+import { selectByName } from '../support/select.ts';
 import { flood, floodByKcat, IN_FLIGHT, produceSteadily, type ShouldContinue, writeRecords } from './producers.ts';
 import { journal as journalOf, type Leader, SYSTEMS, type System } from './systems.ts';
 
@@ -130,12 +131,4 @@ function onAllBrokers(produce: (leader: Leader, shouldContinue: ShouldContinue) 
 
 function cpuSeconds({ pids }: System): number {
   return pids.reduce((sum, pid) => sum + usageOf(pid).seconds, 0);
-}
-
-function selectByName<T>(all: Readonly<Record<string, T>>, names = Object.keys(all).join()): [string, T][] {
-  return names.split(',').map((name) => {
-    const one = all[name];
-    if (one === undefined) throw new Error(`unknown name "${name}": choose from ${Object.keys(all).join(', ')}`);
-    return [name, one];
-  });
 }

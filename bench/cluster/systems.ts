@@ -13,7 +13,7 @@ export interface Leader {
   readonly partitions: readonly number[];
 }
 
-/** Three brokers on this machine. */
+/** Brokers on this machine, each a process. */
 export interface System {
   readonly pids: readonly number[];
   /** Creates a topic in which each broker leads `partitionsEach` partitions. */
@@ -27,7 +27,7 @@ const SETS = [`defaults.retention.bytes=${RETAINED_BYTES}`];
 const DEFAULT_REPLICAS = -1;
 
 /** Starts a system in its own folder. Disposing of `stack` stops it. */
-type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
+export type Start = (folder: string, stack: AsyncDisposableStack) => Promise<System>;
 
 /**
  * A three-node cluster on the journal engine. `bin`, if given, is the path of a server executable from another commit.
@@ -107,14 +107,14 @@ export async function journalTopic(nodes: ClusterNodes, name: string, each: numb
   );
 }
 
-async function create(port: number, topic: string, partitions: number, replicas: number): Promise<void> {
+export async function create(port: number, topic: string, partitions: number, replicas: number): Promise<void> {
   const wire = await KafkaWire.open(port);
   const error = await wire.createTopic(topic, partitions, replicas).finally(() => wire.close());
   if (error !== 0) throw new Error(`creating a topic: error ${error}`);
 }
 
 /** Waits until the broker leads `wanted` of the `all` partitions, not counting those that are about to leave it. */
-async function leaderAt(
+export async function leaderAt(
   port: number,
   topic: string,
   all: number,

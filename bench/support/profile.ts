@@ -31,7 +31,7 @@ export async function printProfile(pids: readonly number[], work: () => Promise<
     rateOf(() => (1024 * Number(new RegExp(`^${name} (\\d+)`, 'm').exec(proc('vmstat'))?.[1])) / 1e6 / pids.length);
   const rates = {
     cores: rateOf((pid) => usageOf(pid).seconds),
-    'cores in main threads': rateOf((pid) => Number.parseInt(proc(`${pid}/schedstat`), 10) / 1e9),
+    'cores in main threads': rateOf((pid) => usageOf(pid).mainThreadSeconds),
     'MB/s written to the disk': disk('pgpgout'),
     'MB/s read from the disk': disk('pgpgin'),
   };
