@@ -70,8 +70,8 @@ export async function estimateCensus(
  */
 export async function statusCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
   const summaries = await summariesOf(options, nodes).catch((error: unknown) => {
-    // a broker asks other nodes, which may be starting or stopping
-    if (!isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED')) throw error;
+    // a broker asks other nodes, which may be starting or stopping, and an engine may not have loaded its rows yet
+    if (!isStorageError(error, 'NODE_DOWN', 'TIMEOUT', 'CLOSED', 'META_UNAVAILABLE')) throw error;
     return undefined;
   });
   const isSufficient = ({ offline, lost, unreplicated }: SegmentCensus): boolean =>

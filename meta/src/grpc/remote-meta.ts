@@ -26,7 +26,7 @@ import { type Failover, RETRY_MS } from './failover.ts';
  * while all members are slow.
  */
 const POLL_TIMEOUT_MS = { first: 1000, most: 4000 };
-/** An election takes two seconds at most, unless something is wrong. */
+/** An election takes less than three seconds, unless something is wrong. */
 const UNHEALTHY_AFTER_MS = 4000;
 
 export interface RemoteMetaOptions {

@@ -78,8 +78,13 @@ export class RaftClient implements Meta {
     return entriesOf(await this.#call('get', key))[0];
   }
 
-  async list(options: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
-    const page = await this.#call('list', options);
+  async list({ prefix, after, limit }: Parameters<Meta['list']>[0]): ReturnType<Meta['list']> {
+    // other properties of the caller's object might not be cloneable, which would fail a whole batch of calls
+    const page = await this.#call('list', {
+      prefix,
+      ...(after !== undefined && { after }),
+      ...(limit !== undefined && { limit }),
+    });
     return { ...page, entries: entriesOf(page.entries) };
   }
 

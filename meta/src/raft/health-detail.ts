@@ -4,7 +4,7 @@ import type { AddressBook } from './address-book.ts';
 import { removed } from './join.ts';
 import type { Member } from './member.ts';
 
-/** An election takes two seconds at most, unless something is wrong. */
+/** An election takes less than three seconds, unless something is wrong. */
 const NO_LEADER_MS = 4000;
 
 const DISK_FULL =

@@ -42,7 +42,7 @@ it("the nodes' heartbeats cost a member one database write a second, and no read
     );
   await beat(0);
   await Promise.all(clients.map((client) => client.list({ prefix: '', limit: 10 })));
-  const [writes, reads] = [vi.spyOn(LevelRows.prototype, 'write'), vi.spyOn(LevelRows.prototype, 'get')];
+  const [writes, reads] = [vi.spyOn(LevelRows.prototype, 'write'), vi.spyOn(LevelRows.prototype, 'getBlocking')];
   for (let count = 1; count <= 2 * SECONDS; count++) {
     expect((await beat(count)).map(({ ok }) => ok)).toEqual([true, true, true]);
     await clock.advance(500);

@@ -1,6 +1,5 @@
 import { type Clock, type Counter, type Histogram, type Metrics, Pace, systemClock } from '@robustmq/core';
-import { type Metric, Registry } from 'prom-client';
-import { registerProcessMetrics } from './process-metrics.ts';
+import { collectDefaultMetrics, type Metric, Registry } from 'prom-client';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -28,7 +27,7 @@ export class PrometheusMetrics implements Metrics {
 
   /** Adds the process metrics: memory, CPU, garbage collection, event loop lag. */
   addProcessMetrics(): void {
-    registerProcessMetrics(this.#registry);
+    collectDefaultMetrics({ register: this.#registry });
   }
 
   counter(name: string, help: string, labels: Labels = {}): Counter {
