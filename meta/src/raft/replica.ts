@@ -231,8 +231,8 @@ export class Replica {
   }
 
   async close(): Promise<void> {
+    this.#flush(); // the next start detects a truncated log by the position of the rows
     this.#isStopped = true;
-    this.#flushTimer?.cancel();
     await this.#writing;
     await this.#rows.close();
   }

@@ -27,7 +27,10 @@ it('nodes with TLS form one cluster, admit unlisted nodes, and find each other a
   const { nodes, addrs, tokenFile } = await listed(3, { tls });
   const unlisted = [await node({ addrs, tokenFile, tls, roles: ['broker'] }), await node({ addrs, tokenFile, tls })];
   const early = [...unlisted, nodes[2], nodes[0]].map(start);
-  for (const { detail } of early) await expect.poll(detail).toMatch(`meta.addrs: ${addrs[1]} refuses connections`);
+  for (const [at, { detail }] of early.entries()) {
+    const reason = at === 0 ? 'no node of meta.addrs answers as a member of a cluster' : 'every node of meta.addrs';
+    await expect.poll(detail).toMatch(`${reason}: ${addrs[1]} refuses connections`);
+  }
   const metas = await Promise.all([...early, start(nodes[1])].map(({ opened }) => opened));
   expect(metas.map(({ member }) => member.isFounder)).toEqual([false, false, false, true, false]);
   expect(metas.slice(0, 2).map(({ member }) => member.nodeId > 3)).toEqual([true, true]);
