@@ -9,13 +9,13 @@ import {
   type Principal,
   type Timer,
 } from '@robustmq/core';
+import { FramePool } from '@robustmq/core/internal';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
 import { Coordinators } from './coordinator/coordinators.ts';
 import { FetchReadAhead } from './fetch/read-ahead.ts';
 import { FilteredTopics } from './filtered/filtered-topics.ts';
-import { FramePool } from './frame-pool.ts';
 import { consumerGroups } from './groups/consumer-groups.ts';
 import { createMetrics } from './metrics.ts';
 import { SocketPort } from './net/socket-port.ts';

@@ -1,12 +1,12 @@
 import type { ClientLog } from '@robustmq/broker-common';
 import { TimeBudget } from '@robustmq/broker-common/internal';
 import { describeError, type Timer } from '@robustmq/core';
+import type { Receiver } from '@robustmq/core/internal';
 import type { Identity } from './access/identity.ts';
 import type { ApiRegistry } from './api/registry.ts';
 import { KafkaProtocolError, malformed } from './errors.ts';
 import { ADMISSION_BYTES, Frames } from './frames.ts';
 import type { CloseReason } from './metrics.ts';
-import type { Receiver } from './net/direct-socket.ts';
 import type { RequestHost, Slot } from './pending-request.ts';
 import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
 import type { Endpoint, Services } from './services.ts';

@@ -1,6 +1,6 @@
 import { otherProtocolHint } from '@robustmq/broker-common';
+import type { FramePool } from '@robustmq/core/internal';
 import { KafkaProtocolError } from './errors.ts';
-import type { FramePool } from './frame-pool.ts';
 
 /** The API key, API version and correlation id that follow the size in every request. */
 export const MIN_REQUEST_BYTES = 8;

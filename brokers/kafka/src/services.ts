@@ -10,9 +10,9 @@ import type {
   SchemaCheck,
   StorageAdapter,
 } from '@robustmq/core';
+import type { FramePool } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
-import type { FramePool } from './frame-pool.ts';
 import type { GroupCoordinator } from './groups/commands.ts';
 import type { KafkaMetrics } from './metrics.ts';
 import type { OutputAccount } from './output-account.ts';

@@ -1,5 +1,5 @@
+import { FramePool } from '@robustmq/core/internal';
 import { expect, test } from 'vitest';
-import { FramePool } from '../src/frame-pool.ts';
 import { ADMISSION_BYTES, Frames } from '../src/frames.ts';
 
 function frame(size: number, fill: number): Buffer {

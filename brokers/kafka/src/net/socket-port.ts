@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
+import { readDirectly } from '@robustmq/core/internal';
 import type { Connection, ConnectionPort } from '../connection.ts';
 import type { Services } from '../services.ts';
-import { readDirectly } from './direct-socket.ts';
 import type { Flushable, TurnWriter } from './turn-writer.ts';
 
 /** Adapts a TCP socket for a connection. It makes one corked write per event loop turn and bounds unread output. */

@@ -1,11 +1,10 @@
 import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { FramePool, readDirectly } from '@robustmq/core/internal';
 import { SeededRandom } from '@robustmq/core/testing';
 import { afterEach, expect, it } from 'vitest';
 import { seed } from '../../../../test/support/seeds.ts';
-import { FramePool } from '../../src/frame-pool.ts';
 import { Frames } from '../../src/frames.ts';
-import { readDirectly } from '../../src/net/direct-socket.ts';
 
 let server: Server;
 

@@ -9,6 +9,7 @@ import {
   silentLogger,
   systemRandom,
 } from '@robustmq/core';
+import { FramePool } from '@robustmq/core/internal';
 import { VirtualClock } from '@robustmq/core/testing';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { Identity } from '../../src/access/identity.ts';
@@ -17,7 +18,6 @@ import { Connection, type ConnectionPort, type ConnectionServices } from '../../
 import { Coordinators } from '../../src/coordinator/coordinators.ts';
 import { FetchReadAhead } from '../../src/fetch/read-ahead.ts';
 import { FilteredTopics } from '../../src/filtered/filtered-topics.ts';
-import { FramePool } from '../../src/frame-pool.ts';
 import { createMetrics } from '../../src/metrics.ts';
 import { OutputAccount } from '../../src/output-account.ts';
 import { codecOf } from '../../src/schema/compile.ts';

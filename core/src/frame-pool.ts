@@ -38,7 +38,7 @@ export class FramePool {
    * Returns a buffer to the pool. Nothing may read it afterwards, because the next request overwrites it. Foreign and
    * already returned buffers are ignored.
    */
-  give(frame: Buffer): void {
+  give(frame: Uint8Array): void {
     const memory = Buffer.from(frame.buffer);
     if (!this.#lent.delete(frame.buffer) || memory.length > this.#limitBytes) return;
     this.#free.push(memory);
