@@ -33,7 +33,7 @@ const BENCHMARKS: Readonly<Record<string, Benchmark>> = {
     file: 'archive/archive.ts',
     needs: ['s3-servers minio'],
   },
-  start: { what: 'time from launch to the first connection; idle memory', file: 'server/start.ts' },
+  start: { what: 'time until a node is ready, time of a CLI command; idle memory', file: 'server/start.ts' },
   recovery: { what: 'time until every shard responds after kill -9 with 11 GiB of data', file: 'storage/recovery.ts' },
   takeover: { what: 'time to take over a thousand open segments after kill -9', file: 'storage/takeover.ts' },
   meta: {

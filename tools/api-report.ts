@@ -40,7 +40,7 @@ function reportOf(folder: string, name: string, exports: Readonly<Record<string,
   const exported = new Map<string, Declaration>();
   const lines = [`# ${name}: its public types`, '', NOTE];
   for (const [key, source] of Object.entries(exports)) {
-    if (!source.endsWith('.ts') || key === './internal') continue;
+    if (!source.endsWith('.ts') || key.startsWith('./internal')) continue;
     const entry = join(ROOT, folder, source.replace('./src/', 'dist/').replace(/\.ts$/, '.d.ts'));
     lines.push('', `## \`${name}${key.slice(1)}\``, '');
     for (const [as, declaration] of declarations.exportsOf(entry)) {

@@ -1,11 +1,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { COMMANDS } from '../src/cli/commands.ts';
+import { allCommands } from '../src/cli/commands.ts';
 import { command, inFolder, withNode } from './node-fixture.ts';
 
 test("every command's help lists its flags", async () => {
-  for (const verb of COMMANDS) {
+  for (const verb of await allCommands()) {
     const { code, out } = await command([...verb.name.split(' '), '--help']);
     expect(code).toBe(0);
     for (const flag of Object.keys(verb.flags)) expect(out).toContain(`--${flag}`);
@@ -17,7 +17,7 @@ test('the manual page and each completion script list every command and flag', a
     [['man'], ['completion', 'bash'], ['completion', 'zsh'], ['completion', 'fish']].map((words) => command(words)),
   );
   for (const { out } of texts)
-    for (const { name, flags } of COMMANDS)
+    for (const { name, flags } of await allCommands())
       for (const word of [...name.split(' '), ...Object.keys(flags)])
         expect(out).toContain(word.replaceAll('-', out.startsWith('.TH') ? '\\-' : '-'));
 });

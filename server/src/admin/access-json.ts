@@ -1,6 +1,7 @@
 /** Users and rules as the Admin API represents them. */
 import type { Rule } from '@robustmq/broker-common';
-import { type JsonSchema, ROLES, type Role } from '@robustmq/core';
+import type { JsonSchema, Role } from '@robustmq/core';
+import { ROLES } from '@robustmq/core/internal/cli';
 
 export const USERS: string = '/api/v1/users';
 export const RULES: string = '/api/v1/rules';

@@ -4,9 +4,8 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
+import { ARCHIVE } from './paths.ts';
 import { findTopic } from './topic-routes.ts';
-
-export const ARCHIVE: string = '/api/v1/archive';
 
 export interface ArchiveJson extends ArchiveStatus {
   /** Nodes that did not respond; their shards are missing from the result. */

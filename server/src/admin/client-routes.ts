@@ -4,10 +4,8 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
+import { CLIENTS, SESSIONS } from './paths.ts';
 import { parseLimit } from './query.ts';
-
-export const CLIENTS: string = '/api/v1/clients';
-export const SESSIONS: string = '/api/v1/sessions';
 
 const MAX_CLIENTS = 10_000;
 const MAX_SESSIONS = 1000;

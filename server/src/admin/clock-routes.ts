@@ -2,8 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
-
-export const CLOCK: string = '/api/v1/clock';
+import { CLOCK } from './paths.ts';
 
 export interface ClockJson {
   /** The machine's wall time, and the time used for deletion by age, both in ISO 8601. */

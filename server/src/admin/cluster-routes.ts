@@ -5,9 +5,8 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { CLUSTER } from './paths.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
-
-export const CLUSTER: string = '/api/v1/cluster';
 
 export interface ClusterJson extends ClusterStatus {
   /** The node that served this request. */

@@ -5,12 +5,10 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { DEAD_LETTERS, MAX_DEAD_LETTERS } from './paths.ts';
 import { parseLimit } from './query.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
-
-export const DEAD_LETTERS: string = '/api/v1/dead-letters';
-export const MAX_DEAD_LETTERS = 1000;
 
 /** If the next wanted dead letter is further away than this, seek to it instead of reading on. */
 const MAX_SCAN_GAP = 1000;

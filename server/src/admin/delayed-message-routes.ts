@@ -5,12 +5,11 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { notReady } from './errors.ts';
 import { documented } from './openapi.ts';
+import { LATER, TOPICS } from './paths.ts';
 import { parseLimit } from './query.ts';
 import { fromJson, RECORD_FIELDS, type RecordJson, toJson } from './record-json.ts';
-import { checkBody, TOPICS } from './topic-routes.ts';
+import { checkBody } from './topic-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
-
-export const LATER: string = '/api/v1/later';
 
 export interface ScheduleJson {
   readonly delay?: string | number;

@@ -6,9 +6,8 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { EVENTS } from './paths.ts';
 import { responseStream } from './response-stream.ts';
-
-export const EVENTS: string = '/api/v1/events';
 
 const INTERVAL_MS = 2000;
 const MAX_STREAMS = 64;

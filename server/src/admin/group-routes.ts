@@ -15,10 +15,9 @@ import type { AdminContext } from './context.ts';
 import { addLag, type Lag, LagReader, lagBetween, NO_LAG } from './group-lag.ts';
 import { type NodeResponses, withAbsentCoordinators } from './node-reports.ts';
 import { documented } from './openapi.ts';
+import { GROUPS } from './paths.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
-
-export const GROUPS: string = '/api/v1/groups';
 
 /** How long a listing waits to open shards that have not been used since startup. */
 const OPEN_TIMEOUT_MS = 2000;

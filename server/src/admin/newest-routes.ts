@@ -5,8 +5,9 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { TOPICS } from './paths.ts';
 import { type RecordJson, toJson } from './record-json.ts';
-import { findTopic, TOPICS } from './topic-routes.ts';
+import { findTopic } from './topic-routes.ts';
 
 interface KeyQuery {
   readonly key?: string;

@@ -15,12 +15,11 @@ import { allow, mayDo, revocationError } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { QUEUES } from './paths.ts';
 import { type RecordJson, toJson } from './record-json.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { clientGoneSignal } from './response-stream.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
-
-export const QUEUES: string = '/api/v1/queues';
 
 const MAX_MESSAGES = 1000;
 const MAX_WAIT_MS = 20_000;

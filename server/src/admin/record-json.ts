@@ -1,6 +1,6 @@
-import { utf8Text } from '@robustmq/broker-common';
 import type { JsonSchema, Pace, RecordHeader, RecordToWrite, StoredRecord } from '@robustmq/core';
 import { type Json, validateData } from '@robustmq/core/config';
+import { jsonOf } from './bytes-json.ts';
 import { invalidRequest } from './errors.ts';
 import { checkBody } from './topic-routes.ts';
 
@@ -104,11 +104,6 @@ export function toJson(record: StoredRecord, shard: number): RecordJson {
       ? {}
       : { headers: headers.map((header): HeaderJson => ({ key: header.key, ...jsonOf('value', header.value) })) }),
   };
-}
-
-export function jsonOf(name: 'key' | 'value', bytes: Uint8Array | null): Record<string, string | null> {
-  const text = bytes && utf8Text(bytes);
-  return text === undefined ? { [`${name}Base64`]: Buffer.from(bytes ?? []).toString('base64') } : { [name]: text };
 }
 
 function bytesOf(plain: string | null | undefined, encoded: string | undefined): Uint8Array | null {

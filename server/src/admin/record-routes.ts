@@ -6,12 +6,13 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { allow, revocationError } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { documented } from './openapi.ts';
+import { TOPICS } from './paths.ts';
 import { parseCount } from './query.ts';
 import { checkPublish, fromJson, PUBLISH, type RecordJson } from './record-json.ts';
 import { recordsIn, writeLines } from './record-lines.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { responseStream } from './response-stream.ts';
-import { findTopic, TOPICS } from './topic-routes.ts';
+import { findTopic } from './topic-routes.ts';
 import { topicToWrite } from './topic-to-write.ts';
 
 type ByName = { Params: { name: string } };

@@ -4,12 +4,13 @@ import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { TOPICS } from './paths.ts';
 import { parseCount, parseLimit } from './query.ts';
 import { recordsIn } from './record-lines.ts';
 import { type SearchJson, searchRecords } from './record-search.ts';
 import { offsetOf, resetTarget } from './reset-target.ts';
 import { clientGoneSignal } from './response-stream.ts';
-import { findTopic, TOPICS } from './topic-routes.ts';
+import { findTopic } from './topic-routes.ts';
 
 const MAX_RECORDS = 500;
 

@@ -7,10 +7,9 @@ import { reportChange } from './audit-changes.ts';
 import type { AdminContext } from './context.ts';
 import { type ErrorBody, notReady } from './errors.ts';
 import { documented } from './openapi.ts';
+import { SNAPSHOTS } from './paths.ts';
 import { clientGoneSignal, type ResponseStream, responseStream } from './response-stream.ts';
 import { checkBody } from './topic-routes.ts';
-
-export const SNAPSHOTS: string = '/api/v1/snapshots';
 
 /** The request cannot choose a location; only the configuration does. */
 const CREATE_SNAPSHOT: JsonSchema = {

@@ -16,10 +16,8 @@ import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
+import { TOPIC_SETTINGS, TOPICS } from './paths.ts';
 import { parseCount } from './query.ts';
-
-export const TOPICS: string = '/api/v1/topics';
-export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
 
 const settings: JsonSchema = {
   type: 'object',

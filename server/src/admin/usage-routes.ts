@@ -6,10 +6,8 @@ import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
 import type { TopicUsageReport } from './own-reports.ts';
+import { ENGINES, USAGE } from './paths.ts';
 import { parseCount, parseLimit } from './query.ts';
-
-export const USAGE: string = '/api/v1/usage';
-export const ENGINES: string = '/api/v1/engines';
 
 const MAX_TOPICS = 100;
 

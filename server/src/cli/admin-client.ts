@@ -1,6 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { RobustError } from '@robustmq/core';
-import { redactUrl } from '@robustmq/core/internal';
+import { RobustError, redactUrl } from '@robustmq/core/internal/cli';
 import type { Call } from './command.ts';
 
 const DEFAULT_URL = 'http://127.0.0.1:9644';

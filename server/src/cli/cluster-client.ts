@@ -1,4 +1,5 @@
-import { CLUSTER, type ClusterJson } from '../admin/cluster-routes.ts';
+import type { ClusterJson } from '../admin/cluster-routes.ts';
+import { CLUSTER } from '../admin/paths.ts';
 import { AdminClient } from './admin-client.ts';
 import type { Call, Command } from './command.ts';
 import { usage } from './parse.ts';

@@ -1,6 +1,6 @@
 /** Formats cluster status for display. */
-import { type DrainProgress, hasRole, NODE_ROLES, type ShardsOnNode, type TopicSegments } from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
+import type { DrainProgress, ShardsOnNode, TopicSegments } from '@robustmq/core';
+import { formatUnit, hasRole, NODE_ROLES } from '@robustmq/core/internal/cli';
 import type { ClusterJson } from '../admin/cluster-routes.ts';
 import { roughSize } from './progress.ts';
 import { table } from './table.ts';

@@ -1,95 +1,66 @@
 import type { Command } from './command.ts';
-import { aclAdd, aclDelete, aclExplain, aclLs } from './commands/acl.ts';
-import { archiveCat, archiveLs } from './commands/archive.ts';
-import { archiveRestore } from './commands/archive-restore.ts';
-import { archiveStatus } from './commands/archive-status.ts';
-import { archiveVerify } from './commands/archive-verify.ts';
-import { check } from './commands/check.ts';
-import { clientKick, clientLs } from './commands/client.ts';
-import { clockAccept, clockShow } from './commands/clock.ts';
-import { clusterCommands } from './commands/cluster.ts';
-import { clusterInit, clusterJoin } from './commands/cluster-begin.ts';
-import { clusterRecover } from './commands/cluster-recover.ts';
-import { configInit, configPrint, configSchema } from './commands/config.ts';
-import { cost } from './commands/cost.ts';
-import { deadLetterCommands } from './commands/dead.ts';
-import { enginesLs } from './commands/engines.ts';
-import { explain } from './commands/explain.ts';
-import { groupDelete, groupDescribe, groupLs, groupReset } from './commands/group.ts';
-import { laterAdd, laterCancel, laterLs } from './commands/later.ts';
-import { pub } from './commands/pub.ts';
-import { queueCommands } from './commands/queue.ts';
-import { quotaLs, quotaSet } from './commands/quota.ts';
-import { schemaCommands } from './commands/schema.ts';
-import { setupCommands } from './commands/setup.ts';
-import { snapshotCommands } from './commands/snapshot.ts';
-import { start } from './commands/start.ts';
-import { status } from './commands/status.ts';
-import { sub } from './commands/sub.ts';
-import {
-  topicAlter,
-  topicCreate,
-  topicDelete,
-  topicDescribe,
-  topicGet,
-  topicLs,
-  topicRecover,
-} from './commands/topic.ts';
-import { userAdd, userAlter, userDelete, userLs } from './commands/user.ts';
+
+/** The commands whose names begin with these words, and how to load them. */
+type Entry = readonly [prefixes: readonly string[], load: () => Promise<readonly Command[]>];
+
+/** Loads only the commands that the words may name. Loading all of them takes longer than most commands run. */
+export function commandsMatching(words: readonly string[]): Promise<Command[]> {
+  const matches = (prefix: string): boolean => prefix.split(' ').every((word, at) => words[at] === word);
+  return loadEntries(ENTRIES.filter(([prefixes]) => prefixes.some(matches)));
+}
 
 /** In the order shown by `--help`. */
-export const COMMANDS: readonly Command[] = [
-  start,
-  status,
-  check,
-  configPrint,
-  configSchema,
-  configInit,
-  clockShow,
-  clockAccept,
-  clusterInit,
-  clusterJoin,
-  ...clusterCommands,
-  clusterRecover,
-  enginesLs,
-  cost,
-  topicLs,
-  topicCreate,
-  topicDescribe,
-  topicGet,
-  topicAlter,
-  topicDelete,
-  topicRecover,
-  groupLs,
-  groupDescribe,
-  groupReset,
-  groupDelete,
-  ...queueCommands,
-  ...deadLetterCommands,
-  ...schemaCommands,
-  clientLs,
-  clientKick,
-  userLs,
-  userAdd,
-  userAlter,
-  userDelete,
-  aclLs,
-  aclAdd,
-  aclDelete,
-  aclExplain,
-  quotaLs,
-  quotaSet,
-  archiveStatus,
-  archiveLs,
-  archiveCat,
-  archiveVerify,
-  archiveRestore,
-  ...snapshotCommands,
-  pub,
-  sub,
-  laterAdd,
-  laterLs,
-  laterCancel,
-  explain,
-  ...setupCommands(() => COMMANDS),
+export function allCommands(): Promise<Command[]> {
+  return loadEntries(ENTRIES);
+}
+
+async function loadEntries(entries: readonly Entry[]): Promise<Command[]> {
+  return (await Promise.all(entries.map(([, load]) => load()))).flat();
+}
+
+const ENTRIES: readonly Entry[] = [
+  [['start'], () => import('./commands/start.ts').then((m) => [m.start])],
+  [['status'], () => import('./commands/status.ts').then((m) => [m.status])],
+  [['check'], () => import('./commands/check.ts').then((m) => [m.check])],
+  [['config'], () => import('./commands/config.ts').then((m) => [m.configPrint, m.configSchema, m.configInit])],
+  [['clock'], () => import('./commands/clock.ts').then((m) => [m.clockShow, m.clockAccept])],
+  [['cluster'], () => import('./commands/cluster-begin.ts').then((m) => [m.clusterInit, m.clusterJoin])],
+  [['cluster'], () => import('./commands/cluster.ts').then((m) => m.clusterCommands)],
+  [['cluster recover'], () => import('./commands/cluster-recover.ts').then((m) => [m.clusterRecover])],
+  [['engines'], () => import('./commands/engines.ts').then((m) => [m.enginesLs])],
+  [['cost'], () => import('./commands/cost.ts').then((m) => [m.cost])],
+  [
+    ['topic'],
+    () =>
+      import('./commands/topic.ts').then((m) => [
+        m.topicLs,
+        m.topicCreate,
+        m.topicDescribe,
+        m.topicGet,
+        m.topicAlter,
+        m.topicDelete,
+        m.topicRecover,
+      ]),
+  ],
+  [
+    ['group'],
+    () => import('./commands/group.ts').then((m) => [m.groupLs, m.groupDescribe, m.groupReset, m.groupDelete]),
+  ],
+  [['queue'], () => import('./commands/queue.ts').then((m) => m.queueCommands)],
+  [['dead'], () => import('./commands/dead.ts').then((m) => m.deadLetterCommands)],
+  [['schema'], () => import('./commands/schema.ts').then((m) => m.schemaCommands)],
+  [['client'], () => import('./commands/client.ts').then((m) => [m.clientLs, m.clientKick])],
+  [['user'], () => import('./commands/user.ts').then((m) => [m.userLs, m.userAdd, m.userAlter, m.userDelete])],
+  [['acl'], () => import('./commands/acl.ts').then((m) => [m.aclLs, m.aclAdd, m.aclDelete, m.aclExplain])],
+  [['quota'], () => import('./commands/quota.ts').then((m) => [m.quotaLs, m.quotaSet])],
+  [['archive status'], () => import('./commands/archive-status.ts').then((m) => [m.archiveStatus])],
+  [['archive ls', 'archive cat'], () => import('./commands/archive.ts').then((m) => [m.archiveLs, m.archiveCat])],
+  [['archive verify'], () => import('./commands/archive-verify.ts').then((m) => [m.archiveVerify])],
+  [['archive restore'], () => import('./commands/archive-restore.ts').then((m) => [m.archiveRestore])],
+  [['snapshot'], () => import('./commands/snapshot.ts').then((m) => m.snapshotCommands)],
+  [['pub'], () => import('./commands/pub.ts').then((m) => [m.pub])],
+  [['sub'], () => import('./commands/sub.ts').then((m) => [m.sub])],
+  [['later'], () => import('./commands/later.ts').then((m) => [m.laterAdd, m.laterLs, m.laterCancel])],
+  [['explain'], () => import('./commands/explain.ts').then((m) => [m.explain])],
+  [['completion', 'man', 'systemd'], () => import('./commands/setup.ts').then((m) => m.setupCommands(allCommands))],
 ];

@@ -1,9 +1,10 @@
 import type { Config } from '@robustmq/core/config';
-import { nodeConfig } from '../node/node-config.ts';
 import type { Call } from './command.ts';
 
 /** Loads the configuration from a command's flags and environment. */
-export function configure({ flags, io }: Call): Promise<Config> {
+export async function configure({ flags, io }: Call): Promise<Config> {
+  // imported lazily, because it loads all of core
+  const { nodeConfig } = await import('../node/node-config.ts');
   return nodeConfig({
     file: flags.get('config'),
     env: io.env,

@@ -1,5 +1,7 @@
-import { type Amount, RobustError, sleep, systemClock } from '@robustmq/core';
-import { ARCHIVE, type ArchiveJson } from '../admin/archive-routes.ts';
+import type { Amount } from '@robustmq/core';
+import { RobustError, sleep, systemClock } from '@robustmq/core/internal/cli';
+import type { ArchiveJson } from '../admin/archive-routes.ts';
+import { ARCHIVE } from '../admin/paths.ts';
 import { AdminClient } from './admin-client.ts';
 import type { Call, Flag } from './command.ts';
 import { keepAlive } from './keep-alive.ts';

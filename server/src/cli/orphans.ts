@@ -1,5 +1,5 @@
 import type { OrphanObject } from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
+import { formatUnit } from '@robustmq/core/internal/cli';
 
 /**
  * Counts objects with segments that the manifest does not list, and keeps some of their names. Used by commands that

@@ -1,5 +1,4 @@
-import { RobustError } from '@robustmq/core';
-import { didYouMean } from '@robustmq/core/config';
+import { didYouMean, RobustError } from '@robustmq/core/internal/cli';
 import { type Command, type Flag, Flags } from './command.ts';
 
 export interface Parsed {

@@ -1,4 +1,5 @@
-import { type Clock, systemClock } from '@robustmq/core';
+import type { Clock } from '@robustmq/core';
+import { systemClock } from '@robustmq/core/internal/cli';
 import type { Io } from './command.ts';
 
 /** Operations that finish sooner than this print no progress. */

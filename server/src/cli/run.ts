@@ -1,9 +1,7 @@
-import { describeError, RobustError } from '@robustmq/core';
-import { ConfigError, didYouMean } from '@robustmq/core/config';
-import { errorToJson } from '@robustmq/core/internal';
+import { ConfigError, describeError, didYouMean, errorToJson, RobustError } from '@robustmq/core/internal/cli';
 import { VERSION } from '../version.ts';
 import { type Command, EXIT, type Io } from './command.ts';
-import { start } from './commands/start.ts';
+import { allCommands, commandsMatching } from './commands.ts';
 import { commandHelp, overview } from './help.ts';
 import { findCommand, parseArguments, usage } from './parse.ts';
 
@@ -24,14 +22,12 @@ async function dispatch(words: readonly string[], io: Io): Promise<number> {
     io.out(`${VERSION}\n`);
     return EXIT.ok;
   }
-  // starting a node does not wait for the other commands to load
-  const commands = first === start.name ? [start] : (await import('./commands.ts')).COMMANDS;
   if (first === undefined || first === 'help' || first === '--help' || first === '-h') {
-    io.out(overview(commands));
+    io.out(overview(await allCommands()));
     return first === undefined ? EXIT.usage : EXIT.ok;
   }
-  const found = findCommand(words, commands);
-  if (found === undefined) return unknownCommand(words, commands, io);
+  const found = findCommand(words, await commandsMatching(words));
+  if (found === undefined) return unknownCommand(words, await allCommands(), io);
   const { operands, flags, help } = parseArguments(found.command, found.rest);
   if (help) {
     io.out(commandHelp(found.command));

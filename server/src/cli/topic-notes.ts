@@ -1,4 +1,4 @@
-import { RobustError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core/internal/cli';
 import { AdminClient } from './admin-client.ts';
 import type { Call } from './command.ts';
 import { printable } from './table.ts';

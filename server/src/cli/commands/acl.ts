@@ -1,4 +1,5 @@
-import { type AccessRule, RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core';
+import type { AccessRule } from '@robustmq/core';
+import { RULE_OPERATIONS, RULE_RESOURCES } from '@robustmq/core/internal/cli';
 import { ruleUserWarning } from '../../access/rule-user.ts';
 import { RULES, type RuleJson, type VerdictJson } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';

@@ -1,5 +1,5 @@
-import { type Amount, type ManifestStatus, messageWithHint, type ShardArchiveStatus } from '@robustmq/core';
-import { formatUnit } from '@robustmq/core/config';
+import type { Amount, ManifestStatus, ShardArchiveStatus } from '@robustmq/core';
+import { formatUnit, messageWithHint } from '@robustmq/core/internal/cli';
 import type { ArchiveJson } from '../../admin/archive-routes.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult } from '../command.ts';
 import { fetchArchiveStatus, sumOf, WAIT_FLAG, waitForMoves } from '../moves.ts';

@@ -1,4 +1,5 @@
-import { CLIENTS, type ClientsJson } from '../../admin/client-routes.ts';
+import type { ClientsJson } from '../../admin/client-routes.ts';
+import { CLIENTS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, JSON_FLAG, printResult, warnIfIncomplete } from '../command.ts';
 import { printable, table } from '../table.ts';

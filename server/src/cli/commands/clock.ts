@@ -1,4 +1,5 @@
-import { CLOCK, type ClockJson } from '../../admin/clock-routes.ts';
+import type { ClockJson } from '../../admin/clock-routes.ts';
+import { CLOCK } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult } from '../command.ts';
 

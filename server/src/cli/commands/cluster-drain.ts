@@ -1,5 +1,7 @@
-import { type DrainProgress, hasRole, type NodeInCluster, RobustError, sleep, systemClock } from '@robustmq/core';
-import { CLUSTER, type ClusterJson } from '../../admin/cluster-routes.ts';
+import type { DrainProgress, NodeInCluster } from '@robustmq/core';
+import { hasRole, RobustError, sleep, systemClock } from '@robustmq/core/internal/cli';
+import type { ClusterJson } from '../../admin/cluster-routes.ts';
+import { CLUSTER } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { fetchCluster, parseNodeId } from '../cluster-client.ts';
 import { drainText } from '../cluster-text.ts';

@@ -1,6 +1,6 @@
-import { type ClusterOperator, RobustError } from '@robustmq/core';
-import { stringify } from 'yaml';
-import { CLUSTER } from '../../admin/cluster-routes.ts';
+import type { ClusterOperator } from '@robustmq/core';
+import { RobustError } from '@robustmq/core/internal/cli';
+import { CLUSTER } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { fetchCluster, parseNodeId } from '../cluster-client.ts';
 import { membersText, statusText } from '../cluster-text.ts';
@@ -81,6 +81,9 @@ export const clusterRules: Command = {
           acceptDataLoss: call.flags.has('accept-data-loss'),
         })
       : await admin.json<Rules>('GET', `${CLUSTER}/rules`);
+    const { stringify } = await import('yaml'); // imported lazily, so that the other cluster commands start faster
+    const yaml = ({ rules, defaults, autoCreate }: Rules['shared']): string =>
+      stringify({ topics: rules.map(({ match, overrides }) => ({ match, ...overrides })), defaults, autoCreate });
     return printResult(call, rules, () => {
       const ownRules = rules.areSame ? '' : `\n# This node's configuration says:\n${yaml(rules.own)}`;
       return `${yaml(rules.shared)}${ownRules}`;
@@ -115,7 +118,3 @@ export const clusterCommands: readonly Command[] = [
 ];
 
 type Rules = ReturnType<ClusterOperator['rules']>;
-
-function yaml({ rules, defaults, autoCreate }: Rules['shared']): string {
-  return stringify({ topics: rules.map(({ match, overrides }) => ({ match, ...overrides })), defaults, autoCreate });
-}

@@ -1,10 +1,5 @@
-import {
-  DEAD_LETTERS,
-  type DeadLetterJson,
-  type DeadLettersJson,
-  type HandledJson,
-  MAX_DEAD_LETTERS,
-} from '../../admin/dead-letter-routes.ts';
+import type { DeadLetterJson, DeadLettersJson, HandledJson } from '../../admin/dead-letter-routes.ts';
+import { DEAD_LETTERS, MAX_DEAD_LETTERS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';

@@ -1,5 +1,4 @@
-import { RobustError } from '@robustmq/core';
-import { didYouMean } from '@robustmq/core/config';
+import { didYouMean, RobustError } from '@robustmq/core/internal/cli';
 import { ERRORS } from '../../errors-explained.ts';
 import { type Command, EXIT, JSON_FLAG } from '../command.ts';
 

@@ -1,11 +1,6 @@
 import type { Lag } from '../../admin/group-lag.ts';
-import {
-  GROUPS,
-  type GroupDetailsJson,
-  type GroupJson,
-  type PositionJson,
-  type ResetJson,
-} from '../../admin/group-routes.ts';
+import type { GroupDetailsJson, GroupJson, PositionJson, ResetJson } from '../../admin/group-routes.ts';
+import { GROUPS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import {
   ADMIN_FLAG,

@@ -1,5 +1,5 @@
-import { LATER, type ScheduledJson, type WaitingJson } from '../../admin/delayed-message-routes.ts';
-import { TOPICS } from '../../admin/topic-routes.ts';
+import type { ScheduledJson, WaitingJson } from '../../admin/delayed-message-routes.ts';
+import { LATER, TOPICS } from '../../admin/paths.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Command, EXIT, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';

@@ -1,6 +1,7 @@
 import { buffer } from 'node:stream/consumers';
-import { jsonOf, type RecordJson } from '../../admin/record-json.ts';
-import { TOPICS } from '../../admin/topic-routes.ts';
+import { jsonOf } from '../../admin/bytes-json.ts';
+import { TOPICS } from '../../admin/paths.ts';
+import type { RecordJson } from '../../admin/record-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { argumentBytes } from '../argument-bytes.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT, JSON_FLAG } from '../command.ts';

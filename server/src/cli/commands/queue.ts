@@ -1,6 +1,7 @@
 import type { QueueSettings, QueueSummary } from '@robustmq/broker-common';
-import { formatUnit, parseUnit } from '@robustmq/core/config';
-import { QUEUES, type QueueJson } from '../../admin/queue-routes.ts';
+import { formatUnit, parseUnit } from '@robustmq/core/internal/cli';
+import { QUEUES } from '../../admin/paths.ts';
+import type { QueueJson } from '../../admin/queue-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, JSON_FLAG, printResult } from '../command.ts';
 import { usage } from '../parse.ts';

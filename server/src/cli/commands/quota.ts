@@ -1,5 +1,5 @@
 import type { Quota } from '@robustmq/core';
-import { parseUnit } from '@robustmq/core/config';
+import { parseUnit } from '@robustmq/core/internal/cli';
 import { QUOTAS } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { didYouMean } from '@robustmq/core/config';
+import { didYouMean } from '@robustmq/core/internal/cli';
 import { CONFIG_FLAGS, type Command, EXIT } from '../command.ts';
 import { completion, SHELLS } from '../completion.ts';
 import { manPage } from '../man-page.ts';
@@ -7,7 +7,7 @@ import { usage } from '../parse.ts';
 import { SERVICE_DATA, systemdUnit } from '../systemd-unit.ts';
 
 /** Commands that integrate the CLI with a machine. Completion and the man page are generated from the command list. */
-export function setupCommands(all: () => readonly Command[]): readonly Command[] {
+export function setupCommands(all: () => Promise<readonly Command[]>): readonly Command[] {
   const completionCommand: Command = {
     name: 'completion',
     summary: 'Print a completion script for a shell',
@@ -25,7 +25,7 @@ export function setupCommands(all: () => readonly Command[]): readonly Command[]
           `there is no completion for ${JSON.stringify(given)}`,
           didYouMean(given, SHELLS),
         );
-      io.out(completion(shell, all()));
+      io.out(completion(shell, await all()));
       return EXIT.ok;
     },
   };
@@ -38,7 +38,7 @@ export function setupCommands(all: () => readonly Command[]): readonly Command[]
       'To install it: robust-server man > /usr/local/share/man/man1/robust-server.1',
     ],
     async run({ io }) {
-      io.out(manPage(all()));
+      io.out(manPage(await all()));
       return EXIT.ok;
     },
   };

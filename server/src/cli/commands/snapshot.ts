@@ -11,7 +11,8 @@ import {
   snapshotsIn,
   verifySnapshot,
 } from '@robustmq/core/snapshot';
-import { SNAPSHOTS, type SnapshotJson, type SnapshotLine, snapshotJson } from '../../admin/snapshot-routes.ts';
+import { SNAPSHOTS } from '../../admin/paths.ts';
+import { type SnapshotJson, type SnapshotLine, snapshotJson } from '../../admin/snapshot-routes.ts';
 import type { NodeStatus } from '../../node/readiness.ts';
 import { withSnapshotStore } from '../../snapshot/open-store.ts';
 import { restoreData } from '../../snapshot/restore-data.ts';

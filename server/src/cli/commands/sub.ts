@@ -1,6 +1,6 @@
-import { RobustError } from '@robustmq/core';
+import { RobustError } from '@robustmq/core/internal/cli';
+import { TOPICS } from '../../admin/paths.ts';
 import type { RecordJson } from '../../admin/record-json.ts';
-import { TOPICS } from '../../admin/topic-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, EXIT } from '../command.ts';
 import { usage } from '../parse.ts';

@@ -1,7 +1,8 @@
-import { didYouMean, formatUnit, type Json, parseUnit } from '@robustmq/core/config';
-import { ambiguityHint } from '@robustmq/core/internal';
+import type { Json } from '@robustmq/core/config';
+import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core/internal/cli';
+import { TOPICS } from '../../admin/paths.ts';
 import type { RecordJson } from '../../admin/record-json.ts';
-import { type ShardJson, TOPICS } from '../../admin/topic-routes.ts';
+import type { ShardJson } from '../../admin/topic-routes.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { WAIT_FLAG, waitForMoves } from '../moves.ts';

@@ -1,5 +1,4 @@
-import { ROLES } from '@robustmq/core';
-import { decodeText } from '@robustmq/core/config';
+import { decodeText, ROLES } from '@robustmq/core/internal/cli';
 import { USERS, type UserJson } from '../../admin/access-json.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';

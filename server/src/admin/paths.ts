@@ -1,0 +1,19 @@
+/** Paths of the Admin API. They are apart from the routes so that the command line need not load the server. */
+
+export const ARCHIVE: string = '/api/v1/archive';
+export const CLIENTS: string = '/api/v1/clients';
+export const CLOCK: string = '/api/v1/clock';
+export const CLUSTER: string = '/api/v1/cluster';
+export const DEAD_LETTERS: string = '/api/v1/dead-letters';
+/** The most dead letters that one request lists or handles. */
+export const MAX_DEAD_LETTERS = 1000;
+export const ENGINES: string = '/api/v1/engines';
+export const EVENTS: string = '/api/v1/events';
+export const GROUPS: string = '/api/v1/groups';
+export const LATER: string = '/api/v1/later';
+export const QUEUES: string = '/api/v1/queues';
+export const SESSIONS: string = '/api/v1/sessions';
+export const SNAPSHOTS: string = '/api/v1/snapshots';
+export const TOPICS: string = '/api/v1/topics';
+export const TOPIC_SETTINGS: string = '/api/v1/topic-settings';
+export const USAGE: string = '/api/v1/usage';
