@@ -68,7 +68,7 @@ async function start(bin: string, data: string): Promise<Measurement> {
     const status = await readFile(`/proc/${server.pid}/status`, 'utf8');
     const rssMiB = Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? Number.NaN) / 1024;
     const url = `http://127.0.0.1:${admin}`;
-    // the command should not wait for the node's garbage collection after the start
+    // wait for the node's garbage collection after startup, so that it does not count towards the command's time
     await (await fetch(`${url}/api/v1/topics`)).arrayBuffer();
     return { acceptedMs, readyMs, rssMiB, commandMs: await timeCommand(bin, 'topic', 'ls', '--admin', url) };
   } finally {

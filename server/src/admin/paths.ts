@@ -1,4 +1,4 @@
-/** Paths of the Admin API. They are apart from the routes so that the command line need not load the server. */
+/** Paths of the Admin API. They are separate from the routes, so that the CLI need not load the server. */
 
 export const ARCHIVE: string = '/api/v1/archive';
 export const CLIENTS: string = '/api/v1/clients';
