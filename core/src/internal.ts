@@ -7,7 +7,8 @@ export { settlesWithin } from './async/timeout.ts';
 export { CHANGE_OPERATIONS, wouldAllow } from './authorization.ts';
 export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';
-export { validateRecordsAsync } from './batch/validate.ts';
+export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
+export { ValidationThread } from './batch/validation-thread.ts';
 export { initCluster } from './cluster/cluster.ts';
 export {
   admittedNodeRow,

@@ -9,7 +9,7 @@ import {
   type Principal,
   type Timer,
 } from '@robustmq/core';
-import { FramePool } from '@robustmq/core/internal';
+import { FramePool, ValidationThread } from '@robustmq/core/internal';
 import { Identity } from './access/identity.ts';
 import { apis } from './api/registry.ts';
 import { Connection, type ConnectionServices } from './connection.ts';
@@ -34,6 +34,9 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
   const { config } = ctx;
   const output = new OutputAccount(config.maxResponseBytes);
   const frames = new FramePool(FREE_FRAME_BYTES);
+  const validation = new ValidationThread((err) =>
+    ctx.logger.warn({ err }, 'the validation thread failed, so the main thread validates all Kafka batches'),
+  );
   const readAhead = new FetchReadAhead(ctx.clock);
   const filtered = new FilteredTopics(
     ctx.storage,
@@ -53,6 +56,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     memory: ctx.memory,
     output,
     frames,
+    validation,
     readAhead,
     filtered,
     settings: config,
@@ -162,7 +166,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
       socket.destroy();
     }
     released ??= coordinators.release();
-    await released;
+    await Promise.all([released, validation.close()]);
   };
   ctx.signal.addEventListener('abort', () => void close(), { once: true });
 

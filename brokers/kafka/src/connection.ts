@@ -9,6 +9,7 @@ import { ADMISSION_BYTES, Frames } from './frames.ts';
 import type { CloseReason } from './metrics.ts';
 import type { RequestHost, Slot } from './pending-request.ts';
 import { PRODUCE_KEY, RequestDispatcher } from './request-dispatcher.ts';
+import { RequestOrder } from './request-order.ts';
 import type { Endpoint, Services } from './services.ts';
 
 /** The socket operations that a connection needs. */
@@ -70,8 +71,8 @@ export class Connection implements Receiver {
   readonly #dispatcher: RequestDispatcher;
   readonly #frames: Frames;
   readonly #budget: TimeBudget;
+  readonly #order = new RequestOrder(() => this.#pump());
   #slots: Slot[] = [];
-  #holds = 0;
   #cheapRequests = 0;
   /** Record bytes in responses that have not been passed to the port yet. */
   #heldBytes = 0;
@@ -111,7 +112,7 @@ export class Connection implements Receiver {
       logger: peer.log,
       clientHost: peer.host ?? '',
       signal: () => this.#signal(),
-      hold: () => this.#hold(),
+      order: this.#order,
       disconnectIsolated: () => this.close('isolated'),
       holdOutput: (slot, bytes) => {
         slot.heldBytes += bytes;
@@ -243,8 +244,8 @@ export class Connection implements Receiver {
       const admit = (bytes: number, apiKey: number): boolean => this.#admit(bytes, apiKey);
       while (!this.#closed && !needsMoreData && this.#canStartRequest()) {
         const frame = this.#frames.next(admit, this.#host.identity.expectsRawToken ? 1 : undefined);
-        if (frame === 'full') this.#awaitMemory();
-        else if (frame === 'more') needsMoreData = true;
+        if (frame === 'full') break;
+        if (frame === 'more') needsMoreData = true;
         else {
           this.#startRequest(frame);
           if (this.#frames.partial) this.#yieldToOthers(frame);
@@ -269,12 +270,12 @@ export class Connection implements Receiver {
     const wasCheap = isProduce && this.#services.clock.monotonic() - this.#frameSince < CHEAP_MS;
     if (wasCheap && ++this.#cheapRequests < MAX_CHEAP_REQUESTS) return;
     this.#cheapRequests = 0;
-    void this.#budget.betweenRequests()?.then(this.#hold());
+    void this.#budget.betweenRequests()?.then(this.#order.hold());
   }
 
   #canStartRequest(): boolean {
     return (
-      this.#holds === 0 &&
+      !this.#order.isHeld &&
       !this.#outputFull &&
       this.#heldBytes <= this.#services.settings.maxOutputBytesPerConnection &&
       !this.#waitsForMemory &&
@@ -286,12 +287,17 @@ export class Connection implements Receiver {
   /**
    * Reserves memory for an incoming request. Small requests other than Produce need no reservation: when a stalled disk
    * makes producers use up the request memory, other clients must still be able to fetch and query state.
+   * @returns false if the request must wait, for memory or for the deferred appends of earlier requests
    */
   #admit(bytes: number, apiKey: number): boolean {
+    if (apiKey !== PRODUCE_KEY && this.#order.hasDeferred) return false;
     if (apiKey !== PRODUCE_KEY && bytes <= ADMISSION_BYTES) return true;
     if (bytes > MAX_LOGIN_BYTES && this.#host.identity.principal === undefined)
       throw malformed(`a request of ${bytes} bytes before the login, the limit is ${MAX_LOGIN_BYTES}`);
-    if (!this.#services.memory.tryTake(bytes)) return false;
+    if (!this.#services.memory.tryTake(bytes)) {
+      this.#awaitMemory();
+      return false;
+    }
     this.#admittedBytes = bytes;
     return true;
   }
@@ -339,17 +345,6 @@ export class Connection implements Receiver {
     this.#abort ??= new AbortController();
     if (this.#closed || this.#draining) this.#abort.abort();
     return this.#abort.signal;
-  }
-
-  #hold(): () => void {
-    this.#holds++;
-    let held = true;
-    return () => {
-      if (!held) return;
-      held = false;
-      this.#holds--;
-      this.#pump();
-    };
   }
 
   /** Completes a request: releases its buffer and sends all responses that are next in order. */

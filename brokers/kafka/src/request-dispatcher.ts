@@ -11,7 +11,8 @@ import type { Services } from './services.ts';
 import { Reader } from './wire/reader.ts';
 
 export const PRODUCE_KEY = 0;
-const FETCH_KEY = 1;
+/** The API keys that count against quotas: Produce, Fetch and ShareFetch. */
+const METERED_APIS: ReadonlySet<number> = new Set([PRODUCE_KEY, 1, 78]);
 /** The API keys that are allowed before login: SaslHandshake, ApiVersions and SaslAuthenticate. */
 const APIS_BEFORE_LOGIN: ReadonlySet<number> = new Set([17, 18, 36]);
 
@@ -47,7 +48,7 @@ export class RequestDispatcher {
   start(slot: Slot): void {
     const { frame } = slot;
     if (this.#host.identity.expectsRawToken)
-      this.#closeOnFailure(slot, this.#takeToken(frame, slot).finally(this.#host.hold()));
+      this.#closeOnFailure(slot, this.#takeToken(frame, slot).finally(this.#host.order.hold()));
     else this.#dispatch(frame, slot);
   }
 
@@ -99,7 +100,7 @@ export class RequestDispatcher {
       return;
     }
     // later requests on this connection must not overtake this one
-    const release = this.#host.hold();
+    const release = this.#host.order.hold();
     this.#closeOnFailure(slot, request.then((whole) => this.#handle(pending, whole)).finally(release));
   }
 
@@ -120,12 +121,12 @@ export class RequestDispatcher {
 
   /** Reports the throttle time to a client that is over its quota, and pauses its requests for that long. */
   #throttled({ slot, header }: PendingRequest, answer: Answer<MessageTable>): Answer<MessageTable> {
-    if (header.apiKey > FETCH_KEY) return answer;
+    if (!METERED_APIS.has(header.apiKey)) return answer;
     const { requestBytes: bytesIn, heldBytes: bytesOut, records } = slot;
     const use = header.apiKey === PRODUCE_KEY ? { bytesIn, messagesIn: records } : { bytesOut, messagesOut: records };
     const throttleTimeMs = this.#host.identity.charge(this.#log.clientId ?? '', use);
     if (throttleTimeMs === 0) return answer;
-    this.#services.clock.timer(throttleTimeMs, this.#host.hold());
+    this.#services.clock.timer(throttleTimeMs, this.#host.order.hold());
     return typeof answer === 'symbol' ? answer : { ...answer, throttleTimeMs };
   }
 

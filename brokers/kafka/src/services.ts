@@ -10,7 +10,7 @@ import type {
   SchemaCheck,
   StorageAdapter,
 } from '@robustmq/core';
-import type { FramePool } from '@robustmq/core/internal';
+import type { FramePool, ValidationThread } from '@robustmq/core/internal';
 import type { FetchReadAhead } from './fetch/read-ahead.ts';
 import type { FilteredTopics } from './filtered/filtered-topics.ts';
 import type { GroupCoordinator } from './groups/commands.ts';
@@ -34,6 +34,7 @@ export interface Services {
   readonly memory: MemoryShare;
   readonly output: OutputAccount;
   readonly frames: FramePool;
+  readonly validation: Pick<ValidationThread, 'validate'>;
   readonly readAhead: FetchReadAhead;
   readonly filtered: FilteredTopics;
   readonly settings: KafkaSettings;

@@ -5,6 +5,7 @@ import { StorageError } from '../errors.ts';
 import { decompressAsync } from './codec/async.ts';
 import { decompress, MAX_DECOMPRESSED_BYTES } from './codec/codec.ts';
 import { decompressLz4, decompressLz4Async } from './codec/lz4.ts';
+import { decompressTransiently } from './codec/transient.ts';
 import { BATCH_HEADER_BYTES, type Codec, codecOf, readHeader } from './header.ts';
 import { MAX_HEADERS_IN_BATCH, MAX_HEADERS_IN_RECORD, MAX_RECORDS } from './limits.ts';
 import { RecordCursor } from './records-cursor.ts';
@@ -33,10 +34,13 @@ const RECORDS_PER_STEP = 8192;
  * headers
  */
 export function validateRecords(batch: Uint8Array, maxDecompressedBytes: number): ValidRecords {
-  const cursor = new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly);
-  const times = initialState(cursor);
-  while (validateNextRecords(times));
-  return times;
+  return validateAll(new RecordCursor(batch, 0, maxDecompressedBytes, decompressStrictly));
+}
+
+/** Like `validateRecords`, but faster, because it does not keep the decompressed records. */
+export function validateRecordTimes(batch: Uint8Array, maxDecompressedBytes: number): RecordTimes {
+  const { min, max } = validateAll(new RecordCursor(batch, 0, maxDecompressedBytes, decompressTransiently));
+  return { min, max };
 }
 
 /** Like `validateRecords`, for a batch of any size. Works in steps, and runs slow codecs on other threads. */
@@ -55,6 +59,12 @@ export async function validateRecordsAsync(batch: Uint8Array, pace: Pace): Promi
 
 function decompressStrictly(codec: Codec, stored: Uint8Array, maxBytes: number): Uint8Array {
   return codec === 'lz4' ? decompressLz4(stored, maxBytes, true) : decompress(codec, stored, maxBytes);
+}
+
+function validateAll(cursor: RecordCursor): ValidRecords {
+  const times = initialState(cursor);
+  while (validateNextRecords(times));
+  return times;
 }
 
 function initialState(cursor: RecordCursor): ValidationState {

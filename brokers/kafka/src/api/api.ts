@@ -30,6 +30,11 @@ export interface RequestContext {
    */
   hold(): () => void;
   /**
+   * For Produce only: runs `step` in request order, once `prepared` has settled. Later Produce requests start in the
+   * meantime, and all other requests wait.
+   */
+  inOrder<T>(prepared: Promise<unknown> | undefined, step: () => Promise<T>): Promise<T>;
+  /**
    * Closes the connection without a response, because this node is isolated. After an error code, librdkafka and
    * kafkajs retry on the same node; after a closed connection they try another one.
    */

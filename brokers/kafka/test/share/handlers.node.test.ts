@@ -1,4 +1,4 @@
-import { type Storage, systemClock } from '@robustmq/core';
+import { type QuotaUse, type Storage, systemClock } from '@robustmq/core';
 import { expect, it, onTestFinished } from 'vitest';
 import { openNode } from '../../../../core/test/storage/harness.ts';
 import { ERRORS } from '../../src/error-codes.ts';
@@ -140,4 +140,18 @@ it('checks permissions on the group and the topic', async () => {
   expect(await acknowledge(1, [batch(0, 0, ACCEPT)])).toMatchObject(partitionResponse(hidden));
   expect(await reset(0)).toMatchObject(partitionResponse(hidden));
   expect(await beat()).toMatchObject(hidden);
+});
+
+it('charges fetched records to the quota, and throttles a member that exceeds it', async () => {
+  const charged: QuotaUse[] = [];
+  const take = (use: QuotaUse): number => {
+    if (use.messagesOut === undefined) return 0;
+    charged.push(use);
+    return 70;
+  };
+  // only the meter is used
+  const authenticator = { meter: () => ({ take }) } as unknown as CoreClientOptions['authenticator'];
+  const { fetch } = await setUpShareGroup({ authenticator });
+  expect(await fetch(0)).toMatchObject({ ...acquired(0, 2, 1), throttleTimeMs: 70 });
+  expect(charged).toEqual([{ messagesOut: 3, bytesOut: makeBatch({ records: 3 }).length }]);
 });

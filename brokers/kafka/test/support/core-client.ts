@@ -34,6 +34,8 @@ export interface CoreClientOptions {
   readonly authorize?: BrokerContext['authorizer']['authorize'];
   readonly memory?: MemoryShare;
   readonly logger?: Logger;
+  readonly authenticator?: BrokerContext['authenticator'];
+  readonly validation?: ConnectionServices['validation'];
 }
 
 /**
@@ -85,6 +87,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       memory: surroundings.memory ?? new MemoryShare('in flight', 64 * 1024 * 1024),
       output,
       frames: new FramePool(1024 * 1024),
+      validation: surroundings.validation ?? { validate: () => undefined },
       readAhead: new FetchReadAhead(this.clock),
       filtered: new FilteredTopics(this.storage),
       settings,
@@ -97,7 +100,7 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       metrics: createMetrics(noopMetrics, { connections: () => 1, outputBytes: () => output.held }),
     };
     this.connection = new Connection(this.services, this, {
-      identity: new Identity({ name: 'anonymous', tenant: 'default' }, {}),
+      identity: new Identity({ name: 'anonymous', tenant: 'default' }, { login: { protocol: 'kafka', host: 'client.test' }, authenticator: surroundings.authenticator, random: systemRandom }),
       endpoint: { host: 'broker.test', port: 9092 },
       log: new ClientLog(new LogLimit(this.clock), this.#logger(), 'client.test'),
     });

@@ -39,23 +39,28 @@ export function decompress(
   switch (codec) {
     case 'none':
       return compressed;
-    case 'gzip':
-      return inflate('gzip', zlib.gunzipSync, compressed, maxBytes);
     case 'snappy':
       return decompressSnappy(compressed, maxBytes);
     case 'lz4':
       return decompressLz4(compressed, maxBytes);
+    case 'gzip':
     case 'zstd':
-      return inflate('zstd', zlib.zstdDecompressSync, compressed, maxBytes);
+      return inflate(codec, compressed, maxBytes);
   }
 }
 
-type ZlibDecompress = (bytes: Uint8Array, options: { info: true; maxOutputLength: number }) => unknown;
-
-function inflate(codec: Codec, run: ZlibDecompress, compressed: Uint8Array, maxBytes: number): Uint8Array {
+/** zlib writes its output in chunks of `chunkSize`, and joins them if there are several. @throws BATCH_INVALID */
+export function inflate(
+  codec: 'gzip' | 'zstd',
+  compressed: Uint8Array,
+  maxBytes: number,
+  chunkSize: number = zlib.constants.Z_DEFAULT_CHUNK,
+): Uint8Array {
+  const run = codec === 'gzip' ? zlib.gunzipSync : zlib.zstdDecompressSync;
+  const options = { info: true, maxOutputLength: maxBytes, chunkSize };
   let result: unknown;
   try {
-    result = run(compressed, { info: true, maxOutputLength: maxBytes });
+    result = run(compressed, options);
   } catch (cause) {
     throw inflateFailure(codec, compressed, maxBytes, cause);
   }

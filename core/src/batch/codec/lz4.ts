@@ -35,7 +35,15 @@ export function compressLz4(plain: Uint8Array): Uint8Array {
 
 /** With `isStrict`, accepts only frames that all Kafka clients can read: valid checksums and independent blocks. */
 export function decompressLz4(frame: Uint8Array, maxBytes: number, isStrict = false): Uint8Array {
-  const blocks = decompressBlocks(frame, maxBytes, isStrict);
+  return resultOf(decompressBlocks(frame, maxBytes, isStrict));
+}
+
+/** Like a strict `decompressLz4`, but the result is a view of `target` if it fits there. */
+export function decompressLz4Into(target: Uint8Array, frame: Uint8Array, maxBytes: number): Uint8Array {
+  return resultOf(decompressBlocks(frame, maxBytes, true, target.subarray(0, maxBytes)));
+}
+
+function resultOf(blocks: Generator<number, Uint8Array>): Uint8Array {
   for (let step = blocks.next(); ; step = blocks.next()) if (step.done === true) return step.value;
 }
 
@@ -50,12 +58,14 @@ export async function decompressLz4Async(frame: Uint8Array, maxBytes: number, is
 }
 
 /** Yields the uncompressed size of each block. */
-function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolean): Generator<number, Uint8Array> {
+function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolean, target?: Uint8Array): Generator<number, Uint8Array> {
   const view = viewOf(frame);
   const { blocksAt, blockChecksum, contentChecksum, maxBlock, contentSize } = readFrameHeader(frame, view);
   if (contentSize !== undefined && contentSize > maxBytes) throw invalid(`holds more than ${maxBytes} bytes`);
   if (isStrict) checkFrameHeader(frame.subarray(4, blocksAt));
-  const output = new Output(contentSize ?? frame.length * 3, frame.length, maxBytes);
+  // one byte of LZ4 expands to at most 255, so a small frame can't claim much memory through its declared size
+  const expectedBytes = Math.min(contentSize ?? frame.length * 3, frame.length * 255, maxBytes);
+  const output = new Output(target ?? Buffer.allocUnsafe(expectedBytes), maxBytes);
   let at = blocksAt;
   for (;;) {
     if (frame.length - at < 4) throw invalid('cut off before its end mark');
@@ -198,7 +208,7 @@ function copyWords(from: DataView, fromAt: number, to: DataView, toAt: number, c
   }
 }
 
-/** An output buffer that doubles as needed, up to a limit. The input size bounds its initial size. */
+/** An output buffer that doubles as needed, up to a limit. */
 class Output {
   bytes: Uint8Array;
   view: DataView;
@@ -207,9 +217,8 @@ class Output {
   floor = 0;
   readonly #maxBytes: number;
 
-  constructor(guess: number, compressedBytes: number, maxBytes: number) {
-    // one byte of LZ4 expands to at most 255, so a small frame can't claim much memory through its declared size
-    this.bytes = Buffer.allocUnsafe(Math.min(guess, compressedBytes * 255, maxBytes));
+  constructor(initial: Uint8Array, maxBytes: number) {
+    this.bytes = initial;
     this.view = viewOf(this.bytes);
     this.#maxBytes = maxBytes;
   }

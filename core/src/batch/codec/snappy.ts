@@ -9,6 +9,7 @@
 import { compressSync, uncompress, uncompressSync } from 'snappy';
 import { StorageError } from '../../errors.ts';
 import { BYTES_PER_TICK, DecodeYielder } from './decode-yielder.ts';
+import { free } from './free.ts';
 
 const MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const XERIAL_HEADER_BYTES = 16;
@@ -108,11 +109,6 @@ async function decompressBlockAsync(block: Uint8Array): Promise<Uint8Array> {
   } catch (cause) {
     throw invalid('damaged', cause);
   }
-}
-
-function free({ buffer }: Uint8Array): void {
-  // Node 22 has `ArrayBuffer.transfer`, but the ES2023 types do not declare it
-  (buffer as ArrayBuffer & { transfer(length: number): ArrayBuffer }).transfer(0);
 }
 
 /** The uncompressed length that starts a raw block, as a varint; Infinity if the varint is invalid. */

@@ -1,0 +1,61 @@
+interface DeferredStep {
+  isReady: boolean;
+  run(): void;
+}
+
+/**
+ * Makes the requests of one connection take effect in the order in which they arrived. A request that must wait has two
+ * options. It can hold the connection, so that no later request starts. Or it can defer its effect, so that later
+ * requests can prepare theirs in the meantime.
+ */
+export class RequestOrder {
+  readonly #onProgress: () => void;
+  readonly #deferred: DeferredStep[] = [];
+  #holds = 0;
+
+  /** `onProgress` is called when the next request may be able to start. */
+  constructor(onProgress: () => void) {
+    this.#onProgress = onProgress;
+  }
+
+  get isHeld(): boolean {
+    return this.#holds > 0;
+  }
+
+  /** While this is true, a request may start only if it takes effect through {@link inOrder}. */
+  get hasDeferred(): boolean {
+    return this.#deferred.length > 0;
+  }
+
+  /** Pauses later requests and deferred steps until the returned function is called. */
+  hold(): () => void {
+    this.#holds++;
+    let held = true;
+    return () => {
+      if (!held) return;
+      held = false;
+      this.#holds--;
+      this.#advance();
+    };
+  }
+
+  /** Runs `step` after `prepared` has settled and all earlier steps have run. */
+  inOrder<T>(prepared: Promise<unknown> | undefined, step: () => Promise<T>): Promise<T> {
+    if (prepared === undefined && !this.hasDeferred) return step();
+    return new Promise((resolve) => {
+      // the wrapper turns an exception into a rejection
+      const deferred = { isReady: prepared === undefined, run: () => resolve((async () => step())()) };
+      this.#deferred.push(deferred);
+      const onPrepared = (): void => {
+        deferred.isReady = true;
+        this.#advance();
+      };
+      prepared?.then(onPrepared, onPrepared);
+    });
+  }
+
+  #advance(): void {
+    while (this.#holds === 0 && this.#deferred[0]?.isReady === true) this.#deferred.shift()?.run();
+    this.#onProgress();
+  }
+}
