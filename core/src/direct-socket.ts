@@ -6,8 +6,8 @@ export interface Receiver {
   readonly room: Uint8Array | undefined;
   /** Reports that this many bytes were read into {@link room}. */
   filled(bytes: number): void;
-  /** Receives a chunk and takes ownership of it. */
-  receive(chunk: Buffer): void;
+  /** Receives a chunk. A borrowed one is overwritten after the call, and any other belongs to the receiver. */
+  receive(chunk: Buffer, isBorrowed?: boolean): void;
 }
 
 /** All sockets share this buffer, because its contents are copied out synchronously. */
@@ -34,7 +34,7 @@ export function readDirectly(accepted: Socket, receiver: Receiver): Socket {
       return into;
     },
     callback: (bytes: number) => {
-      if (into === SHARED_READ_BUFFER) receiver.receive(Buffer.from(SHARED_READ_BUFFER.subarray(0, bytes)));
+      if (into === SHARED_READ_BUFFER) receiver.receive(SHARED_READ_BUFFER.subarray(0, bytes), true);
       else receiver.filled(bytes);
       return true;
     },

@@ -1,5 +1,7 @@
-/** Frames are roughly the size of a producer's batches, so rounding up to this step makes buffers reusable. */
+/** Frames are roughly the size of a producer's batches, so rounding up to these steps makes buffers reusable. */
 const STEP_BYTES = 65_536;
+/** For frames below `STEP_BYTES`. */
+const SMALL_STEP_BYTES = 8192;
 
 /**
  * Reuses the buffers of large requests. New buffers are faulted in page by page and trigger full V8 garbage
@@ -23,7 +25,8 @@ export class FramePool {
 
   /** Returns an uninitialized buffer of this length. */
   take(bytes: number): Buffer {
-    const size = Math.ceil(bytes / STEP_BYTES) * STEP_BYTES;
+    const step = bytes < STEP_BYTES ? SMALL_STEP_BYTES : STEP_BYTES;
+    const size = Math.ceil(bytes / step) * step;
     const at = this.#free.findLastIndex(({ length }) => length === size);
     const memory = this.#free[at] ?? Buffer.allocUnsafeSlow(size);
     if (at >= 0) {

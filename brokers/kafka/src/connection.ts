@@ -138,11 +138,12 @@ export class Connection implements Receiver {
     return this.#slots.length;
   }
 
-  receive(chunk: Buffer): void {
+  receive(chunk: Buffer, isBorrowed = false): void {
     if (this.#closed) return;
     this.#arrived(chunk.length);
-    this.#frames.push(chunk);
+    this.#frames.push(chunk, isBorrowed);
     this.#pump();
+    this.#frames.copyBorrowed();
   }
 
   get room(): Buffer | undefined {

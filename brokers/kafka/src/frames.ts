@@ -11,15 +11,20 @@ export const MIN_REQUEST_BYTES = 8;
  */
 export const ADMISSION_BYTES = 65_536;
 
+/** Frames of at least this size get a buffer from the pool. */
+const MIN_POOLED_BYTES = 8192;
+
 /**
- * Splits a connection's byte stream into frames: `int32 size, size bytes`. A frame within one chunk is a view of that
- * chunk. A frame that spans chunks is copied once into its own buffer. Large frames are copied as they arrive, so they
- * are never in memory twice.
+ * Splits a connection's byte stream into frames: `int32 size, size bytes`. A small frame within one chunk is a view of
+ * that chunk. Other frames are copied once into their own buffer. Large frames are copied as they arrive, so they are
+ * never in memory twice.
  */
 export class Frames {
   readonly #maxBytes: number;
   readonly #pool: FramePool;
   #chunks: Buffer[] = [];
+  /** The memory of the last chunk, if it is only borrowed. */
+  #borrowed: ArrayBufferLike | undefined;
   #available = 0;
   /** The size of the current frame once known, and whether memory is reserved for it. */
   #size: number | undefined;
@@ -33,11 +38,18 @@ export class Frames {
     this.#pool = pool;
   }
 
-  push(chunk: Buffer): void {
-    if (chunk.length === 0) return;
+  /** The memory of a borrowed chunk must stay unchanged until {@link copyBorrowed} is called. */
+  push(chunk: Buffer, isBorrowed = false): void {
+    if (isBorrowed) this.#borrowed = chunk.buffer;
     this.#available += chunk.length;
-    const used = this.#body === undefined ? 0 : this.#fill(this.#body, chunk);
-    if (used < chunk.length) this.#chunks.push(used === 0 ? chunk : chunk.subarray(used));
+    this.#add(chunk);
+  }
+
+  /** Copies the rest of a borrowed chunk, so that its owner can reuse the memory. */
+  copyBorrowed(): void {
+    const last = this.#chunks.at(-1);
+    if (last !== undefined && last.buffer === this.#borrowed) this.#chunks[this.#chunks.length - 1] = Buffer.from(last);
+    this.#borrowed = undefined;
   }
 
   /** The unfilled part of a large frame's buffer. */
@@ -85,10 +97,9 @@ export class Frames {
       if (!admit(this.#size, this.#size < 2 ? -1 : this.#peekInt16())) return 'full';
       this.#admitted = true;
     }
-    if (this.#available < this.#size) {
-      if (this.#size > ADMISSION_BYTES) this.#gather(this.#size);
-      return 'more';
-    }
+    if (this.#size >= MIN_POOLED_BYTES) this.#gather(this.#size);
+    else this.copyBorrowed();
+    if (this.#available < this.#size) return 'more';
     const frame = this.#takeBody() ?? this.#take(this.#size);
     this.#size = undefined;
     this.#admitted = false;
@@ -96,22 +107,21 @@ export class Frames {
   }
 
   /**
-   * Moves the buffered chunks, which all belong to this frame, into its own buffer. The OS commits the buffer's pages
-   * only when they are written.
+   * Moves the buffered part of this frame into its own buffer. The OS commits the buffer's pages only when they are
+   * written.
    */
   #gather(size: number): void {
     if (this.#body !== undefined) return;
     this.#body = this.#pool.take(size);
     this.#filled = 0;
-    for (const chunk of this.#chunks) this.#fill(this.#body, chunk);
-    this.#chunks = [];
+    for (const chunk of this.#chunks.splice(0)) this.#add(chunk);
   }
 
-  /** @returns how much of the chunk belonged to the frame */
-  #fill(body: Buffer, chunk: Buffer): number {
-    const bytes = chunk.copy(body, this.#filled);
-    this.#filled += bytes;
-    return bytes;
+  /** Fills the frame's buffer, if it has one, and queues the rest of the chunk. */
+  #add(chunk: Buffer): void {
+    const used = this.#body === undefined ? 0 : chunk.copy(this.#body, this.#filled);
+    this.#filled += used;
+    if (used < chunk.length) this.#chunks.push(used === 0 ? chunk : chunk.subarray(used));
   }
 
   #takeBody(): Buffer | undefined {

@@ -1,4 +1,5 @@
 import { FramePool } from '@robustmq/core/internal';
+import { SeededRandom } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { ADMISSION_BYTES, Frames } from '../src/frames.ts';
 
@@ -25,3 +26,26 @@ test.each([1, 3, 1000, 65_536, 200_000, 1_000_000])(
     expect([frames.partial, frames.availableBytes, frames.expectedBytes]).toEqual([false, 0, 0]);
   },
 );
+
+test('no frame refers to borrowed memory, even if it has to wait for admission', () => {
+  const random = new SeededRandom(1);
+  const below = (limit: number): number => Math.floor(random.next() * limit);
+  const sent = Array.from({ length: 600 }, (_, at) => frame(8 + below([100, 20_000, 150_000][below(3)] ?? 0), at));
+  const stream = Buffer.concat(sent);
+  const shared = Buffer.alloc(80_000);
+  const frames = new Frames(1_000_000, new FramePool(0));
+  const got: Buffer[] = [];
+  const takeAll = (admit: () => boolean): void => {
+    for (let next = frames.next(admit); next instanceof Buffer; next = frames.next(admit)) got.push(next);
+  };
+  for (let at = 0; at < stream.length; ) {
+    const bytes = stream.copy(shared, 0, at, at + 1 + below(below(2) === 0 ? 6 : shared.length));
+    at += bytes;
+    frames.push(shared.subarray(0, bytes), true);
+    takeAll(() => below(4) > 0);
+    frames.copyBorrowed();
+    shared.fill(0xee);
+  }
+  takeAll(() => true);
+  expect(got.map((one, at) => one.equals(sent[at]?.subarray(4) ?? Buffer.of()))).toEqual(sent.map(() => true));
+});

@@ -29,9 +29,10 @@ async function open(onFrame: (frame: Buffer, socket: Socket) => void) {
           frames.filled(bytes);
           take();
         },
-        receive(chunk) {
-          frames.push(chunk);
+        receive(chunk, isBorrowed) {
+          frames.push(chunk, isBorrowed);
           take();
+          frames.copyBorrowed();
         },
       });
       resolve(own);
