@@ -100,7 +100,14 @@ export class CoreClient<S extends StorageAdapter = FakeStorage> implements Conne
       metrics: createMetrics(noopMetrics, { connections: () => 1, outputBytes: () => output.held }),
     };
     this.connection = new Connection(this.services, this, {
-      identity: new Identity({ name: 'anonymous', tenant: 'default' }, { login: { protocol: 'kafka', host: 'client.test' }, authenticator: surroundings.authenticator, random: systemRandom }),
+      identity: new Identity(
+        { name: 'anonymous', tenant: 'default' },
+        {
+          login: { protocol: 'kafka', host: 'client.test' },
+          authenticator: surroundings.authenticator,
+          random: systemRandom,
+        },
+      ),
       endpoint: { host: 'broker.test', port: 9092 },
       log: new ClientLog(new LogLimit(this.clock), this.#logger(), 'client.test'),
     });

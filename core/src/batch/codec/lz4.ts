@@ -58,7 +58,12 @@ export async function decompressLz4Async(frame: Uint8Array, maxBytes: number, is
 }
 
 /** Yields the uncompressed size of each block. */
-function* decompressBlocks(frame: Uint8Array, maxBytes: number, isStrict: boolean, target?: Uint8Array): Generator<number, Uint8Array> {
+function* decompressBlocks(
+  frame: Uint8Array,
+  maxBytes: number,
+  isStrict: boolean,
+  target?: Uint8Array,
+): Generator<number, Uint8Array> {
   const view = viewOf(frame);
   const { blocksAt, blockChecksum, contentChecksum, maxBlock, contentSize } = readFrameHeader(frame, view);
   if (contentSize !== undefined && contentSize > maxBytes) throw invalid(`holds more than ${maxBytes} bytes`);
