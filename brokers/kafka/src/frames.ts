@@ -52,9 +52,9 @@ export class Frames {
     this.#borrowed = undefined;
   }
 
-  /** The unfilled part of a large frame's buffer. */
+  /** The unfilled part of a large frame's buffer. Never empty, because reading into an empty buffer fails. */
   get room(): Buffer | undefined {
-    return this.#body?.subarray(this.#filled);
+    return this.#filled === this.#body?.length ? undefined : this.#body?.subarray(this.#filled);
   }
 
   /** Records that this many bytes were written into {@link room}. */

@@ -11,15 +11,24 @@ let server: Server;
 afterEach(() => new Promise((resolve) => server.close(resolve)));
 
 /** Opens a server that reads frames, and a client socket connected to it. */
-async function open(onFrame: (frame: Buffer, socket: Socket) => void) {
+async function open(onFrame: (frame: Buffer, socket: Socket) => void, isDeferred = false) {
   const frames = new Frames(10_000_000, new FramePool(0));
   const used = { directly: 0 };
   const accepted = new Promise<Socket>((resolve) => {
     server = createServer((socket) => {
-      const take = () => {
+      const takeNow = () => {
         for (let frame = frames.next(() => true); frame instanceof Buffer; frame = frames.next(() => true))
           onFrame(frame, own);
       };
+      // like a connection that must wait before it starts its next request
+      const takeLater = () => {
+        own.pause();
+        setImmediate(() => {
+          takeNow();
+          own.resume();
+        });
+      };
+      const take = isDeferred ? takeLater : takeNow;
       const own = readDirectly(socket, {
         get room() {
           return frames.room;
@@ -67,6 +76,18 @@ it(`frames of any size arrive intact and in order, and large ones are read direc
   await ended;
   expect(got.map((frame, at) => frame.equals(sent[at]?.subarray(4) ?? Buffer.of()))).toEqual(sent.map(() => true));
   expect(used.directly).toBeGreaterThan(1_000_000);
+});
+
+it('reading continues after a large frame was completed during a pause', async () => {
+  const frame = Buffer.alloc(4 + 200_000, 1);
+  frame.writeInt32BE(200_000);
+  const sizes: number[] = [];
+  const { client, socket } = await open(({ length }) => {
+    if (sizes.push(length) === 3) client.end();
+  }, true);
+  client.write(Buffer.concat([frame, frame, frame]));
+  await once(socket, 'close');
+  expect(sizes).toEqual([200_000, 200_000, 200_000]);
 });
 
 it('responds until the client disconnects, then reports the close', async () => {
