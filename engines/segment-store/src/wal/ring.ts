@@ -2,9 +2,8 @@ import { CONTROL, CONTROL_INTS } from './channel.ts';
 
 /** Publish early at this many bytes, so that the worker writes while the main thread is still filling the ring. */
 const EARLY_PUBLISH_BYTES = 24 * 1024;
-/** From this size on, {@link Ring} copies misaligned data in two steps. */
-const TWO_STEP_COPY_BYTES = 1024;
-const COPY_STEP_BYTES = 64 * 1024;
+/** From this size on, a faster copy outweighs the cost of a call into native code. */
+const NATIVE_COPY_BYTES = 1024;
 
 /** A snapshot of the worker's progress. */
 export interface Progress {
@@ -19,9 +18,8 @@ export interface Progress {
 export class Ring {
   readonly memory: SharedArrayBuffer;
   readonly control: SharedArrayBuffer;
-  readonly #bytes: Uint8Array;
+  readonly #bytes: Buffer;
   readonly #ints: Int32Array;
-  readonly #aligned: Uint8Array = new Uint8Array(COPY_STEP_BYTES + 8);
   /** The part of the memory in use. The OS does not back pages that were never written. */
   #size: number;
   #at = 0;
@@ -33,7 +31,7 @@ export class Ring {
   constructor(bytes: number, maxBytes: number = bytes) {
     this.memory = new SharedArrayBuffer(maxBytes);
     this.control = new SharedArrayBuffer(4 * CONTROL_INTS);
-    this.#bytes = new Uint8Array(this.memory);
+    this.#bytes = Buffer.from(this.memory);
     this.#ints = new Int32Array(this.control);
     this.#size = bytes;
     this.#ints[CONTROL.ringBytes] = bytes;
@@ -67,20 +65,12 @@ export class Ring {
   }
 
   /**
-   * V8 copies into shared memory byte by byte unless source and target have the same alignment, so larger pieces go
-   * through an unshared buffer with matching alignment.
+   * `set` copies into shared memory with atomic operations, byte by byte unless source and target have the same
+   * alignment. `fill` with a value of the range's length is a plain `memcpy`.
    */
   #copy(from: Uint8Array, at: number): void {
-    const shift = at & 7;
-    if (from.length < TWO_STEP_COPY_BYTES || (from.byteOffset & 7) === shift) {
-      this.#bytes.set(from, at);
-      return;
-    }
-    for (let done = 0; done < from.length; done += COPY_STEP_BYTES) {
-      const piece = from.subarray(done, done + COPY_STEP_BYTES);
-      this.#aligned.set(piece, shift);
-      this.#bytes.set(this.#aligned.subarray(shift, shift + piece.length), at + done);
-    }
+    if (from.length < NATIVE_COPY_BYTES) this.#bytes.set(from, at);
+    else this.#bytes.fill(from, at, at + from.length);
   }
 
   skip(bytes: number): void {
