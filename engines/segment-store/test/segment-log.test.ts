@@ -132,6 +132,17 @@ describe('a segment in its file', () => {
     );
   });
 
+  test('reads at most one index interval of a large batch that does not fit', async () => {
+    const batches = stored(1);
+    const { log, reads } = logInFile(batches);
+    await log.loadIndex();
+    reads.length = 0;
+    const position = batches[30]?.position ?? 0;
+    expect((await log.read(BASE, position + 150_000)).next).toBe(batches[29]?.next);
+    expect(reads).toHaveLength(1);
+    expect(Number(reads[0]?.split(' ')[2])).toBeLessThanOrEqual(position + INTERVAL);
+  });
+
   test('needs no read for a timestamp after the last batch, or for an empty segment', async () => {
     const batches = stored(1);
     const { log, reads } = logInFile(batches);

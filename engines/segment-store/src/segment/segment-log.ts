@@ -88,7 +88,10 @@ export class SegmentLog {
     if (from >= end) return { bytes: EMPTY_BYTES, next: end };
     const position = await this.#positionOf(from, bytes);
     if (position === undefined) return { bytes: EMPTY_BYTES, next: end };
-    let read = await this.#readAt(position, Math.min(Math.max(maxBytes, HEADER_BYTES), bytes - position));
+    // avoid reading most of a large batch that does not fit
+    const limit = position + maxBytes;
+    const until = limit >= bytes ? bytes : Math.min(limit, this.index.boundOfStarts(limit));
+    let read = await this.#readAt(position, Math.min(Math.max(until - position, HEADER_BYTES), bytes - position));
     let whole = this.#wholeBatches(read, position, bytes);
     if (whole.length === 0) {
       // the first batch exceeds `maxBytes`, but at least one batch is always returned

@@ -84,6 +84,15 @@ export class SparseIndex {
     return this.#lastPositionWhile((entry) => (this.#entries[entry * 3 + 2] ?? 0) < timestamp);
   }
 
+  /**
+   * Every batch that starts at or before `position` also starts before the result, because a later one would have its
+   * own entry.
+   */
+  boundOfStarts(position: number): number {
+    if (this.#unloaded > 0) return position + 1;
+    return this.#lastPositionWhile((entry) => (this.#entries[entry * 3 + 1] ?? 0) <= position) + this.interval;
+  }
+
   #lastPositionWhile(holds: (entry: number) => boolean): number {
     const count = countWhile(this.#entries.length / 3, holds);
     return count === 0 ? 0 : (this.#entries[(count - 1) * 3 + 1] ?? 0);
