@@ -6,6 +6,7 @@ export { Semaphore } from './access/semaphore.ts';
 export { type StoredPrincipal, storedPrincipal } from './access/stored-principal.ts';
 export { withAuthor } from './delayed/intake-author.ts';
 export { DELAY_HEADERS, parseIntakeRequest } from './delayed/when.ts';
+export { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry, withMember } from './lazy-collections.ts';
 export { readSkippingTrimmed } from './log/read-shard.ts';
 export { RecordReader } from './log/records-in.ts';
 export {

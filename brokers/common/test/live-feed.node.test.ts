@@ -140,6 +140,35 @@ describe('the live feed', () => {
     expect(feed.tails).toBe(0);
   });
 
+  // filters with up to 64 shards share one set of readers
+  test.each([1, 63, 70])('keeps filters that read the same %i shards apart when topics change', async (shards) => {
+    const { feed, storage } = start();
+    await storage.createTopic('mqtt', { overrides: { shards } });
+    const subscribe = async (filter: string): Promise<Inbox> => {
+      const inbox = new Inbox(new Sink(), feed);
+      await feed.subscribe(inbox, subscription(filter));
+      return inbox;
+    };
+    const inboxes = [await subscribe('a'), await subscribe('b'), await subscribe('b'), await subscribe('+')];
+    const shardsRead = async (): Promise<number[]> => {
+      await settled();
+      return inboxes.map((inbox) => feed.positions(inbox).size - shards);
+    };
+    await storage.createTopic('a', { overrides: { shards: 2 } });
+    expect(await shardsRead()).toEqual([2, 0, 0, 2]);
+    await storage.createTopic('b');
+    await storage.alterTopic('a', { shards: 3 });
+    expect(await shardsRead()).toEqual([3, 1, 1, 4]);
+    await storage.deleteTopic('a');
+    inboxes.push(await subscribe('c'));
+    expect(await shardsRead()).toEqual([0, 1, 1, 1, 0]);
+    const tailsLeft = inboxes.map((inbox) => {
+      feed.leave(inbox);
+      return feed.tails;
+    });
+    expect(tailsLeft).toEqual([shards + 1, shards + 1, shards + 1, shards, 0]);
+  });
+
   test('compares a created or deleted topic only with the filters that can read it', async () => {
     const { feed, storage } = start();
     for (let at = 0; at < 200; at++) await feed.subscribe(new Inbox(new Sink(), feed), subscription(`device/${at}`));

@@ -9,7 +9,7 @@ import {
   type ShardOffset,
   type Subscription,
 } from '@robustmq/broker-common';
-import { retryUntil } from '@robustmq/broker-common/internal';
+import { EMPTY_MAP, type LazyMap, retryUntil, withEntry } from '@robustmq/broker-common/internal';
 import { Pace, type Shard, type Subscriptions } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { REASON } from './codec/reason-codes.ts';
@@ -52,34 +52,30 @@ export class Subscriber implements DeliverySink, GroupMember {
   readonly #session: Session;
   readonly #services: MqttServices;
   /** By the filter as the client wrote it. */
-  readonly #shared = new Map<string, SharedSubscription>();
-  readonly #sys = new Map<string, Subscription>();
+  #shared: LazyMap<string, SharedSubscription> = EMPTY_MAP;
+  #sys: LazyMap<string, Subscription> = EMPTY_MAP;
   /** The newest value of each `$SYS` name that is waiting for capacity in the queue. */
-  readonly #pendingSys = new Map<string, Outbound>();
-  readonly #retained: RetainedSender;
+  #pendingSys: LazyMap<string, Outbound> = EMPTY_MAP;
+  #retained: RetainedSender | undefined;
   readonly #readCheck: ReadCheck;
   /**
    * For a persistent session, by filter: the start positions of a subscription that was made while the client had a
    * backlog.
    */
-  readonly #starts = new Map<string, Map<Shard, number>>();
+  #starts: LazyMap<string, Map<Shard, number>> = EMPTY_MAP;
   /** While true, only messages from an earlier connection are sent. */
   #isResuming = false;
   /** The client's positions when it connected. They apply until its subscriptions are active again. */
   resumeFrom: Positions | undefined;
   /** QoS 2 messages below these offsets were sent before the node was killed. */
-  readonly #sentBeforeCrash = new Map<Shard, number>();
-  readonly #capacityChanged = new Condition();
+  #sentBeforeCrash: LazyMap<Shard, number> = EMPTY_MAP;
+  #capacityChanged: Condition | undefined;
 
   constructor(session: Session, services: MqttServices) {
     this.#session = session;
     this.#services = services;
     this.inbox = new Inbox(this, services.feed);
     this.#readCheck = new ReadCheck(session);
-    this.#retained = new RetainedSender(session, services, {
-      room: () => this.#waitForCapacity(() => this.#hasCapacityForRetained()),
-      take: (outbound) => this.#takeIfAllowed(outbound),
-    });
   }
 
   get clientId(): string {
@@ -106,7 +102,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   }
 
   hasRoom(): boolean {
-    return !this.#retained.isBusy && this.#hasCapacityForRetained();
+    return this.#retained?.isBusy !== true && this.#hasCapacityForRetained();
   }
 
   take(delivery: Delivery | Outbound): void {
@@ -120,7 +116,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   takeSys(outbound: Outbound): void {
     if (!this.#readCheck.allows(outbound)) return;
-    this.#pendingSys.set(outbound.message.topic, outbound);
+    this.#pendingSys = withEntry(this.#pendingSys, outbound.message.topic, outbound);
     this.#sendSys();
   }
 
@@ -192,7 +188,7 @@ export class Subscriber implements DeliverySink, GroupMember {
   unsubscribe(filter: string): boolean {
     this.#readCheck.unsubscribed(filter);
     this.#starts.delete(filter);
-    this.#retained.unsubscribed(filter);
+    this.#retained?.unsubscribed(filter);
     const shared = this.#shared.get(filter);
     if (shared !== undefined) {
       this.#shared.delete(filter);
@@ -209,7 +205,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     this.#isResuming = true;
     const own: Subscription[] = [];
     for (const { filter: written, since, ...options } of resumeFrom.filters) {
-      if (since !== undefined) this.#starts.set(written, this.#positions(since));
+      if (since !== undefined) this.#starts = withEntry(this.#starts, written, this.#positions(since));
       const { name, filter = written } = sharedParts(written);
       const subscription = { noLocal: false, retainAsPublished: false, identifier: undefined, ...options, filter };
       if (subscription.noLocal) this.#session.isNoLocal = true;
@@ -217,14 +213,14 @@ export class Subscriber implements DeliverySink, GroupMember {
       if (name !== undefined)
         await this.#joinGroup(written, name, subscription, this.#positions(resumeFrom.groups?.[written] ?? []));
       else if (SysTopics.isIn(filter)) {
-        this.#sys.set(filter, subscription);
+        this.#sys = withEntry(this.#sys, filter, subscription);
         sys.subscribe(this, subscription);
       } else own.push(subscription);
     }
     const next = this.#positions(resumeFrom.next);
     for (const place of resumeFrom.done) {
       const shard = shardAt(storage, place);
-      if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#sentBeforeCrash.set(shard, place[2]);
+      if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#sentBeforeCrash = withEntry(this.#sentBeforeCrash, shard, place[2]);
     }
     await feed.resume(
       this.inbox,
@@ -232,7 +228,7 @@ export class Subscriber implements DeliverySink, GroupMember {
       (shard) => next.get(shard),
       ({ filter }) => this.#starts.get(filter),
     );
-    this.#retained.resume(resumeFrom, this.inbox.subscriptions);
+    if (resumeFrom.retainedOwed !== undefined) this.#retainedSender().resume(resumeFrom, this.inbox.subscriptions);
     this.sendRetained();
     this.resumeFrom = undefined;
     void resend(this.#session, this.#services, {
@@ -260,14 +256,14 @@ export class Subscriber implements DeliverySink, GroupMember {
     return {
       next: toStoredPositions(feed.positions(this.inbox), outbox.unsent(undefined)),
       sent: unacknowledgedQos1Messages([...outbox.inFlight()].filter(({ group }) => group === undefined || !isLeaving)),
-      ...this.#retained.progress(),
+      ...this.#retained?.progress(),
       ...(groups.length > 0 && { groups: Object.fromEntries(groups) }),
     };
   }
 
   /** Called when the queue has capacity again. */
   pump(): void {
-    this.#capacityChanged.notifyAll();
+    this.#capacityChanged?.notifyAll();
     if (this.#pendingSys.size > 0) this.#sendSys();
     this.inbox.pump();
     for (const { group } of this.#shared.values()) group.pump();
@@ -275,7 +271,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** Called after the SUBACK to send the retained messages of the new subscriptions. */
   sendRetained(): void {
-    this.#retained.start();
+    this.#retained?.start();
   }
 
   /**
@@ -289,7 +285,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     for (const { name, subscription, group } of this.#shared.values())
       shared.leave(name, subscription.filter, this, this.#session.unacknowledgedAtDisconnect(group), awayMs);
     this.#shared.clear();
-    this.#capacityChanged.notifyAll();
+    this.#capacityChanged?.notifyAll();
   }
 
   get #maxSubscriptions(): number {
@@ -298,6 +294,14 @@ export class Subscriber implements DeliverySink, GroupMember {
     return expiry > 0 && id.length > LONG_ID_LENGTH
       ? Math.min(maxSubscriptions, Math.floor(MAX_STORED_ID_LENGTH / id.length))
       : maxSubscriptions;
+  }
+
+  #retainedSender(): RetainedSender {
+    this.#retained ??= new RetainedSender(this.#session, this.#services, {
+      room: () => this.#waitForCapacity(() => this.#hasCapacityForRetained()),
+      take: (outbound) => this.#takeIfAllowed(outbound),
+    });
+    return this.#retained;
   }
 
   #takeIfAllowed(outbound: Outbound): boolean {
@@ -329,6 +333,7 @@ export class Subscriber implements DeliverySink, GroupMember {
 
   /** Resolves to true when there is capacity, or to false when the connection has ended. */
   async #waitForCapacity(hasRoom: () => boolean): Promise<boolean> {
+    this.#capacityChanged ??= new Condition();
     while (!hasRoom() && !this.inbox.closed) await this.#capacityChanged.wait();
     return !this.inbox.closed;
   }
@@ -356,15 +361,15 @@ export class Subscriber implements DeliverySink, GroupMember {
     const wantsRetained = (isNew: boolean): boolean => retainHandling === 0 || (retainHandling === 1 && isNew);
     if (SysTopics.isIn(filter)) {
       const isNew = !this.#sys.has(filter);
-      this.#sys.set(filter, subscription);
+      this.#sys = withEntry(this.#sys, filter, subscription);
       const now = sys.subscribe(this, subscription);
       if (wantsRetained(isNew)) setImmediate(() => void this.#sendSysValues(now, subscription)); // after the SUBACK
       return;
     }
     const isNew = await feed.subscribe(this.inbox, subscription, from);
     if (this.#session.client.expiry > 0 && (isNew || from !== undefined))
-      this.#starts.set(filter, feed.starts(this.inbox, subscription));
-    if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#retained.add(subscription);
+      this.#starts = withEntry(this.#starts, filter, feed.starts(this.inbox, subscription));
+    if (wantsRetained(isNew) && this.#services.retained.isUsed) this.#retainedSender().add(subscription);
   }
 
   async #joinGroup(
@@ -379,7 +384,7 @@ export class Subscriber implements DeliverySink, GroupMember {
     const group = await shared.join(name, this, subscription, positions);
     // the client may have disconnected meanwhile, so its messages go to other members
     if (this.inbox.closed) shared.leave(name, subscription.filter, this, this.#session.open(group));
-    else this.#shared.set(written, { name, subscription, group });
+    else this.#shared = withEntry(this.#shared, written, { name, subscription, group });
     if (before !== undefined && before.name !== name) shared.leave(before.name, subscription.filter, this, []);
   }
 

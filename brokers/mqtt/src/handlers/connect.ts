@@ -1,3 +1,4 @@
+import { withMember } from '@robustmq/broker-common/internal';
 import type { Connack } from '../codec/packet/connack.ts';
 import type { Connect } from '../codec/packet/connect.ts';
 import type { Properties } from '../codec/properties.ts';
@@ -52,7 +53,7 @@ export function onOpened(session: Session, found: FoundSession | undefined): voi
     return;
   }
   session.start();
-  for (const packetId of found?.received ?? []) session.received.add(packetId);
+  for (const packetId of found?.received ?? []) session.received = withMember(session.received, packetId);
   for (const flight of found?.inFlight ?? []) session.outbox.restore(flight);
   session.port.send(connack);
 }

@@ -1,3 +1,4 @@
+import { withEntry, withMember } from '@robustmq/broker-common/internal';
 import type { Publish } from '../codec/packet/publish.ts';
 import { REASON } from '../codec/reason-codes.ts';
 import { protocolError } from '../errors.ts';
@@ -24,8 +25,8 @@ export function onPublish(session: Session, packet: Publish): void {
     );
   const token = qos === 0 ? 0 : acks.add(packetId, qos);
   if (qos === 2) {
-    arriving.add(packetId);
-    session.refused?.delete(packetId);
+    session.arriving = withMember(arriving, packetId);
+    session.refused.delete(packetId);
   }
   if (isServerOnly(topic) || !port.authorize('write', topic)) {
     port.publishDenied(topic);
@@ -53,20 +54,21 @@ export function onStored(session: Session, token: number, reason: number): void 
       return;
     }
     session.arriving.delete(packetId);
-    if (why < FAILURE) session.received.add(packetId);
-    else session.refused = (session.refused ?? new Set<number>()).add(packetId);
+    if (why < FAILURE) session.received = withMember(session.received, packetId);
+    else session.refused = withMember(session.refused, packetId);
     session.port.send({ type: 'pubrec', packetId, reason: why < FAILURE ? REASON.success : why });
   });
 }
 
 /** Returns the packet's topic name, resolving or recording its topic alias [MQTT-3.3.2-12]. */
-function resolveTopicName({ aliases, limits }: Session, { topic, properties }: Publish): string {
+function resolveTopicName(session: Session, { topic, properties }: Publish): string {
+  const { aliases, limits } = session;
   const { topicAlias } = properties;
   if (topicAlias === undefined) return topic;
   if (topicAlias > limits.topicAliasMaximum)
     throw protocolError(`topic alias ${topicAlias} above the maximum [MQTT-3.3.2-9]`, REASON.topicAliasInvalid);
   if (topic !== '') {
-    aliases.set(topicAlias, topic);
+    session.aliases = withEntry(aliases, topicAlias, topic);
     return topic;
   }
   const known = aliases.get(topicAlias);

@@ -7,7 +7,7 @@ export function onPubrel(session: Session, { packetId }: Pubrel): void {
   const { port, received } = session;
   // paho-mqtt also sends a PUBREL for a refused message, and would report success to its application unless the PUBCOMP
   // has an error. Any other unknown id was released before a reconnect, and gets success.
-  const reason = session.refused?.delete(packetId) ? REASON.packetIdNotFound : REASON.success;
+  const reason = session.refused.delete(packetId) ? REASON.packetIdNotFound : REASON.success;
   const complete = (): void => {
     if (session.connected) port.send({ type: 'pubcomp', packetId, reason });
   };

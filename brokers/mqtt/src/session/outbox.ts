@@ -1,4 +1,5 @@
 import type { Delivery, GroupMembership, Message, RetainedMessage, ShardOffset } from '@robustmq/broker-common';
+import { EMPTY_MAP, type LazyMap, withEntry } from '@robustmq/broker-common/internal';
 import type { Shard } from '@robustmq/core';
 
 /**
@@ -50,7 +51,7 @@ export interface OutboxLimits {
 
 export interface OutboxPort {
   /** False if the message was not sent after all (too large, expired). Its packet id is then free again. */
-  send(outbound: Outbound, packetId: number, isRepeated: boolean): boolean;
+  deliver(outbound: Outbound, packetId: number, isRepeated: boolean): boolean;
   /**
    * Calls `then` once the packet id of a QoS 2 message is stored, because a client detects a duplicate by its id alone.
    */
@@ -71,7 +72,7 @@ export class Outbox {
   readonly #limits: OutboxLimits;
   readonly #port: OutboxPort;
   /** In the order in which they were sent. */
-  readonly #inFlight = new Map<number, InFlight>();
+  #inFlight: LazyMap<number, InFlight> = EMPTY_MAP;
   /** The number of packet ids being stored. Later messages wait, so that messages of one name keep their order. */
   #storing = 0;
   /** How many in-flight messages count against the window. */
@@ -159,7 +160,7 @@ export class Outbox {
    * with {@link again}, or completed.
    */
   restore(flight: Omit<InFlight, 'counts'>): void {
-    this.#inFlight.set(flight.packetId, { ...flight, counts: false });
+    this.#inFlight = withEntry(this.#inFlight, flight.packetId, { ...flight, counts: false });
   }
 
   /** Resends a message that an earlier connection had in flight, under the same id. */
@@ -219,7 +220,7 @@ export class Outbox {
     const { qos, tail, offset = -1, group } = outbound;
     outbound.onSent?.();
     if (qos === 0) {
-      this.#port.send(outbound, 0, false);
+      this.#port.deliver(outbound, 0, false);
       return;
     }
     // the client acknowledged it while it was queued [MQTT-4.3.3-6]
@@ -237,10 +238,10 @@ export class Outbox {
       retained: tail === undefined && outbound.retain ? outbound.message.topic : undefined,
       copy: outbound.copy,
     };
-    this.#inFlight.set(packetId, flight);
+    this.#inFlight = withEntry(this.#inFlight, packetId, flight);
     this.#unacknowledged++;
     if (flight.state === 'sent') {
-      if (!this.#port.send(outbound, packetId, isRepeated)) this.done(packetId);
+      if (!this.#port.deliver(outbound, packetId, isRepeated)) this.done(packetId);
       return;
     }
     this.#storing++;
@@ -249,7 +250,7 @@ export class Outbox {
       if (this.#inFlight.get(packetId) !== flight) return; // the connection has ended meanwhile
       this.#storing--;
       flight.state = 'sent';
-      if (!this.#port.send(outbound, packetId, isRepeated)) this.done(packetId);
+      if (!this.#port.deliver(outbound, packetId, isRepeated)) this.done(packetId);
       if (isAsync) this.pump();
     });
     isAsync = true;

@@ -1,4 +1,5 @@
 import { hasWildcard } from '@robustmq/broker-common';
+import { EMPTY_SET, type LazySet, withMember } from '@robustmq/broker-common/internal';
 import { REASON } from '../codec/reason-codes.ts';
 import type { Outbound } from './outbox.ts';
 import type { Session } from './session.ts';
@@ -10,7 +11,7 @@ import type { Session } from './session.ts';
 export class ReadCheck {
   readonly #session: Session;
   /** Wildcard filters that match forbidden names. */
-  readonly #restricted = new Set<string>();
+  #restricted: LazySet<string> = EMPTY_SET;
   #checksEachName = false;
   /** The id of the topic whose message was allowed last. */
   #allowedTopic: string | undefined;
@@ -34,7 +35,7 @@ export class ReadCheck {
   subscribed(filter: string): void {
     if (!hasWildcard(filter) || this.#session.port.authorize('read', filter)) this.#restricted.delete(filter);
     else {
-      this.#restricted.add(filter);
+      this.#restricted = withMember(this.#restricted, filter);
       this.#checksEachName = true;
     }
   }

@@ -4,6 +4,7 @@
  * It has no socket, timer or storage, and the clock is injected. Its I/O layer is `connection.ts`.
  */
 import type { Delivery, DeliverySink, GroupMembership, ShardOffset } from '@robustmq/broker-common';
+import { EMPTY_MAP, EMPTY_SET, type LazyMap, type LazySet, withEntry } from '@robustmq/broker-common/internal';
 import { type Clock, deletionTime } from '@robustmq/core';
 import type { Connect, Version } from '../codec/packet/connect.ts';
 import { encodePacket, type Outgoing } from '../codec/packet/packet.ts';
@@ -11,7 +12,7 @@ import { type DisconnectReason, REASON } from '../codec/reason-codes.ts';
 import { ConnectRefused, MqttError } from '../errors.ts';
 import { AckQueue } from './ack-queue.ts';
 import { toPublish } from './message-packets.ts';
-import { type InFlight, type Outbound, Outbox } from './outbox.ts';
+import { type InFlight, type Outbound, Outbox, type OutboxPort } from './outbox.ts';
 import type { DelayedWill, SessionPort } from './port.ts';
 
 export interface SessionLimits {
@@ -45,25 +46,25 @@ export interface Client {
  */
 const BRIDGE_WINDOW = 20;
 
-export class Session implements DeliverySink {
+export class Session implements DeliverySink, OutboxPort {
   readonly limits: SessionLimits;
   readonly port: SessionPort;
   readonly clock: Clock;
   /** Pending acknowledgements of the client's PUBLISHes. */
   readonly acks: AckQueue = new AckQueue();
   /** Packet ids of QoS 2 messages that are being stored. */
-  readonly arriving: Set<number> = new Set();
+  arriving: LazySet<number> = EMPTY_SET;
   /** Packet ids of stored QoS 2 messages. Until the client releases an id, a PUBLISH with it is a duplicate. */
-  readonly received: Set<number> = new Set();
+  received: LazySet<number> = EMPTY_SET;
   /** Packet ids whose last message was refused. */
-  refused: Set<number> | undefined;
+  refused: LazySet<number> = EMPTY_SET;
   /** Topic aliases that the client has set. */
-  readonly aliases: Map<number, string> = new Map();
+  aliases: LazyMap<number, string> = EMPTY_MAP;
   /**
    * True if one of the client's subscriptions has No Local, so the records that it publishes must carry its client id.
    */
   isNoLocal = false;
-  readonly #outboundAliases = new Map<string, number>();
+  #outboundAliases: LazyMap<string, number> = EMPTY_MAP;
   #state: 'waiting' | 'opening' | 'connected' | 'closed' = 'waiting';
   #client: Client | undefined;
   #outbox: Outbox | undefined;
@@ -160,10 +161,7 @@ export class Session implements DeliverySink {
         maxBytes: this.limits.maxQueuedBytes,
         maxMessages: this.limits.maxQueuedMessages,
       },
-      {
-        send: (outbound, packetId, isRepeated) => this.#deliver(outbound, packetId, isRepeated),
-        sending: (flight, then) => this.port.remember({ type: 'sending', flight }, then),
-      },
+      this,
     );
     this.#state = 'connected';
   }
@@ -240,7 +238,13 @@ export class Session implements DeliverySink {
     return bytes <= limit;
   }
 
-  #deliver(outbound: Outbound, packetId: number, isRepeated: boolean): boolean {
+  /** Called by the outbox. */
+  sending(flight: InFlight, then: () => void): void {
+    this.port.remember({ type: 'sending', flight }, then);
+  }
+
+  /** Called by the outbox. */
+  deliver(outbound: Outbound, packetId: number, isRepeated: boolean): boolean {
     const { properties, expiresAt } = outbound.message;
     const now = properties.expiry === undefined && expiresAt === undefined ? 0 : deletionTime(this.clock);
     const packet = toPublish(outbound, packetId, this.client.version, now, isRepeated);
@@ -265,7 +269,7 @@ export class Session implements DeliverySink {
     const topic = known === undefined ? packet.topic : '';
     const aliased = { ...packet, topic, properties: { ...packet.properties, topicAlias } };
     if (!this.fits(aliased)) return packet;
-    this.#outboundAliases.set(packet.topic, topicAlias);
+    this.#outboundAliases = withEntry(this.#outboundAliases, packet.topic, topicAlias);
     return aliased;
   }
 

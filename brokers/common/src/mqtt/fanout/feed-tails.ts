@@ -5,10 +5,11 @@ import type { FeedRecord } from './feed-reader.ts';
 import type { LiveFeedOptions } from './live-feed-options.ts';
 import { NameIndex, NameIndexes } from './name-index.ts';
 
-interface FilterEntry {
-  count: number;
-  readonly tails: Set<TailEntry>;
-}
+/**
+ * Filters that read the same tails share one set of them, up to this size. A shared set is copied before each change,
+ * which would be slow for a wildcard over thousands of topics.
+ */
+const MAX_SHARED_TAILS = 64;
 
 interface TailEntry {
   readonly id: string;
@@ -17,6 +18,8 @@ interface TailEntry {
   uses: number;
   /** Set while subscribers of this shard are offline. Indexes the messages since they left. */
   held?: { readonly index: NameIndex; to: number; until: number } | undefined;
+  /** The most recent set of tails that starts with this one, for other filters to share. */
+  sharedSet?: Set<TailEntry> | undefined;
 }
 
 export interface TailEvents {
@@ -32,7 +35,11 @@ export interface TailEvents {
 export class FeedTails {
   readonly #options: LiveFeedOptions;
   readonly #events: TailEvents;
-  readonly #filters = new Map<string, FilterEntry>();
+  /** The tails that each subscribed filter reads. Only `#changeTails` may modify them. */
+  readonly #filters = new Map<string, Set<TailEntry>>();
+  /** For a filter with several subscriptions, the number beyond the first. */
+  readonly #duplicates = new Map<string, number>();
+  readonly #noTails = new Set<TailEntry>();
   readonly #tails = new Map<string, TailEntry>();
   readonly #indexes = new NameIndexes();
   /** Topics that did not exist when a subscriber to them disconnected, with the time until which it may return. */
@@ -51,7 +58,7 @@ export class FeedTails {
 
   ofFilter(filter: string): TailReader[] {
     const readers: TailReader[] = [];
-    for (const { reader } of this.#filters.get(filter)?.tails ?? []) readers.push(reader);
+    for (const { reader } of this.#filters.get(filter) ?? []) readers.push(reader);
     return readers;
   }
 
@@ -66,22 +73,24 @@ export class FeedTails {
 
   /** Adds a subscription to the filter, and starts the tail readers that it needs. */
   acquire(filter: string): void {
-    const known = this.#filters.get(filter);
-    if (known !== undefined) {
-      known.count++;
+    if (this.#filters.has(filter)) {
+      this.#duplicates.set(filter, (this.#duplicates.get(filter) ?? 0) + 1);
       return;
     }
-    const use: FilterEntry = { count: 1, tails: new Set() };
-    this.#filters.set(filter, use);
-    for (const topic of this.#candidateTopics(filter))
-      if (this.#options.mapping.mayHold(topic, filter)) this.#addTopic(use, topic, 'end');
+    this.#changeTails(filter, (tails) => {
+      for (const topic of this.#candidateTopics(filter))
+        if (this.#options.mapping.mayHold(topic, filter)) this.#addTopic(tails, topic, 'end');
+    });
   }
 
   release(filter: string): void {
-    const use = this.#filters.get(filter);
-    if (use === undefined || --use.count > 0) return;
+    const duplicates = this.#duplicates.get(filter) ?? 0;
+    if (duplicates > 1) this.#duplicates.set(filter, duplicates - 1);
+    else this.#duplicates.delete(filter);
+    if (duplicates > 0) return;
+    const tails = this.#filters.get(filter) ?? [];
     this.#filters.delete(filter);
-    for (const tail of use.tails) this.#releaseTail(tail);
+    for (const tail of tails) this.#releaseTail(tail);
   }
 
   /** Keeps reading the shards of these filters for `forMs`, and indexes their messages. */
@@ -89,7 +98,7 @@ export class FeedTails {
     const until = this.#options.clock.monotonic() + forMs;
     for (const filter of filters) {
       if (!this.#indexes.enableFor(filter)) continue;
-      for (const tail of this.#filters.get(filter)?.tails ?? []) this.#hold(tail, tail.reader.position, until);
+      for (const tail of this.#filters.get(filter) ?? []) this.#hold(tail, tail.reader.position, until);
       const { storage, mapping } = this.#options;
       for (const name of mapping.configured(filter))
         if (storage.topic(name) === undefined) this.#awaitedTopics.set(name, until);
@@ -119,23 +128,19 @@ export class FeedTails {
     const until = this.#awaitedTopics.get(topic.name);
     if (type === 'created' && until !== undefined) {
       this.#awaitedTopics.delete(topic.name);
-      const use: FilterEntry = { count: 1, tails: new Set() };
-      this.#addTopic(use, topic, 0);
-      for (const tail of use.tails) {
+      const tails = new Set<TailEntry>();
+      this.#addTopic(tails, topic, 0);
+      for (const tail of tails) {
         this.#hold(tail, 0, until);
         this.#releaseTail(tail);
       }
     }
     for (const filter of this.#filtersThatMayRead(topic)) {
-      const use = this.#filters.get(filter);
-      if (use === undefined || !this.#options.mapping.mayHold(topic, filter)) continue;
+      if (!this.#filters.has(filter) || !this.#options.mapping.mayHold(topic, filter)) continue;
       // shards that are already being read keep their position
-      if (type !== 'deleted') this.#addTopic(use, topic, 0);
-      else
-        for (let index = 0; index < topic.shards; index++) {
-          const tail = this.#tails.get(`${topic.id}/${index}`);
-          if (tail !== undefined && use.tails.delete(tail)) this.#releaseTail(tail);
-        }
+      this.#changeTails(filter, (tails) =>
+        type === 'deleted' ? this.#removeTopic(tails, topic) : this.#addTopic(tails, topic, 0),
+      );
     }
   }
 
@@ -143,6 +148,7 @@ export class FeedTails {
     for (const { reader } of this.#tails.values()) reader.stop();
     this.#tails.clear();
     this.#filters.clear();
+    this.#duplicates.clear();
   }
 
   #entryOf(shard: Shard): TailEntry | undefined {
@@ -179,7 +185,24 @@ export class FeedTails {
     return [...names].map((name) => storage.topic(name)).filter((topic) => topic !== undefined);
   }
 
-  #addTopic(use: FilterEntry, topic: Topic, start: TailStart): void {
+  #changeTails(filter: string, change: (tails: Set<TailEntry>) => void): void {
+    const before = this.#filters.get(filter) ?? this.#noTails;
+    const tails = before.size > MAX_SHARED_TAILS ? before : new Set(before);
+    change(tails);
+    this.#filters.set(filter, tails.size > MAX_SHARED_TAILS ? tails : this.#shared(tails));
+  }
+
+  /** Returns an equal set that other filters use, or else this one. */
+  #shared(tails: Set<TailEntry>): Set<TailEntry> {
+    const [first] = tails;
+    if (first === undefined) return this.#noTails;
+    const { sharedSet } = first;
+    if (sharedSet?.size === tails.size && [...tails].every((tail) => sharedSet.has(tail))) return sharedSet;
+    first.sharedSet = tails;
+    return tails;
+  }
+
+  #addTopic(tails: Set<TailEntry>, topic: Topic, start: TailStart): void {
     for (const shard of this.#options.storage.shards(topic)) {
       const id = `${topic.id}/${shard.index}`;
       let tail = this.#tails.get(id);
@@ -192,9 +215,16 @@ export class FeedTails {
         tail = { id, topicId: topic.id, reader, uses: 0 };
         this.#tails.set(id, tail);
       }
-      if (use.tails.has(tail)) continue;
-      use.tails.add(tail);
+      if (tails.has(tail)) continue;
+      tails.add(tail);
       tail.uses++;
+    }
+  }
+
+  #removeTopic(tails: Set<TailEntry>, topic: Topic): void {
+    for (let index = 0; index < topic.shards; index++) {
+      const tail = this.#tails.get(`${topic.id}/${index}`);
+      if (tail !== undefined && tails.delete(tail)) this.#releaseTail(tail);
     }
   }
 
@@ -202,6 +232,7 @@ export class FeedTails {
     if (--tail.uses > 0) return;
     tail.reader.stop();
     this.#tails.delete(tail.id);
+    tail.sharedSet = undefined;
     this.#events.stopped(tail.reader);
   }
 

@@ -1,5 +1,6 @@
 import type { Counter, Shard } from '@robustmq/core';
 import type { Filterable } from '../../filter/record-filter.ts';
+import { EMPTY_MAP, type LazyMap, withEntry } from '../../lazy-collections.ts';
 import type { TailReader } from '../../log/tail-reader.ts';
 import { filterMatches } from '../mapping/names.ts';
 import type { Message } from '../message/message.ts';
@@ -41,7 +42,7 @@ export class Inbox {
   readonly sink: DeliverySink;
   readonly subscriptions: Map<string, Subscription> = new Map();
   readonly #feed: InboxFeed;
-  readonly #cursors = new Map<TailReader, CatchUpCursor>();
+  #cursors: LazyMap<TailReader, CatchUpCursor> = EMPTY_MAP;
   #closed = false;
 
   constructor(sink: DeliverySink, feed: InboxFeed) {
@@ -185,7 +186,7 @@ export class Inbox {
   #fallBehind(tail: TailReader, start: CatchUpStart): void {
     // nothing is read for the subscriber until the tail has started
     const behind = new CatchUpCursor(tail.hasBegun ? start : { ...start, ahead: true });
-    this.#cursors.set(tail, behind);
+    this.#cursors = withEntry(this.#cursors, tail, behind);
     this.#feed.scan(tail).join(this, behind);
   }
 

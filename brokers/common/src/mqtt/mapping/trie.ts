@@ -21,10 +21,8 @@ export class SubscriptionTrie<Subscriber, Value> {
     let node = this.#root;
     this.changes++;
     for (const level of filter.split('/')) node = node.child(level);
-    node.values ??= new Map();
-    const before = node.values.get(subscriber);
+    const before = node.setValue(subscriber, value);
     if (before === undefined) this.#size++;
-    node.values.set(subscriber, value);
     return before;
   }
 
@@ -37,12 +35,9 @@ export class SubscriptionTrie<Subscriber, Value> {
       if (next === undefined) return undefined;
       path.push(next);
     }
-    const node = path.at(-1);
-    const before = node?.values?.get(subscriber);
-    if (node?.values === undefined || before === undefined) return undefined;
-    node.values.delete(subscriber);
+    const before = path.at(-1)?.deleteValue(subscriber);
+    if (before === undefined) return undefined;
     this.changes++;
-    if (node.values.size === 0) node.values = undefined;
     this.#size--;
     for (let at = levels.length; at > 0 && path[at]?.empty === true; at--) path[at - 1]?.remove(levels[at - 1] ?? '');
     return before;
@@ -55,8 +50,8 @@ export class SubscriptionTrie<Subscriber, Value> {
   match(name: string, visit: (subscriber: Subscriber, value: Value) => void): void {
     const levels = name.split('/', MAX_LEVELS + 1);
     // [MQTT-4.7.2-1] a leading wildcard does not match a name that begins with $
-    walk(this.#root, levels, 0, !name.startsWith('$'), (values) => {
-      for (const [subscriber, value] of values) visit(subscriber, value);
+    walk(this.#root, levels, 0, !name.startsWith('$'), (node) => {
+      node.visitValues(visit);
       return false;
     });
   }
@@ -67,16 +62,49 @@ export class SubscriptionTrie<Subscriber, Value> {
   }
 }
 
+const NONE = Symbol('no subscriber');
+
 class Node<Subscriber, Value> {
-  values: Map<Subscriber, Value> | undefined = undefined;
+  /** Most filters have one subscriber, which is stored without a map. A second one moves it to `#values`. */
+  #subscriber: Subscriber | typeof NONE = NONE;
+  #value: Value | undefined = undefined;
+  #values: Map<Subscriber, Value> | undefined = undefined;
   plus: Node<Subscriber, Value> | undefined = undefined;
   hash: Node<Subscriber, Value> | undefined = undefined;
   literal: Map<string, Node<Subscriber, Value>> | undefined = undefined;
 
+  get hasValues(): boolean {
+    return this.#subscriber !== NONE || this.#values !== undefined;
+  }
+
   get empty(): boolean {
-    return (
-      this.values === undefined && this.plus === undefined && this.hash === undefined && this.literal === undefined
-    );
+    return !this.hasValues && this.plus === undefined && this.hash === undefined && this.literal === undefined;
+  }
+
+  /** @returns the previous value */
+  setValue(subscriber: Subscriber, value: Value): Value | undefined {
+    if (!this.hasValues || this.#subscriber === subscriber) return this.setOnly(subscriber, value);
+    const values = this.#values ?? new Map<Subscriber, Value>();
+    if (this.#values === undefined) this.visitValues((only, itsValue) => values.set(only, itsValue));
+    this.setOnly(NONE, undefined);
+    this.#values = values;
+    const before = values.get(subscriber);
+    values.set(subscriber, value);
+    return before;
+  }
+
+  /** @returns the removed value */
+  deleteValue(subscriber: Subscriber): Value | undefined {
+    if (this.#subscriber === subscriber) return this.setOnly(NONE, undefined);
+    const before = this.#values?.get(subscriber);
+    if (this.#values?.delete(subscriber) && this.#values.size === 0) this.#values = undefined;
+    return before;
+  }
+
+  visitValues(visit: (subscriber: Subscriber, value: Value) => void): void {
+    // `#value` is set together with `#subscriber`
+    if (this.#subscriber !== NONE) visit(this.#subscriber, this.#value as Value);
+    else for (const [subscriber, value] of this.#values ?? []) visit(subscriber, value);
   }
 
   get(level: string): Node<Subscriber, Value> | undefined {
@@ -106,6 +134,13 @@ class Node<Subscriber, Value> {
       if (this.literal?.size === 0) this.literal = undefined;
     }
   }
+
+  setOnly(subscriber: Subscriber | typeof NONE, value: Value | undefined): Value | undefined {
+    const before = this.#value;
+    this.#subscriber = subscriber;
+    this.#value = value;
+    return before;
+  }
 }
 
 /** Depth first; stops and returns true as soon as `found` does. */
@@ -114,12 +149,12 @@ function walk<S, V>(
   levels: readonly string[],
   at: number,
   wildcards: boolean,
-  found: (values: Map<S, V>) => boolean,
+  found: (node: Node<S, V>) => boolean,
 ): boolean {
   // `#` matches zero or more levels
-  if (wildcards && node.hash?.values !== undefined && found(node.hash.values)) return true;
+  if (wildcards && node.hash?.hasValues === true && found(node.hash)) return true;
   const level = levels[at];
-  if (level === undefined) return node.values !== undefined && found(node.values);
+  if (level === undefined) return node.hasValues && found(node);
   const literal = node.literal?.get(level);
   if (literal !== undefined && walk(literal, levels, at + 1, true, found)) return true;
   return wildcards && node.plus !== undefined && walk(node.plus, levels, at + 1, true, found);
