@@ -220,7 +220,8 @@ export class Subscriber implements DeliverySink, GroupMember {
     const next = this.#positions(resumeFrom.next);
     for (const place of resumeFrom.done) {
       const shard = shardAt(storage, place);
-      if (shard !== undefined && (next.get(shard) ?? 0) < place[2]) this.#sentBeforeCrash = withEntry(this.#sentBeforeCrash, shard, place[2]);
+      if (shard !== undefined && (next.get(shard) ?? 0) < place[2])
+        this.#sentBeforeCrash = withEntry(this.#sentBeforeCrash, shard, place[2]);
     }
     await feed.resume(
       this.inbox,

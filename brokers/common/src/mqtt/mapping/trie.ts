@@ -67,6 +67,7 @@ const NONE = Symbol('no subscriber');
 class Node<Subscriber, Value> {
   /** Most filters have one subscriber, which is stored without a map. A second one moves it to `#values`. */
   #subscriber: Subscriber | typeof NONE = NONE;
+  /** Set together with `#subscriber`. */
   #value: Value | undefined = undefined;
   #values: Map<Subscriber, Value> | undefined = undefined;
   plus: Node<Subscriber, Value> | undefined = undefined;
@@ -84,12 +85,10 @@ class Node<Subscriber, Value> {
   /** @returns the previous value */
   setValue(subscriber: Subscriber, value: Value): Value | undefined {
     if (!this.hasValues || this.#subscriber === subscriber) return this.setOnly(subscriber, value);
-    const values = this.#values ?? new Map<Subscriber, Value>();
-    if (this.#values === undefined) this.visitValues((only, itsValue) => values.set(only, itsValue));
-    this.setOnly(NONE, undefined);
-    this.#values = values;
-    const before = values.get(subscriber);
-    values.set(subscriber, value);
+    this.#values ??= new Map();
+    if (this.#subscriber !== NONE) this.#values.set(this.#subscriber, this.setOnly(NONE, undefined) as Value);
+    const before = this.#values.get(subscriber);
+    this.#values.set(subscriber, value);
     return before;
   }
 
@@ -102,7 +101,6 @@ class Node<Subscriber, Value> {
   }
 
   visitValues(visit: (subscriber: Subscriber, value: Value) => void): void {
-    // `#value` is set together with `#subscriber`
     if (this.#subscriber !== NONE) visit(this.#subscriber, this.#value as Value);
     else for (const [subscriber, value] of this.#values ?? []) visit(subscriber, value);
   }
@@ -135,6 +133,7 @@ class Node<Subscriber, Value> {
     }
   }
 
+  /** Returns the previous value. Not private, because a private method adds a field to every instance. */
   setOnly(subscriber: Subscriber | typeof NONE, value: Value | undefined): Value | undefined {
     const before = this.#value;
     this.#subscriber = subscriber;
