@@ -26,6 +26,7 @@ export {
 } from './cluster/disposable-rows.ts';
 export { skipLostCommits } from './cluster/lost-commits.ts';
 export { isSendingHeartbeats } from './cluster/member.ts';
+export { countMachines } from './cluster/roles.ts';
 export { HEARTBEATS } from './cluster/rows.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { INSECURE_SCHEMA } from './config/insecure-schema.ts';

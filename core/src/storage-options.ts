@@ -12,7 +12,7 @@ export interface StorageOptions {
   readonly nodeId: number;
   /** The server's version, which other nodes of the cluster display. */
   readonly version?: string;
-  /** Roles and zone of this node. They matter only in a cluster. */
+  /** Roles, zone and machine of this node. They matter only in a cluster. */
   readonly traits?: NodeTraits;
   /** For the manifests of archives. */
   readonly clusterId?: string;
@@ -104,6 +104,7 @@ export interface StorageProblem {
     | 'ROLE_MISSING'
     | 'NODE_IMPAIRED'
     | 'NO_REDUNDANCY'
+    | 'TOO_FEW_MACHINES'
     | 'TOO_MANY_NODES'
     | 'TOO_MANY_SHARDS';
   readonly where: string;

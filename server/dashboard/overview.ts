@@ -76,6 +76,7 @@ function Cluster(): View {
       Node: ({ id }) => (id === cluster.asked ? `${id} (this node)` : id),
       State: (node) => h('span', { class: node.state === 'up' && !node.impaired ? 'good' : 'bad' }, stateOf(node)),
       Roles: ({ roles, isDisposable }) => (isDisposable ? 'disposable broker' : (roles?.join(', ') ?? 'all')),
+      Machine: ({ machine }) => machine,
       Zone: ({ zone }) => zone,
       Leads: ({ id }) =>
         [id === cluster.controller && 'placement', id === cluster.meta?.leader && 'metadata']

@@ -193,6 +193,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
       "An engine's store cannot serve requests with these settings: the bucket does not exist, the region is wrong, or the request is not supported.",
     todo: 'Correct the settings of the instance that the message names.',
   },
+  SHARED_PORT_STANDALONE: {
+    means:
+      "A listener has `reusePort`, but the node is not in a cluster. Another node could bind the same port, and the clients of the two would not see each other's messages.",
+    todo: 'Remove `reusePort`, or make all nodes that share the port part of one cluster.',
+  },
   PORT_IN_USE: {
     means: 'Another program is using the port. The message names the setting.',
     todo: 'Stop the other program, or choose another port; 0 picks a free one.',
@@ -576,6 +581,11 @@ export const ERRORS: Readonly<Record<string, Explanation>> = {
     means:
       "The topic rules and defaults in this node's configuration differ from the cluster's. The cluster's rules apply.",
     todo: '`robust-server cluster rules` shows both. Correct the file, or apply its rules to all nodes with --apply.',
+  },
+  TOO_FEW_MACHINES: {
+    means:
+      "Nodes share a machine (`node.machine`), so segments get fewer replicas than configured, or one machine's failure would cost Meta its majority.",
+    todo: 'Run the journal nodes and voters on more machines. If they already are, give each machine its own name in `node.machine`.',
   },
   TOO_MANY_NODES: {
     means:

@@ -1,7 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
-import { connect as connectTcp } from 'node:net';
+import { connect as connectTcp, Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -9,8 +9,9 @@ import { connect as connectTls } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { noopMetrics, silentLogger } from '@robustmq/core';
 import { VirtualClock } from '@robustmq/core/testing';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { freePort } from '../../../test/support/free-port.ts';
 import { openListeners } from '../src/index.ts';
 
 const pem = (name) => fileURLToPath(new URL(`../../../test/certificates/${name}.pem`, import.meta.url));
@@ -272,5 +273,46 @@ describe('a listener', () => {
       code: 'TLS_INVALID',
       message: expect.stringContaining('brokers.echo.listeners.0.tls.key'),
     });
+  });
+});
+
+describe('reusePort', () => {
+  const onLinux = test.runIf(process.platform === 'linux');
+
+  onLinux('spreads secure WebSocket clients over the listeners, and skips one that has stopped', async () => {
+    const settings = { port: await freePort(), reusePort: true, tls, webSocket: true };
+    const [one, two] = [await openEcho(settings), await openEcho(settings)];
+    const visit = async () => {
+      const client = new WebSocket(`wss://127.0.0.1:${settings.port}`, 'echo', {
+        ca: trusted,
+        servername: 'localhost',
+      });
+      await once(client, 'message');
+      client.terminate();
+    };
+    const areBothUsed = () => one.peers.length > 0 && two.peers.length > 0;
+    for (let count = 0; count < 40 && !areBothUsed(); count++) await visit();
+    expect(areBothUsed()).toBe(true);
+    one.listener.stop();
+    const before = two.peers.length;
+    for (let count = 0; count < 5; count++) await visit();
+    expect(two.peers).toHaveLength(before + 5);
+  });
+
+  onLinux('must be set on every listener of the port', async () => {
+    const { port } = await openEcho({});
+    await expect(openEcho({ port, reusePort: true })).rejects.toMatchObject({
+      code: 'PORT_IN_USE',
+      hint: expect.stringContaining('must set reusePort'),
+    });
+  });
+
+  test('is refused with an explanation where the operating system lacks it', async () => {
+    const listen = vi.spyOn(Server.prototype, 'listen').mockImplementation(function () {
+      this.emit('error', Object.assign(new Error('listen ENOTSUP'), { code: 'ENOTSUP' }));
+      return this;
+    });
+    onTestFinished(() => listen.mockRestore());
+    await expect(openEcho({ reusePort: true })).rejects.toThrow(/this operating system does not support reusePort/);
   });
 });

@@ -14,7 +14,7 @@ const broker: BrokerDefinition<KafkaSettings> = defineBroker({
   reportsChanges: true,
   version: '0.1.0',
   configSchema: settingsSchema,
-  checkConfig: ({ listeners }) => checkListeners(listeners),
+  checkConfig: ({ listeners }) => checkListeners(listeners, 'listeners', { advertised: true }),
   open: openKafkaBroker,
 });
 

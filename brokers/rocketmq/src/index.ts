@@ -15,8 +15,8 @@ const rocketmq: BrokerDefinition<RocketSettings> = defineBroker<RocketSettings>(
   version: VERSION,
   configSchema: settingsSchema,
   checkConfig: ({ listeners, remoting }) => {
-    checkListeners(listeners);
-    checkListeners(remoting.listeners, 'remoting.listeners');
+    checkListeners(listeners, 'listeners', { advertised: true });
+    checkListeners(remoting.listeners, 'remoting.listeners', { advertised: true });
   },
   open: (ctx) => RocketBroker.open(ctx),
 });

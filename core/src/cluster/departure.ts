@@ -13,7 +13,7 @@ import {
   replicatedSegments,
   type TopicSegments,
 } from './replica-census.ts';
-import { hasRole, type RegisteredNode } from './roles.ts';
+import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface DepartureOptions extends CensusOptions {
   readonly random: Random;
@@ -55,7 +55,7 @@ export async function drainProgress(
   const nodes = await registeredNodes(options.meta);
   const risks = await risksAmong(options, node, nodes);
   const staying = remainingNodes(nodes, node);
-  const journalNodeCount = nodes.filter((one) => staying.includes(one.id) && hasRole(one, 'journal')).length;
+  const maxReplicas = countMachines(nodes.filter((one) => staying.includes(one.id) && hasRole(one, 'journal')));
   const beforeStop = new Set<string>();
   const beforeRemoval = new Set<string>();
   for await (const segment of replicatedSegments(options)) {
@@ -64,7 +64,7 @@ export async function drainProgress(
     const others = countVerifiedReplicas(segment, staying);
     // a segment that is already lost does not depend on this node's uptime
     if (holders.length >= minimum && others < Math.max(minimum, writeQuorum)) beforeStop.add(id);
-    if (others < Math.max(minimum, writeQuorum, Math.min(wanted, journalNodeCount))) beforeRemoval.add(id);
+    if (others < Math.max(minimum, writeQuorum, Math.min(wanted, maxReplicas))) beforeRemoval.add(id);
   }
   const toStop = countSegments(await byTopic(options, beforeStop));
   const ownDisk = await segmentsOnlyOnNode(options, node);

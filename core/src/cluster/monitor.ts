@@ -3,8 +3,9 @@ import { isStorageError } from '../errors.ts';
 import type { StorageProblem } from '../storage-options.ts';
 import type { Logger, Metrics } from '../world.ts';
 import type { DepartureOptions } from './departure.ts';
+import { machineWarnings } from './machine-warnings.ts';
 import { namesOf } from './only-copies.ts';
-import { describeQuorum, failuresTolerated, healthyOf, type Quorum, quorumsOf } from './quorums.ts';
+import { describeQuorum, failuresTolerated, healthyOf, type Quorum, type QuorumOptions, quorumsOf } from './quorums.ts';
 import { countSegments, estimateCensus, type ReplicaCensus } from './replica-census.ts';
 
 const INTERVAL_MS = 2000;
@@ -52,7 +53,7 @@ export class ClusterMonitor {
 
   warnings(): StorageProblem[] {
     const { offline, lost } = this.#census;
-    const warnings: StorageProblem[] = [];
+    const warnings = machineWarnings(this.#quorumOptions());
     const nodes = this.#options.cluster.registered();
     const healthy = healthyOf(nodes);
     // a role that no node has is reported as ROLE_MISSING
@@ -87,8 +88,12 @@ export class ClusterMonitor {
   }
 
   #quorums(): Quorum[] {
+    return quorumsOf(this.#quorumOptions()).cluster;
+  }
+
+  #quorumOptions(): QuorumOptions {
     const { cluster, engines, topics } = this.#options;
-    return quorumsOf({ nodes: cluster.registered(), voters: this.#voters, engines, topics: topics() }).cluster;
+    return { nodes: cluster.registered(), voters: this.#voters, engines, topics: topics() };
   }
 
   async #countReplicas(): Promise<void> {

@@ -2,7 +2,7 @@
 import type { Topic } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 
-import { hasRole, type RegisteredNode } from './roles.ts';
+import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface Quorum {
   /** What needs the quorum, worded as the subject of a sentence. */
@@ -11,6 +11,8 @@ export interface Quorum {
   readonly kind: string;
   readonly members: readonly number[];
   readonly needed: number;
+  /** How many of these members count towards `needed`. If absent, all do. */
+  count?(members: readonly number[]): number;
 }
 
 export interface QuorumOptions {
@@ -28,14 +30,16 @@ export interface QuorumOptions {
 export function quorumsOf({ nodes, voters, engines, topics }: QuorumOptions): Record<'cluster' | 'topics', Quorum[]> {
   const withRole = (role: 'broker' | 'journal'): number[] =>
     nodes.flatMap((node) => (hasRole(node, role) ? node.id : []));
-  const journal = { kind: 'journal nodes', members: withRole('journal') };
+  const count = (members: readonly number[]): number => countMachines(nodes.filter(({ id }) => members.includes(id)));
+  const journal = { kind: 'journal nodes', members: withRole('journal'), count };
+  const machines = count(journal.members);
   const byEngine = new Map<string, Quorum>();
   const bySize = new Map<number, Quorum>();
   for (const { name, settings } of topics) {
     const replication = engines.get(settings.engine)?.engine.replication;
     if (replication === undefined) continue;
-    const usual = replication.writeQuorum({}, journal.members.length);
-    const needed = replication.writeQuorum(settings.engineSettings, journal.members.length);
+    const usual = replication.writeQuorum({}, machines);
+    const needed = replication.writeQuorum(settings.engineSettings, machines);
     if (needed >= usual)
       byEngine.set(settings.engine, { ...journal, what: `engine ${settings.engine}`, needed: usual });
     if (needed !== usual && !bySize.has(needed)) bySize.set(needed, { ...journal, what: `topic ${name}`, needed });
@@ -52,15 +56,21 @@ export function quorumsOf({ nodes, voters, engines, topics }: QuorumOptions): Re
  * How many more of the quorum's members may fail, counting only the nodes in `running`. Negative if it already has too
  * few.
  */
-export function failuresTolerated({ members, needed }: Quorum, running: readonly number[]): number {
-  return members.filter((node) => running.includes(node)).length - needed;
+export function failuresTolerated({ members, needed, count }: Quorum, running: readonly number[]): number {
+  const present = members.filter((node) => running.includes(node));
+  return (count?.(present) ?? present.length) - needed;
 }
 
-export function describeQuorum({ what, kind, members, needed }: Quorum): string {
-  return `${what} needs ${needed} of the ${kind} ${members.join(', ')}`;
+export function describeQuorum({ what, kind, members, needed, count }: Quorum): string {
+  const apart = needed > 1 && count !== undefined && count(members) < members.length ? ' on different machines' : '';
+  return `${what} needs ${needed} of the ${kind} ${members.join(', ')}${apart}`;
 }
 
 /** The nodes that are up and can serve. */
 export function healthyOf(nodes: readonly RegisteredNode[]): number[] {
-  return nodes.flatMap(({ id, isUp, impairment }) => (isUp && impairment === undefined ? id : []));
+  return nodes.filter(isHealthy).map(({ id }) => id);
+}
+
+export function isHealthy({ isUp, impairment }: RegisteredNode): boolean {
+  return isUp && impairment === undefined;
 }

@@ -5,7 +5,7 @@ import type { SegmentCensus, SegmentConfigs, SegmentReplicas } from '../engine.t
 import { isStorageError } from '../errors.ts';
 import { findSegments } from './find-segments.ts';
 import type { ScanOptions } from './only-copies.ts';
-import { hasRole, type RegisteredNode } from './roles.ts';
+import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 export interface CensusOptions extends ScanOptions {
   configs(instance: string): SegmentConfigs;
@@ -30,7 +30,7 @@ export interface ReplicaCensus {
 }
 
 export async function takeCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
-  const journalNodes = nodes.filter((node) => hasRole(node, 'journal')).length;
+  const maxReplicas = countMachines(nodes.filter((node) => hasRole(node, 'journal')));
   const up = nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
   const offline = new Set<string>();
   const lost = new Set<string>();
@@ -38,7 +38,7 @@ export async function takeCensus(options: CensusOptions, nodes: readonly Registe
   let underReplicated = 0;
   for await (const { id, nodes: holders, minimum, wanted } of replicatedSegments(options)) {
     const running = holders.filter((node) => up.includes(node)).length;
-    if (running < Math.min(wanted, journalNodes)) underReplicated++;
+    if (running < Math.min(wanted, maxReplicas)) underReplicated++;
     if (running < minimum) (holders.length < minimum ? lost : offline).add(id);
     if (wanted === 1 && running === 1) unreplicated.add(id);
   }

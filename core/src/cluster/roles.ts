@@ -9,6 +9,8 @@ export interface NodeTraits {
   readonly roles?: readonly NodeRole[];
   /** Nodes of one zone may fail together. */
   readonly zone?: string;
+  /** Nodes of one machine never share a segment's replicas. If absent, the node has a machine to itself. */
+  readonly machine?: string;
   /** A broker that keeps no state, and is removed from the cluster when it stops. */
   readonly isDisposable?: boolean;
 }
@@ -37,11 +39,17 @@ export function isSplit(traits: NodeTraits): boolean {
   return NODE_ROLES.some((role) => !hasRole(traits, role));
 }
 
+/** The number of machines that the nodes run on, which is how many replicas of a segment they can store. */
+export function countMachines(nodes: readonly Pick<NodeTraits, 'machine'>[]): number {
+  return new Set(nodes.map(({ machine }, index) => machine ?? index)).size;
+}
+
 /** Picks the traits from a larger object. */
-export function traitsOf({ roles, zone, isDisposable }: NodeTraits): NodeTraits {
+export function traitsOf({ roles, zone, machine, isDisposable }: NodeTraits): NodeTraits {
   return {
     ...(roles !== undefined && { roles }),
     ...(zone !== undefined && { zone }),
+    ...(machine !== undefined && { machine }),
     ...(isDisposable === true && { isDisposable }),
   };
 }

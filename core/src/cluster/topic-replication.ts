@@ -1,7 +1,7 @@
 import type { Topic, TopicReplication } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
-import { healthyOf } from './quorums.ts';
-import { hasRole, type RegisteredNode } from './roles.ts';
+import { isHealthy } from './quorums.ts';
+import { countMachines, hasRole, type RegisteredNode } from './roles.ts';
 
 /**
  * Computes a topic's replication from the state of the nodes and the engine. It reads no segment rows, so it is cheap
@@ -20,6 +20,6 @@ export function topicReplication(
     return { brokers, copies, healthyCopies: instance.health.status === 'failed' ? 0 : copies };
   }
   const journals = nodes.filter((node) => hasRole(node, 'journal'));
-  const copies = Math.min(journals.length, replication.replicas?.(settings.engineSettings) ?? journals.length);
-  return { brokers, copies, healthyCopies: Math.min(copies, healthyOf(journals).length) };
+  const copies = Math.min(countMachines(journals), replication.replicas?.(settings.engineSettings) ?? journals.length);
+  return { brokers, copies, healthyCopies: Math.min(copies, countMachines(journals.filter(isHealthy))) };
 }

@@ -9,6 +9,7 @@ export interface ClientPort {
   readonly advertised?: string | undefined;
   readonly insecure: boolean;
   readonly webSocket: boolean;
+  readonly reusePort?: boolean;
   /** True if clients must present a certificate. */
   readonly knowsClients: boolean;
 }
@@ -24,13 +25,14 @@ export function clientPorts({ admin, brokers }: Pick<Config, 'admin' | 'brokers'
   return [...brokers.filter(({ source }) => source === 'first-party').flatMap(ofBroker), clientPort(['admin'], admin)];
 }
 
-function clientPort(path: Path, { host, advertised, insecure, webSocket, tls }: ListenerValues): ClientPort {
+function clientPort(path: Path, { host, advertised, insecure, webSocket, reusePort, tls }: ListenerValues): ClientPort {
   return {
     section: dotted(path),
     host: String(host),
     advertised: typeof advertised === 'string' ? advertised : undefined,
     insecure: insecure === true,
     webSocket: webSocket === true,
+    reusePort: reusePort === true,
     knowsClients: tls?.clientAuthorities !== undefined,
   };
 }
@@ -57,6 +59,7 @@ export interface ListenerValues {
   readonly advertised?: unknown;
   readonly insecure?: unknown;
   readonly webSocket?: unknown;
+  readonly reusePort?: unknown;
   readonly tls?: { readonly clientAuthorities?: unknown };
 }
 

@@ -19,6 +19,7 @@ export interface Config {
     readonly id: number;
     readonly drainTimeoutMs: number;
     readonly zone?: string;
+    readonly machine?: string;
     readonly failureTimeoutMs?: number;
     readonly restoreCheck?: RestoreCheck;
     readonly disposable?: boolean;

@@ -69,6 +69,13 @@ export const CORE_SCHEMA: JsonSchema = {
         maxLength: 63,
         description: 'Rack or availability zone; a cluster spreads shards and replicas over zones',
       },
+      machine: {
+        type: 'string',
+        minLength: 1,
+        maxLength: 253,
+        description:
+          'Name of the machine, if several nodes run on it; the journal stores at most one replica of a segment on each machine',
+      },
     }),
     roles: {
       type: 'array',

@@ -10,7 +10,7 @@ import {
   type SegmentId,
   StorageError,
 } from '@robustmq/core';
-import { JSON_CODEC, Service } from '@robustmq/core/internal';
+import { countMachines, JSON_CODEC, Service } from '@robustmq/core/internal';
 import { REQUEST_TIMEOUT_MS } from './limits.ts';
 import type { Members } from './members.ts';
 import { isAmong } from './placement.ts';
@@ -35,6 +35,7 @@ export interface CensusOptions {
 
 /** The nodes with the role `journal`, as the asking node sees them. */
 interface CensusRequest {
+  /** Nodes on one machine count as one. */
   readonly count: number;
   /** Also includes running nodes that have lost the role, and may still have replicas. */
   readonly up: readonly number[];
@@ -77,7 +78,7 @@ export class Census {
     const disks = await members.refresh();
     const journalNodes = nodes.filter((node) => hasRole(node, 'journal'));
     const up = nodes.flatMap(({ id, isUp }) => (isUp && disks.some(({ node }) => node === id) ? id : []));
-    const request = { count: journalNodes.length, up: up.sort((a, b) => a - b) };
+    const request = { count: countMachines(journalNodes), up: up.sort((a, b) => a - b) };
     if (members.hasReplicas) return await this.#count(request);
     return await this.#ask(
       journalNodes.flatMap(({ id, isUp }) => (isUp ? id : [])),

@@ -1,6 +1,6 @@
 import { type Clock, isStorageError, type SegmentId, StorageError } from '@robustmq/core';
 import type { Members } from './members.ts';
-import { acceptsCopies, chooseAcrossZones, type Member } from './placement.ts';
+import { acceptsCopies, chooseAcrossZones, type Member, maxReplicas } from './placement.ts';
 import { recruit } from './recruit.ts';
 import { type Disk, isSameDisk, type SegmentRow } from './rows.ts';
 import { type JournalSettings, type ReplicationSettings, replicationOf, writeQuorumOf } from './settings.ts';
@@ -91,20 +91,20 @@ function tooFewReplicasError(copy: string, count: string, failed: readonly unkno
 }
 
 /**
- * The configured replication, limited by the number of nodes. With too few nodes, a majority of the existing ones
- * counts as a quorum.
+ * The configured replication, limited by the number of machines with a journal node. With too few, a majority of the
+ * existing ones counts as a quorum.
  */
 async function replicationFor(
   { members, settings }: PlacementOptions,
   topic: Partial<ReplicationSettings>,
 ): Promise<ReplicationSettings> {
   const wanted = replicationOf(settings, topic);
-  if ((await members.all()).filter(({ isJournal }) => isJournal).length >= wanted.replicas) return wanted;
+  if (maxReplicas(await members.all()) >= wanted.replicas) return wanted;
   // Reduce the replicas and the quorum only on the basis of a fresh member list, because a node may just have joined.
-  const nodes = (await members.refresh()).filter(({ isJournal }) => isJournal).length;
-  const quorum = writeQuorumOf(settings, topic, nodes);
-  if (nodes >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };
-  throw new StorageError('NOT_SUPPORTED', `The write quorum is ${quorum} disks, but there are only ${nodes} nodes`, {
-    hint: 'Add nodes with the role journal to the cluster, or set a lower quorum',
+  const machines = maxReplicas(await members.refresh());
+  const quorum = writeQuorumOf(settings, topic, machines);
+  if (machines >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };
+  throw new StorageError('NOT_SUPPORTED', `The write quorum is ${quorum} disks, but there are only ${machines} nodes`, {
+    hint: 'Add nodes with the role journal, or set a lower quorum. Nodes with the same node.machine count as one',
   });
 }

@@ -3,6 +3,7 @@
  * so each can act independently.
  */
 import type { SegmentId } from '@robustmq/core';
+import { countMachines } from '@robustmq/core/internal';
 import { type Disk, isSameDisk } from './rows.ts';
 import type { Space } from './space.ts';
 
@@ -12,6 +13,8 @@ const MAX_WEIGHT_RATIO = 4;
 export interface Member extends Disk {
   /** A member without a zone counts as its own zone. */
   readonly zone?: string;
+  /** A member without a machine has one to itself. */
+  readonly machine?: string;
   /** Whether the node has the role `journal`. */
   readonly isJournal: boolean;
   readonly isDraining: boolean;
@@ -30,7 +33,7 @@ export interface Member extends Disk {
 export interface Choice {
   readonly id: SegmentId;
   readonly count: number;
-  /** Members already chosen. They count towards the zone spread. */
+  /** Members already chosen. They count towards the zone spread, and their machines are taken. */
   readonly alreadyChosen?: readonly Member[];
   /** Lower ranks are chosen first, regardless of zone. */
   rank(member: Member): number;
@@ -41,8 +44,9 @@ export interface Choice {
 }
 
 /**
- * The target placement of a segment currently stored on `replicas`: in as many zones as possible, with as little
- * copying as possible. A node that should hold no copies keeps its copy until another node can take it.
+ * The target placement of a segment currently stored on `replicas`: at most one copy on each machine, in as many zones
+ * as possible, with as little copying as possible. A node that should hold no copies keeps its copy until another node
+ * can take it.
  */
 export function ensembleOf(
   id: SegmentId,
@@ -65,13 +69,16 @@ export function misplacedMembers(
   return members.filter((one) => one.presence === 'up' && ensemble.includes(one) !== isAmong(one, segment.replicas));
 }
 
-/** Whether `target` may take the place of `source` among `replicas`: all of them respond, and no zone is given up. */
+/**
+ * Whether `target` may take the place of `source` among `replicas`: all of them respond, they end up on different
+ * machines, and no zone is given up.
+ */
 export function canReplace(replicas: readonly Disk[], source: Disk, target: Disk, members: readonly Member[]): boolean {
   if (!isAmong(source, replicas) || isAmong(target, replicas)) return false;
   const usable = members.filter((member) => member.presence === 'up' && acceptsCopies(member) && !member.isUnverified);
   const before = usable.filter((member) => isAmong(member, replicas));
   const after = usable.filter((one) => isSameDisk(one, target) || (before.includes(one) && !isSameDisk(one, source)));
-  return before.length === replicas.length && after.length === before.length && keepsSpread(before, after);
+  return before.length === replicas.length && countMachines(after) === before.length && keepsSpread(before, after);
 }
 
 /** Whether the largest number of replicas in one zone does not grow, and the number of zones does not shrink. */
@@ -82,7 +89,10 @@ function keepsSpread(before: readonly Member[], after: readonly Member[]): boole
   return crowding(after) <= crowding(before);
 }
 
-/** Picks members one at a time, each from the zone that has the fewest so far, avoiding nearly full ones within it. */
+/**
+ * Picks members one at a time, each from the zone that has the fewest so far, avoiding nearly full ones within it. It
+ * returns fewer than `count` rather than use a machine twice.
+ */
 export function chooseAcrossZones(candidates: readonly Member[], choice: Choice): Member[] {
   const { id, count, alreadyChosen = [], rank, isPreferred = () => false } = choice;
   const chosen = [...alreadyChosen];
@@ -94,12 +104,25 @@ export function chooseAcrossZones(candidates: readonly Member[], choice: Choice)
     Number(isPreferred(b)) - Number(isPreferred(a)) ||
     Number(a.isNearlyFull === true) - Number(b.isNearlyFull === true) ||
     score(a) - score(b);
-  for (let left = candidates; left.length > 0 && chosen.length < alreadyChosen.length + count; ) {
-    const best = left.reduce((a, b) => (order(a, b) <= 0 ? a : b));
-    chosen.push(best);
-    left = left.filter((member) => member !== best);
+  while (chosen.length < alreadyChosen.length + count) {
+    const left = onOtherMachines(candidates, chosen);
+    if (left.length === 0) break;
+    chosen.push(left.reduce((a, b) => (order(a, b) <= 0 ? a : b)));
   }
   return chosen.slice(alreadyChosen.length);
+}
+
+/** The candidates that are not among the `holders`, and do not share a machine with one of them. */
+export function onOtherMachines(candidates: readonly Member[], holders: readonly Member[]): Member[] {
+  return candidates.filter(
+    ({ node, machine }) =>
+      !holders.some((holder) => holder.node === node || (machine !== undefined && holder.machine === machine)),
+  );
+}
+
+/** How many replicas of one segment the journal nodes among the members can store. */
+export function maxReplicas(members: readonly Member[]): number {
+  return countMachines(members.filter(({ isJournal }) => isJournal));
 }
 
 export function acceptsCopies({ isJournal, isDraining }: Member): boolean {

@@ -2,7 +2,7 @@ import type { Clock, SegmentId } from '@robustmq/core';
 import { type GatherResult, gather } from './gather.ts';
 import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
-import { chooseAcrossZones, isAmong, type Member } from './placement.ts';
+import { chooseAcrossZones, isAmong, type Member, onOtherMachines } from './placement.ts';
 import type { Disk } from './rows.ts';
 
 export interface RecruitOptions {
@@ -17,7 +17,7 @@ export interface RecruitOptions {
 }
 
 /**
- * Finds disks for a segment: `wanted` if that many respond. Draining nodes are used only to reach `quorum`.
+ * Finds disks for a segment: `wanted` if that many machines respond. Draining nodes are used only to reach `quorum`.
  * @returns the disks that have the segment, starting with `have`
  */
 export async function recruit(
@@ -31,9 +31,10 @@ export async function recruit(
     make({ node, storage }).then(() => ({ node, storage }));
   let untried = candidates.filter(({ node, isJournal }) => isJournal && !have.some((disk) => disk.node === node));
   for (;;) {
+    const holders = members.known.filter((member) => isAmong(member, succeeded));
+    untried = onOtherMachines(untried, holders);
     const notDraining = untried.filter(({ isDraining }) => !isDraining);
     const [from, upTo] = notDraining.length > 0 ? [notDraining, wanted] : [untried, quorum];
-    const holders = members.known.filter((member) => isAmong(member, succeeded));
     const next = chooseAcrossZones(from, {
       id,
       count: upTo - succeeded.length,

@@ -56,7 +56,7 @@ export const ensembleCodec: RowCodec<EnsembleRow> = rowCodec('E', 1, ({ id }) =>
   return { id };
 });
 
-/** Includes the node's traits (roles and zone), because the cluster learns them only after the disk is in use. */
+/** Includes the node's traits (roles and location), because the cluster learns them only after the disk is in use. */
 export interface DiskRow extends Disk, NodeTraits {
   /** The disk was restored from a backup, and may lack data that segment rows say it has. */
   readonly isUnverified?: boolean;

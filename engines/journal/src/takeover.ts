@@ -6,12 +6,13 @@ import {
   type SegmentId,
   StorageError,
 } from '@robustmq/core';
+import { countMachines } from '@robustmq/core/internal';
 import { higherEpoch } from '@robustmq/engine-segment-store';
 import { isDamage } from './any-copy.ts';
 import { type GatherResult, gather } from './gather.ts';
 import { GRACE_MS } from './limits.ts';
 import type { Members } from './members.ts';
-import { isAmong } from './placement.ts';
+import { isAmong, onOtherMachines } from './placement.ts';
 import { recruit } from './recruit.ts';
 import type { FencedCopy, RaiseOptions } from './replica/port.ts';
 import type { Disk, SegmentRow } from './rows.ts';
@@ -203,10 +204,11 @@ async function reachQuorum(
     make,
   });
   if (failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
-  // do not wait for disks that are no longer in the cluster or whose copy is damaged
-  const possible = candidates.length + replicas.filter((disk) => isAmong(disk, all)).length - damaged;
-  if (responded.length >= Math.min(quorum, possible)) return responded;
-  const silent = [...replicas, ...candidates].filter((disk) => isAmong(disk, all) && !isAmong(disk, responded));
+  // do not wait for disks that are no longer in the cluster, whose copy is damaged, or whose machine already has one
+  const possible = [...all.filter((member) => isAmong(member, replicas)), ...candidates];
+  if (responded.length >= Math.min(quorum, countMachines(possible) - damaged)) return responded;
+  const holders = all.filter((member) => isAmong(member, responded));
+  const silent = onOtherMachines(possible, holders);
   throw new StorageError(
     'TIMEOUT',
     `Sealing the segment requires a complete copy on ${quorum} disks, but only ${responded.length} have one`,

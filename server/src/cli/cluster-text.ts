@@ -22,6 +22,7 @@ export function statusText(cluster: ClusterJson): string {
       aheadMs = 0,
       listeners,
       roles = NODE_ROLES,
+      machine = '',
       zone = '',
       isDisposable,
     }) => {
@@ -42,6 +43,7 @@ export function statusText(cluster: ClusterJson): string {
         shards,
         clock || (isRunning ? 'ok' : ''),
         at,
+        machine,
         zone,
         state === 'removed' ? '' : roles.join(','),
         duties.join(', '),
@@ -49,7 +51,7 @@ export function statusText(cluster: ClusterJson): string {
     },
   );
   const lines = [
-    table(['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', 'ZONE', 'ROLES', 'DUTIES'], rows),
+    table(['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', 'MACHINE', 'ZONE', 'ROLES', 'DUTIES'], rows),
     '* the node that responded\n',
   ];
   if (meta !== undefined) lines.push(noLeaderText(meta));

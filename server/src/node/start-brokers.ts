@@ -2,12 +2,13 @@
 
 import { DelayedMessages, Queues, type Schemas } from '@robustmq/broker-common';
 import type { Listener, Storage } from '@robustmq/core';
-import { scopedMeta } from '@robustmq/core/internal';
+import type { Config } from '@robustmq/core/config';
+import { clientPorts, scopedMeta } from '@robustmq/core/internal';
 import { reportingAuthorizer } from '../access/access.ts';
 import { inOpeningOrder } from './broker-order.ts';
 import type { NodeParts } from './node-parts.ts';
 import { openBroker } from './open-broker.ts';
-import { problemText } from './readiness.ts';
+import { type Problem, problemText } from './readiness.ts';
 import { securityWarnings } from './security-warnings.ts';
 import type { LocalParts } from './start-local.ts';
 import type { NodeContext } from './start-storage.ts';
@@ -45,9 +46,18 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   await steps.run('the other nodes', () =>
     storage.announce(parts.listeners().filter(({ setting }) => setting !== 'admin.port' && setting !== 'meta.port')),
   );
-  const exposures = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });
-  for (const warning of exposures) logger.warn({}, problemText(warning));
-  readiness.warningSources.push(() => exposures);
+  const warnings = securityWarnings(config, { listeners: parts.listeners(), ofPlugIns });
+  if (links === undefined) warnings.push(...standaloneWarnings(config));
+  for (const warning of warnings) logger.warn({}, problemText(warning));
+  readiness.warningSources.push(() => warnings);
+}
+
+function standaloneWarnings(config: Config): Problem[] {
+  const detail =
+    'it has reusePort, but this node is not in a cluster. Another node could bind the same port and take some of the clients. Remove reusePort, or form a cluster';
+  return clientPorts(config).flatMap(({ section, reusePort }) =>
+    reusePort ? { code: 'SHARED_PORT_STANDALONE', where: section, detail } : [],
+  );
 }
 
 /** Starts the queues and the delayed messages. */

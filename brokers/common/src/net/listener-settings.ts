@@ -9,6 +9,7 @@ export interface ListenerSettings {
   readonly tls?: TlsValues;
   readonly webSocket?: boolean;
   readonly proxyProtocol?: boolean;
+  readonly reusePort?: boolean;
   readonly maxConnections?: number;
   readonly maxConnectionsPerSecond?: number;
   readonly insecure?: boolean;
@@ -55,6 +56,18 @@ const ADVERTISED: JsonSchema = {
   description: 'host:port that clients are told to connect to, when they reach this listener by another address.',
 };
 
+const REUSE_PORT: JsonSchema = {
+  type: 'boolean',
+  description:
+    'Share the port with other nodes of the same cluster on this machine; the kernel spreads new connections over them. Not on macOS or Windows.',
+};
+
+/** The schema accepts the setting, so that `checkListeners` can explain why it is refused. */
+const NO_REUSE_PORT: JsonSchema = {
+  type: 'boolean',
+  description: 'Must not be true: clients of this protocol have to reach one particular node.',
+};
+
 const WEB_SOCKET: JsonSchema = {
   type: 'boolean',
   default: false,
@@ -75,6 +88,7 @@ export function listenersSchema(with_: { readonly advertised?: true; readonly we
       required: ['port'],
       properties: {
         ...COMMON,
+        reusePort: with_.advertised ? NO_REUSE_PORT : REUSE_PORT,
         ...(with_.advertised && { advertised: ADVERTISED }),
         ...(with_.webSocket && { webSocket: WEB_SOCKET }),
       },

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Clock, Counter, Listener, Logger, Metrics } from '@robustmq/core';
+import { type Clock, type Counter, type Listener, type Logger, type Metrics, RobustError } from '@robustmq/core';
 import { errorMessage } from '@robustmq/core/internal';
 import { ClientLog, LogLimit } from './client-log.ts';
 import { type Address, addressOf, endpointOf, peerOf } from './endpoint.ts';
@@ -84,9 +84,26 @@ export async function openListeners(options: ListenersOptions): Promise<readonly
   return open;
 }
 
-/** Validates the listeners without binding their ports. @throws TLS_INVALID */
-export function checkListeners(listeners: readonly ListenerSettings[] = [], setting = 'listeners'): void {
-  for (const [index, { tls }] of listeners.entries()) if (tls) readTlsFiles(tls, `${setting}.${index}.tls`);
+/**
+ * Validates the listeners without binding their ports.
+ * @param protocol as for `listenersSchema`
+ * @throws TLS_INVALID, CONFIG_VALUE
+ */
+export function checkListeners(
+  listeners: readonly ListenerSettings[] = [],
+  setting = 'listeners',
+  protocol: { readonly advertised?: true } = {},
+): void {
+  for (const [index, { tls, port, reusePort }] of listeners.entries()) {
+    if (tls) readTlsFiles(tls, `${setting}.${index}.tls`);
+    if (reusePort !== true) continue;
+    const refuse = (reason: string, hint: string): never => {
+      throw new RobustError('CONFIG_VALUE', `${setting}.${index}.reusePort cannot be used: ${reason}`, { hint });
+    };
+    if (protocol.advertised)
+      refuse('clients of this protocol have to reach one particular node', 'Give each node its own port');
+    if (port === 0) refuse('port 0 picks any free port', 'Set the port that the nodes share');
+  }
 }
 
 async function openOne(settings: ListenerSettings, options: ListenersOptions, limit: LogLimit): Promise<OpenListener> {
@@ -155,6 +172,7 @@ async function openOne(settings: ListenerSettings, options: ListenersOptions, li
     host,
     port,
     setting,
+    reusePort: settings.reusePort === true,
     connection: (socket) => {
       if (limiter.admit(socket)) void handshake(socket);
     },

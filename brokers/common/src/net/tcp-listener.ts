@@ -7,6 +7,8 @@ export interface TcpListenerOptions {
   readonly port: number;
   /** The prefix of the settings that chose host and port: `brokers.mqtt`. */
   readonly setting: string;
+  /** Lets other processes of the same user bind the port too (SO_REUSEPORT). */
+  readonly reusePort?: boolean;
   readonly connection: (socket: Socket) => void;
 }
 
@@ -42,7 +44,8 @@ export class TcpListener implements Listener {
     );
     await new Promise<void>((resolve, reject) => {
       server.once('error', (cause: NodeJS.ErrnoException) => reject(bindError(options, cause)));
-      server.listen({ host: options.host, port: options.port, backlog: 1024 }, resolve);
+      const { host, port, reusePort = false } = options;
+      server.listen({ host, port, reusePort, backlog: 1024 }, resolve);
     });
     server.on('error', () => {}); // accept errors (EMFILE) are transient; the port stays bound
     const address = server.address();
@@ -64,7 +67,14 @@ function bindError(options: TcpListenerOptions, cause: NodeJS.ErrnoException): R
   if (cause.code === 'EADDRINUSE')
     return new RobustError('PORT_IN_USE', `${where} is taken by another process (${options.setting}.port)`, {
       cause,
-      hint: `Set ${options.setting}.port to a free port, or to 0 for any`,
+      hint: options.reusePort
+        ? 'All processes that share a port must set reusePort and run as the same user'
+        : `Set ${options.setting}.port to a free port, or to 0 for any`,
+    });
+  if (options.reusePort && cause.code === 'ENOTSUP')
+    return new RobustError('BIND_FAILED', `cannot share ${where}: this operating system does not support reusePort`, {
+      cause,
+      hint: `Remove ${options.setting}.reusePort, and give each node its own port`,
     });
   return new RobustError('BIND_FAILED', `cannot listen on ${where}: ${cause.message}`, {
     cause,

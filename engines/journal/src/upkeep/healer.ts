@@ -1,4 +1,5 @@
 import { isStorageError, type SegmentId, type StorageError, sleep } from '@robustmq/core';
+import { countMachines } from '@robustmq/core/internal';
 import { isDamage } from '../any-copy.ts';
 import { acceptsCopies, canReplace, ensembleOf, isAmong } from '../placement.ts';
 import type { Target } from '../replica/port.ts';
@@ -80,7 +81,10 @@ export class Healer {
     if (isAmong(self, ensemble) ? !isListed : hasLastCopy) return { type: 'copy' };
     if (isAmong(self, ensemble) || !(isListed || hasLocalCopy)) return undefined;
     const isReplaced = ensemble.every((member) => member.presence === 'up' && isAmong(member, completeCopies));
-    const isFull = ensemble.length >= Math.min(wanted, Math.max(1, members.filter(acceptsCopies).length));
+    const eligible = members.filter(acceptsCopies);
+    // if all nodes name the same machine, perhaps by mistake, keep the existing replicas rather than only one
+    const possible = Math.min(eligible.length, Math.max(isListed ? 2 : 1, countMachines(eligible)));
+    const isFull = ensemble.length >= Math.min(wanted, Math.max(1, possible));
     return isReplaced && isFull ? { type: 'drop', ensemble, wanted } : undefined;
   }
 

@@ -1,5 +1,6 @@
 import { type Clock, Pace, type SegmentId } from '@robustmq/core';
-import { ensembleOf, isAmong, type Member, misplacedMembers } from '../placement.ts';
+import { countMachines } from '@robustmq/core/internal';
+import { ensembleOf, isAmong, type Member, maxReplicas, misplacedMembers } from '../placement.ts';
 import type { Disk } from '../rows.ts';
 import type { Placement, SegmentIndex } from './segment-index.ts';
 
@@ -88,10 +89,10 @@ export class PlacementAudit {
     const members = this.#members;
     const holders = members.filter((member) => isAmong(member, replicas));
     const ensemble = ensembleOf('', { replicas, wanted }, members);
-    const present = holders.filter(({ presence }) => presence !== 'away').length;
+    const present = countMachines(holders.filter(({ presence }) => presence !== 'away'));
     const verdict = {
       wanted,
-      isLacking: present < Math.min(wanted, members.filter(({ isJournal }) => isJournal).length),
+      isLacking: present < Math.min(wanted, maxReplicas(members)),
       isSettled: ensemble.length === holders.length && ensemble.every((member) => holders.includes(member)),
     };
     this.#verdicts.set(placement, verdict);

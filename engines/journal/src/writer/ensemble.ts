@@ -2,6 +2,7 @@ import { type Clock, type Counter, type Logger, type SegmentId, StorageError } f
 import { gather } from '../gather.ts';
 import { GRACE_MS, NO_QUORUM_TIMEOUT_MS, REPLICA_TIMEOUT_MS, REQUIRED_REPLICA_TIMEOUT_MS } from '../limits.ts';
 import type { Members } from '../members.ts';
+import { maxReplicas } from '../placement.ts';
 import { type Disk, isSameDisk, type SegmentRow } from '../rows.ts';
 import type { SegmentRows } from '../segment-rows.ts';
 import { Follower, type Leader } from './follower.ts';
@@ -173,8 +174,8 @@ export class Ensemble implements Leader {
     const others = this.#followers.filter((other) => other !== follower);
     if (others.length < this.#followersNeeded) {
       // the next segment can avoid the dead node if there is a disk that this segment does not use
-      const hasSpare =
-        this.#options.members.known.filter(({ isJournal }) => isJournal).length > this.#row.replicas.length;
+      const remaining = this.#options.members.known.filter(({ node }) => node !== follower.disk.node);
+      const hasSpare = maxReplicas(remaining) >= this.#row.replicas.length;
       // If the node has been down for long, another segment has already waited out the timeout for it, so fail at once.
       if (hasSpare && follower.behindSince !== undefined && this.isLongDown(follower))
         this.#failWithTimeout(follower, REPLICA_TIMEOUT_MS);

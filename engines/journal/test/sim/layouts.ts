@@ -16,4 +16,6 @@ export const LAYOUTS = [
     configs: CONFIGS_UP_TO_5_REPLICAS,
   },
   { nodes: [{}, {}, {}, {}], configs: CONFIGS_UP_TO_3_REPLICAS },
+  { nodes: [...'xxyyzz'].map((machine) => ({ machine })), configs: CONFIGS_UP_TO_3_REPLICAS },
+  { nodes: [...'xxxy'].map((machine) => ({ machine })), configs: [{}] },
 ];

@@ -107,6 +107,16 @@ export const MUTANTS = [
     ],
   },
   {
+    name: 'the rebalancer moves a replica to a machine that already has one',
+    changes: [
+      { file: 'placement.ts', from: 'countMachines(after) === before.length', to: 'after.length === before.length' },
+    ],
+  },
+  {
+    name: 'placement ignores machines',
+    changes: [{ file: 'placement.ts', from: 'machine !== undefined && holder.machine === machine', to: 'false' }],
+  },
+  {
     name: 'placement ignores zones',
     changes: [{ file: 'placement.ts', from: 'inZone(a) - inZone(b) ||', to: '' }],
   },

@@ -11,9 +11,10 @@ export function misplacements({ copy, replicas, end }, wanted, machines) {
   const eligible = machines.filter(({ traits, isDraining }) => hasRole(traits, 'journal') && !isDraining);
   const eligibleHolders = holders.filter((machine) => eligible.includes(machine));
   const where = `${copy} is on nodes ${holders.map(({ node }) => node)}`;
-  if (holders.length > wanted || eligibleHolders.length < Math.min(wanted, eligible.length))
+  if (holders.length > wanted || eligibleHolders.length < Math.min(wanted, hosts(eligible)))
     errors.push(`${where}, but should have ${wanted} replicas`);
   if (zones(eligibleHolders) < Math.min(wanted, zones(eligible))) errors.push(`${where}, in too few zones`);
+  if (hosts(holders) < holders.length && hosts(eligible) > 1) errors.push(`${where}, of which two share a machine`);
   for (const { node, disk } of machines) {
     const found = disk.copies.get(copy);
     const isReplica = replicas.some(({ storage }) => storage === disk.storage);
@@ -23,7 +24,10 @@ export function misplacements({ copy, replicas, end }, wanted, machines) {
   return errors;
 }
 
-/** Checks each commit in which a sealed segment's replica is replaced by one on another running disk. */
+/**
+ * Checks each commit that creates or seals a segment, and each in which a sealed segment's replica is replaced by one on
+ * another running disk.
+ */
 export async function watchMoves(world, meta) {
   const rows = new Map();
   const holdersOf = (row) =>
@@ -32,17 +36,28 @@ export async function watchMoves(world, meta) {
     for (const { key, value } of events) {
       const [old, row] = [rows.get(key), segmentCodec.decode(value, key)];
       rows.set(key, row);
-      if (old?.state !== 'SEALED') continue;
-      const [before, after] = [holdersOf(old), holdersOf(row)];
+      const after = holdersOf(row);
+      const sharesMachine = hosts(after) < after.length;
+      if (old?.state !== 'SEALED') {
+        if (sharesMachine) world.violation(`${row.copy} is ${row.state} with two replicas on one machine`);
+        continue;
+      }
+      const before = holdersOf(old);
       const target = after.find((machine) => !before.includes(machine));
       if (target === undefined || before.every((machine) => after.includes(machine))) continue;
       world.moves++;
       world.say(`${row.copy} has moved to node ${target.node}`);
       if (after.length < before.length) world.violation(`${row.copy} has fewer replicas after a move`);
+      if (sharesMachine) world.violation(`${row.copy} has two replicas on one machine after a move`);
       if (zones(after) < zones(before)) world.violation(`${row.copy} is in fewer zones after a move`);
       if (!target.disk.marker.isCopy && !(target.disk.copies.get(row.copy)?.end >= row.end))
         world.violation(`${row.copy} has moved to node ${target.node}, which does not have all of it`);
     }
+}
+
+/** The number of different `node.machine` settings. */
+function hosts(machines) {
+  return new Set(machines.map(({ node, traits }) => traits.machine ?? node)).size;
 }
 
 function zones(machines) {

@@ -1,0 +1,33 @@
+/** Warnings about nodes that share a machine (`node.machine`), and therefore add less redundancy than they appear to. */
+import type { StorageProblem } from '../storage-options.ts';
+import type { QuorumOptions } from './quorums.ts';
+import { countMachines, hasRole } from './roles.ts';
+
+export function machineWarnings(options: QuorumOptions): StorageProblem[] {
+  const details = [missingReplicas(options), sharedVoters(options)];
+  return details.flatMap((detail) =>
+    detail === undefined ? [] : { code: 'TOO_FEW_MACHINES', where: 'cluster', detail },
+  );
+}
+
+function missingReplicas({ nodes, engines, topics }: QuorumOptions): string | undefined {
+  const journals = nodes.filter((node) => hasRole(node, 'journal'));
+  const machines = countMachines(journals);
+  if (machines === journals.length) return undefined;
+  for (const { name, settings } of topics) {
+    const wanted = engines.get(settings.engine)?.engine.replication?.replicas?.(settings.engineSettings) ?? 0;
+    if (wanted > machines)
+      return `new segments of topic ${name} get ${machines} of ${wanted} replicas, because journal nodes share a machine. Add a journal node on another machine, or correct node.machine`;
+  }
+  return undefined;
+}
+
+function sharedVoters({ nodes, voters }: QuorumOptions): string | undefined {
+  const voting = nodes.filter(({ id }) => voters.includes(id));
+  for (const { machine } of voting) {
+    const together = voting.flatMap((node) => (machine !== undefined && node.machine === machine ? node.id : []));
+    if (together.length > 1 && 2 * together.length >= voters.length)
+      return `Meta loses its majority if machine ${machine} fails, because the voters ${together.join(', ')} run on it. Give the role meta to one node on each machine`;
+  }
+  return undefined;
+}

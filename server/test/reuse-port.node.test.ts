@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest';
+import { freePort } from '../../test/support/free-port.ts';
+import { command, inFolder, withNode } from './node-fixture.ts';
+
+test.each([
+  ['kafka', 1, /listeners\.0\.reusePort cannot be used: .* one particular node/],
+  ['rocketmq', 1, /one particular node/],
+  ['rocketmq.remoting', 1, /remoting\.listeners\.0\.reusePort cannot be used/],
+  ['mqtt', 0, /port 0 picks any free port/],
+])('reusePort is refused for %s on port %i', (broker, port, message) =>
+  inFolder(async (cwd) => {
+    const set = `brokers.${broker}.listeners=[{ port: ${port}, reusePort: true }]`;
+    const { code, error } = await command(['check', '--set', set], { cwd });
+    expect(error).toMatch(message);
+    expect(code).not.toBe(0);
+  }),
+);
+
+test.runIf(process.platform === 'linux')('a standalone node warns about a port that it could share', async () => {
+  const sets = [`brokers.mqtt.listeners=[{ port: ${await freePort()}, reusePort: true }]`];
+  await withNode({ sets }, async (node) =>
+    expect(node.status()).toMatchObject({
+      ready: true,
+      warnings: [{ code: 'SHARED_PORT_STANDALONE', where: 'brokers.mqtt.listeners[0]' }],
+    }),
+  );
+});
