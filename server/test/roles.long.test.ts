@@ -53,7 +53,9 @@ test('only brokers listen for clients and own shards, and a node that is not a b
     const { kafka, mqtt: port } = nodes.get(id).ports;
     expect(kafka + port + shards > 0, `node ${id}`).toBe(BROKERS.includes(id));
   }
-  expect((await runCli(4, 'cluster', 'status')).out).toMatch(/^5 .* z2 +broker,journal/m);
+  const { out } = await runCli(4, 'cluster', 'status');
+  expect(out).toMatch(/^NODE +STATE +VERSION +SHARDS +CLOCK +KAFKA +ZONE +ROLES +DUTIES$/m);
+  expect(out).toMatch(/^5 .* z2 +broker,journal/m);
   expect((await runCli(4, 'group', 'ls')).error).toBe('');
 });
 

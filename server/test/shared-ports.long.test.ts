@@ -59,12 +59,18 @@ async function runManual(cwd: string): Promise<AsyncDisposable> {
   );
   await writeFile(join(cwd, 'robust.yaml'), yaml);
   const env = { ...process.env, PATH: `${dirname(BIN)}:${process.env.PATH}` };
-  const shell = spawn('sh', ['-c', `${script}wait`], { cwd, env, detached: true, stdio: ['ignore', 'ignore', 'pipe'] });
+  // the shell kills its group when its input closes, so no node survives a test runner that is killed
+  const shell = spawn('sh', ['-c', `${script}read -r _; kill -9 0`], {
+    cwd,
+    env,
+    detached: true,
+    stdio: ['pipe', 'ignore', 'pipe'],
+  });
   const closed = once(shell, 'close');
   let log = '';
   shell.stderr.on('data', (text) => (log += text));
   const kill = async (): Promise<void> => {
-    if (shell.exitCode === null) process.kill(-Number(shell.pid), 'SIGKILL');
+    shell.stdin.destroy();
     await closed;
   };
   try {

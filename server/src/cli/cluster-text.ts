@@ -12,6 +12,9 @@ type MetaJson = NonNullable<ClusterJson['meta']>;
 
 export function statusText(cluster: ClusterJson): string {
   const { asked, controller, nodes, moving, onlyCopies, meta } = cluster;
+  // scripts read the columns by position, so this one appears only in clusters that use the setting
+  const hasMachines = nodes.some(({ machine }) => machine !== undefined);
+  const machineColumn = (text: string): string[] => (hasMachines ? [text] : []);
   const rows = nodes.map(
     ({
       id,
@@ -43,7 +46,7 @@ export function statusText(cluster: ClusterJson): string {
         shards,
         clock || (isRunning ? 'ok' : ''),
         at,
-        machine,
+        ...machineColumn(machine),
         zone,
         state === 'removed' ? '' : roles.join(','),
         duties.join(', '),
@@ -51,7 +54,10 @@ export function statusText(cluster: ClusterJson): string {
     },
   );
   const lines = [
-    table(['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', 'MACHINE', 'ZONE', 'ROLES', 'DUTIES'], rows),
+    table(
+      ['NODE', 'STATE', 'VERSION', 'SHARDS', 'CLOCK', 'KAFKA', ...machineColumn('MACHINE'), 'ZONE', 'ROLES', 'DUTIES'],
+      rows,
+    ),
     '* the node that responded\n',
   ];
   if (meta !== undefined) lines.push(noLeaderText(meta));
