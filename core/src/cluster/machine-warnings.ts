@@ -1,4 +1,4 @@
-/** Warnings about nodes that share a machine (`node.machine`), and therefore add less redundancy than they appear to. */
+/** Warnings about nodes that share a machine (`node.machine`), and so add less redundancy than they appear to. */
 import type { StorageProblem } from '../storage-options.ts';
 import type { QuorumOptions } from './quorums.ts';
 import { countMachines, hasRole } from './roles.ts';

@@ -25,8 +25,8 @@ export function misplacements({ copy, replicas, end }, wanted, machines) {
 }
 
 /**
- * Checks each commit that creates or seals a segment, and each in which a sealed segment's replica is replaced by one on
- * another running disk.
+ * Checks each commit that creates or seals a segment, and each in which a sealed segment's replica is replaced by one
+ * on another running disk.
  */
 export async function watchMoves(world, meta) {
   const rows = new Map();
