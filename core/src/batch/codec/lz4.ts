@@ -17,6 +17,9 @@ import { xxh32 } from './xxh32.ts';
 
 const MAGIC = 0x184d2204;
 const UNCOMPRESSED_FLAG = 0x80000000;
+const WORD_BYTES = 8;
+/** Node 24 compiles a copy through a BigInt to plain 64-bit moves. On Node 22 it is several times slower. */
+const HAS_FAST_BIGINT = Number.parseInt(process.versions.node, 10) >= 24;
 /**
  * An upper bound on a run of literals or a match with one extra length byte, including the token and the overrun of a
  * word-sized copy.
@@ -196,7 +199,7 @@ function decodeShortSequences(from: DataView, start: number, end: number, output
     let match = (token & 0xf) + 4;
     if (match === 19) match += from.getUint8(next++);
     const matchAt = length + literals;
-    if (match >= 19 + 255 || distance < 4 || distance > matchAt - floor) break;
+    if (match >= 19 + 255 || distance < WORD_BYTES || distance > matchAt - floor) break;
     copyWords(from, literalsAt, to, length, literals);
     copyWords(to, matchAt - distance, to, matchAt, match);
     length = matchAt + match;
@@ -206,10 +209,14 @@ function decodeShortSequences(from: DataView, start: number, end: number, output
   return at;
 }
 
+/** Floats would not do as words, because copying may change the bits of a NaN. */
 function copyWords(from: DataView, fromAt: number, to: DataView, toAt: number, count: number): void {
-  for (let i = 0; i < count; i += 8) {
-    to.setInt32(toAt + i, from.getInt32(fromAt + i, true), true);
-    to.setInt32(toAt + i + 4, from.getInt32(fromAt + i + 4, true), true);
+  for (let i = 0; i < count; i += WORD_BYTES) {
+    if (HAS_FAST_BIGINT) to.setBigInt64(toAt + i, from.getBigInt64(fromAt + i, true), true);
+    else {
+      to.setInt32(toAt + i, from.getInt32(fromAt + i, true), true);
+      to.setInt32(toAt + i + 4, from.getInt32(fromAt + i + 4, true), true);
+    }
   }
 }
 
