@@ -71,7 +71,7 @@ export class Connection implements Receiver {
   readonly #dispatcher: RequestDispatcher;
   readonly #frames: Frames;
   readonly #budget: TimeBudget;
-  readonly #order = new RequestOrder(() => this.#pump());
+  readonly #order: RequestOrder;
   #slots: Slot[] = [];
   #cheapRequests = 0;
   /** Record bytes in responses that have not been passed to the port yet. */
@@ -104,6 +104,8 @@ export class Connection implements Receiver {
     this.#services = services;
     this.#port = port;
     this.#log = peer.log;
+    this.#budget = new TimeBudget(services.clock);
+    this.#order = new RequestOrder(this.#budget, () => this.#pump());
     this.#host = {
       services,
       identity: peer.identity,
@@ -126,7 +128,6 @@ export class Connection implements Receiver {
       fail: (error) => this.#fail(error),
     });
     this.#frames = new Frames(services.settings.maxRequestBytes, services.frames);
-    this.#budget = new TimeBudget(services.clock);
     this.#lastActive = services.clock.monotonic();
   }
 

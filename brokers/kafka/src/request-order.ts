@@ -1,3 +1,5 @@
+import type { TimeBudget } from '@robustmq/broker-common/internal';
+
 interface DeferredStep {
   isReady: boolean;
   run(): void;
@@ -9,12 +11,14 @@ interface DeferredStep {
  * requests can prepare theirs in the meantime.
  */
 export class RequestOrder {
+  readonly #budget: TimeBudget;
   readonly #onProgress: () => void;
   readonly #deferred: DeferredStep[] = [];
   #holds = 0;
 
   /** `onProgress` is called when the next request may be able to start. */
-  constructor(onProgress: () => void) {
+  constructor(budget: TimeBudget, onProgress: () => void) {
+    this.#budget = budget;
     this.#onProgress = onProgress;
   }
 
@@ -55,7 +59,15 @@ export class RequestOrder {
   }
 
   #advance(): void {
-    while (this.#holds === 0 && this.#deferred[0]?.isReady === true) this.#deferred.shift()?.run();
+    while (this.#canRunStep()) {
+      this.#deferred.shift()?.run();
+      // many steps can become ready at once, and each may take milliseconds
+      if (this.#canRunStep()) void this.#budget.betweenRequests()?.then(this.hold());
+    }
     this.#onProgress();
+  }
+
+  #canRunStep(): boolean {
+    return this.#holds === 0 && this.#deferred[0]?.isReady === true;
   }
 }
