@@ -77,11 +77,26 @@ export interface Nodes {
    */
   call(node: number, service: string, request: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /**
+   * Like `call` with the concatenation of `parts`, but without copying them. They must stay unchanged until the call
+   * has succeeded. After a failure they may still be in a socket's queue, so their memory must not be reused.
+   */
+  callWithParts?(
+    node: number,
+    service: string,
+    parts: readonly Uint8Array[],
+    options?: CallOptions,
+  ): Promise<Uint8Array>;
+  /**
    * Registers the handler for a service; `from` is the calling node. A name can be registered only once, so prefix it
    * with the broker's name (`mqtt.takeover`).
    * @returns a function that unregisters the handler
    */
   serve(service: string, handler: (request: Uint8Array, from: number) => Promise<Uint8Array>): () => void;
+  /**
+   * Like `serve`, but the request's memory is reused once the handler has resolved. Neither the handler nor its
+   * response may refer to the request afterwards.
+   */
+  serveBorrowed?(service: string, handler: (request: Uint8Array, from: number) => Promise<Uint8Array>): () => void;
 }
 
 export interface CallOptions {

@@ -1,5 +1,6 @@
-import type { Duplex } from 'node:stream';
+import type { Socket } from 'node:net';
 import type { Clock, Timer } from '@robustmq/core';
+import { readDirectly } from '@robustmq/core/internal';
 import {
   type Body,
   bytesOf,
@@ -12,6 +13,7 @@ import {
   piecesOf,
 } from './frame.ts';
 import { FrameReader } from './frame-reader.ts';
+import { ReadBuffers, receivePool } from './read-buffers.ts';
 
 /** Maximum size of one message. */
 export const MAX_MESSAGE_BYTES: number = 32 * 1024 * 1024;
@@ -22,6 +24,8 @@ const MAX_HELLO_BYTES = 4096;
 const WRITE_BYTES = PART_BYTES;
 /** Up to this size, copying into one pooled buffer is cheaper than a vectored write. */
 const JOIN_BYTES = 4000;
+/** Requests of at least this size are assembled in pooled memory. */
+const MIN_POOLED_BYTES = 8192;
 const KEEPALIVE_MS = 5000;
 /** Keepalive intervals without any data after which the peer is considered dead. */
 const MAX_MISSED_KEEPALIVES = 3;
@@ -52,7 +56,9 @@ interface Outgoing {
 }
 
 export interface ConnectionOptions {
-  readonly stream: Duplex;
+  readonly stream: Socket;
+  /** The stream comes from a server. Such connections carry the requests, and read into reused memory if possible. */
+  readonly isAccepted?: boolean;
   readonly clock: Clock;
   readonly message: (message: Message) => void;
   /** Called once. */
@@ -65,6 +71,7 @@ export interface ConnectionOptions {
  */
 export class Connection {
   readonly #options: ConnectionOptions;
+  readonly #stream: Socket;
   readonly #reader = new FrameReader(MAX_HELLO_BYTES);
   readonly #partial = new Map<number, { readonly kind: number; readonly pieces: Uint8Array[] }>();
   #partialBytes = 0;
@@ -80,8 +87,11 @@ export class Connection {
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    const { stream, clock } = options;
-    stream.on('data', (chunk: Uint8Array) => this.#onData(chunk));
+    const { clock, isAccepted = false } = options;
+    const stream = isAccepted
+      ? this.#readIntoReusedMemory(options.stream)
+      : options.stream.on('data', (chunk: Uint8Array) => this.#onData(chunk));
+    this.#stream = stream;
     stream.on('drain', () => this.#write());
     stream.on('error', (error) => this.close(error));
     stream.on('end', () => this.close(new Error('the other end has closed the connection')));
@@ -127,7 +137,7 @@ export class Connection {
   /** @param last a final message, sent first if that is possible without waiting */
   close(why: Error, last?: OutgoingMessage): void {
     if (this.#isClosed) return;
-    const { stream, closed } = this.#options;
+    const stream = this.#stream;
     if (last !== undefined) {
       this.#queue = [];
       this.send(last);
@@ -139,12 +149,12 @@ export class Connection {
     this.#partial.clear();
     if (last === undefined) stream.destroy();
     else stream.end(() => stream.destroy());
-    closed(why);
+    this.#options.closed(why);
   }
 
   #write(): void {
     this.#isWriteScheduled = false;
-    const { stream } = this.#options;
+    const stream = this.#stream;
     while (this.#queue.length > 0 && !this.#isClosed && !stream.writableNeedDrain) {
       const pieces: Uint8Array[] = [];
       const flushed: (() => void)[] = [];
@@ -182,6 +192,24 @@ export class Connection {
     return bytes;
   }
 
+  /** @returns the socket that replaces `accepted` */
+  #readIntoReusedMemory(accepted: Socket): Socket {
+    const buffers = new ReadBuffers();
+    const stream = readDirectly(accepted, {
+      get room() {
+        return buffers.room;
+      },
+      filled: (bytes) => {
+        this.#onData(buffers.filled(bytes));
+        if (this.#reader.isEmpty && this.#partial.size === 0) buffers.reset();
+      },
+      receive: (chunk) => this.#onData(chunk),
+    });
+    // the server knows only the accepted socket, and destroys it when the node stops
+    if (stream !== accepted) accepted.once('close', () => stream.destroy());
+    return stream;
+  }
+
   #onData(chunk: Uint8Array): void {
     this.#missedKeepalives = 0;
     this.hasReceived = true;
@@ -203,7 +231,7 @@ export class Connection {
     if (kind === KIND.cancel) this.#forget(correlation);
     const partial = this.#partial.get(correlation);
     if (partial === undefined && !more) {
-      this.#options.message({ kind, version, correlation, body: joined(body) });
+      this.#options.message({ kind, version, correlation, body: this.#assemble(kind, body) });
       return;
     }
     if (partial !== undefined && partial.kind !== kind)
@@ -219,7 +247,21 @@ export class Connection {
       return;
     }
     this.#forget(correlation);
-    this.#options.message({ kind, version, correlation, body: joined(pieces) });
+    this.#options.message({ kind, version, correlation, body: this.#assemble(kind, pieces) });
+  }
+
+  /** Returns a message's body in memory that later reads do not overwrite. */
+  #assemble(kind: number, pieces: readonly Uint8Array[]): Uint8Array {
+    if (this.#options.isAccepted !== true) return joined(pieces);
+    const bytes = bytesOf(pieces);
+    if (kind !== KIND.request || bytes < MIN_POOLED_BYTES) return Buffer.concat(pieces, bytes);
+    const body = receivePool.take(bytes);
+    let at = 0;
+    for (const piece of pieces) {
+      body.set(piece, at);
+      at += piece.length;
+    }
+    return body;
   }
 
   #forget(correlation: number): void {

@@ -14,6 +14,11 @@ export class FrameReader {
     this.limit = limit;
   }
 
+  /** Whether no received bytes are waiting for the rest of their frame. */
+  get isEmpty(): boolean {
+    return this.#bytes === 0;
+  }
+
   add(chunk: Uint8Array): void {
     if (chunk.length === 0) return;
     this.#chunks.push(chunk);

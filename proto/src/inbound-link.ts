@@ -1,4 +1,4 @@
-import type { Duplex } from 'node:stream';
+import type { Socket } from 'node:net';
 import { type Clock, Credit, type Random, StorageError, type Timer } from '@robustmq/core';
 import { Connection, type Message } from './connection.ts';
 import { encodeError } from './errors.ts';
@@ -45,11 +45,12 @@ export class InboundLink {
   /** The peer's hello and the expected proof, until the peer has proven that it knows the secret. */
   #unproven: { readonly hello: Hello; readonly proof: string } | undefined;
 
-  constructor(stream: Duplex, peer: string, options: InboundLinkOptions) {
+  constructor(stream: Socket, peer: string, options: InboundLinkOptions) {
     this.#options = options;
     this.#peer = peer;
     this.#connection = new Connection({
       stream,
+      isAccepted: true,
       clock: options.clock,
       message: (message) => this.#onMessage(message),
       closed: (why) => this.#closed(why),

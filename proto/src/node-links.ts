@@ -16,6 +16,7 @@ import type { Identity } from './hello.ts';
 import { detectHttp2 } from './http2.ts';
 import { handleLocally, InboundLink } from './inbound-link.ts';
 import { Link } from './link.ts';
+import { receivePool } from './read-buffers.ts';
 import { type Handler, type Receiver, Services } from './services.ts';
 
 export type { Call, Handler, Receiver } from './services.ts';
@@ -139,6 +140,15 @@ export class NodeLinks implements Nodes {
     return this.#link(node, laneOf(options.bulk ?? bytesOf(request) > SMALL_BYTES)).call(service, request, options);
   }
 
+  callWithParts(
+    node: number,
+    service: string,
+    parts: readonly Uint8Array[],
+    options?: CallOptions,
+  ): Promise<Uint8Array> {
+    return this.call(node, service, parts, options);
+  }
+
   /**
    * Calls over dedicated connections, so that pings do not queue behind requests that the other node is slow to answer.
    */
@@ -197,6 +207,15 @@ export class NodeLinks implements Nodes {
 
   serve(service: string, handler: Handler): () => void {
     return this.#services.serve(service, handler);
+  }
+
+  serveBorrowed(service: string, handler: Handler): () => void {
+    return this.serve(service, async (request, from, call) => {
+      const response = await handler(request, from, call);
+      // a local caller passes its own memory
+      if (from !== this.#options.self.node) receivePool.give(request);
+      return response;
+    });
   }
 
   /** Registers a receiver for messages sent with {@link send}. */

@@ -96,6 +96,38 @@ describe('Nodes', () => {
     await expect(one.call(2, 'take', Buffer.alloc(32 * MiB))).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
   });
 
+  it.each([
+    ['TCP', undefined],
+    ['TLS', tls('server')],
+  ])('keep requests intact while other requests reuse memory, over %s', async (_, tls) => {
+    const [one, two] = [await nodes.start(1, { tls }), await nodes.start(2, { tls })];
+    const patternOf = (length) => Buffer.alloc(length, `${length} `);
+    const isIntact = (request) => patternOf(request.length).equals(request);
+    const kept = [];
+    const memory = [];
+    two.serve('keep', async (request) => bytes(`${kept.push(request) > 0}`));
+    two.serveBorrowed('borrow', async (request) => {
+      memory.push(request.buffer);
+      // other requests arrive meanwhile
+      await two.call(1, 'wait', bytes(''));
+      return bytes(`${isIntact(request)}`);
+    });
+    one.serve('wait', async () => []);
+    const random = new SeededRandom(5);
+    const send = async (service) => {
+      for (let round = 0; round < 40; round++) {
+        const body = patternOf(Math.floor(2 ** (10 + 11 * random.next())));
+        const parts = [body.subarray(0, 7), body.subarray(7)];
+        expect(text(await one.callWithParts(2, service, parts))).toBe('true');
+      }
+    };
+    await Promise.all(['keep', 'borrow', 'borrow', 'borrow'].map(send));
+    expect(kept.filter(isIntact)).toHaveLength(40);
+    memory.length = 0;
+    for (let round = 0; round < 2; round++) await one.call(2, 'borrow', patternOf(300_000));
+    expect(memory[0] === memory[1]).toBe(true);
+  });
+
   it('limit the bytes of requests in progress', async () => {
     const [one, two] = [await nodes.start(1), await nodes.start(2)];
     const { arrived, first, release, handler } = blockingHandler();

@@ -13,7 +13,7 @@ import {
 } from '@robustmq/core';
 import type { Member } from './placement.ts';
 import type { ReplicaPort } from './replica/port.ts';
-import { RemoteReplica } from './replica/remote-replica.ts';
+import { RemoteReplica, type RemoteReplicaOptions } from './replica/remote-replica.ts';
 import { type Disk, diskCodec, NODE_PREFIX } from './rows.ts';
 import type { Space } from './space.ts';
 
@@ -129,8 +129,13 @@ export class Members {
       throw new StorageError('NODE_DOWN', `node ${node} cannot be reached: this node is not in a cluster`, {
         where: this.service,
       });
-    const call: Nodes['call'] = (...args) => this.#trackReachability(node, nodes.call(...args));
-    const port = new RemoteReplica({ nodes: { call }, node, service: this.service, signal: this.#closing.signal });
+    const call: RemoteReplicaOptions['call'] = (service, parts, options) =>
+      this.#trackReachability(
+        node,
+        nodes.callWithParts?.(node, service, parts, options) ??
+          nodes.call(node, service, Buffer.concat(parts), options),
+      );
+    const port = new RemoteReplica({ call, service: this.service, signal: this.#closing.signal });
     this.#ports.set(node, port);
     return port;
   }

@@ -3,6 +3,7 @@ import { LocalNodes, VirtualClock } from '@robustmq/core/testing';
 import { describe, expect, test } from 'vitest';
 import { AppendEncoder, decodeAppends } from '../src/replica/append-message.ts';
 import { nextOf } from '../src/replica/batches.ts';
+import { holdBatch } from '../src/replica/held-batches.ts';
 import { RemoteReplica } from '../src/replica/remote-replica.ts';
 import { serveReplica } from '../src/replica/serve-replica.ts';
 import { AppendWindow } from '../src/writer/append-window.ts';
@@ -23,11 +24,12 @@ function connectToReplica() {
       return { end: nextOf(batches.at(-1)) };
     },
   });
-  const call = (node, service, request, options) => {
-    peer.requests.push({ service, request });
-    return network.of(1).call(node, peer.isOld && service !== 'journal' ? 'unknown' : service, request, options);
+  const call = (service, parts, options) => {
+    const request = Buffer.concat(parts);
+    peer.requests.push({ service, request, parts });
+    return network.of(1).call(2, peer.isOld && service !== 'journal' ? 'unknown' : service, request, options);
   };
-  const remote = new RemoteReplica({ nodes: { call }, node: 2, service: 'journal' });
+  const remote = new RemoteReplica({ call, service: 'journal' });
   const append = (copy, batch) =>
     remote.append({ copy, storage: 'disk' }, { term: 1, base: 0, committed: 0 }, [batch]).then(
       ({ end }) => end,
@@ -95,10 +97,64 @@ describe('Appends to copies on the same node', () => {
     const encoder = new AppendEncoder();
     const fields = { copy: 'a', storage: 'disk', term: 3, base: 2, committed: 1 };
     encoder.add(fields, fields, [batchAt(2)]);
-    const request = encoder.take();
+    const request = Buffer.concat(encoder.take());
     expect(decodeAppends(request)).toEqual([{ ...fields, batches: batchAt(2) }]);
     for (let length = 1; length < request.length; length++)
       expect(() => decodeAppends(request.subarray(0, length))).toThrow('is truncated');
+  });
+});
+
+describe('A large batch', () => {
+  const BYTES = 100_000;
+
+  /** Sends one append to two replicas, and acknowledges it while the second is still waiting for its disk. */
+  async function acknowledgedByOne() {
+    const [fast, slow] = [connectToReplica(), connectToReplica()];
+    const disk = Promise.withResolvers();
+    slow.peer.disk = disk.promise;
+    const window = new AppendWindow();
+    const batch = batchAt(1, BYTES);
+    void window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length });
+    const [first, late] = [fast, slow].map(({ append }) => append('a', window.from(1)[0]));
+    await first;
+    window.settle(2, 2);
+    batch.fill(0);
+    const [shared, sent] = [fast, slow].map(({ peer }) => peer.requests[0].parts[1]);
+    return { shared, sent, late, disk, clock: slow.clock };
+  }
+
+  const nextCopy = () => holdBatch(batchAt(2, BYTES));
+
+  test('is copied once for all replicas, and its memory is reused after the last response', async () => {
+    const { shared, sent, late, disk } = await acknowledgedByOne();
+    expect(sent === shared).toBe(true);
+    expect(nextCopy().buffer === shared.buffer).toBe(false);
+    expect(sent.equals(batchAt(1, BYTES))).toBe(true);
+    disk.resolve();
+    await late;
+    expect(nextCopy().buffer === shared.buffer).toBe(true);
+  });
+
+  test('stays intact after a timeout, since a socket may still send it', async () => {
+    const { sent, late, clock } = await acknowledgedByOne();
+    await clock.advance(2000);
+    expect(await late).toBe('TIMEOUT');
+    nextCopy();
+    expect(sent.equals(batchAt(1, BYTES))).toBe(true);
+  });
+
+  test('stays intact while it is retained for a replica that has not been sent it', async () => {
+    const window = new AppendWindow();
+    const batch = batchAt(1, BYTES);
+    void window.add({ batches: [batch], base: 1, next: 2, bytes: batch.length });
+    await connectToReplica().append('a', window.from(1)[0]);
+    window.settle(2, 1);
+    batch.fill(0);
+    nextCopy();
+    const [retained] = window.from(1);
+    expect(retained.equals(batchAt(1, BYTES))).toBe(true);
+    window.settle(2, 2);
+    expect(nextCopy().buffer === retained.buffer).toBe(true);
   });
 });
 

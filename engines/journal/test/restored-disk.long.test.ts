@@ -29,7 +29,8 @@ async function waitUntilReplicated(nodes, id, end) {
   const { copy, replicas } = await nodes.row(id);
   for (const { node, storage } of replicas) {
     const signal = new AbortController().signal;
-    const replica = new RemoteReplica({ nodes: nodes.network.of(1), node, service: 'journal.journal', signal });
+    const call = (service, parts, options) => nodes.network.of(1).call(node, service, Buffer.concat(parts), options);
+    const replica = new RemoteReplica({ call, service: 'journal.journal', signal });
     await until(() => replica.verify({ copy, storage }, { base: 0, end }));
   }
 }

@@ -1,5 +1,6 @@
 import { decodeNodeMessage, isStorageError, StorageError, unpackError } from '@robustmq/core';
 import { AppendEncoder, type AppendResponse, decodeAppends, type SentAppend } from './append-message.ts';
+import { releaseBatch } from './held-batches.ts';
 import type { AppendOptions, Target } from './port.ts';
 
 /**
@@ -22,7 +23,7 @@ interface Waiter {
 
 export interface AppendSender {
   /** Sends a request in the format of append-message.ts. @throws NOT_SUPPORTED if the node runs an older version */
-  many(request: Uint8Array): Promise<Uint8Array>;
+  many(request: readonly Uint8Array[]): Promise<Uint8Array>;
   /** Sends one append in the format that all versions support. */
   one(append: SentAppend): Promise<SyncResult>;
 }
@@ -43,7 +44,7 @@ export class AppendBatcher {
     this.#sender = sender;
   }
 
-  /** See `ReplicaPort.append`. The batches are copied before this returns. */
+  /** See `ReplicaPort.append`. The caller may reuse or release the batches once this returns. */
   append(target: Target, options: AppendOptions, batches: readonly Uint8Array[]): Promise<SyncResult> {
     return new Promise((resolve, reject) => {
       while (!this.#encoder.add(target, options, batches)) void this.#send();
@@ -69,6 +70,8 @@ export class AppendBatcher {
     this.#inFlight++;
     try {
       settle(waiters, await this.#sender.many(request));
+      // only a response proves that the socket has finished with the request
+      for (const part of request) releaseBatch(part);
     } catch (error) {
       if (isStorageError(error, 'NOT_SUPPORTED')) {
         this.#unbatchedRoundsLeft = UNBATCHED_ROUNDS;
@@ -79,9 +82,9 @@ export class AppendBatcher {
     if (this.#waiters.length > 0) void this.#sendSoon();
   }
 
-  #sendIndividually(request: Uint8Array, waiters: readonly Waiter[]): void {
+  #sendIndividually(request: readonly Uint8Array[], waiters: readonly Waiter[]): void {
     this.#unbatchedRoundsLeft--;
-    for (const [at, append] of decodeAppends(request).entries())
+    for (const [at, append] of decodeAppends(Buffer.concat(request)).entries())
       this.#sender.one(append).then(waiters[at]?.resolve, waiters[at]?.reject);
   }
 }

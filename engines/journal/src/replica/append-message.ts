@@ -12,11 +12,14 @@
  * The response is a `NodeMessage` with one entry per append: the end offset of its copy, or an error.
  */
 import { type SerializedError, StorageError } from '@robustmq/core';
+import { holdBatch, isWorthSharing } from './held-batches.ts';
 import type { AppendOptions, Target } from './port.ts';
 
 const HEAD_BYTES = 32;
 /** Small messages are sliced from slabs of this size, because allocating a buffer costs more than filling it. */
 const SLAB_BYTES = 256 * 1024;
+/** Only a single append makes a request larger than this. */
+const MAX_REQUEST_BYTES = 256 * 1024;
 
 export interface SentAppend extends Target, AppendOptions {
   /** Concatenated and not yet validated. */
@@ -30,20 +33,28 @@ export function appendsService(service: string): string {
   return `${service}/appends`;
 }
 
-/** Builds requests, copying each batch once. */
+/** Builds requests. Small batches are copied, and large ones become parts of their own (see `holdBatch`). */
 export class AppendEncoder {
   #slab = Buffer.alloc(0);
   #start = 0;
   #end = 0;
+  /** The request up to `#start`. */
+  #parts: Uint8Array[] = [];
+  #requestBytes = 0;
 
   /** @returns false if the append does not fit after those already added; {@link take} them first */
   add({ copy, storage }: Target, { term, base, committed }: AppendOptions, batches: readonly Uint8Array[]): boolean {
     let bytes = 0;
-    for (const batch of batches) bytes += batch.length;
+    let copiedBytes = 0;
+    for (const batch of batches) {
+      bytes += batch.length;
+      if (!isWorthSharing(batch)) copiedBytes += batch.length;
+    }
     // a UTF-16 unit is three bytes at most
-    const maxBytes = HEAD_BYTES + 3 * (copy.length + storage.length) + bytes;
+    const maxBytes = HEAD_BYTES + 3 * (copy.length + storage.length) + copiedBytes;
+    if (this.#requestBytes > 0 && this.#requestBytes + HEAD_BYTES + bytes > MAX_REQUEST_BYTES) return false;
     if (this.#end + maxBytes > this.#slab.length) {
-      if (this.#end > this.#start) return false;
+      this.#endPart();
       this.#slab = Buffer.allocUnsafeSlow(Math.max(maxBytes, SLAB_BYTES));
       this.#start = 0;
       this.#end = 0;
@@ -59,18 +70,33 @@ export class AppendEncoder {
     slab.writeUInt16BE(copyBytes, head + 28);
     slab.writeUInt16BE(storageBytes, head + 30);
     this.#end += HEAD_BYTES + copyBytes + storageBytes;
-    for (const batch of batches) {
-      slab.set(batch, this.#end);
-      this.#end += batch.length;
-    }
+    this.#requestBytes += this.#end - head + bytes;
+    for (const batch of batches) this.#addBatch(batch);
     return true;
   }
 
-  /** Returns everything added since the last call. That memory is never written again. */
-  take(): Uint8Array {
-    const request = this.#slab.subarray(this.#start, this.#end);
-    this.#start = this.#end;
+  /** Returns everything added since the last call. Each part stays unchanged until it is passed to `releaseBatch`. */
+  take(): Uint8Array[] {
+    this.#endPart();
+    const request = this.#parts;
+    this.#parts = [];
+    this.#requestBytes = 0;
     return request;
+  }
+
+  #addBatch(batch: Uint8Array): void {
+    if (isWorthSharing(batch)) {
+      this.#endPart();
+      this.#parts.push(holdBatch(batch));
+    } else {
+      this.#slab.set(batch, this.#end);
+      this.#end += batch.length;
+    }
+  }
+
+  #endPart(): void {
+    if (this.#end > this.#start) this.#parts.push(this.#slab.subarray(this.#start, this.#end));
+    this.#start = this.#end;
   }
 }
 

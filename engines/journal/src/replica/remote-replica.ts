@@ -1,8 +1,8 @@
 import {
+  type CallOptions,
   decodeNodeMessage,
   encodeNodeMessage,
   type NodeMessage,
-  type Nodes,
   type SegmentId,
   type SegmentRead,
 } from '@robustmq/core';
@@ -27,8 +27,8 @@ const BULK_TIMEOUT_MS = 10 * 60_000;
 const READ_TIMEOUT_MS = 10_000;
 
 export interface RemoteReplicaOptions {
-  readonly nodes: Pick<Nodes, 'call'>;
-  readonly node: number;
+  /** Calls the replica's node. See `Nodes.callWithParts`. */
+  readonly call: (service: string, parts: readonly Uint8Array[], options: CallOptions) => Promise<Uint8Array>;
   readonly service: string;
   /** Aborts all pending calls. */
   readonly signal: AbortSignal;
@@ -44,11 +44,11 @@ export class RemoteReplica implements ReplicaPort {
 
   constructor(options: RemoteReplicaOptions) {
     this.#options = options;
-    const { nodes, node, signal } = options;
+    const { call, signal } = options;
     const service = appendsService(options.service);
     const timeoutMs = REPLICA_TIMEOUT_MS;
     this.#appends = new AppendBatcher({
-      many: (request) => nodes.call(node, service, request, { timeoutMs, signal }),
+      many: (request) => call(service, request, { timeoutMs, signal }),
       one: async ({ batches, ...append }) =>
         (await this.#call<{ end: number }>('append', append, append, { pieces: [batches], timeoutMs })).json,
     });
@@ -120,11 +120,11 @@ export class RemoteReplica implements ReplicaPort {
       timeoutMs = REQUEST_TIMEOUT_MS,
     }: { readonly pieces?: readonly Uint8Array[]; readonly timeoutMs?: number } = {},
   ): Promise<NodeMessage<Json>> {
-    const { nodes, node, service, signal } = this.#options;
+    const { call, service, signal } = this.#options;
     const { copy, storage } = target;
     // copy the pieces, since the caller may reuse their memory
     const request = Buffer.concat(encodeNodeMessage({ what, copy, storage, ...options }, pieces));
-    return decodeNodeMessage<Json>(await nodes.call(node, service, request, { timeoutMs, signal }));
+    return decodeNodeMessage<Json>(await call(service, [request], { timeoutMs, signal }));
   }
 }
 

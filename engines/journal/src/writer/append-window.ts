@@ -1,6 +1,7 @@
 import type { StorageError } from '@robustmq/core';
 import { Condition } from '@robustmq/core/internal';
 import { WINDOW_BYTES } from '../limits.ts';
+import { holdBatch, isWorthSharing, releaseBatch } from '../replica/held-batches.ts';
 
 /** Maximum bytes sent to a replica per request. */
 const GROUP_BYTES = 1024 * 1024;
@@ -17,19 +18,23 @@ interface Append {
 }
 
 interface PendingAppend extends Append {
+  batches: readonly Uint8Array[];
+  /** Whether `batches` are the window's own copies. */
+  isHeld: boolean;
   readonly resolve: (appended: Appended) => void;
   readonly reject: (error: StorageError) => void;
 }
 
 /**
  * The unacknowledged appends, in order. Callers may reuse an append's memory once it is acknowledged, so data that a
- * replica still needs is copied at that point.
+ * replica still needs is copied at that point. Large batches are copied when they are first sent, so that all replicas
+ * share the copy.
  */
 export class AppendWindow {
   #waiting: PendingAppend[] = [];
   #bytes = 0;
   /** Acknowledged appends that immediately precede the waiting ones. */
-  #retained: Append[] = [];
+  #retained: PendingAppend[] = [];
   #retainedBytes = 0;
   readonly #settled = new Condition();
 
@@ -39,7 +44,9 @@ export class AppendWindow {
 
   add({ batches, base, next, bytes }: Append): Promise<Appended> {
     this.#bytes += bytes;
-    return new Promise((resolve, reject) => void this.#waiting.push({ batches, base, next, bytes, resolve, reject }));
+    return new Promise(
+      (resolve, reject) => void this.#waiting.push({ batches, base, next, bytes, isHeld: false, resolve, reject }),
+    );
   }
 
   /**
@@ -54,6 +61,7 @@ export class AppendWindow {
       const { base, next, bytes, resolve } = append;
       if (next > end) break;
       if (base === sent || this.#retained.length > 0) this.#retain(append);
+      else release(append);
       count++;
       this.#bytes -= bytes;
       settled = next;
@@ -71,20 +79,26 @@ export class AppendWindow {
     this.#waiting = [];
     this.#bytes = 0;
     this.#release(Number.POSITIVE_INFINITY);
-    for (const { reject } of failed) reject(error);
+    for (const append of failed) {
+      release(append);
+      append.reject(error);
+    }
     this.#settled.notifyAll();
   }
 
-  /** Whole appends starting at `offset`; `undefined` if no append in the window starts there. */
+  /**
+   * Whole appends starting at `offset`; `undefined` if no append in the window starts there. They are valid until the
+   * window next changes.
+   */
   from(offset: number): readonly Uint8Array[] | undefined {
     const batches: Uint8Array[] = [];
     let total = 0;
-    for (const { base, bytes, batches: some } of this.#retained.length === 0
-      ? this.#waiting
-      : this.#retained.concat(this.#waiting)) {
+    for (const append of this.#retained.length === 0 ? this.#waiting : this.#retained.concat(this.#waiting)) {
+      const { base, bytes } = append;
       if (base < offset) continue;
       if (total === 0 ? base > offset : total + bytes > GROUP_BYTES) break;
-      for (const batch of some) batches.push(batch);
+      if (append.batches.some(isWorthSharing)) hold(append);
+      for (const batch of append.batches) batches.push(batch);
       total += bytes;
     }
     return total === 0 ? undefined : batches;
@@ -95,11 +109,14 @@ export class AppendWindow {
     return this.#settled.until(isDone);
   }
 
-  #retain({ batches, base, next, bytes }: Append): void {
-    if (this.#retainedBytes + bytes > MAX_RETAINED_BYTES) this.#release(next);
-    else {
-      this.#retained.push({ batches: batches.map((batch) => Buffer.from(batch)), base, next, bytes });
-      this.#retainedBytes += bytes;
+  #retain(append: PendingAppend): void {
+    if (this.#retainedBytes + append.bytes > MAX_RETAINED_BYTES) {
+      this.#release(append.next);
+      release(append);
+    } else {
+      hold(append);
+      this.#retained.push(append);
+      this.#retainedBytes += append.bytes;
     }
   }
 
@@ -107,6 +124,16 @@ export class AppendWindow {
     for (let first = this.#retained[0]; first !== undefined && first.next <= below; first = this.#retained[0]) {
       this.#retained.shift();
       this.#retainedBytes -= first.bytes;
+      release(first);
     }
   }
+}
+
+function hold(append: PendingAppend): void {
+  if (!append.isHeld) append.batches = append.batches.map(holdBatch);
+  append.isHeld = true;
+}
+
+function release({ batches, isHeld }: PendingAppend): void {
+  if (isHeld) for (const batch of batches) releaseBatch(batch);
 }
