@@ -144,6 +144,10 @@ export class GuardedWriter implements SegmentWriter {
     return this.#inner.checkpoint === undefined ? undefined : this.#checkpoint;
   }
 
+  get checkpointDelayMs(): number | undefined {
+    return this.#inner.checkpointDelayMs;
+  }
+
   readonly #checkpoint = (checkpoint: SegmentCheckpoint): Promise<void> =>
     this.#serialize(async () => {
       if (!this.#isUsable()) throw this.#unusableError();

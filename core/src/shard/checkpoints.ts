@@ -1,5 +1,5 @@
 import { deletionTime } from '../deletion-clock.ts';
-import type { SegmentWriter } from '../engine.ts';
+import type { SegmentCheckpoint, SegmentWriter } from '../engine.ts';
 import type { ShardState } from '../producer-state/shard-state.ts';
 import type { Clock } from '../world.ts';
 import type { SegmentStats } from './chain.ts';
@@ -30,6 +30,8 @@ export class Checkpoints {
   #madeAt: number;
   #stateBytes = 0;
   #isStoring = false;
+  /** The latest checkpoint, while it waits for the writer's `checkpointDelayMs`. */
+  #delayed: { latest: SegmentCheckpoint } | undefined;
 
   constructor(id: string, writer: SegmentWriter, clock: Clock) {
     this.#id = id;
@@ -50,10 +52,31 @@ export class Checkpoints {
     const checkpoint = encodeSegmentCheckpoint(this.#id, { at, state, stats }, deletionTime(this.#clock));
     if (checkpoint === undefined) return;
     this.#stateBytes = checkpoint.state.length;
+    const { checkpointDelayMs: delayMs = 0 } = this.#writer;
+    // the delays of all segments end together, so that their checkpoints can share a write
+    if (delayMs > 0) this.#delay(checkpoint, delayMs - (now % delayMs));
+    else this.#store(checkpoint);
+  }
+
+  #delay(checkpoint: SegmentCheckpoint, delayMs: number): void {
+    if (this.#delayed !== undefined) {
+      this.#delayed.latest = checkpoint;
+      return;
+    }
+    const delayed = { latest: checkpoint };
+    this.#delayed = delayed;
+    this.#clock.timer(delayMs, () => {
+      this.#delayed = undefined;
+      // a writer that was sealed or closed meanwhile rejects it
+      this.#store(delayed.latest);
+    });
+  }
+
+  #store(checkpoint: SegmentCheckpoint): void {
     this.#isStoring = true;
     const done = (): void => {
       this.#isStoring = false;
     };
-    this.#writer.checkpoint(checkpoint).then(done, done);
+    this.#writer.checkpoint?.(checkpoint).then(done, done);
   }
 }

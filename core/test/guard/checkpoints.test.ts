@@ -23,6 +23,12 @@ test("a guarded writer supports checkpoints only if the engine's writer does", a
   expect(received).toEqual([{ at: 5, state }]);
 });
 
+test("a guarded writer has the checkpoint delay of the engine's writer", async () => {
+  const { inner, writer } = await checkpointingWriter();
+  inner.answers = { checkpointDelayMs: 2000 };
+  expect(writer.checkpointDelayMs).toBe(2000);
+});
+
 test.each([
   ['past the committed offset', { at: 6, state }],
   ['at a fractional offset', { at: 1.5, state }],

@@ -23,6 +23,8 @@ import { Ensemble } from './ensemble.ts';
 import { type LocalCopy, RemoteCopy } from './remote-copy.ts';
 
 const READ_BYTES = 1024 * 1024;
+/** A checkpoint is a commit to Meta, which every member syncs. */
+const CHECKPOINT_DELAY_MS = 2000;
 
 export interface JournalWriterOptions {
   readonly id: SegmentId;
@@ -45,6 +47,7 @@ export interface JournalWriterOptions {
 
 /** Writes a segment to its replicas. An append is acknowledged once a quorum has synced it and all earlier appends. */
 export class JournalWriter implements SegmentWriter {
+  readonly checkpointDelayMs: number = CHECKPOINT_DELAY_MS;
   readonly #options: JournalWriterOptions;
   readonly #ensemble: Ensemble;
   readonly #local: LocalCopy;
