@@ -175,9 +175,7 @@ export class Connection {
       if (bytes <= JOIN_BYTES) stream.write(joined(pieces), done);
       else {
         stream.cork();
-        const last = pieces.pop();
-        for (const piece of pieces) stream.write(piece);
-        stream.write(last, done);
+        for (const [at, piece] of pieces.entries()) stream.write(piece, at === pieces.length - 1 ? done : undefined);
         stream.uncork();
       }
     }
