@@ -24,7 +24,7 @@ const MAX_HELLO_BYTES = 4096;
 const WRITE_BYTES = PART_BYTES;
 /** Up to this size, copying into one pooled buffer is cheaper than a vectored write. */
 const JOIN_BYTES = 4000;
-/** Requests of at least this size are assembled in pooled memory. */
+/** Borrowed requests of at least this size are assembled in pooled memory. */
 const MIN_POOLED_BYTES = 8192;
 const KEEPALIVE_MS = 5000;
 /** Keepalive intervals without any data after which the peer is considered dead. */
@@ -57,8 +57,11 @@ interface Outgoing {
 
 export interface ConnectionOptions {
   readonly stream: Socket;
-  /** The stream comes from a server. Such connections carry the requests, and read into reused memory if possible. */
-  readonly isAccepted?: boolean;
+  /**
+   * For a stream that a server accepted, which then reads into reused memory if possible. Returns whether the request
+   * in these pieces will be given back to `receivePool`.
+   */
+  readonly isBorrowed?: (request: readonly Uint8Array[]) => boolean;
   readonly clock: Clock;
   readonly message: (message: Message) => void;
   /** Called once. */
@@ -87,8 +90,8 @@ export class Connection {
 
   constructor(options: ConnectionOptions) {
     this.#options = options;
-    const { clock, isAccepted = false } = options;
-    const stream = isAccepted
+    const { clock } = options;
+    const stream = options.isBorrowed
       ? this.#readIntoReusedMemory(options.stream)
       : options.stream.on('data', (chunk: Uint8Array) => this.#onData(chunk));
     this.#stream = stream;
@@ -250,9 +253,10 @@ export class Connection {
 
   /** Returns a message's body in memory that later reads do not overwrite. */
   #assemble(kind: number, pieces: readonly Uint8Array[]): Uint8Array {
-    if (this.#options.isAccepted !== true) return joined(pieces);
+    const { isBorrowed } = this.#options;
+    if (isBorrowed === undefined) return joined(pieces);
     const bytes = bytesOf(pieces);
-    if (kind !== KIND.request || bytes < MIN_POOLED_BYTES) return Buffer.concat(pieces, bytes);
+    if (kind !== KIND.request || bytes < MIN_POOLED_BYTES || !isBorrowed(pieces)) return Buffer.concat(pieces, bytes);
     const body = receivePool.take(bytes);
     let at = 0;
     for (const piece of pieces) {

@@ -17,7 +17,7 @@ import {
   versionWith,
 } from './hello.ts';
 import { CREDIT_BYTES, IncomingCall } from './incoming-call.ts';
-import { decodeRequest } from './request.ts';
+import { decodeRequest, serviceOf } from './request.ts';
 import type { Call, Services } from './services.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
@@ -50,7 +50,7 @@ export class InboundLink {
     this.#peer = peer;
     this.#connection = new Connection({
       stream,
-      isAccepted: true,
+      isBorrowed: (request) => options.services.isBorrowed(serviceOf(request)),
       clock: options.clock,
       message: (message) => this.#onMessage(message),
       closed: (why) => this.#closed(why),

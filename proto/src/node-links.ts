@@ -210,7 +210,7 @@ export class NodeLinks implements Nodes {
   }
 
   serveBorrowed(service: string, handler: Handler): () => void {
-    return this.serve(service, async (request, from, call) => {
+    return this.#services.serveBorrowed(service, async (request, from, call) => {
       const response = await handler(request, from, call);
       // a local caller passes its own memory
       if (from !== this.#options.self.node) receivePool.give(request);

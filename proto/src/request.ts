@@ -36,3 +36,8 @@ export function decodeRequest(bytes: Uint8Array): Request {
   if (end > buffer.length) throw new RangeError('the request is truncated within the service name');
   return { timeoutMs, service: buffer.toString('utf8', 5, end), body: buffer.subarray(end) };
 }
+
+/** Reads the service's name without joining the whole request. */
+export function serviceOf(request: readonly Uint8Array[]): string {
+  return decodeRequest(Buffer.concat(request, 5 + MAX_NAME_BYTES)).service;
+}

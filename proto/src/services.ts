@@ -21,9 +21,21 @@ export type Receiver = (message: Uint8Array, from: number) => void;
 export class Services {
   readonly #handlers = new Map<string, Handler>();
   readonly #receivers = new Map<string, Receiver>();
+  readonly #borrowing = new WeakSet<Handler>();
 
   serve(service: string, handler: Handler): () => void {
     return register(this.#handlers, service, handler);
+  }
+
+  /** Like {@link serve}, for a handler that gives its requests back to `receivePool`. */
+  serveBorrowed(service: string, handler: Handler): () => void {
+    this.#borrowing.add(handler);
+    return this.serve(service, handler);
+  }
+
+  isBorrowed(service: string): boolean {
+    const handler = this.#handlers.get(service);
+    return handler !== undefined && this.#borrowing.has(handler);
   }
 
   receive(service: string, receiver: Receiver): () => void {

@@ -123,6 +123,9 @@ describe('Nodes', () => {
     };
     await Promise.all(['keep', 'borrow', 'borrow', 'borrow'].map(send));
     expect(kept.filter(isIntact)).toHaveLength(40);
+    // pooled memory is rounded up to 64 KiB, which a request that is kept would waste
+    for (const { buffer, length } of kept)
+      expect(buffer.byteLength).toBeLessThan(Math.max(length, Buffer.poolSize) + 1024);
     memory.length = 0;
     for (let round = 0; round < 2; round++) await one.call(2, 'borrow', patternOf(300_000));
     expect(memory[0] === memory[1]).toBe(true);
