@@ -204,6 +204,7 @@ export class Connection {
         this.#onData(buffers.filled(bytes));
         if (this.#reader.isEmpty && this.#partial.size === 0) buffers.reset();
       },
+      // never a borrowed chunk, since there is always room
       receive: (chunk) => this.#onData(chunk),
     });
     // the server knows only the accepted socket, and destroys it when the node stops

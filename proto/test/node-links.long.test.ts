@@ -123,7 +123,7 @@ describe('Nodes', () => {
     };
     await Promise.all(['keep', 'borrow', 'borrow', 'borrow'].map(send));
     expect(kept.filter(isIntact)).toHaveLength(40);
-    // pooled memory is rounded up to 64 KiB, which a request that is kept would waste
+    // pooled buffers are rounded up, which would waste memory for a request that is kept
     for (const { buffer, length } of kept)
       expect(buffer.byteLength).toBeLessThan(Math.max(length, Buffer.poolSize) + 1024);
     memory.length = 0;
