@@ -9,14 +9,13 @@ export { encodeBatchPaced } from './batch/records.ts';
 export { filterRecords } from './batch/some-records.ts';
 export { validateRecordsAsync, validateRecordTimes } from './batch/validate.ts';
 export { ValidationThread } from './batch/validation-thread.ts';
-export { initCluster } from './cluster/cluster.ts';
+export { findNodeWithout, initCluster } from './cluster/cluster.ts';
 export {
   admittedNodeRow,
   DISPOSABLE_IDS_KEY,
   type DisposableIds,
   disposableIdsCodec,
   FIRST_DISPOSABLE_ID,
-  findNodeWithoutDisposables,
   isSpentId,
   LAST_DISPOSABLE_ID,
   MEMBER_PREFIX,

@@ -95,6 +95,8 @@ export interface FileHandle {
   read(into: Uint8Array, intoOffset: number, length: number, position: number): Promise<number>;
   /** Writes all of the bytes or fails. */
   write(bytes: Uint8Array, position: number): Promise<void>;
+  /** Like `write` with the concatenated buffers, but without copying them. */
+  writev?(buffers: readonly Uint8Array[], position: number): Promise<void>;
   datasync(): Promise<void>;
   truncate(length: number): Promise<void>;
   size(): Promise<number>;

@@ -63,15 +63,6 @@ export function admittedNodeRow(node: number): NonNullable<MetaMutation['puts']>
   return { key: `${NODES}${node}`, value: nodeCodec.encode(row) };
 }
 
-/** A node whose release does not know disposable brokers. It would give them shards on their own disks. */
-export async function findNodeWithoutDisposables(meta: Meta): Promise<number | undefined> {
-  for await (const { key, value } of rowsOf(meta, NODES)) {
-    const { state, features } = nodeCodec.decode(value, key);
-    if (state !== 'removed' && features?.includes('disposable') !== true) return Number(key.slice(NODES.length));
-  }
-  return undefined;
-}
-
 /**
  * Removes a disposable broker permanently.
  * @param isDue called with its current row; the broker stays if this returns false

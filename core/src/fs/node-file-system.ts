@@ -41,6 +41,7 @@ export const nodeFileSystem: FileSystem = {
 
 const open = promisify(fs.open);
 const close = promisify(fs.close);
+const writev = promisify(fs.writev);
 const fsync = promisify(fs.fsync);
 const fdatasync = promisify(fs.fdatasync);
 const ftruncate = promisify(fs.ftruncate);
@@ -82,6 +83,13 @@ class NodeFile implements FileHandle {
         });
       step();
     });
+  }
+
+  async writev(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    const { bytesWritten } = await writev(this.#fd, buffers, position);
+    if (bytesWritten === buffers.reduce((sum, { length }) => sum + length, 0)) return;
+    // a short write is rare: the next call either continues or throws the reason
+    await this.write(Buffer.concat(buffers).subarray(bytesWritten), position + bytesWritten);
   }
 
   datasync(): Promise<void> {

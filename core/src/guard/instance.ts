@@ -1,4 +1,4 @@
-import { founderOf, isRemoved, registeredNodes } from '../cluster/cluster.ts';
+import { findNodeWithout, founderOf, isRemoved, registeredNodes } from '../cluster/cluster.ts';
 import type { EngineContext, EngineDefinition, StorageEngine } from '../engine.ts';
 import { ENGINE_API_VERSION } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -49,6 +49,7 @@ export async function openInstance(
     node,
     isGone: options.isGone ?? ((other) => isRemoved(meta, other)),
     registeredNodes: options.registeredNodes ?? (() => registeredNodes(meta)),
+    allNodesSupport: async (feature) => (await findNodeWithout(meta, feature)) === undefined,
     usage: options.usage ?? (() => {}),
     lock: options.lock ?? lockDirectory,
     logger: logger.child({ engine: instance }),

@@ -40,6 +40,7 @@ test('an instance reports its write groups and resource usage', async () => {
   const now = Object.fromEntries([...read].map(([metric, value]) => [metric, value()]));
   expect(now).toEqual({
     'robust_local_file_wal_groups_total {"instance":"hot"}': expect.any(Number),
+    'robust_direct_write_bytes_total {"instance":"hot"}': 0,
     'robust_local_file_wal_bytes {"instance":"hot"}': expect.any(Number),
     'robust_local_file_tail_bytes {"instance":"hot"}': 0,
     'robust_local_file_open_segments {"instance":"hot"}': 1,

@@ -1,5 +1,6 @@
 import type { EngineContext } from '@robustmq/core';
 import type { Checkpointer } from './checkpointer.ts';
+import type { DirectWrites } from './direct-writes.ts';
 import type { DiskSpace } from './disk-space.ts';
 import type { FileCache } from './file-cache.ts';
 import type { SegmentPaths } from './segment/segment-files.ts';
@@ -21,6 +22,7 @@ export interface EngineParts {
   readonly space: DiskSpace;
   readonly writeBack: WriteBack;
   readonly wal: Wal;
+  readonly direct?: DirectWrites;
   readonly checkpointer: Checkpointer;
   readonly logReads: LogReads;
   /** Called after each group commit of the WAL. */

@@ -1,4 +1,4 @@
-import { type SegmentId, StorageError } from '@robustmq/core';
+import { type FileSystem, type SegmentId, StorageError } from '@robustmq/core';
 import { ioError, sizeOf } from './durable-file.ts';
 import type { EngineParts } from './engine-parts.ts';
 import type { OpenSegment } from './segment/open-segment.ts';
@@ -10,6 +10,7 @@ export async function fenceInLog(
   epoch: number,
   { wal, table }: Pick<EngineParts, 'wal' | 'table'>,
 ): Promise<void> {
+  if (segment.queued !== undefined) await segment.queued;
   const fields = { number: segment.number, epoch, offset: segment.base };
   await wal.write('fence', fields, encodeBody(segment.nonce, segment.id), () => {
     segment.fencedEpoch = Math.max(segment.fencedEpoch, epoch);
@@ -19,7 +20,7 @@ export async function fenceInLog(
   });
 }
 
-/** Verifies that the segment file has the data that the checkpoint records. @throws SEGMENT_LOST, CORRUPT, IO_ERROR */
+/** Verifies that the segment file has the data that was synced to it. @throws SEGMENT_LOST, CORRUPT, IO_ERROR */
 export async function checkFiles(
   segment: OpenSegment,
   { ctx, checkpointer }: Pick<EngineParts, 'ctx' | 'checkpointer'>,
@@ -30,16 +31,29 @@ export async function checkFiles(
     } catch (error) {
       throw ioError('The file of the segment cannot be written', segment.log.path, error);
     }
-  if (segment.synced.bytes === 0) return;
+  const synced = Math.max(segment.synced.bytes, segment.log.directBytes);
+  if (synced === 0) return;
   const size = await sizeOf(ctx.fs, segment.log.path);
   if (size === undefined)
     throw new StorageError('SEGMENT_LOST', 'The file of the segment is gone', {
       where: `segment ${segment.id} of ${ctx.instance}`,
       outcome: 'none',
     });
-  if (size >= segment.synced.bytes) return;
-  segment.corrupt = `its file has ${size} bytes, but ${segment.synced.bytes} were synced`;
+  if (size >= synced) return;
+  segment.corrupt = `its file has ${size} bytes, but ${synced} were synced`;
   throw corruptSegmentError(segment);
+}
+
+/**
+ * Marks segments as corrupt whose file lacks the data of replayed direct writes. Must run before write-back, which
+ * would extend the file over the missing part.
+ */
+export async function checkDirectWrites(fs: FileSystem, segments: Iterable<OpenSegment>): Promise<void> {
+  for (const segment of segments) {
+    const { path, directBytes } = segment.log;
+    const size = directBytes === 0 ? 0 : ((await sizeOf(fs, path)) ?? 0);
+    if (size < directBytes) segment.corrupt ??= `its file has ${size} bytes, but ${directBytes} were synced`;
+  }
 }
 
 export function corruptSegmentError(segment: OpenSegment): StorageError {

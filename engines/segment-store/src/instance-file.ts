@@ -2,36 +2,47 @@ import { join } from 'node:path';
 import { type FileSystem, type Random, StorageError } from '@robustmq/core';
 import { readFile, replaceFileDurably } from './durable-file.ts';
 
-export const FORMAT_VERSION = 1;
+export const BASE_FORMAT = 1;
+/** The WAL may contain `direct` entries. */
+export const DIRECT_FORMAT = 2;
+
+export interface Instance {
+  readonly incarnation: string;
+  readonly format: number;
+}
 
 /**
  * Reads `INSTANCE`, which identifies this directory and its format version. It has two lines of text: `RMQL <version>`
  * and a UUID generated when the directory was created.
  */
-export async function readInstance(fs: FileSystem, dir: string): Promise<string | undefined> {
+export async function readInstance(fs: FileSystem, dir: string): Promise<Instance | undefined> {
   const path = join(dir, 'INSTANCE');
   const bytes = await readFile(fs, path, 256);
   if (bytes === undefined) return undefined;
   const match = /^RMQL (\d+)\n([0-9a-f-]{36})?/.exec(bytes.toString());
   const version = Number(match?.[1]);
-  if (version > FORMAT_VERSION)
+  if (version > DIRECT_FORMAT)
     throw new StorageError(
       'FORMAT_TOO_NEW',
-      `The directory has format ${version}, but this release supports up to ${FORMAT_VERSION}`,
+      `The directory has format ${version}, but this release supports up to ${DIRECT_FORMAT}`,
       {
         where: path,
         hint: 'It was written by a newer release: start that release',
       },
     );
-  if (match?.[2] !== undefined) return match[2];
+  if (match?.[2] !== undefined) return { incarnation: match[2], format: version };
   throw new StorageError('CORRUPT', 'The file that identifies the directory is damaged', {
     where: path,
-    hint: `It holds the line "RMQL ${FORMAT_VERSION}" and a uuid: restore it from a copy`,
+    hint: `It holds the line "RMQL ${BASE_FORMAT}" or "RMQL ${DIRECT_FORMAT}" and a uuid: restore it from a copy`,
   });
 }
 
 export async function writeInstance(fs: FileSystem, dir: string, random: Random): Promise<string> {
   const incarnation = random.uuid();
-  await replaceFileDurably(fs, join(dir, 'INSTANCE'), Buffer.from(`RMQL ${FORMAT_VERSION}\n${incarnation}\n`));
+  await setFormat(fs, dir, incarnation, BASE_FORMAT);
   return incarnation;
+}
+
+export function setFormat(fs: FileSystem, dir: string, incarnation: string, format: number): Promise<void> {
+  return replaceFileDurably(fs, join(dir, 'INSTANCE'), Buffer.from(`RMQL ${format}\n${incarnation}\n`));
 }

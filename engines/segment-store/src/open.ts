@@ -2,17 +2,20 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { type EngineContext, isStorageError, StorageError } from '@robustmq/core';
 import { type Checkpoint, decodeCheckpoint } from './checkpoint.ts';
 import { Checkpointer } from './checkpointer.ts';
+import { DirectFormat } from './direct-format.ts';
+import { DirectWrites } from './direct-writes.ts';
 import { DiskSpace } from './disk-space.ts';
 import { ioError, isMissing, readFile, removeFile } from './durable-file.ts';
+import { checkDirectWrites } from './fence.ts';
 import { FileCache } from './file-cache.ts';
-import { readInstance, writeInstance } from './instance-file.ts';
+import { DIRECT_FORMAT, readInstance, writeInstance } from './instance-file.ts';
 import { type Leftover, Rebuild } from './rebuild.ts';
 import { openStored } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
 import { FILE_KINDS, parseSegmentFile, SegmentPaths } from './segment/segment-files.ts';
 import { readFooter } from './segment/stored.ts';
 import { SegmentTable } from './segment-table.ts';
-import { MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
+import { DIRECT_WRITE_BYTES, MAX_BATCH_BYTES, type SegmentStoreSettings, STORE_DEFAULTS } from './settings.ts';
 import { type SegmentStore, SegmentStoreEngine } from './store.ts';
 import { FilePreparer } from './wal/file-preparer.ts';
 import { SECTOR_BYTES } from './wal/frames.ts';
@@ -79,6 +82,7 @@ async function openLocked(
   if (gap !== undefined)
     throw incompleteWalError(dir, `a file between sequences ${gap.after} and ${gap.before} is gone`);
   rebuild.finish();
+  await checkDirectWrites(fs, table.all());
   // detect truncation by size: files grow by whole sectors, and by zero-filled steps ahead of all but large groups
   const truncatedFile = survey.files.find(({ path, state, zeroedBytes: size }) => {
     const step = path === rebuild.ranOutIn ? ZERO_BYTES : SECTOR_BYTES;
@@ -97,7 +101,7 @@ async function openLocked(
   await fs.mkdir(paths.dir);
   await sweepUnfinished(fs, walDir);
   if (known === undefined) await fs.syncDirectory(dirname(dir));
-  const incarnation = known ?? (await writeInstance(fs, dir, ctx.random));
+  const incarnation = known?.incarnation ?? (await writeInstance(fs, dir, ctx.random));
   const generation = Math.max(found.generation, survey.highestGeneration) + 1;
   const nextSequence = Math.max(found.nextSequence, survey.highestSequence + 1);
 
@@ -167,6 +171,21 @@ async function openLocked(
       else if (!space.full) services.engine?.report({ status: 'ok', detail: '' });
     },
   });
+  const direct = new DirectWrites({
+    fs,
+    paths,
+    cache,
+    wal,
+    writeBack,
+    format: new DirectFormat(ctx, dir, incarnation, known?.format === DIRECT_FORMAT ? end : undefined),
+    minBytes: settings.directWriteBytes ?? DIRECT_WRITE_BYTES,
+    maxQueuedBytes: settings.ringBytes,
+    writtenBytes: ctx.metrics.counter(
+      'robust_direct_write_bytes_total',
+      'Bytes that local-file or the journal wrote to segment files without a copy in the write-ahead log',
+      { instance: ctx.instance },
+    ),
+  });
   const engine = new SegmentStoreEngine({
     ctx,
     dir,
@@ -179,6 +198,7 @@ async function openLocked(
     space,
     writeBack,
     wal,
+    direct,
     checkpointer,
     logReads,
     onGroup,

@@ -7,6 +7,7 @@ import { SegmentLog } from './segment/segment-log.ts';
 import { SparseIndex } from './segment/sparse-index.ts';
 import type { SegmentTable } from './segment-table.ts';
 import { decodeBody } from './wal/bodies.ts';
+import { decodeDirectBody } from './wal/direct-body.ts';
 import { type EntryHeader, KIND } from './wal/frames.ts';
 import type { LogFile } from './wal/log-reads.ts';
 import type { ReplayVisitor } from './wal/replay.ts';
@@ -49,7 +50,7 @@ export class Rebuild implements ReplayVisitor {
 
   entry(header: EntryHeader, body: Buffer, file: LogFile, place: number): void {
     const { kind } = header;
-    if (kind === KIND.append) this.#append(header, body, file, place);
+    if (isAppend(header)) this.#append(header, body, file, place);
     else if (kind === KIND.create) this.#create(header, body);
     else if (kind === KIND.seal) this.#seal(header);
     else if (kind === KIND.fence) this.#fence(header, body);
@@ -61,14 +62,14 @@ export class Rebuild implements ReplayVisitor {
     this.damagedBytes += header.bodyBytes;
     if (header.kind === KIND.mark || header.kind === KIND.snapshot) return;
     const segment = this.#options.table.byNumber(header.number);
-    if (header.kind === KIND.append && segment === undefined) return;
+    if (isAppend(header) && segment === undefined) return;
     if (segment === undefined || header.kind === KIND.create) {
       // the segment's id is in the damaged bytes
       this.#options.table.suspect = true;
       return;
     }
-    // data that is already in the segment file does not need the WAL
-    if (header.kind === KIND.append && header.offset + header.count <= segment.log.end) return;
+    // data that is already in the segment file does not need the WAL; a `direct` entry has no count
+    if (isAppend(header) && header.offset + Math.max(1, header.count) <= segment.log.end) return;
     this.#markCorrupt(segment, `its data from offset ${header.offset} on is damaged in the write-ahead log`);
   }
 
@@ -124,7 +125,12 @@ export class Rebuild implements ReplayVisitor {
       this.#markCorrupt(segment, `its data between offsets ${log.end} and ${header.offset} is missing in the log`);
       return;
     }
-    log.adopt(body, file, place);
+    if (header.kind === KIND.append) log.adopt(body, file, place);
+    else {
+      const { prefixes, next, repeatedBytes } = decodeDirectBody(body);
+      log.commitInFile(prefixes, next, repeatedBytes);
+      if (repeatedBytes > 0) log.tail.refer(file, place + body.length - repeatedBytes, repeatedBytes);
+    }
     segment.dispatched = log.end;
     this.appends++;
     table.touch(segment);
@@ -193,4 +199,8 @@ export class Rebuild implements ReplayVisitor {
     segment.corrupt ??= reason;
     this.#options.table.touch(segment);
   }
+}
+
+function isAppend({ kind }: EntryHeader): boolean {
+  return kind === KIND.append || kind === KIND.direct;
 }

@@ -2,9 +2,9 @@ import { type CreateOptions, type SegmentId, type SegmentReader, StorageError } 
 import type { EngineParts } from './engine-parts.ts';
 import { checkFiles, corruptSegmentError, fenceInLog, higherEpoch } from './fence.ts';
 import type { IdLocks } from './id-locks.ts';
-import type { OpenSegment } from './segment/open-segment.ts';
+import { fencedError, type OpenSegment } from './segment/open-segment.ts';
 import { SealedReader } from './segment/segment-reader.ts';
-import { type CopyWriter, fencedError, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
+import { type CopyWriter, StoreWriter, type WriterServices } from './segment/segment-writer.ts';
 import { readFooter } from './segment/stored.ts';
 
 export interface CopyFacts {
@@ -99,7 +99,8 @@ export class SegmentCopies {
    * Resolves when all writes currently waiting for the disk have settled. The time this takes measures append latency.
    */
   async synced(): Promise<void> {
-    await this.#options.parts.wal.settledSoFar();
+    const { wal, direct } = this.#options.parts;
+    await Promise.all([wal.settledSoFar(), direct?.settledSoFar()]);
   }
 
   async #requireUnsealed(id: SegmentId): Promise<OpenSegment> {

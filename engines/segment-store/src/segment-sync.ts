@@ -9,6 +9,7 @@ import type { SegmentPaths } from './segment/segment-files.ts';
 import { encodeIndexHeader, INDEX_ENTRY_BYTES } from './segment/sparse-index.ts';
 import { descriptorBytesOf, stateOf } from './segment/stored.ts';
 import type { SegmentTable } from './segment-table.ts';
+import { decodeDirectBody } from './wal/direct-body.ts';
 import { KIND } from './wal/frames.ts';
 import type { LogReads } from './wal/log-reads.ts';
 import { replay } from './wal/replay.ts';
@@ -86,7 +87,10 @@ export class SegmentSync {
    */
   async rewrite(segment: OpenSegment): Promise<void> {
     const { files, wal, logReads, cache, maxGroupBytes } = this.#options;
-    const found = new Extents(segment.synced.bytes);
+    // a sync in progress could otherwise consume the error of the writes below
+    await segment.syncing;
+    let start = segment.synced.bytes;
+    let found = new Extents(start);
     let offset = segment.synced.end;
     try {
       await replay(
@@ -96,9 +100,19 @@ export class SegmentSync {
         maxGroupBytes,
         {
           entry: (header, body, file, place) => {
-            if (header.kind !== KIND.append || header.number !== segment.number || header.offset !== offset) return;
-            found.add(file, place, body.length);
-            offset = splitBatches(body).next;
+            if (header.number !== segment.number || header.offset !== offset) return;
+            if (header.kind === KIND.append) {
+              found.add(file, place, body.length);
+              offset = splitBatches(body).next;
+            } else if (header.kind === KIND.direct) {
+              // everything before the last sector of a direct write was synced successfully
+              const { bytes, repeatedBytes, next } = decodeDirectBody(body);
+              start = found.end + bytes - repeatedBytes;
+              found.clear();
+              found = new Extents(start);
+              if (repeatedBytes > 0) found.add(file, place + body.length - repeatedBytes, repeatedBytes);
+              offset = next;
+            }
           },
           damaged: () => {},
           lost: () => {},
@@ -112,8 +126,8 @@ export class SegmentSync {
         });
       cache.forget(segment.log.path);
       await cache.with(segment.log.path, true, async (file) => {
-        const scratch = Buffer.allocUnsafeSlow(Math.min(REWRITE_BYTES, found.end - segment.synced.bytes));
-        for (let at = segment.synced.bytes; at < found.end; at += scratch.length) {
+        const scratch = Buffer.allocUnsafeSlow(Math.min(REWRITE_BYTES, found.end - start));
+        for (let at = start; at < found.end; at += scratch.length) {
           const length = Math.min(scratch.length, found.end - at);
           await found.read(scratch, 0, at, length);
           await file.write(scratch.subarray(0, length), at);

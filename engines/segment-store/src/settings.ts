@@ -12,12 +12,15 @@ export interface SegmentStoreSettings {
   readonly tailBytes: number;
   readonly indexIntervalBytes: number;
   readonly maxOpenFiles: number;
+  readonly directWriteBytes?: number;
 }
 
 const MiB = 1024 * 1024;
 
 /** Maximum batch size. One batch fits in the smallest ring, and two in the smallest WAL file. */
 export const MAX_BATCH_BYTES: number = 16 * MiB;
+
+export const DIRECT_WRITE_BYTES: number = 256 * 1024;
 
 export const STORE_DEFAULTS: SegmentStoreSettings = {
   walFileBytes: 64 * MiB,
@@ -30,6 +33,7 @@ export const STORE_DEFAULTS: SegmentStoreSettings = {
   tailBytes: 64 * MiB,
   indexIntervalBytes: 64 * 1024,
   maxOpenFiles: 2048,
+  directWriteBytes: DIRECT_WRITE_BYTES,
 };
 
 /** The settings as properties of an engine's schema. */
@@ -73,6 +77,11 @@ export const STORE_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
     'reserveBytes',
     0,
     'Free space on the disk below which appends are refused with DISK_FULL. Consumer state may use half of this reserve; the rest is for metadata, sealing and deleting',
+  ),
+  directWriteBytes: size(
+    'directWriteBytes',
+    0,
+    'Appends of at least this size are written once, to the segment file, instead of also to the write-ahead log. 0 turns this off, so that older releases can open the directory even after a crash',
   ),
   writeBackBytes: size('writeBackBytes', 4096, 'Write a segment to its file once it has this much in memory'),
   tailBytes: size(

@@ -19,11 +19,11 @@ import { IdLocks } from './id-locks.ts';
 import { ingestSegment } from './ingest.ts';
 import { openStored, sealedLog } from './sealed-segments.ts';
 import type { Descriptor } from './segment/descriptor.ts';
-import { OpenSegment } from './segment/open-segment.ts';
+import { fencedError, OpenSegment } from './segment/open-segment.ts';
 import { FILE_KINDS, parseSegmentFile } from './segment/segment-files.ts';
 import { SegmentLog } from './segment/segment-log.ts';
 import { SealedReader } from './segment/segment-reader.ts';
-import { fencedError, StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
+import { StoreWriter, sealInLog, type WriterServices } from './segment/segment-writer.ts';
 import { SparseIndex } from './segment/sparse-index.ts';
 import { bodyOf, checkLog, exists, readFooter, snapshotOf, stateOf } from './segment/stored.ts';
 import { SegmentCopies } from './segment-copies.ts';
@@ -255,6 +255,7 @@ export class SegmentStoreEngine implements SegmentStore {
     const footer = open === undefined ? await this.#footer(id).catch(() => undefined) : undefined;
     if (open === undefined && footer === undefined && !(await this.#hasFiles(id))) return;
     if (open !== undefined) open.fail(fencedError(open, 'deleted'));
+    if (open?.queued !== undefined) await open.queued;
     const nonce = open?.nonce ?? footer?.nonce ?? 0;
     const fields = { number: open?.number ?? footer?.number ?? 0, epoch: 0, offset: 0 };
     await wal.write('delete', fields, encodeBody(nonce, id), () => {
@@ -277,7 +278,7 @@ export class SegmentStoreEngine implements SegmentStore {
   }
 
   async #close(): Promise<void> {
-    const { wal, writeBack, checkpointer, cache, space, lock, logReads } = this.#parts;
+    const { wal, direct, writeBack, checkpointer, cache, space, lock, logReads } = this.#parts;
     for (const segment of this.#parts.table.all()) if (!segment.sealed) segment.fail(closedError(segment.id));
     space.close();
     try {
@@ -286,10 +287,12 @@ export class SegmentStoreEngine implements SegmentStore {
         outcome: 'unknown',
       });
       await wal.stopWaiting(shutdownError);
+      await direct?.settledSoFar();
       await writeBack.stop();
       await checkpointer.close();
       await wal.close();
       await cache.close();
+      await direct?.close(checkpointer.place.position);
     } finally {
       await logReads.close();
       await lock.release();

@@ -200,8 +200,21 @@ export class WriteBack {
   }
 }
 
-/** Syncs a segment's file. If that fails, the file's content is unknown. */
-export async function syncLog(segment: OpenSegment, file: FileHandle): Promise<void> {
+/**
+ * Syncs a segment's file. If that fails, the file's content is unknown. The kernel reports an error to only one of
+ * several concurrent syncs, so they run in turn, and a caller sees the failure of an earlier one in `mustRewrite`.
+ */
+export function syncLog(segment: OpenSegment, file: FileHandle): Promise<void> {
+  const synced = segment.syncing?.then(() => syncNow(segment, file)) ?? syncNow(segment, file);
+  const onEnd = (): void => {
+    if (segment.syncing === ended) segment.syncing = undefined;
+  };
+  const ended = synced.then(onEnd, onEnd);
+  segment.syncing = ended;
+  return synced;
+}
+
+async function syncNow(segment: OpenSegment, file: FileHandle): Promise<void> {
   segment.unsynced = 0;
   try {
     await file.datasync();

@@ -11,7 +11,7 @@ const [dir = '', round = '0'] = process.argv.slice(2);
 const ctx = {
   instance: 'child',
   dir,
-  config: { walFileBytes: 1 << 20, walFiles: 4, ringBytes: 1 << 19, checkpointBytes: 1 << 20, tailBytes: 1 << 20 },
+  config: { walFileBytes: 1 << 20, walFiles: 4, ringBytes: 1 << 19, checkpointBytes: 1 << 20, tailBytes: 1 << 20, directWriteBytes: 4096 },
   fs: nodeFileSystem,
   lock: lockDirectory,
   clock: systemClock,
@@ -31,8 +31,8 @@ for (let name = 0; name < 8; name++) void write(`s${round}-${name}`);
 async function write(id: string): Promise<void> {
   const writer = await engine.create(id, { base: 0, epoch: 1, config: {}, state: Buffer.from(id) });
   for (let base = 0; ; base++) {
-    await writer.ready(4096);
-    await writer.append([batch(base, 50 + ((base * 37) % 3000))], { base });
+    await writer.ready(8192);
+    await writer.append([batch(base, 50 + ((base * 37) % 6000))], { base });
     process.stdout.write(`${id} ${base}\n`);
   }
 }

@@ -29,7 +29,7 @@ test('everything acknowledged before a kill is intact and in order, with no extr
     const { end } = await engine.recover(id, { epoch: 2 });
     expect(end).toBeGreaterThan(last);
     expect(await engine.recover(id, { epoch: 2 })).toEqual({ end });
-    const expected = Array.from({ length: end }, (_, base) => batch(base, 50 + ((base * 37) % 3000)));
+    const expected = Array.from({ length: end }, (_, base) => batch(base, 50 + ((base * 37) % 6000)));
     const reader = await engine.openReader(id);
     expect((await readAll(reader, 0, 100_000)).equals(Buffer.concat(expected))).toBe(true);
     expect(Buffer.from(await reader.state()).toString()).toBe(id);

@@ -18,7 +18,7 @@ describe('the INSTANCE file', () => {
       'rename /r/INSTANCE',
       'syncDirectory /r',
     ]);
-    expect(await readInstance(disk.fs, '/r')).toBe(written);
+    expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: written, format: 1 });
     expect(disk.openHandles).toBe(0);
   });
 
@@ -40,9 +40,10 @@ describe('the INSTANCE file', () => {
   test.each([
     ['valid', `RMQL 1\n${UUID}\n`, UUID],
     ['with trailing data', `RMQL 1\n${UUID}\nwhat a later release adds${'.'.repeat(400)}`, UUID],
-    ['of a later format', `RMQL 2\n${UUID}\n`, 'FORMAT_TOO_NEW'],
+    ['of the format with direct writes', `RMQL 2\n${UUID}\n`, UUID],
+    ['of a later format', `RMQL 3\n${UUID}\n`, 'FORMAT_TOO_NEW'],
     ['of a later format that has two digits', `RMQL 12\n${UUID}\n`, 'FORMAT_TOO_NEW'],
-    ['of a later format that has no uuid', 'RMQL 2\nwho knows', 'FORMAT_TOO_NEW'],
+    ['of a later format that has no uuid', 'RMQL 3\nwho knows', 'FORMAT_TOO_NEW'],
     ['without a uuid', 'RMQL 1\nwho knows', 'CORRUPT'],
     ['with a truncated uuid', `RMQL 1\n${UUID.slice(0, 35)}\n`, 'CORRUPT'],
     ['with an upper-case uuid', `RMQL 1\n${UUID.toUpperCase()}\n`, 'CORRUPT'],
@@ -54,7 +55,7 @@ describe('the INSTANCE file', () => {
   ])('is parsed or refused: %s', async (_, text, expected) => {
     const disk = new MemoryDisk();
     disk.files.set('/r/INSTANCE', Buffer.from(text));
-    if (expected === UUID) expect(await readInstance(disk.fs, '/r')).toBe(UUID);
+    if (expected === UUID) expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: UUID, format: Number(text[5]) });
     else
       await expect(readInstance(disk.fs, '/r')).rejects.toMatchObject({
         code: expected,

@@ -1,4 +1,4 @@
-import { type Clock, type EngineHealth, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
+import { type Clock, type EngineContext, type EngineHealth, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/open.ts';
 import type { SegmentStoreSettings } from '../src/settings.ts';
@@ -38,6 +38,7 @@ export async function openInMemory(
     readonly locks?: { held: number };
     readonly logged?: string[];
     readonly seed?: number;
+    readonly context?: Partial<Pick<EngineContext, 'fs' | 'metrics' | 'allNodesSupport'>>;
   } = {},
 ): Promise<InMemoryEngine> {
   const health: EngineHealth[] = [];
@@ -62,6 +63,7 @@ export async function openInMemory(
     signal: new AbortController().signal,
     node: 1,
     usage: () => {},
+    ...options.context,
   };
   const engine = await openSegmentStore(ctx, { name: 'store', onGroup: () => void groups.written++ });
   return { engine, health, locks, logged, groups };

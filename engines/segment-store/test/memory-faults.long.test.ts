@@ -91,15 +91,17 @@ async function expectAcknowledgedData(all: ReadonlyMap<string, Acked>, disk: Mem
 
 // Injects the failure at every seventh step, or at every fourteenth in `npm test`, to save time.
 test.each([
-  ['EIO', 1],
-  ['EIO', 3],
-  ['ENOSPC', 1],
+  ['EIO', 1, 0],
+  ['EIO', 3, 0],
+  ['ENOSPC', 1, 0],
+  ['EIO', 2, 4096],
+  ['ENOSPC', 2, 4096],
 ])(
-  'whichever step fails with %s (%i times in a row), acknowledged data survives a crash and a close',
-  async (code, times) => {
+  'whichever step fails with %s (%i times in a row, directWriteBytes %i), acknowledged data survives a crash and a close',
+  async (code, times, directWriteBytes) => {
     for (let failing = times; ; failing += isFullRun ? 7 : 14) {
       const disk = new MemoryDisk();
-      const { engine } = await openInMemory(disk, { config: CONFIG });
+      const { engine } = await openInMemory(disk, { config: { ...CONFIG, directWriteBytes } });
       let steps = 0;
       let failed: string | undefined;
       disk.fault = (call) => {

@@ -442,7 +442,7 @@ test('one file is prepared at a time', async () => {
 
 test('a directory of a later format is refused as FORMAT_TOO_NEW', async () => {
   for (const [text, code] of [
-    ['RMQL 2\n', 'FORMAT_TOO_NEW'],
+    ['RMQL 3\n', 'FORMAT_TOO_NEW'],
     ['RMQL 1\nno uuid', 'CORRUPT'],
     ['', 'CORRUPT'],
   ] as const) {

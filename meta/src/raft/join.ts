@@ -14,7 +14,7 @@ import {
 } from '@robustmq/core';
 import {
   FIRST_DISPOSABLE_ID,
-  findNodeWithoutDisposables,
+  findNodeWithout,
   isSpentId,
   readDisposableIds,
   wasDisposed,
@@ -64,7 +64,8 @@ export async function admit(
     ? (await registeredNodes(meta)).find(({ id, roles }) => roles === undefined && id !== request.id)
     : undefined;
   if (old !== undefined) return { refused: rolesUnsupported(old.id) };
-  const older = request.isDisposable === true ? await findNodeWithoutDisposables(meta) : undefined;
+  // a release without disposable brokers would give them shards on their own disks
+  const older = request.isDisposable === true ? await findNodeWithout(meta, 'disposable') : undefined;
   if (older !== undefined) return { refused: disposablesUnsupported(`node ${older}`) };
   for (let tries = 0; tries < MAX_ATTEMPTS; tries++) {
     // read the counter first: the guard on it then covers every disposable broker that the list may lack

@@ -1,4 +1,4 @@
-import type { SegmentCheckpoint, SegmentId, StorageError } from '@robustmq/core';
+import { type SegmentCheckpoint, type SegmentId, StorageError } from '@robustmq/core';
 import type { SyncedFacts } from '../checkpoint.ts';
 import type { SegmentLog } from './segment-log.ts';
 
@@ -56,6 +56,10 @@ export class OpenSegment {
   mustRewrite = false;
   /** Bytes written to the file since its last sync. */
   unsynced = 0;
+  /** The last requested sync of the file, until it has ended. Never rejects. */
+  syncing: Promise<void> | undefined;
+  /** Set while appends are queued for a direct write. Resolves when the last of them has settled. */
+  queued: Promise<void> | undefined;
   /** The write-back in progress. */
   writing: Promise<void> | undefined;
   /** The segment has bytes in memory that are not in its file. */
@@ -84,4 +88,11 @@ export class OpenSegment {
     this.failure ??= error;
     this.dispatched = this.log.end;
   }
+}
+
+export function fencedError(segment: OpenSegment, by: string): StorageError {
+  return new StorageError('FENCED', `The segment was ${by}`, {
+    where: `segment ${segment.id}`,
+    hint: 'Another owner has it, or it was closed by retention: look up the shard again',
+  });
 }

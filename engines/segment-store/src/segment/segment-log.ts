@@ -37,6 +37,8 @@ export class SegmentLog {
   /** `end`: the last committed offset plus one. `bytes`: total size of the committed batches. */
   end: number;
   bytes: number;
+  /** The length up to which direct writes have made the file durable. */
+  directBytes = 0;
   /** Set when the segment was deleted, so that missing files are not reported as data loss. */
   deleted = false;
   readonly #paths: SegmentPaths;
@@ -79,6 +81,20 @@ export class SegmentLog {
       this.tail.append(batch);
       this.bytes += batch.length;
     }
+    this.end = next;
+  }
+
+  /**
+   * Like {@link commit}, for batches that a direct write has put in the file. Only their headers are needed. The last
+   * `repeatedBytes` are not treated as written: the caller adds them to the tail.
+   */
+  commitInFile(headers: readonly Uint8Array[], next: number, repeatedBytes = 0): void {
+    for (const header of headers) {
+      this.index.add(baseOffsetAt(header, 0), this.bytes, maxTimestampAt(header, 0));
+      this.bytes += batchBytesAt(header, 0);
+    }
+    this.directBytes = this.bytes - repeatedBytes;
+    this.tail.skip(this.directBytes - this.tail.end);
     this.end = next;
   }
 

@@ -35,7 +35,7 @@ export const SECTOR_BYTES = 4096;
 /** Length of the batch prefix that the batch's own CRC does not cover. */
 export const BATCH_HEAD_BYTES = 21;
 
-export const KIND = { append: 1, create: 2, seal: 3, fence: 4, delete: 5, mark: 6, snapshot: 7 } as const;
+export const KIND = { append: 1, create: 2, seal: 3, fence: 4, delete: 5, mark: 6, snapshot: 7, direct: 8 } as const;
 export type EntryKind = keyof typeof KIND;
 
 export interface GroupHeader {
