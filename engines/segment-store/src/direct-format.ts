@@ -30,8 +30,8 @@ export class DirectFormat {
   }
 
   /**
-   * Whether `direct` entries may be written. If not, raises the format in the background. It does so even if the
-   * directory was found with the raised format, because the previous process may have been killed before it synced that.
+   * Whether `direct` entries may be written. If not, raises the format in the background. It does so even if it
+   * was found raised, because the previous process may have been killed before syncing it.
    */
   request(): boolean {
     if (this.#isRaised) return true;

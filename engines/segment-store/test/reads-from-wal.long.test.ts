@@ -194,7 +194,7 @@ test('two successive crashes during the copy change nothing', async () => {
 }, 30_000);
 
 test('startup holds a fraction of the log in memory and one handle per file; delete and close release them', async () => {
-  const config = { ...LARGE_LOG, walFileBytes: 8 * MiB, ringBytes: 4 * MiB };
+  const config = { ...LARGE_LOG, walFileBytes: 8 * MiB, ringBytes: 4 * MiB, directWriteBytes: 0 };
   const dir = await temporaryDirectory();
   const { engine: first } = await open(dir, { config });
   const writer = await create(first, 'a');
