@@ -32,7 +32,7 @@ const BATCH = { records: 100, valueBytes: 1000 };
 const BATCH_BYTES = BATCH.records * BATCH.valueBytes;
 const IN_FLIGHT = 32;
 /** These settings let the write-ahead log reach 1 GiB before segment files must be synced. */
-const SETS = ['engines.local.checkpointBytes=1GiB', 'engines.local.walFiles=40'];
+const SETS = ['engines.local.checkpointBytes=1GiB', 'engines.local.walFiles=40', 'engines.local.directWriteBytes=0'];
 
 if (flags.child === 'seal') await seal();
 else if (flags.child === 'crash') await crash();

@@ -27,9 +27,10 @@ try {
     return (await Promise.all(nodes.ids.map(hasWrittenDirectly))).every(Boolean);
   });
   await nodes.kill();
+  await Promise.all([startWith(2, BIN), startWith(3, BIN)]);
   await assert.rejects(startWith(1, oldBin), /FORMAT_TOO_NEW/);
 
-  await Promise.all(nodes.ids.map((id) => startWith(id, BIN)));
+  await startWith(1, BIN);
   await expectAllRecords();
   produce();
   for (const id of nodes.ids) await nodes.stop(id);

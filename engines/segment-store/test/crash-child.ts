@@ -11,7 +11,14 @@ const [dir = '', round = '0'] = process.argv.slice(2);
 const ctx = {
   instance: 'child',
   dir,
-  config: { walFileBytes: 1 << 20, walFiles: 4, ringBytes: 1 << 19, checkpointBytes: 1 << 20, tailBytes: 1 << 20, directWriteBytes: 4096 },
+  config: {
+    walFileBytes: 1 << 20,
+    walFiles: 4,
+    ringBytes: 1 << 19,
+    checkpointBytes: 1 << 20,
+    tailBytes: 1 << 20,
+    directWriteBytes: 4096,
+  },
   fs: nodeFileSystem,
   lock: lockDirectory,
   clock: systemClock,

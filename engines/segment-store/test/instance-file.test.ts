@@ -55,7 +55,8 @@ describe('the INSTANCE file', () => {
   ])('is parsed or refused: %s', async (_, text, expected) => {
     const disk = new MemoryDisk();
     disk.files.set('/r/INSTANCE', Buffer.from(text));
-    if (expected === UUID) expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: UUID, format: Number(text[5]) });
+    if (expected === UUID)
+      expect(await readInstance(disk.fs, '/r')).toEqual({ incarnation: UUID, format: Number(text[5]) });
     else
       await expect(readInstance(disk.fs, '/r')).rejects.toMatchObject({
         code: expected,

@@ -1,4 +1,11 @@
-import { type Clock, type EngineContext, type EngineHealth, noopMetrics, silentLogger, systemClock } from '@robustmq/core';
+import {
+  type Clock,
+  type EngineContext,
+  type EngineHealth,
+  noopMetrics,
+  silentLogger,
+  systemClock,
+} from '@robustmq/core';
 import { MemoryMeta, SeededRandom } from '@robustmq/core/testing';
 import { openSegmentStore } from '../src/open.ts';
 import type { SegmentStoreSettings } from '../src/settings.ts';
