@@ -30,13 +30,15 @@ describe('a large append', () => {
 
   test('keeps its place among pipelined appends of any size', async () => {
     const { engine, writer, append, counter, expectIntact } = await setUp();
+    // another segment holds these
+    const { tailBytes } = engine.usage();
     const settled: number[] = [];
     const sizes = [SMALL, LARGE, SMALL, SMALL, LARGE, SMALL];
     for (const size of sizes) void append(size).then(({ next }) => settled.push(next));
     await writer.flush();
     expect(settled).toEqual([1, 2, 3, 4, 5, 6]);
     // the appends that queued behind the first large one were written together
-    expect([counter.value, engine.usage().tailBytes]).toEqual([2 * LARGE + 3 * SMALL, 0]);
+    expect([counter.value, engine.usage().tailBytes]).toEqual([2 * LARGE + 3 * SMALL, tailBytes]);
     void append(LARGE);
     void append(SMALL);
     expect(await writer.seal()).toEqual({ end: 8 });
