@@ -25,3 +25,15 @@ test.runIf(process.platform === 'linux')('a standalone node warns about a port t
     }),
   );
 });
+
+test.runIf(process.platform === 'linux')('a port in use is reported with the listener that wants it', async () => {
+  const port = await freePort();
+  await withNode({ sets: [`brokers.mqtt.port=${port}`] }, async () => {
+    const sets = [`brokers.mqtt.listeners=[{ port: ${port}, reusePort: true }]`];
+    await expect(withNode({ sets }, async () => {})).rejects.toMatchObject({
+      code: 'PORT_IN_USE',
+      message: expect.stringContaining(`brokers.mqtt.listeners.0.port: 127.0.0.1:${port}`),
+      hint: expect.stringContaining('must set reusePort'),
+    });
+  });
+});

@@ -1,4 +1,4 @@
-import type { Broker } from '@robustmq/core';
+import { type Broker, RobustError } from '@robustmq/core';
 import type { ConfiguredBroker } from '@robustmq/core/config';
 import { listenError } from './listen-error.ts';
 
@@ -10,6 +10,8 @@ export async function openBroker(
   try {
     return await broker.definition.open({ ...common, logger, instance: broker.name, config: broker.config });
   } catch (error) {
+    // a broker may have several listeners, and only its own error says which one failed
+    if (error instanceof RobustError && (error.code === 'PORT_IN_USE' || error.code === 'BIND_FAILED')) throw error;
     const { host, port } = broker.config;
     throw listenError(error, { setting: `brokers.${broker.name}.port`, host: String(host), port: Number(port) });
   }

@@ -65,11 +65,11 @@ export class TcpListener implements Listener {
 function bindError(options: TcpListenerOptions, cause: NodeJS.ErrnoException): RobustError {
   const where = `${options.host}:${options.port}`;
   if (cause.code === 'EADDRINUSE')
-    return new RobustError('PORT_IN_USE', `${where} is taken by another process (${options.setting}.port)`, {
+    return new RobustError('PORT_IN_USE', `${options.setting}.port: ${where} is in use by another program`, {
       cause,
       hint: options.reusePort
         ? 'All processes that share a port must set reusePort and run as the same user'
-        : `Set ${options.setting}.port to a free port, or to 0 for any`,
+        : `Set ${options.setting}.port to a free port, or to 0 for any, in the configuration or with --set`,
     });
   if (options.reusePort && cause.code === 'ENOTSUP')
     return new RobustError('BIND_FAILED', `cannot share ${where}: this operating system does not support reusePort`, {
