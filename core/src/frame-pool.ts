@@ -1,5 +1,7 @@
 /** Frames are roughly the size of a producer's batches, so rounding up to these steps makes buffers reusable. */
 const STEP_BYTES = 65_536;
+/** Below this size, a new buffer is cheaper than one from a pool. */
+export const MIN_POOLED_BYTES = 8192;
 /** For frames below `STEP_BYTES`. */
 const SMALL_STEP_BYTES = 8192;
 

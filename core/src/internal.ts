@@ -35,7 +35,7 @@ export { findUnusableSettings } from './config/unusable.ts';
 export { type Receiver, readDirectly } from './direct-socket.ts';
 export { errorMessage } from './error-message.ts';
 export { errorToJson } from './errors.ts';
-export { FramePool } from './frame-pool.ts';
+export { FramePool, MIN_POOLED_BYTES } from './frame-pool.ts';
 export { openDirectoryMarker } from './fs/directory-marker.ts';
 export { scopedMeta } from './guard/scoped-meta.ts';
 export { HeadRow } from './meta/head-row.ts';

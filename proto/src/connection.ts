@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '@robustmq/core';
-import { readDirectly } from '@robustmq/core/internal';
+import { MIN_POOLED_BYTES, readDirectly } from '@robustmq/core/internal';
 import {
   type Body,
   bytesOf,
@@ -24,8 +24,6 @@ const MAX_HELLO_BYTES = 4096;
 const WRITE_BYTES = PART_BYTES;
 /** Up to this size, copying into one pooled buffer is cheaper than a vectored write. */
 const JOIN_BYTES = 4000;
-/** Borrowed requests of at least this size are assembled in pooled memory. */
-const MIN_POOLED_BYTES = 8192;
 const KEEPALIVE_MS = 5000;
 /** Keepalive intervals without any data after which the peer is considered dead. */
 const MAX_MISSED_KEEPALIVES = 3;

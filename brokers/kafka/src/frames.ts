@@ -1,5 +1,5 @@
 import { otherProtocolHint } from '@robustmq/broker-common';
-import type { FramePool } from '@robustmq/core/internal';
+import { type FramePool, MIN_POOLED_BYTES } from '@robustmq/core/internal';
 import { KafkaProtocolError } from './errors.ts';
 
 /** The API key, API version and correlation id that follow the size in every request. */
@@ -10,9 +10,6 @@ export const MIN_REQUEST_BYTES = 8;
  * nothing.
  */
 export const ADMISSION_BYTES = 65_536;
-
-/** Frames of at least this size get a buffer from the pool. */
-const MIN_POOLED_BYTES = 8192;
 
 /**
  * Splits a connection's byte stream into frames: `int32 size, size bytes`. A small frame within one chunk is a view of

@@ -64,7 +64,9 @@ export async function drainProgress(
     const others = countVerifiedReplicas(segment, staying);
     // a segment that is already lost does not depend on this node's uptime
     if (holders.length >= minimum && others < Math.max(minimum, writeQuorum)) beforeStop.add(id);
-    if (others < Math.max(minimum, writeQuorum, Math.min(wanted, maxReplicas))) beforeRemoval.add(id);
+    const machines = countMachines(nodes.filter((one) => staying.includes(one.id) && holders.includes(one.id)));
+    if (others < Math.max(minimum, writeQuorum) || Math.min(others, machines) < Math.min(wanted, maxReplicas))
+      beforeRemoval.add(id);
   }
   const toStop = countSegments(await byTopic(options, beforeStop));
   const ownDisk = await segmentsOnlyOnNode(options, node);

@@ -104,7 +104,11 @@ async function replicationFor(
   const machines = maxReplicas(await members.refresh());
   const quorum = writeQuorumOf(settings, topic, machines);
   if (machines >= quorum || (topic.quorum ?? settings.quorum) === undefined) return { ...wanted, quorum };
-  throw new StorageError('NOT_SUPPORTED', `The write quorum is ${quorum} disks, but there are only ${machines} nodes`, {
-    hint: 'Add nodes with the role journal, or set a lower quorum. Nodes with the same node.machine count as one',
-  });
+  throw new StorageError(
+    'NOT_SUPPORTED',
+    `The write quorum is ${quorum}, but the journal has only ${machines} machines`,
+    {
+      hint: 'Add nodes with the role journal, or set a lower quorum. Nodes with the same node.machine count as one',
+    },
+  );
 }

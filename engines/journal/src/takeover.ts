@@ -42,8 +42,12 @@ interface SealPlan {
   readonly id: SegmentId;
   readonly row: SegmentRow;
   readonly goal: RaiseOptions;
-  /** Number of replicas that reported their own copy as damaged. */
-  readonly damaged: number;
+  readonly damaged: readonly Disk[];
+}
+
+interface FenceResponses extends GatherResult<FenceResponse> {
+  /** The replicas that reported their own copy as damaged. */
+  readonly damaged: readonly Disk[];
 }
 
 interface FenceResponse extends FencedCopy {
@@ -91,15 +95,20 @@ async function findEnd(options: TakeoverOptions, id: SegmentId, row: SegmentRow)
   const { copy, term, replicas, quorum } = row;
   // any set of this many replicas includes one that has synced every acknowledged append
   const enough = replicas.length - quorum + 1;
+  const damaged: Disk[] = [];
   const fenceCalls = replicas.map(async (disk): Promise<FenceResponse> => {
-    const response = await members.of(disk.node).fence({ copy, storage: disk.storage }, { term });
-    return { ...response, disk };
+    try {
+      return { ...(await members.of(disk.node).fence({ copy, storage: disk.storage }, { term })), disk };
+    } catch (error) {
+      if (isUnusable(error)) damaged.push(disk);
+      throw error;
+    }
   });
   // the more replicas respond, the more disks are known to have a complete copy
   const responses = await gather(clock, fenceCalls, { enough: Math.max(enough, quorum), graceMs: GRACE_MS });
   if (responses.failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   try {
-    return await resolveEnd(options, id, row, responses);
+    return await resolveEnd(options, id, row, { ...responses, damaged });
   } catch (error) {
     if (options.acceptLoss !== true || !isStorageError(error, 'SEGMENT_LOST', 'CORRUPT')) throw error;
     const left = await salvage(members, id, row);
@@ -116,7 +125,7 @@ async function resolveEnd(
   options: TakeoverOptions,
   id: SegmentId,
   row: SegmentRow,
-  { succeeded: responded, failed }: GatherResult<FenceResponse>,
+  { succeeded: responded, failed, damaged }: FenceResponses,
 ): Promise<SegmentRow | undefined> {
   const { members, clock, logger } = options;
   const { copy, term, replicas, quorum } = row;
@@ -160,8 +169,8 @@ async function resolveEnd(
     return await resolveEnd(options, id, row, {
       succeeded: responded.filter((response) => response !== longest),
       failed,
+      damaged,
     });
-  const damaged = failed.filter(isUnusable).length;
   const holders = await reachQuorum(options, { id, row, damaged, goal: { term, end, bytes, from } }, complete);
   if (holders === undefined) return undefined;
   logger.info({ segment: id, end, replicas: holders.length }, 'a segment was taken over');
@@ -205,8 +214,8 @@ async function reachQuorum(
   });
   if (failed.some((error) => isStorageError(error, 'FENCED'))) return undefined;
   // do not wait for disks that are no longer in the cluster, whose copy is damaged, or whose machine already has one
-  const possible = [...all.filter((member) => isAmong(member, replicas)), ...candidates];
-  if (responded.length >= Math.min(quorum, countMachines(possible) - damaged)) return responded;
+  const possible = [...all.filter((member) => isAmong(member, replicas) && !isAmong(member, damaged)), ...candidates];
+  if (responded.length >= Math.min(quorum, countMachines(possible))) return responded;
   const holders = all.filter((member) => isAmong(member, responded));
   const silent = onOtherMachines(possible, holders);
   throw new StorageError(

@@ -15,17 +15,31 @@ test.each(['CORRUPT', 'DISK_FULL'])(
   },
 );
 
-/** Takes over from replicas with the given ends (`undefined`: down), none of which can be caught up. */
-async function takeOverFrom(ends, code) {
-  const known = ends.map((_, node) => ({ node, storage: 'disk', isJournal: true }));
+test('a takeover waits for another node on the machine of a damaged replica, and only if there is one', async () => {
+  const spare = { node: 2, storage: 'disk', isJournal: true, machine: 'y' };
+  await expect(takeOverFrom([20, 'CORRUPT'], 'NODE_DOWN', { machines: 'xy', spares: [spare] })).rejects.toMatchObject({
+    code: 'TIMEOUT',
+    hint: expect.stringMatching(/^Start nodes 2 again/),
+  });
+  const { row } = await takeOverFrom([20, 'CORRUPT'], 'NODE_DOWN', { machines: 'xy' });
+  expect([row.end, nodesOf(row)]).toEqual([20, [0]]);
+});
+
+/** Takes over from replicas with the given ends (`undefined`: down; a string: that error), none of which can be caught up. */
+async function takeOverFrom(ends, code, { machines = '', spares = [] } = {}) {
+  const replicas = ends.map((_, node) => ({ node, storage: 'disk', isJournal: true, machine: machines[node] }));
+  const known = [...replicas, ...spares];
   const fail = (code) => Promise.reject(new StorageError(code, 'no'));
   const of = (node) => ({
-    fence: async () => (ends[node] === undefined ? fail('NODE_DOWN') : { end: ends[node], bytes: 1, committed: 0 }),
+    fence: async () =>
+      typeof ends[node] === 'number' ? { end: ends[node], bytes: 1, committed: 0 } : fail(ends[node] ?? 'NODE_DOWN'),
+    state: async () => new Uint8Array(),
+    create: () => fail(code),
     raise: () => fail(code),
   });
   const rows = new SegmentRows(new RetryingMeta(new MemoryMeta(), clock), systemRandom);
   const numbers = { base: 0, end: -1, epoch: 1, term: 1, quorum: 2, wanted: 3 };
-  await rows.put('s', { copy: 's.1', state: 'OPEN', replicas: known, ...numbers }, 0);
+  await rows.put('s', { copy: 's.1', state: 'OPEN', replicas, ...numbers }, 0);
   const members = { known, of, refresh: async () => known };
   return await takeOver({ members, rows, clock, logger: silentLogger, fenced: () => {} }, 's', 2);
 }

@@ -209,7 +209,7 @@ function decodeShortSequences(from: DataView, start: number, end: number, output
   return at;
 }
 
-/** Floats would not do as words, because copying may change the bits of a NaN. */
+/** Does not copy through floats, which may change the bits of a NaN. */
 function copyWords(from: DataView, fromAt: number, to: DataView, toAt: number, count: number): void {
   for (let i = 0; i < count; i += WORD_BYTES) {
     if (HAS_FAST_BIGINT) to.setBigInt64(toAt + i, from.getBigInt64(fromAt + i, true), true);
