@@ -27,6 +27,8 @@ export interface DirectWritesOptions {
 const MAX_SEGMENTS = 16;
 /** Keeps the WAL entry small, since it describes every batch. */
 const MAX_BATCHES = 256;
+/** A reader is taken to be gone when the log has grown by this many minimal direct writes since its last read. */
+const READER_GONE_WRITES = 32;
 
 /**
  * Writes large appends to the disk once: into the segment's file, which is synced, and then a small `direct` entry in
@@ -55,7 +57,7 @@ export class DirectWrites {
 
   /** Takes over an append, unless it belongs in the WAL. */
   offer(segment: OpenSegment, append: PendingAppend): boolean {
-    if (segment.queued === undefined && !this.#shouldStart(append)) return false;
+    if (segment.queued === undefined && !this.#shouldStart(segment, append)) return false;
     segment.queued = append.result.then(ignore, ignore);
     this.#queuedBytes += append.bytes;
     const waiting = this.#queues.get(segment);
@@ -74,14 +76,17 @@ export class DirectWrites {
     return this.#options.format.close(checkpointed);
   }
 
-  #shouldStart({ bytes, batches }: PendingAppend): boolean {
-    if (!this.#isLarge(bytes, batches)) return false;
+  #shouldStart(segment: OpenSegment, { bytes, batches }: PendingAppend): boolean {
+    if (!this.#isSuitable(segment, bytes, batches)) return false;
     const { maxQueuedBytes, format } = this.#options;
     return this.#queues.size < MAX_SEGMENTS && this.#queuedBytes < maxQueuedBytes && format.request();
   }
 
-  #isLarge(bytes: number, batches: readonly Uint8Array[]): boolean {
-    return bytes >= this.#minBytes && batches.length <= MAX_BATCHES;
+  #isSuitable({ log }: OpenSegment, bytes: number, batches: readonly Uint8Array[]): boolean {
+    if (bytes < this.#minBytes || batches.length > MAX_BATCHES) return false;
+    // A reader that takes small pieces would fall behind if each came from the file. The WAL path keeps them in memory.
+    const isReaderGone = log.bytes - log.bytesAtLastRead >= READER_GONE_WRITES * this.#minBytes;
+    return log.lastReadMaxBytes > this.#minBytes || isReaderGone;
   }
 
   async #run(segment: OpenSegment, queue: PendingAppend[]): Promise<void> {
@@ -91,7 +96,7 @@ export class DirectWrites {
       const batches = appends.flatMap((append) => append.batches);
       const bytes = appends.reduce((sum, append) => sum + append.bytes, 0);
       try {
-        const isInFile = this.#isLarge(bytes, batches) && (await this.#write(segment, appends, batches));
+        const isInFile = this.#isSuitable(segment, bytes, batches) && (await this.#write(segment, appends, batches));
         await (isInFile ? this.#commit(segment, appends, batches, bytes) : this.#passToWal(segment, appends));
       } catch (error) {
         // only the WAL throws here

@@ -48,6 +48,20 @@ describe('a large append', () => {
     expect(Buffer.from((await reader.read(6, { maxBytes: 1 })).bytes)).toEqual(sized(6, LARGE));
   });
 
+  test('goes to the log while a reader takes small pieces, but not once that reader is gone', async () => {
+    const { writer, append, counter, expectIntact } = await setUp();
+    await append(LARGE);
+    await writer.read(0, { maxBytes: LARGE });
+    await append(LARGE);
+    expect(counter.value).toBe(2 * LARGE);
+    await writer.read(1, { maxBytes: SMALL });
+    await append(LARGE);
+    expect(counter.value).toBe(2 * LARGE);
+    for (let count = 0; count < 40; count++) await append(LARGE);
+    expect(counter.value).toBeGreaterThan(2 * LARGE);
+    await expectIntact(43);
+  });
+
   test('makes its writer wait while too much is queued', async () => {
     const { disk, writer, append, expectIntact } = await setUp();
     const release = hold(disk, `sync ${FILE}`);

@@ -39,6 +39,9 @@ export class SegmentLog {
   bytes: number;
   /** The length up to which direct writes have made the file durable. */
   directBytes = 0;
+  /** The size limit of the latest read, and the length of the log at that time. */
+  lastReadMaxBytes: number = Number.POSITIVE_INFINITY;
+  bytesAtLastRead = 0;
   /** Set when the segment was deleted, so that missing files are not reported as data loss. */
   deleted = false;
   readonly #paths: SegmentPaths;
@@ -101,6 +104,8 @@ export class SegmentLog {
   async read(from: number, maxBytes: number): Promise<SegmentRead> {
     const bytes = this.bytes;
     const end = this.end;
+    this.lastReadMaxBytes = maxBytes;
+    this.bytesAtLastRead = bytes;
     if (from >= end) return { bytes: EMPTY_BYTES, next: end };
     const position = await this.#positionOf(from, bytes);
     if (position === undefined) return { bytes: EMPTY_BYTES, next: end };
