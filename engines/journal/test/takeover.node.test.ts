@@ -25,7 +25,7 @@ test('a takeover waits for another node on the machine of a damaged replica, and
   expect([row.end, nodesOf(row)]).toEqual([20, [0]]);
 });
 
-/** Takes over from replicas with the given ends (`undefined`: down; a string: that error), none of which can be caught up. */
+/** Takes over from replicas that cannot be caught up. Each has an end, an error code, or `undefined` if it is down. */
 async function takeOverFrom(ends, code, { machines = '', spares = [] } = {}) {
   const replicas = ends.map((_, node) => ({ node, storage: 'disk', isJournal: true, machine: machines[node] }));
   const known = [...replicas, ...spares];
