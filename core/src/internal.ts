@@ -44,3 +44,4 @@ export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './
 export { Service } from './rpc/service.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
+export { archiveTiers } from './topics/tiers.ts';

@@ -1,6 +1,7 @@
 import { NO_ARCHIVE } from '../adapter.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
 import { DEFAULT_MESSAGE_BYTES } from '../topics/policy.ts';
+import { MAX_COLDER_TIERS } from '../topics/tiers.ts';
 import { duration, orNever, section, size } from './schema-builders.ts';
 
 /**
@@ -98,6 +99,20 @@ export const TOPIC_SETTINGS: Readonly<Record<string, JsonSchema>> = {
         0,
       ),
     ),
+    tiers: {
+      type: 'array',
+      maxItems: MAX_COLDER_TIERS,
+      description: `Up to ${MAX_COLDER_TIERS} colder tiers after \`archive.to\`, in order of increasing age`,
+      items: {
+        type: 'object',
+        additionalProperties: false,
+        required: ['to', 'after'],
+        properties: {
+          to: { type: 'string', minLength: 1, description: 'Engine instance of the tier' },
+          after: duration('Move a segment to the tier this long after its last append'),
+        },
+      },
+    },
   }),
 };
 

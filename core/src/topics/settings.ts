@@ -41,6 +41,7 @@ const SETTING_PATHS = [
   'archive.to',
   'archive.after',
   'archive.keepLocal',
+  'archive.tiers',
 ] as const;
 
 export function resolveSettings(name: string, overrides: TopicOverrides, policy: TopicPolicy): ResolvedSettings {
@@ -88,7 +89,12 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
     ...(values.messageTtlMs !== undefined && !isInternal(name) && { messageTtlMs: values.messageTtlMs }),
     ...(values.deadLetterTopic !== undefined && { deadLetterTopic: values.deadLetterTopic }),
     ...(values.maxDeliveries !== undefined && { maxDeliveries: values.maxDeliveries }),
-    archive: { to: values['archive.to'], after: values['archive.after'], keepLocal: values['archive.keepLocal'] },
+    archive: {
+      to: values['archive.to'],
+      after: values['archive.after'],
+      keepLocal: values['archive.keepLocal'],
+      ...(values['archive.tiers'] !== undefined && { tiers: values['archive.tiers'] }),
+    },
   } as TopicSettings; // each path was taken from a value of the same shape
   return { settings, origins };
 }

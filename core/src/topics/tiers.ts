@@ -1,0 +1,16 @@
+/** A topic's archive tiers: `archive.to`, followed by the colder ones in `archive.tiers`. */
+import { type ArchiveTier, NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+
+/** The maximum length of `archive.tiers`. */
+export const MAX_COLDER_TIERS = 4;
+
+/** All archive tiers from the warmest to the coldest. Empty if `archive.to` is `none`, whatever `archive.tiers` is. */
+export function archiveTiers({ archive }: Pick<TopicSettings, 'archive'>): readonly ArchiveTier[] {
+  const { to, after, tiers = [] } = archive;
+  return to === NO_ARCHIVE ? [] : [{ to, after }, ...tiers];
+}
+
+/** The topic's engine, followed by the instances of its archive tiers. */
+export function instancesOf(settings: Pick<TopicSettings, 'engine' | 'archive'>): string[] {
+  return [settings.engine, ...archiveTiers(settings).map(({ to }) => to)];
+}
