@@ -19,6 +19,7 @@ import type { TopicTable } from './topics/table.ts';
 /** Requests that an engine may make to its store in one round of housekeeping. */
 const MAINTENANCE_REQUESTS = 200;
 const REOPEN_CONCURRENCY = 8;
+const MANIFEST_LOOP = 'manifests ';
 /** How often the topics that {@link ScanSchedule} finds due are scanned for unopened shards with pending work. */
 const SCAN_INTERVAL_MS: number = 10 * 60 * 1000;
 
@@ -35,7 +36,7 @@ export interface BackgroundOptions {
 
 /** A node's periodic background work for its shards and engines. */
 export class Background {
-  readonly loops: readonly Loop[];
+  readonly loops: Loop[];
   /** Engine instances that hold segments but are missing from the configuration, with the affected topics. */
   absent: ReadonlyMap<string, ReadonlySet<string>> = new Map();
   readonly scans: ScanSchedule = new ScanSchedule();
@@ -53,7 +54,7 @@ export class Background {
     this.#table = table;
     this.configs = followSegmentConfigs(table);
     const { clock, logger, tuning } = environment;
-    const { maintenanceIntervalMs, manifestIntervalMs } = tuning;
+    const { maintenanceIntervalMs } = tuning;
     const loop = (name: string, intervalMs: number, round: Round) =>
       new Loop({ name, intervalMs, clock, logger, round });
     this.loops = [
@@ -63,19 +64,40 @@ export class Background {
       loop('reopen', maintenanceIntervalMs, () => this.#reopen()),
       loop('moves', maintenanceIntervalMs, () => this.#runMoves()),
       loop('engines', maintenanceIntervalMs, () => this.#maintainEngines()),
-      // one loop per instance, so that an unresponsive store does not block the others
-      ...manifests.instances.map((instance) =>
-        loop(`manifests ${instance}`, Math.min(maintenanceIntervalMs, manifestIntervalMs), async () => {
-          const { cluster } = environment;
-          if (cluster === undefined || cluster.isController) await manifests.round(instance);
-        }),
-      ),
+      ...manifests.instances.map((instance) => this.#manifestLoop(instance)),
       loop('pressure', 1000, () => relievePressure(environment, options.logs())),
     ];
   }
 
   start(): void {
     for (const loop of this.loops) loop.run();
+  }
+
+  /** Starts the manifest loops of added instances, and stops those of removed ones. */
+  enginesChanged(): void {
+    if (this.#stopping.signal.aborted) return;
+    const { instances } = this.#options.manifests;
+    for (const loop of this.loops.filter(({ name }) => name.startsWith(MANIFEST_LOOP))) {
+      if (instances.includes(loop.name.slice(MANIFEST_LOOP.length))) continue;
+      this.loops.splice(this.loops.indexOf(loop), 1);
+      void loop.stop(); // a round in progress ends when its engine is closed
+    }
+    for (const instance of instances) {
+      if (this.#loop(MANIFEST_LOOP + instance) !== undefined) continue;
+      const loop = this.#manifestLoop(instance);
+      this.loops.push(loop);
+      loop.run();
+    }
+  }
+
+  /** Each instance has its own loop, so that an unresponsive store does not block the others. */
+  #manifestLoop(instance: string): Loop {
+    const { clock, logger, tuning, cluster } = this.#environment;
+    const intervalMs = Math.min(tuning.maintenanceIntervalMs, tuning.manifestIntervalMs);
+    const round = async (): Promise<void> => {
+      if (cluster === undefined || cluster.isController) await this.#options.manifests.round(instance);
+    };
+    return new Loop({ name: MANIFEST_LOOP + instance, intervalMs, clock, logger, round });
   }
 
   /** Runs a round now. */

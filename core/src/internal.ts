@@ -42,6 +42,7 @@ export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';
+export { enginesChanged } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';
 export { archiveTiers } from './topics/tiers.ts';

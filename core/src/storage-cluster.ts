@@ -56,7 +56,7 @@ export class StorageCluster {
       ...this.#options,
       ...this.#environment,
       cluster,
-      instances: [...this.#environment.engines.keys()],
+      instances: () => [...this.#environment.engines.keys()],
       clock: this.#options.clock,
       topics,
       topicById,

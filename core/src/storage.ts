@@ -44,7 +44,7 @@ import { StorageCluster } from './storage-cluster.ts';
 import { shardEnvironment } from './storage-environment.ts';
 import type { MoveOptions, PolicyOptions, Storage } from './storage-interface.ts';
 import { registerStorageGauges } from './storage-metrics.ts';
-import type { Appended, StorageOptions, StorageStatus } from './storage-options.ts';
+import type { Appended, EngineInstance, StorageOptions, StorageStatus } from './storage-options.ts';
 import { storageStatus } from './storage-status.ts';
 import { TopicChanges, unknownTopic } from './topics/changes.ts';
 import { checkPolicy } from './topics/check-policy.ts';
@@ -89,6 +89,11 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
     if (cluster !== undefined) await storage.close();
     throw error;
   }
+}
+
+/** Call this right after adding an instance to the map that `openStorage` was given, or removing one from it. */
+export function enginesChanged(storage: Storage, added?: EngineInstance): void {
+  if (storage instanceof NodeStorage) storage.enginesChanged(added);
 }
 
 class NodeStorage implements Storage {
@@ -166,13 +171,25 @@ class NodeStorage implements Storage {
     await this.#cluster.join();
     await this.#manifests.start(this.#stopping.signal);
     this.#table.listen((event) => this.#topicChanged(event));
-    for (const instance of this.#environment.engines.values())
-      instance.onHealth(({ status }) => {
-        this.#background.run('pressure');
-        if (status === 'ok') this.#retryMovesOn(instance.name);
-      });
+    for (const instance of this.#environment.engines.values()) this.#watchHealth(instance);
     this.#background.start();
     this.#isStarted = true;
+  }
+
+  enginesChanged(added: EngineInstance | undefined): void {
+    if (added !== undefined) this.#watchHealth(added);
+    this.#manifests.enginesChanged();
+    this.#background.enginesChanged();
+    this.#cluster.member?.enginesChanged();
+    // the batch size limit of a topic depends on its instances
+    this.#applyPolicy(this.#table.policy);
+  }
+
+  #watchHealth(instance: EngineInstance): void {
+    instance.onHealth(({ status }) => {
+      this.#background.run('pressure');
+      if (status === 'ok') this.#retryMovesOn(instance.name);
+    });
   }
 
   // ---- topics

@@ -32,48 +32,65 @@ export class Manifests {
   readonly #options: ManifestsOptions;
   readonly #updaters = new Map<string, ManifestUpdater>();
   #watching: Promise<unknown> = Promise.resolve();
-  #stopListening: () => void = () => {};
+  #stopListening: (() => void) | undefined;
+  /** The signal for the watch, while its start is deferred. */
+  #watchLater: AbortSignal | undefined;
 
   constructor(options: ManifestsOptions) {
     this.#options = options;
-    const { meta, clock, random, cluster, intervalMs, metrics, table } = options;
-    for (const { name, engine } of options.engines.values()) {
-      const { shelf } = engine;
-      if (shelf === undefined) continue;
-      const labels = { instance: name };
-      const updater = new ManifestUpdater({
-        instance: name,
-        shelf,
-        cluster,
-        meta,
-        clock,
-        random,
-        intervalMs,
-        topics: () => table.all(),
-        written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
-        failures: metrics.counter(
-          'robust_archive_manifest_failures_total',
-          'Failed manifest writes; each is retried',
-          labels,
-        ),
-      });
-      this.#updaters.set(name, updater);
-      metrics.gauge(
-        'robust_archive_manifest_age_seconds',
-        'Age of the newest manifest while it is out of date; 0 when it is current',
-        () => updater.ageMs / 1000,
-        labels,
-      );
-    }
+    this.enginesChanged();
   }
 
-  /** Starts watching topics and chains. */
+  /** Gives each instance that needs one an updater, and drops those of removed instances. */
+  enginesChanged(): void {
+    const { engines } = this.#options;
+    for (const name of this.#updaters.keys()) if (!engines.has(name)) this.#updaters.delete(name);
+    for (const instance of engines.values()) if (!this.#updaters.has(instance.name)) this.#addUpdater(instance);
+  }
+
+  #addUpdater({ name, engine: { shelf } }: EngineInstance): void {
+    if (shelf === undefined) return;
+    const { meta, clock, random, cluster, intervalMs, metrics, table } = this.#options;
+    const labels = { instance: name };
+    const updater = new ManifestUpdater({
+      instance: name,
+      shelf,
+      cluster,
+      meta,
+      clock,
+      random,
+      intervalMs,
+      topics: () => table.all(),
+      written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
+      failures: metrics.counter(
+        'robust_archive_manifest_failures_total',
+        'Failed manifest writes; each is retried',
+        labels,
+      ),
+    });
+    this.#updaters.set(name, updater);
+    metrics.gauge(
+      'robust_archive_manifest_age_seconds',
+      'Age of the newest manifest while it is out of date; 0 when it is current',
+      () => (this.#updaters.get(name)?.ageMs ?? 0) / 1000,
+      labels,
+    );
+  }
+
+  /** Starts watching topics and chains. Without an updater, this is left to the first round of one added later. */
   async start(signal: AbortSignal): Promise<void> {
-    if (this.#updaters.size === 0) return;
+    this.#watchLater = this.#updaters.size === 0 ? signal : undefined;
+    if (this.#updaters.size > 0) await this.#watch(signal);
+  }
+
+  async #watch(signal: AbortSignal): Promise<void> {
     const { meta, table } = this.#options;
-    this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic));
     // the first round reads everything before this revision
     const { revision } = await meta.list({ prefix: 'chain/', limit: 1 });
+    // the first rounds of two instances may get here together
+    if (this.#stopListening !== undefined || signal.aborted) return;
+    this.#watchLater = undefined;
+    this.#stopListening = table.listen(({ type, topic }) => this.#topicChanged(type, topic));
     this.#watching = Promise.all([
       this.#follow('chain/', revision, signal, (event) => this.#segmentChanged(event)),
       this.#follow('shard/', revision, signal, (event) => this.#headChanged(event)),
@@ -82,7 +99,7 @@ export class Manifests {
 
   /** Resolves when the watch has ended. */
   async stopped(): Promise<void> {
-    this.#stopListening();
+    this.#stopListening?.();
     await this.#watching;
   }
 
@@ -99,6 +116,7 @@ export class Manifests {
   /** Writes the manifest of an instance if one is due. */
   async round(instance: string, options: { readonly now?: boolean } = {}): Promise<void> {
     try {
+      if (this.#watchLater !== undefined) await this.#watch(this.#watchLater);
       await this.#updaters.get(instance)?.round(options);
     } catch (error) {
       if (!isStorageError(error, 'CLOSED'))

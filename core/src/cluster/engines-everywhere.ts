@@ -16,7 +16,7 @@ export function checkEnginesEverywhere({ engine, archive }: TopicOverrides, clus
       .map(([id]) => `node ${id}`);
     if (lacking.length > 0)
       throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named "${name}" on ${lacking.join(', ')}`, {
-        hint: `Every node needs this engine instance: add engines.${name} to the configuration of the nodes that lack it, and restart them`,
+        hint: `Every node needs this engine instance: add engines.${name} to the configuration of the nodes that lack it, and send them SIGHUP`,
       });
   }
 }

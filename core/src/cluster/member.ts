@@ -29,7 +29,7 @@ export interface MemberOptions extends NodeHealthOptions {
   /** For a disposable broker: how long it may be down before it is removed. */
   readonly removeAfterMs?: number;
   /** The names of this node's engine instances. */
-  readonly instances: readonly string[];
+  instances(): readonly string[];
   readonly meta: Meta;
   readonly random: Random;
   readonly logger: Logger;
@@ -127,6 +127,11 @@ export class Member {
     await this.#register();
   }
 
+  /** Publishes this node's engine instances without waiting for the next heartbeat. */
+  enginesChanged(): void {
+    this.#heartbeatLoop.run();
+  }
+
   /** Schedules owner assignment for a topic that may need it. */
   scheduleAssignment(topicId: string): void {
     if (this.#options.cluster.isController) this.#controllerLoop.runFor(topicId);
@@ -180,10 +185,24 @@ export class Member {
   async #sendHeartbeat(): Promise<void> {
     if (this.#isReplaced) return;
     const { meta, random } = this.#options;
-    const result = await meta.commit({ id: random.uuid(), guards: [this.#guard], puts: [this.#nextHeartbeat()] });
+    const { key } = this.#guard;
+    const changed = this.#rowWithNewInstances();
+    const puts = [this.#nextHeartbeat(), ...(changed === undefined ? [] : [{ key, value: nodeCodec.encode(changed) }])];
+    const result = await meta.commit({ id: random.uuid(), guards: [this.#guard], puts });
     if (result.ok) this.#onHeartbeatStored();
+    if (result.ok && changed !== undefined) {
+      this.#row = changed;
+      this.#guard = { key, revision: result.revision };
+    }
     if (!result.ok || this.health.impairment !== this.#row?.impaired || this.#mayForgetFailures())
       await this.#register();
+  }
+
+  /** The node's row in the same session, if its engine instances have changed since it was written. */
+  #rowWithNewInstances(): NodeRow | undefined {
+    const instances = this.#options.instances();
+    if (this.#row === undefined || this.#row.instances?.join() === instances.join()) return undefined;
+    return { ...this.#row, instances };
   }
 
   #nextHeartbeat(): { readonly key: string; readonly value: Uint8Array } {
@@ -232,7 +251,7 @@ export class Member {
         session: random.uuid(),
         state: 'up',
         ...this.#profile,
-        instances: this.#options.instances,
+        instances: this.#options.instances(),
         ...(this.#options.version !== undefined && { version: this.#options.version }),
         ...(this.#listeners !== undefined && { listeners: this.#listeners }),
         ...persistentFieldsOf({ ...row, failures: this.#failuresAfter(row) }),

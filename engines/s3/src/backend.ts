@@ -6,8 +6,12 @@ import type { S3Store } from './store/s3-store.ts';
 import { openStore } from './store/store.ts';
 
 /** @throws STORE_MISCONFIGURED */
-export async function backendOf(settings: S3Settings, clock: Clock): Promise<ObjectBackend> {
-  const store = await openStore(settings, clock);
+export async function backendOf(
+  settings: S3Settings,
+  clock: Clock,
+  current?: () => S3Settings,
+): Promise<ObjectBackend> {
+  const store = await openStore(settings, clock, current);
   return {
     store,
     // some stores check and then create non-atomically, and some ignore the condition

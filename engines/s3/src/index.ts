@@ -14,7 +14,11 @@ const engine: EngineDefinition<S3Settings> = defineEngine<S3Settings>({
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig: checkSettings,
-  open: async (ctx) => await openObjects(ctx, await backendOf(ctx.config, ctx.clock)),
+  reloadableSettings: ['accessKeyId', 'secretAccessKey', 'sessionToken'],
+  open: async (ctx) => {
+    const current = (): S3Settings => ({ ...ctx.config, ...ctx.currentConfig?.() });
+    return await openObjects(ctx, await backendOf(ctx.config, ctx.clock, current));
+  },
   forecast: (settings, load) => forecast(settings, load, billingOf(settings)),
   openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx.config, ctx.clock)),
   openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx.config, ctx.clock)),

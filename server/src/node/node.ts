@@ -7,6 +7,7 @@ import { createLogger } from './logger.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
 import { once } from './once.ts';
 import { reload } from './reload.ts';
+import { reloadEngines } from './reload-engines.ts';
 import type { RunningNode } from './running-node.ts';
 import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
@@ -63,13 +64,17 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     data: local.data,
     isAlone: isStandalone,
   });
-  const startedStorage = await startStorage(parts, context, { policy: effectiveConfig.policy, engines });
+  const startedStorage = await startStorage(parts, context, {
+    policy: effectiveConfig.policy,
+    engines: engines.instances,
+  });
   const { storage } = startedStorage;
   await serveStorage(parts, storage, admin);
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
+  const reloadRules = (now: Config): readonly string[] => reload(config, withClusterDefaults(now), storage);
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;
   return {
     ...(removed !== undefined && { removed }),
@@ -80,7 +85,12 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     metrics,
     status: () => parts.status(),
     listeners: () => parts.listeners(),
-    reload: (now) => reload(config, withClusterDefaults(now), storage),
+    reload: reloadRules,
+    reloadWithEngines: (now) =>
+      engines.exclusively(async () => {
+        const isApplied = await reloadEngines(engines, withClusterDefaults(now), common);
+        return [...(isApplied ? [] : ['engines']), ...reloadRules(now).filter((name) => name !== 'engines')];
+      }),
     fail: (detail) => readiness.fail(detail),
     stop: once(() => stop(parts, startedMeta, startedStorage)),
   };

@@ -20,6 +20,11 @@ export interface RunningNode {
    * @throws as `Storage.setPolicy`
    */
   reload(config: Config): readonly string[];
+  /**
+   * Like `reload`, but first opens the configuration's new engine instances and applies rotated credentials.
+   * @throws as `reload`, and what a store answers when it is probed
+   */
+  reloadWithEngines?(config: Config): Promise<readonly string[]>;
   /** Marks the node as failed, which `/readyz` reports from then on. */
   fail(detail: string): void;
   /** Drains and closes, in the reverse of the start order. Idempotent. @throws STOP_TIMED_OUT */

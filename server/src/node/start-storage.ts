@@ -2,7 +2,6 @@
 
 import {
   type Clock,
-  type EngineInstance,
   type Logger,
   type Meta,
   openStorage,
@@ -19,6 +18,7 @@ import { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
 import { clusterSecretOf } from './cluster-id.ts';
 import type { DataDirectory } from './data-directory.ts';
+import { NodeEngines } from './node-engines.ts';
 import type { NodeParts } from './node-parts.ts';
 import { once } from './once.ts';
 import { openEngine } from './open-engine.ts';
@@ -55,9 +55,8 @@ export async function startEngines(
   parts: NodeParts,
   { common }: NodeContext,
   { inForce, data, isAlone }: { readonly inForce: Config; readonly data: DataDirectory; readonly isAlone: boolean },
-): Promise<Map<string, EngineInstance>> {
+): Promise<NodeEngines> {
   const { config, machineClock, traits, metrics, readiness, steps, shutdown, nodeEngines, nodeId, links } = parts;
-  const engines = new Map<string, EngineInstance>();
   const usage = new TopicUsage(metrics, () => readiness.storage?.topics() ?? []);
   const identity = {
     node: nodeId,
@@ -67,14 +66,15 @@ export async function startEngines(
     ...(isAlone && { isGone: async () => true }),
     ...(links !== undefined && { nodes: links.nodes }),
   };
-  for (const engine of inForce.engines) {
-    const instance = await steps.run(`engine ${engine.name}`, () =>
-      openEngine(engine, data, { ...common, ...identity }, usage),
-    );
-    engines.set(engine.name, instance);
-    nodeEngines.push({ ...engine, dir: data.engineDir(engine.name) });
-    shutdown.add(`engine ${engine.name}`, () => instance.close());
-  }
+  const engines = new NodeEngines({
+    list: nodeEngines,
+    dirOf: (name) => data.engineDir(name),
+    open: (engine, currentConfig) => openEngine(engine, data, { ...common, ...identity, currentConfig }, usage),
+    storage: () => readiness.storage,
+    onStop: (name, close) => shutdown.add(name, close),
+  });
+  for (const engine of inForce.engines) await steps.run(`engine ${engine.name}`, () => engines.openAtStart(engine));
+  shutdown.add('engines opened after the start', () => engines.closeAdded());
   return engines;
 }
 
@@ -119,7 +119,9 @@ export async function startStorage(
   shutdown.add('storage', closeStorage);
   // requests still in flight after the drain are aborted
   shutdown.addStorageClient('storage (drain)', () => shutdown.drain(storage.drain(), () => expedite.abort()));
-  parts.snapshots = new NodeSnapshots({ ...common, config, storage, node, nodes: links?.nodes });
+  // the list of open engines has the latest credentials
+  const current = { ...config, engines: parts.nodeEngines };
+  parts.snapshots = new NodeSnapshots({ ...common, config: current, storage, node, nodes: links?.nodes });
   return { storage, close: closeStorage };
 }
 

@@ -25,7 +25,7 @@ import { toSingleBuffer } from './single-buffer.ts';
 type Sdk = typeof import('@aws-sdk/client-s3');
 
 /** Implements the store on `@aws-sdk/client-s3`, which is loaded on first use. */
-export async function openAwsStore(settings: S3Settings, clock: Clock): Promise<S3Store> {
+export async function openAwsStore(settings: S3Settings, clock: Clock, current?: () => S3Settings): Promise<S3Store> {
   const sdk = await import('@aws-sdk/client-s3');
   const { endpoint, region } = settings;
   const sockets = settings.hotRequests + settings.coldRequests + settings.uploads;
@@ -40,7 +40,7 @@ export async function openAwsStore(settings: S3Settings, clock: Clock): Promise<
     // the library adds to this value and passes it to a Node timer, which fires immediately from 2^31 ms on
     requestHandler: { ...agents, connectionTimeout: Math.min(settings.requestTimeoutMs, 2 ** 30) },
     forcePathStyle: settings.pathStyle ?? endpoint !== undefined,
-    credentials: Object.assign(await credentialsOf(settings, clock), { memoized: true }),
+    credentials: Object.assign(await credentialsOf(settings, clock, current), { memoized: true }),
     // `Expect: 100-continue` would cost a round trip for every large body
     expectContinueHeader: false,
     ...(endpoint === undefined ? {} : { endpoint }),

@@ -22,17 +22,24 @@ const REREAD_MS = 60_000;
  * machine's role, renewed before they expire. Both clients use it, because each would cache some kinds of credentials
  * forever.
  */
-export async function credentialsOf(settings: S3Settings, clock: Clock): Promise<CredentialSource> {
-  const { accessKeyId, secretAccessKey, sessionToken, profile } = settings;
-  if (accessKeyId !== undefined && secretAccessKey !== undefined) {
-    const configured = { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
-    return async () => configured;
-  }
+export async function credentialsOf(
+  settings: S3Settings,
+  clock: Clock,
+  current: () => S3Settings = () => settings,
+): Promise<CredentialSource> {
+  const { profile } = settings;
+  const configured = configuredCredentials(settings);
+  if (configured !== undefined) return async () => configuredCredentials(current()) ?? configured;
   const { fromIni, fromNodeProviderChain } = await import('@aws-sdk/credential-providers');
   // create a new provider each time, because the library caches its result
   return autoRenewing(clock, () =>
     profile === undefined ? fromNodeProviderChain({ ignoreCache: true })() : fromIni({ profile, ignoreCache: true })(),
   );
+}
+
+function configuredCredentials({ accessKeyId, secretAccessKey, sessionToken }: S3Settings): Credentials | undefined {
+  if (accessKeyId === undefined || secretAccessKey === undefined) return undefined;
+  return { accessKeyId, secretAccessKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
 }
 
 /** Caches the result of `find` until it is stale. Concurrent callers share one call. */

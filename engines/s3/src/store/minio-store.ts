@@ -41,10 +41,10 @@ interface Request {
  * Implements the store on `minio`, which is loaded on first use. It uses the library's signing, region handling and
  * error parsing, but not its puts and gets, which do their own splitting, retries and read-ahead.
  */
-export async function openMinioStore(settings: S3Settings, clock: Clock): Promise<S3Store> {
+export async function openMinioStore(settings: S3Settings, clock: Clock, current?: () => S3Settings): Promise<S3Store> {
   const { Client: MinioClient } = await import('minio');
   const { region, endpoint } = settings;
-  const credentials = await credentialsOf(settings, clock);
+  const credentials = await credentialsOf(settings, clock, current);
   const url = new URL(endpoint ?? awsEndpoint(region));
   const isTls = url.protocol === 'https:';
   const agent = new (isTls ? HttpsAgent : HttpAgent)({

@@ -21,7 +21,7 @@ export const start: Command = {
   },
   notes: [
     'Without flags: MQTT on 1883, Kafka on 9092, admin on 9644, all on 127.0.0.1, data in ./data.',
-    'SIGHUP reloads the configuration: topic rules, defaults and the log level apply immediately, other settings need a restart.',
+    'SIGHUP reloads the configuration: new engine instances, rotated S3 keys, topic rules, defaults and the log level apply immediately, other settings need a restart.',
     'With meta.addrs and a token, the nodes of a cluster all start with this command, in any order.',
     'A node creates or joins a cluster only once. On later starts these flags are optional.',
     'The first SIGINT or SIGTERM drains and stops the node; a second one exits immediately.',
@@ -61,11 +61,11 @@ export const start: Command = {
     settleMemory();
     io.onHangup?.(() => {
       configure(call)
-        .then((now) => {
-          const needRestart = node.reload(now);
+        .then(async (now) => {
+          const needRestart = (await node.reloadWithEngines?.(now)) ?? node.reload(now);
           logger.setLevel(now.log.level);
           for (const warning of configWarnings(now)) logger.warn({}, warning);
-          logger.info({ file: now.file ?? 'none' }, 'reloaded the configuration: topic rules, defaults and log level');
+          logger.info({ file: now.file ?? 'none' }, 'reloaded the configuration');
           if (needRestart.length > 0) logger.warn({ settings: needRestart }, 'some changed settings need a restart');
         })
         .catch((err: unknown) => logger.error({ err }, 'the configuration is invalid; keeping the previous one'));

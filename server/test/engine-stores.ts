@@ -1,0 +1,41 @@
+import { systemClock, systemRandom } from '@robustmq/core';
+import { Bucket } from '../../engines/objects/test/support/bucket.ts';
+import { HttpStore } from '../../engines/s3/test/support/http-store.ts';
+
+export interface TestStore {
+  readonly endpoint: string;
+  /** The access key ids that it accepts. */
+  readonly keys: Set<string>;
+  /** The access key id of each request. */
+  usedKeys(): string[];
+  objects(): string[];
+}
+
+/** Runs an S3 store on loopback that has one bucket, `archive`, and at first accepts the key `first`. */
+export async function withStore<T>(run: (store: TestStore) => Promise<T>): Promise<T> {
+  const bucket = new Bucket({ clock: systemClock, random: systemRandom });
+  const keys = new Set(['first']);
+  const keyOf = ({ headers }): string => /Credential=([^/]*)/.exec(headers.authorization ?? '')?.[1] ?? '';
+  const server = await HttpStore.start({
+    bucket,
+    interfere(request, response) {
+      const refuse = (status: number, code: string): boolean => {
+        response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${code}</Message></Error>`);
+        return true;
+      };
+      if (!keys.has(keyOf(request))) return refuse(403, 'InvalidAccessKeyId');
+      return /^\/archive([/?]|$)/.test(response.req.url ?? '') ? false : refuse(404, 'NoSuchBucket');
+    },
+  });
+  try {
+    const usedKeys = (): string[] => server.requests.map(keyOf);
+    return await run({ endpoint: server.endpoint, keys, usedKeys, objects: () => [...bucket.objects.keys()] });
+  } finally {
+    await server.close();
+  }
+}
+
+/** The settings that connect to the store. They always have keys, so that the SDK looks for no others. */
+export function connectionTo({ endpoint }: TestStore, key = 'first'): Record<string, unknown> {
+  return { use: 's3', endpoint, accessKeyId: key, secretAccessKey: `hidden-${key}`, flushIntervalMs: 5 };
+}
