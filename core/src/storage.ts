@@ -52,7 +52,7 @@ import { policyFor, type TopicPolicy } from './topics/policy.ts';
 import { refuseRiskyPolicy } from './topics/policy-risks.ts';
 import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
-import { storedOnInstances } from './topics/stored.ts';
+import { StoredBytes } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
 import { topicEvents } from './topics/topic-events.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
@@ -102,6 +102,7 @@ class NodeStorage implements Storage {
   readonly #table: TopicTable;
   readonly #producerIds: ProducerIds;
   readonly #shards: Shards;
+  readonly #stored: StoredBytes;
   readonly #manifests: Manifests;
   readonly #changes: TopicChanges;
   readonly #background: Background;
@@ -125,6 +126,7 @@ class NodeStorage implements Storage {
     this.#table = new TopicTable(options, policyFor(options.policy, options.engines));
     this.#producerIds = new ProducerIds(options.meta, options.random);
     this.#shards = new Shards(this.#environment, this.#table, () => this.#producerIds.next());
+    this.#stored = new StoredBytes(this.#environment, (id, index) => this.#shards.log(id, index));
     const { manifestIntervalMs } = this.#environment.tuning;
     this.#manifests = new Manifests({
       ...options,
@@ -369,7 +371,11 @@ class NodeStorage implements Storage {
   }
 
   stored(topics: readonly Topic[]): Promise<readonly StoredOnInstance[]> {
-    return storedOnInstances(this.#environment, topics, (id, index) => this.#shards.log(id, index));
+    return this.#stored.ofTopics(topics);
+  }
+
+  storedOnOwnShards(): Promise<readonly StoredOnInstance[]> {
+    return this.#stored.ofOwnShards([...this.topics()]);
   }
 
   allocateProducerId(): Promise<number> {

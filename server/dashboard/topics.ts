@@ -1,6 +1,7 @@
 import { h } from 'preact';
 import { useState } from 'preact/hooks';
-import type { TopicUsageJson, UsageJson } from '../src/admin/usage-routes.ts';
+import type { TopicUsageJson } from '../src/admin/topic-usage.ts';
+import type { UsageJson } from '../src/admin/usage-routes.ts';
 import { url, useJson } from './api.ts';
 import { Field } from './form.ts';
 import { count, money, size } from './format.ts';

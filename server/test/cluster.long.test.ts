@@ -144,7 +144,13 @@ test('each node reports the archives, sizes and sessions of both', async () => {
     expect((await get('usage?topic=spread')).topics[0].stored).toMatchObject([
       { bytes: 32 * shards[0].segments[0].bytes },
     ]);
+    expect((await get('topics/spread/cost')).stored).toEqual((await get('usage?topic=spread')).topics[0].stored);
     expect((await get('sessions')).sessions.map(({ clientId }) => clientId).sort()).toEqual(ids);
+    const metrics = await (await fetch(`${urlOf(node)}/metrics`)).text();
+    const own = shards.filter(({ owner }) => owner === node.config.node.id);
+    expect(metrics).toContain(
+      `robust_topic_stored_bytes{topic="spread",instance="memory"} ${own.length * shards[0].segments[0].bytes}\n`,
+    );
   }
 });
 

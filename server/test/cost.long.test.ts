@@ -94,6 +94,50 @@ describe('a topic with an archive', () => {
   });
 });
 
+describe('a topic with several tiers', () => {
+  const GLACIER = ['--set', 'engines.ice={use: s3, bucket: ice, storageClass: GLACIER_IR}'];
+  const run = async (archive: string, retention: string, ...words: string[]) => {
+    const load = words.includes('--load') ? [] : ['--load', '2MiB/s'];
+    const args = ['cost', ...COLD, ...GLACIER, '--set', `defaults.archive=${archive}`, '--retention', retention];
+    const result = await command([...args, ...load, ...words]);
+    expect(result.code, result.error).toBe(0);
+    return result;
+  };
+  const SCHEDULE = '{to: cold, after: 1h, tiers: [{to: ice, after: 30d}]}';
+  const GB_PER_DAY = (2 * 2 ** 20 * 86_400) / 1e9;
+
+  test('is forecast tier by tier', async () => {
+    const { out, error } = await run(SCHEDULE, '365d');
+    expect(out).toMatch(
+      /the newest 1h on local \$\S+, data older than 1h in cold \$\S+, data older than 30d in ice \$/,
+    );
+    expect(out).toMatch(/^ice +s3 +older than 30d .* 335d$/m);
+    expect(error).toBe('');
+    const { tiers } = JSON.parse((await run(SCHEDULE, '365d', '--json')).out).kept;
+    expect(tiers[1].forecast.storagePerMonth).toBeCloseTo((30 - 1 / 24) * GB_PER_DAY * 0.023);
+    expect(tiers[2].forecast.storagePerMonth).toBeCloseTo(335 * GB_PER_DAY * 0.004);
+  });
+
+  test('pays the retrieval fee of a tier that segments move out of', async () => {
+    const requestCost = async (archive: string) => {
+      const { out } = await run(archive, '365d', '--set', 'engines.cold.storageClass=STANDARD_IA', '--json');
+      return JSON.parse(out).kept.archive.forecast.requestsPerMonth;
+    };
+    const extra = (await requestCost(SCHEDULE)) - (await requestCost('{to: cold, after: 1h}'));
+    const gbPerMonth = (GB_PER_DAY * 730) / 24;
+    // $0.01 per GB, and $0.001 per 1,000 GETs of 4 MiB
+    expect(extra).toBeCloseTo(gbPerMonth * 0.01 + ((gbPerMonth * 1e9) / 2 ** 22) * 0.000001, 1);
+  });
+
+  test('warns of a tier that costs more than it saves, and of one that no data reaches', async () => {
+    expect((await run(SCHEDULE, '35d')).error).toMatch(
+      /^warning: moving data to ice after 30d costs \$[\d.]+ a month more than leaving it on cold: ice bills 90d but holds data for 5d\n$/,
+    );
+    expect((await run(SCHEDULE, '365d', '--load', '1B/s')).error).toContain('ice bills each object as 128KiB');
+    expect((await run(SCHEDULE, '30d')).error).toContain('the forecast omits ice');
+  });
+});
+
 test('compares engines for the same load, at list prices', async () => {
   const engines = [
     ['memory', { limitBytes: '1GiB' }],

@@ -77,6 +77,11 @@ const access = [
 const topics = [
   route('GET /api/v1/topics', ['describe topic t-shared'], { shows: topic }),
   route('GET /api/v1/topics/{name}', ['describe topic'], { params: topic }),
+  route('GET /api/v1/topics/{name}/cost', ['describe topic'], { params: topic }),
+  route('GET /api/v1/topics/{name}/cost, of other settings', ['describe topic'], {
+    params: topic,
+    query: `?load=1000&settings=${encodeURIComponent('{"retention":{"ms":1000}}')}`,
+  }),
   route('GET /api/v1/archive, of a topic', ['describe topic'], { query: '?topic=t-shared' }),
   route('POST /api/v1/topics', ['create topic'], {
     body: (a) => ({ name: a.newTopic }),

@@ -10,37 +10,97 @@ import type { ShardLog } from '../shard/log.ts';
 /** The bytes of one shard, by instance. */
 type BytesByInstance = Map<string, number>;
 
-export async function storedOnInstances(
-  environment: ShardEnvironment,
-  topics: readonly Topic[],
-  openLog: (topicId: string, shard: number) => ShardLog | undefined,
-): Promise<StoredOnInstance[]> {
-  const byInstance = new Map([...environment.engines.keys()].map((name) => [name, [] as StoredOnInstance['shards']]));
-  const pace = new Pace(environment.clock);
-  // an open shard's in-memory state is newer
-  const loaded = (topic: Topic, index: number): ShardLog | undefined => {
-    const log = openLog(topic.id, index);
-    return log?.phase === 'new' || log?.phase === 'loading' || log?.phase === 'stopped' ? undefined : log;
-  };
-  const isInMemory = (topic: Topic): boolean =>
-    Array.from({ length: topic.shards }).every((_, at) => loaded(topic, at));
-  // for many topics, list all chains at once instead of making one request per topic
-  const prefixes =
-    topics.length > MAX_TOPICS_LISTED_SEPARATELY
-      ? ['']
-      : topics.flatMap((topic) => (isInMemory(topic) ? [] : `${topic.id}/`));
-  const known = await bytesFromChains(environment, prefixes, pace);
-  for (const topic of topics) {
-    for (let index = 0; index < topic.shards; index++) {
-      const log = loaded(topic, index);
-      const bytes = (log ? bytesFromMemory(log) : known.get(`${topic.id}/${index}`)) ?? new Map();
-      // an empty shard is listed under the engine that will get its first record
-      if (bytes.size === 0) bytes.set(topic.settings.engine, 0);
-      for (const [instance, sum] of bytes) byInstance.get(instance)?.push({ topic, shard: index, bytes: sum });
-      if (index % ROWS_PER_STEP === 0) await pace.turn();
-    }
+type OpenLog = (topicId: string, shard: number) => ShardLog | undefined;
+
+/** Limits how long a change goes unnoticed if its shard was opened and closed, or lost and regained, between calls. */
+const CACHE_MS = 600_000;
+const NO_BYTES: BytesByInstance = new Map();
+
+export class StoredBytes {
+  readonly #environment: ShardEnvironment;
+  readonly #openLog: OpenLog;
+  /** This node's shards that are not open, by `topic id/shard`. Only an open shard changes its chain. */
+  #cache = new Map<string, BytesByInstance>();
+  #cacheExpiresAt = Number.NEGATIVE_INFINITY;
+
+  constructor(environment: ShardEnvironment, openLog: OpenLog) {
+    this.#environment = environment;
+    this.#openLog = openLog;
   }
-  return [...byInstance].map(([instance, shards]) => ({ instance, shards }));
+
+  async ofTopics(topics: readonly Topic[]): Promise<StoredOnInstance[]> {
+    const unread = topics.filter((topic) => hasShard(topic, (index) => this.#loaded(topic, index) === undefined));
+    const chains = await bytesFromChains(this.#environment, unread);
+    return this.#byInstance(topics, (topic, index) => {
+      const log = this.#loaded(topic, index);
+      return log === undefined ? (chains.get(keyOf(topic, index)) ?? NO_BYTES) : bytesFromMemory(log);
+    });
+  }
+
+  /** Like `ofTopics`, but only for the shards that this node owns. Reads Meta only for shards that are not cached. */
+  async ofOwnShards(topics: readonly Topic[]): Promise<StoredOnInstance[]> {
+    const { clock, cluster } = this.#environment;
+    if (clock.monotonic() >= this.#cacheExpiresAt) {
+      this.#cache = new Map();
+      this.#cacheExpiresAt = clock.monotonic() + CACHE_MS;
+    }
+    const [cached, next] = [this.#cache, new Map<string, BytesByInstance>()];
+    const isOwn = (topic: Topic, index: number): boolean => cluster?.owns(topic.id, index) ?? true;
+    const isUnknown = (topic: Topic, index: number): boolean =>
+      isOwn(topic, index) && this.#loaded(topic, index) === undefined && !cached.has(keyOf(topic, index));
+    const unread = new Set<Topic>();
+    const pace = new Pace(clock);
+    for (const topic of topics) {
+      if (hasShard(topic, (index) => isUnknown(topic, index))) unread.add(topic);
+      await pace.turn();
+    }
+    const chains = await bytesFromChains(this.#environment, [...unread]);
+    const stored = await this.#byInstance(topics, (topic, index) => {
+      if (!isOwn(topic, index)) return undefined;
+      const log = this.#loaded(topic, index);
+      if (log !== undefined) return bytesFromMemory(log);
+      const key = keyOf(topic, index);
+      const bytes = unread.has(topic) ? (chains.get(key) ?? NO_BYTES) : cached.get(key);
+      if (bytes !== undefined) next.set(key, bytes);
+      return bytes;
+    });
+    this.#cache = next;
+    return stored;
+  }
+
+  /** An open shard's in-memory state is newer than its chain in Meta. */
+  #loaded(topic: Topic, index: number): ShardLog | undefined {
+    const log = this.#openLog(topic.id, index);
+    return log?.phase === 'new' || log?.phase === 'loading' || log?.phase === 'stopped' ? undefined : log;
+  }
+
+  /** Omits the shards for which `bytesOf` returns undefined. */
+  async #byInstance(
+    topics: readonly Topic[],
+    bytesOf: (topic: Topic, index: number) => BytesByInstance | undefined,
+  ): Promise<StoredOnInstance[]> {
+    const { engines, clock } = this.#environment;
+    const byInstance = new Map([...engines.keys()].map((name) => [name, [] as StoredOnInstance['shards']]));
+    const pace = new Pace(clock);
+    for (const topic of topics)
+      for (let shard = 0; shard < topic.shards; shard++) {
+        const found = bytesOf(topic, shard);
+        // an empty shard is listed under the engine that will get its first record
+        if (found?.size === 0) byInstance.get(topic.settings.engine)?.push({ topic, shard, bytes: 0 });
+        for (const [instance, bytes] of found ?? []) byInstance.get(instance)?.push({ topic, shard, bytes });
+        if (shard % ROWS_PER_STEP === 0) await pace.turn();
+      }
+    return [...byInstance].map(([instance, shards]) => ({ instance, shards }));
+  }
+}
+
+function hasShard(topic: Topic, matches: (index: number) => boolean): boolean {
+  for (let index = 0; index < topic.shards; index++) if (matches(index)) return true;
+  return false;
+}
+
+function keyOf(topic: Topic, index: number): string {
+  return `${topic.id}/${index}`;
 }
 
 const MAX_TOPICS_LISTED_SEPARATELY = 100;
@@ -49,10 +109,12 @@ const ROWS_PER_STEP = 100;
 
 /** Keyed by `topic id/shard`. */
 async function bytesFromChains(
-  { meta }: ShardEnvironment,
-  prefixes: readonly string[],
-  pace: Pace,
+  { meta, clock }: ShardEnvironment,
+  topics: readonly Topic[],
 ): Promise<Map<string, BytesByInstance>> {
+  // for many topics, list all chains at once instead of making one request per topic
+  const prefixes = topics.length > MAX_TOPICS_LISTED_SEPARATELY ? [''] : topics.map(({ id }) => `${id}/`);
+  const pace = new Pace(clock);
   const shards = new Map<string, BytesByInstance>();
   for (const start of prefixes)
     for await (const page of pagesOf(meta, { prefix: `${CHAIN_PREFIX}${start}` })) {

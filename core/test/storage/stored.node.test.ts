@@ -1,4 +1,4 @@
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { batch, openMemoryInstance, openNode, shardOf } from './harness.ts';
 
 const nodes = [];
@@ -48,3 +48,21 @@ it.each([1, 30])(
     ]);
   },
 );
+
+it('the bytes of own shards are read from Meta once, and from memory while a shard is open', async () => {
+  const writer = await openNode();
+  nodes.push(writer);
+  const record = batch(['here']);
+  await (await shardOf(writer.storage, 't')).append([record]);
+  await writer.storage.drain();
+  await writer.storage.close();
+
+  const { storage, meta, close } = await openNode({ meta: writer.meta, engines: writer.engines });
+  nodes.push({ close });
+  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
+  const list = vi.spyOn(meta, 'list');
+  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, record.length]] });
+  expect(list).not.toHaveBeenCalled();
+  await (await shardOf(storage, 't')).append([record]);
+  expect(sizes(await storage.storedOnOwnShards())).toEqual({ memory: [['t', 0, 2 * record.length]] });
+});

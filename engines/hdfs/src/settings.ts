@@ -106,7 +106,7 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       additionalProperties: false,
       default: {},
       description:
-        'Prices of the store, in any currency, for `robust-server cost` and the metrics; the defaults are three replicas on AWS disks (st1, us-east-1) in US dollars, with free requests',
+        'Prices of the store, in any currency, for `robust-server cost` and the metrics; the defaults are three replicas on AWS disks (st1, us-east-1, 2025) in US dollars, with free requests',
       properties: {
         per1000Puts: price(
           'Price of 1,000 writes; creating a file, an append and a part of a large file each count as one',

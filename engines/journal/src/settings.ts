@@ -113,7 +113,8 @@ export const SETTINGS_SCHEMA: JsonSchema = {
           type: 'number',
           minimum: 0,
           default: DEFAULT_SETTINGS.prices.perGbMonth,
-          description: 'Price per GB-month; defaults to that of an AWS SSD volume (gp3, us-east-1), in US dollars',
+          description:
+            'Price per GB-month; defaults to that of an AWS SSD volume (gp3, us-east-1, 2025), in US dollars',
         },
       },
     },

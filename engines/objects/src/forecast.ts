@@ -26,7 +26,8 @@ const MERGE_BELOW_FRACTION = 1 / 4;
 
 export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: Billing = PLAIN_BILL): EngineForecast {
   const log = load.archived ? NO_LOG : hourlyLog(settings, load);
-  const images = hourlyImages(settings, load, log.intervalMs);
+  const written = hourlyImages(settings, load, log.intervalMs);
+  const images = load.movesToNextTier === true ? withRetrieval(written, settings, load) : written;
   const { putsPerHour: maxPuts = Number.POSITIVE_INFINITY, getsPerHour: maxGets = Number.POSITIVE_INFINITY } =
     settings.requestBudget;
   const others = log.puts + (load.archived ? manifestsPerHour(load) / load.nodes : 0);
@@ -49,6 +50,7 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
     requestsPerMonth: (putsPerHour * perPut + getsPerHour * perGet + readGb * perGbRead) * MONTH_HOURS,
     perGbRead,
     leastMs: lasting.minMs,
+    ...(images.objectBytes < lasting.minBytes && { minObjectBytes: lasting.minBytes }),
     isThrottled: log.isThrottled || putsPerNode > maxPuts || images.gets > maxGets,
   };
 }
@@ -170,6 +172,15 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
     ...rereadAndReplaced(merges > 0),
     objectBytes: sharedObjectBytes,
   };
+}
+
+/** Adds the reads that copy every segment to the next tier. */
+function withRetrieval(images: HourlyImages, { pieceBytes }: ObjectSettings, load: ForecastLoad): HourlyImages {
+  const bytesPerHour = (load.bytesPerSecond / load.nodes) * 3600;
+  const objects = bytesPerHour / images.objectBytes;
+  if (objects === 0) return images;
+  const getsPerObject = Math.ceil(images.objectBytes / pieceBytes);
+  return { ...images, gets: images.gets + objects * getsPerObject, readBytes: images.readBytes + bytesPerHour };
 }
 
 /** The PUTs for one image: a single one, or one per part plus two to begin and complete the upload. */

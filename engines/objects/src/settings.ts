@@ -112,7 +112,7 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
     additionalProperties: false,
     default: {},
     description:
-      'Prices of the store, in any currency; the defaults are those of S3 Standard in us-east-1, in US dollars',
+      'Prices of the store, in any currency; the defaults are those of S3 Standard in us-east-1 in 2025, in US dollars',
     properties: {
       per1000Puts: price('1,000 PUT, POST or LIST', 0.005),
       per1000Gets: price('1,000 GET or HEAD', 0.0004),

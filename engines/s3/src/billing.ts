@@ -6,7 +6,7 @@ const MIN_BYTES = 128 * 1024;
 /** List prices of the standard class in us-east-1, in US dollars. The classes below are expressed relative to these. */
 const STANDARD_PRICES = { put: 0.005, get: 0.0004, month: 0.023 };
 
-/** From AWS's price list for us-east-1. Other regions have about the same ratios. */
+/** AWS's list prices of 2025 for us-east-1. Other regions have about the same ratios. */
 const STORAGE_CLASSES: Readonly<Record<string, ClassBill>> = {
   STANDARD_IA: relativeToStandard({ put: 0.01, get: 0.001, month: 0.0125, read: 0.01, minDays: 30 }),
   ONEZONE_IA: relativeToStandard({ put: 0.01, get: 0.001, month: 0.01, read: 0.01, minDays: 30 }),

@@ -15,6 +15,7 @@ import { clockRoutes } from './clock-routes.ts';
 import { clusterRoutes } from './cluster-routes.ts';
 import { listenAt } from './connections.ts';
 import type { AdminContext, AdminParts } from './context.ts';
+import { costRoutes } from './cost-routes.ts';
 import { dashboardRoutes } from './dashboard-routes.ts';
 import { deadLetterRoutes } from './dead-letter-routes.ts';
 import { delayedMessageRoutes } from './delayed-message-routes.ts';
@@ -123,6 +124,7 @@ export class AdminServer {
     clientRoutes(this.#app, context);
     clusterRoutes(this.#app, context);
     usageRoutes(this.#app, context);
+    costRoutes(this.#app, context);
     eventRoutes(this.#app, context);
     searchRoutes(this.#app, context);
     schemaRoutes(this.#app, context);

@@ -1,13 +1,14 @@
 import type { EngineHealth, Topic } from '@robustmq/core';
 import type { FastifyInstance } from 'fastify';
-import { perGbMonthOf, type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
+import { storagePrices } from '../cost/prices.ts';
+import { type SpaceUsage, spaceUsageOf } from '../node/engine-facts.ts';
 import { allow, mayDo } from './allow.ts';
 import type { AdminContext } from './context.ts';
 import { withAbsentOwners } from './node-reports.ts';
 import { documented } from './openapi.ts';
-import type { TopicUsageReport } from './own-reports.ts';
 import { ENGINES, USAGE } from './paths.ts';
 import { parseCount, parseLimit } from './query.ts';
+import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
 
 const MAX_TOPICS = 100;
 
@@ -16,16 +17,6 @@ export interface UsageJson {
   readonly total: number;
   readonly topics: readonly TopicUsageJson[];
   readonly silent?: readonly number[];
-}
-
-export interface TopicUsageJson {
-  readonly name: string;
-  readonly shardCount: number;
-  readonly engine: string;
-  /** `perMonth` is the cost of storing these bytes, if the engine has a price. */
-  readonly stored: readonly { readonly instance: string; readonly bytes: number; readonly perMonth?: number }[];
-  /** Cost of requests to stores since the nodes started. */
-  readonly requestCost: number;
 }
 
 export interface EnginesJson {
@@ -58,10 +49,6 @@ type UsageRequest = {
 /** Storage usage and cost, by topic and by engine instance. */
 export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
   const { reports, metrics } = context;
-  const prices = (): ReadonlyMap<string, number | undefined> => {
-    const nodes = Math.max(1, context.storage().nodes?.().length ?? 1);
-    return new Map(context.engines().map((engine) => [engine.name, perGbMonthOf(engine, nodes)]));
-  };
 
   app.get<UsageRequest>(
     USAGE,
@@ -87,12 +74,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       const found = [...context.storage().topics()]
         .filter((topic) => isWanted(topic) && mayDo(request, 'describe', { type: 'topic', name: topic.name }))
         .sort((a, b) => (a.name < b.name ? -1 : 1));
-      const page = found.slice(from, from + most);
-      const ids = page.map(({ id }) => id);
-      const { answers, ...silent } = withAbsentOwners(await reports.all('topics', ids), context.storage(), page);
-      const perGb = prices();
-      const usesOf = ({ id }: Topic): TopicUsageReport[] => answers.flatMap(({ answer }) => answer[id] ?? []);
-      return { total: found.length, topics: page.map((topic) => usageOf(topic, usesOf(topic), perGb)), ...silent };
+      return { total: found.length, ...(await usageOfTopics(context, found.slice(from, from + most))) };
     },
   );
 
@@ -110,7 +92,7 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
         request.query.stored === undefined
           ? undefined
           : withAbsentOwners(await reports.all('stored', undefined), storage, storage.topics());
-      const [perGb, status] = [prices(), context.status()];
+      const [perGb, status] = [storagePrices(context.engines(), storage), context.status()];
       const engines = context.engines().map(async (engine): Promise<EngineJson> => {
         const { name, definition } = engine;
         const metric = (family: string): number | undefined => metrics.sums(family, 'instance').get(name);
@@ -132,17 +114,4 @@ export function usageRoutes(app: FastifyInstance, context: AdminContext): void {
       return { engines: await Promise.all(engines), ...(stored?.silent && { silent: stored.silent }) };
     },
   );
-}
-
-function usageOf(
-  topic: Topic,
-  uses: readonly TopicUsageReport[],
-  prices: ReadonlyMap<string, number | undefined>,
-): TopicUsageJson {
-  const stored = [...prices].flatMap(([instance, price]) => {
-    const bytes = uses.reduce((sum, use) => sum + (use.bytes[instance] ?? 0), 0);
-    return bytes === 0 ? [] : { instance, bytes, ...(price !== undefined && { perMonth: (bytes / 1e9) * price }) };
-  });
-  const requestCost = uses.reduce((sum, use) => sum + use.requestCost, 0);
-  return { name: topic.name, shardCount: topic.shards, engine: topic.settings.engine, stored, requestCost };
 }

@@ -1,6 +1,5 @@
-/** The usage and cost of an engine instance, as far as the node can determine from outside the engine. */
+/** The space usage of an engine instance, as far as the node can determine from outside the engine. */
 import { statfs } from 'node:fs/promises';
-import { retainedBytes } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { PrometheusMetrics, Sample } from '../metrics/prometheus.ts';
 
@@ -14,24 +13,6 @@ export interface SpaceUsage {
   /** For a disk, includes the space used by other programs. */
   readonly usedBytes: number;
   readonly limitBytes: number;
-}
-
-/** A load large enough that one-time costs and small-object overhead are negligible. */
-const REFERENCE_LOAD = {
-  topics: 1,
-  bytesPerSecond: 1e6,
-  recordBytes: 1000,
-  retentionMs: 365 * 86_400_000,
-  segmentBytes: 2 ** 28,
-  segmentMs: 3_600_000,
-  archived: true,
-  manifestIntervalMs: 60_000,
-};
-
-/** The monthly cost of a GB of records, including all copies, according to the engine's forecast. */
-export function perGbMonthOf({ definition, config }: ConfiguredEngine, nodes: number): number | undefined {
-  const forecast = definition.forecast?.(config, { ...REFERENCE_LOAD, nodes });
-  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, retainedBytes(REFERENCE_LOAD));
 }
 
 export async function spaceUsageOf(engine: NodeEngine, metrics: PrometheusMetrics): Promise<SpaceUsage | undefined> {

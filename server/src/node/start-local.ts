@@ -12,6 +12,7 @@ import { addGroupLag } from '../metrics/group-lag.ts';
 import { History } from '../metrics/history.ts';
 import { addMetaMetrics } from '../metrics/meta-metrics.ts';
 import { addNodeMetrics } from '../metrics/node-metrics.ts';
+import { addStoredMetrics } from '../metrics/stored.ts';
 import { type DataDirectory, openDataDirectory } from './data-directory.ts';
 import { DeletionWatch } from './deletion-watch.ts';
 import { prepareDirectory } from './disposable.ts';
@@ -76,6 +77,7 @@ export async function startAdmin(
   shutdown.add('history', async () => history.close());
   addDiskUsageMetric(metrics, nodeEngines);
   addGroupLag(metrics, { groups, reports, storage: () => readiness.storage, clock, logger });
+  addStoredMetrics(metrics, { storage: () => readiness.storage, engines: () => nodeEngines, clock, logger });
   addMetaMetrics(metrics, { member: () => parts.member, clock: machineClock });
   const admin = await openAdmin(config, {
     readiness,

@@ -1,130 +1,123 @@
-import type { EngineForecast, ForecastLoad } from '@robustmq/core';
-import { NO_ARCHIVE, resolveSettings, type TopicSettings } from '@robustmq/core';
-import { type ConfiguredEngine, formatUnit, parseUnit } from '@robustmq/core/config';
-import { type Call, CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { type EngineForecast, resolveSettings } from '@robustmq/core';
+import { formatUnit, parseUnit } from '@robustmq/core/config';
+import { formatMoney, roughDuration } from '../../cost/format.ts';
+import {
+  forecastInstance,
+  forecastPolicy,
+  type InstanceForecast,
+  type Load,
+  type PolicyForecast,
+  pricedRetentionMs,
+  type TierForecast,
+} from '../../cost/policy.ts';
+import { printCostOfTopic, printCostOfTopics, printWarnings } from '../actual-cost.ts';
+import { ADMIN_FLAG, type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { configure } from '../configure.ts';
 import { usage } from '../parse.ts';
 import { table } from '../table.ts';
+import { SETTING_FLAGS, settingsOf } from './topic.ts';
 
 const MAX_COUNT = 1_000_000;
 /** The schema's default; a loaded configuration always has a value. */
 const MANIFEST_INTERVAL_MS = 60_000;
 
-type Load = Omit<ForecastLoad, 'segmentMs' | 'archived'>;
+/** Flags that only a forecast from the configuration uses. */
+const FORECAST_FLAGS: Readonly<Record<string, Flag>> = {
+  ...CONFIG_FLAGS,
+  nodes: { value: 'N', help: 'Nodes that share the load (default 1)' },
+  topics: { value: 'N', help: 'Number of single-shard topics that share the load (default 1)' },
+  topic: {
+    value: 'NAME',
+    help: 'Use the settings that a topic of this name would have (default: the topic defaults)',
+  },
+  record: { value: 'SIZE', help: 'Size of a record (default 1KiB)' },
+};
 
-interface InstanceForecast {
-  readonly instance: string;
-  readonly use: string;
-  /**
-   * `written`: topics are stored on it. `archived`: topics are stored elsewhere and archived to it. Undefined if the
-   * engine has no forecast.
-   */
-  readonly how: 'written' | 'archived' | undefined;
-  readonly forecast: EngineForecast | undefined;
-  /**
-   * Set if the engine cannot hold the data for the whole retention period: how many milliseconds of the load it can
-   * hold.
-   */
-  readonly holdsOnlyMs?: number;
-}
+/** The flags of `topic alter` that change what a topic costs. `--retention` is listed separately. */
+const POLICY_FLAGS: Readonly<Record<string, Flag>> = Object.fromEntries(
+  Object.entries(SETTING_FLAGS).filter(
+    ([name, { path }]) => name !== 'retention' && ['engine', 'retention', 'segment', 'archive'].includes(path[0] ?? ''),
+  ),
+);
 
-/**
- * The forecast for the configured tiers: new data on the topic's engine, old data in its archive. Between `after` and
- * `keepLocal` data is stored in both.
- */
-interface TieredForecast {
+/** The forecast for a topic that has an archive. The other fields repeat the first two of `tiers`. */
+interface TieredForecast extends PolicyForecast {
   readonly topic: string | undefined;
   readonly localMs: number;
   readonly local: InstanceForecast;
   readonly archiveAfterMs: number;
   readonly archive: InstanceForecast;
-  /** Total of both tiers; an engine without a price adds nothing. */
-  readonly perMonth: number;
 }
 
 export const cost: Command = {
   name: 'cost',
-  summary: 'Forecast what a load costs on each engine instance',
+  summary: 'Show what topics cost by tier, or forecast what a load costs',
+  operands: '[TOPIC]',
+  maxOperands: 1,
   flags: {
-    ...CONFIG_FLAGS,
     load: { value: 'RATE', help: 'Total write throughput, such as 2MiB/s' },
-    nodes: { value: 'N', help: 'Nodes that share the load (default 1)' },
-    topics: { value: 'N', help: 'Number of single-shard topics that share the load (default 1)' },
-    topic: {
-      value: 'NAME',
-      help: 'Use the settings that a topic of this name would have (default: the topic defaults)',
-    },
-    record: { value: 'SIZE', help: 'Size of a record (default 1KiB)' },
     retention: {
       value: 'TIME',
       help: 'How long records are kept (default: retention.ms of the topic); never is priced as one year',
     },
+    ...FORECAST_FLAGS,
+    ...ADMIN_FLAG,
+    ...POLICY_FLAGS,
     json: JSON_FLAG,
   },
   notes: [
+    'Without arguments, shows the bytes and cost of every topic of a running cluster. With TOPIC, also forecasts that topic, and compares it with the settings given as flags; nothing is changed. With --load and no TOPIC, forecasts from the configuration and needs no node.',
     "The forecast models each engine's behavior at the prices in its settings (by default AWS list prices). It excludes retries, failovers, consumer reads and the machines.",
   ],
   async run(call) {
-    const config = await configure(call);
-    const name = call.flags.get('topic');
-    const settings = name === undefined ? config.policy.defaults : resolveSettings(name, {}, config.policy).settings;
-    const { segment, retention, archive } = settings;
-    const load: Load = {
-      nodes: countFlag(call, 'nodes'),
-      topics: countFlag(call, 'topics'),
-      bytesPerSecond: rateFlag(call),
-      recordBytes: sizeFlag(call),
-      segmentBytes: segment.bytes,
-      retentionMs: retentionFlag(call, retention.ms),
-      manifestIntervalMs: config.storage.manifestIntervalMs ?? MANIFEST_INTERVAL_MS,
-    };
-    const lines = config.engines.flatMap((engine) => [
-      forecastFor(engine, { ...load, segmentMs: segment.ms, archived: false }),
-      // only engines with `openArchive` are archive targets
-      ...(engine.definition.openArchive === undefined
-        ? []
-        : [forecastFor(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
-    ]);
-    const tiered = tieredForecast(config.engines, name, settings, load);
-    if (call.flags.has('json')) call.io.out(`${JSON.stringify({ load, kept: tiered, forecasts: lines })}\n`);
-    else call.io.out(textOf(load, tiered, lines));
-    return EXIT.ok;
+    const [name] = call.operands;
+    const given = (flags: object): string | undefined => Object.keys(flags).find((flag) => call.flags.has(flag));
+    const [forecastFlag, policyFlag] = [given(FORECAST_FLAGS), given(POLICY_FLAGS)];
+    if (name !== undefined) {
+      if (forecastFlag !== undefined) throw usage(cost, `--${forecastFlag} can't be used with a TOPIC`);
+      const bytesPerSecond = call.flags.has('load') ? rateFlag(call) : undefined;
+      return await printCostOfTopic(call, name, { settings: settingsOf(call, cost), bytesPerSecond });
+    }
+    if (policyFlag !== undefined)
+      throw usage(cost, `--${policyFlag} needs a TOPIC`, 'Without a running node, change the settings with --set.');
+    const isForecast = forecastFlag !== undefined || call.flags.has('load') || call.flags.has('retention');
+    if (isForecast && call.flags.has('admin')) throw usage(cost, 'a forecast with --admin needs a TOPIC');
+    return await (isForecast ? printForecast(call) : printCostOfTopics(call));
   },
 };
 
-function forecastFor({ name, use, definition, config }: ConfiguredEngine, load: ForecastLoad): InstanceForecast {
-  const forecast = definition.forecast?.(config, load);
-  if (forecast === undefined) return { instance: name, use, how: undefined, forecast };
-  const holdsMs = (forecast.storedBytes * 1000) / load.bytesPerSecond;
-  return {
-    instance: name,
-    use,
-    how: load.archived ? 'archived' : 'written',
-    forecast,
-    // allow a second of tolerance, because `storedBytes` is rounded
-    ...(holdsMs < load.retentionMs - 1000 ? { holdsOnlyMs: Math.floor(holdsMs) } : {}),
+async function printForecast(call: Call): Promise<number> {
+  const config = await configure(call);
+  const name = call.flags.get('topic');
+  const settings = name === undefined ? config.policy.defaults : resolveSettings(name, {}, config.policy).settings;
+  const { segment, retention, archive } = settings;
+  const load: Load = {
+    nodes: countFlag(call, 'nodes'),
+    topics: countFlag(call, 'topics'),
+    bytesPerSecond: rateFlag(call),
+    recordBytes: sizeFlag(call),
+    segmentBytes: segment.bytes,
+    retentionMs: retentionFlag(call, retention.ms),
+    manifestIntervalMs: config.storage.manifestIntervalMs ?? MANIFEST_INTERVAL_MS,
   };
+  const lines = config.engines.flatMap((engine) => [
+    forecastInstance(engine, { ...load, segmentMs: segment.ms, archived: false }),
+    // only engines with `openArchive` are archive targets
+    ...(engine.definition.openArchive === undefined
+      ? []
+      : [forecastInstance(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
+  ]);
+  const policy = forecastPolicy(config.engines, settings, load);
+  const tiered = tieredForecast(name, policy);
+  printWarnings(call, policy.warnings);
+  return printResult(call, { load, kept: tiered, forecasts: lines }, () => textOf(load, tiered, lines));
 }
 
 /** @returns undefined if archiving is off, or no data gets old enough to be archived */
-function tieredForecast(
-  engines: readonly ConfiguredEngine[],
-  topic: string | undefined,
-  { engine, segment, archive }: TopicSettings,
-  load: Load,
-): TieredForecast | undefined {
-  const own = engines.find((one) => one.name === engine);
-  const shelf = engines.find((one) => one.name === archive.to);
-  if (archive.to === NO_ARCHIVE || own === undefined || shelf === undefined) return undefined;
-  if (load.retentionMs <= archive.after) return undefined;
-  // an open segment is sealed by the time it is due for archiving
-  const segmentMs = Math.min(segment.ms, archive.after);
-  const localMs = Math.min(load.retentionMs, Math.max(archive.after, archive.keepLocal));
-  const local = forecastFor(own, { ...load, segmentMs, retentionMs: localMs, archived: false });
-  const archivedMs = load.retentionMs - archive.after;
-  const archived = forecastFor(shelf, { ...load, segmentMs, retentionMs: archivedMs, archived: true });
-  const perMonth = monthlyCostOf(local) + monthlyCostOf(archived);
-  return { topic, localMs, local, archiveAfterMs: archive.after, archive: archived, perMonth };
+function tieredForecast(topic: string | undefined, policy: PolicyForecast): TieredForecast | undefined {
+  const [local, archive] = policy.tiers;
+  if (local === undefined || archive === undefined) return undefined;
+  return { topic, localMs: local.toMs, local, archiveAfterMs: archive.fromMs, archive, ...policy };
 }
 
 function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly InstanceForecast[]): string {
@@ -142,16 +135,7 @@ function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly 
     ];
   });
   const rows = [
-    ...(tiered === undefined
-      ? []
-      : [
-          rowOf(tiered.local, `newest ${formatUnit('ms', tiered.localMs)}`, tiered.localMs),
-          rowOf(
-            tiered.archive,
-            `older than ${formatUnit('ms', tiered.archiveAfterMs)}`,
-            retentionMs - tiered.archiveAfterMs,
-          ),
-        ]),
+    ...(tiered?.tiers ?? []).map((tier, at) => rowOf(tier, agesOf(tier, at), tier.toMs - tier.fromMs)),
     ...lines.map((line) => rowOf(line, line.how, retentionMs)),
   ];
   return [
@@ -167,24 +151,24 @@ function textOf(load: Load, tiered: TieredForecast | undefined, lines: readonly 
 }
 
 /** Formats the cost of the configured tiers. It is printed before the cost of keeping all data on a single engine. */
-function tieredText(
-  { topic, localMs, local, archiveAfterMs, archive, perMonth }: TieredForecast,
-  loadText: string,
-): string {
-  const part = (line: InstanceForecast, what: string): string => {
-    const price = line.forecast === undefined ? 'not priced' : `$${formatMoney(totalOf(line.forecast))}`;
-    const short = line.holdsOnlyMs === undefined ? '' : ` (which holds only ${roughDuration(line.holdsOnlyMs)})`;
-    return `${what} ${line.instance}${short} ${price}`;
-  };
-  const isThrottled = [local, archive].some(({ forecast }) => forecast?.isThrottled === true);
+function tieredText({ topic, tiers, perMonth }: TieredForecast, loadText: string): string {
+  const parts = tiers.map((tier, at) => {
+    const price = tier.forecast === undefined ? 'not priced' : `$${formatMoney(totalOf(tier.forecast))}`;
+    const short = tier.holdsOnlyMs === undefined ? '' : ` (which holds only ${roughDuration(tier.holdsOnlyMs)})`;
+    const where = at === 0 ? `the ${agesOf(tier, at)} on` : `data ${agesOf(tier, at)} in`;
+    return `${where} ${tier.instance}${short} ${price}`;
+  });
+  const isThrottled = tiers.some(({ forecast }) => forecast?.isThrottled === true);
   return [
     `As configured for ${topic === undefined ? 'topics that match no rule' : `topic ${topic}`}: ${loadText}: $${formatMoney(perMonth)} a month: `,
-    part(local, `the newest ${formatUnit('ms', localMs)} on`),
-    ', ',
-    part(archive, `data older than ${formatUnit('ms', archiveAfterMs)} in`),
+    parts.join(', '),
     isThrottled ? '; a requestBudget is too low, so work will be throttled' : '',
     '\nIf all of it were on one engine:\n',
   ].join('');
+}
+
+function agesOf({ fromMs, toMs }: TierForecast, index: number): string {
+  return index === 0 ? `newest ${formatUnit('ms', toMs)}` : `older than ${formatUnit('ms', fromMs)}`;
 }
 
 function rowOf(
@@ -206,22 +190,6 @@ function rowOf(
   ];
 }
 
-/** Formats a duration in the largest unit that fits, rounded down. */
-function roughDuration(ms: number): string {
-  const units = [
-    ['d', 86_400_000],
-    ['h', 3_600_000],
-    ['m', 60_000],
-    ['s', 1000],
-  ] as const;
-  const [unit, length] = units.find(([, one]) => ms >= one) ?? ['ms', 1];
-  return `${Math.floor(ms / length)}${unit}`;
-}
-
-function monthlyCostOf({ forecast }: InstanceForecast): number {
-  return forecast === undefined ? 0 : totalOf(forecast);
-}
-
 function totalOf({ requestsPerMonth, storagePerMonth }: EngineForecast): number {
   return requestsPerMonth + storagePerMonth;
 }
@@ -232,10 +200,6 @@ function pluralize(count: number, what: string): string {
 
 function formatCount(count: number): string {
   return count.toLocaleString('en-US');
-}
-
-function formatMoney(amount: number): string {
-  return amount.toLocaleString('en-US', { minimumFractionDigits: 2, maximumFractionDigits: 2 });
 }
 
 function countFlag(call: Call, name: string): number {
@@ -267,6 +231,5 @@ function retentionFlag(call: Call, fallback: number): number {
   const text = call.flags.get('retention');
   const ms = text === undefined ? fallback : parseUnit('ms', text);
   if (ms === undefined) throw usage(cost, `--retention can't be ${JSON.stringify(text)}`, 'For example: 30d.');
-  // unlimited retention is priced as one year
-  return ms < 0 ? 365 * 86_400_000 : ms;
+  return pricedRetentionMs(ms);
 }

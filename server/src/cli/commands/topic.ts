@@ -3,15 +3,17 @@ import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core
 import { TOPICS } from '../../admin/paths.ts';
 import type { RecordJson } from '../../admin/record-json.ts';
 import type { ShardJson } from '../../admin/topic-routes.ts';
+import { costIfAvailable } from '../actual-cost.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, type Flag, JSON_FLAG, printResult } from '../command.ts';
+import { storedText } from '../cost-text.ts';
 import { WAIT_FLAG, waitForMoves } from '../moves.ts';
 import { usage } from '../parse.ts';
 import { table } from '../table.ts';
 import { topicNotes } from '../topic-notes.ts';
 
 /** Flags for topic settings, and the setting each stands for. */
-const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: readonly string[] }>> = {
+export const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: readonly string[] }>> = {
   engine: { value: 'INSTANCE', help: 'Engine instance for new segments', path: ['engine'] },
   'engine-settings': {
     value: 'JSON',
@@ -187,7 +189,8 @@ export const topicDescribe: Command = {
   flags: { ...ADMIN_FLAG, json: JSON_FLAG },
   async run(call) {
     const topic = await new AdminClient(call).json<TopicWithShards>('GET', topicPath(call));
-    return printResult(call, topic, () => describe(topic));
+    const cost = await costIfAvailable(call, topic.name);
+    return printResult(call, { ...topic, cost }, () => `${describe(topic)}${cost ? `\n${storedText([cost])}` : ''}`);
   },
 };
 
@@ -249,7 +252,7 @@ function topicPath(call: Call): string {
   return `${TOPICS}/${encodeURIComponent(call.operands[0] ?? '')}`;
 }
 
-function settingsOf(call: Call, command: Command): Record<string, Json> {
+export function settingsOf(call: Call, command: Command): Record<string, Json> {
   const settings: Record<string, Json> = {};
   for (const [flag, { path }] of Object.entries(SETTING_FLAGS)) {
     const text = call.flags.get(flag);

@@ -1,0 +1,124 @@
+import type { JsonSchema, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
+import { topicOverrides } from '@robustmq/core/config';
+import type { FastifyInstance } from 'fastify';
+import { forecastPolicy, type PolicyForecast, pricedRetentionMs } from '../cost/policy.ts';
+import { nodeCountOf } from '../cost/prices.ts';
+import { writeRateOf } from '../cost/write-rate.ts';
+import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
+import { invalidRequest } from './errors.ts';
+import { documented } from './openapi.ts';
+import { TOPICS } from './paths.ts';
+import { parseCount } from './query.ts';
+import { checkBody, findTopic } from './topic-routes.ts';
+import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
+
+const POLICY_SETTINGS = ['engine', 'retention', 'segment', 'archive'];
+const POLICY: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  properties: Object.fromEntries(
+    Object.entries(topicOverrides({ nullable: true })).filter(([name]) => POLICY_SETTINGS.includes(name)),
+  ),
+};
+
+const MIN_RECORD_BYTES = 1024;
+/** An engine may simulate an hour of appends one by one. Assuming larger batches keeps that short on a live node. */
+const MAX_APPENDS_PER_SECOND = 50;
+
+export interface TopicCostJson extends TopicUsageJson {
+  /** Nodes that did not respond. Their shards are not counted. */
+  readonly silent?: readonly number[];
+  /** Set if it was requested and the write rate is known. */
+  readonly forecast?: TopicForecastJson;
+}
+
+/** The cost once the topic has been written at this rate for its whole retention time. */
+export interface TopicForecastJson {
+  readonly bytesPerSecond: number;
+  readonly current: PolicyForecast;
+  readonly proposed?: PolicyForecast;
+  /** Negative if the proposed settings cost more. */
+  readonly savingPerMonth?: number;
+}
+
+type CostRequest = { Params: { name: string }; Querystring: { forecast?: string; settings?: string; load?: string } };
+
+export function costRoutes(app: FastifyInstance, context: AdminContext): void {
+  app.get<CostRequest>(
+    `${TOPICS}/:name/cost`,
+    documented({
+      summary: 'Bytes and monthly cost of a topic by tier, and what other settings would cost',
+      query: {
+        forecast: 'If present, includes a forecast, which opens the shards. Implied by settings and load',
+        settings: `Changes to compare with, as JSON: ${POLICY_SETTINGS.join(', ')}. They are not applied`,
+        load: 'Bytes per second to forecast; by default measured from the segments',
+      },
+      responses: { 200: 'the bytes and cost', 400: 'error', 404: 'error' },
+    }),
+    async (request) => {
+      allow(request, 'describe', request.params.name);
+      const topic = findTopic(context, request.params.name);
+      const { settings, load } = request.query;
+      const isForecast = (request.query.forecast ?? settings ?? load) !== undefined;
+      const proposed = settings === undefined ? undefined : await proposedSettings(context, topic, settings);
+      const rate = load === undefined ? undefined : parseCount('load', load);
+      const { topics, ...silent } = await usageOfTopics(context, [topic]);
+      // a rate measured without the shards of a silent node would be too low
+      const bytesPerSecond = rate ?? (isForecast && !silent.silent ? await measuredRate(context, topic) : 0);
+      const forecast = bytesPerSecond > 0 ? forecastTopic(context, topic, proposed, bytesPerSecond) : undefined;
+      return { ...topics[0], ...silent, forecast };
+    },
+  );
+}
+
+/** @throws REQUEST_INVALID, and the errors of altering the topic */
+async function proposedSettings(context: AdminContext, topic: Topic, text: string): Promise<TopicSettings> {
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch {
+    throw invalidRequest('settings must be JSON', 'For example: {"archive":{"to":"cold"}}');
+  }
+  const options = { validateOnly: true, allowWeakerDurability: true };
+  return (await context.storage().alterTopic(topic.name, checkBody<TopicOverrides>(json, POLICY), options)).settings;
+}
+
+async function measuredRate(context: AdminContext, topic: Topic): Promise<number> {
+  // compaction rewrites the history that the rate is measured from
+  if (topic.settings.cleanup !== 'delete') return 0;
+  const shards = await Promise.all(
+    context
+      .storage()
+      .shards(topic)
+      .map((shard) => shard.segments()),
+  );
+  return shards.reduce((sum, segments) => sum + writeRateOf(segments, context.clock.wall()), 0);
+}
+
+function forecastTopic(
+  context: AdminContext,
+  topic: Topic,
+  proposedSettings: TopicSettings | undefined,
+  bytesPerSecond: number,
+): TopicForecastJson {
+  const nodes = Math.min(nodeCountOf(context.storage()), topic.shards);
+  const forecastOf = (settings: TopicSettings): PolicyForecast => {
+    const { ms, bytes } = settings.retention;
+    const fullAfterMs = bytes < 0 ? Number.POSITIVE_INFINITY : (bytes * topic.shards * 1000) / bytesPerSecond;
+    return forecastPolicy(context.engines(), settings, {
+      nodes,
+      topics: topic.shards,
+      bytesPerSecond,
+      recordBytes: Math.max(MIN_RECORD_BYTES, bytesPerSecond / nodes / MAX_APPENDS_PER_SECOND),
+      segmentBytes: settings.segment.bytes,
+      retentionMs: Math.min(pricedRetentionMs(ms), Math.ceil(fullAfterMs)),
+      // all topics of an archive share its manifests
+      manifestIntervalMs: Number.POSITIVE_INFINITY,
+    });
+  };
+  const current = forecastOf(topic.settings);
+  if (proposedSettings === undefined) return { bytesPerSecond, current };
+  const proposed = forecastOf(proposedSettings);
+  return { bytesPerSecond, current, proposed, savingPerMonth: current.perMonth - proposed.perMonth };
+}

@@ -1,0 +1,56 @@
+/** Collects the stored bytes of topics from the owners of their shards, and prices them. */
+import type { Topic } from '@robustmq/core';
+import { archiveTiers } from '@robustmq/core/internal';
+import { type StoragePrices, type StoredCost, storagePrices, storedCost } from '../cost/prices.ts';
+import type { AdminContext } from './context.ts';
+import { withAbsentOwners } from './node-reports.ts';
+import type { TopicUsageReport } from './own-reports.ts';
+
+export interface TopicUsageJson {
+  readonly name: string;
+  readonly shardCount: number;
+  readonly engine: string;
+  /** The instances that hold data: the topic's engine, its archive tiers in order, then instances it no longer uses. */
+  readonly stored: readonly TierUsageJson[];
+  /** The cost of storing all of these bytes. Instances without a price add nothing. */
+  readonly perMonth: number;
+  /** Cost of requests to stores since the nodes started. */
+  readonly requestCost: number;
+}
+
+export interface TierUsageJson extends StoredCost {
+  /** For an archive tier: the age in milliseconds at which segments move to it. */
+  readonly afterMs?: number;
+}
+
+export async function usageOfTopics(
+  context: AdminContext,
+  topics: readonly Topic[],
+): Promise<{ readonly topics: readonly TopicUsageJson[]; readonly silent?: readonly number[] }> {
+  const storage = context.storage();
+  const ids = topics.map(({ id }) => id);
+  const { answers, ...silent } = withAbsentOwners(await context.reports.all('topics', ids), storage, topics);
+  const prices = storagePrices(context.engines(), storage);
+  const reportsOf = ({ id }: Topic): TopicUsageReport[] => answers.flatMap(({ answer }) => answer[id] ?? []);
+  return { topics: topics.map((topic) => usageOf(topic, reportsOf(topic), prices)), ...silent };
+}
+
+function usageOf(topic: Topic, reports: readonly TopicUsageReport[], prices: StoragePrices): TopicUsageJson {
+  const { engine } = topic.settings;
+  const ages = new Map(archiveTiers(topic.settings).map(({ to, after }) => [to, after]));
+  // the responding node may lack an instance that another node has
+  const instances = new Set([engine, ...ages.keys(), ...reports.flatMap(({ bytes }) => Object.keys(bytes))]);
+  const stored = [...instances].flatMap((instance): TierUsageJson[] => {
+    const bytes = reports.reduce((sum, report) => sum + (report.bytes[instance] ?? 0), 0);
+    const afterMs = ages.get(instance);
+    return bytes === 0 ? [] : [{ ...storedCost(instance, bytes, prices), ...(afterMs !== undefined && { afterMs }) }];
+  });
+  return {
+    name: topic.name,
+    shardCount: topic.shards,
+    engine,
+    stored,
+    perMonth: stored.reduce((sum, { perMonth = 0 }) => sum + perMonth, 0),
+    requestCost: reports.reduce((sum, { requestCost }) => sum + requestCost, 0),
+  };
+}

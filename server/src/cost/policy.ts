@@ -1,0 +1,145 @@
+/** Forecasts the cost of a topic's storage policy: its engine, then each of its archive tiers. */
+import type { EngineForecast, ForecastLoad, TopicSettings } from '@robustmq/core';
+import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
+import { archiveTiers } from '@robustmq/core/internal';
+import { formatMoney, roughDuration } from './format.ts';
+
+/** Unlimited retention is priced as one year. */
+const YEAR_MS = 365 * 86_400_000;
+/** A tier is reported as too costly only if it adds at least this fraction to the policy's cost. */
+const COST_TOLERANCE = 0.001;
+
+export type Load = Omit<ForecastLoad, 'segmentMs' | 'archived' | 'movesToNextTier'>;
+
+export interface InstanceForecast {
+  readonly instance: string;
+  readonly use: string;
+  /**
+   * `written`: topics are stored on it. `archived`: topics are stored elsewhere and archived to it. Undefined if the
+   * engine has no forecast.
+   */
+  readonly how: 'written' | 'archived' | undefined;
+  readonly forecast: EngineForecast | undefined;
+  /**
+   * Set if the engine cannot hold the data for the whole retention period: how many milliseconds of the load it can
+   * hold.
+   */
+  readonly holdsOnlyMs?: number;
+}
+
+/** The tier holds the data whose age is between `fromMs` and `toMs`. */
+export interface TierForecast extends InstanceForecast {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+export interface PolicyForecast {
+  /** The topic's engine, then the archive tiers that data reaches. Until `keepLocal`, data is also on the first. */
+  readonly tiers: readonly TierForecast[];
+  /** The total of all tiers; an engine without a price adds nothing. */
+  readonly perMonth: number;
+  readonly warnings: readonly string[];
+}
+
+type Schedule = ReturnType<typeof archiveTiers>;
+
+export function forecastPolicy(
+  engines: readonly ConfiguredEngine[],
+  settings: TopicSettings,
+  load: Load,
+): PolicyForecast {
+  const schedule = archiveTiers(settings);
+  const reached = schedule.filter(({ after }) => after < load.retentionMs);
+  const tiers = forecastTiers(engines, settings, reached, load);
+  const costly = reached.flatMap((_, at) => {
+    const without = forecastTiers(engines, settings, reached.toSpliced(at, 1), load);
+    return costlyTierWarning(tiers, at + 1, without) ?? [];
+  });
+  const unreached = schedule
+    .slice(reached.length)
+    .map(
+      ({ to, after }) =>
+        `the forecast omits ${to}: its age of ${formatUnit('ms', after)} is not below the priced retention of ${formatUnit('ms', load.retentionMs)}`,
+    );
+  return { tiers, perMonth: monthlyCostOf(tiers), warnings: [...costly, ...unreached] };
+}
+
+export function forecastInstance(
+  { name, use, definition, config }: ConfiguredEngine,
+  load: ForecastLoad,
+): InstanceForecast {
+  const forecast = definition.forecast?.(config, load);
+  if (forecast === undefined) return { instance: name, use, how: undefined, forecast };
+  const holdsMs = (forecast.storedBytes * 1000) / load.bytesPerSecond;
+  return {
+    instance: name,
+    use,
+    how: load.archived ? 'archived' : 'written',
+    forecast,
+    // allow a second of tolerance, because `storedBytes` is rounded
+    ...(holdsMs < load.retentionMs - 1000 ? { holdsOnlyMs: Math.floor(holdsMs) } : {}),
+  };
+}
+
+export function pricedRetentionMs(retentionMs: number): number {
+  return retentionMs < 0 ? YEAR_MS : retentionMs;
+}
+
+function forecastTiers(
+  engines: readonly ConfiguredEngine[],
+  { engine, segment, archive }: TopicSettings,
+  schedule: Schedule,
+  load: Load,
+): TierForecast[] {
+  // an open segment is sealed by the time it is due for archiving
+  const segmentMs = Math.min(segment.ms, schedule[0]?.after ?? segment.ms);
+  return [{ to: engine, after: 0 }, ...schedule].map(({ to, after: fromMs }, at) => {
+    const next = schedule[at];
+    const leavesAtMs = Math.max(next?.after ?? load.retentionMs, at === 0 ? archive.keepLocal : 0);
+    const toMs = Math.min(load.retentionMs, leavesAtMs);
+    const configured = engines.find(({ name }) => name === to);
+    if (configured === undefined) return { instance: to, use: '', how: undefined, forecast: undefined, fromMs, toMs };
+    const tierLoad = {
+      ...load,
+      segmentMs,
+      retentionMs: toMs - fromMs,
+      archived: at > 0,
+      movesToNextTier: next !== undefined,
+    };
+    return { ...forecastInstance(configured, tierLoad), fromMs, toMs };
+  });
+}
+
+/** Compares a policy with the same policy `without` the tier at index `at`, whose data then stays on the tier above. */
+function costlyTierWarning(
+  tiers: readonly TierForecast[],
+  at: number,
+  without: readonly TierForecast[],
+): string | undefined {
+  const [above, tier] = [tiers[at - 1], tiers[at]];
+  // a tier that has no price or cannot hold its data would look cheap
+  const isComparable = [...tiers, ...without].every((one) => one.forecast && one.holdsOnlyMs === undefined);
+  if (above === undefined || tier === undefined || !isComparable) return undefined;
+  const extra = monthlyCostOf(tiers) - monthlyCostOf(without);
+  if (extra <= monthlyCostOf(tiers) * COST_TOLERANCE) return undefined;
+  const causes = [above, tier].flatMap(minimumCharges);
+  const cause = causes.length > 0 ? causes.join('; ') : 'cheaper storage does not make up for the cost of the tier';
+  return `moving data to ${tier.instance} after ${formatUnit('ms', tier.fromMs)} costs $${formatMoney(extra)} a month more than leaving it on ${above.instance}: ${cause}`;
+}
+
+function minimumCharges({ instance, forecast, fromMs, toMs }: TierForecast): string[] {
+  const { leastMs = 0, minObjectBytes } = forecast ?? {};
+  const charges: string[] = [];
+  if (leastMs > toMs - fromMs)
+    charges.push(`${instance} bills ${roughDuration(leastMs)} but holds data for ${roughDuration(toMs - fromMs)}`);
+  if (minObjectBytes !== undefined)
+    charges.push(`${instance} bills each object as ${formatUnit('bytes', minObjectBytes)}, and segments are smaller`);
+  return charges;
+}
+
+function monthlyCostOf(tiers: readonly InstanceForecast[]): number {
+  return tiers.reduce(
+    (sum, { forecast }) => sum + (forecast?.requestsPerMonth ?? 0) + (forecast?.storagePerMonth ?? 0),
+    0,
+  );
+}

@@ -1,0 +1,45 @@
+/** Prices stored bytes. The Admin API, the metrics and the CLI all take their figures from here. */
+import { retainedBytes, type Storage } from '@robustmq/core';
+import type { ConfiguredEngine } from '@robustmq/core/config';
+
+/** The monthly cost of 1 GB of records by engine instance; undefined if the engine has no price. */
+export type StoragePrices = ReadonlyMap<string, number | undefined>;
+
+export interface StoredCost {
+  readonly instance: string;
+  readonly bytes: number;
+  /** The cost of storing these bytes, if the engine has a price. */
+  readonly perMonth?: number;
+}
+
+/** A load large enough that one-time costs and small-object overhead are negligible. */
+const REFERENCE_LOAD = {
+  topics: 1,
+  bytesPerSecond: 1e6,
+  recordBytes: 1000,
+  retentionMs: 365 * 86_400_000,
+  segmentBytes: 2 ** 28,
+  segmentMs: 3_600_000,
+  archived: true,
+  manifestIntervalMs: 60_000,
+};
+
+export function storagePrices(engines: readonly ConfiguredEngine[], storage: Storage): StoragePrices {
+  const nodes = nodeCountOf(storage);
+  return new Map(engines.map((engine) => [engine.name, perGbMonthOf(engine, nodes)]));
+}
+
+export function storedCost(instance: string, bytes: number, prices: StoragePrices): StoredCost {
+  const price = prices.get(instance);
+  return { instance, bytes, ...(price !== undefined && { perMonth: (bytes / 1e9) * price }) };
+}
+
+export function nodeCountOf(storage: Storage): number {
+  return Math.max(1, storage.nodes?.().length ?? 1);
+}
+
+/** The monthly cost of a GB of records, including all copies, according to the engine's forecast. */
+function perGbMonthOf({ definition, config }: ConfiguredEngine, nodes: number): number | undefined {
+  const forecast = definition.forecast?.(config, { ...REFERENCE_LOAD, nodes });
+  return forecast && (forecast.storagePerMonth * 1e9) / Math.min(forecast.storedBytes, retainedBytes(REFERENCE_LOAD));
+}
