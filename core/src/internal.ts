@@ -1,5 +1,6 @@
 /** Code that the packages of this repository share. It is not public API, and may change in any release. */
 
+export { joinTiers, tierLookup } from './archive/join-tiers.ts';
 export { Backoff } from './async/backoff.ts';
 export { Condition } from './async/condition.ts';
 export { Loop } from './async/loop.ts';

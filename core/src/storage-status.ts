@@ -1,9 +1,11 @@
 /** What `/readyz` and `status` report about the storage layer. */
-import { NO_ARCHIVE, type Topic } from './adapter.ts';
+
+import type { Topic } from './adapter.ts';
 import type { Loop } from './async/loop.ts';
 import { messageWithHint, type StorageError } from './errors.ts';
 import type { ShardLog } from './shard/log.ts';
 import type { EngineInstance, StorageProblem, StorageStatus } from './storage-options.ts';
+import { instancesOf } from './topics/tiers.ts';
 
 export interface StatusParts {
   readonly engines: ReadonlyMap<string, EngineInstance>;
@@ -41,9 +43,8 @@ export function storageStatus(parts: StatusParts): StorageStatus {
   const missing = new Map([...parts.absent].map(([instance, topics]) => [instance, new Set(topics)]));
   for (const { name, settings } of parts.topics) {
     written.add(settings.engine);
-    for (const instance of [settings.engine, settings.archive.to])
-      if (instance !== NO_ARCHIVE && !parts.engines.has(instance))
-        missing.set(instance, (missing.get(instance) ?? new Set()).add(name));
+    for (const instance of instancesOf(settings))
+      if (!parts.engines.has(instance)) missing.set(instance, (missing.get(instance) ?? new Set()).add(name));
   }
   for (const [instance, topics] of missing) problems.push(absentEngine(instance, [...topics]));
   const engines = [...parts.engines.values()].map((instance) => ({

@@ -25,7 +25,7 @@ import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
-import { checkEnginesEverywhere } from './cluster/engines-everywhere.ts';
+import { checkAllNodesSupport } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
 import { refusePinnedShard } from './cluster/only-copies.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
@@ -54,6 +54,7 @@ import { ProducerIds } from './topics/producer-ids.ts';
 import { shardLimitWarnings } from './topics/shard-limit.ts';
 import { StoredBytes } from './topics/stored.ts';
 import { type TopicRow, TopicTable } from './topics/table.ts';
+import { instancesOf } from './topics/tiers.ts';
 import { topicEvents } from './topics/topic-events.ts';
 import { type Position, type WaitOptions, waitForAny } from './wait/wait-for-any.ts';
 import type { Timer } from './world.ts';
@@ -274,9 +275,7 @@ class NodeStorage implements Storage {
   }
 
   maxBatchBytes({ settings }: Topic): number {
-    const instances = [settings.engine, settings.archive.to].flatMap(
-      (name) => this.#environment.engines.get(name) ?? [],
-    );
+    const instances = instancesOf(settings).flatMap((name) => this.#environment.engines.get(name) ?? []);
     return Math.min(...instances.map(({ capabilities }) => capabilities.maxBatchBytes));
   }
 
@@ -316,7 +315,7 @@ class NodeStorage implements Storage {
   async sharePolicy(policy: TopicPolicy, { protectData = false }: PolicyOptions = {}): Promise<void> {
     checkPolicy(policy, this.#environment.engines);
     for (const settings of [policy.defaults, ...policy.rules.map(({ overrides }) => overrides)])
-      checkEnginesEverywhere(settings, this.#environment.cluster);
+      await checkAllNodesSupport(settings, this.#environment);
     if (protectData) this.#refuseRiskyPolicy(await this.#table.currentRows(), policy);
     if (this.#cluster.sharedPolicy === undefined) this.#applyPolicy(policy);
     else await this.#cluster.sharedPolicy.set(policy);

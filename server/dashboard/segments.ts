@@ -99,7 +99,11 @@ function MoveForm({ topic, altered, engines }: AlterProps & Engines): View {
     help: 'Clients are not interrupted. Sealed segments move too, unless the new engine is less durable.',
   });
   const targets = engines.filter(({ instance }) =>
-    [topic.settings.engine, topic.settings.archive.to].includes(instance),
+    [
+      topic.settings.engine,
+      topic.settings.archive.to,
+      ...(topic.settings.archive.tiers ?? []).map(({ to }) => to),
+    ].includes(instance),
   );
   return card(
     'Move to another engine',

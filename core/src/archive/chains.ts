@@ -1,9 +1,11 @@
 /** Reads from Meta the parts of segment chains that are stored on one instance. */
+
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
 import { isStorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
-import { rowsOf } from '../meta/rows-of.ts';
+import { pagesOf, rowsOf } from '../meta/rows-of.ts';
 import { chainPrefix, type HeadRow, headCodec, type SegmentRow, segmentCodec } from '../shard/chain.ts';
+import { withoutReplaced } from './join-tiers.ts';
 import type { ArchivedSegment } from './manifest.ts';
 
 /**
@@ -18,14 +20,27 @@ export function shardNameOf(key: string): string {
   return `${topicId}/${shard}`;
 }
 
-/** Names of all shards that have a sealed segment on the instance. */
-export async function shardsOn(meta: Meta, instance: string): Promise<Set<string>> {
-  const found = new Set<string>();
-  for await (const { key, value } of rowsOf(meta, 'chain/')) {
-    const row = segmentCodec.decode(value, key);
-    if (row.instance === instance && row.state === 'SEALED') found.add(shardNameOf(key));
+/**
+ * The names of all shards that have a segment for the instance's manifest. If a move from another archive waits for
+ * that manifest, `movesUpTo` is the revision at which the listing began, otherwise 0.
+ */
+export async function shardsOn(meta: Meta, instance: string): Promise<{ names: Set<string>; movesUpTo: number }> {
+  const names = new Set<string>();
+  let revision: number | undefined;
+  let movesUpTo = 0;
+  for await (const page of pagesOf(meta, { prefix: 'chain/' })) {
+    revision ??= page.revision;
+    for (const { key, value } of page.entries) {
+      const row = segmentCodec.decode(value, key);
+      if (isListed(row, instance)) names.add(shardNameOf(key));
+      if (row.movedTo === instance) movesUpTo = revision;
+    }
   }
-  return found;
+  return { names, movesUpTo };
+}
+
+function isListed(row: SegmentRow, instance: string): boolean {
+  return row.instance === instance && (row.state === 'SEALED' || row.movedTo !== undefined);
 }
 
 /** The heads of all shards. */
@@ -36,8 +51,9 @@ export async function headsOf(meta: Meta): Promise<Map<string, HeadRow>> {
 }
 
 /**
- * The sealed segments of a shard on an instance, in order, with their locations. Locations in `known` are reused. A
- * segment that has been deleted in the meantime is left out.
+ * The sealed segments of a shard on an instance, in order, with their locations. This includes those that have moved to
+ * an archive whose manifest does not list them yet. Locations in `known` are reused. A segment that has been deleted in
+ * the meantime is left out.
  */
 export async function segmentsOn(
   meta: Meta,
@@ -74,9 +90,11 @@ async function sealedRows(meta: Meta, name: string, instance: string): Promise<S
     const rows: SegmentRow[] = [];
     for await (const { key, value } of rowsOf(meta, chainPrefix(topicId, Number(shard)))) {
       const row = segmentCodec.decode(value, key);
-      if (row.instance === instance && row.state === 'SEALED') rows.push(row);
+      if (isListed(row, instance)) rows.push(row);
     }
     rows.sort((a, b) => a.base - b.base);
+    // the source of a move overlaps its own copy if that has moved back here
+    if (rows.some((row) => row.movedTo !== undefined)) return withoutReplaced(rows);
     const hasNoOverlap = rows.every((row, index) => row.base >= (rows[index - 1]?.end ?? 0));
     if (hasNoOverlap || attempt === MAX_ATTEMPTS) return rows;
   }

@@ -8,6 +8,8 @@ export interface ManifestRow {
   readonly durable: readonly DurableManifest[];
   /** Documents below this number have been deleted, except those of `durable`. */
   readonly cleared: number;
+  /** The newest manifest reflects all moves from other archives that were committed up to this Meta revision. */
+  readonly movesUpTo?: number;
 }
 
 export interface DurableManifest {
@@ -21,10 +23,10 @@ export interface DurableManifest {
 
 export const NEW_MANIFESTS: ManifestRow = { next: 1, durable: [], cleared: 1 };
 
-export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, ({ next, durable, cleared }) => {
+export const manifestRowCodec: RowCodec<ManifestRow> = rowCodec('A', 1, ({ next, durable, cleared, movesUpTo }) => {
   if (!Number.isSafeInteger(next) || !Number.isSafeInteger(cleared) || !Array.isArray(durable))
     throw new Error('a field is missing');
-  return { next, durable, cleared } as ManifestRow; // every field was checked above
+  return { next, durable, cleared, ...(typeof movesUpTo === 'number' && { movesUpTo }) } as ManifestRow; // every field was checked above
 });
 
 export function manifestKey(instance: string): string {

@@ -4,6 +4,7 @@
  * recorded in Meta. A segment may be deleted only if the newest manifest that may be in the store does not list it, so
  * that a restore from that manifest finds every segment it lists.
  */
+
 import { createHash } from 'node:crypto';
 import type { Topic } from '../adapter.ts';
 import type { ArchivePlace, ArchiveShelf } from '../engine.ts';
@@ -11,6 +12,7 @@ import { type ErrorJson, errorToJson, StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import { NEW_HEAD } from '../shard/chain.ts';
 import { asStorageError } from '../shard/failure.ts';
+import { isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Counter, Random } from '../world.ts';
 import { headsOf, segmentsOn, shardsOn } from './chains.ts';
 import { type ArchivedSegment, type ArchivedTopic, encodeDocument, paginate } from './manifest.ts';
@@ -70,6 +72,8 @@ export class ManifestUpdater {
   #topicsChanged = false;
   /** The segments listed by any manifest that may be the newest in the store; `undefined`: not known yet. */
   #listed: Set<string> | undefined;
+  /** The Meta revision up to which all moves from other archives have been reported or read. */
+  #movesUpTo = 0;
   #writing = false;
   #newest: DurableManifest | undefined;
   #error: StorageError | undefined;
@@ -83,6 +87,12 @@ export class ManifestUpdater {
   /** Call when a shard has gained or lost a segment on the instance. */
   touch(shard: string): void {
     if (this.#touched !== 'all') this.#touched.add(shard);
+  }
+
+  /** Call, in the order of revisions, when a segment has moved here from another archive. */
+  movedIn(shard: string, revision: number): void {
+    this.touch(shard);
+    this.#movesUpTo = Math.max(this.#movesUpTo, revision);
   }
 
   /** Call when a shard's log start has moved, possibly into the middle of a segment. */
@@ -167,7 +177,7 @@ export class ManifestUpdater {
   async #write(touched: ReadonlySet<string> | 'all'): Promise<void> {
     const { meta, clock, instance, cluster, shelf, written } = this.#options;
     const writtenAt = Math.floor(clock.wall());
-    await this.#readChains(touched);
+    const movesUpTo = await this.#readChains(touched);
     const topics = await this.#collectTopics();
     const digest = digestOf(topics);
     const found = await meta.get(manifestKey(instance));
@@ -176,6 +186,7 @@ export class ManifestUpdater {
     // a document after the newest known manifest may have been written without being recorded
     const isKnown = newest !== undefined && row.next === newest.number + 1 && newest.digest === digest;
     if (isKnown || (newest === undefined && row.next === 1 && topics.length === 0)) {
+      if (movesUpTo > (row.movesUpTo ?? 0)) await this.#commit({ ...row, movesUpTo }, found?.revision ?? 0);
       this.#newest = newest;
       this.#listed = idsOf(topics);
       return;
@@ -200,17 +211,22 @@ export class ManifestUpdater {
     const made: DurableManifest = { number, pages: pages.length - 1, writtenAt, digest };
     const durable = [...row.durable, made].slice(-MANIFESTS_KEPT);
     const cleared = await this.#deleteOldManifests(row.cleared, durable);
-    await this.#commit({ next: number + 1, durable, cleared }, taken);
+    await this.#commit({ next: number + 1, durable, cleared, ...(movesUpTo > 0 && { movesUpTo }) }, taken);
     this.#newest = made;
     this.#listed = idsOf(topics);
     this.#dueAt = clock.monotonic() + pages.length * this.#options.intervalMs;
     written.value++;
   }
 
-  /** Reads the chains of shards that have changed. */
-  async #readChains(touched: ReadonlySet<string> | 'all'): Promise<void> {
+  /**
+   * Reads the chains of shards that have changed.
+   * @returns the revision up to which they include all moves from other archives
+   */
+  async #readChains(touched: ReadonlySet<string> | 'all'): Promise<number> {
     const { meta, instance, shelf } = this.#options;
-    const names = touched === 'all' ? await shardsOn(meta, instance) : touched;
+    const reported = this.#movesUpTo;
+    const { names, movesUpTo } = touched === 'all' ? await shardsOn(meta, instance) : { names: touched, movesUpTo: 0 };
+    this.#movesUpTo = Math.max(this.#movesUpTo, movesUpTo);
     if (touched === 'all') for (const name of this.#shards.keys()) if (!names.has(name)) this.#shards.delete(name);
     for (const name of names) {
       const known = new Map<string, ArchivePlace>(this.#shards.get(name)?.map(({ id, place }) => [id, place]));
@@ -218,6 +234,7 @@ export class ManifestUpdater {
       if (segments.length > 0) this.#shards.set(name, segments);
       else this.#shards.delete(name);
     }
+    return Math.max(reported, movesUpTo);
   }
 
   /** The topics that have segments on the instance or are configured to archive to it. */
@@ -234,7 +251,7 @@ export class ManifestUpdater {
         const segments = (this.#shards.get(shardName) ?? []).filter(({ end }) => end > logStart);
         return { shard, epoch, logStart, reserved, nextSeq, segments };
       });
-      if (settings.archive.to !== instance && shards.every(({ segments }) => segments.length === 0)) continue;
+      if (!isArchiveTier(settings, instance) && shards.every(({ segments }) => segments.length === 0)) continue;
       gathered.push({ name, id, shardCount, settings, shards: shards.filter(({ nextSeq }) => nextSeq > 1) });
     }
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));

@@ -173,8 +173,9 @@ export class Manifests {
     }
   }
 
-  #segmentChanged({ key, value }: MetaPut): void {
-    const { state, instance } = segmentCodec.decode(value, key);
+  #segmentChanged({ key, value, revision }: MetaPut): void {
+    const { state, instance, movedTo } = segmentCodec.decode(value, key);
+    if (movedTo !== undefined) this.#updaters.get(movedTo)?.movedIn(shardNameOf(key), revision);
     if (state === 'SEALED' || state === 'DELETING' || state === 'LOST')
       this.#updaters.get(instance)?.touch(shardNameOf(key));
   }

@@ -4,6 +4,7 @@
  * the restore marker to Meta -> the engine's own rows -> chains -> each topic's row, which makes the topic visible ->
  * delete the marker. A node refuses to start while the marker exists.
  */
+
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import type { ArchiveReader } from '../engine.ts';
 import { isStorageError, StorageError } from '../errors.ts';
@@ -12,7 +13,9 @@ import type { Meta, MetaMutation } from '../meta/port.ts';
 import { headCodec, headKey, liveKey, segmentCodec, segmentKey } from '../shard/chain.ts';
 import { mergeOverrides } from '../topics/settings.ts';
 import { topicCodec, topicKey } from '../topics/table.ts';
+import { usableColderTiers } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
+import { joinTiers, segmentsIn, tierLookup } from './join-tiers.ts';
 import type { ArchivedSegment, ArchivedTopic, ArchiveManifest } from './manifest.ts';
 import { type ManifestRow, manifestKey, manifestRowCodec } from './manifest-row.ts';
 import { manifestNumbers } from './open-archive.ts';
@@ -33,6 +36,8 @@ export interface RestoreOptions {
   readonly manifest: ArchiveManifest;
   /** The name of the archive's instance in the new cluster. */
   readonly instance: string;
+  /** The other tiers of the archive's topics, each with its own store and manifest. */
+  readonly otherTiers?: readonly Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>[];
   /** The names of all instances of the new cluster. */
   readonly engines: ReadonlySet<string>;
   /** The instance for topics whose original instance is not in `engines`. */
@@ -67,6 +72,14 @@ export interface RestoredShard {
   readonly holes: readonly { readonly base: number; readonly end: number }[];
 }
 
+type Tier = Pick<RestoreOptions, 'reader' | 'manifest' | 'instance'>;
+
+interface AdoptedTier extends Tier {
+  readonly incarnation: string;
+  /** The ids of the segments that the manifest lists but the store does not have. */
+  readonly lost: ReadonlySet<string>;
+}
+
 /** The maximum number of rows per commit. */
 const MAX_ROWS = 100;
 const ADOPT_BATCH_SIZE = 1000;
@@ -80,38 +93,39 @@ export async function refuseHalfRestored(meta: Meta): Promise<void> {
 
 /** @throws TOPIC_EXISTS, INSTANCE_CHANGED, RESTORE_UNFINISHED, IO_ERROR, CORRUPT */
 export async function restoreArchive(options: RestoreOptions): Promise<RestoreReport> {
-  const { meta, random, reader, manifest, instance } = options;
+  const { meta, random } = options;
   const isResuming = await begin(options);
-  // take over the store before listing it, so that its former cluster can no longer delete anything
-  await reader.adopt(metaOfInstance(meta, instance), []);
-  const { strays, missing } = compareObjects(reader, manifest);
-  for await (const object of strays) options.stray?.(object);
-  const gone = await findLostSegments(options, missing);
-  const existsInStore = ({ id }: ArchivedSegment): boolean => !gone.has(id);
-  const incarnation = await adoptAll(options, existsInStore);
-  const elapsedMs = options.clock.wall() - manifest.writtenAt;
-  await putManifestRow(options);
+  const tiers: AdoptedTier[] = [];
+  for (const tier of tiersOf(options)) tiers.push(await adoptTier({ ...options, ...tier }));
+  const tierOf = tierLookup(tiers);
+  const joined = joinTiers(tiers, (segment) => !tierOf(segment).lost.has(segment.id));
   const topics: RestoredTopic[] = [];
-  for (const topic of manifest.topics) {
-    options.progress?.('topics', topics.length, manifest.topics.length);
+  for (const { topic, newest } of joined) {
+    options.progress?.('topics', topics.length, joined.length);
+    const elapsedMs = options.clock.wall() - newest.manifest.writtenAt;
     const chains = Array.from({ length: topic.shardCount }, (_, shard) =>
       restoredChain(
         topic.shards.find((candidate) => candidate.shard === shard),
-        { topicId: topic.id, shard, instance, incarnation, elapsedMs, existsInStore },
+        { topicId: topic.id, shard, elapsedMs, tierOf },
       ),
     );
-    const engine = settingsFor(topic, options).engine;
-    topics.push({ name: topic.name, engine, shards: chains.map(reportOf) });
+    const settings = settingsFor(topic, newest.instance, options);
+    topics.push({ name: topic.name, engine: settings.engine, shards: chains.map(reportOf) });
     if (isResuming && (await meta.get(topicKey(topic.name))) !== undefined) continue; // created by the previous attempt
     for (const [shard, chain] of chains.entries()) await putChain(options, topic.id, shard, chain);
-    await putTopic(options, topic);
+    await putTopic(options, { ...topic, settings });
   }
   await meta.commit({ id: random.uuid(), deletes: [RESTORE_MARKER_KEY] });
   return { topics };
 }
 
+function tiersOf({ reader, manifest, instance, otherTiers = [] }: RestoreOptions): Tier[] {
+  return [{ reader, manifest, instance }, ...otherTiers];
+}
+
 /** @returns whether this resumes an earlier attempt at the same restore. */
-async function begin({ meta, random, manifest, instance, reader }: RestoreOptions): Promise<boolean> {
+async function begin(options: RestoreOptions): Promise<boolean> {
+  const { meta, random, manifest, instance, reader } = options;
   const marker: RestoreMarker = { cluster: reader.cluster, manifest: manifest.number, instance };
   const found = await meta.get(RESTORE_MARKER_KEY);
   if (found !== undefined) {
@@ -120,7 +134,7 @@ async function begin({ meta, random, manifest, instance, reader }: RestoreOption
       throw restoreUnfinishedError(before);
     return true;
   }
-  for (const { name } of manifest.topics)
+  for (const { name } of tiersOf(options).flatMap((tier) => tier.manifest.topics))
     if ((await meta.get(topicKey(name))) !== undefined)
       throw new StorageError('TOPIC_EXISTS', `topic ${name} already exists`, {
         hint: 'Restore into a new data directory, specified with --data',
@@ -133,6 +147,18 @@ async function begin({ meta, random, manifest, instance, reader }: RestoreOption
   if (!result.ok)
     throw new StorageError('META_GUARD_FAILED', 'another restore has begun', { where: RESTORE_MARKER_KEY });
   return false;
+}
+
+async function adoptTier(options: RestoreOptions): Promise<AdoptedTier> {
+  const { meta, reader, manifest, instance } = options;
+  // take over the store before listing it, so that its former cluster can no longer delete anything
+  await reader.adopt(metaOfInstance(meta, instance), []);
+  const { strays, missing } = compareObjects(reader, manifest);
+  for await (const object of strays) options.stray?.(object);
+  const lost = await findLostSegments(options, missing);
+  const incarnation = await adoptAll(options, ({ id }) => !lost.has(id));
+  await putManifestRow(options);
+  return { reader, manifest, instance, incarnation, lost };
 }
 
 /** A listing may lag, so an object in `missing` counts as lost only if it cannot be opened either. */
@@ -203,7 +229,7 @@ async function putChain(
 async function putTopic(options: RestoreOptions, topic: ArchivedTopic): Promise<void> {
   const { meta, random } = options;
   const { id, name, shardCount } = topic;
-  const { shards: _fixed, ...overrides } = mergeOverrides({}, settingsFor(topic, options));
+  const { shards: _fixed, ...overrides } = mergeOverrides({}, topic.settings);
   const mutation: MetaMutation = {
     id: random.uuid(),
     guards: [{ key: topicKey(name), revision: 0 }],
@@ -220,21 +246,24 @@ async function putTopic(options: RestoreOptions, topic: ArchivedTopic): Promise<
  * Keeps the settings that were in effect, so that the new cluster's rules (a shorter retention, for instance) do not
  * affect restored data.
  */
-function settingsFor({ settings }: ArchivedTopic, options: RestoreOptions): TopicSettings {
-  const { manifest, instance, engines, defaultEngine } = options;
-  const renamed = (name: string): string | undefined => {
-    if (name === manifest.instance) return instance;
-    return engines.has(name) ? name : undefined;
-  };
+function settingsFor({ settings }: ArchivedTopic, instance: string, options: RestoreOptions): TopicSettings {
+  const { engines, defaultEngine } = options;
+  const renamed = (name: string): string | undefined =>
+    tiersOf(options).find(({ manifest }) => manifest.instance === name)?.instance ??
+    (engines.has(name) ? name : undefined);
   const known = renamed(settings.engine);
   const engine = known ?? defaultEngine;
   // archived data stays in the archive until the setting is changed
   const to = renamed(settings.archive.to) ?? instance;
+  const colder = settings.archive.tiers?.map((tier) => ({ ...tier, to: renamed(tier.to) ?? tier.to }));
+  const tiers =
+    colder &&
+    usableColderTiers({ engine, archive: { ...settings.archive, to, tiers: colder } }, (name) => engines.has(name));
   return {
     ...settings,
     engine,
     engineSettings: known === undefined ? {} : settings.engineSettings,
-    archive: { ...settings.archive, to: to === engine ? NO_ARCHIVE : to },
+    archive: { ...settings.archive, to: to === engine ? NO_ARCHIVE : to, ...(tiers && { tiers }) },
   };
 }
 
@@ -248,8 +277,4 @@ function reportOf({ head, rows }: RestoredChain, shard: number): RestoredShard {
     bytes: sealedRows.reduce((sum, row) => sum + row.bytes, 0),
     holes: rows.filter(({ state }) => state === 'LOST').map(({ base, end }) => ({ base, end })),
   };
-}
-
-function segmentsIn({ topics }: ArchiveManifest): ArchivedSegment[] {
-  return topics.flatMap(({ shards }) => shards.flatMap(({ segments }) => segments));
 }

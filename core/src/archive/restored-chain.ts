@@ -1,12 +1,14 @@
 /** Rebuilds a shard's chain from an archive alone. Pure. */
 import { MAX_OFFSET } from '../batch/check.ts';
 import { type HeadRow, NEW_HEAD, type SegmentRow, segmentId } from '../shard/chain.ts';
-import type { ArchivedSegment, ArchivedShard } from './manifest.ts';
+import type { JoinedShard } from './join-tiers.ts';
+import type { ArchivedSegment } from './manifest.ts';
 
 export interface RestoredChain {
   readonly head: HeadRow;
   /**
    * The rows cover `head.logStart` to `head.reserved` without gaps. Ranges that are not in the archive are marked lost.
+   * They are followed by the segments that are to be deleted.
    */
   readonly rows: readonly SegmentRow[];
 }
@@ -14,11 +16,9 @@ export interface RestoredChain {
 export interface RestoredChainOptions {
   readonly topicId: string;
   readonly shard: number;
-  readonly instance: string;
-  readonly incarnation: string;
   /** Time since the manifest was written, in ms. More records may have been appended during it. */
   readonly elapsedMs: number;
-  existsInStore(segment: ArchivedSegment): boolean;
+  tierOf(segment: ArchivedSegment): Pick<SegmentRow, 'instance' | 'incarnation'>;
 }
 
 /** An upper bound on a shard's append rate. */
@@ -32,26 +32,25 @@ const SEQ_GAP: number = 1 << 20;
  * New offsets, epochs and segments are numbered above anything the old cluster may have assigned, so that no client
  * confuses old and new. The skipped range becomes an offset gap.
  */
-export function restoredChain(found: ArchivedShard | undefined, options: RestoredChainOptions): RestoredChain {
+export function restoredChain(found: JoinedShard | undefined, options: RestoredChainOptions): RestoredChain {
   const { shard, epoch, reserved, nextSeq, logStart, segments } = found ?? { ...NEW_HEAD, ...options, segments: [] };
   const grown = reserved + Math.max(OFFSET_STEP, MAX_OFFSETS_PER_MS * Math.max(0, options.elapsedMs));
   const next = Math.min(Math.ceil(grown / OFFSET_STEP) * OFFSET_STEP, MAX_OFFSET);
   let seq = nextSeq;
-  const offsetGap = (base: number, end: number, from: number): SegmentRow => {
+  const offsetGap = ({ end: base, epoch, instance, incarnation }: SegmentRow, end: number): SegmentRow => {
     const id = segmentId(options.topicId, shard, seq);
     const times = { minTs: -1, maxTs: -1, appendMaxTs: segments.at(-1)?.appendMaxTs ?? 0 };
-    const { instance, incarnation } = options;
-    return { seq: seq++, id, instance, incarnation, state: 'LOST', base, end, epoch: from, bytes: 0, crc: 0, ...times };
+    return { seq: seq++, id, instance, incarnation, state: 'LOST', base, end, epoch, bytes: 0, crc: 0, ...times };
   };
   const rows: SegmentRow[] = [];
   for (const segment of segments) {
-    if (!options.existsInStore(segment)) continue;
     const before = rows.at(-1);
-    if (before !== undefined && before.end < segment.base) rows.push(offsetGap(before.end, segment.base, before.epoch));
+    if (before !== undefined && before.end < segment.base) rows.push(offsetGap(before, segment.base));
     rows.push(toSealedRow(segment, options));
   }
   const last = rows.at(-1);
-  if (last !== undefined) rows.push(offsetGap(last.end, next, last.epoch));
+  if (last !== undefined) rows.push(offsetGap(last, next));
+  for (const segment of found?.replaced ?? []) rows.push({ ...toSealedRow(segment, options), state: 'DELETING' });
   const head: HeadRow = {
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), epoch) + EPOCH_GAP,
     owner: 0,
@@ -62,9 +61,8 @@ export function restoredChain(found: ArchivedShard | undefined, options: Restore
   return { head, rows };
 }
 
-function toSealedRow(
-  { place: _, ...segment }: ArchivedSegment,
-  { instance, incarnation }: RestoredChainOptions,
-): SegmentRow {
+function toSealedRow(archived: ArchivedSegment, { tierOf }: RestoredChainOptions): SegmentRow {
+  const { place: _, ...segment } = archived;
+  const { instance, incarnation } = tierOf(archived);
   return { ...segment, instance, incarnation, state: 'SEALED', archived: true };
 }

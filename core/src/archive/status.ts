@@ -1,10 +1,12 @@
 /** Archiving status for operators and metrics: segments that are waiting, being moved or archived. */
-import { NO_ARCHIVE } from '../adapter.ts';
+
+import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
 import { type ErrorJson, errorToJson } from '../errors.ts';
 import type { SegmentRow } from '../shard/chain.ts';
 import type { ShardLog } from '../shard/log.ts';
 import { type Moving, mayMove } from '../shard/moves.ts';
-import { targetInstanceOf } from '../shard/tiering.ts';
+import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
+import { archiveTiers } from '../topics/tiers.ts';
 import type { Metrics } from '../world.ts';
 import type { ManifestStatus } from './manifest-updater.ts';
 
@@ -27,6 +29,8 @@ export interface ShardArchiveStatus {
   readonly moving?: Moving;
   readonly failed?: ErrorJson & { readonly to: string; readonly retryInMs: number };
   readonly archived: Amount;
+  /** The archived segments in each tier, if the topic has several tiers. */
+  readonly tiers?: readonly (Amount & { readonly to: string })[];
   /** Local copies kept for readers. */
   readonly copies: Amount;
 }
@@ -61,17 +65,15 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
   const waiting = log.rows.filter(waits);
   const archived = log.rows.filter((row) => row.archived === true && row.state === 'SEALED');
   if (archive.to === NO_ARCHIVE && waiting.length === 0 && archived.length === 0) return undefined;
-  const due = waiting.filter((row) => row.archived !== true).map((row) => row.appendMaxTs + archive.after);
+  const due = waiting.flatMap((row) => dueSince(row, topic.settings) ?? []);
   const { moving, failure } = moves;
+  const tiers = archiveTiers(topic.settings);
   return {
     topic: topic.name,
     shard: log.index,
     to: archive.to,
     waiting: amountOf(waiting),
-    lagMs:
-      archive.to === NO_ARCHIVE || due.length === 0
-        ? 0
-        : Math.max(0, wall - due.reduce((oldest, at) => Math.min(oldest, at))),
+    lagMs: due.length === 0 ? 0 : Math.max(0, wall - due.reduce((oldest, at) => Math.min(oldest, at))),
     ...(moving === undefined ? {} : { moving }),
     ...(failure === undefined
       ? {}
@@ -83,8 +85,18 @@ function shardStatus(log: ShardLog): ShardArchiveStatus | undefined {
           },
         }),
     archived: amountOf(archived),
+    ...(tiers.length > 1 && {
+      tiers: tiers.map(({ to }) => ({ to, ...amountOf(archived.filter((row) => row.instance === to)) })),
+    }),
     copies: amountOf(log.deleting.filter((row) => row.kept === true)),
   };
+}
+
+/** When a waiting segment became due for the next tier. Undefined if it waits because its tier was removed. */
+function dueSince(row: SegmentRow, settings: TopicSettings): number | undefined {
+  const schedule = scheduleOf(row, settings);
+  const current = schedule.findIndex(({ to }) => to === row.instance);
+  return current < 0 && row.archived === true ? undefined : schedule[current + 1]?.at;
 }
 
 /** A scrape reads several gauges in a row, so one scan of the shards is cached for all of them. */

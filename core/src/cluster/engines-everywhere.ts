@@ -1,6 +1,29 @@
 import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
-import type { Cluster } from './cluster.ts';
+import type { Meta } from '../meta/port.ts';
+import { type Cluster, findNodeWithout } from './cluster.ts';
+
+/**
+ * Checks that all nodes can apply these settings. An older release ignores `archive.tiers`: it would move cold segments
+ * back to `archive.to`, and drop the setting when it alters the topic.
+ * @throws ENGINE_UNKNOWN, NOT_SUPPORTED
+ */
+export async function checkAllNodesSupport(
+  overrides: TopicOverrides,
+  { cluster, meta }: { readonly cluster: Cluster | undefined; readonly meta: Meta },
+): Promise<void> {
+  checkEnginesEverywhere(overrides, cluster);
+  if (cluster === undefined || (overrides.archive?.tiers ?? []).length === 0) return;
+  const older = await findNodeWithout(meta, 'archive-tiers');
+  if (older !== undefined)
+    throw new StorageError(
+      'NOT_SUPPORTED',
+      `node ${older} runs an older release, which does not support archive.tiers`,
+      {
+        hint: 'Upgrade or remove that node first',
+      },
+    );
+}
 
 /**
  * Checks that all nodes have the topic's engines, since a node that lacks one is not ready. Only engines named in this
@@ -8,8 +31,8 @@ import type { Cluster } from './cluster.ts';
  * topics.
  * @throws ENGINE_UNKNOWN
  */
-export function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cluster | undefined): void {
-  for (const name of [engine, archive?.to]) {
+function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cluster | undefined): void {
+  for (const name of [engine, archive?.to, ...(archive?.tiers ?? []).map(({ to }) => to)]) {
     if (typeof name !== 'string' || name === NO_ARCHIVE) continue;
     const lacking = [...(cluster?.nodes() ?? [])]
       .filter(([, { state, instances }]) => state === 'up' && instances?.includes(name) === false)

@@ -1,19 +1,21 @@
 /** Keeps the records of node-local engines off disposable brokers, whose disks may vanish at any time. */
+
 import type { TopicSettings } from '../adapter.ts';
 import { StorageError } from '../errors.ts';
 import type { Meta } from '../meta/port.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { instancesOf } from '../topics/tiers.ts';
 import { readDisposableIds } from './disposable-rows.ts';
 import { hasRole, type RegisteredNode } from './roles.ts';
 
 const HINT = 'Use an engine that all nodes reach, such as the journal or S3, or add a broker without node.disposable';
 
-/** The topic's engine or archive, if it stores records on the shard's owner. */
+/** The topic's engine or archive tier, if it stores records on the shard's owner. */
 export function localInstanceOf(
-  { engine, archive }: TopicSettings,
+  settings: TopicSettings,
   engines: ReadonlyMap<string, EngineInstance>,
 ): string | undefined {
-  return [engine, archive.to].find((name) => engines.get(name)?.capabilities.placement === 'node');
+  return instancesOf(settings).find((name) => engines.get(name)?.capabilities.placement === 'node');
 }
 
 /**

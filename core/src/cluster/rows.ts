@@ -59,7 +59,7 @@ export interface NodeRow extends NodeTraits {
 }
 
 export const NODES = 'node/';
-export const NODE_FEATURES: readonly string[] = ['disposable', 'direct-writes'];
+export const NODE_FEATURES: readonly string[] = ['disposable', 'direct-writes', 'archive-tiers'];
 
 export const nodeCodec: RowCodec<NodeRow> = rowCodec('N', 1, (json) => {
   const { session, state } = json;

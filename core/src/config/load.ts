@@ -3,6 +3,7 @@ import { NO_ARCHIVE } from '../adapter.ts';
 import { RobustError } from '../errors.ts';
 import { type LoadedPlugin, loadBroker, loadEngine, type PluginTable } from '../plugin/load.ts';
 import type { JsonSchema } from '../plugin/schema.ts';
+import { MAX_COLDER_TIERS } from '../topics/tiers.ts';
 import { clusterIssues } from './cluster-schema.ts';
 import type { Config, ConfiguredBroker, ConfiguredEngine, CoreValues } from './config.ts';
 import { findConflicts } from './conflicts.ts';
@@ -332,11 +333,12 @@ function unknownEngines(draft: Draft, values: CoreValues): ConfigIssue[] {
   const uses = topicSettingsPaths(values).flatMap((place): Path[] => [
     [...place, 'engine'],
     [...place, 'archive', 'to'],
+    ...Array.from({ length: MAX_COLDER_TIERS }, (_, index) => [...place, 'archive', 'tiers', index, 'to']),
   ]);
   return uses.flatMap((path): ConfigIssue[] => {
     const name = draft.get(path);
     if (typeof name !== 'string' || names.includes(name)) return [];
-    if (name === NO_ARCHIVE && path.at(-1) === 'to') return [];
+    if (name === NO_ARCHIVE && path.at(-2) === 'archive') return [];
     const hint = didYouMean(name, names);
     return [
       {

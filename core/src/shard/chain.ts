@@ -56,6 +56,11 @@ export interface SegmentRow {
   readonly deleteAfter?: number;
   /** For a DELETING segment: it has the same content as its replacement, and readers prefer it while it exists. */
   readonly kept?: boolean;
+  /**
+   * For a DELETING segment that was moved between two archives: the target instance, until its manifest lists the
+   * replacement. Meanwhile this segment is kept, and stays in the manifest of its own instance.
+   */
+  readonly movedTo?: string;
   /** The segment was archived because of its age. It moves back when the topic is no longer archived. */
   readonly archived?: boolean;
   /** The shard state at `end` in base64, if it is small. Avoids replaying the segment before appends can continue. */

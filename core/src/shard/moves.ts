@@ -1,4 +1,4 @@
-/** Moves sealed segments to where they belong: into the archive, back from it, or to their topic's new engine. */
+/** Moves sealed segments to where they belong: into an archive tier, back from it, or to their topic's new engine. */
 
 import type { TopicSettings } from '../adapter.ts';
 import { Pace } from '../async/pace.ts';
@@ -6,6 +6,7 @@ import { dropExpired } from '../compaction/drop-expired.ts';
 import { deletionTime } from '../deletion-clock.ts';
 import type { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { isArchiveTier } from '../topics/tiers.ts';
 import { isWeaker } from '../topics/validate.ts';
 import { AbortedIndex, abortedIn } from '../transactions/aborted.ts';
 import { Backoffs } from './backoffs.ts';
@@ -156,5 +157,5 @@ export function mayMove(
   const from = engines.get(row.instance);
   const to = engines.get(target);
   if (from === undefined || to === undefined) return false;
-  return row.archived === true || target === settings.archive.to || !isWeaker(to, from);
+  return row.archived === true || isArchiveTier(settings, target) || !isWeaker(to, from);
 }

@@ -148,7 +148,7 @@ export async function sweepDeleting(log: LogView, unwanted?: SegmentRow): Promis
     if (put !== undefined) delegated.set(row, put);
   }
   const due = log.deleting
-    .filter((row) => isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
+    .filter((row) => row.movedTo === undefined && isDue(row) && (delegated.has(row) || environment.mayDelete(row)))
     .slice(0, MAX_DELETED);
   const done: SegmentRow[] = [];
   for (const row of due) {

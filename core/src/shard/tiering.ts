@@ -1,8 +1,10 @@
 /**
  * Pure functions that decide from the topic's settings where a shard's sealed segments belong: on the topic's engine
- * or, once they are old enough, in its archive.
+ * or, once they are old enough, in one of its archive tiers.
  */
+
 import { NO_ARCHIVE, type TopicSettings } from '../adapter.ts';
+import { archiveTiers, isArchiveTier } from '../topics/tiers.ts';
 import type { SegmentRow } from './chain.ts';
 import { adjacentRuns } from './grouping.ts';
 
@@ -14,22 +16,42 @@ export interface Move {
   readonly archives: boolean;
 }
 
+/** Cold storage classes bill a minimum size and a request for each object, so smaller segments are merged. */
+const SMALL_SEGMENT_BYTES: number = 1024 * 1024;
+/** Small segments wait up to this fraction of a colder tier's age, to move there together. */
+const MERGE_WINDOW_FRACTION = 1 / 8;
+/** A segment is about to expire in this last fraction of its retention time, but at most in its last day. */
+const EXPIRING_FRACTION = 1 / 10;
+const MAX_EXPIRING_MS = 86_400_000;
+
 /** The instance on which a sealed segment should be stored now. */
 export function targetInstanceOf(row: SegmentRow, settings: TopicSettings, wall: number): string {
-  const { archive, engine } = settings;
-  if (archive.to === NO_ARCHIVE) return engine;
-  // an archived segment stays archived, even if `after` has been raised since
-  if (row.instance === archive.to) return archive.to;
-  return isDue(row, settings, wall) ? archive.to : engine;
+  // in a compacted topic only compacted segments are archived, since the others will be rewritten soon
+  const isReady = settings.cleanup === 'delete' || row.compacted === true;
+  const isDue = ({ to, at }: ScheduledMove): boolean =>
+    isReady && at <= wall && (to === settings.archive.to || !isExpiring(row, settings, wall));
+  // a segment stays in its tier, even if the tier's age has been raised since
+  return scheduleOf(row, settings).findLast((move) => move.to === row.instance || isDue(move))?.to ?? settings.engine;
 }
 
-/**
- * Whether a segment is old enough to archive. In a compacted topic only compacted segments are archived, since the
- * others will be rewritten soon.
- */
-export function isDue(row: SegmentRow, { archive, cleanup }: TopicSettings, wall: number): boolean {
-  if (archive.to === NO_ARCHIVE || row.appendMaxTs + archive.after > wall) return false;
-  return cleanup === 'delete' || row.compacted === true;
+export interface ScheduledMove {
+  readonly to: string;
+  /** Wall time in ms. */
+  readonly at: number;
+}
+
+/** When the segment is old enough for each archive tier, from the warmest to the coldest. */
+export function scheduleOf({ appendMaxTs, bytes }: SegmentRow, settings: TopicSettings): ScheduledMove[] {
+  return archiveTiers(settings).map(({ to, after }, index) => {
+    // rounding up makes adjacent small segments due at the same time, so that one move merges them
+    const windowMs = index > 0 && bytes < SMALL_SEGMENT_BYTES ? Math.ceil(after * MERGE_WINDOW_FRACTION) : 1;
+    return { to, at: Math.ceil(appendMaxTs / windowMs) * windowMs + after };
+  });
+}
+
+function isExpiring({ appendMaxTs }: SegmentRow, { retention, cleanup }: TopicSettings, wall: number): boolean {
+  if (retention.ms < 0 || cleanup === 'compact') return false;
+  return appendMaxTs + retention.ms - wall < Math.min(retention.ms * EXPIRING_FRACTION, MAX_EXPIRING_MS);
 }
 
 /**
@@ -50,7 +72,7 @@ export function nextMove(
   const to = rows.map(destinationOf).find((target) => target !== undefined);
   if (to === undefined) return undefined;
   const group = adjacentRuns(rows, (row) => destinationOf(row) === to, settings)[0];
-  return group === undefined ? undefined : { rows: group, to, archives: to === settings.archive.to };
+  return group === undefined ? undefined : { rows: group, to, archives: isArchiveTier(settings, to) };
 }
 
 /** The maximum age of an open segment, capped by the archive delay and the maximum compaction lag. */

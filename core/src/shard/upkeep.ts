@@ -6,6 +6,7 @@ import { compactPass, isCompactionDue } from './compaction.ts';
 import { diskOf, remoteDiskOf } from './environment.ts';
 import { mergeGroup } from './grouping.ts';
 import type { ShardLog } from './log.ts';
+import { releaseMovedSegments } from './moved-segments.ts';
 import { applyRetention, sweepDeleting } from './retention.ts';
 import { type RewriteOptions, rewrite, sweepCopies } from './rewrite.ts';
 
@@ -17,7 +18,10 @@ export async function upkeep(log: ShardLog): Promise<void> {
   if (next !== undefined) return log.handOver(next);
   const { pause } = log.environment;
   if (!pause.isRetentionPaused) await applyRetention(log);
-  if (log.deleting.length > 0) await sweepDeleting(log);
+  if (log.deleting.length > 0) {
+    await releaseMovedSegments(log);
+    await sweepDeleting(log);
+  }
   if (log.open?.row.base === 0) {
     // the shard never had a sealed segment: there is nothing to rewrite, and no unfinished copy to look up in Meta
     log.copiesSwept = true;

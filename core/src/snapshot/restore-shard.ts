@@ -14,6 +14,7 @@ import { type EpochStart, type HeadRow, type SegmentRow, SegmentStats, segmentId
 import { sealedRow } from '../shard/recovery.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { configOn } from '../topics/segment-configs.ts';
+import { isArchiveTier } from '../topics/tiers.ts';
 import type { Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { type SavedSegment, type SavedShard, snapshotDamagedError } from './format.ts';
@@ -146,7 +147,7 @@ class Chain {
       ...sealedRow(row, end, stats, this.#state, now),
       appendMaxTs: row.appendMaxTs,
       ...(epochs.length > 1 && { epochs }),
-      ...(row.instance === topic.settings.archive.to && { archived: true }),
+      ...(isArchiveTier(topic.settings, row.instance) && { archived: true }),
     });
   }
 

@@ -4,6 +4,7 @@
  * -> for each topic its segments, its chains, then its row -> the other rows -> delete the marker. A node refuses to
  * start while the marker exists.
  */
+
 import { RESTORE_MARKER_KEY, restoreMarkerCodec, restoreUnfinishedError } from '../archive/restore-marker.ts';
 import { RobustError } from '../errors.ts';
 import { META_LIMITS, type Meta } from '../meta/port.ts';
@@ -13,6 +14,7 @@ import type { EngineInstance } from '../storage-options.ts';
 import { policyFor, type TopicPolicy } from '../topics/policy.ts';
 import { skipProducerIds } from '../topics/producer-ids.ts';
 import { topicCodec, topicKey, topicOf } from '../topics/table.ts';
+import { isArchiveTier } from '../topics/tiers.ts';
 import type { Clock, Random } from '../world.ts';
 import type { SnapshotFolder } from './folder.ts';
 import { ROW_SHAPE, type SavedTopic, type SnapshotManifest } from './format.ts';
@@ -127,7 +129,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   const { name, id, shards } = saved;
   const row = { id, name, shards: shards.length, overrides: restoredOverrides(saved, policy, engines) };
   const topic = topicOf(row, policy);
-  const { engine, archive } = topic.settings;
+  const { engine } = topic.settings;
   const former = saved.settings.engine;
   const report = { name, internal: topic.internal, shards: shards.length, engine };
   const done = former === engine ? report : { ...report, formerEngine: former };
@@ -138,7 +140,7 @@ async function restoreTopic(saved: SavedTopic, parts: RestoreContext): Promise<T
   }
   if (tries > 0) await deletePartialTopic(id, parts);
   const engineFor = (instance: string): EngineInstance => {
-    const found = engines.get(durableEngine(instance === archive.to ? instance : engine, engines));
+    const found = engines.get(durableEngine(isArchiveTier(topic.settings, instance) ? instance : engine, engines));
     if (found === undefined) throw new Error(`no engine for ${name}`);
     return found;
   };

@@ -1,10 +1,12 @@
 /** Pure functions that compute the settings of a restored topic and the engines for its segments. */
+
 import { isDeepStrictEqual } from 'node:util';
 import { NO_ARCHIVE, type TopicOverrides } from '../adapter.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { internalEngine, isInternal } from '../topics/internal.ts';
 import type { TopicPolicy } from '../topics/policy.ts';
 import { mergeOverrides, resolveSettings } from '../topics/settings.ts';
+import { usableColderTiers } from '../topics/tiers.ts';
 import type { SavedTopic } from './format.ts';
 
 type Engines = ReadonlyMap<string, EngineInstance>;
@@ -26,6 +28,8 @@ export function restoredOverrides(topic: SavedTopic, policy: TopicPolicy, engine
   const { engine, archive, maxMessageBytes } = resolveSettings(name, overrides, policy).settings;
   if (archive.to !== NO_ARCHIVE && (archive.to === engine || !engines.has(archive.to)))
     overrides = mergeOverrides(overrides, { archive: { to: NO_ARCHIVE } });
+  const tiers = usableColderTiers({ engine, archive }, (instance) => engines.has(instance));
+  if (tiers.length < (archive.tiers ?? []).length) overrides = mergeOverrides(overrides, { archive: { tiers } });
   const maxBatchBytes = engines.get(engine)?.capabilities.maxBatchBytes ?? maxMessageBytes;
   return maxMessageBytes > maxBatchBytes ? mergeOverrides(overrides, { maxMessageBytes: maxBatchBytes }) : overrides;
 }
@@ -44,7 +48,8 @@ function differences(was: object, now: object): Record<string, unknown> {
     Object.entries(was).flatMap(([key, value]) => {
       const other = others.get(key);
       if (isDeepStrictEqual(value, other)) return [];
-      const isSection = key !== 'engineSettings' && value instanceof Object && other instanceof Object;
+      const isSection =
+        key !== 'engineSettings' && !Array.isArray(value) && value instanceof Object && other instanceof Object;
       return [[key, isSection ? differences(value, other) : value]];
     }),
   );

@@ -6,7 +6,7 @@ import {
   type Topic,
   type TopicOverrides,
 } from '../adapter.ts';
-import { checkEnginesEverywhere } from '../cluster/engines-everywhere.ts';
+import { checkAllNodesSupport } from '../cluster/engines-everywhere.ts';
 import { refuseLocalTopic } from '../cluster/local-topics.ts';
 import { isStorageError, StorageError } from '../errors.ts';
 import { liveKey } from '../shard/chain.ts';
@@ -21,7 +21,14 @@ import {
 import { mergeOverrides, resolveSettings } from './settings.ts';
 import { checkShardLimit } from './shard-limit.ts';
 import { deletingKey, type TopicRow, type TopicTable, topicCodec, topicKey, topicOf } from './table.ts';
-import { checkInternalCleanup, checkSettings, checkShards, checkTopicName, weakerStorage } from './validate.ts';
+import {
+  checkInternalCleanup,
+  checkSettings,
+  checkShards,
+  checkTiersApply,
+  checkTopicName,
+  weakerStorage,
+} from './validate.ts';
 
 /** Creates, alters and deletes topics. Each change is one commit to Meta, which is then applied to the table. */
 export class TopicChanges {
@@ -105,8 +112,9 @@ export class TopicChanges {
     const overrides = mergeOverrides({}, options.overrides ?? {});
     const { settings } = resolveSettings(name, overrides, this.#table.policy);
     checkSettings(settings, this.#environment.engines);
+    checkTiersApply(overrides, settings);
     if (this.#table.get(name) !== undefined) throw new StorageError('TOPIC_EXISTS', `topic ${name} exists already`);
-    if (!isInternal(name)) checkEnginesEverywhere(overrides, this.#environment.cluster);
+    if (!isInternal(name)) await checkAllNodesSupport(overrides, this.#environment);
     await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, settings.shards);
     const row: TopicRow = { id: this.#environment.random.uuid(), name, shards: settings.shards, overrides };
@@ -164,7 +172,8 @@ export class TopicChanges {
     const changed = topicOf(row, this.#table.policy);
     const { settings } = changed;
     checkSettings(settings, this.#environment.engines);
-    if (!isInternal(name)) checkEnginesEverywhere(changes, this.#environment.cluster);
+    checkTiersApply(changes, settings);
+    if (!isInternal(name)) await checkAllNodesSupport(changes, this.#environment);
     if (changes.engine !== undefined || changes.archive !== undefined)
       await refuseLocalTopic(this.#environment, settings);
     this.#checkShardLimit(name, row.shards - known.row.shards);

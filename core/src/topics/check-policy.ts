@@ -1,7 +1,7 @@
 import type { TopicOverrides } from '../adapter.ts';
 import { policyFor, type TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
-import { checkSettings, type EngineInfo } from './validate.ts';
+import { checkSettings, checkTiersApply, type EngineInfo } from './validate.ts';
 
 export type EngineInfos = ReadonlyMap<string, EngineInfo>;
 
@@ -15,5 +15,7 @@ export function checkPolicy(policy: TopicPolicy, engines: EngineInfos): void {
 
 /** Checks one rule, applied over the defaults. @throws as {@link checkPolicy} */
 export function checkPolicyPart(overrides: TopicOverrides, policy: TopicPolicy, engines: EngineInfos): void {
-  checkSettings(resolveSettings('', overrides, policyFor({ ...policy, rules: [] }, engines)).settings, engines);
+  const { settings } = resolveSettings('', overrides, policyFor({ ...policy, rules: [] }, engines));
+  checkSettings(settings, engines);
+  checkTiersApply(overrides, settings);
 }

@@ -2,9 +2,11 @@
  * Pure functions that resolve a topic's settings. The topic's own settings override those of the first matching rule,
  * which override the cluster defaults.
  */
+
 import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { isInternal } from './internal.ts';
 import { DEFAULT_MESSAGE_BYTES, type TopicPolicy } from './policy.ts';
+import { instancesOf } from './tiers.ts';
 
 export interface ResolvedSettings {
   readonly settings: TopicSettings;
@@ -62,14 +64,6 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       origins[path] = 'default';
     }
   }
-  if (origins.maxMessageBytes === 'default' && values.maxMessageBytes === DEFAULT_MESSAGE_BYTES) {
-    if (overrides.annotations?.[LARGE_MESSAGES_ANNOTATION] === 'true') values.maxMessageBytes = LARGE_MESSAGE_BYTES;
-    for (const instance of [values.engine, values['archive.to']])
-      values.maxMessageBytes = Math.min(
-        values.maxMessageBytes as number, // a number, as checked above
-        policy.batchBytesOf?.(`${instance}`) ?? LARGE_MESSAGE_BYTES,
-      );
-  }
   const settings = {
     engine: values.engine,
     engineSettings: values.engineSettings,
@@ -96,7 +90,12 @@ export function resolveSettings(name: string, overrides: TopicOverrides, policy:
       ...(values['archive.tiers'] !== undefined && { tiers: values['archive.tiers'] }),
     },
   } as TopicSettings; // each path was taken from a value of the same shape
-  return { settings, origins };
+  if (origins.maxMessageBytes !== 'default' || settings.maxMessageBytes !== DEFAULT_MESSAGE_BYTES)
+    return { settings, origins };
+  const isLarge = overrides.annotations?.[LARGE_MESSAGES_ANNOTATION] === 'true';
+  const limits = instancesOf(settings).flatMap((instance) => policy.batchBytesOf?.(instance) ?? []);
+  const maxMessageBytes = Math.min(isLarge ? LARGE_MESSAGE_BYTES : DEFAULT_MESSAGE_BYTES, ...limits);
+  return { settings: { ...settings, maxMessageBytes }, origins };
 }
 
 /** Applies `changes` to a topic's overrides. `null` removes a setting. */

@@ -1,6 +1,6 @@
 /** Background work for shards that are not open: those of deleted topics, and those unused since startup. */
 
-import { NO_ARCHIVE, type TopicOverrides, type TopicSettings } from '../adapter.ts';
+import type { TopicOverrides, TopicSettings } from '../adapter.ts';
 import { delegateDeletion, delegateTopicDeletion } from '../cluster/drops.ts';
 import { MOVES, OWNERS } from '../cluster/rows.ts';
 import { deletionTime } from '../deletion-clock.ts';
@@ -10,7 +10,7 @@ import { pagesOf } from '../meta/rows-of.ts';
 import { isUnsealed, type SegmentRow, segmentCodec, segmentIdPrefix } from '../shard/chain.ts';
 import type { ShardEnvironment } from '../shard/environment.ts';
 import { mayMove } from '../shard/moves.ts';
-import { targetInstanceOf } from '../shard/tiering.ts';
+import { scheduleOf, targetInstanceOf } from '../shard/tiering.ts';
 import { emptyPrefixes, type IsEmpty } from './empty-prefixes.ts';
 import { deletingKey, type TopicRow, type TopicTable } from './table.ts';
 
@@ -237,13 +237,11 @@ function isTooLarge({ bytes, oldest }: ShardSize, { cleanup, retention }: TopicS
   return cleanup !== 'compact' && retention.bytes >= 0 && bytes - oldest.bytes >= retention.bytes;
 }
 
-/** When the segment passes its retention or becomes old enough to archive. Infinite if neither lies ahead. */
-function nextDueAt({ appendMaxTs }: SegmentRow, { retention, archive }: TopicSettings, wall: number): number {
-  const archiveAt = appendMaxTs + archive.after;
-  return Math.min(
-    retention.ms >= 0 ? appendMaxTs + retention.ms : Number.POSITIVE_INFINITY,
-    archive.to !== NO_ARCHIVE && archiveAt > wall ? archiveAt : Number.POSITIVE_INFINITY,
-  );
+/** When the segment passes its retention or becomes old enough for its next tier. Infinite if neither lies ahead. */
+function nextDueAt(row: SegmentRow, settings: TopicSettings, wall: number): number {
+  const { ms } = settings.retention;
+  const moves = scheduleOf(row, settings).flatMap(({ at }) => (at > wall ? at : []));
+  return Math.min(ms >= 0 ? row.appendMaxTs + ms : Number.POSITIVE_INFINITY, ...moves);
 }
 
 function needsMaintenance(environment: ShardEnvironment, row: SegmentRow, settings: TopicSettings): boolean {

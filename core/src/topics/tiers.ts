@@ -10,7 +10,27 @@ export function archiveTiers({ archive }: Pick<TopicSettings, 'archive'>): reado
   return to === NO_ARCHIVE ? [] : [{ to, after }, ...tiers];
 }
 
+export function isArchiveTier(settings: Pick<TopicSettings, 'archive'>, instance: string): boolean {
+  return archiveTiers(settings).some(({ to }) => to === instance);
+}
+
 /** The topic's engine, followed by the instances of its archive tiers. */
 export function instancesOf(settings: Pick<TopicSettings, 'engine' | 'archive'>): string[] {
   return [settings.engine, ...archiveTiers(settings).map(({ to }) => to)];
+}
+
+/**
+ * Filters the colder tiers of a restored topic down to a valid list: each instance is available and used once, and ages
+ * increase.
+ */
+export function usableColderTiers(
+  { engine, archive }: Pick<TopicSettings, 'engine' | 'archive'>,
+  isAvailable: (instance: string) => boolean,
+): ArchiveTier[] {
+  const usable: ArchiveTier[] = [];
+  for (const tier of archive.tiers ?? []) {
+    const isUsed = [engine, archive.to, ...usable.map(({ to }) => to)].includes(tier.to);
+    if (isAvailable(tier.to) && !isUsed && tier.after > (usable.at(-1) ?? archive).after) usable.push(tier);
+  }
+  return usable;
 }

@@ -1,9 +1,11 @@
 import { Ajv } from 'ajv';
 import { NO_ARCHIVE, type Topic, type TopicOverrides, type TopicSettings } from '../adapter.ts';
+import { formatUnit } from '../config/units.ts';
 import type { Durability } from '../engine.ts';
 import { StorageError } from '../errors.ts';
 import type { EngineInstance } from '../storage-options.ts';
 import { isInternal } from './internal.ts';
+import { instancesOf, MAX_COLDER_TIERS } from './tiers.ts';
 
 const TOPIC_NAME_PATTERN = /^[A-Za-z0-9._-]{1,249}$/;
 const MAX_SHARDS = 10_000;
@@ -68,7 +70,7 @@ export function checkSettings(settings: TopicSettings, engines: ReadonlyMap<stri
       hint: 'Use "delete", "compact" or "compact,delete"',
     });
   checkEngineSettings(settings, engine);
-  checkArchive(settings, engine, engines);
+  checkArchive(settings, engines);
 }
 
 function checkDeadLetterTopic(name: string): void {
@@ -79,17 +81,51 @@ function checkDeadLetterTopic(name: string): void {
     });
 }
 
-function checkArchive(settings: TopicSettings, engine: EngineInfo, engines: ReadonlyMap<string, EngineInfo>): void {
-  const { to, after, keepLocal } = settings.archive;
+function checkArchive(settings: TopicSettings, engines: ReadonlyMap<string, EngineInfo>): void {
+  const { to, after, keepLocal, tiers = [] } = settings.archive;
   checkIntegerRange('archive.after', after, 1, Number.MAX_SAFE_INTEGER);
   checkIntegerRange('archive.keepLocal', keepLocal, 0, Number.MAX_SAFE_INTEGER);
+  if (tiers.length > MAX_COLDER_TIERS)
+    throw new StorageError(
+      'TOPIC_INVALID',
+      `archive.tiers has ${tiers.length} tiers, the limit is ${MAX_COLDER_TIERS}`,
+    );
   if (to === NO_ARCHIVE) return;
+  checkArchiveInstance('archive.to', to, settings, engines);
+  for (const [index, tier] of tiers.entries()) {
+    const path = `archive.tiers[${index}]`;
+    checkIntegerRange(`${path}.after`, tier.after, 1, Number.MAX_SAFE_INTEGER);
+    if (instancesOf(settings).indexOf(tier.to) < index + 2)
+      throw new StorageError(
+        'TOPIC_INVALID',
+        `${path}.to is ${tier.to}, which is the topic's engine or an earlier tier`,
+        {
+          hint: 'Use a different engine instance for each tier',
+        },
+      );
+    checkArchiveInstance(`${path}.to`, tier.to, settings, engines);
+    const previous = tiers[index - 1] ?? { to, after };
+    if (tier.after <= previous.after)
+      throw new StorageError(
+        'TOPIC_INVALID',
+        `${path}.after is ${formatUnit('ms', tier.after)}, it must be more than the ${formatUnit('ms', previous.after)} of tier ${previous.to}`,
+        { hint: "Every age counts from a segment's last append, so list the tiers in order of increasing age" },
+      );
+  }
+}
+
+function checkArchiveInstance(
+  path: string,
+  to: string,
+  settings: TopicSettings,
+  engines: ReadonlyMap<string, EngineInfo>,
+): void {
   const target = engines.get(to);
   if (target === undefined)
-    throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${JSON.stringify(to)} (archive.to)`, {
+    throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${JSON.stringify(to)} (${path})`, {
       hint: `Configured instances: ${[...engines.keys()].join(', ')}`,
     });
-  if (target === engine)
+  if (to === settings.engine)
     throw new StorageError(
       'TOPIC_INVALID',
       `engine and archive.to are both ${to}: a topic cannot be archived to its own engine`,
@@ -125,6 +161,18 @@ export function checkShards(changes: TopicOverrides, { shards, internal }: Topic
     });
 }
 
+/**
+ * Colder tiers are ignored while a topic has no archive, so that `archive.to: none` is enough to turn archiving off. A
+ * request that sets them for such a topic is a mistake.
+ * @throws TOPIC_INVALID
+ */
+export function checkTiersApply({ archive }: TopicOverrides, settings: TopicSettings): void {
+  if ((archive?.tiers ?? []).length > 0 && settings.archive.to === NO_ARCHIVE)
+    throw new StorageError('TOPIC_INVALID', 'archive.tiers is set, but archive.to is none', {
+      hint: 'Set the first tier with archive.to (--archive-to); archive.tiers lists the colder ones',
+    });
+}
+
 export function isWeaker(to: EngineInstance, than: EngineInstance): boolean {
   return DURABILITY_RANK[to.capabilities.durability] < DURABILITY_RANK[than.capabilities.durability];
 }
@@ -136,12 +184,17 @@ export function weakerStorage(
   engines: ReadonlyMap<string, EngineInstance>,
 ): string | undefined {
   const moves: [from: string, to: string][] = [[before.engine, after.engine]];
-  const [archiveBefore, archive] = [before.archive.to, after.archive.to];
-  if (archive !== archiveBefore) {
-    if (archive !== NO_ARCHIVE) moves.push([after.engine, archive]);
-    // archived data moves to the new archive, or back to the engine
-    if (archiveBefore !== NO_ARCHIVE) moves.push([archiveBefore, archive === NO_ARCHIVE ? after.engine : archive]);
+  const [tiersBefore, tiers] = [instancesOf(before).slice(1), instancesOf(after).slice(1)];
+  for (const [index, tier] of tiers.entries()) {
+    // a tier receives data from everything warmer; only new pairs are checked
+    const position = tiersBefore.indexOf(tier);
+    if (position < 0) moves.push([after.engine, tier]);
+    for (const warmer of tiers.slice(0, index))
+      if (!tiersBefore.slice(0, Math.max(0, position)).includes(warmer)) moves.push([warmer, tier]);
   }
+  // the data of a removed tier moves to the remaining tiers, or back to the engine
+  for (const removed of tiersBefore.filter((tier) => !tiers.includes(tier)))
+    for (const to of tiers.length > 0 ? tiers : [after.engine]) moves.push([removed, to]);
   for (const names of moves) {
     const [from, to] = names.map((name) => engines.get(name));
     if (from !== undefined && to !== undefined && isWeaker(to, from))

@@ -2,6 +2,7 @@ import {
   type ArchiveManifest,
   type ArchiveReader,
   openArchive,
+  RobustError,
   readManifest,
   StorageError,
   silentLogger,
@@ -9,6 +10,7 @@ import {
   systemRandom,
 } from '@robustmq/core';
 import type { Config, ConfiguredEngine } from '@robustmq/core/config';
+import { archiveTiers } from '@robustmq/core/internal';
 import { type Call, CONFIG_FLAGS, type Command, type Flag, JSON_FLAG } from './command.ts';
 import { configure } from './configure.ts';
 import { keepAlive } from './keep-alive.ts';
@@ -20,6 +22,8 @@ export const STORE_FLAGS: Readonly<Record<string, Flag>> = {
   engine: { value: 'INSTANCE', help: 'The engine instance that holds the archive (default: the only candidate)' },
   cluster: { value: 'ID', help: 'The cluster that owns the archive, if the store holds several' },
   manifest: { value: 'N', help: 'Use an older manifest instead of the latest; data deleted since then cannot be read' },
+  'skip-tier': { value: 'INSTANCE', repeatable: true, help: "Leave out this tier of the archive's topics" },
+  'tier-cluster': { value: 'INSTANCE=ID', repeatable: true, help: 'Like --cluster, for another tier' },
   json: JSON_FLAG,
 };
 
@@ -30,21 +34,15 @@ export interface Store {
   readonly manifest: ArchiveManifest;
 }
 
+/** The store that the flags select, followed by the other tiers of its topics. */
+export type Stores = readonly [Store, ...Store[]];
+
 /** Opens the archive selected by the flags for the duration of `run`. */
 export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manifest'>) => Promise<T>): Promise<T> {
-  const { flags, io } = call;
   const config = await configure(call);
-  const engine = archiveIn(config, flags.get('engine'));
-  const cluster = flags.get('cluster');
+  const engine = archiveIn(config, call.flags.get('engine'));
   return keepAlive(async () => {
-    const reader = await openArchive(engine.definition, engine.name, {
-      config: engine.config,
-      clock: systemClock,
-      random: systemRandom,
-      logger: silentLogger,
-      signal: io.signal,
-      ...(cluster === undefined ? {} : { cluster }),
-    });
+    const reader = await openReader(call, engine, call.flags.get('cluster'));
     try {
       return await run({ config, instance: engine.name, reader });
     } finally {
@@ -53,15 +51,35 @@ export async function withReader<T>(call: Call, run: (opened: Omit<Store, 'manif
   });
 }
 
-/** Like {@link withReader}, and also reads the selected manifest, by default the latest. */
-export async function withStore<T>(call: Call, command: Command, run: (store: Store) => Promise<T>): Promise<T> {
+/** Like {@link withReader}, and also reads the selected manifest, by default the latest, and opens the other tiers. */
+export async function withStores<T>(call: Call, command: Command, run: (stores: Stores) => Promise<T>): Promise<T> {
   const number = integerFlag(call, command, 'manifest');
-  return withReader(call, async (opened) => run({ ...opened, manifest: await readManifest(opened.reader, number) }));
+  const clusters = tierClusters(call, command);
+  return withReader(call, async (opened) => {
+    const stores: [Store, ...Store[]] = [{ ...opened, manifest: await readManifest(opened.reader, number) }];
+    const seen = new Set([stores[0].manifest.instance, opened.instance, ...call.flags.all('skip-tier')]);
+    try {
+      // the loop also visits the stores that it adds, whose topics may have further tiers
+      for (const store of stores)
+        for (const instance of tiersNamedIn(store.manifest).filter((name) => !seen.has(name))) {
+          seen.add(instance);
+          stores.push(await openTier(call, store, instance, clusters.get(instance)));
+        }
+      return await run(stores);
+    } finally {
+      await Promise.all(stores.slice(1).map(({ reader }) => reader.close()));
+    }
+  });
 }
 
 export function headline({ manifest, reader }: Store): string {
   const { number, writtenAt, instance } = manifest;
   return `Manifest ${number} of cluster ${reader.cluster} (its instance ${instance}), written at ${new Date(writtenAt).toISOString()}`;
+}
+
+/** One line of JSON: the result for the selected store, with those for the other tiers in `otherTiers`. */
+export function tiersJson([selected, ...otherTiers]: readonly object[]): string {
+  return `${JSON.stringify({ ...selected, ...(otherTiers.length > 0 && { otherTiers }) })}\n`;
 }
 
 /** @throws USAGE */
@@ -91,4 +109,54 @@ function archiveIn({ engines }: Config, name: string | undefined): ConfiguredEng
           : `Choose one with --engine: ${names}`,
     },
   );
+}
+
+function openReader({ io }: Call, engine: ConfiguredEngine, cluster: string | undefined): Promise<ArchiveReader> {
+  return openArchive(engine.definition, engine.name, {
+    config: engine.config,
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
+    signal: io.signal,
+    ...(cluster === undefined ? {} : { cluster }),
+  });
+}
+
+/** The values of `--tier-cluster`, by instance. @throws USAGE */
+function tierClusters({ flags }: Call, command: Command): Map<string, string> {
+  return new Map(
+    flags.all('tier-cluster').map((text) => {
+      const [, instance, cluster] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+      if (instance !== undefined && cluster !== undefined) return [instance, cluster];
+      throw usage(command, `--tier-cluster can't be ${JSON.stringify(text)}`, 'Use INSTANCE=ID');
+    }),
+  );
+}
+
+/** The instances of the topics that have more than one tier. */
+function tiersNamedIn({ topics }: ArchiveManifest): string[] {
+  const lists = topics.map(({ settings }) => archiveTiers(settings)).filter((tiers) => tiers.length > 1);
+  return [...new Set(lists.flat().map(({ to }) => to))];
+}
+
+/** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */
+async function openTier(call: Call, from: Store, instance: string, cluster: string | undefined): Promise<Store> {
+  const { config } = from;
+  let reader: ArchiveReader | undefined;
+  try {
+    reader = await openReader(call, archiveIn(config, instance), cluster);
+    const manifest = await readManifest(reader);
+    // a restore changes the cluster's id, but not those of its topics
+    const ids = new Set(from.manifest.topics.map(({ id }) => id));
+    if (manifest.cluster !== from.manifest.cluster && !manifest.topics.some(({ id }) => ids.has(id)))
+      throw new StorageError('INVALID_ARGUMENT', 'its manifest belongs to another cluster');
+    return { config, instance, reader, manifest };
+  } catch (cause) {
+    await reader?.close();
+    if (!(cause instanceof RobustError)) throw cause;
+    throw new RobustError(cause.code, `cannot read tier ${instance}: ${cause.message}`, {
+      cause,
+      hint: `Check engines.${instance} in the configuration. Select a cluster in its store with --tier-cluster ${instance}=ID, or leave its records out with --skip-tier ${instance}`,
+    });
+  }
 }

@@ -10,7 +10,7 @@ import {
 import { formatUnit } from '@robustmq/core/config';
 import { openDataDirectory } from '../../node/data-directory.ts';
 import { openMeta } from '../../node/open-meta.ts';
-import { headline, STORE_FLAGS, type Store, withStore } from '../archive-store.ts';
+import { headline, STORE_FLAGS, type Stores, withStores } from '../archive-store.ts';
 import { type Command, EXIT } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { usage } from '../parse.ts';
@@ -36,10 +36,11 @@ export const archiveRestore: Command = {
         'archive restore takes the archive over from the cluster that wrote it',
         'If that cluster will never run again, confirm with --old-cluster-is-gone.',
       );
-    return withStore(call, archiveRestore, async (store) => {
+    return withStores(call, archiveRestore, async (stores) => {
+      const [store] = stores;
       const orphans = new Orphans();
       const report = await withProgress(io, (showProgress) =>
-        restore(store, (object) => orphans.add(object), showProgress),
+        restore(stores, (object) => orphans.add(object), showProgress),
       );
       if (flags.has('json')) {
         const { number, writtenAt } = store.manifest;
@@ -47,7 +48,7 @@ export const archiveRestore: Command = {
           `${JSON.stringify({ manifest: number, writtenAt, topics: report.topics, unlisted: orphans.summary() })}\n`,
         );
       } else {
-        io.out(`${headline(store)}\n${topicTable(report.topics)}`);
+        io.out(`${stores.map(headline).join('\n')}\n${topicTable(report.topics)}`);
         io.out(orphans.text());
         io.out(`Start with: robust-server start --data ${store.config.data} and the same configuration\n`);
       }
@@ -57,7 +58,7 @@ export const archiveRestore: Command = {
 };
 
 async function restore(
-  { config, reader, manifest, instance }: Store,
+  [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
   stray: (object: OrphanObject) => void,
   showProgress: (text: string) => void,
 ): Promise<RestoreReport> {
@@ -74,6 +75,7 @@ async function restore(
         reader,
         manifest,
         instance,
+        otherTiers,
         engines: new Set(config.engines.map(({ name }) => name)),
         defaultEngine: config.policy.defaults.engine,
         stray,

@@ -36,7 +36,7 @@ export function describeStatus({ shards, shardsNotOpen, manifests, silent = [] }
     formatAmount(shard.waiting),
     shard.lagMs === 0 ? '' : formatUnit('ms', Math.round(shard.lagMs)),
     movingText(shard),
-    formatAmount(shard.archived),
+    shard.tiers?.map((tier) => `${tier.to}: ${formatAmount(tier)}`).join(', ') ?? formatAmount(shard.archived),
     formatAmount(shard.copies),
     failedText(shard),
   ]);

@@ -1,8 +1,8 @@
 import { type Amount, type ErrorJson, StorageError, verifyArchive } from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
 import { errorToJson } from '@robustmq/core/internal';
-import { headline, STORE_FLAGS, type Store, withStore } from '../archive-store.ts';
-import { type Command, EXIT } from '../command.ts';
+import { headline, STORE_FLAGS, type Store, tiersJson, withStores } from '../archive-store.ts';
+import { type Call, type Command, EXIT } from '../command.ts';
 import { Orphans } from '../orphans.ts';
 import { roughSize, withProgress } from '../progress.ts';
 import { table } from '../table.ts';
@@ -15,6 +15,13 @@ interface FailedSegment extends ErrorJson {
   readonly end: number;
 }
 
+interface Result {
+  readonly store: Store;
+  readonly checked: Amount;
+  readonly wrong: readonly FailedSegment[];
+  readonly strays: Orphans;
+}
+
 export const archiveVerify: Command = {
   name: 'archive verify',
   summary:
@@ -24,42 +31,34 @@ export const archiveVerify: Command = {
     'Reads all bytes, which costs money on a metered store. Objects that no manifest lists are reported and left untouched.',
   ],
   run: (call) =>
-    withStore(call, archiveVerify, async (store) => {
-      const { checked, wrong, strays } = await withProgress(call.io, (showProgress) =>
-        verify(store, call.io.signal, showProgress),
-      );
-      if (call.flags.has('json'))
-        call.io.out(
-          `${JSON.stringify({ manifest: store.manifest.number, ...checked, wrong, unlisted: strays.summary() })}\n`,
-        );
-      else {
-        call.io.out(`${headline(store)}\n${checked.segments} segments, ${formatUnit('bytes', checked.bytes)}: `);
-        call.io.out(
-          wrong.length === 0
-            ? 'all are present and match the manifest.\n'
-            : `${wrong.length} of them failed verification.\n`,
-        );
-        const rows = wrong.map(({ topic, shard, base, end, code, message }) => [
-          topic,
-          shard,
-          base,
-          end,
-          code,
-          message,
-        ]);
-        if (rows.length > 0) call.io.out(table(['TOPIC', 'SHARD', 'BASE', 'END', 'CODE', 'ERROR'], rows));
-        call.io.out(strays.text());
-        for (const line of distinctHints(wrong)) call.io.error(line);
+    withStores(call, archiveVerify, async (stores) => {
+      const results: Result[] = [];
+      for (const store of stores) {
+        const result = await withProgress(call.io, (showProgress) => verify(store, call.io.signal, showProgress));
+        results.push(result);
+        if (!call.flags.has('json')) print(call, result);
       }
-      return wrong.length === 0 ? EXIT.ok : EXIT.failed;
+      if (call.flags.has('json')) call.io.out(tiersJson(results.map(toJson)));
+      return results.every(({ wrong }) => wrong.length === 0) ? EXIT.ok : EXIT.failed;
     }),
 };
 
-async function verify(
-  store: Store,
-  signal: AbortSignal,
-  showProgress: (text: string) => void,
-): Promise<{ checked: Amount; wrong: FailedSegment[]; strays: Orphans }> {
+function toJson({ store, checked, wrong, strays }: Result): object {
+  return { instance: store.instance, manifest: store.manifest.number, ...checked, wrong, unlisted: strays.summary() };
+}
+
+function print({ io }: Call, { store, checked, wrong, strays }: Result): void {
+  io.out(`${headline(store)}\n${checked.segments} segments, ${formatUnit('bytes', checked.bytes)}: `);
+  io.out(
+    wrong.length === 0 ? 'all are present and match the manifest.\n' : `${wrong.length} of them failed verification.\n`,
+  );
+  const rows = wrong.map(({ topic, shard, base, end, code, message }) => [topic, shard, base, end, code, message]);
+  if (rows.length > 0) io.out(table(['TOPIC', 'SHARD', 'BASE', 'END', 'CODE', 'ERROR'], rows));
+  io.out(strays.text());
+  for (const line of distinctHints(wrong)) io.error(line);
+}
+
+async function verify(store: Store, signal: AbortSignal, showProgress: (text: string) => void): Promise<Result> {
   const all = store.manifest.topics
     .flatMap(({ shards }) => shards)
     .reduce((sum, { segments }) => sum + segments.length, 0);
@@ -80,7 +79,7 @@ async function verify(
     const { id, base, end } = segment;
     wrong.push({ topic, shard, segment: id, base, end, ...errorToJson(error) });
   }
-  return { checked, wrong, strays };
+  return { store, checked, wrong, strays };
 }
 
 /** The distinct hints for these failures. */

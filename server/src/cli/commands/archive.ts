@@ -1,8 +1,26 @@
-import { abortedInArchive, archivedBatches, manifestNumbers, Pace, StorageError, systemClock } from '@robustmq/core';
+import {
+  type ArchivedSegment,
+  abortedInArchive,
+  archivedBatches,
+  manifestNumbers,
+  Pace,
+  StorageError,
+  systemClock,
+} from '@robustmq/core';
 import { formatUnit } from '@robustmq/core/config';
+import { joinTiers, tierLookup } from '@robustmq/core/internal';
 import { toJson } from '../../admin/record-json.ts';
 import { recordsIn } from '../../admin/record-lines.ts';
-import { headline, integerFlag, STORE_FLAGS, type Store, withReader, withStore } from '../archive-store.ts';
+import {
+  headline,
+  integerFlag,
+  STORE_FLAGS,
+  type Store,
+  type Stores,
+  tiersJson,
+  withReader,
+  withStores,
+} from '../archive-store.ts';
 import { type Call, type Command, EXIT } from '../command.ts';
 import { table } from '../table.ts';
 
@@ -29,18 +47,19 @@ export const archiveCat: Command = {
   },
   notes: ['Without --json, prints one value per line.'],
   run: (call) =>
-    withStore(call, archiveCat, async (store) => {
-      const { shards, shardCount } = topicIn(store, call.operands[0] ?? '');
+    withStores(call, archiveCat, async (stores) => {
+      const { shards, shardCount } = topicIn(stores, call.operands[0] ?? '');
       const wanted = integerFlag(call, archiveCat, 'shard');
       if (wanted !== undefined && wanted >= shardCount)
         throw new StorageError('SHARD_UNKNOWN', `the topic has ${shardCount} shards, there is no shard ${wanted}`);
+      const tierOf = tierLookup(stores);
       const from = integerFlag(call, archiveCat, 'from') ?? 0;
       let left = integerFlag(call, archiveCat, 'limit') ?? Number.POSITIVE_INFINITY;
       for (const { shard, segments, logStart } of shards) {
         if (wanted !== undefined && shard !== wanted) continue;
         const start = Math.max(from, logStart);
         const aborted = abortedInArchive(segments);
-        for await (const chunk of archivedBatches(store.reader, segments, start))
+        for await (const chunk of batchesOf(segments, tierOf, start))
           for await (const records of recordsIn({ chunks: [chunk], aborted }, start, new Pace(systemClock))) {
             for (const record of records.slice(0, left)) print(call, JSON.stringify(toJson(record, shard)));
             left -= records.length;
@@ -50,6 +69,14 @@ export const archiveCat: Command = {
       return EXIT.ok;
     }),
 };
+
+async function* batchesOf(
+  segments: readonly ArchivedSegment[],
+  tierOf: (segment: ArchivedSegment) => Store,
+  from: number,
+): AsyncGenerator<Uint8Array> {
+  for (const segment of segments) yield* archivedBatches(tierOf(segment).reader, [segment], from);
+}
 
 function listManifests(call: Call): Promise<number> {
   return withReader(call, async ({ reader }) => {
@@ -62,18 +89,24 @@ function listManifests(call: Call): Promise<number> {
 }
 
 function listTopics(call: Call): Promise<number> {
-  return withStore(call, archiveLs, async (store) => {
+  return withStores(call, archiveLs, async (all) => {
     const [name] = call.operands;
-    const topics = name === undefined ? store.manifest.topics : [topicIn(store, name)];
-    if (call.flags.has('json')) call.io.out(`${JSON.stringify({ ...store.manifest, topics })}\n`);
-    else call.io.out(`${headline(store)}\n${name === undefined ? topicTable(store) : segmentTable(store, name)}`);
+    if (name !== undefined) topicIn(all, name);
+    const stores = all.map((store) => {
+      const topics = store.manifest.topics.filter((topic) => name === undefined || topic.name === name);
+      return { ...store, manifest: { ...store.manifest, topics } };
+    });
+    const tableOf = name === undefined ? topicTable : segmentTable;
+    if (call.flags.has('json')) call.io.out(tiersJson(stores.map(({ manifest }) => manifest)));
+    else call.io.out(stores.map((store) => `${headline(store)}\n${tableOf(store)}`).join('\n'));
     return EXIT.ok;
   });
 }
 
-function topicIn({ manifest }: Store, name: string): Store['manifest']['topics'][number] {
-  const topic = manifest.topics.find((candidate) => candidate.name === name);
-  if (topic !== undefined) return topic;
+/** The topic with its segments in all tiers. @throws TOPIC_UNKNOWN */
+function topicIn(stores: Stores, name: string): Store['manifest']['topics'][number] {
+  const found = joinTiers(stores).find(({ topic }) => topic.name === name);
+  if (found !== undefined) return found.topic;
   throw new StorageError('TOPIC_UNKNOWN', `the archive has no topic ${JSON.stringify(name)}`, {
     hint: 'List its topics with: robust-server archive ls',
   });
@@ -91,8 +124,9 @@ function topicTable({ manifest }: Store): string {
   return table(['TOPIC', 'SHARDS', 'SEGMENTS', 'OFFSETS', 'BYTES', 'UNTIL'], rows);
 }
 
-function segmentTable(store: Store, name: string): string {
-  const rows = topicIn(store, name).shards.flatMap(({ shard, segments }) =>
+function segmentTable(store: Store): string {
+  const shards = store.manifest.topics.flatMap((topic) => topic.shards);
+  const rows = shards.flatMap(({ shard, segments }) =>
     segments.map(({ base, end, epoch, bytes, appendMaxTs, id, place }) => [
       shard,
       base,

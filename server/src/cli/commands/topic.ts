@@ -10,6 +10,7 @@ import { storedText } from '../cost-text.ts';
 import { WAIT_FLAG, waitForMoves } from '../moves.ts';
 import { usage } from '../parse.ts';
 import { table } from '../table.ts';
+import { formatTiers, parseTiers } from '../tiers-flag.ts';
 import { topicNotes } from '../topic-notes.ts';
 
 /** Flags for topic settings, and the setting each stands for. */
@@ -43,6 +44,11 @@ export const SETTING_FLAGS: Readonly<Record<string, Flag & { readonly path: read
     value: 'TIME',
     help: 'Archive a segment this long after its last append, such as 10m',
     path: ['archive', 'after'],
+  },
+  'archive-tiers': {
+    value: 'LIST',
+    help: 'Colder tiers after --archive-to, each with its age, such as cold:30d,frozen:365d; or none',
+    path: ['archive', 'tiers'],
   },
   'keep-local': {
     value: 'TIME',
@@ -279,6 +285,7 @@ function settingFrom(flag: string, text: string, command: Command): Json {
       'Remove the setting with: topic alter TOPIC --reset deadLetterTopic',
     );
   if (flag === 'engine' || flag === 'cleanup' || flag === 'archive-to' || flag === 'dead-letter-topic') return text;
+  if (flag === 'archive-tiers') return parseTiers(text, command);
   if (flag.includes('schema')) return text;
   if (flag === 'engine-settings')
     try {
@@ -362,6 +369,8 @@ function flatten(settings: Readonly<Record<string, Json>>, prefix = ''): [string
 }
 
 function formatSettingValue(path: string, value: Json): string {
+  // the node has validated the list
+  if (path === 'archive.tiers') return formatTiers(value as ReturnType<typeof parseTiers>);
   if (typeof value !== 'number') return typeof value === 'string' ? value : JSON.stringify(value);
   if (/(^|\.)ms$|Ms$|^archive\./.test(path)) return formatUnit('ms', value);
   return /(^|\.)bytes$|Bytes$/.test(path) ? formatUnit('bytes', value) : String(value);
