@@ -1,4 +1,5 @@
 import {
+  type EngineDefinition,
   type EngineInstance,
   type Meta,
   type Shard,
@@ -67,11 +68,14 @@ export class ArchiveWorld {
     this.#defaults = defaults;
   }
 
-  static async open(defaults: Partial<TopicSettings>): Promise<ArchiveWorld> {
+  static async open(
+    defaults: Partial<TopicSettings>,
+    definitionOf: (name: string) => EngineDefinition = () => durableMemoryEngine(),
+  ): Promise<ArchiveWorld> {
     const meta = new MemoryMeta();
     const instances = new Map<string, EngineInstance>();
     for (const name of ['hot', 'cold', 'other'])
-      instances.set(name, await openInstanceOf(durableMemoryEngine(), name, meta));
+      instances.set(name, await openInstanceOf(definitionOf(name), name, meta));
     instances.set('fleeting', await openMemoryInstance('fleeting', meta));
     const world = new ArchiveWorld(instances, { engine: 'hot', ...defaults });
     await world.start();

@@ -27,6 +27,8 @@ export class SimCluster {
   readonly violations = [];
   /** Keyed by node id. Excludes removed nodes. */
   readonly machines = new Map();
+  /** Further engines that all nodes share, as `{ name, engine, wrap }`. Add them before the first node starts. */
+  readonly buckets = [];
   readonly #meta = new MemoryMeta();
   readonly #metaFaults;
   readonly #core;
@@ -135,6 +137,9 @@ export class SimCluster {
     const definitions = [
       { ...journal, open: (ctx) => openOn({ ...ctx, nodes }, machine.disk.forJournal(process)) },
       persistentEngine('disk', 'node', { engine: machine.ownDisk, clock, random, process }),
+      ...this.buckets.map(({ name, engine, wrap }) =>
+        wrap(name, persistentEngine(name, 'cluster', { engine, clock, random, process })),
+      ),
     ];
     const engines = new Map();
     for (const definition of definitions) {
