@@ -45,7 +45,7 @@ test('a topic in two tiers is listed, read, verified and restored from the store
         .toEqual(['old\n', '']);
       await run('topic', 'alter', 'audit', '--reset', 'archive.tiers');
       await run('pub', 'audit', 'new');
-      await expect.poll(cat, POLL_OPTIONS).toBe('old\nnew\n');
+      await expect.poll(() => cat(), POLL_OPTIONS).toBe('old\nnew\n');
       expect((await run('topic', 'describe', 'audit')).out).toMatch(/^archive\.tiers +cold:1d +rule a\*$/m);
       expect((await run('archive', 'status', 'audit')).out).toMatch(/warm: 1 \(.*\), cold: 1 \(/);
       expect(await run('topic', 'alter', 'audit', '--archive-tiers', 'cold')).toMatchObject({
@@ -76,7 +76,7 @@ test('a topic in two tiers is listed, read, verified and restored from the store
       expect((await run('topic', 'describe', 'audit')).out).toMatch(/^archive\.tiers +cold:1d +topic$/m);
       await run('topic', 'alter', 'audit', '--archive-tiers', 'none');
       await expect.poll(() => readdir(segments), POLL_OPTIONS).toEqual([]);
-      await expect.poll(cat, POLL_OPTIONS).toBe('old\nnew\nafter\n');
+      await expect.poll(() => cat(), POLL_OPTIONS).toBe('old\nnew\nafter\n');
     });
   }));
 
