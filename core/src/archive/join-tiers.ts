@@ -13,7 +13,7 @@ export interface JoinedShard extends ArchivedShard {
   readonly replaced: readonly ArchivedSegment[];
 }
 
-/** Joins the topics of all tiers. Segments that `exists` rejects are left out, so that an older copy can replace them. */
+/** Joins the topics of all tiers. Segments that `exists` rejects are left out, so that an older copy is used. */
 export function joinTiers<Tier extends { readonly manifest: ArchiveManifest }>(
   tiers: readonly Tier[],
   exists: (segment: ArchivedSegment) => boolean = () => true,

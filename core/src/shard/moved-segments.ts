@@ -13,7 +13,7 @@ export async function releaseMovedSegments(log: LogView): Promise<void> {
     const listedUpTo = await movesListedUpTo(log, target);
     for (const row of moved.filter(({ movedTo }) => movedTo === target)) {
       if (released.length === MAX_ROWS) break;
-      // rows are in the order of their moves, so the later ones are not listed either
+      // the remaining rows usually moved later, so leave them for the next round
       if (row.end > log.logStart && (await revisionOf(log, row)) > listedUpTo) break;
       released.push(row);
     }

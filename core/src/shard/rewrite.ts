@@ -128,7 +128,7 @@ export async function rewrite(log: LogView, rows: readonly SegmentRow[], options
   return isSwapped;
 }
 
-/** Marks a segment that moves between two archives with manifests, so that one of them lists its records at all times. */
+/** Marks a segment that moves between two archives with manifests, so that one of them always lists its records. */
 function markMoved(log: LogView, row: SegmentRow, { to, keepUntil }: RewriteOptions): Pick<SegmentRow, 'movedTo'> {
   const hasManifests = [log.environment.engines.get(row.instance), to].every((one) => one?.engine.shelf !== undefined);
   return hasManifests && row.archived === true && keepUntil !== undefined ? { movedTo: to.name } : {};

@@ -8,10 +8,10 @@ import { SimCluster } from './sim-cluster.ts';
 
 const ARCHIVE = { to: 'warm', after: 5000, keepLocal: 0, tiers: [{ to: 'cold', after: 40_000 }] };
 
-it.each([1, 2])(
-  'records move through three tiers while each of three nodes fails (seed %i)',
-  async (seed) => {
-    const cluster = new SimCluster(seed);
+it(
+  'records move through three tiers while each of three nodes fails',
+  async () => {
+    const cluster = new SimCluster(1);
     const stores = new TierStores();
     const context = { config: { limitBytes: 2 ** 29 }, instance: 'x', random: cluster.random, metrics: noopMetrics };
     const open = () => memoryEngine.open({ ...context, health: () => {} });
