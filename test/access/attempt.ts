@@ -36,7 +36,8 @@ export class Attempt {
 
   /** Makes the group a queue that starts at the beginning of topics. */
   createQueue() {
-    return this.site.api('PATCH', `queues/${this.group}`, { from: 'earliest' });
+    // a message stays locked while all other cells run, which can take longer than the default timeout
+    return this.site.api('PATCH', `queues/${this.group}`, { from: 'earliest', visibilityMs: 3_600_000 });
   }
 
   /** Receives a message from the queue that `createQueue` created. @returns the message's receipt */
