@@ -43,6 +43,8 @@ export { HeadRow } from './meta/head-row.ts';
 export { pagesOf, rowsOf } from './meta/rows-of.ts';
 export { BYTES_CODEC, type Codec, EMPTY_CODEC, JSON_CODEC, TEXT_CODEC } from './rpc/codec.ts';
 export { Service } from './rpc/service.ts';
+export { maxRunLength } from './shard/grouping.ts';
+export { mergeWindowMs } from './shard/tiering.ts';
 export { enginesChanged } from './storage.ts';
 export { getTopicHold as holdOn, holdAnnotations } from './topics/hold.ts';
 export { isShardLimitError } from './topics/shard-limit.ts';

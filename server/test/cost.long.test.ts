@@ -125,15 +125,19 @@ describe('a topic with several tiers', () => {
     };
     const extra = (await requestCost(SCHEDULE)) - (await requestCost('{to: cold, after: 1h}'));
     const gbPerMonth = (GB_PER_DAY * 730) / 24;
-    // $0.01 per GB, and $0.001 per 1,000 GETs of 4 MiB
-    expect(extra).toBeCloseTo(gbPerMonth * 0.01 + ((gbPerMonth * 1e9) / 2 ** 22) * 0.000001, 1);
+    // $0.01 per GB, and a few cents for the GETs
+    expect(extra / (gbPerMonth * 0.01)).toBeGreaterThan(1);
+    expect(extra / (gbPerMonth * 0.01)).toBeLessThan(1.02);
   });
 
   test('warns of a tier that costs more than it saves, and of one that no data reaches', async () => {
     expect((await run(SCHEDULE, '35d')).error).toMatch(
       /^warning: moving data to ice after 30d costs \$[\d.]+ a month more than leaving it on cold: ice bills 90d but holds data for 5d\n$/,
     );
-    expect((await run(SCHEDULE, '365d', '--load', '1B/s')).error).toContain('ice bills each object as 128KiB');
+    const trickle = ['365d', '--load', '1B/s'] as const;
+    expect((await run('{to: ice, after: 1h}', ...trickle)).error).toContain('ice bills each object as 128KiB');
+    // segments are merged on their way to a colder tier
+    expect((await run(SCHEDULE, ...trickle)).error).not.toContain('ice bills');
     expect((await run(SCHEDULE, '30d')).error).toContain('the forecast omits ice');
   });
 });

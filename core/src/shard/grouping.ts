@@ -58,9 +58,10 @@ function withoutLargeFront(run: readonly SegmentRow[]): SegmentRow[] {
 export function adjacentRuns(
   rows: readonly SegmentRow[],
   wanted: (row: SegmentRow) => boolean,
-  { segment, retention, cleanup }: Limits,
+  limits: Limits,
 ): SegmentRow[][] {
-  const maxSpanMs = retention.ms < 0 || cleanup === 'compact' ? Number.POSITIVE_INFINITY : retention.ms * MAX_SPAN;
+  const { segment } = limits;
+  const maxSpanMs = maxSpanOf(limits);
   const groups: SegmentRow[][] = [];
   let group: SegmentRow[] = [];
   let bytes = 0;
@@ -86,6 +87,15 @@ export function adjacentRuns(
   }
   close();
   return groups;
+}
+
+/** The most segments that one run holds, if a segment is sealed every `intervalMs`. Their size is not considered. */
+export function maxRunLength(limits: Limits, intervalMs: number): number {
+  return Math.min(MAX_GROUP, Math.floor(maxSpanOf(limits) / intervalMs) + 1);
+}
+
+function maxSpanOf({ retention, cleanup }: Limits): number {
+  return retention.ms < 0 || cleanup === 'compact' ? Number.POSITIVE_INFINITY : retention.ms * MAX_SPAN;
 }
 
 /** Wall time of the newest append in the segment's oldest source segment. */

@@ -44,9 +44,14 @@ export interface ScheduledMove {
 export function scheduleOf({ appendMaxTs, bytes }: SegmentRow, settings: TopicSettings): ScheduledMove[] {
   return archiveTiers(settings).map(({ to, after }, index) => {
     // rounding up makes adjacent small segments due at the same time, so that one move merges them
-    const windowMs = index > 0 && bytes < SMALL_SEGMENT_BYTES ? Math.ceil(after * MERGE_WINDOW_FRACTION) : 1;
+    const windowMs = index > 0 ? mergeWindowMs(bytes, after) : 1;
     return { to, at: Math.ceil(appendMaxTs / windowMs) * windowMs + after };
   });
+}
+
+/** Segments of this size that end within the same window move together to a colder tier of this age. */
+export function mergeWindowMs(bytes: number, after: number): number {
+  return bytes < SMALL_SEGMENT_BYTES ? Math.ceil(after * MERGE_WINDOW_FRACTION) : 1;
 }
 
 function isExpiring({ appendMaxTs }: SegmentRow, { retention, cleanup }: TopicSettings, wall: number): boolean {

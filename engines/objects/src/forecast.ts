@@ -8,6 +8,7 @@ import { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
 import { SMALL_SEGMENT_GROUP_BYTES, SMALL_SEGMENT_MAX_WAIT_MS } from './compaction.ts';
 import { SMALL_IMAGE_BYTES } from './images.ts';
 import { flushDelay } from './log/pace.ts';
+import { MERGED_PIECES } from './read/piece-cache.ts';
 import { MAX_RUNS } from './segment/writer.ts';
 import type { ObjectSettings } from './settings.ts';
 import { RequestBudget } from './store/budget.ts';
@@ -19,6 +20,8 @@ const MONTH_HOURS = 730;
 const UPLOAD_MS = 100;
 /** Core reads back the end and the state of an archived segment before it deletes its own copy. */
 const READ_BACK_REQUESTS = 2;
+/** About this many pieces of an image are fetched one by one, before read-ahead fetches several in one request. */
+const READ_AHEAD_RAMP_PIECES = 4;
 /** Core merges small adjacent segments four at a time, and one of the four is the result of the previous merge. */
 const SEGMENTS_PER_MERGE = 3;
 /** A segment smaller than this fraction of the topic's segment size is merged with its neighbours. */
@@ -27,14 +30,16 @@ const MERGE_BELOW_FRACTION = 1 / 4;
 export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: Billing = PLAIN_BILL): EngineForecast {
   const log = load.archived ? NO_LOG : hourlyLog(settings, load);
   const written = hourlyImages(settings, load, log.intervalMs);
-  const images = load.movesToNextTier === true ? withRetrieval(written, settings, load) : written;
+  const images = load.nextTierSegmentMs === undefined ? written : withRetrieval(written, settings, load);
   const { putsPerHour: maxPuts = Number.POSITIVE_INFINITY, getsPerHour: maxGets = Number.POSITIVE_INFINITY } =
     settings.requestBudget;
-  const others = log.puts + (load.archived ? manifestsPerHour(load) / load.nodes : 0);
+  const manifests = hourlyManifests(load);
+  const others = log.puts + manifests.puts;
+  const getsPerNode = images.gets + manifests.gets;
   // each node has its own budget and never exceeds it: requests over the budget wait
   const putsPerNode = others + images.puts;
   const putsPerHour = Math.min(putsPerNode, maxPuts) * load.nodes;
-  const getsPerHour = Math.min(images.gets, maxGets) * load.nodes;
+  const getsPerHour = Math.min(getsPerNode, maxGets) * load.nodes;
   const { prices } = settings;
   const { lasting, key } = billing;
   const [put, get] = [priceOf('PUT', prices), priceOf('GET', prices)];
@@ -51,7 +56,7 @@ export function forecast(settings: ObjectSettings, load: ForecastLoad, billing: 
     perGbRead,
     leastMs: lasting.minMs,
     ...(images.objectBytes < lasting.minBytes && { minObjectBytes: lasting.minBytes }),
-    isThrottled: log.isThrottled || putsPerNode > maxPuts || images.gets > maxGets,
+    isThrottled: log.isThrottled || putsPerNode > maxPuts || getsPerNode > maxGets,
   };
 }
 
@@ -175,12 +180,21 @@ function hourlyImages(settings: ObjectSettings, load: ForecastLoad, flushMs: num
 }
 
 /** Adds the reads that copy every segment to the next tier. */
-function withRetrieval(images: HourlyImages, { pieceBytes }: ObjectSettings, load: ForecastLoad): HourlyImages {
+function withRetrieval(images: HourlyImages, settings: ObjectSettings, load: ForecastLoad): HourlyImages {
   const bytesPerHour = (load.bytesPerSecond / load.nodes) * 3600;
   const objects = bytesPerHour / images.objectBytes;
   if (objects === 0) return images;
-  const getsPerObject = Math.ceil(images.objectBytes / pieceBytes);
-  return { ...images, gets: images.gets + objects * getsPerObject, readBytes: images.readBytes + bytesPerHour };
+  // each move also reads the state of its first segment
+  const moves = segmentsPerHour(load, load.nextTierSegmentMs) / load.nodes;
+  const gets = images.gets + moves + objects * getsToReadImage(images.objectBytes, settings);
+  return { ...images, gets, readBytes: images.readBytes + bytesPerHour };
+}
+
+function getsToReadImage(bytes: number, { pieceBytes, readAheadPieces }: ObjectSettings): number {
+  const pieces = Math.ceil(bytes / pieceBytes);
+  const piecesPerGet = Math.max(1, Math.min(MERGED_PIECES, readAheadPieces / 2));
+  const single = Math.min(pieces, READ_AHEAD_RAMP_PIECES);
+  return single + Math.ceil((pieces - single) / piecesPerGet);
 }
 
 /** The PUTs for one image: a single one, or one per part plus two to begin and complete the upload. */
@@ -201,8 +215,22 @@ function recordIntervalMs({ bytesPerSecond, topics, recordBytes }: ForecastLoad)
   return (recordBytes * topics * 1000) / bytesPerSecond;
 }
 
-function manifestsPerHour({ manifestIntervalMs }: ForecastLoad): number {
-  return HOUR_MS / manifestIntervalMs;
+/**
+ * One node's share of an archive's manifests. One is written when a segment arrives, moves on or expires, but at most
+ * once per interval. A GET checks the ownership of the store before each manifest and each round of deletions.
+ */
+function hourlyManifests(load: ForecastLoad): { readonly puts: number; readonly gets: number } {
+  if (!load.archived) return { puts: 0, gets: 0 };
+  const limit = HOUR_MS / load.manifestIntervalMs;
+  const leaving = segmentsPerHour(load, load.nextTierSegmentMs);
+  const changes = segmentsPerHour(load) + leaving * (load.nextTierSegmentMs === undefined ? 1 : 2);
+  const puts = Math.min(limit, changes);
+  return { puts: puts / load.nodes, gets: (puts + Math.min(limit, leaving)) / load.nodes };
+}
+
+/** The segments that all shards together seal in an hour, by age or by size. */
+function segmentsPerHour(load: ForecastLoad, segmentMs: number = load.segmentMs): number {
+  return Math.max((load.topics * HOUR_MS) / segmentMs, (load.bytesPerSecond * 3600) / load.segmentBytes);
 }
 
 /** A clock that is advanced manually. Its timers never fire. */

@@ -1,7 +1,7 @@
 /** Forecasts the cost of a topic's storage policy: its engine, then each of its archive tiers. */
 import type { EngineForecast, ForecastLoad, TopicSettings } from '@robustmq/core';
 import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
-import { archiveTiers } from '@robustmq/core/internal';
+import { archiveTiers, maxRunLength, mergeWindowMs } from '@robustmq/core/internal';
 import { formatMoney, roughDuration } from './format.ts';
 
 /** Unlimited retention is priced as one year. */
@@ -9,7 +9,7 @@ const YEAR_MS = 365 * 86_400_000;
 /** A tier is reported as too costly only if it adds at least this fraction to the policy's cost. */
 const COST_TOLERANCE = 0.001;
 
-export type Load = Omit<ForecastLoad, 'segmentMs' | 'archived' | 'movesToNextTier'>;
+export type Load = Omit<ForecastLoad, 'segmentMs' | 'archived' | 'nextTierSegmentMs'>;
 
 export interface InstanceForecast {
   readonly instance: string;
@@ -87,27 +87,44 @@ export function pricedRetentionMs(retentionMs: number): number {
 
 function forecastTiers(
   engines: readonly ConfiguredEngine[],
-  { engine, segment, archive }: TopicSettings,
+  settings: TopicSettings,
   schedule: Schedule,
   load: Load,
 ): TierForecast[] {
+  const { engine, segment, archive } = settings;
   // an open segment is sealed by the time it is due for archiving
-  const segmentMs = Math.min(segment.ms, schedule[0]?.after ?? segment.ms);
+  let segmentMs = Math.min(segment.ms, schedule[0]?.after ?? segment.ms);
   return [{ to: engine, after: 0 }, ...schedule].map(({ to, after: fromMs }, at) => {
     const next = schedule[at];
     const leavesAtMs = Math.max(next?.after ?? load.retentionMs, at === 0 ? archive.keepLocal : 0);
     const toMs = Math.min(load.retentionMs, leavesAtMs);
+    const merge = at > 0 && next !== undefined ? mergeOnMove(settings, load, segmentMs, next.after) : undefined;
+    const retentionMs = toMs - fromMs + (merge?.waitMs ?? 0);
+    const nextTierSegmentMs = merge?.segmentMs ?? segmentMs;
+    const tierLoad = { ...load, segmentMs, retentionMs, archived: at > 0, ...(next && { nextTierSegmentMs }) };
+    segmentMs = nextTierSegmentMs;
     const configured = engines.find(({ name }) => name === to);
     if (configured === undefined) return { instance: to, use: '', how: undefined, forecast: undefined, fromMs, toMs };
-    const tierLoad = {
-      ...load,
-      segmentMs,
-      retentionMs: toMs - fromMs,
-      archived: at > 0,
-      movesToNextTier: next !== undefined,
-    };
     return { ...forecastInstance(configured, tierLoad), fromMs, toMs };
   });
+}
+
+/**
+ * Small segments wait for each other, and are merged as they move to a colder tier.
+ * @returns the average wait and the time that a merged segment spans, or undefined if segments move one by one
+ */
+function mergeOnMove(
+  settings: TopicSettings,
+  load: Load,
+  segmentMs: number,
+  after: number,
+): { readonly waitMs: number; readonly segmentMs: number } | undefined {
+  const bytes = Math.min(load.segmentBytes, (load.bytesPerSecond / load.topics / 1000) * segmentMs);
+  const windowMs = mergeWindowMs(bytes, after);
+  if (windowMs <= segmentMs) return undefined;
+  const retention = { ...settings.retention, ms: load.retentionMs };
+  const runs = Math.ceil(windowMs / segmentMs / maxRunLength({ ...settings, retention }, segmentMs));
+  return { waitMs: windowMs / 2, segmentMs: windowMs / runs };
 }
 
 /** Compares a policy with the same policy `without` the tier at index `at`, whose data then stays on the tier above. */

@@ -5,6 +5,7 @@ import { RunCache } from './run-cache.ts';
 import { SharedRequest } from './shared-request.ts';
 
 export const PIECE_BYTES: number = 4 * 1024 * 1024;
+export const MERGED_PIECES = 4;
 /**
  * A reader that has been idle for this long is assumed to be gone, because readers stay open long after their last use.
  */
@@ -16,7 +17,7 @@ export interface PiecesOptions {
   readonly pieceBytes?: number;
   /** The cache's size limit. Buffers that callers still hold are not counted. */
   readonly cacheBytes: number;
-  /** Maximum number of consecutive missing pieces fetched in one request. Defaults to 4. */
+  /** Maximum number of consecutive missing pieces fetched in one request. Defaults to {@link MERGED_PIECES}. */
   readonly mergePieces?: number;
 }
 
@@ -55,7 +56,7 @@ export class PieceCache {
     this.#clock = options.clock;
     this.pieceBytes = options.pieceBytes ?? PIECE_BYTES;
     this.cacheBytes = options.cacheBytes;
-    this.#mergePieces = options.mergePieces ?? 4;
+    this.#mergePieces = options.mergePieces ?? MERGED_PIECES;
     this.#cache = new RunCache(this.pieceBytes, options.cacheBytes);
   }
 

@@ -1,0 +1,100 @@
+/** Runs core and the object engine in virtual time, and compares what the stores count with the forecast. */
+import { type EngineDefinition, encodeBatch, noopMetrics, openInstance, silentLogger } from '@robustmq/core';
+import { MemoryMeta, SeededRandom, VirtualClock } from '@robustmq/core/testing';
+import memoryEngine from '@robustmq/engine-memory';
+import { openObjects } from '@robustmq/engine-objects';
+import s3Engine from '@robustmq/engine-s3';
+import { expect, test } from 'vitest';
+import { DEFAULTS, openNode, shardOf } from '../../core/test/storage/harness.ts';
+import { backendOf } from '../../engines/objects/test/support/backend.ts';
+import { Bucket } from '../../engines/objects/test/support/bucket.ts';
+import { MemoryStore } from '../../engines/objects/test/support/memory-store.ts';
+import { settingsOf } from '../../engines/objects/test/support/settings.ts';
+import { forecastPolicy } from '../src/cost/policy.ts';
+
+const [KIB, MINUTE_MS, HOUR_MS] = [1024, 60_000, 3_600_000];
+const STEP_MS = 60_000;
+const MEASURED_HOURS = 1;
+
+test.each([
+  ['of several pieces', { recordBytes: 700 * KIB, coldAfterMs: 133 * MINUTE_MS, retentionMs: 217 * MINUTE_MS }],
+  ['that are merged', { recordBytes: 20 * KIB, coldAfterMs: 4 * HOUR_MS, retentionMs: 387 * MINUTE_MS }],
+])(
+  'the forecast of three tiers is within 10 % of the counted requests and bytes, for segments %s',
+  async (_, { recordBytes, coldAfterMs, retentionMs }) => {
+    const [clock, random, meta] = [new VirtualClock(), new SeededRandom(1), new MemoryMeta()];
+    const settle = async <T>(promise: Promise<T>): Promise<T> => {
+      let isSettled = false;
+      const settled = promise.finally(() => {
+        isSettled = true;
+      });
+      settled.catch(() => {});
+      for (let step = 0; !isSettled; step++) {
+        if (step === 1000) throw new Error('an operation did not finish');
+        await clock.advance(10);
+      }
+      return await settled;
+    };
+    // scaled down with the segments: a real cache does not hold a segment for as long as it stays on a tier
+    const config = settingsOf({ pieceBytes: 1024 * KIB, cacheBytes: 30 * recordBytes });
+    const stores = ['warm', 'cold'].map((name) => {
+      const bucket = new Bucket({ clock, random });
+      const store = new MemoryStore({ bucket, clock, random });
+      const definition = { ...s3Engine, open: (context) => openObjects(context, backendOf(store)) } as EngineDefinition;
+      return { name, use: 's3', definition, config, bucket, counts: store.counts };
+    });
+    const configured = [
+      { name: 'memory', use: 'memory', definition: memoryEngine, config: { limitBytes: 2 ** 30 } },
+      ...stores,
+    ];
+    const engines = new Map();
+    const world = { clock, random, meta, logger: silentLogger, metrics: noopMetrics };
+    for (const { name, definition, config } of configured) {
+      const context = { ...world, instance: name, dir: '/nowhere', config, signal: new AbortController().signal };
+      engines.set(name, await settle(openInstance(definition, context)));
+    }
+    const defaults = {
+      ...DEFAULTS,
+      retention: { ms: retentionMs, bytes: -1 },
+      segment: { bytes: 2 ** 27, ms: HOUR_MS },
+      archive: { to: 'warm', after: 10 * MINUTE_MS, keepLocal: 0, tiers: [{ to: 'cold', after: coldAfterMs }] },
+    };
+    const node = await settle(openNode({ ...world, engines, defaults }));
+    const shard = await settle(shardOf(node.storage, 't'));
+    const write = async (ms: number, afterStep = () => {}): Promise<void> => {
+      for (const end = clock.monotonic() + ms; clock.monotonic() < end; afterStep()) {
+        await settle(shard.append([encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(recordBytes) }])]));
+        await clock.advance(STEP_MS);
+      }
+    };
+
+    await write(retentionMs + HOUR_MS / 2);
+    const counted = stores.map(({ counts }) => ({ before: { ...counts }, byteSteps: 0 }));
+    await write(MEASURED_HOURS * HOUR_MS, () => {
+      for (const [at, { bucket }] of stores.entries()) counted[at].byteSteps += bucket.bytes;
+    });
+    const { tiers } = forecastPolicy(configured, defaults, {
+      nodes: 1,
+      topics: 1,
+      bytesPerSecond: (recordBytes * 1000) / STEP_MS,
+      recordBytes,
+      segmentBytes: defaults.segment.bytes,
+      retentionMs,
+      manifestIntervalMs: MINUTE_MS,
+    });
+    const ratios = stores.map(({ counts }, at) => {
+      const { before, byteSteps } = counted[at];
+      const { putsPerHour, getsPerHour, storedBytes } = tiers[at + 1].forecast;
+      const perHour = (...kinds) => kinds.reduce((sum, kind) => sum + counts[kind] - before[kind], 0) / MEASURED_HOURS;
+      return {
+        puts: perHour('PUT', 'POST', 'LIST') / putsPerHour,
+        gets: perHour('GET', 'HEAD') / getsPerHour,
+        bytes: (byteSteps * STEP_MS) / (MEASURED_HOURS * HOUR_MS) / storedBytes,
+      };
+    });
+    await settle(node.close());
+    for (const ratio of ratios.flatMap(Object.values))
+      expect(Math.abs(ratio - 1), JSON.stringify(ratios)).toBeLessThan(0.1);
+  },
+  180_000,
+);
