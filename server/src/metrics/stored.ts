@@ -48,7 +48,7 @@ export function addStoredMetrics(metrics: PrometheusMetrics, parts: StoredMetric
 
   metrics.gauges(
     'robust_topic_stored_bytes',
-    `Bytes of a topic on an engine instance, for the shards that this node owns. The ${MAX_TOPICS} largest topics of each instance are listed; the rest are summed into one series with an empty topic label`,
+    'Bytes of a topic on an engine instance, for the shards that this node owns. The 500 largest topics of each instance are listed; the rest are summed into one series with an empty topic label',
     async () => {
       await refresh();
       return samples('bytes');
