@@ -1,7 +1,7 @@
 import { CreateError } from './create-error.ts';
 
 /** Names of the built-in engines. The server would refuse a package that uses one. */
-const BUILT_IN_NAMES = new Set(['memory', 'local-file', 'journal', 's3', 'hdfs']);
+const BUILT_IN_NAMES = new Set(['memory', 'local-file', 'journal', 's3', 'azure', 'hdfs']);
 
 /**
  * Returns `x` for `x` or `robust-engine-x`.

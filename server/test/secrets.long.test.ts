@@ -52,6 +52,12 @@ test.each([200, 500])('a node whose services answer %i with garbage leaks no sec
           secretAccessKey: 's3cr3t-s3',
           sessionToken: 's3cr3t-session',
         },
+        blobs: { use: 'azure', endpoint: `http://${at}/account`, container: 'abc', sasToken: 'sv=1&sig=s3cr3t-sas' },
+        keyed: {
+          use: 'azure',
+          connectionString: `BlobEndpoint=http://${at}/account;AccountName=account;AccountKey=s3cr3tAzureKey==`,
+          container: 'abc',
+        },
         lake: { use: 'hdfs', nameNodes: [`http://${at}`], delegationToken: 's3cr3t-hdfs' },
       },
     };
@@ -64,7 +70,9 @@ test.each([200, 500])('a node whose services answer %i with garbage leaks no sec
         (await fetch(`${urlOf(node)}${path}`, { headers: { authorization } })).text();
       const header = Buffer.from('{"alg":"ES256"}').toString('base64url');
       shown.push(await get('/status.json', `Bearer ${header}.e30.s3cr3t-token`));
-      await expect.poll(() => get('/readyz')).toMatch(/^(?=.* cold:)(?=.* lake:)(?=.*LOGIN_HOOK_DOWN)/s);
+      await expect
+        .poll(() => get('/readyz'))
+        .toMatch(/^(?=.* cold:)(?=.* blobs:)(?=.* keyed:)(?=.* lake:)(?=.*LOGIN_HOOK_DOWN)/s);
       const { paths } = JSON.parse(await get('/openapi.json'));
       const readable = Object.keys(paths).filter((path) => paths[path].get && !/\{|events/.test(path));
       for (const path of [...readable, '/readyz?verbose']) shown.push(await get(path));

@@ -1,5 +1,6 @@
 /** The engines that topics are moved between. This is the only place that lists them. */
 import { join } from 'node:path';
+import { type Azurite, accountSettings, startAzurite } from '../support/servers/azurite.ts';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
 
@@ -21,6 +22,7 @@ export const ENGINES: readonly MatrixEngine[] = [
   { name: 'local-file', durability: 'fsync', settings: async () => ({ use: 'local-file' }) },
   { name: 'journal', durability: 'quorum', settings: async () => ({ use: THREE_REPLICAS }) },
   { name: 's3', durability: 'object-store', settings: (stores, place) => stores.bucket(place) },
+  { name: 'azure', durability: 'object-store', settings: (stores, place) => stores.container(place) },
   { name: 'hdfs', durability: 'pipeline', settings: (stores, place) => stores.folder(place) },
   { name: 'sqlite', durability: 'fsync', settings: async () => ({ use: join(EXAMPLES, 'robust-engine-sqlite') }) },
   { name: 'level', durability: 'fsync', settings: async () => ({ use: join(EXAMPLES, 'robust-engine-level') }) },
@@ -52,6 +54,7 @@ export function dataFollows({ from, to }: Pair): boolean {
 /** The real stores, each started when it is first needed. */
 export class Stores {
   #minio: Promise<S3Server> | undefined;
+  #azurite: Promise<Azurite> | undefined;
   #hdfs: Promise<HdfsServer> | undefined;
 
   async bucket(name: string): Promise<Readonly<Record<string, unknown>>> {
@@ -62,6 +65,12 @@ export class Stores {
     return { use: 's3', bucket: name, endpoint, region, accessKeyId, secretAccessKey, flushIntervalMs: 50 };
   }
 
+  async container(name: string): Promise<Readonly<Record<string, unknown>>> {
+    this.#azurite ??= startAzurite();
+    const account = accountSettings(await this.#azurite);
+    return { use: 'azure', container: name, createContainer: true, ...account, flushIntervalMs: 50 };
+  }
+
   async folder(name: string): Promise<Readonly<Record<string, unknown>>> {
     this.#hdfs ??= startHdfs();
     const nameNodes = (await this.#hdfs).nameNodes.map(({ httpAddress }) => httpAddress);
@@ -69,6 +78,6 @@ export class Stores {
   }
 
   async stop(): Promise<void> {
-    for (const store of [this.#minio, this.#hdfs]) await (await store)?.stop();
+    for (const store of [this.#minio, this.#azurite, this.#hdfs]) await (await store)?.stop();
   }
 }

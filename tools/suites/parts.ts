@@ -65,7 +65,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
   'crash-rocketmq': { what: 'RocketMQ on three nodes, each killed', run: 'node test/crash/rocketmq-cluster.ts' },
   matrix: {
     what: 'topics move live between every pair of engines',
-    needs: ['s3-servers minio', 'hdfs'],
+    needs: ['s3-servers minio', 'azurite', 'hdfs'],
     run: 'node test/matrix/run.ts',
   },
   's3-model': { what: 'the S3 engine against a model, by seed', run: MODEL },
@@ -137,8 +137,8 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: 'node test/mqtt-sequences/run.ts',
   },
   native: {
-    what: 'MinIO, versitygw, HDFS and etcd as processes',
-    needs: ['commands kcat etcd', 's3-servers', 'hdfs', 'kerberos'],
+    what: 'MinIO, versitygw, Azurite, HDFS and etcd as processes',
+    needs: ['commands kcat etcd', 's3-servers', 'azurite', 'hdfs', 'kerberos'],
     run: 'vitest run --project native',
   },
   's3-archive': {
@@ -147,7 +147,7 @@ export const SUITES: Readonly<Record<string, Part>> = {
     run: "vitest run --project native test/native/archive.test.ts -t 'on MinIO'",
   },
   containers: {
-    what: 'MinIO, versitygw and HDFS in containers',
+    what: 'MinIO, versitygw, Azurite and HDFS in containers',
     needs: ['s3-servers', 'hdfs'],
     run: 'tools/install/start-docker.sh && docker/build-s3-images.sh && docker/build-hdfs-images.sh && vitest run --project containers',
   },
@@ -222,6 +222,11 @@ export const PACKAGES: Readonly<Record<string, Part>> = {
     what: 'its tests, the model, conformance and faults on MinIO and versitygw',
     needs: ['s3-servers'],
     run: `${tests('engines/s3', 'engines/objects')} && ${MODEL} --seconds 15 && vitest run --project native engines/s3/`,
+  },
+  azure: {
+    what: 'its tests, conformance and faults on Azurite',
+    needs: ['azurite'],
+    run: `${tests('engines/azure', 'engines/objects')} && vitest run --project native engines/azure/`,
   },
   hdfs: {
     what: 'its tests, the model, conformance and faults on a real HDFS',

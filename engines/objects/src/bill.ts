@@ -1,3 +1,7 @@
+import type { Prices } from './settings.ts';
+
+const DAY_MS = 86_400_000;
+
 /**
  * The prices of a storage class as multiples of the standard class's prices in the settings. They therefore follow the
  * settings in any currency, including prices of 0.
@@ -26,3 +30,18 @@ export const PLAIN_BILL: Billing = {
   lasting: { put: 1, get: 1, month: 1, read: 0, minBytes: 0, minMs: 0 },
   key: 0,
 };
+
+/** Converts a class's list prices (per 1,000 requests, and per GB) to multiples of the standard class's list prices. */
+export function classBill(
+  standard: Omit<Prices, 'perGbRead'>,
+  listed: Omit<ClassBill, 'minMs'> & { readonly minDays: number },
+): ClassBill {
+  return {
+    put: listed.put / standard.per1000Puts,
+    get: listed.get / standard.per1000Gets,
+    month: listed.month / standard.perGbMonth,
+    read: listed.read / standard.perGbMonth,
+    minBytes: listed.minBytes,
+    minMs: listed.minDays * DAY_MS,
+  };
+}

@@ -5,7 +5,7 @@
  */
 export { openObjectArchive } from './archive.ts';
 export type { Hints, ObjectBackend } from './backend.ts';
-export { type Billing, type ClassBill, PLAIN_BILL } from './bill.ts';
+export { type Billing, type ClassBill, classBill, PLAIN_BILL } from './bill.ts';
 export { openObjectBlobs } from './blobs.ts';
 export { forecast } from './forecast.ts';
 export { openObjects } from './open.ts';
@@ -15,6 +15,7 @@ export {
   OBJECT_PROPERTIES,
   type ObjectSettings,
   type Prices,
+  pricesSchema,
   size,
   text,
   wholeNumber,
@@ -39,3 +40,5 @@ export {
   type StoreErrorKind as StoreTrouble,
   wasNeverSent,
 } from './store/port.ts';
+export { checkRange, checkTail, type RangeResponse, readBody } from './store/ranges.ts';
+export { toSingleBuffer } from './store/single-buffer.ts';

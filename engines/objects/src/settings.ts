@@ -65,6 +65,20 @@ const price = (description: string, fallback: number): JsonSchema => ({
   description,
 });
 
+/** The schema of the `prices` setting. `source` names the offer whose list prices in US dollars are the defaults. */
+export const pricesSchema = (source: string, defaults: Prices): JsonSchema => ({
+  type: 'object',
+  additionalProperties: false,
+  default: {},
+  description: `Prices of the store, in any currency; the defaults are those of ${source}, in US dollars`,
+  properties: {
+    per1000Puts: price('1,000 PUT, POST or LIST', defaults.per1000Puts),
+    per1000Gets: price('1,000 GET or HEAD', defaults.per1000Gets),
+    perGbMonth: price('Storage of 1 GB for a month', defaults.perGbMonth),
+    perGbRead: price('1 GB read; 0 within a region', defaults.perGbRead),
+  },
+});
+
 export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
   prefix: {
     type: 'string',
@@ -107,17 +121,10 @@ export const OBJECT_PROPERTIES: Readonly<Record<string, JsonSchema>> = {
       getsPerHour: { type: 'integer', minimum: 60, description: 'GET and HEAD requests; unlimited if not set' },
     },
   },
-  prices: {
-    type: 'object',
-    additionalProperties: false,
-    default: {},
-    description:
-      'Prices of the store, in any currency; the defaults are those of S3 Standard in us-east-1 in 2025, in US dollars',
-    properties: {
-      per1000Puts: price('1,000 PUT, POST or LIST', 0.005),
-      per1000Gets: price('1,000 GET or HEAD', 0.0004),
-      perGbMonth: price('Storage of 1 GB for a month', 0.023),
-      perGbRead: price('1 GB read; 0 within a region', 0),
-    },
-  },
+  prices: pricesSchema('S3 Standard in us-east-1 in 2025', {
+    per1000Puts: 0.005,
+    per1000Gets: 0.0004,
+    perGbMonth: 0.023,
+    perGbRead: 0,
+  }),
 };

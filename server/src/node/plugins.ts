@@ -5,6 +5,7 @@ export const FIRST_PARTY_ENGINES: PluginTable = new Map<string, () => Promise<un
   ['local-file', () => import('@robustmq/engine-local-file')],
   ['memory', () => import('@robustmq/engine-memory')],
   ['s3', () => import('@robustmq/engine-s3')],
+  ['azure', () => import('@robustmq/engine-azure')],
   ['hdfs', () => import('@robustmq/engine-hdfs')],
   ['journal', () => import('@robustmq/engine-journal')],
 ]);

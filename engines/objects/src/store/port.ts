@@ -27,6 +27,8 @@ export interface ObjectStore {
   head(key: string, options?: CallOptions): Promise<ObjectInfo | undefined>;
   /**
    * Lists the keys after `after` in ascending UTF-8 byte order. Some stores may not reflect recent puts and deletes.
+   * Without a delimiter, a store may order `/` and non-ASCII characters differently, provided that `after` follows the
+   * same order.
    */
   list(options: ListOptions): Promise<{
     readonly objects: readonly ListedObject[];

@@ -9,6 +9,8 @@ export interface ContractOptions {
   readonly conditionalCreates?: boolean;
   /** Set to false for a store whose folders are only listed at its root. */
   readonly folders?: boolean;
+  /** Set to true for a store that sorts keys by UTF-16 code units. */
+  readonly sortsUtf16?: boolean;
 }
 
 /**
@@ -17,7 +19,7 @@ export interface ContractOptions {
  */
 export function storeContract(
   name: string,
-  { open, conditionalCreates = true, folders = true }: ContractOptions,
+  { open, conditionalCreates = true, folders = true, sortsUtf16 = false }: ContractOptions,
 ): void {
   describe(name, () => {
     const root = `contract-${randomUUID()}/`;
@@ -113,7 +115,7 @@ export function storeContract(
         after = page.objects.at(-1)?.key;
         ({ more } = page);
       }
-      expect(found).toEqual(keys);
+      expect(found).toEqual(sortsUtf16 ? keys.toSorted() : keys);
       const [first] = (await store.list({ prefix: `${root}list/`, limit: 1 })).objects;
       expect(first?.bytes).toBe(Buffer.byteLength('list/a b'));
       expect(first?.putAt).toBeGreaterThan(1_600_000_000_000);

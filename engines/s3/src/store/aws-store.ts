@@ -11,16 +11,22 @@ import type {
 } from '@aws-sdk/client-s3';
 import type { Clock } from '@robustmq/core';
 import type { CallOptions, ListOptions, ObjectInfo, ObjectStore, PutOptions } from '@robustmq/engine-objects';
-import { COMPLETION_MS, StoreError, withDeadline } from '@robustmq/engine-objects';
+import {
+  COMPLETION_MS,
+  checkRange,
+  checkTail,
+  readBody,
+  StoreError,
+  toSingleBuffer,
+  withDeadline,
+} from '@robustmq/engine-objects';
 import type { S3Settings } from '../settings.ts';
 import { BucketTraits } from './bucket-traits.ts';
 import { DEFAULT_REGION, headOrAbsent, ignoreAlreadyOwned, ignoreNotFound, noResult, storeError } from './classify.ts';
 import { credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
 import { type ListResponse, skipEmptyPages } from './pages.ts';
-import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './s3-store.ts';
-import { toSingleBuffer } from './single-buffer.ts';
 
 type Sdk = typeof import('@aws-sdk/client-s3');
 

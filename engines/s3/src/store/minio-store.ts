@@ -5,11 +5,15 @@ import type { Clock } from '@robustmq/core';
 import {
   type CallOptions,
   COMPLETION_MS,
+  checkRange,
+  checkTail,
   type ListOptions,
   type ObjectInfo,
   type ObjectStore,
   type PutOptions,
+  readBody,
   StoreError,
+  toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
 import type { Client } from 'minio';
@@ -20,9 +24,7 @@ import { type Credentials, credentialsOf } from './credentials.ts';
 import type { LifecycleRule } from './lifecycle.ts';
 import { type ClientOptions, type Exchange, transportOf } from './minio-transport.ts';
 import { type ListResponse, skipEmptyPages } from './pages.ts';
-import { checkRange, checkTail, readBody } from './ranges.ts';
 import type { S3Store } from './s3-store.ts';
-import { toSingleBuffer } from './single-buffer.ts';
 import { textOf, textsOf, unescapeXml } from './xml.ts';
 
 /** Size limit of an XML response. The largest one is a listing of a thousand keys. */

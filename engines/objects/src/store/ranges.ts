@@ -1,4 +1,4 @@
-import { StoreError } from '@robustmq/engine-objects';
+import { StoreError } from './port.ts';
 
 /** Matches a Content-Range header such as `bytes 5-9/100`. */
 const CONTENT_RANGE = /^bytes (\d+)-(\d+)\/(\d+)$/;

@@ -1,0 +1,24 @@
+/** Stores segments in Azure Blob Storage, within a request budget. See README.md. */
+import { defineEngine, ENGINE_API_VERSION, type EngineDefinition } from '@robustmq/core';
+import { forecast, MAX_BATCH_BYTES, openObjectArchive, openObjectBlobs, openObjects } from '@robustmq/engine-objects';
+import { backendOf } from './backend.ts';
+import { billingOf } from './billing.ts';
+import { checkSettings } from './check-settings.ts';
+import { type AzureSettings, SETTINGS_SCHEMA } from './settings.ts';
+
+export type { AzureSettings } from './settings.ts';
+
+const engine: EngineDefinition<AzureSettings> = defineEngine<AzureSettings>({
+  name: 'azure',
+  apiVersion: ENGINE_API_VERSION,
+  version: '0.1.0',
+  configSchema: SETTINGS_SCHEMA,
+  capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
+  checkConfig: checkSettings,
+  open: async (ctx) => await openObjects(ctx, await backendOf(ctx)),
+  forecast: (settings, load) => forecast(settings, load, billingOf(settings)),
+  openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx)),
+  openBlobs: async (ctx) => openObjectBlobs(ctx, await backendOf(ctx)),
+});
+
+export default engine;

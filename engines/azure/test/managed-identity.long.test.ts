@@ -1,0 +1,60 @@
+/** Needs its own process, because the SDK remembers the first identity endpoint that it finds. */
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:https';
+import { setDefaultCACertificates } from 'node:tls';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { backendOf } from '../src/backend.ts';
+import { mockService } from './support/mock-service.ts';
+import { contextOf } from './support/settings.ts';
+
+const ASSIGNED = '0f8fad5b-d9cb-469f-a165-70867728950e';
+const UNASSIGNED = '7c9e6679-7425-40de-944b-e07fc1f90ae7';
+const pem = (name: string): string =>
+  readFileSync(new URL(`../../../test/certificates/${name}.pem`, import.meta.url), 'utf8');
+
+/** Starts a token service, and points every source that the SDK could choose at it, the metadata service included. */
+async function mockIdentityService() {
+  const service = await mockService((response, { url = '' }) => {
+    const query = new URL(url, 'http://127.0.0.1').searchParams;
+    const identity = query.get('client_id') ?? 'system';
+    const expiresOn = String(Math.floor(Date.now() / 1000) + 3600);
+    const token = { access_token: `token-${identity}`, expires_on: expiresOn, resource: query.get('resource') };
+    response.writeHead(identity === UNASSIGNED ? 400 : 200, { 'content-type': 'application/json' });
+    response.end(JSON.stringify(identity === UNASSIGNED ? { message: 'Identity not found' } : token));
+  });
+  const origin = `http://127.0.0.1:${service.port}`;
+  vi.stubEnv('IDENTITY_ENDPOINT', `${origin}/token`);
+  vi.stubEnv('IDENTITY_HEADER', 'header');
+  vi.stubEnv('AZURE_POD_IDENTITY_AUTHORITY_HOST', origin);
+  for (const name of ['AZURE_FEDERATED_TOKEN_FILE', 'IDENTITY_SERVER_THUMBPRINT']) vi.stubEnv(name, undefined);
+  for (const name of ['HTTPS_PROXY', 'HTTP_PROXY', 'ALL_PROXY'])
+    for (const spelling of [name, name.toLowerCase()]) vi.stubEnv(spelling, undefined);
+  return service;
+}
+
+test('authenticates with the token of a managed identity, and reports an identity that is not assigned', async () => {
+  const identities = await mockIdentityService();
+  setDefaultCACertificates([pem('authority')]);
+  const tls = createServer({ cert: pem('server'), key: pem('server-key') });
+  const blobs = await mockService((response) => response.writeHead(202).end(), tls);
+  const deleteTwiceAs = async (managedIdentity: string): Promise<void> => {
+    const { store } = await backendOf(contextOf({ endpoint: `https://127.0.0.1:${blobs.port}/acme`, managedIdentity }));
+    onTestFinished(() => store.close());
+    await store.delete('key');
+    await store.delete('key');
+  };
+
+  await deleteTwiceAs('system');
+  await deleteTwiceAs(ASSIGNED);
+  const request = expect.stringContaining('resource=https%3A%2F%2Fstorage.azure.com');
+  expect(identities.requests.map(({ url }) => url)).toEqual([request, request]);
+
+  await expect(deleteTwiceAs(UNASSIGNED)).rejects.toMatchObject({
+    trouble: 'credentials',
+    mayBeApplied: false,
+    message: expect.stringMatching(/managed identity.*Identity not found/s),
+  });
+  expect(blobs.requests.map(({ headers }) => headers.authorization)).toEqual(
+    ['system', 'system', ASSIGNED, ASSIGNED].map((identity) => `Bearer token-${identity}`),
+  );
+});

@@ -1,0 +1,4 @@
+import { startAzurite } from '../../../../test/support/servers/azurite.ts';
+import { runConformanceOn } from './conform.ts';
+
+runConformanceOn(startAzurite);

@@ -1,0 +1,52 @@
+/** A node with an `azure` instance on Azurite. The engine's own tests are in engines/azure/. */
+import { afterAll, expect, test } from 'vitest';
+import { command, urlOf } from '../../server/test/node-fixture.ts';
+import { append, numberedValues, recordsOf, Site, shardOf } from '../../server/test/snapshot/site.ts';
+import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
+
+const azurite = await startAzurite();
+afterAll(() => azurite.stop());
+
+function instance(settings: object): string {
+  return `engines.cold=${JSON.stringify({ use: 'azure', ...accountSettings(azurite), ...settings })}`;
+}
+
+test('archives a topic, verifies the archive without the node, and restores a snapshot', async () => {
+  const cold = instance({ container: 'archive', createContainer: true, prefix: 'robust/', accessTier: 'Cold' });
+  const site = await Site.open([
+    cold,
+    'snapshots.engine=cold',
+    'storage.maintenanceIntervalMs=20',
+    'storage.manifestIntervalMs=20',
+  ]);
+  const old = await site.start();
+  await old.storage.createTopic('orders', { overrides: { archive: { to: 'cold', after: 50, keepLocal: 0 } } });
+  await append(old, 'orders', numberedValues('o', 5));
+  const instances = async () => new Set((await shardOf(old, 'orders').segments()).map((one) => one.instance));
+  await expect.poll(instances).toEqual(new Set(['cold']));
+  await old.storage.createTopic('local');
+  await append(old, 'local', numberedValues('l', 5));
+  await site.create(old, 'one');
+  const records = [await recordsOf(old, 'orders'), await recordsOf(old, 'local')];
+  expect(records.flat()).toHaveLength(10);
+  await old.stop();
+
+  const archive = (verb: string) => command(['archive', verb, 'cold', '--set', cold], { cwd: site.cwd });
+  expect(await archive('ls')).toMatchObject({ code: 0, out: expect.stringContaining('orders') });
+  expect(await archive('verify')).toMatchObject({ code: 0, error: '' });
+  expect(await site.names()).toEqual(['one']);
+  const node = await site.restored('one');
+  expect([await recordsOf(node, 'orders'), await recordsOf(node, 'local')]).toEqual(records);
+});
+
+test.each([
+  ['a missing container', {}, /STORE_MISCONFIGURED.*ContainerNotFound.*Create the container/s],
+  ['a wrong key', { accountKey: btoa('wrong') }, /STORE_DENIED.*(accountKey|account key)/s],
+])('names %s on /readyz, and serves other topics', async (_, settings, cause) => {
+  const site = await Site.open([instance({ container: 'missing', patienceMs: 100, ...settings })]);
+  const node = await site.start();
+  await expect.poll(async () => (await fetch(`${urlOf(node)}/readyz`)).text()).toMatch(cause);
+  await node.storage.createTopic('local');
+  await append(node, 'local', ['a']);
+  expect(await recordsOf(node, 'local')).toEqual(['0 a']);
+});
