@@ -18,6 +18,7 @@ test('archives a topic, verifies the archive without the node, and restores a sn
     'snapshots.engine=cold',
     'storage.maintenanceIntervalMs=20',
     'storage.manifestIntervalMs=20',
+    'storage.deleteGraceMs=0',
   ]);
   const old = await site.start();
   await old.storage.createTopic('orders', { overrides: { archive: { to: 'cold', after: 50, keepLocal: 0 } } });
@@ -31,7 +32,7 @@ test('archives a topic, verifies the archive without the node, and restores a sn
   expect(records.flat()).toHaveLength(10);
   await old.stop();
 
-  const archive = (verb: string) => command(['archive', verb, 'cold', '--set', cold], { cwd: site.cwd });
+  const archive = (verb: string) => command(['archive', verb, '--engine', 'cold', '--set', cold], { cwd: site.cwd });
   expect(await archive('ls')).toMatchObject({ code: 0, out: expect.stringContaining('orders') });
   expect(await archive('verify')).toMatchObject({ code: 0, error: '' });
   expect(await site.names()).toEqual(['one']);

@@ -192,7 +192,7 @@ export const CORE_SCHEMA: JsonSchema = {
         minLength: 1,
         description: "A directory; a relative path in a file is resolved against that file's folder",
       },
-      engine: { type: 'string', minLength: 1, description: 'An s3 engine instance, whose bucket is used' },
+      engine: { type: 'string', minLength: 1, description: 'An s3 or azure instance, whose store is used' },
     }),
     storage: section('Storage layer', {
       deleteGraceMs: duration('How long a replaced or dropped segment stays readable', 60_000, 0),

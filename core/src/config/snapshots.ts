@@ -23,6 +23,6 @@ export function snapshotIssues(
   const hint =
     snapshotEngines.length > 0
       ? `Use one of: ${snapshotEngines.join(', ')}`
-      : 'Add an instance of s3, or set snapshots.dir';
+      : 'Add an instance of s3 or azure, or set snapshots.dir';
   return [{ ...at, message: `"${engine}" is not an engine instance that can store snapshots`, hint }];
 }

@@ -1,15 +1,17 @@
-import type { ArchiveContext } from '@robustmq/core';
+import type { EngineContext } from '@robustmq/core';
 import type { Hints, ObjectBackend } from '@robustmq/engine-objects';
 import { checkSettings } from './check-settings.ts';
 import type { AzureSettings } from './settings.ts';
+import { AzureStore } from './store/azure-store.ts';
 
-export type BackendContext = Pick<ArchiveContext<AzureSettings>, 'config' | 'clock' | 'random'>;
+export type BackendContext = Pick<EngineContext<AzureSettings>, 'config' | 'currentConfig' | 'clock' | 'random'>;
 
 /** Loads the SDK and creates the store, without sending a request. @throws STORE_MISCONFIGURED */
-export async function backendOf({ config, clock, random }: BackendContext): Promise<ObjectBackend> {
+export async function backendOf(ctx: BackendContext): Promise<ObjectBackend> {
+  const { config, currentConfig = () => config, clock, random } = ctx;
   checkSettings(config);
-  const { openAzureStore } = await import('./store/azure-store.ts');
-  const store = await openAzureStore(config, clock, random);
+  const { openClient } = await import('./store/client.ts');
+  const store = new AzureStore(await openClient(currentConfig), config, clock, random);
   return {
     store,
     // Azure's conditional creates are atomic, but those of an emulator or a gateway may not be
@@ -34,7 +36,7 @@ const HINTS: Hints = {
   unreachable: 'Check the account and endpoint settings, and the network',
   server: "Check the storage account's health. If it never worked, check that the endpoint is that of a Blob service",
   denied:
-    "Give the identity the role Storage Blob Data Contributor, or the SAS the permissions read, write, delete and list, and check that the account's firewall admits this machine",
+    "Give the identity the role Storage Blob Data Contributor, or the SAS the permissions read, write, delete and list, and check the account key and the account's firewall",
   credentials:
     'Set an accountKey, sasToken or connectionString that the account accepts, or assign the managed identity to this machine',
   expired: 'The SAS has expired or is not valid yet: set a new one',

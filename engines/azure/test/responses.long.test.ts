@@ -60,6 +60,18 @@ test.each([200, 404])('a web server that answers %i never shows that a blob exis
     await expect(call()).rejects.toMatchObject({ trouble: expect.stringMatching(/^(server|refused|unreachable)$/) });
 });
 
+test('uses a new SAS as soon as the settings change', async () => {
+  const { port, requests } = await mockService((response) => response.writeHead(202).end());
+  const ctx = contextOf({ endpoint: `http://127.0.0.1:${port}/acme`, sasToken: 'sig=old' });
+  let { config } = ctx;
+  const { store } = await backendOf({ ...ctx, currentConfig: () => config });
+  onTestFinished(() => store.close());
+  await store.delete('key');
+  config = { ...config, sasToken: 'sig=new' };
+  await store.delete('key');
+  expect(requests.map(({ url }) => url)).toEqual(['/acme/data/key?sig=old', '/acme/data/key?sig=new']);
+});
+
 test('does not follow a redirect', async () => {
   const { store, requests } = await backendOn((response) => response.writeHead(307, { location: '/other' }).end());
   await expect(store.getRange('key', 0, 1)).rejects.toMatchObject({ status: 307 });

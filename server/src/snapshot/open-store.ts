@@ -18,7 +18,7 @@ export async function withSnapshotStore<T>(
       : directoryStore(snapshots.dir, world.random);
   if (store === undefined)
     throw new RobustError('SNAPSHOTS_OFF', 'no snapshot location is configured', {
-      hint: 'Set snapshots.dir to a directory, or snapshots.engine to an instance of the s3 engine. Commands other than snapshot create do not contact the node: give them -c FILE or --dir DIR',
+      hint: 'Set snapshots.dir to a directory, or snapshots.engine to an instance of s3 or azure. Commands other than snapshot create do not contact the node: give them -c FILE or --dir DIR',
     });
   try {
     return await run(store);

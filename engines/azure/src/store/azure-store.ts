@@ -14,15 +14,10 @@ import {
   toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
-import { accountOf } from '../account.ts';
 import type { AzureSettings } from '../settings.ts';
 import { toStoreError } from './classify.ts';
-import { type Client, openClient } from './client.ts';
+import type { Client } from './client.ts';
 import { listFlat, listFolder, type Page, type PageRequest } from './listing.ts';
-
-export async function openAzureStore(settings: AzureSettings, clock: Clock, random: Random): Promise<AzureStore> {
-  return new AzureStore(await openClient(accountOf(settings), settings.container), settings, clock, random);
-}
 
 type BlobOptions = Pick<BlockBlobCommitBlockListOptions, 'metadata' | 'conditions' | 'tier'>;
 
@@ -141,13 +136,13 @@ export class AzureStore implements ObjectStore {
   /** Succeeds if the container already exists. */
   async createContainer(): Promise<void> {
     await this.#request('create the container', {}, (abortSignal) =>
-      this.#client.container.createIfNotExists({ abortSignal }),
+      this.#client.container().createIfNotExists({ abortSignal }),
     );
   }
 
   async isHierarchical(): Promise<boolean> {
     const account = await this.#request('GET account information', {}, (abortSignal) =>
-      this.#client.container.getAccountInfo({ abortSignal }),
+      this.#client.container().getAccountInfo({ abortSignal }),
     );
     return account.isHierarchicalNamespaceEnabled === true;
   }
@@ -157,7 +152,7 @@ export class AzureStore implements ObjectStore {
   }
 
   #blob(key: string): BlockBlobClient {
-    return this.#client.container.getBlockBlobClient(key);
+    return this.#client.container().getBlockBlobClient(key);
   }
 
   #blobOptions({ uid, ifAbsent, lasting }: PutOptions): BlobOptions {
@@ -193,7 +188,7 @@ export class AzureStore implements ObjectStore {
 
   #listPage(options: ListOptions, { marker, maxPageSize, startFrom }: PageRequest): Promise<Page> {
     const { prefix, delimiter } = options;
-    const { container } = this.#client;
+    const container = this.#client.container();
     return this.#request(`LIST ${prefix}`, options, async (abortSignal) => {
       const query = { prefix, includeMetadata: true, abortSignal, ...(startFrom === undefined ? {} : { startFrom }) };
       const listing =
