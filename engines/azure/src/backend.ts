@@ -10,8 +10,10 @@ export type BackendContext = Pick<EngineContext<AzureSettings>, 'config' | 'curr
 export async function backendOf(ctx: BackendContext): Promise<ObjectBackend> {
   const { config, currentConfig = () => config, clock, random } = ctx;
   checkSettings(config);
+  // these are the same settings with newer credentials, checked against the same schema
+  const current = currentConfig as () => AzureSettings;
   const { openClient } = await import('./store/client.ts');
-  const store = new AzureStore(await openClient(currentConfig), config, clock, random);
+  const store = new AzureStore(await openClient(current), config, clock, random);
   return {
     store,
     // Azure's conditional creates are atomic, but those of an emulator or a gateway may not be

@@ -15,7 +15,8 @@ const engine: EngineDefinition<AzureSettings> = defineEngine<AzureSettings>({
   configSchema: SETTINGS_SCHEMA,
   capabilities: { durability: 'object-store', placement: 'cluster', append: true, maxBatchBytes: MAX_BATCH_BYTES },
   checkConfig: checkSettings,
-  reloadableSettings: ['accountKey', 'sasToken', 'connectionString'],
+  // not connectionString, which also contains the address
+  reloadableSettings: ['accountKey', 'sasToken'],
   open: async (ctx) => await openObjects(ctx, await backendOf(ctx)),
   forecast: (settings, load) => forecast(settings, load, billingOf(settings)),
   openArchive: async (ctx) => await openObjectArchive(ctx, await backendOf(ctx)),

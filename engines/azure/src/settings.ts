@@ -50,6 +50,6 @@ export const SETTINGS_SCHEMA: JsonSchema = {
       "Access tier of sealed segments: Hot, Cool or Cold; all other blobs are then Hot. If unset, all blobs use the account's default tier",
     ),
     ...OBJECT_PROPERTIES,
-    prices: pricesSchema('the Hot tier with locally redundant storage in East US 2', HOT_PRICES),
+    prices: pricesSchema('the Hot tier with locally redundant storage in East US 2 in 2025', HOT_PRICES),
   },
 };
