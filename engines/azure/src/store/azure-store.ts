@@ -160,7 +160,7 @@ export class AzureStore implements ObjectStore {
     return {
       metadata: { uid },
       ...(ifAbsent === true ? { conditions: { ifNoneMatch: '*' } } : {}),
-      // Premium accounts reject any tier. Elsewhere, short-lived blobs must not inherit a default with a minimum duration.
+      // Premium accounts reject any tier. Elsewhere, Hot keeps short-lived blobs out of a cooler default tier.
       ...(accessTier === undefined ? {} : { tier: lasting === true ? accessTier : 'Hot' }),
     };
   }
