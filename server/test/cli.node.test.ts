@@ -92,6 +92,9 @@ test('config print, schema and engines ls work without a node', async () => {
   const origins = await command(['config', 'print', '--origin', '--set', 'admin.port=7']);
   expect(origins.out).toMatch(/^admin\.port +7 +--set admin\.port=7$/m);
   expect(JSON.parse((await command(['config', 'schema'])).out)).toMatchObject({ title: 'RobustMQ configuration' });
+  const unfinished = ['--set', 'engines.cold.use=azure'];
+  expect((await command(['config', 'schema', ...unfinished])).out).toContain('"accessTier"');
+  expect((await command(['check', ...unfinished])).error).toContain('engines.cold.container');
   const engines = JSON.parse((await command(['engines', 'ls', '--json'])).out);
   expect(engines).toContainEqual(
     expect.objectContaining({ engine: 'memory', durability: 'none', instances: ['memory'] }),

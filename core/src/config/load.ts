@@ -32,6 +32,8 @@ export interface LoadConfigOptions {
   readonly cwd: string;
   readonly engines: PluginTable;
   readonly brokers: PluginTable;
+  /** Accepts missing and invalid settings of engine instances. Do not start a node with the result. */
+  readonly allowsUnfinishedEngines?: boolean;
 }
 
 /** The engines and brokers that exist without a configuration file. */
@@ -70,7 +72,8 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
   const values = draft.root as unknown as CoreValues;
 
   const from = file === undefined ? options.cwd : dirname(file);
-  const engines = await loadEngines(draft, values, { from, table: options.engines }, ignored);
+  const { engines, issues } = await loadEngines(draft, values, { from, table: options.engines }, ignored);
+  if (options.allowsUnfinishedEngines !== true) failOn(issues);
   const enabled = await loadBrokers(draft, values, { from, table: options.brokers }, ignored);
   const brokers = values.roles.includes('broker') ? enabled : [];
   const { meta, cluster } = values;
@@ -175,7 +178,7 @@ async function loadEngines(
   values: CoreValues,
   plugins: Plugins,
   ignored: ConfigIssue[],
-): Promise<ConfiguredEngine[]> {
+): Promise<{ engines: ConfiguredEngine[]; issues: ConfigIssue[] }> {
   const loaded: ConfiguredEngine[] = [];
   const issues: ConfigIssue[] = [];
   for (const name of Object.keys(values.engines)) {
@@ -190,8 +193,7 @@ async function loadEngines(
     );
     loaded.push({ name, use, definition, source, config });
   }
-  failOn(issues);
-  return loaded;
+  return { engines: loaded, issues };
 }
 
 function checkByPlugin(

@@ -1,8 +1,8 @@
-import type { Config } from '@robustmq/core/config';
+import type { Config, LoadConfigOptions } from '@robustmq/core/config';
 import type { Call } from './command.ts';
 
 /** Loads the configuration from a command's flags and environment. */
-export async function configure({ flags, io }: Call): Promise<Config> {
+export async function configure({ flags, io }: Call, options: Partial<LoadConfigOptions> = {}): Promise<Config> {
   // imported lazily, because it loads all of core
   const { nodeConfig } = await import('../node/node-config.ts');
   return nodeConfig({
@@ -11,5 +11,6 @@ export async function configure({ flags, io }: Call): Promise<Config> {
     sets: flags.all('set'),
     data: flags.get('data'),
     cwd: io.cwd,
+    ...options,
   });
 }

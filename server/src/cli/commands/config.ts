@@ -33,7 +33,8 @@ export const configSchema: Command = {
   summary: 'Print the JSON Schema (draft-07) of the configuration, for editors, with the plug-ins in use',
   flags: { ...CONFIG_FLAGS },
   async run(call) {
-    const config = await configure(call);
+    // the schema helps to write an engine's settings, so it must not require them
+    const config = await configure(call, { allowsUnfinishedEngines: true });
     const schema = composeSchema({
       engines: new Map(config.engines.map(({ use, definition }) => [use, definition.configSchema])),
       brokers: new Map(config.brokers.map(({ name, definition }) => [name, definition.configSchema])),
