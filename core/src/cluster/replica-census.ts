@@ -19,7 +19,7 @@ export interface TopicSegments {
 }
 
 export interface ReplicaCensus {
-  /** Segments that have fewer replicas on running nodes than they should have. */
+  /** Segments that have fewer replicas on running nodes than they should have. A machine counts once. */
   readonly underReplicated: number;
   /** Segments that cannot be read until a node that is down returns. */
   readonly offline: readonly TopicSegments[];
@@ -31,16 +31,16 @@ export interface ReplicaCensus {
 
 export async function takeCensus(options: CensusOptions, nodes: readonly RegisteredNode[]): Promise<ReplicaCensus> {
   const maxReplicas = countMachines(nodes.filter((node) => hasRole(node, 'journal')));
-  const up = nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
+  const up = new Map(nodes.flatMap((node) => (node.isUp ? [[node.id, node]] : [])));
   const offline = new Set<string>();
   const lost = new Set<string>();
   const unreplicated = new Set<string>();
   let underReplicated = 0;
   for await (const { id, nodes: holders, minimum, wanted } of replicatedSegments(options)) {
-    const running = holders.filter((node) => up.includes(node)).length;
-    if (running < Math.min(wanted, maxReplicas)) underReplicated++;
-    if (running < minimum) (holders.length < minimum ? lost : offline).add(id);
-    if (wanted === 1 && running === 1) unreplicated.add(id);
+    const running = holders.flatMap((node) => up.get(node) ?? []);
+    if (countMachines(running) < Math.min(wanted, maxReplicas)) underReplicated++;
+    if (running.length < minimum) (holders.length < minimum ? lost : offline).add(id);
+    if (wanted === 1 && running.length === 1) unreplicated.add(id);
   }
   return {
     underReplicated,

@@ -14,7 +14,12 @@ async function withMachines(layout, test) {
     for (const machine of layout) await cluster.join({ machine });
     await load.add('orders', { shards: 3 });
     await cluster.pause(4000);
-    await test({ cluster, storage: cluster.machines.get(1).storage, placements: () => placements(cluster, layout) });
+    await test({
+      cluster,
+      load,
+      storage: cluster.machines.get(1).storage,
+      placements: () => placements(cluster, layout),
+    });
     await load.finish();
   });
   expect(violations).toEqual([]);
@@ -62,4 +67,33 @@ it('with two machines, segments have two replicas, nodes warn, and the only node
     await expect(storage.cluster.drain(3)).rejects.toMatchObject({ code: 'QUORUM_AT_RISK' });
     await storage.cluster.drain(2, { decommission: true });
     expect(await cluster.within(60_000, async () => (await cluster.nodeStatus(2, 1)).drain.canRemove)).toBe(true);
+  }));
+
+/** After the last write, node 3 turns out to run on the machine of node 2. Node 4 is new, and has a slow disk. */
+async function discoverSharedMachine(cluster, load) {
+  await cluster.pause(20_000);
+  await load.finish();
+  await cluster.join({ machine: 'z' });
+  cluster.machines.get(4).disk.delayMs = 10;
+  await cluster.stop(3);
+  cluster.machines.get(3).traits = { machine: 'x' };
+  await cluster.start(3);
+  expect(await placements(cluster, 'wxxz')).toEqual(['wxx']);
+}
+
+it('two replicas on one machine count as one, until one of them has moved', () =>
+  withMachines('wxy', async ({ cluster, load }) => {
+    const underReplicated = async () => (await cluster.status(1)).replicas.underReplicated;
+    await discoverSharedMachine(cluster, load);
+    expect(await underReplicated()).toBeGreaterThan(0);
+    expect(await cluster.within(60_000, async () => (await underReplicated()) === 0)).toBe(true);
+    expect(await placements(cluster, 'wxxz')).not.toContain('wxx');
+  }));
+
+it('a decommissioned node cannot be removed while the other replicas of a segment share a machine', () =>
+  withMachines('wxy', async ({ cluster, load, storage }) => {
+    await discoverSharedMachine(cluster, load);
+    await storage.cluster.drain(1, { decommission: true });
+    expect(await cluster.within(60_000, async () => (await cluster.nodeStatus(1, 2)).drain.canRemove)).toBe(true);
+    expect((await placements(cluster, 'wxxz')).filter((machines) => !machines.includes('z'))).toEqual([]);
   }));

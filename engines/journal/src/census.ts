@@ -41,6 +41,13 @@ interface CensusRequest {
   readonly up: readonly number[];
 }
 
+interface ReplicaCounts {
+  readonly holders: number;
+  readonly running: number;
+  /** The machines of the running holders. */
+  readonly machines: number;
+}
+
 /** Counts missing replicas from the segment index. A node without an index asks one that has it. */
 export class Census {
   readonly #options: CensusOptions;
@@ -106,7 +113,7 @@ export class Census {
     await index.start();
     if (!index.isLoaded) throw new StorageError('META_UNAVAILABLE', 'The segment rows have not been read yet');
     const disks = await members.all();
-    const counts = new Map<Placement, { readonly holders: number; readonly running: number }>();
+    const counts = new Map<Placement, ReplicaCounts>();
     const census = { underReplicated: 0, offline: [] as SegmentId[], lost: [] as SegmentId[] };
     const unreplicated: SegmentId[] = [];
     const pace = new Pace(clock);
@@ -114,12 +121,13 @@ export class Census {
       let found = counts.get(placement);
       if (found === undefined) {
         const holders = disks.filter((disk) => isAmong(disk, placement.replicas));
-        found = { holders: holders.length, running: holders.filter(({ node }) => up.includes(node)).length };
+        const running = holders.filter(({ node }) => up.includes(node));
+        found = { holders: holders.length, running: running.length, machines: countMachines(running) };
         counts.set(placement, found);
       }
       const minimum = minimumReplicas(placement);
       const wanted = wantedReplicas(settings, this.#configs?.of(id), placement);
-      if (found.running < Math.min(wanted, count)) census.underReplicated++;
+      if (found.machines < Math.min(wanted, count)) census.underReplicated++;
       if (wanted === 1 && found.running === 1) unreplicated.push(id);
       if (found.running < minimum) (found.holders < minimum ? census.lost : census.offline).push(id);
       const turn = pace.step();
