@@ -79,6 +79,23 @@ describe('Two nodes that share a Meta', () => {
     expect(refusal).toMatchObject({ code: 'NOT_OWNER' });
   });
 
+  it('a former owner with a stale view does not report a sequence gap', async () => {
+    const watch = heldWatch(nodes.meta, OWNERS);
+    const { storage } = await nodes.start(1, { meta: watch.meta });
+    const topic = await storage.createTopic('t', { overrides: { shards: 1 } });
+    await nodes.start(2);
+    const shard = storage.ownShard(topic, 0);
+    const append = (sequence) => shard.append([batch(['a'], { id: 7, sequence })]).catch((error) => error);
+    await append(0);
+    expect(await append(5)).toMatchObject({ code: 'SEQUENCE_GAP' });
+    watch.hold();
+    const taken = { key: OWNERS + shardName(topic.id, 0), value: ownerCodec.encode({ node: 2, epoch: 100 }) };
+    await nodes.meta.commit({ id: 'taken over', puts: [taken] });
+    const refusal = await append(5);
+    watch.fail();
+    expect(refusal).toMatchObject({ code: 'NOT_OWNER' });
+  });
+
   it("a dead node's idle open segment is sealed, even when the new owner had earlier forwarded requests for that shard", async () => {
     const one = await nodes.start(1);
     const topic = await one.storage.createTopic('t', { overrides: { shards: 1 } });

@@ -61,5 +61,5 @@ function hosts(machines) {
 }
 
 function zones(machines) {
-  return new Set(machines.map(({ node, traits }) => traits.zone ?? node)).size;
+  return new Set(machines.map(({ node, traits }) => traits.zone ?? traits.machine ?? node)).size;
 }
