@@ -25,7 +25,7 @@ import { Background } from './background.ts';
 import type { Listener } from './broker.ts';
 import { Cluster } from './cluster/cluster.ts';
 import { ClusterClock } from './cluster/cluster-clock.ts';
-import { checkAllNodesSupport } from './cluster/engines-everywhere.ts';
+import { checkAllNodesSupport, nodesLacking } from './cluster/engines-everywhere.ts';
 import { notOwner } from './cluster/errors.ts';
 import { refusePinnedShard } from './cluster/only-copies.ts';
 import type { ClusterOperator } from './cluster/operator.ts';
@@ -61,6 +61,8 @@ import type { Timer } from './world.ts';
 
 /** How long to wait for the shards of a new topic to get owners. */
 const OWNER_TIMEOUT_MS = 1000;
+/** How long to wait for all nodes to publish a new engine instance. */
+const ENGINE_TIMEOUT_MS = 10_000;
 /** The delay between gaining the last of several shards and scanning them for work. */
 const SCAN_AFTER_GAIN_MS = 5000;
 /** How long `close` waits for background work. */
@@ -95,6 +97,11 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
 /** Call this right after adding an instance to the map that `openStorage` was given, or removing one from it. */
 export function enginesChanged(storage: Storage, added?: EngineInstance): void {
   if (storage instanceof NodeStorage) storage.enginesChanged(added);
+}
+
+/** Waits briefly until this node has learned that all nodes have the instance, so that it accepts topics on it. */
+export async function waitForEngine(storage: Storage, instance: string): Promise<void> {
+  if (storage instanceof NodeStorage) await storage.waitForEngine(instance);
 }
 
 class NodeStorage implements Storage {
@@ -188,6 +195,10 @@ class NodeStorage implements Storage {
     this.#applyPolicy(this.#table.policy);
   }
 
+  waitForEngine(instance: string): Promise<void> {
+    return this.#waitForWatch(() => nodesLacking(instance, this.#environment.cluster).length > 0, ENGINE_TIMEOUT_MS);
+  }
+
   #watchHealth(instance: EngineInstance): void {
     instance.onHealth(({ status }) => {
       this.#background.run('pressure');
@@ -221,9 +232,9 @@ class NodeStorage implements Storage {
    * Waits briefly for Meta's watch to catch up. The wait ends when storage is closed: the watch has then stopped, and
    * `sleep` no longer yields to the event loop.
    */
-  async #waitForWatch(isBehind: () => boolean): Promise<void> {
+  async #waitForWatch(isBehind: () => boolean, timeoutMs = OWNER_TIMEOUT_MS): Promise<void> {
     const { clock, signal } = this.#environment;
-    const until = clock.monotonic() + OWNER_TIMEOUT_MS;
+    const until = clock.monotonic() + timeoutMs;
     while (isBehind() && !signal.aborted && clock.monotonic() < until) await sleep(this.#environment, 5);
   }
 

@@ -42,6 +42,11 @@ const node = [
   route('POST /api/v1/cluster/balance', ALTER, { audit: 'balance' }),
   route('POST /api/v1/cluster/rules/apply', ALTER, { audit: 'rules/apply' }),
   route('POST /api/v1/cluster/leader', ALTER, { body: { to: 9 }, status: 400 }),
+  route('GET /api/v1/added-engines', ALTER),
+  route('POST /api/v1/added-engines', ALTER, { body: { name: 'cold', use: 's3' }, status: 400 }),
+  route('PATCH /api/v1/added-engines/{name}', ALTER, { params: 'local', body: { settings: {} }, status: 400 }),
+  route('DELETE /api/v1/added-engines/{name}', ALTER, { params: 'local', status: 400 }),
+  route('PUT /api/v1/default-engine', ALTER, { body: { instance: 'nowhere' }, status: 400 }),
   route('POST /api/v1/snapshots', ALTER, { status: 400 }),
 ];
 

@@ -24,7 +24,7 @@ interface DropTopic {
   readonly prefix: string;
 }
 
-const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, prefix, after }) => {
+export const dropCodec: RowCodec<Drop | DropTopic> = rowCodec('X', 1, ({ instance, id, prefix, after }) => {
   if (typeof prefix === 'string') return { prefix };
   if (typeof instance !== 'string' || typeof id !== 'string') throw new Error('a field is missing');
   return { instance, id, ...(typeof after === 'number' && { after }) };

@@ -34,12 +34,17 @@ export async function checkAllNodesSupport(
 function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cluster | undefined): void {
   for (const name of [engine, archive?.to, ...(archive?.tiers ?? []).map(({ to }) => to)]) {
     if (typeof name !== 'string' || name === NO_ARCHIVE) continue;
-    const lacking = [...(cluster?.nodes() ?? [])]
-      .filter(([, { state, instances }]) => state === 'up' && instances?.includes(name) === false)
-      .map(([id]) => `node ${id}`);
+    const lacking = nodesLacking(name, cluster).map((id) => `node ${id}`);
     if (lacking.length > 0)
       throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named "${name}" on ${lacking.join(', ')}`, {
         hint: `Every node needs this engine instance: add engines.${name} to the configuration of the nodes that lack it, and send them SIGHUP`,
       });
   }
+}
+
+/** The running nodes that do not have the instance. */
+export function nodesLacking(instance: string, cluster: Cluster | undefined): number[] {
+  return [...(cluster?.nodes() ?? [])]
+    .filter(([, { state, instances }]) => state === 'up' && instances?.includes(instance) === false)
+    .map(([id]) => Number(id));
 }

@@ -28,6 +28,8 @@ export interface Config {
   /** Absent: all roles. */
   readonly roles?: readonly NodeRole[];
   readonly engines: readonly ConfiguredEngine[];
+  /** What the Admin API can create instances from. Their `config` has only the settings that were given. */
+  readonly engineTemplates?: readonly ConfiguredEngine[];
   /** The enabled brokers. Empty if the node does not have the broker role. */
   readonly brokers: readonly ConfiguredBroker[];
   readonly policy: TopicPolicy;
@@ -81,6 +83,7 @@ export interface CoreValues {
   readonly node: Config['node'];
   readonly roles: readonly NodeRole[];
   readonly engines: Readonly<Record<string, { readonly use: string } & Readonly<Record<string, unknown>>>>;
+  readonly engineTemplates?: CoreValues['engines'];
   readonly topics: readonly ({ readonly match: string } & Readonly<Record<string, unknown>>)[];
   readonly defaults: TopicSettings;
   readonly autoCreateTopics: boolean;

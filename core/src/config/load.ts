@@ -74,6 +74,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
   const from = file === undefined ? options.cwd : dirname(file);
   const { engines, issues } = await loadEngines(draft, values, { from, table: options.engines }, ignored);
   if (options.allowsUnfinishedEngines !== true) failOn(issues);
+  const engineTemplates = await loadTemplates(draft, values, { from, table: options.engines }, ignored);
   const enabled = await loadBrokers(draft, values, { from, table: options.brokers }, ignored);
   const brokers = values.roles.includes('broker') ? enabled : [];
   const { meta, cluster } = values;
@@ -96,6 +97,7 @@ async function configOf(draft: Draft, file: string | undefined, options: LoadCon
     node: values.node,
     roles: values.roles,
     engines,
+    ...(engineTemplates.length > 0 && { engineTemplates }),
     brokers,
     policy: {
       rules: values.topics.map(({ match, ...overrides }) => ({ match, overrides })),
@@ -194,6 +196,44 @@ async function loadEngines(
     loaded.push({ name, use, definition, source, config });
   }
   return { engines: loaded, issues };
+}
+
+/** A template is checked like an instance, except that a request may still supply required settings. */
+async function loadTemplates(
+  draft: Draft,
+  values: CoreValues,
+  plugins: Plugins,
+  ignored: ConfigIssue[],
+): Promise<ConfiguredEngine[]> {
+  const loaded: ConfiguredEngine[] = [];
+  for (const [name, { use }] of Object.entries(values.engineTemplates ?? {})) {
+    const path: Path = ['engineTemplates', name];
+    const { definition, source } = await withConfigLocation(draft, [...path, 'use'], () => loadEngine(use, plugins));
+    const given = Object.keys(draft.get(path) ?? {});
+    const configSchema = { ...definition.configSchema, required: [] };
+    failOn(checkPlugin(draft, path, { name: definition.name, configSchema }, COMMON_ENGINE_SETTINGS, ignored));
+    const settings = Object.entries(settingsOf(draft, path, COMMON_ENGINE_SETTINGS));
+    loaded.push({
+      name,
+      use,
+      definition,
+      source,
+      config: Object.fromEntries(settings.filter(([key]) => given.includes(key))),
+    });
+  }
+  return loaded;
+}
+
+/** Validates the settings of an instance that comes from no file, and fills in their defaults. @throws ConfigError */
+export function checkedEngine(engine: ConfiguredEngine): ConfiguredEngine {
+  const draft = new Draft();
+  const path: Path = ['engines', engine.name];
+  // settings are plain data
+  draft.set(path, structuredClone(engine.config) as Json, { kind: 'flag', text: 'the request' });
+  failOn(checkPlugin(draft, path, engine.definition, COMMON_ENGINE_SETTINGS, []));
+  const config = settingsOf(draft, path, COMMON_ENGINE_SETTINGS);
+  failOn(checkByPlugin(draft, path, engine.definition, config));
+  return { ...engine, config };
 }
 
 function checkByPlugin(

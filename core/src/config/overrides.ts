@@ -36,7 +36,7 @@ export function applyEnv(draft: Draft, env: Readonly<Record<string, string | und
     for (const part of setting.slice(ENV_PREFIX.length).split('__')) path.push(envStep(draft.get(path), part));
     if (isFile !== undefined) {
       draft.set(path, readSecret(value, origin, path.join('.')), origin);
-    } else if (path.length > 2 && (path[0] === 'engines' || path[0] === 'brokers')) {
+    } else if (path.length > 2 && ['engines', 'engineTemplates', 'brokers'].includes(String(path[0]))) {
       assign(draft, path, value, origin, parseOrKeep);
       deferred.push({ path, text: value, origin });
     } else {

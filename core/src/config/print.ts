@@ -15,11 +15,11 @@ export interface ConfigLine {
 }
 
 /** All effective settings, with secrets masked. */
-export function configValues({ draft, engines, brokers }: Config): JsonObject {
+export function configValues({ draft, engines, engineTemplates = [], brokers }: Config): JsonObject {
   // the root is a map
   const shown = printableValue(draft, []) as JsonObject;
   maskSecrets(shown, CORE_SCHEMA);
-  for (const [part, plugins] of Object.entries({ engines, brokers })) {
+  for (const [part, plugins] of Object.entries({ engines, engineTemplates, brokers })) {
     const instances = shown[part];
     for (const { name, definition } of plugins)
       if (isObject(instances)) maskSecrets(instances[name], definition.configSchema);

@@ -11,7 +11,7 @@ import { TLS_SCHEMA } from './tls-schema.ts';
 import { TOPIC_SETTINGS, topicOverrides } from './topic-schema.ts';
 
 /** Names of engine instances and brokers in the config; they become directory names and labels. */
-const INSTANCE_NAME: JsonSchema = {
+export const INSTANCE_NAME: JsonSchema = {
   pattern: '^[a-z0-9][a-z0-9_-]{0,62}$',
   description: 'Names are 1 to 63 lower case letters, digits, _ and -',
 };
@@ -90,6 +90,13 @@ export const CORE_SCHEMA: JsonSchema = {
       type: 'object',
       description: 'Engine instances by name; `local` (local-file) and `memory` (memory) always exist',
       default: {},
+      propertyNames: INSTANCE_NAME,
+      additionalProperties: { type: 'object', required: ['use'], properties: { use: PLUGIN_USE } },
+    },
+    engineTemplates: {
+      type: 'object',
+      description:
+        'Credentials, endpoints and directories that `engines add` may use, by name; written like engine instances, but may omit the bucket',
       propertyNames: INSTANCE_NAME,
       additionalProperties: { type: 'object', required: ['use'], properties: { use: PLUGIN_USE } },
     },

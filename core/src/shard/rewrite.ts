@@ -29,7 +29,7 @@ interface CopyIntent {
   readonly node?: number;
 }
 
-const intentCodec: RowCodec<CopyIntent> = rowCodec('C', 1, (json) => {
+export const intentCodec: RowCodec<CopyIntent> = rowCodec('C', 1, (json) => {
   const { id, instance, uid, node } = json;
   if (typeof id !== 'string' || typeof instance !== 'string' || typeof uid !== 'string')
     throw new Error('a field is missing');

@@ -2,6 +2,7 @@ import type { Access, DelayedMessages, Queues, Schemas } from '@robustmq/broker-
 import type { Clock, ConsumerGroups, HttpRoute, Logger, MemoryShare, Storage } from '@robustmq/core';
 import type { TlsValues } from '@robustmq/core/config';
 import type { MetaMember } from '@robustmq/meta';
+import type { EngineChanges } from '../engines/engine-changes.ts';
 import type { History } from '../metrics/history.ts';
 import type { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { DeletionWatch } from '../node/deletion-watch.ts';
@@ -35,6 +36,8 @@ export interface AdminParts {
   readonly member: () => MetaMember | undefined;
   /** Available once the storage is open. */
   readonly snapshots?: () => NodeSnapshots | undefined;
+  /** Available once the storage is open. */
+  readonly engineChanges?: () => EngineChanges | undefined;
   /** Available once Meta is open. */
   readonly schemas?: () => Schemas | undefined;
   /** Available once the storage is open. */

@@ -7,6 +7,8 @@ export const CLUSTER: string = '/api/v1/cluster';
 export const DEAD_LETTERS: string = '/api/v1/dead-letters';
 /** The most dead letters that one request lists or handles. */
 export const MAX_DEAD_LETTERS = 1000;
+export const ADDED_ENGINES: string = '/api/v1/added-engines';
+export const DEFAULT_ENGINE: string = '/api/v1/default-engine';
 export const ENGINES: string = '/api/v1/engines';
 export const EVENTS: string = '/api/v1/events';
 export const GROUPS: string = '/api/v1/groups';

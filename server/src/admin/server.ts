@@ -19,6 +19,7 @@ import { costRoutes } from './cost-routes.ts';
 import { dashboardRoutes } from './dashboard-routes.ts';
 import { deadLetterRoutes } from './dead-letter-routes.ts';
 import { delayedMessageRoutes } from './delayed-message-routes.ts';
+import { engineRoutes } from './engine-routes.ts';
 import { notFound, notReady, sendError } from './errors.ts';
 import { eventRoutes } from './event-routes.ts';
 import { explainError } from './explain-error.ts';
@@ -118,6 +119,7 @@ export class AdminServer {
     newestRoutes(this.#app, context);
     delayedMessageRoutes(this.#app, context);
     archiveRoutes(this.#app, context);
+    engineRoutes(this.#app, context);
     snapshotRoutes(this.#app, context);
     clockRoutes(this.#app, context);
     accessRoutes(this.#app, context);

@@ -28,6 +28,7 @@ const ENTRIES: readonly Entry[] = [
   [['cluster'], () => import('./commands/cluster.ts').then((m) => m.clusterCommands)],
   [['cluster recover'], () => import('./commands/cluster-recover.ts').then((m) => [m.clusterRecover])],
   [['engines'], () => import('./commands/engines.ts').then((m) => [m.enginesLs])],
+  [['engines'], () => import('./commands/engine-changes.ts').then((m) => m.engineChangeCommands)],
   [['cost'], () => import('./commands/cost.ts').then((m) => [m.cost])],
   [
     ['topic'],

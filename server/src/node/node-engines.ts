@@ -22,7 +22,7 @@ export class NodeEngines {
   /** Shared with the storage, which is notified of each change. */
   readonly instances: Map<string, OpenEngineInstance> = new Map();
   readonly #options: NodeEnginesOptions;
-  /** The instances that were opened after the start, which have no shutdown step of their own. */
+  /** The instances that `add` has opened, which have no shutdown step of their own. */
   readonly #added = new Set<OpenEngineInstance>();
   #lastChange: Promise<unknown> = Promise.resolve();
   #isClosed = false;
@@ -51,7 +51,7 @@ export class NodeEngines {
     this.#options.onStop(`engine ${engine.name}`, () => instance.close());
   }
 
-  /** Opens an instance while the node runs. @throws CLOSED, and as `openInstance` */
+  /** Opens an instance that can be removed again. @throws CLOSED, and as `openInstance` */
   async add(engine: ConfiguredEngine): Promise<void> {
     this.#added.add(await this.#open(engine));
   }
@@ -60,6 +60,26 @@ export class NodeEngines {
   rotate(engine: ConfiguredEngine): void {
     const open = this.get(engine.name);
     if (open !== undefined) this.#options.list[this.all.indexOf(open)] = withRotatedSettings(open, engine);
+  }
+
+  /** Closes an instance that no topic uses. */
+  async remove(name: string): Promise<void> {
+    const { list, storage } = this.#options;
+    const instance = this.instances.get(name);
+    if (instance === undefined) return;
+    this.instances.delete(name);
+    this.#added.delete(instance);
+    list.splice(
+      list.findIndex((engine) => engine.name === name),
+      1,
+    );
+    const running = storage();
+    if (running !== undefined) enginesChanged(running);
+    await instance.close();
+  }
+
+  dirOf(name: string): string {
+    return this.#options.dirOf(name);
   }
 
   async closeAdded(): Promise<void> {

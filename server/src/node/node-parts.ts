@@ -16,6 +16,7 @@ import type { Config } from '@robustmq/core/config';
 import type { Bootstrap, MetaMember } from '@robustmq/meta';
 import type { ClusterGroups } from '../admin/cluster-groups.ts';
 import type { AdminServer } from '../admin/server.ts';
+import type { EngineChanges } from '../engines/engine-changes.ts';
 import { PrometheusMetrics } from '../metrics/prometheus.ts';
 import type { NodeSnapshots } from '../snapshot/node-snapshots.ts';
 import { VERSION } from '../version.ts';
@@ -63,6 +64,7 @@ export class NodeParts {
   clusterGroups: ClusterGroups | undefined;
   queues: Queues | undefined;
   member: MetaMember | undefined;
+  engineChanges: EngineChanges | undefined;
   snapshots: NodeSnapshots | undefined;
   schemas: Schemas | undefined;
   later: DelayedMessages | undefined;

@@ -1,5 +1,8 @@
 import { founderOf } from '@robustmq/core';
 import { type Config, ConfigError } from '@robustmq/core/config';
+import { AddedEngines, refuseNameClash } from '../engines/added-engines.ts';
+import { EngineChanges } from '../engines/engine-changes.ts';
+import { followAddedEngines } from '../engines/rows.ts';
 import { bridgeIssues } from './config-issues.ts';
 import { handOverShards } from './disposable.ts';
 import { journalOf, withJournal } from './journal.ts';
@@ -7,7 +10,6 @@ import { createLogger } from './logger.ts';
 import { NodeParts, type NodeWorld } from './node-parts.ts';
 import { once } from './once.ts';
 import { reload } from './reload.ts';
-import { reloadEngines } from './reload-engines.ts';
 import type { RunningNode } from './running-node.ts';
 import { startBrokers } from './start-brokers.ts';
 import { startAdmin, startLocal } from './start-local.ts';
@@ -59,22 +61,42 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const common = { clock: local.clock, random, logger, metrics, meta, signal: expedite.signal };
   const context = { node: { id: parts.nodeId, clusterId }, common };
   if (!isStandalone) await startLinks(parts, context);
+  const rows = await steps.run('added engine instances', () => followAddedEngines(common));
+  parts.shutdown.addStorageClient('the watch of added engine instances', () => rows.close());
+  refuseNameClash(config, rows.current);
   const engines = await startEngines(parts, context, {
     inForce: effectiveConfig,
     data: local.data,
     isAlone: isStandalone,
   });
+  const added = new AddedEngines({ config: effectiveConfig, rows, engines, common });
+  await steps.run('added engine instances', () => added.sync());
   const startedStorage = await startStorage(parts, context, {
-    policy: effectiveConfig.policy,
+    policy: added.policyOf(effectiveConfig),
     engines: engines.instances,
   });
   const { storage } = startedStorage;
+  added.follow(storage);
+  parts.shutdown.addStorageClient('added engine instances', () => added.close());
+  parts.engineChanges = new EngineChanges({
+    added,
+    rows,
+    storage,
+    common,
+    nodeId: parts.nodeId,
+    nodes: parts.links?.nodes,
+  });
   await serveStorage(parts, storage, admin);
   const formed = parts.member?.formed;
   if (formed !== undefined) await steps.run('the brokers (waiting for a second node of meta.addrs to join)', formed);
   await startBrokers(parts, { ...context, memory: local.memory, access: local.access, storage, schemas });
 
-  const reloadRules = (now: Config): readonly string[] => reload(config, withClusterDefaults(now), storage);
+  const reloadRules = (now: Config): readonly string[] => {
+    const effective = withClusterDefaults(now);
+    const needRestart = reload(config, { ...effective, policy: added.policyOf(effective) }, storage);
+    added.configure(effective);
+    return needRestart;
+  };
   const removed = parts.traits.isDisposable === true ? parts.member?.refused : undefined;
   return {
     ...(removed !== undefined && { removed }),
@@ -88,7 +110,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
     reload: reloadRules,
     reloadWithEngines: (now) =>
       engines.exclusively(async () => {
-        const isApplied = await reloadEngines(engines, withClusterDefaults(now), common);
+        const isApplied = await added.reloadEngines(withClusterDefaults(now));
         return [...(isApplied ? [] : ['engines']), ...reloadRules(now).filter((name) => name !== 'engines')];
       }),
     fail: (detail) => readiness.fail(detail),

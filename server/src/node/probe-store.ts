@@ -2,7 +2,7 @@
  * Tests an instance's settings against its store. Opening the instance would not: an engine opens while its store is
  * unavailable, and records itself in Meta.
  */
-import { type ArchiveContext, type BlobStore, RobustError, StorageError } from '@robustmq/core';
+import { type ArchiveContext, type BlobStore, isStorageError, RobustError, StorageError } from '@robustmq/core';
 import type { ConfiguredEngine } from '@robustmq/core/config';
 
 export type ProbeContext = Omit<ArchiveContext, 'config'>;
@@ -17,45 +17,57 @@ const SHORT_TIMEOUTS = { patienceMs: 1000, requestTimeoutMs: 5000 };
  */
 export async function probeStore(engine: ConfiguredEngine, context: ProbeContext): Promise<void> {
   if (engine.config.createBucket === true || engine.config.createContainer === true) return;
-  await withProbeObject(engine, context, async (store, name) => {
-    if (await hasProbeObject(store, name)) return;
-    throw new StorageError('STORE_MISCONFIGURED', `${store.where} did not return the object that was just written`, {
-      hint: 'Check that the endpoint is an object store',
-    });
+  await withProbeObject(engine, context, (name, store) => checkProbeObject(store, name));
+}
+
+/** Checks that this node sees the object of another node's `withProbeObject`. @throws as `probeStore` */
+export function findProbeObject(engine: ConfiguredEngine, context: ProbeContext, name: string): Promise<void> {
+  return withStore(engine, context, (store) => checkProbeObject(store, name));
+}
+
+/** Calls `run` while a new probe object exists, unless the engine has no `openBlobs`. Its content is its name. */
+export function withProbeObject(
+  engine: ConfiguredEngine,
+  context: ProbeContext,
+  run: (name: string, store: BlobStore) => Promise<void>,
+): Promise<void> {
+  const name = `probes/${context.random.uuid()}`;
+  return withStore(engine, context, async (store) => {
+    await store.put(name, Buffer.from(name));
+    try {
+      await run(name, store);
+    } finally {
+      await store.delete(name);
+    }
   });
 }
 
-/** Calls `run` while a new probe object exists. Its content is its name. */
-async function withProbeObject(
+async function withStore(
   engine: ConfiguredEngine,
   context: ProbeContext,
-  run: (store: BlobStore, name: string) => Promise<void>,
+  run: (store: BlobStore) => Promise<void>,
 ): Promise<void> {
-  const name = `probes/${context.random.uuid()}`;
   const config = 'patienceMs' in engine.config ? { ...engine.config, ...SHORT_TIMEOUTS } : engine.config;
   const store = await engine.definition.openBlobs?.({ ...context, config });
   if (store === undefined) return;
   try {
-    await store.put(name, Buffer.from(name));
-    try {
-      await run(store, name);
-    } finally {
-      await store.delete(name);
-    }
+    await run(store);
   } catch (error) {
-    throw prefixed(`engine instance ${engine.name}`, error);
+    if (!isStorageError(error)) throw error;
+    const { code, message, hint } = error;
+    throw new RobustError(code, `engine instance ${engine.name}: ${message}`, {
+      ...(hint !== undefined && { hint }),
+      cause: error,
+    });
   } finally {
     await store.close();
   }
 }
 
-async function hasProbeObject(store: BlobStore, name: string): Promise<boolean> {
+async function checkProbeObject(store: BlobStore, name: string): Promise<void> {
   const bytes = await store.get(name, name.length);
-  return bytes !== undefined && Buffer.from(bytes).toString() === name;
-}
-
-function prefixed(where: string, error: unknown): unknown {
-  if (!(error instanceof RobustError)) return error;
-  const { code, message, hint } = error as RobustError;
-  return new RobustError(code, `${where}: ${message}`, { ...(hint !== undefined && { hint }), cause: error });
+  if (bytes !== undefined && Buffer.from(bytes).toString() === name) return;
+  throw new StorageError('STORE_MISCONFIGURED', `${store.where} did not return the object that was just written`, {
+    hint: 'Check that the endpoint is an object store, and the same one on every node',
+  });
 }

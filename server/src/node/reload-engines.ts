@@ -7,7 +7,11 @@ import { type ProbeContext, probeStore } from './probe-store.ts';
  * Opens new instances and applies rotated credentials, after all of their stores have passed a probe.
  * @returns false if other changes need a restart
  */
-export async function reloadEngines(engines: NodeEngines, config: Config, context: ProbeContext): Promise<boolean> {
+export async function reloadEngines(
+  engines: NodeEngines,
+  config: Pick<Config, 'engines'>,
+  context: ProbeContext,
+): Promise<boolean> {
   const applicable = config.engines.filter((wanted) => canApply(engines.get(wanted.name), wanted));
   for (const engine of applicable) await probeStore(engine, context);
   for (const engine of applicable) {

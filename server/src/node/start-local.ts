@@ -96,6 +96,7 @@ export async function startAdmin(
     queues: () => parts.queues,
     deletion,
     member: () => parts.member,
+    engineChanges: () => parts.engineChanges,
     snapshots: () => parts.snapshots,
     schemas: () => parts.schemas,
     later: () => parts.later,

@@ -1,0 +1,41 @@
+import { dropCodec } from '../cluster/drops.ts';
+import type { Meta } from '../meta/port.ts';
+import { rowsOf } from '../meta/rows-of.ts';
+import { segmentCodec } from '../shard/chain.ts';
+import { intentCodec } from '../shard/rewrite.ts';
+import type { TopicPolicy } from './policy.ts';
+import { resolveSettings } from './settings.ts';
+import { topicCodec } from './table.ts';
+import { archiveTiers } from './tiers.ts';
+
+/** What still needs an engine instance, according to Meta, as phrases for a message. Reads the rows of all segments. */
+export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance: string): Promise<string[]> {
+  const users = new Set<string>();
+  const isUsedWith = (name: string, overrides: Parameters<typeof resolveSettings>[1], given: TopicPolicy): boolean => {
+    const { settings } = resolveSettings(name, overrides, given);
+    return settings.engine === instance || archiveTiers(settings).some(({ to }) => to === instance);
+  };
+  const withoutRules = { ...policy, rules: [] };
+  if (isUsedWith('', {}, withoutRules)) users.add('the topic defaults');
+  for (const { match, overrides } of policy.rules)
+    if (isUsedWith('', overrides, withoutRules)) users.add(`the rule ${match}`);
+
+  const topics = new Map<string, string>();
+  for await (const { key, value } of rowsOf(meta, 'topic/')) {
+    const { id, name, overrides } = topicCodec.decode(value, key);
+    topics.set(id, `topic ${name}`);
+    if (isUsedWith(name, overrides, policy)) users.add(`topic ${name}`);
+  }
+  // a segment's row moves through these prefixes in this order, so one that moves during the scan is still found
+  for (const [prefix, codec] of [
+    ['copy/', intentCodec],
+    ['chain/', segmentCodec],
+    ['drop/', dropCodec],
+  ] as const)
+    for await (const { key, value } of rowsOf(meta, prefix)) {
+      const row = codec.decode(value, key);
+      if (!('instance' in row) || row.instance !== instance || ('state' in row && row.state === 'LOST')) continue;
+      users.add(topics.get(key.split('/')[1] ?? '') ?? 'segments that are being deleted');
+    }
+  return [...users];
+}

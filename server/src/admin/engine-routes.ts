@@ -1,0 +1,117 @@
+import type { JsonSchema } from '@robustmq/core';
+import type { JsonObject } from '@robustmq/core/config';
+import { INSTANCE_NAME } from '@robustmq/core/internal';
+import type { FastifyInstance } from 'fastify';
+import type { AddRequest, EngineChanges } from '../engines/engine-changes.ts';
+import { checkRequestSettings, REQUEST_SETTINGS } from '../engines/templates.ts';
+import { allow } from './allow.ts';
+import type { AdminContext } from './context.ts';
+import { notReady } from './errors.ts';
+import { documented } from './openapi.ts';
+import { ADDED_ENGINES, DEFAULT_ENGINE } from './paths.ts';
+import { checkBody } from './topic-routes.ts';
+
+const NAME: JsonSchema = { type: 'string', ...INSTANCE_NAME };
+const SETTINGS: JsonSchema = { type: 'object', description: `Any of: ${REQUEST_SETTINGS.join(', ')}` };
+
+const ADD: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  required: ['name', 'use'],
+  properties: {
+    name: NAME,
+    use: { ...NAME, description: "The engine's name, such as s3" },
+    template: { ...NAME, description: 'An entry of engineTemplates; needed if the engine has several' },
+    settings: SETTINGS,
+  },
+};
+
+const ALTER: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  required: ['settings'],
+  properties: { settings: SETTINGS },
+};
+
+const SET_DEFAULT: JsonSchema = {
+  type: 'object',
+  additionalProperties: false,
+  properties: { instance: { ...NAME, description: "Without it, the configuration's default applies again" } },
+};
+
+type ByName = { Params: { name: string } };
+
+/** Settings are checked before anything else can fail, because the audit log records the body of a failed request. */
+export function engineRoutes(app: FastifyInstance, context: AdminContext): void {
+  const changes = (): EngineChanges => {
+    const found = context.engineChanges?.();
+    if (found === undefined) throw notReady();
+    return found;
+  };
+
+  app.get(
+    ADDED_ENGINES,
+    documented({
+      summary: 'The added engine instances as a configuration, without secrets',
+      responses: { 200: 'the configuration' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      return await changes().export();
+    },
+  );
+
+  app.post(
+    ADDED_ENGINES,
+    documented({
+      summary: 'Adds an engine instance, after every node has probed it',
+      body: ADD,
+      responses: { 201: 'the instance', 400: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      const body = checkBody<AddRequest>(request.body, ADD);
+      checkRequestSettings(body.settings ?? {});
+      return reply.code(201).send(await changes().add(body));
+    },
+  );
+
+  app.patch<ByName>(
+    `${ADDED_ENGINES}/:name`,
+    documented({
+      summary: 'Changes settings of an added instance; each node applies them at its next start',
+      body: ALTER,
+      responses: { 200: 'the instance', 400: 'error' },
+    }),
+    async (request) => {
+      allow(request, 'alter');
+      const { settings } = checkBody<{ settings: JsonObject }>(request.body, ALTER);
+      checkRequestSettings(settings);
+      return await changes().alter(request.params.name, settings);
+    },
+  );
+
+  app.delete<ByName>(
+    `${ADDED_ENGINES}/:name`,
+    documented({ summary: 'Removes an added instance that no topic uses', responses: { 204: 'done', 400: 'error' } }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      await changes().remove(request.params.name);
+      return reply.code(204).send();
+    },
+  );
+
+  app.put(
+    DEFAULT_ENGINE,
+    documented({
+      summary: 'Sets the default engine instance for all nodes',
+      body: SET_DEFAULT,
+      responses: { 204: 'done', 400: 'error', 409: 'error' },
+    }),
+    async (request, reply) => {
+      allow(request, 'alter');
+      await changes().setDefault(checkBody<{ instance?: string }>(request.body, SET_DEFAULT).instance);
+      return reply.code(204).send();
+    },
+  );
+}

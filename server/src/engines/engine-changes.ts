@@ -1,0 +1,238 @@
+import { type Meta, NO_ARCHIVE, type Nodes, RobustError, registeredNodes, type Storage } from '@robustmq/core';
+import type { JsonObject } from '@robustmq/core/config';
+import {
+  errorMessage,
+  findNodeWithout,
+  JSON_CODEC,
+  Service,
+  usersOfInstance,
+  waitForEngine,
+} from '@robustmq/core/internal';
+import { type ProbeContext, withProbeObject } from '../node/probe-store.ts';
+import type { AddedEngines } from './added-engines.ts';
+import { exportEngines } from './export.ts';
+import type { AddedEngine, AddedEngineRows, AddedEnginesRow } from './rows.ts';
+import { findTemplate, instantiate, isSameLocation, refused } from './templates.ts';
+
+/** Removed instances count too, because the row keeps them. */
+const MAX_NAMES = 100;
+const MAX_NAMED_USERS = 10;
+const CALL_TIMEOUT_MS = 30_000;
+/** A single node gets its journal when it creates a cluster. */
+const RESERVED_NAMES: readonly string[] = [NO_ARCHIVE, 'journal'];
+
+type Request =
+  | { readonly step: 'probe'; readonly entry: AddedEngine; readonly object: string | undefined }
+  | { readonly step: 'sync' | 'wait'; readonly name: string };
+
+interface Response {
+  readonly error?: { readonly message: string; readonly hint: string | undefined };
+}
+
+export interface AddRequest {
+  readonly name: string;
+  readonly use: string;
+  readonly template?: string;
+  readonly settings?: JsonObject;
+}
+
+export interface EngineChangesOptions {
+  readonly added: AddedEngines;
+  readonly rows: AddedEngineRows;
+  readonly storage: Storage;
+  readonly common: ProbeContext & { readonly meta: Meta };
+  readonly nodeId: number;
+  readonly nodes: Nodes | undefined;
+}
+
+/**
+ * Carries out an operator's change for the whole cluster: every node checks it, Meta stores it, and every node applies
+ * it. Each method throws INVALID_ARGUMENT if the change is refused, and NODE_DOWN if a node does not answer.
+ */
+export class EngineChanges {
+  readonly #options: EngineChangesOptions;
+  readonly #service: Service<Request, Response>;
+
+  constructor(options: EngineChangesOptions) {
+    this.#options = options;
+    this.#service = new Service(options.nodes, 'engines.change', { request: JSON_CODEC, response: JSON_CODEC });
+    this.#service.serve((request) => this.#handle(request));
+  }
+
+  async export(): Promise<JsonObject> {
+    return exportEngines(this.#options.added.config, await this.#options.rows.refresh());
+  }
+
+  async add({ name, use, template, settings = {} }: AddRequest): Promise<AddedEngine> {
+    const { added, rows } = this.#options;
+    const entry = { name, use, template: findTemplate(added.config, use, template).name, settings };
+    const nodes = await this.#allNodes();
+    const before = await rows.refresh();
+    withInstance(before, entry);
+    await this.#probe(nodes, entry);
+    if (!before.removed.some((known) => known.name === name)) await this.#refuseFormerName(name);
+    await rows.change((row) => withInstance(row, entry));
+    await this.#apply(nodes, name);
+    await this.#callAll(nodes, { step: 'wait', name });
+    return entry;
+  }
+
+  /** A setting that is `null` returns to its default. An open instance keeps its settings until its node restarts. */
+  async alter(name: string, changes: JsonObject): Promise<AddedEngine> {
+    const { rows } = this.#options;
+    const altered = (row: AddedEnginesRow): AddedEngine => {
+      const before = instanceIn(row, name);
+      const settings = Object.entries({ ...before.settings, ...changes }).filter(([, value]) => value !== null);
+      const after = { ...before, settings: Object.fromEntries(settings) };
+      if (isSameLocation(before, after)) return after;
+      throw refused(
+        `the change would point the segments of ${name} elsewhere`,
+        'Add another instance, and move the topics to it',
+      );
+    };
+    const entry = altered(await rows.refresh());
+    await this.#probe(await this.#allNodes(), entry);
+    await rows.change((row) => ({ ...row, instances: [...without(row.instances, name), altered(row)] }));
+    return entry;
+  }
+
+  async remove(name: string): Promise<void> {
+    const { rows } = this.#options;
+    const entry = instanceIn(await rows.refresh(), name);
+    const nodes = await this.#allNodes();
+    await this.#refuseIfUsed(name);
+    await rows.change((row) => ({
+      ...row,
+      instances: without(row.instances, name),
+      removed: [...row.removed, instanceIn(row, name)],
+    }));
+    try {
+      await this.#apply(nodes, name);
+      // until the nodes closed it, a topic could still be given the instance
+      await this.#refuseIfUsed(name);
+    } catch (error) {
+      await rows.change((row) => withInstance(row, entry));
+      throw error;
+    }
+  }
+
+  /** `undefined` returns to the default of the configuration. @throws as `Storage.sharePolicy` */
+  async setDefault(defaultEngine: string | undefined): Promise<void> {
+    const { added, rows, storage } = this.#options;
+    const nodes = await this.#allNodes();
+    const { policy = added.config.policy } = storage;
+    const engine = defaultEngine ?? added.config.policy.defaults.engine;
+    await storage.sharePolicy({ ...policy, defaults: { ...policy.defaults, engine } }, { protectData: true });
+    await rows.change((row) => ({ ...row, defaultEngine }));
+    await this.#apply(nodes, engine);
+  }
+
+  async #allNodes(): Promise<readonly number[]> {
+    const { common, nodeId, nodes } = this.#options;
+    if (nodes === undefined) return [nodeId];
+    const older = await findNodeWithout(common.meta, 'added-engines');
+    if (older !== undefined) throw refused(`node ${older} runs an older release`, 'Upgrade all nodes first');
+    const registered = await registeredNodes(common.meta);
+    const down = registered.find(({ isUp }) => !isUp);
+    if (down !== undefined) throw refused(`node ${down.id} is down`, 'Start it, or remove it from the cluster');
+    return registered.map(({ id }) => id);
+  }
+
+  /** The nodes also look for an object that this node has written, which shows that they all reach the same store. */
+  async #probe(nodes: readonly number[], entry: AddedEngine): Promise<void> {
+    const { added, common, nodeId } = this.#options;
+    const probe = (ids: readonly number[], object?: string): Promise<void> =>
+      this.#callAll(ids, { step: 'probe', entry, object });
+    const others = nodes.filter((id) => id !== nodeId);
+    await probe([nodeId]);
+    const engine = instantiate(added.config, entry);
+    if (engine.definition.openBlobs === undefined) await probe(others);
+    else if (others.length > 0) await withProbeObject(engine, common, (object) => probe(others, object));
+  }
+
+  /** Meta ties the name of an instance that a configuration once defined to its storage. */
+  async #refuseFormerName(name: string): Promise<void> {
+    const { meta } = this.#options.common;
+    const key = `instances/${name}`;
+    if ((await meta.get(key)) !== undefined || (await meta.list({ prefix: `${key}@`, limit: 1 })).entries.length > 0)
+      throw refused(`an earlier instance was named ${name}`, 'Choose another name');
+  }
+
+  async #refuseIfUsed(name: string): Promise<void> {
+    const { added, common, storage } = this.#options;
+    const users = await usersOfInstance(common.meta, storage.policy ?? added.config.policy, name);
+    if (users.length === 0) return;
+    const more = users.length > MAX_NAMED_USERS ? ` and ${users.length - MAX_NAMED_USERS} more` : '';
+    throw refused(
+      `${name} is still used by ${users.slice(0, MAX_NAMED_USERS).join(', ')}${more}`,
+      'Move or delete the topics, and wait until their segments have been deleted from the instance',
+    );
+  }
+
+  #apply(nodes: readonly number[], name: string): Promise<void> {
+    return this.#callAll(nodes, { step: 'sync', name });
+  }
+
+  async #callAll(nodes: readonly number[], request: Request): Promise<void> {
+    const { nodeId } = this.#options;
+    const others = nodes.filter((id) => id !== nodeId);
+    const [own, { responses, failed }] = await Promise.all([
+      nodes.includes(nodeId) ? this.#handle(request) : {},
+      this.#service.callAll(others, request, { timeoutMs: CALL_TIMEOUT_MS }),
+    ]);
+    for (const { node, response } of [{ node: nodeId, response: own as Response }, ...responses]) {
+      if (response.error === undefined) continue;
+      const { message, hint } = response.error;
+      if (request.step === 'probe') throw refused(`node ${node}: ${message}`, hint);
+      throw new RobustError('IO_ERROR', `node ${node} could not apply the change: ${message}`, {
+        hint: 'The node retries every minute; `robust-server engines export` shows what is stored',
+      });
+    }
+    if (failed.length > 0) throw new RobustError('NODE_DOWN', `node ${failed.join(', ')} did not answer`);
+  }
+
+  async #handle(request: Request): Promise<Response> {
+    const { added, rows, storage } = this.#options;
+    try {
+      if (request.step === 'probe') await added.probe(request.entry, request.object);
+      else if (request.step === 'wait') await waitForEngine(storage, request.name);
+      else {
+        await rows.refresh();
+        const errors = await added.sync();
+        if (errors.has(request.name)) throw errors.get(request.name);
+      }
+      return {};
+    } catch (error) {
+      return { error: { message: errorMessage(error), hint: error instanceof RobustError ? error.hint : undefined } };
+    }
+  }
+}
+
+function withInstance(row: AddedEnginesRow, entry: AddedEngine): AddedEnginesRow {
+  const { name } = entry;
+  if (RESERVED_NAMES.includes(name) || row.instances.some((known) => known.name === name))
+    throw refused(`the name ${name} is taken`, 'Choose another name');
+  const former = row.removed.find((known) => known.name === name);
+  if (former !== undefined && !isSameLocation(former, entry))
+    throw refused(`a removed instance named ${name} stored its segments elsewhere`, 'Choose another name');
+  // local-file and memory give each instance storage of its own
+  const isShared = !['local-file', 'memory'].includes(entry.use);
+  const twin = row.instances.find((known) => isShared && isSameLocation(known, entry));
+  if (twin !== undefined)
+    throw refused(`the instance ${twin.name} has the same location`, 'Use that instance, or another prefix');
+  if (former === undefined && row.instances.length + row.removed.length >= MAX_NAMES)
+    throw refused(`${MAX_NAMES} instances have been added, which is the limit`, 'Define further ones under engines');
+  return { ...row, instances: [...row.instances, entry], removed: without(row.removed, name) };
+}
+
+function instanceIn({ instances }: AddedEnginesRow, name: string): AddedEngine {
+  const found = instances.find((known) => known.name === name);
+  if (found !== undefined) return found;
+  throw new RobustError('ENGINE_UNKNOWN', `no instance named ${name} was added with \`engines add\``, {
+    hint: 'An instance of the configuration file can be changed only there',
+  });
+}
+
+function without(entries: readonly AddedEngine[], name: string): AddedEngine[] {
+  return entries.filter((entry) => entry.name !== name);
+}

@@ -1,0 +1,104 @@
+/**
+ * Builds an instance from a template in the node's configuration and the settings of a request. The template alone
+ * chooses the plug-in, the endpoint, the credentials and the directory.
+ */
+import { join } from 'node:path';
+import { RobustError } from '@robustmq/core';
+import type { Config, ConfiguredEngine, JsonObject } from '@robustmq/core/config';
+import { checkedEngine } from '@robustmq/core/internal';
+import type { AddedEngine } from './rows.ts';
+
+const CONTAINER_NAME = /^[A-Za-z0-9][\w.-]*$/;
+
+/** The settings that say where segments are stored. The patterns exclude `..`, which could lead out of a bucket. */
+const LOCATION_SETTINGS: ReadonlyMap<string, RegExp> = new Map([
+  ['bucket', CONTAINER_NAME],
+  ['container', CONTAINER_NAME],
+  ['prefix', /^(\w[\w.-]*\/)*$/],
+]);
+
+/** A request may set only these, so a setting that an engine gains later is refused until it is listed here. */
+export const REQUEST_SETTINGS: readonly string[] = [
+  ...LOCATION_SETTINGS.keys(),
+  'storageClass',
+  'accessTier',
+  'flushIntervalMs',
+  'requestBudget',
+  'prices',
+];
+
+/** The messages quote no value, because it may be a secret. @throws INVALID_ARGUMENT */
+export function checkRequestSettings(settings: JsonObject): void {
+  for (const [name, value] of Object.entries(settings)) {
+    if (!REQUEST_SETTINGS.includes(name))
+      throw refused(
+        `a request cannot set ${name}`,
+        `Set it under engineTemplates. A request can set: ${REQUEST_SETTINGS.join(', ')}`,
+      );
+    const pattern = LOCATION_SETTINGS.get(name);
+    if (pattern !== undefined && !(typeof value === 'string' && pattern.test(value)))
+      throw refused(
+        `${name} is not valid`,
+        'Use letters, digits, _, - and . in names, and end each folder of a prefix with /',
+      );
+  }
+}
+
+export function isSameLocation(one: AddedEngine, other: AddedEngine): boolean {
+  const isSame = (name: string): boolean => (one.settings[name] ?? '') === (other.settings[name] ?? '');
+  return one.template === other.template && [...LOCATION_SETTINGS.keys()].every(isSame);
+}
+
+/** Without a name, the engine must have exactly one template. @throws INVALID_ARGUMENT */
+export function findTemplate(
+  { engineTemplates = [] }: Config,
+  use: string,
+  name: string | undefined,
+): ConfiguredEngine {
+  const ofEngine = engineTemplates.filter(({ definition }) => definition.name === use);
+  const [found, another] = ofEngine.filter((template) => template.name === (name ?? template.name));
+  if (found === undefined)
+    throw refused(
+      `the configuration has no template${name === undefined ? '' : ` ${name}`} for the engine ${use}`,
+      'Install the plug-in if it is not built in, add an entry under engineTemplates, and send the node SIGHUP',
+    );
+  if (another !== undefined)
+    throw refused(
+      `the engine ${use} has several templates`,
+      `Choose one with --template: ${ofEngine.map((one) => one.name).join(', ')}`,
+    );
+  return found;
+}
+
+/** Whether the instance has a directory of its own, named after it. */
+export function hasOwnDirectory({ source, definition }: ConfiguredEngine): boolean {
+  return source === 'first-party' && definition.name === 'local-file';
+}
+
+/** @throws INVALID_ARGUMENT, ConfigError */
+export function instantiate(
+  config: Config,
+  { name, use, template: templateName, settings }: AddedEngine,
+): ConfiguredEngine {
+  const template = findTemplate(config, use, templateName);
+  if (template.definition.capabilities.durability === 'quorum')
+    throw refused(
+      `an instance of ${use} cannot be added while nodes run`,
+      'Add it under engines, and restart each node',
+    );
+  checkRequestSettings(settings);
+  for (const setting of Object.keys(settings)) {
+    // the same name may mean anything to another plug-in
+    if (template.source !== 'first-party')
+      throw refused(`a request cannot set ${setting} for a third-party engine`, 'Set it in the template');
+    if (Object.hasOwn(template.config, setting))
+      throw refused(`the template ${templateName} sets ${setting}`, 'Omit it, or use another template');
+  }
+  const { dir } = template.config;
+  const own = hasOwnDirectory(template) && typeof dir === 'string' ? { dir: join(dir, name) } : {};
+  return checkedEngine({ ...template, name, config: { ...settings, ...template.config, ...own } });
+}
+
+export function refused(message: string, hint?: string): RobustError {
+  return new RobustError('INVALID_ARGUMENT', message, hint === undefined ? {} : { hint });
+}
