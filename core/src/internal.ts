@@ -30,8 +30,6 @@ export { countMachines } from './cluster/roles.ts';
 export { HEARTBEATS } from './cluster/rows.ts';
 export { type ClientPort, clientPorts } from './config/client-ports.ts';
 export { INSECURE_SCHEMA } from './config/insecure-schema.ts';
-export { checkedEngine } from './config/load.ts';
-export { applySet } from './config/overrides.ts';
 export { redactUrl, SECRET_MASK } from './config/redact-url.ts';
 export { INSTANCE_NAME } from './config/schema.ts';
 export { ambiguityHint } from './config/units.ts';

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { RobustError } from '@robustmq/core';
 import type { Config, ConfiguredEngine, JsonObject } from '@robustmq/core/config';
-import { checkedEngine } from '@robustmq/core/internal';
+import { checkedEngine } from '@robustmq/core/internal/config';
 import type { AddedEngine } from './rows.ts';
 
 const CONTAINER_NAME = /^[A-Za-z0-9][\w.-]*$/;

@@ -101,7 +101,7 @@ async function settingsOf({ flags }: Call): Promise<JsonObject> {
   // imported lazily, because these modules take long to load
   const [{ Draft }, { applySet }] = await Promise.all([
     import('@robustmq/core/config'),
-    import('@robustmq/core/internal'),
+    import('@robustmq/core/internal/config'),
   ]);
   const draft = new Draft();
   for (const assignment of flags.all('set')) applySet(draft, assignment);

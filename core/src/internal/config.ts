@@ -1,0 +1,4 @@
+/** Like `../internal.ts`, for code that loads the YAML parser and the schema validator. Not public API. */
+
+export { checkedEngine } from '../config/load.ts';
+export { applySet } from '../config/overrides.ts';
