@@ -1,4 +1,4 @@
-import { readdir, rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger } from '@robustmq/core';
 import { loadConfig } from '@robustmq/core/config';
@@ -32,20 +32,29 @@ async function withNode(cwd, data, run) {
   }
 }
 
+/** Leaves the record `old` in tier cold and `new` in tier warm. */
+async function fillBothTiers(run, archive) {
+  const cat = async (...words) => (await archive('cat', 'audit', ...words)).out;
+  await run('topic', 'create', 'audit', '--archive-tiers', 'cold:50ms');
+  await run('pub', 'audit', 'old');
+  await expect.poll(async () => [await cat(), await cat('--skip-tier', 'cold')], POLL_OPTIONS).toEqual(['old\n', '']);
+  await run('topic', 'alter', 'audit', '--reset', 'archive.tiers');
+  await run('pub', 'audit', 'new');
+  await expect.poll(() => cat(), POLL_OPTIONS).toBe('old\nnew\n');
+}
+
+const archiveIn =
+  (cwd, engine = 'warm') =>
+  (...words) =>
+    command(['archive', ...words, '-c', 'robust.yaml', '--engine', engine], { cwd });
+
 test('a topic in two tiers is listed, read, verified and restored from the stores alone', () =>
   inFolder(async (cwd) => {
     await writeFile(join(cwd, 'robust.yaml'), configFor(cwd));
-    const archive = (...words) => command(['archive', ...words, '-c', 'robust.yaml', '--engine', 'warm'], { cwd });
-    const cat = async (...words) => (await archive('cat', 'audit', ...words)).out;
+    const archive = archiveIn(cwd);
+    const cat = async () => (await archive('cat', 'audit')).out;
     await withNode(cwd, 'data', async (run) => {
-      await run('topic', 'create', 'audit', '--archive-tiers', 'cold:50ms');
-      await run('pub', 'audit', 'old');
-      await expect
-        .poll(async () => [await cat(), await cat('--skip-tier', 'cold')], POLL_OPTIONS)
-        .toEqual(['old\n', '']);
-      await run('topic', 'alter', 'audit', '--reset', 'archive.tiers');
-      await run('pub', 'audit', 'new');
-      await expect.poll(() => cat(), POLL_OPTIONS).toBe('old\nnew\n');
+      await fillBothTiers(run, archive);
       expect((await run('topic', 'describe', 'audit')).out).toMatch(/^archive\.tiers +cold:1d +rule a\*$/m);
       expect((await run('archive', 'status', 'audit')).out).toMatch(/warm: 1 \(.*\), cold: 1 \(/);
       expect(await run('topic', 'alter', 'audit', '--archive-tiers', 'cold')).toMatchObject({
@@ -79,6 +88,57 @@ test('a topic in two tiers is listed, read, verified and restored from the store
       await expect.poll(() => cat(), POLL_OPTIONS).toBe('old\nnew\nafter\n');
     });
   }));
+
+test('a tier that was removed from the topic is followed until it is empty', () =>
+  inFolder(async (cwd) => {
+    await writeFile(join(cwd, 'robust.yaml'), configFor(cwd));
+    const archive = archiveIn(cwd);
+    const damaged = { path: '', bytes: Buffer.alloc(0) };
+    const listed = async () => JSON.parse((await archive('ls', '--json')).out);
+    await withNode(cwd, 'data', async (run) => {
+      await fillBothTiers(run, archive);
+      // a damaged segment cannot move out of its tier
+      const [folder] = await readdir(join(cwd, 'cold'));
+      const [name] = await readdir(join(cwd, 'cold', folder, 'seg'));
+      damaged.path = join(cwd, 'cold', folder, 'seg', name);
+      damaged.bytes = await readFile(damaged.path);
+      await writeFile(damaged.path, Buffer.alloc(damaged.bytes.length));
+      await run('topic', 'alter', 'audit', '--archive-tiers', 'none');
+      await expect.poll(async () => (await listed()).topics[0].settings.archive.tiers, POLL_OPTIONS).toEqual([]);
+    });
+    await writeFile(damaged.path, damaged.bytes);
+    for (const engine of ['warm', 'cold'])
+      expect((await archiveIn(cwd, engine)('cat', 'audit')).out).toBe('old\nnew\n');
+    expect(JSON.parse((await archive('verify', '--json')).out)).toMatchObject({ otherTiers: [{ segments: 1 }] });
+
+    const restore = () => archive('restore', '--data', 'new', '--old-cluster-is-gone');
+    await writeFile(join(cwd, 'robust.yaml'), configFor(cwd).replaceAll('cold', 'unrelated'));
+    expect((await restore()).error).toMatch(/cannot read tier cold.*--skip-tier cold/s);
+    await writeFile(join(cwd, 'robust.yaml'), configFor(cwd));
+    expect(await restore()).toMatchObject({ code: 0, error: '' });
+    await withNode(cwd, 'new', async (run) => {
+      expect((await run('sub', 'audit', '--from', 'start', '--no-follow')).out).toBe('old\nnew\n');
+      await expect.poll(listed, POLL_OPTIONS).not.toHaveProperty('otherTiers');
+    });
+    await rm(join(cwd, 'cold'), { recursive: true });
+    expect((await archive('cat', 'audit')).out).toBe('old\nnew\n');
+  }));
+
+test.each([
+  ['warm', 'cold', 'new\n'],
+  ['cold', 'warm', 'old\n'],
+])('a restore from %s removes the skipped tier %s from the settings', (engine, skipped, records) =>
+  inFolder(async (cwd) => {
+    await writeFile(join(cwd, 'robust.yaml'), configFor(cwd));
+    await withNode(cwd, 'data', (run) => fillBothTiers(run, archiveIn(cwd)));
+    await archiveIn(cwd, engine)('restore', '--data', 'new', '--old-cluster-is-gone', '--skip-tier', skipped);
+    await withNode(cwd, 'new', async (run) => {
+      const { settings } = JSON.parse((await run('topic', 'describe', 'audit', '--json')).out);
+      expect(settings.archive).toMatchObject({ to: engine, tiers: [] });
+      expect((await run('sub', 'audit', '--from', 'start', '--no-follow')).out).toBe(records);
+    });
+  }),
+);
 
 test('a tier in the configuration must name an engine instance', () =>
   inFolder(async (cwd) => {

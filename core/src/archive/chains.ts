@@ -39,7 +39,7 @@ export async function shardsOn(meta: Meta, instance: string): Promise<{ names: S
   return { names, movesUpTo };
 }
 
-function isListed(row: SegmentRow, instance: string): boolean {
+export function isListed(row: SegmentRow, instance: string): boolean {
   return row.instance === instance && (row.state === 'SEALED' || row.movedTo !== undefined);
 }
 

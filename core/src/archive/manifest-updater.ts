@@ -23,6 +23,7 @@ import {
   manifestRowCodec,
   NEW_MANIFESTS,
 } from './manifest-row.ts';
+import { OtherInstances } from './other-instances.ts';
 
 export interface ManifestUpdaterOptions {
   readonly instance: string;
@@ -38,6 +39,8 @@ export interface ManifestUpdaterOptions {
   readonly written: Counter;
   readonly failures: Counter;
   topics(): Iterable<Topic>;
+  /** All instances that have manifests. */
+  archives?(): readonly string[];
 }
 
 /** Shown to operators. */
@@ -62,6 +65,7 @@ const MAX_DELETES_PER_ROUND = 100;
 
 export class ManifestUpdater {
   readonly #options: ManifestUpdaterOptions;
+  readonly #others: OtherInstances;
   /** The segments of each shard, as last read from Meta. */
   readonly #shards = new Map<string, readonly ArchivedSegment[]>();
   /** The log start offsets of the shards in the last manifest. */
@@ -82,11 +86,17 @@ export class ManifestUpdater {
 
   constructor(options: ManifestUpdaterOptions) {
     this.#options = options;
+    this.#others = new OtherInstances(options.meta);
   }
 
   /** Call when a shard has gained or lost a segment on the instance. */
   touch(shard: string): void {
     if (this.#touched !== 'all') this.#touched.add(shard);
+  }
+
+  /** Call when a segment of a topic has been sealed on any instance, or is leaving it. */
+  segmentChanged(topicId: string, instance: string, isSealed: boolean): void {
+    if (this.#others.segmentChanged(topicId, instance, isSealed)) this.#topicsChanged = true;
   }
 
   /** Call, in the order of revisions, when a segment has moved here from another archive. */
@@ -102,6 +112,7 @@ export class ManifestUpdater {
 
   /** Call when changes may have been missed. */
   touchAll(): void {
+    this.#others.forget();
     this.#touched = 'all';
   }
 
@@ -111,6 +122,7 @@ export class ManifestUpdater {
 
   /** Call when a topic has been deleted. */
   forget(topicId: string): void {
+    this.#others.forget(topicId);
     for (const name of this.#shards.keys()) if (name.startsWith(`${topicId}/`)) this.#shards.delete(name);
     this.#topicsChanged = true;
   }
@@ -243,7 +255,9 @@ export class ManifestUpdater {
     const heads = await headsOf(meta);
     const gathered: ArchivedTopic[] = [];
     this.#starts.clear();
-    for (const { id, name, shards: shardCount, settings } of topics()) {
+    const archives = this.#options.archives?.().filter((name) => name !== instance) ?? [];
+    for (const topic of topics()) {
+      const { id, name, shards: shardCount, settings } = topic;
       const shards = Array.from({ length: shardCount }, (_, shard) => {
         const shardName = `${id}/${shard}`;
         const { epoch, logStart, reserved, nextSeq } = heads.get(shardName) ?? NEW_HEAD;
@@ -252,7 +266,15 @@ export class ManifestUpdater {
         return { shard, epoch, logStart, reserved, nextSeq, segments };
       });
       if (!isArchiveTier(settings, instance) && shards.every(({ segments }) => segments.length === 0)) continue;
-      gathered.push({ name, id, shardCount, settings, shards: shards.filter(({ nextSeq }) => nextSeq > 1) });
+      const otherInstances = await this.#others.of(topic, archives);
+      gathered.push({
+        name,
+        id,
+        shardCount,
+        settings,
+        ...(otherInstances.length > 0 && { otherInstances }),
+        shards: shards.filter(({ nextSeq }) => nextSeq > 1),
+      });
     }
     return gathered.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
@@ -298,8 +320,8 @@ function idsOf(topics: readonly ArchivedTopic[]): Set<string> {
 /** Hashes only the fields that warrant a new manifest, since shard heads change constantly. */
 function digestOf(topics: readonly ArchivedTopic[]): string {
   const hash = createHash('sha256');
-  for (const { name, id, shardCount, settings, shards } of topics) {
-    hash.update(JSON.stringify([name, id, shardCount, settings]));
+  for (const { name, id, shardCount, settings, otherInstances = [], shards } of topics) {
+    hash.update(JSON.stringify([name, id, shardCount, settings, ...otherInstances]));
     for (const { shard, logStart, segments } of shards) {
       hash.update(JSON.stringify([shard, logStart]));
       for (const segment of segments) hash.update(JSON.stringify(segment));

@@ -30,6 +30,8 @@ export interface ArchivedTopic {
   readonly shardCount: number;
   /** The effective settings at the time. */
   readonly settings: TopicSettings;
+  /** Other archives that hold segments of the topic, such as a removed tier that is not empty yet. */
+  readonly otherInstances?: readonly string[];
   /** Only the shards that have ever had a segment. */
   readonly shards: readonly ArchivedShard[];
 }

@@ -61,6 +61,7 @@ export class Manifests {
       random,
       intervalMs,
       topics: () => table.all(),
+      archives: () => this.instances,
       written: metrics.counter('robust_archive_manifests_total', 'Manifests written to the store', labels),
       failures: metrics.counter(
         'robust_archive_manifest_failures_total',
@@ -176,8 +177,10 @@ export class Manifests {
   #segmentChanged({ key, value, revision }: MetaPut): void {
     const { state, instance, movedTo } = segmentCodec.decode(value, key);
     if (movedTo !== undefined) this.#updaters.get(movedTo)?.movedIn(shardNameOf(key), revision);
-    if (state === 'SEALED' || state === 'DELETING' || state === 'LOST')
-      this.#updaters.get(instance)?.touch(shardNameOf(key));
+    if (state !== 'SEALED' && state !== 'DELETING' && state !== 'LOST') return;
+    this.#updaters.get(instance)?.touch(shardNameOf(key));
+    const [, topicId = ''] = key.split('/');
+    for (const updater of this.#updaters.values()) updater.segmentChanged(topicId, instance, state === 'SEALED');
   }
 
   #headChanged({ key, value }: MetaPut): void {

@@ -133,10 +133,11 @@ function tierClusters({ flags }: Call, command: Command): Map<string, string> {
   );
 }
 
-/** The instances of the topics that have more than one tier. */
+/** The instances of the topics that have more than one tier, and the other archives that hold their segments. */
 function tiersNamedIn({ topics }: ArchiveManifest): string[] {
   const lists = topics.map(({ settings }) => archiveTiers(settings)).filter((tiers) => tiers.length > 1);
-  return [...new Set(lists.flat().map(({ to }) => to))];
+  const others = topics.flatMap(({ otherInstances = [] }) => otherInstances);
+  return [...new Set([...lists.flat().map(({ to }) => to), ...others])];
 }
 
 /** Opens a tier that the manifest of `from` names. A failure is an error, since the result would lack records. */

@@ -40,7 +40,7 @@ export const archiveRestore: Command = {
       const [store] = stores;
       const orphans = new Orphans();
       const report = await withProgress(io, (showProgress) =>
-        restore(stores, (object) => orphans.add(object), showProgress),
+        restore(stores, flags.all('skip-tier'), (object) => orphans.add(object), showProgress),
       );
       if (flags.has('json')) {
         const { number, writtenAt } = store.manifest;
@@ -59,6 +59,7 @@ export const archiveRestore: Command = {
 
 async function restore(
   [{ config, reader, manifest, instance }, ...otherTiers]: Stores,
+  skipped: readonly string[],
   stray: (object: OrphanObject) => void,
   showProgress: (text: string) => void,
 ): Promise<RestoreReport> {
@@ -76,7 +77,8 @@ async function restore(
         manifest,
         instance,
         otherTiers,
-        engines: new Set(config.engines.map(({ name }) => name)),
+        // the store of a skipped tier still belongs to the old cluster, so no restored topic may write to it
+        engines: new Set(config.engines.map(({ name }) => name).filter((name) => !skipped.includes(name))),
         defaultEngine: config.policy.defaults.engine,
         stray,
         progress: (what, done, of) => showProgress(`${done} of ${of} ${what} restored`),
