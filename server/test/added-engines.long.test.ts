@@ -1,50 +1,21 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { silentLogger, systemRandom } from '@robustmq/core';
-import { initCluster, rowsOf } from '@robustmq/core/internal';
+import { rowsOf } from '@robustmq/core/internal';
 import { MemoryMeta } from '@robustmq/core/testing';
-import { startNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { nodeCodec } from '../../core/src/cluster/rows.ts';
 import { isSavedRow } from '../../core/src/snapshot/meta-rows.ts';
+import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
 import { connectionTo, withStore } from './engine-stores.ts';
-import { command, configIn, inFolder, withNode } from './node-fixture.ts';
+import { command, urlOf, withNode } from './node-fixture.ts';
+import { append, recordsOf, Site } from './snapshot/site.ts';
 
-const FAST = ['storage.maintenanceIntervalMs=50', 'storage.manifestIntervalMs=50', 'storage.deleteGraceMs=0'];
 const ADD_COLD = 'engines add cold --use s3 --set bucket=archive';
+const THIRD_PARTY = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
 
+/** The list that the dashboard shows. */
+const enginesOf = async (node) => (await (await fetch(`${urlOf(node)}/api/v1/engines`)).json()).engines;
 const template = (store, key = 'first') => `engineTemplates.minio=${JSON.stringify(connectionTo(store, key))}`;
-const instancesOf = (node) => node.status().engines.map(({ instance }) => instance);
-const errorOf = async (node, line) => (await command(line.split(' '), { node })).error;
-
-async function run(node, line) {
-  const { code, out, error } = await command(line.split(' '), { node });
-  expect({ line, code, error }).toEqual({ line, code: 0, error: '' });
-  return out;
-}
-
-/** Calls `body` with functions that start nodes and load their configurations. With `meta`, they form a cluster. */
-function withNodes(meta, body) {
-  return inFolder(async (folder) => {
-    if (meta !== undefined) await initCluster(meta, { id: 'test', founder: 1, random: systemRandom });
-    const nodes = [];
-    const config = (id, ...sets) =>
-      configIn(folder, [...FAST, `node.id=${id}`, `data=./${id}`, 'cluster.port=0', ...sets]);
-    const start = async (id, ...sets) => {
-      const node = await startNode(await config(id, ...sets), {
-        logger: silentLogger,
-        ...(meta && { wrapMeta: () => meta }),
-      });
-      nodes.push(node);
-      return node;
-    };
-    try {
-      await body({ start, config, folder });
-    } finally {
-      for (const node of nodes) await node.stop();
-    }
-  });
-}
 
 test('an added instance is usable at once, survives a restart, is exported without secrets and can be removed', () =>
   withStore((store) =>
@@ -55,7 +26,9 @@ test('an added instance is usable at once, survives a restart, is exported witho
       await run(node, 'topic create orders --engine cold');
       await run(node, 'pub orders one');
       expect(await errorOf(node, 'engines alter cold --set prefix=other/')).toMatch(/elsewhere/);
-      await run(node, 'engines alter cold --set prices.perGbMonth=7');
+      await run(node, 'engines alter cold --set prices.perGbMonth=7 --set prices.perGbRead=8');
+      expect(await run(node, 'engines alter cold --set prices.perGbRead=null')).toMatch(/at its next start/);
+      await errorOf(node, 'engines alter cold --set secretAccessKey=hidden');
       expect(await errorOf(node, 'engines remove cold')).toMatch(/still used by topic orders/);
       expect(await errorOf(node, ADD_COLD)).toMatch(/name cold is taken/);
       expect(await errorOf(node, ADD_COLD.replace('cold', 'twin'))).toMatch(/cold has the same location/);
@@ -69,6 +42,7 @@ test('an added instance is usable at once, survives a restart, is exported witho
       await run(node, 'pub orders two');
       await node.stop();
       expect(await readFile(audit, 'utf8')).toMatch(/POST \/api\/v1\/added-engines.*archive/);
+      expect(await readFile(audit, 'utf8')).not.toMatch(/hidden/);
 
       await expect(start(1, 'engines.cold.use=memory')).rejects.toThrow(/was added with/);
       node = await start(1);
@@ -78,7 +52,10 @@ test('an added instance is usable at once, survives a restart, is exported witho
       expect(await run(node, 'sub orders --from start --count 2')).toBe('one\ntwo\n');
       const exported = await run(node, 'engines export');
       expect(exported).toMatch(/perGbMonth: 7/);
-      expect(exported).not.toMatch(/hidden/);
+      expect(exported).not.toMatch(/hidden|perGbRead/);
+      expect((await enginesOf(node)).at(-1)).toMatchObject({ instance: 'cold', use: 's3', perGbMonth: 7 });
+      expect(await run(node, 'engines ls')).toMatch(/^s3 .* cold$/m);
+      expect(await (await fetch(`${urlOf(node)}/metrics`)).text()).toMatch(/^robust_engine_read_bytes_total.*"cold"/m);
       await writeFile(join(folder, 'exported.yaml'), exported);
       const offline = { cwd: folder, env: { COLD_SECRET_ACCESS_KEY: 'hidden-second' } };
       await expect
@@ -98,7 +75,6 @@ test('an added instance is usable at once, survives a restart, is exported witho
 test('a request cannot choose an endpoint, credentials, a directory or a plug-in, and a refusal changes nothing', () =>
   withStore((store) =>
     withStore((other) => {
-      const plugin = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
       const sets = [template(store), 'engineTemplates.disk.use=local-file', 'engineTemplates.replicated.use=journal'];
       return withNode({ sets }, async (node) => {
         const refusals = [
@@ -113,7 +89,7 @@ test('a request cannot choose an endpoint, credentials, a directory or a plug-in
           [`${ADD_COLD} --set flushIntervalMs=9`, /template minio sets flushIntervalMs/],
           [`${ADD_COLD} --template disk`, /no template disk for the engine s3/],
           ['engines add d --use local-file --set dir=elsewhere', /cannot set dir/],
-          [`engines add d --use ${plugin}`, /^REQUEST_INVALID: use/],
+          [`engines add d --use ${THIRD_PARTY}`, /^REQUEST_INVALID: use/],
           ['engines add ../d --use local-file', /^REQUEST_INVALID: name/],
           ['engines add d --use memory', /no template for the engine memory/],
           ['engines add d --use journal', /cannot be added while nodes run/],
@@ -159,9 +135,14 @@ test('every node must pass the probe, and a node that joins later gets the insta
   withStore((store) =>
     withStore((other) => {
       const meta = new MemoryMeta();
-      return withNodes(meta, async ({ start, config }) => {
-        const [one, two] = [await start(1, template(store)), await start(2)];
-        await expect.poll(() => one.storage.nodes().length).toBe(2);
+      return withNodes(meta, async ({ start, config, folder }) => {
+        const own = `engineTemplates.own=${JSON.stringify({ use: THIRD_PARTY, path: join(folder, 'own') })}`;
+        const [one, two] = [await start(1, template(store), own), await start(2), await start(3, template(store), own)];
+        await expect.poll(() => one.storage.nodes().length).toBe(3);
+        expect(await errorOf(one, 'engines add cold --use directory')).toMatch(
+          /node 2: the plug-in directory is missing/,
+        );
+        expect(await errorOf(one, ADD_COLD.replace('archive', 'typo'))).toMatch(/node 1: .*NoSuchBucket/);
         expect(await errorOf(one, ADD_COLD)).toMatch(/node 2: .*no template minio for the engine s3/);
         for (const [wrong, message] of [
           [template(store, 'typo'), /node 2: .*InvalidAccessKeyId/],
@@ -186,28 +167,114 @@ test('every node must pass the probe, and a node that joins later gets the insta
         await run(two, 'topic create orders --engine cold');
         await run(two, 'pub orders one');
         await run(two, 'engines default cold');
-        const three = await start(3, template(store));
-        expect(await run(three, 'sub orders --from start --count 1')).toBe('one\n');
-        expect(three.storage.topicDefaults.settings.engine).toBe('cold');
-        expect(three.status().warnings.map(({ code }) => code)).not.toContain('RULES_DIFFER');
+        const four = await start(4, template(store));
+        expect(await run(four, 'sub orders --from start --count 1')).toBe('one\n');
+        expect(four.storage.topicDefaults.settings.engine).toBe('cold');
+        expect(four.status().warnings.map(({ code }) => code)).not.toContain('RULES_DIFFER');
         expect((await rows()).filter((row) => row.includes('hidden'))).toEqual([]);
         expect((await rows()).filter((row) => row.includes('minio')).map(isSavedRow)).toEqual([false]);
 
-        await run(three, 'engines add spare --use s3 --set bucket=archive --set prefix=spare/');
+        await run(four, 'engines add spare --use s3 --set bucket=archive --set prefix=spare/');
         await run(one, 'engines remove spare');
-        for (const node of [one, two, three]) expect(instancesOf(node)).toEqual(['local', 'memory', 'cold']);
-        await three.stop();
-        expect(await errorOf(one, ADD_COLD.replace('cold', 'late'))).toMatch(/node 3 is down/);
+        for (const node of [one, two, four]) expect(instancesOf(node)).toEqual(['local', 'memory', 'cold']);
+        await four.stop();
+        expect(await errorOf(one, ADD_COLD.replace('cold', 'late'))).toMatch(/node 4 is down/);
       });
     }),
   ));
 
 test('a third-party engine takes all settings from its template, and an export does not reveal them', () =>
   withNodes(undefined, async ({ start, folder }) => {
-    const use = join(import.meta.dirname, '../../core/test/archive/directory-engine.ts');
-    const node = await start(1, `engineTemplates.own=${JSON.stringify({ use, path: join(folder, 'hidden') })}`);
+    const node = await start(
+      1,
+      `engineTemplates.own=${JSON.stringify({ use: THIRD_PARTY, path: join(folder, 'hidden') })}`,
+    );
     const add = `engines add cold --use ${node.config.engineTemplates[0].definition.name}`;
     expect(await errorOf(node, `${add} --set prefix=a/`)).toMatch(/cannot set prefix for a third-party engine/);
     await run(node, add);
     expect(await run(node, 'engines export')).toMatch(/path: \$\{COLD_PATH\}/);
+  }));
+
+test('a template that may create buckets is probed too', () =>
+  withStore((store) => {
+    const creating = (key) => [template(store, key), 'engineTemplates.minio.createBucket=true'];
+    return withNodes(new MemoryMeta(), async ({ start }) => {
+      const [one] = [await start(1, ...creating('first')), await start(2, ...creating('typo'))];
+      await expect.poll(() => one.storage.nodes().length).toBe(2);
+      expect(await errorOf(one, ADD_COLD.replace('archive', 'new'))).toMatch(/node 2: .*InvalidAccessKeyId/);
+    });
+  }));
+
+test.each(['before', 'after'])('a removal is undone if a topic takes the instance just %s it is stored', (when) => {
+  const meta = new MemoryMeta();
+  return withNodes(meta, async ({ start }) => {
+    const disk = 'engineTemplates.disk.use=local-file';
+    const [one, two] = [await start(1, disk), await start(2, disk)];
+    await expect.poll(() => one.storage.nodes().length).toBe(2);
+    await run(one, 'engines add fast --use local-file');
+    // the topic's commit and the removal's are held until both have passed their checks
+    const commit = meta.commit.bind(meta);
+    const [topicChecked, removalChecked, firstStored] = [1, 2, 3].map(() => Promise.withResolvers());
+    const writes = ({ puts = [] }, prefix) => puts.some(({ key }) => key.startsWith(prefix));
+    meta.commit = async (change) => {
+      const isTopic = writes(change, 'topic/');
+      if (!isTopic && !writes(change, 'cluster/engines/')) return await commit(change);
+      (isTopic ? topicChecked : removalChecked).resolve();
+      await Promise.all([topicChecked.promise, removalChecked.promise]);
+      if (isTopic !== (when === 'before')) await firstStored.promise;
+      return await commit(change).finally(firstStored.resolve);
+    };
+    const [error] = await Promise.all([
+      errorOf(one, 'engines remove fast'),
+      run(two, 'topic create orders --engine fast'),
+    ]);
+    expect(error).toMatch(/still used by topic orders/);
+    for (const node of [one, two]) expect(instancesOf(node)).toContain('fast');
+    await run(one, 'pub orders one');
+    expect(await run(two, 'sub orders --from start --count 1')).toBe('one\n');
+  });
+});
+
+test('a cluster can add instances under 100 names', () =>
+  withNode({ sets: ['engineTemplates.ram.use=memory'] }, async (node) => {
+    for (let i = 1; i <= 100; i++) await run(node, `engines add m${i} --use memory`);
+    await run(node, 'engines remove m1');
+    expect(await errorOf(node, 'engines add m101 --use memory')).toMatch(/100 instances have been added/);
+    await run(node, 'engines add m1 --use memory');
+    expect(instancesOf(node)).toHaveLength(102);
+  }));
+
+test('a snapshot restores a topic of an added instance to the default engine, or to an exported instance', () =>
+  withStore(async (store) => {
+    const site = await Site.open();
+    const old = await site.start('old', [template(store)]);
+    await run(old, ADD_COLD);
+    await run(old, 'topic create orders --engine cold');
+    await append(old, 'orders', ['a', 'b']);
+    await site.create(old, 'one');
+    const { cold } = JSON.parse(await run(old, 'engines export --json')).engines;
+    await old.stop();
+    const exported = `engines.cold=${JSON.stringify({ ...cold, secretAccessKey: 'hidden-first' })}`;
+    for (const [engine, set] of Object.entries({ local: template(store), cold: exported })) {
+      const node = await site.restored('one', engine, [set]);
+      expect(await recordsOf(node, 'orders')).toEqual(['0 a', '1 b']);
+      expect(node.storage.topic('orders').settings.engine).toBe(engine);
+      expect(await run(node, 'engines export')).toBe('engines: {}\n');
+      await node.stop();
+    }
+  }));
+
+test('a node that starts without the template of its default instance opens it when a reload adds the template', () =>
+  withNodes(undefined, async ({ start, config }) => {
+    const disk = 'engineTemplates.disk.use=local-file';
+    let node = await start(1, disk);
+    await run(node, 'engines add fast --use local-file');
+    await run(node, 'engines default fast');
+    await run(node, 'pub orders one');
+    await node.stop();
+    node = await start(1);
+    expect(await errorOf(node, 'topic create other')).toMatch(/^ENGINE_UNKNOWN.*fast/);
+    await node.reloadWithEngines(await config(1, disk));
+    expect(await run(node, 'sub orders --from start --count 1')).toBe('one\n');
+    expect(node.status().problems).toEqual([]);
   }));

@@ -1,8 +1,11 @@
 /** A node with an `azure` instance on Azurite. The engine's own tests are in engines/azure/. */
+import { MemoryMeta } from '@robustmq/core/testing';
 import { afterAll, expect, test } from 'vitest';
+import { sasFor } from '../../engines/azure/test/support/sas.ts';
+import { errorOf, run, withNodes } from '../../server/test/engine-nodes.ts';
 import { command, urlOf } from '../../server/test/node-fixture.ts';
 import { append, numberedValues, recordsOf, Site, shardOf } from '../../server/test/snapshot/site.ts';
-import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
+import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../support/servers/azurite.ts';
 
 const azurite = await startAzurite();
 afterAll(() => azurite.stop());
@@ -51,3 +54,39 @@ test.each([
   await append(node, 'local', ['a']);
   expect(await recordsOf(node, 'local')).toEqual(['0 a']);
 });
+
+test('two nodes add an instance from a template, and the export omits its secrets', () =>
+  withNodes(new MemoryMeta(), async ({ start }) => {
+    const { endpoint } = accountSettings(azurite);
+    const connectionString = `BlobEndpoint=${endpoint};AccountName=${ACCOUNT};AccountKey=${ACCOUNT_KEY}`;
+    const templates = `engineTemplates=${JSON.stringify({
+      owner: { use: 'azure', connectionString, createContainer: true },
+      sas: { use: 'azure', endpoint, sasToken: await sasFor(`${endpoint}/added`, 'rwdl') },
+      wrong: { use: 'azure', ...accountSettings(azurite), accountKey: btoa('wrong') },
+    })}`;
+    const [one, two] = [await start(1, templates), await start(2, templates)];
+    await expect.poll(() => one.storage.nodes().length).toBe(2);
+    const add = (name: string, template: string) =>
+      `engines add ${name} --use azure --template ${template} --set container=added`;
+    expect(await errorOf(one, add('cold', 'sas'))).toMatch(/ContainerNotFound/);
+    expect(await errorOf(one, add('cold', 'wrong'))).toMatch(/accountKey|account key/);
+    expect(await errorOf(one, `${add('cold', 'owner')} --set accessTier=Archive`)).toMatch(/rehydration/);
+    await run(one, `${add('cold', 'owner')} --set accessTier=Cool`);
+    await run(one, `${add('hot', 'sas')} --set prefix=hot/`);
+    for (const name of ['cold', 'hot']) {
+      await run(one, `topic create ${name} --engine ${name}`);
+      await run(one, `pub ${name} one`);
+      expect(await run(two, `sub ${name} --from start --count 1`)).toBe('one\n');
+    }
+    const variable = (name: string) => `\${${name}}`;
+    expect(JSON.parse(await run(two, 'engines export --json')).engines).toEqual({
+      cold: {
+        use: 'azure',
+        connectionString: variable('COLD_CONNECTION_STRING'),
+        createContainer: true,
+        container: 'added',
+        accessTier: 'Cool',
+      },
+      hot: { use: 'azure', endpoint, sasToken: variable('HOT_SAS_TOKEN'), container: 'added', prefix: 'hot/' },
+    });
+  }));

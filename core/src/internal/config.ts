@@ -1,4 +1,5 @@
 /** Like `../internal.ts`, for code that loads the YAML parser and the schema validator. Not public API. */
 
+export { isObject } from '../config/draft.ts';
 export { checkedEngine } from '../config/load.ts';
 export { applySet } from '../config/overrides.ts';

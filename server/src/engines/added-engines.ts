@@ -52,15 +52,21 @@ export class AddedEngines {
 
   configure(config: Config): void {
     this.config = config;
-    this.#loop.run(); // it may have the template that an instance lacked
+    this.#loop.run(); // a change of the default may be waiting for an instance that the reload opened
   }
 
-  /** As `reloadEngines`, including the credentials that added instances take from their templates. */
+  /**
+   * As `reloadEngines`, including the credentials that added instances take from their templates. Also opens the
+   * instances whose template was missing, because the topic rules are checked against them next.
+   */
   async reloadEngines(config: Config): Promise<boolean> {
     const { rows, engines, common } = this.#options;
     refuseNameClash(config, rows.current);
     const added = [...this.#open.values()].map((entry) => instantiate(config, entry));
-    return await reloadEngines(engines, { engines: [...config.engines, ...added] }, common);
+    const isApplied = await reloadEngines(engines, { engines: [...config.engines, ...added] }, common);
+    for (const entry of rows.current.instances)
+      await this.#ensureOpen(entry, config).catch((err: unknown) => this.#logFailure(entry.name, err));
+    return isApplied;
   }
 
   /**
@@ -85,16 +91,16 @@ export class AddedEngines {
    * @returns the errors, by instance
    */
   sync(): Promise<ReadonlyMap<string, unknown>> {
-    const { rows, engines, common } = this.#options;
+    const { rows, engines } = this.#options;
     return engines.exclusively(async () => {
       const { instances, removed, defaultEngine } = rows.current;
       const errors = new Map<string, unknown>();
       const attempt = (name: string, step: () => Promise<void>): Promise<void> =>
         step().catch((err: unknown) => {
           errors.set(name, err);
-          common.logger.error({ engine: name, err }, 'could not apply a change of an engine instance; will retry');
+          this.#logFailure(name, err);
         });
-      for (const entry of instances) await attempt(entry.name, () => this.#ensureOpen(entry));
+      for (const entry of instances) await attempt(entry.name, () => this.#ensureOpen(entry, this.config));
       await attempt(defaultEngine ?? this.config.policy.defaults.engine, async () => this.#applyDefault(defaultEngine));
       for (const { name } of removed) await attempt(name, () => this.#ensureClosed(name));
       return errors;
@@ -105,10 +111,14 @@ export class AddedEngines {
     return this.#loop.stop();
   }
 
-  async #ensureOpen(entry: AddedEngine): Promise<void> {
+  #logFailure(engine: string, err: unknown): void {
+    this.#options.common.logger.error({ engine, err }, 'could not apply a change of an engine instance; will retry');
+  }
+
+  async #ensureOpen(entry: AddedEngine, config: Config): Promise<void> {
     if (this.#open.has(entry.name)) return;
-    refuseNameClash(this.config, { instances: [entry], removed: [] });
-    await this.#options.engines.add(instantiate(this.config, entry));
+    refuseNameClash(config, { instances: [entry], removed: [] });
+    await this.#options.engines.add(instantiate(config, entry));
     this.#open.set(entry.name, entry);
   }
 

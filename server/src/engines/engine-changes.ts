@@ -8,6 +8,7 @@ import {
   usersOfInstance,
   waitForEngine,
 } from '@robustmq/core/internal';
+import { isObject } from '@robustmq/core/internal/config';
 import { type ProbeContext, withProbeObject } from '../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';
@@ -82,8 +83,7 @@ export class EngineChanges {
     const { rows } = this.#options;
     const altered = (row: AddedEnginesRow): AddedEngine => {
       const before = instanceIn(row, name);
-      const settings = Object.entries({ ...before.settings, ...changes }).filter(([, value]) => value !== null);
-      const after = { ...before, settings: Object.fromEntries(settings) };
+      const after = { ...before, settings: merged(before.settings, changes) };
       if (isSameLocation(before, after)) return after;
       throw refused(
         `the change would point the segments of ${name} elsewhere`,
@@ -112,6 +112,7 @@ export class EngineChanges {
       await this.#refuseIfUsed(name);
     } catch (error) {
       await rows.change((row) => withInstance(row, entry));
+      await this.#apply(nodes, name);
       throw error;
     }
   }
@@ -145,9 +146,9 @@ export class EngineChanges {
       this.#callAll(ids, { step: 'probe', entry, object });
     const others = nodes.filter((id) => id !== nodeId);
     await probe([nodeId]);
-    const engine = instantiate(added.config, entry);
-    if (engine.definition.openBlobs === undefined) await probe(others);
-    else if (others.length > 0) await withProbeObject(engine, common, (object) => probe(others, object));
+    if (others.length === 0) return;
+    const isProbed = await withProbeObject(instantiate(added.config, entry), common, (object) => probe(others, object));
+    if (!isProbed) await probe(others);
   }
 
   /** Meta ties the name of an instance that a configuration once defined to its storage. */
@@ -223,6 +224,17 @@ function withInstance(row: AddedEnginesRow, entry: AddedEngine): AddedEnginesRow
   if (former === undefined && row.instances.length + row.removed.length >= MAX_NAMES)
     throw refused(`${MAX_NAMES} instances have been added, which is the limit`, 'Define further ones under engines');
   return { ...row, instances: [...row.instances, entry], removed: without(row.removed, name) };
+}
+
+/** Maps, such as `prices`, are merged key by key. `null` deletes a key. */
+function merged(settings: JsonObject, changes: JsonObject): JsonObject {
+  const entries = Object.entries({ ...settings, ...changes }).filter(([, value]) => value !== null);
+  return Object.fromEntries(
+    entries.map(([key, value]) => {
+      const before = settings[key];
+      return [key, isObject(value) ? merged(isObject(before) ? before : {}, value) : value];
+    }),
+  );
 }
 
 function instanceIn({ instances }: AddedEnginesRow, name: string): AddedEngine {

@@ -17,7 +17,8 @@ export function exportEngines(config: Config, { instances, defaultEngine }: Adde
       const value = masked.get(['engineTemplates', template.name, setting]) ?? null;
       // a third-party engine may not have marked its secrets
       const mayBeSecret = template.source !== 'first-party' && typeof value !== 'number' && typeof value !== 'boolean';
-      return [setting, value === SECRET_MASK || mayBeSecret ? `\${${variableOf(entry.name, setting)}}` : value];
+      const isMasked = JSON.stringify(value).includes(SECRET_MASK);
+      return [setting, isMasked || mayBeSecret ? `\${${variableOf(entry.name, setting)}}` : value];
     });
     return [entry.name, { use: template.use, ...Object.fromEntries(settings), ...entry.settings }];
   });

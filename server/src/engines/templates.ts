@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { RobustError } from '@robustmq/core';
 import type { Config, ConfiguredEngine, JsonObject } from '@robustmq/core/config';
 import { checkedEngine } from '@robustmq/core/internal/config';
+import { FIRST_PARTY_ENGINES } from '../node/plugins.ts';
 import type { AddedEngine } from './rows.ts';
 
 const CONTAINER_NAME = /^[A-Za-z0-9][\w.-]*$/;
@@ -51,16 +52,22 @@ export function isSameLocation(one: AddedEngine, other: AddedEngine): boolean {
 
 /** Without a name, the engine must have exactly one template. @throws INVALID_ARGUMENT */
 export function findTemplate(
-  { engineTemplates = [] }: Config,
+  { engines, engineTemplates = [] }: Config,
   use: string,
   name: string | undefined,
 ): ConfiguredEngine {
   const ofEngine = engineTemplates.filter(({ definition }) => definition.name === use);
   const [found, another] = ofEngine.filter((template) => template.name === (name ?? template.name));
+  const isLoaded = ofEngine.length > 0 || engines.some(({ definition }) => definition.name === use);
+  if (!isLoaded && !FIRST_PARTY_ENGINES.has(use))
+    throw refused(
+      `the plug-in ${use} is missing: it is not built in, and the configuration does not load it`,
+      'Install the plug-in, name it in an entry under engineTemplates, and send the node SIGHUP',
+    );
   if (found === undefined)
     throw refused(
       `the configuration has no template${name === undefined ? '' : ` ${name}`} for the engine ${use}`,
-      'Install the plug-in if it is not built in, add an entry under engineTemplates, and send the node SIGHUP',
+      'Add an entry under engineTemplates, and send the node SIGHUP',
     );
   if (another !== undefined)
     throw refused(

@@ -11,12 +11,11 @@ export type ProbeContext = Omit<ArchiveContext, 'config'>;
 const SHORT_TIMEOUTS = { patienceMs: 1000, requestTimeoutMs: 5000 };
 
 /**
- * Writes, reads and deletes one object. Does nothing for an engine without `openBlobs`, or one that is to create its
- * bucket.
+ * Writes, reads and deletes one object. Does nothing for an engine without `openBlobs`. A missing bucket is accepted
+ * if the instance is to create it.
  * @throws the store's error, with the instance's name
  */
 export async function probeStore(engine: ConfiguredEngine, context: ProbeContext): Promise<void> {
-  if (engine.config.createBucket === true || engine.config.createContainer === true) return;
   await withProbeObject(engine, context, (name, store) => checkProbeObject(store, name));
 }
 
@@ -25,21 +24,39 @@ export function findProbeObject(engine: ConfiguredEngine, context: ProbeContext,
   return withStore(engine, context, (store) => checkProbeObject(store, name));
 }
 
-/** Calls `run` while a new probe object exists, unless the engine has no `openBlobs`. Its content is its name. */
-export function withProbeObject(
+/**
+ * Calls `run` while a new probe object exists. Its content is its name.
+ * @returns false if `run` was not called, because the engine has no `openBlobs` or has yet to create its bucket
+ */
+export async function withProbeObject(
   engine: ConfiguredEngine,
   context: ProbeContext,
   run: (name: string, store: BlobStore) => Promise<void>,
-): Promise<void> {
+): Promise<boolean> {
   const name = `probes/${context.random.uuid()}`;
-  return withStore(engine, context, async (store) => {
-    await store.put(name, Buffer.from(name));
+  const createsBucket = engine.config.createBucket === true || engine.config.createContainer === true;
+  let isWritten = false;
+  await withStore(engine, context, async (store) => {
+    try {
+      await store.put(name, Buffer.from(name));
+    } catch (error) {
+      if (createsBucket && isMissingBucket(error)) return;
+      throw error;
+    }
+    isWritten = true;
     try {
       await run(name, store);
     } finally {
       await store.delete(name);
     }
   });
+  return isWritten;
+}
+
+/** Inspects the cause that the object store engines attach, because importing their package would slow the start. */
+function isMissingBucket(error: unknown): boolean {
+  const cause = isStorageError(error) ? error.cause : undefined;
+  return cause instanceof Error && 'trouble' in cause && cause.trouble === 'no-bucket';
 }
 
 async function withStore(

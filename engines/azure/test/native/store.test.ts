@@ -1,9 +1,10 @@
-import { ContainerClient, ContainerSASPermissions, StorageSharedKeyCredential } from '@azure/storage-blob';
+import { ContainerClient, StorageSharedKeyCredential } from '@azure/storage-blob';
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../../../../test/support/servers/azurite.ts';
 import { storeContract } from '../../../objects/test/store/contract.ts';
 import { backendOf } from '../../src/backend.ts';
 import type { AzureSettings } from '../../src/settings.ts';
+import { sasFor } from '../support/sas.ts';
 import { contextOf } from '../support/settings.ts';
 
 const azurite = await startAzurite();
@@ -13,11 +14,6 @@ const { endpoint } = withKey;
 const container = new ContainerClient(`${endpoint}/data`, new StorageSharedKeyCredential(ACCOUNT, ACCOUNT_KEY));
 await container.create();
 
-async function sasFor(allowed: string): Promise<string> {
-  const permissions = ContainerSASPermissions.parse(allowed);
-  return new URL(await container.generateSasUrl({ permissions, expiresOn: new Date(Date.now() + 3_600_000) })).search;
-}
-
 async function openForTest(settings: Partial<AzureSettings>) {
   const { store } = await backendOf(contextOf(settings));
   onTestFinished(() => store.close());
@@ -26,7 +22,7 @@ async function openForTest(settings: Partial<AzureSettings>) {
 
 describe.each([
   ['an account key', withKey],
-  ['a SAS', { endpoint, sasToken: await sasFor('rwdl') }],
+  ['a SAS', { endpoint, sasToken: await sasFor(container.url, 'rwdl') }],
   [
     'a connection string',
     { connectionString: `BlobEndpoint=${endpoint};AccountName=${ACCOUNT};AccountKey=${ACCOUNT_KEY}` },
@@ -38,7 +34,7 @@ describe.each([
 test.each([
   ['a missing container', { ...withKey, container: 'missing' }, { trouble: 'no-bucket', code: 'ContainerNotFound' }],
   ['a wrong key', { ...withKey, accountKey: btoa('wrong') }, { status: 403 }],
-  ['a read-only SAS', { endpoint, sasToken: await sasFor('rl') }, { trouble: 'denied' }],
+  ['a read-only SAS', { endpoint, sasToken: await sasFor(container.url, 'rl') }, { trouble: 'denied' }],
 ])('reports %s', async (_, settings, error) => {
   const store = await openForTest(settings);
   await expect(store.put('key', [], { uid: 'u' })).rejects.toMatchObject({ ...error, mayBeApplied: false });

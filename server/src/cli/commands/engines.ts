@@ -1,6 +1,10 @@
 import { loadEngine } from '@robustmq/core/config';
+import { errorMessage } from '@robustmq/core/internal';
+import { ENGINES } from '../../admin/paths.ts';
+import type { EnginesJson } from '../../admin/usage-routes.ts';
 import { FIRST_PARTY_ENGINES } from '../../node/plugins.ts';
-import { CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
+import { AdminClient } from '../admin-client.ts';
+import { type Call, CONFIG_FLAGS, type Command, EXIT, JSON_FLAG } from '../command.ts';
 import { configure } from '../configure.ts';
 import { table } from '../table.ts';
 
@@ -13,14 +17,18 @@ interface Row {
   readonly placement: string;
   readonly append: boolean;
   readonly maxBatchBytes: number;
-  /** The configured instances that use this engine. */
+  /** The instances that use this engine. */
   readonly instances: readonly string[];
 }
 
 export const enginesLs: Command = {
   name: 'engines ls',
   summary: 'List storage engines, their capabilities, and the instances that use them',
-  flags: { ...CONFIG_FLAGS, json: JSON_FLAG },
+  flags: {
+    ...CONFIG_FLAGS,
+    admin: { value: 'URL', help: "Also list a running node's instances, such as added ones (or ROBUST_ADMIN_URL)" },
+    json: JSON_FLAG,
+  },
   async run(call) {
     const config = await configure(call);
     const loaded = new Map<string, Row>();
@@ -35,11 +43,17 @@ export const enginesLs: Command = {
       loaded.set(name, { engine: name, version, apiVersion, source, ...capabilities, instances });
     };
     for (const { name, definition, source } of config.engines) add(definition, source, name);
+    for (const { definition, source } of config.engineTemplates ?? []) add(definition, source);
     for (const use of FIRST_PARTY_ENGINES.keys())
       if (!loaded.has(use)) {
         const { definition, source } = await loadEngine(use, { from: call.io.cwd, table: FIRST_PARTY_ENGINES });
         add(definition, source);
       }
+    for (const { instance, use } of await runningInstances(call)) {
+      const row = loaded.get(use);
+      if (row === undefined) call.io.error(`The node also has ${instance}, of the plug-in ${use}; -c FILE lists it.\n`);
+      else if (!row.instances.includes(instance)) loaded.set(use, { ...row, instances: [...row.instances, instance] });
+    }
     const rows = [...loaded.values()];
     if (call.flags.has('json')) call.io.out(`${JSON.stringify(rows)}\n`);
     else
@@ -61,3 +75,16 @@ export const enginesLs: Command = {
     return EXIT.ok;
   },
 };
+
+/** The command also works without a node, so a failed request is an error only if `--admin` was given. */
+async function runningInstances(call: Call): Promise<EnginesJson['engines']> {
+  const isRequired = call.flags.has('admin');
+  if (!isRequired && call.io.env.ROBUST_ADMIN_URL === undefined) return [];
+  try {
+    return (await new AdminClient(call).json<EnginesJson>('GET', ENGINES)).engines;
+  } catch (error) {
+    if (isRequired) throw error;
+    call.io.error(`Added instances are not listed: ${errorMessage(error)}\n`);
+    return [];
+  }
+}
