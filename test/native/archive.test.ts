@@ -5,7 +5,7 @@ import { expect, test, vi } from 'vitest';
 import { type CommandResult, command, inFolder } from '../../server/test/node-fixture.ts';
 import { startMinio, startVersitygw } from '../support/servers/s3-server.ts';
 import { ARCHIVE_WAIT_OPTIONS, archivedLocations, archiveIn, fillArchive, lines, RECORDS } from './archived.ts';
-import { type DedicatedStore, startHdfsStore, startS3Store } from './direct-store.ts';
+import { type DedicatedStore, startAzureStore, startHdfsStore, startS3Store } from './direct-store.ts';
 import { type EngineSettings, startIn } from './stress.ts';
 
 interface Archived {
@@ -38,6 +38,7 @@ test.each([
   ['MinIO with the minio client', { client: 'minio' }, () => startS3Store(startMinio)],
   ['versitygw with the aws client', { client: 'aws' }, () => startS3Store(startVersitygw)],
   ['versitygw with the minio client', { client: 'minio' }, () => startS3Store(startVersitygw)],
+  ['Azurite', {}, startAzureStore],
   ['HDFS', {}, () => startHdfsStore()],
 ] as const)(
   'on %s: with only the store left, every record can be read, verified and restored',
@@ -68,6 +69,7 @@ test.each([
 
 test.each([
   ['MinIO', startS3Store],
+  ['Azurite', startAzureStore],
   ['HDFS', startHdfsStore],
 ] as const)(
   'on %s: changed and deleted objects are detected, and a restore leaves a gap for the deleted ones',

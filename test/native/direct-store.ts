@@ -1,5 +1,7 @@
 import { DeleteObjectCommand, GetObjectCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
+import { ContainerClient, StorageSharedKeyCredential } from '@azure/storage-blob';
 import { Paths } from '../../engines/hdfs/src/paths.ts';
+import { accountSettings, startAzurite } from '../support/servers/azurite.ts';
 import { bytesOf, callNameNode, put } from '../support/servers/hdfs-request.ts';
 import { type HdfsServer, startHdfs } from '../support/servers/hdfs-server.ts';
 import { type S3Server, startMinio } from '../support/servers/s3-server.ts';
@@ -47,6 +49,21 @@ export async function startS3Store(start: () => Promise<S3Server> = startMinio):
       client.destroy();
       await server.stop();
     },
+  };
+}
+
+export async function startAzureStore(): Promise<DedicatedStore> {
+  const server = await startAzurite();
+  const { endpoint, account, accountKey } = accountSettings(server);
+  const container = new ContainerClient(`${endpoint}/${BUCKET}`, new StorageSharedKeyCredential(account, accountKey));
+  await container.create();
+  const blob = (cluster: string, object: string) => container.getBlockBlobClient(`${cluster}/${object}`);
+  return {
+    engine: { use: 'azure', container: BUCKET, endpoint, account, accountKey },
+    read: (...place) => blob(...place).downloadToBuffer(),
+    write: async (cluster, object, bytes) => void (await blob(cluster, object).uploadData(bytes)),
+    delete: async (...place) => void (await blob(...place).delete()),
+    stop: () => server.stop(),
   };
 }
 

@@ -13,7 +13,7 @@ export async function backendOf(ctx: BackendContext): Promise<ObjectBackend> {
   // these are the same settings with newer credentials, checked against the same schema
   const current = currentConfig as () => AzureSettings;
   const { openClient } = await import('./store/client.ts');
-  const store = new AzureStore(await openClient(current), config, clock, random);
+  const store = new AzureStore(await openClient(current, clock), config, clock, random);
   return {
     store,
     // Azure's conditional creates are atomic, but those of an emulator or a gateway may not be
@@ -42,6 +42,8 @@ const HINTS: Hints = {
   credentials:
     'Set an accountKey, sasToken or connectionString that the account accepts, or assign the managed identity to this machine',
   expired: 'The SAS has expired or is not valid yet: set a new one',
+  refused:
+    "Look up Azure's error code. Blob snapshots, leases and immutability policies block deletes, and a Premium account rejects accessTier",
   frozen:
     'The blob is in the Archive tier: rehydrate it (az storage blob set-tier), and exclude this prefix from the lifecycle rule that moved it',
 };

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { setDefaultCACertificates } from 'node:tls';
+import { VirtualClock } from '@robustmq/core/testing';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { backendOf } from '../src/backend.ts';
 import { mockService } from './support/mock-service.ts';
@@ -9,14 +10,20 @@ import { contextOf } from './support/settings.ts';
 
 const ASSIGNED = '0f8fad5b-d9cb-469f-a165-70867728950e';
 const UNASSIGNED = '7c9e6679-7425-40de-944b-e07fc1f90ae7';
+const STALLED = '16fd2706-8baf-433b-82eb-8c7fada847da';
 const pem = (name: string): string =>
   readFileSync(new URL(`../../../test/certificates/${name}.pem`, import.meta.url), 'utf8');
 
 /** Starts a token service, and points every source that the SDK could choose at it, the metadata service included. */
 async function mockIdentityService() {
+  let hasStalled = false;
   const service = await mockService((response, { url = '' }) => {
     const query = new URL(url, 'http://127.0.0.1').searchParams;
     const identity = query.get('client_id') ?? 'system';
+    if (identity === STALLED && !hasStalled) {
+      hasStalled = true;
+      return;
+    }
     const expiresOn = String(Math.floor(Date.now() / 1000) + 3600);
     const token = { access_token: `token-${identity}`, expires_on: expiresOn, resource: query.get('resource') };
     response.writeHead(identity === UNASSIGNED ? 400 : 200, { 'content-type': 'application/json' });
@@ -32,13 +39,14 @@ async function mockIdentityService() {
   return service;
 }
 
-test('authenticates with the token of a managed identity, and reports an identity that is not assigned', async () => {
+test('authenticates with the token of a managed identity, reports an unassigned identity, and recovers from a stalled token request', async () => {
   const identities = await mockIdentityService();
   setDefaultCACertificates([pem('authority')]);
   const tls = createServer({ cert: pem('server'), key: pem('server-key') });
   const blobs = await mockService((response) => response.writeHead(202).end(), tls);
+  const endpoint = `https://127.0.0.1:${blobs.port}/acme`;
   const deleteTwiceAs = async (managedIdentity: string): Promise<void> => {
-    const { store } = await backendOf(contextOf({ endpoint: `https://127.0.0.1:${blobs.port}/acme`, managedIdentity }));
+    const { store } = await backendOf(contextOf({ endpoint, managedIdentity }));
     onTestFinished(() => store.close());
     await store.delete('key');
     await store.delete('key');
@@ -57,4 +65,15 @@ test('authenticates with the token of a managed identity, and reports an identit
   expect(blobs.requests.map(({ headers }) => headers.authorization)).toEqual(
     ['system', 'system', ASSIGNED, ASSIGNED].map((identity) => `Bearer token-${identity}`),
   );
+
+  const clock = new VirtualClock();
+  const ctx = contextOf({ endpoint, managedIdentity: STALLED });
+  const { store } = await backendOf({ ...ctx, clock });
+  onTestFinished(() => store.close());
+  const stalled = store.delete('key').catch((error: unknown) => error);
+  await expect.poll(() => identities.requests.at(-1)?.url).toContain(STALLED);
+  await clock.advance(ctx.config.requestTimeoutMs / 2);
+  expect(await stalled).toMatchObject({ trouble: 'credentials', message: expect.stringContaining('managed identity') });
+  await store.delete('key');
+  expect(blobs.requests.at(-1)?.headers.authorization).toBe(`Bearer token-${STALLED}`);
 });

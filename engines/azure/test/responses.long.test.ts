@@ -88,6 +88,29 @@ test('rejects a response for another range, and one that is cut off', async () =
   await expect(store.getRange('cut', 0, 4)).rejects.toMatchObject({ trouble: 'unreachable' });
 });
 
+test('reads the tail of a blob of known size with one request', async () => {
+  const { store, requests } = await backendOn((response) =>
+    response.writeHead(206, { etag: '"1"', 'content-length': 3, 'content-range': 'bytes 7-9/10' }).end('789'),
+  );
+  expect(await store.getTail('key', 3, { expectedSize: 10 })).toEqual({ bytes: Buffer.from('789'), size: 10 });
+  expect(requests.map(({ headers }) => headers['x-ms-range'])).toEqual(['bytes=7-9']);
+});
+
+test('closes the connection of a read that is aborted during the body', async () => {
+  const caller = new AbortController();
+  const { store, requests } = await backendOn((response) => {
+    response.writeHead(206, {
+      etag: '"1"',
+      'content-length': 2 ** 25,
+      'content-range': `bytes 0-${2 ** 25 - 1}/${2 ** 25}`,
+    });
+    // this exceeds the socket buffers, so the client is reading the body when the write completes
+    response.write(Buffer.alloc(2 ** 24), () => caller.abort());
+  });
+  await expect(store.getRange('key', 0, 2 ** 25, caller)).rejects.toMatchObject({ trouble: 'aborted' });
+  await expect.poll(() => requests[0]?.socket.destroyed).toBe(true);
+});
+
 test('a put without a response times out with an unknown outcome', async () => {
   const { store } = await backendOn(() => {}, { requestTimeoutMs: 100 });
   await expect(store.put('key', BODY, { uid: 'u' })).rejects.toMatchObject({ trouble: 'timeout', mayBeApplied: true });

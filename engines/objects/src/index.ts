@@ -38,6 +38,7 @@ export {
   type StoreErrorKind,
   /** @deprecated Use `StoreErrorKind`. */
   type StoreErrorKind as StoreTrouble,
+  type TailOptions,
   wasNeverSent,
 } from './store/port.ts';
 export { checkRange, checkTail, type RangeResponse, readBody } from './store/ranges.ts';

@@ -11,6 +11,7 @@ import {
   readBody,
   StoreError,
   type StoreErrorKind,
+  type TailOptions,
   toSingleBuffer,
   withDeadline,
 } from '@robustmq/engine-objects';
@@ -53,16 +54,18 @@ export class AzureStore implements ObjectStore {
   }
 
   /**
-   * Azure has no suffix ranges. The first request reads from the start, which returns a small blob whole and the size
-   * of a large one. Unlike a HEAD, it also explains a failed authentication.
+   * Azure has no suffix ranges, so the first request reads where the tail is expected. A second one is needed only if
+   * the response shows that the tail is elsewhere. Unlike a HEAD, a GET also explains a failed authentication.
    */
-  async getTail(key: string, bytes: number, options: CallOptions = {}): ReturnType<ObjectStore['getTail']> {
-    const first = await unless('truncated', this.#download(key, 0, bytes, options));
+  async getTail(key: string, bytes: number, options: TailOptions = {}): ReturnType<ObjectStore['getTail']> {
+    const at = Math.max(0, (options.expectedSize ?? 0) - bytes);
+    const first = await unless('truncated', this.#download(key, at, bytes, options));
+    if (first === undefined && at > 0) return await this.getTail(key, bytes, { ...options, expectedSize: 0 });
     // only an empty blob has no range that starts at 0
     if (first === undefined) return { bytes: new Uint8Array(0), size: 0 };
-    const size = checkRange(first, { at: 0, bytes: first.body.length }, key);
-    if (size === first.body.length) return { bytes: first.body, size };
+    const size = checkRange(first, { at, bytes: first.body.length }, key);
     const length = Math.min(bytes, size);
+    if (at === size - length && first.body.length === length) return { bytes: first.body, size };
     const tail = await this.#download(key, size - length, length, options);
     if (checkRange(tail, { at: size - length, bytes: length }, key) !== size)
       throw new StoreError('conflict', `GET ${key}: the blob was replaced during the read`, { mayBeApplied: false });
@@ -188,8 +191,8 @@ export class AzureStore implements ObjectStore {
 
   #listPage(options: ListOptions, { marker, maxPageSize, startFrom }: PageRequest): Promise<Page> {
     const { prefix, delimiter } = options;
-    const container = this.#client.container();
     return this.#request(`LIST ${prefix}`, options, async (abortSignal) => {
+      const container = this.#client.container();
       const query = { prefix, includeMetadata: true, abortSignal, ...(startFrom === undefined ? {} : { startFrom }) };
       const listing =
         delimiter === undefined ? container.listBlobsFlat(query) : container.listBlobsByHierarchy(delimiter, query);

@@ -2,7 +2,6 @@ import { StoreError, type StoreErrorKind, wasNeverSent } from '@robustmq/engine-
 
 /** The fields of the SDK's errors that we use. All are optional, because any value may be thrown. */
 interface SdkError {
-  readonly name?: string;
   readonly message?: string;
   readonly code?: string;
   readonly statusCode?: number;
@@ -35,11 +34,6 @@ const BY_STATUS: ReadonlyMap<number, StoreErrorKind> = new Map([
   [503, 'slow-down'],
 ]);
 
-const IDENTITY_ERRORS: ReadonlySet<string | undefined> = new Set([
-  'CredentialUnavailableError',
-  'AuthenticationRequiredError',
-]);
-
 /**
  * Converts whatever the SDK threw. The result has neither the original error as its cause nor the response's text,
  * because both can contain the request's URL, and with it a shared access signature.
@@ -47,11 +41,7 @@ const IDENTITY_ERRORS: ReadonlySet<string | undefined> = new Set([
 export function toStoreError(what: string, thrown: unknown): StoreError {
   if (thrown instanceof StoreError) return thrown;
   const error: SdkError = thrown ?? {};
-  const { name, message, statusCode: status, response } = error;
-  if (IDENTITY_ERRORS.has(name))
-    return new StoreError('credentials', `${what}: cannot get a token for the managed identity: ${message}`, {
-      mayBeApplied: false,
-    });
+  const { message, statusCode: status, response } = error;
   if (status === undefined) {
     const { code } = error;
     return new StoreError('unreachable', `${what}: ${message || code}`, { mayBeApplied: !wasNeverSent(code), code });

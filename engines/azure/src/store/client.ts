@@ -1,9 +1,10 @@
 import { Agent as HttpAgent } from 'node:http';
 import { Agent as HttpsAgent } from 'node:https';
-import type { TokenCredential } from '@azure/identity';
 import { ContainerClient, StorageSharedKeyCredential } from '@azure/storage-blob';
+import type { Clock } from '@robustmq/core';
 import { accountOf } from '../account.ts';
 import type { AzureSettings } from '../settings.ts';
+import { openIdentity } from './identity.ts';
 
 export interface Client {
   /** The container's URL without a signature. */
@@ -20,11 +21,14 @@ const IDLE_TIMEOUT_MS = 60_000;
  * Creates a client that makes one attempt per call, on its own connections. It follows changes to the key or the SAS,
  * but keeps its address.
  */
-export async function openClient(current: () => AzureSettings): Promise<Client> {
+export async function openClient(current: () => AzureSettings, clock: Clock): Promise<Client> {
   let settings = current();
   const account = accountOf(settings);
   const where = `${account.endpoint}/${settings.container}`;
-  const identity = account.credential.kind === 'identity' ? await identityOf(account.credential.clientId) : undefined;
+  const identity =
+    account.credential.kind === 'identity'
+      ? await openIdentity(account.credential.clientId, clock, settings.requestTimeoutMs)
+      : undefined;
   const Agent = where.startsWith('https:') ? HttpsAgent : HttpAgent;
   const agent = new Agent({ keepAlive: true, timeout: IDLE_TIMEOUT_MS });
   // the SDK passes `agent` and `redirectOptions` to its pipeline, although its type does not declare them
@@ -46,12 +50,4 @@ export async function openClient(current: () => AzureSettings): Promise<Client> 
     },
     close: () => agent.destroy(),
   };
-}
-
-async function identityOf(clientId: string | undefined): Promise<TokenCredential> {
-  const { ManagedIdentityCredential } = await import('@azure/identity');
-  return new ManagedIdentityCredential({
-    retryOptions: { maxRetries: 0 },
-    ...(clientId === undefined ? {} : { clientId }),
-  });
 }

@@ -52,6 +52,22 @@ test('returns the tail of an empty blob', async () => {
   expect(await store.getTail('empty', 10)).toMatchObject({ size: 0, bytes: { length: 0 } });
 });
 
+test('a block list can be committed again after a lost response, and discards a concurrent upload', async () => {
+  const store = await openForTest(withKey);
+  const stage = async (uid: string) => {
+    const upload = await store.beginUpload('raced', { uid });
+    return { upload, parts: [await store.putPart('raced', upload, 1, [Buffer.from(uid)])] };
+  };
+  const [winner, loser] = [await stage('winner'), await stage('loser')];
+  // this has the effect of an attempt whose response was lost
+  await container.getBlockBlobClient('raced').commitBlockList(winner.parts);
+  await store.completeUpload('raced', winner.upload, winner.parts);
+  await expect(store.completeUpload('raced', loser.upload, loser.parts)).rejects.toMatchObject({
+    trouble: 'no-upload',
+  });
+  expect(await store.head('raced')).toEqual({ bytes: 6, uid: 'winner' });
+});
+
 test('stores an upload in its access tier, and reports a blob that was moved to Archive', async () => {
   const store = await openForTest({ ...withKey, accessTier: 'Cool' });
   const upload = await store.beginUpload('tiered', { uid: 'u', lasting: true });

@@ -109,7 +109,7 @@ export class IndexCache {
       return await this.part(place, bytes - wanted, wanted, options);
     const cachedViews = this.#pieces.kept(place, at + bytes - wanted, wanted);
     if (cachedViews !== undefined) return joinViews(cachedViews);
-    const { bytes: tail, size } = await this.#store.getTail(key, wanted, options);
+    const { bytes: tail, size } = await this.#store.getTail(key, wanted, { ...options, expectedSize: objectBytes });
     if (size !== objectBytes || tail.length !== wanted)
       throw corruptImageError(place, `the object has ${size} bytes, but ${objectBytes} were stored`);
     return tail;

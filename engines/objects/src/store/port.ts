@@ -21,7 +21,7 @@ export interface ObjectStore {
   getTail(
     key: string,
     bytes: number,
-    options?: CallOptions,
+    options?: TailOptions,
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }>;
   /** Returns `undefined` if the object does not exist. `uid` is the one it was put with, if any. */
   head(key: string, options?: CallOptions): Promise<ObjectInfo | undefined>;
@@ -93,6 +93,11 @@ export const COMPLETION_MS: number = 10 * 60_000;
 
 export interface CallOptions {
   readonly signal?: AbortSignal;
+}
+
+export interface TailOptions extends CallOptions {
+  /** Saves a request in a store without suffix ranges. The result must be the same if this size is wrong. */
+  readonly expectedSize?: number | undefined;
 }
 
 export interface AppendOptions extends CallOptions {

@@ -3,7 +3,7 @@
  * timeout passes, counts each request against the budget and attributes it to its topic, and throws typed errors with
  * hints.
  */
-import type { AppendOptions, ListedObject, ObjectInfo } from './port.ts';
+import type { AppendOptions, ListedObject, ObjectInfo, TailOptions } from './port.ts';
 
 /** The segments that a request is made for, with shares that add up to 1. Housekeeping requests have none. */
 export type Shares = readonly { readonly segment: string; readonly share: number }[];
@@ -43,7 +43,7 @@ export interface RetryingStore {
   getTail(
     key: string,
     bytes: number,
-    options?: RetryingOptions,
+    options?: RetryingOptions & TailOptions,
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }>;
   head(key: string, options?: RetryingOptions): Promise<ObjectInfo | undefined>;
   list(

@@ -1,7 +1,14 @@
 import { isStorageError, StorageError } from '@robustmq/core';
 import { storeErrorKindOf } from './advice.ts';
 import { DENIED_TIMEOUT_MS } from './backoff.ts';
-import { type FileStore, isFileStore, type ObjectInfo, type ObjectStore, StoreError } from './port.ts';
+import {
+  type FileStore,
+  isFileStore,
+  type ObjectInfo,
+  type ObjectStore,
+  StoreError,
+  type TailOptions,
+} from './port.ts';
 import { RetriedRequests, type RetryingParts } from './retried-requests.ts';
 import type { RetryingOptions, RetryingStore } from './retrying-store.ts';
 import type { Access } from './store-health.ts';
@@ -56,13 +63,13 @@ class DefaultRetryingStore implements RetryingStore {
   async getTail(
     key: string,
     bytes: number,
-    options: RetryingOptions = {},
+    { expectedSize, ...options }: RetryingOptions & TailOptions = {},
   ): Promise<{ readonly bytes: Uint8Array; readonly size: number }> {
     return await this.#requests.request(
       'GET',
       key,
       { ...options, bytesIn: ({ bytes: tail }) => tail.length },
-      (signal) => this.#store.getTail(key, bytes, { signal }),
+      (signal) => this.#store.getTail(key, bytes, { signal, expectedSize }),
     );
   }
 

@@ -58,6 +58,12 @@ export function storeContract(
       expect(await tail(1000)).toEqual(['0123456789', 10]);
     });
 
+    test.each([1, 4, 9, 10, 11, 13, 100])('returns the same tail if the expected size is %i', async (expectedSize) => {
+      await put(`tail-${expectedSize}`, '0123456789');
+      const { bytes, size } = await store.getTail(`${root}tail-${expectedSize}`, 3, { expectedSize });
+      expect([Buffer.from(bytes).toString(), size]).toEqual(['789', 10]);
+    });
+
     test('accepts an empty object', async () => {
       await put('empty', '');
       expect(await store.head(`${root}empty`)).toEqual({ bytes: 0, uid: 'a' });
