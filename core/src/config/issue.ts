@@ -1,4 +1,5 @@
 import { RobustError } from '../errors.ts';
+import { SECRET_MASK } from './redact-url.ts';
 
 /** The error codes for configuration problems. Documented in docs/metrics-and-errors.md. */
 export const CONFIG_CODES = [
@@ -55,6 +56,9 @@ export function describeIssue(issue: ConfigIssue): string {
   return `${issue.origin.kind === 'default' ? '' : `${where}: `}${path}${issue.message}${hint}`;
 }
 
+/** Matches a flag that sets a map or list, which may contain a secret next to the setting in question. */
+const SETS_COLLECTION = /^--set [^=]*=.*([{[\n]|:\s)/s;
+
 /** `robust.yaml:3:5`, `ROBUST_ADMIN__PORT`, `--set admin.port=1`, `default`. */
 export function describeOrigin(origin: Origin): string {
   switch (origin.kind) {
@@ -65,6 +69,6 @@ export function describeOrigin(origin: Origin): string {
     case 'env':
       return origin.name;
     case 'flag':
-      return origin.text;
+      return SETS_COLLECTION.test(origin.text) ? origin.text.replace(/=.*/s, `=${SECRET_MASK}`) : origin.text;
   }
 }

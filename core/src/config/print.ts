@@ -40,13 +40,12 @@ export function configLines(config: Config): ConfigLine[] {
         : [];
     if (entries.length === 0 && path.length > 0) {
       const origin = describeOrigin(draft.exactOrigin(path));
-      // a flag's origin includes its value, and a map or list there may contain a secret next to this setting
-      const mayHoldSecret =
-        String(value).includes(SECRET_MASK) || /^--set [^=]*=.*[{[\n]|^--set [^=]*=.*:\s/s.test(origin);
+      // a flag's origin includes its value
+      const isSecret = String(value).includes(SECRET_MASK);
       lines.push({
         path: dotted(path),
         value,
-        origin: mayHoldSecret ? origin.replace(/=.*/s, `=${SECRET_MASK}`) : origin,
+        origin: isSecret ? origin.replace(/=.*/s, `=${SECRET_MASK}`) : origin,
       });
     }
     for (const [key, inner] of entries) walk(inner, [...path, key]);

@@ -97,6 +97,12 @@ test('printed settings show no password from a URL, or from a flag that sets a w
   expect(lines.map(({ value }) => value)).toContain('https://node:********@127.0.0.1:1/keys?********');
 });
 
+test('an error does not repeat a map from --set, which may contain a secret', async () => {
+  const loading = load({ sets: ['meta={use: etcd, password: SECRET, usr: robust}'] });
+  await expect(loading).rejects.toThrow('--set meta=********: meta.usr: ');
+  await expect(loading).rejects.not.toThrow('SECRET');
+});
+
 test('--set can index into lists and accepts whole maps and lists', async () => {
   const config = await load({
     yaml: 'topics: [{match: a}]',
