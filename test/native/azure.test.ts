@@ -10,19 +10,15 @@ import { ACCOUNT, ACCOUNT_KEY, accountSettings, startAzurite } from '../support/
 const azurite = await startAzurite();
 afterAll(() => azurite.stop());
 
-function instance(settings: object): string {
-  return `engines.cold=${JSON.stringify({ use: 'azure', ...accountSettings(azurite), ...settings })}`;
+const FAST_ARCHIVING = ['storage.maintenanceIntervalMs=20', 'storage.manifestIntervalMs=20', 'storage.deleteGraceMs=0'];
+
+function instance(settings: object, name = 'cold'): string {
+  return `engines.${name}=${JSON.stringify({ use: 'azure', ...accountSettings(azurite), ...settings })}`;
 }
 
 test('archives a topic, verifies the archive without the node, and restores a snapshot', async () => {
   const cold = instance({ container: 'archive', createContainer: true, prefix: 'robust/', accessTier: 'Cold' });
-  const site = await Site.open([
-    cold,
-    'snapshots.engine=cold',
-    'storage.maintenanceIntervalMs=20',
-    'storage.manifestIntervalMs=20',
-    'storage.deleteGraceMs=0',
-  ]);
+  const site = await Site.open([cold, 'snapshots.engine=cold', ...FAST_ARCHIVING]);
   const old = await site.start();
   await old.storage.createTopic('orders', { overrides: { archive: { to: 'cold', after: 50, keepLocal: 0 } } });
   await append(old, 'orders', numberedValues('o', 5));
@@ -41,6 +37,38 @@ test('archives a topic, verifies the archive without the node, and restores a sn
   expect(await site.names()).toEqual(['one']);
   const node = await site.restored('one');
   expect([await recordsOf(node, 'orders'), await recordsOf(node, 'local')]).toEqual(records);
+});
+
+test('verifies and restores a topic whose colder tier is in another container', async () => {
+  const sets = [
+    instance({ container: 'warm-tier', createContainer: true }, 'warm'),
+    instance({ container: 'cold-tier', createContainer: true, accessTier: 'Cold' }),
+  ];
+  const site = await Site.open([...sets, ...FAST_ARCHIVING]);
+  const old = await site.start();
+  const run = (...words: string[]) => command(words, { node: old });
+  const archive = (...words: string[]) =>
+    command(['archive', ...words, '--engine', 'warm', ...sets.flatMap((set) => ['--set', set])], { cwd: site.cwd });
+  /** The records in both tiers, and those in the warm tier. */
+  const archived = async () => [
+    (await archive('cat', 'orders')).out,
+    (await archive('cat', 'orders', '--skip-tier', 'cold')).out,
+  ];
+  await old.storage.createTopic('orders', { overrides: { archive: { to: 'warm', after: 1, keepLocal: 0 } } });
+  await run('pub', 'orders', 'old');
+  await expect.poll(archived).toEqual(['old\n', 'old\n']);
+  await run('topic', 'alter', 'orders', '--archive-tiers', 'cold:50ms');
+  await expect.poll(archived).toEqual(['old\n', '']);
+  await run('topic', 'alter', 'orders', '--archive-tiers', 'cold:1d');
+  await run('pub', 'orders', 'new');
+  await expect.poll(archived).toEqual(['old\nnew\n', 'new\n']);
+  await old.stop();
+
+  const verified = await archive('verify', '--json');
+  expect(verified.code).toBe(0);
+  expect(JSON.parse(verified.out)).toMatchObject({ segments: 1, otherTiers: [{ segments: 1, wrong: [] }] });
+  expect(await archive('restore', '--data', 'new', '--old-cluster-is-gone')).toMatchObject({ code: 0, error: '' });
+  expect(await recordsOf(await site.start('new'), 'orders')).toEqual(['0 old', '1 new']);
 });
 
 test.each([
