@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { BLOCK_ENTRY_BYTES, FOOTER_BYTES } from '../src/image/format.ts';
 import { TAIL_BYTES } from '../src/image/index-cache.ts';
 import { batch } from './batches.ts';
@@ -13,10 +13,12 @@ describe('the index of an image', () => {
   test("is fetched with one tail request, which also returns the object's size", async () => {
     const world = new ImageWorld();
     const [place] = world.place('k', imageWithBlocks(1000));
+    const getTail = vi.spyOn(world.store, 'getTail');
     await world.open(place);
     await world.open(place);
     const { objectBytes = 0 } = place ?? {};
     expect(world.store.asked).toEqual([{ key: 'k', at: objectBytes - TAIL_BYTES, bytes: TAIL_BYTES }]);
+    expect(getTail).toHaveBeenCalledWith('k', TAIL_BYTES, expect.objectContaining({ expectedSize: objectBytes }));
     expect(world.pieces.stats().bytes).toBe(0);
   });
 
