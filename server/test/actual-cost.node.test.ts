@@ -1,4 +1,5 @@
 import { encodeBatch, systemClock } from '@robustmq/core';
+import type { ConfiguredEngine } from '@robustmq/core/config';
 import type { RunningNode } from '@robustmq/server';
 import { expect, test } from 'vitest';
 import { writeRateOf } from '../src/cost/write-rate.ts';
@@ -90,6 +91,46 @@ test('cost compares a topic with other settings, and changes nothing', () =>
     for (const words of [['t', '--nodes', '3'], archive, [...load, '--admin', urlOf(node)]])
       expect(await command(['cost', ...words], { node })).toMatchObject({ code: 2 });
   }));
+
+test('topic create and topic alter warn of a tier that costs more than it saves', () =>
+  withNode({ sets: PRICES }, async (node) => {
+    const run = (...words: string[]) => command(['topic', ...words], { node });
+    const upwards = ['--engine', 'cheap', '--archive-to', 'local'];
+    const warning = /^warning: at 1MiB\/s, moving data to local after 10m costs \$[\d,.]+ a month more .*\n$/;
+    const warned = { code: 0, error: expect.stringMatching(warning) };
+    expect(await run('create', 't', ...upwards, '--dry-run')).toMatchObject(warned);
+    expect(await run('create', 't', ...upwards)).toMatchObject(warned);
+    expect(await run('alter', 't', '--engine', 'local', '--archive-to', 'cheap')).toMatchObject({ code: 0, error: '' });
+    expect(await run('alter', 't', ...upwards)).toMatchObject(warned);
+  }));
+
+test('concurrent requests run one forecast of an engine per turn of the event loop, and repeat none', () => {
+  const turns: number[] = [];
+  let turn = 0;
+  const counted = ({ definition, ...engine }: ConfiguredEngine): ConfiguredEngine => {
+    const forecast: typeof definition.forecast = (config, load) => {
+      // only the forecast for a topic's own engine may be a simulation
+      if (!load.archived) turns.push(turn);
+      return definition.forecast?.(config, load);
+    };
+    return { ...engine, definition: { ...definition, forecast } };
+  };
+  const [to, ...colder] = ['a', 'b', 'c', 'd', 'e'];
+  const sets = [to, ...colder].map((name) => `engines.${name}.use=local-file`);
+  return withNode({ sets, change: (config) => ({ ...config, engines: config.engines.map(counted) }) }, async (node) => {
+    const tiers = colder.map((name, at) => ({ to: name, after: (at + 1) * 86_400_000 }));
+    await node.storage.createTopic('t', { overrides: { archive: { to, tiers } } });
+    let ticker = setImmediate(function tick() {
+      turn++;
+      ticker = setImmediate(tick);
+    });
+    const path = 'topics/t/cost?load=1000000&settings={"segment":{"bytes":1000000}}';
+    await Promise.all([get(node, path), get(node, path), get(node, path)]).finally(() => clearImmediate(ticker));
+    // each request has two policies, each with and without its first tier
+    expect(turns).toHaveLength(3 * 2 * 2);
+    expect(new Set(turns).size).toBe(turns.length);
+  });
+});
 
 test("the forecast uses the write rate of the topic's segments", () => {
   let aheadMs = 0;

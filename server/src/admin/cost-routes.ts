@@ -1,8 +1,6 @@
 import type { JsonSchema, Topic, TopicOverrides, TopicSettings } from '@robustmq/core';
 import { topicOverrides } from '@robustmq/core/config';
 import type { FastifyInstance } from 'fastify';
-import { forecastPolicy, type PolicyForecast, pricedRetentionMs } from '../cost/policy.ts';
-import { nodeCountOf } from '../cost/prices.ts';
 import { writeRateOf } from '../cost/write-rate.ts';
 import { allow } from './allow.ts';
 import type { AdminContext } from './context.ts';
@@ -10,6 +8,7 @@ import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { TOPICS } from './paths.ts';
 import { parseCount } from './query.ts';
+import { forecastTopic, type TopicForecastJson } from './topic-forecast.ts';
 import { checkBody, findTopic } from './topic-routes.ts';
 import { type TopicUsageJson, usageOfTopics } from './topic-usage.ts';
 
@@ -22,24 +21,11 @@ const POLICY: JsonSchema = {
   ),
 };
 
-const MIN_RECORD_BYTES = 1024;
-/** An engine may simulate an hour of appends one by one. Assuming larger batches keeps that short on a live node. */
-const MAX_APPENDS_PER_SECOND = 50;
-
 export interface TopicCostJson extends TopicUsageJson {
   /** Nodes that did not respond. Their shards are not counted. */
   readonly silent?: readonly number[];
   /** Set if it was requested and the write rate is known. */
   readonly forecast?: TopicForecastJson;
-}
-
-/** The cost once the topic has been written at this rate for its whole retention time. */
-export interface TopicForecastJson {
-  readonly bytesPerSecond: number;
-  readonly current: PolicyForecast;
-  readonly proposed?: PolicyForecast;
-  /** Negative if the proposed settings cost more. */
-  readonly savingPerMonth?: number;
 }
 
 type CostRequest = { Params: { name: string }; Querystring: { forecast?: string; settings?: string; load?: string } };
@@ -66,7 +52,7 @@ export function costRoutes(app: FastifyInstance, context: AdminContext): void {
       const { topics, ...silent } = await usageOfTopics(context, [topic]);
       // a rate measured without the shards of a silent node would be too low
       const bytesPerSecond = rate ?? (isForecast && !silent.silent ? await measuredRate(context, topic) : 0);
-      const forecast = bytesPerSecond > 0 ? forecastTopic(context, topic, proposed, bytesPerSecond) : undefined;
+      const forecast = bytesPerSecond > 0 ? await forecastTopic(context, topic, proposed, bytesPerSecond) : undefined;
       return { ...topics[0], ...silent, forecast };
     },
   );
@@ -94,31 +80,4 @@ async function measuredRate(context: AdminContext, topic: Topic): Promise<number
       .map((shard) => shard.segments()),
   );
   return shards.reduce((sum, segments) => sum + writeRateOf(segments, context.clock.wall()), 0);
-}
-
-function forecastTopic(
-  context: AdminContext,
-  topic: Topic,
-  proposedSettings: TopicSettings | undefined,
-  bytesPerSecond: number,
-): TopicForecastJson {
-  const nodes = Math.min(nodeCountOf(context.storage()), topic.shards);
-  const forecastOf = (settings: TopicSettings): PolicyForecast => {
-    const { ms, bytes } = settings.retention;
-    const fullAfterMs = bytes < 0 ? Number.POSITIVE_INFINITY : (bytes * topic.shards * 1000) / bytesPerSecond;
-    return forecastPolicy(context.engines(), settings, {
-      nodes,
-      topics: topic.shards,
-      bytesPerSecond,
-      recordBytes: Math.max(MIN_RECORD_BYTES, bytesPerSecond / nodes / MAX_APPENDS_PER_SECOND),
-      segmentBytes: settings.segment.bytes,
-      retentionMs: Math.min(pricedRetentionMs(ms), Math.ceil(fullAfterMs)),
-      // all topics of an archive share its manifests
-      manifestIntervalMs: Number.POSITIVE_INFINITY,
-    });
-  };
-  const current = forecastOf(topic.settings);
-  if (proposedSettings === undefined) return { bytesPerSecond, current };
-  const proposed = forecastOf(proposedSettings);
-  return { bytesPerSecond, current, proposed, savingPerMonth: current.perMonth - proposed.perMonth };
 }

@@ -18,6 +18,7 @@ import { invalidRequest } from './errors.ts';
 import { documented } from './openapi.ts';
 import { TOPIC_SETTINGS, TOPICS } from './paths.ts';
 import { parseCount } from './query.ts';
+import { scheduleWarnings } from './topic-forecast.ts';
 
 const settings: JsonSchema = {
   type: 'object',
@@ -92,6 +93,9 @@ interface AlterBody {
 
 type ByName = { Params: { name: string } };
 
+type WithWarnings = { Querystring: { warnings?: string } };
+const WARNINGS_QUERY = { warnings: 'If present, the response warns of archive tiers that cost more than they save' };
+
 export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
   app.get<{ Querystring: { internal?: string } }>(
     TOPICS,
@@ -106,10 +110,11 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.post(
+  app.post<WithWarnings>(
     TOPICS,
     documented({
       summary: 'Creates a topic',
+      query: WARNINGS_QUERY,
       body: CREATE_TOPIC,
       responses: { 201: 'the topic', 400: 'error', 409: 'error' },
     }),
@@ -120,7 +125,7 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
         ...(settings === undefined ? {} : { overrides: withDeadLetterAuthor(request, context, settings) }),
         ...(validateOnly === undefined ? {} : { validateOnly }),
       });
-      return reply.code(validateOnly === true ? 200 : 201).send(describeTopic(topic));
+      return reply.code(validateOnly === true ? 200 : 201).send(await describeChanged(context, topic, request.query));
     },
   );
 
@@ -150,10 +155,11 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     },
   );
 
-  app.patch<ByName>(
+  app.patch<ByName & WithWarnings>(
     `${TOPICS}/:name`,
     documented({
       summary: 'Changes settings of a topic; null resets one',
+      query: WARNINGS_QUERY,
       body: ALTER_TOPIC,
       responses: { 200: 'the topic', 400: 'error', 404: 'error' },
     }),
@@ -161,7 +167,8 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       const { settings = {}, ...options } = checkBody<AlterBody>(request.body, ALTER_TOPIC);
       allow(request, 'alter', request.params.name);
       const changes = withDeadLetterAuthor(request, context, settings);
-      return describeTopic(await context.storage().alterTopic(request.params.name, changes, options));
+      const topic = await context.storage().alterTopic(request.params.name, changes, options);
+      return describeChanged(context, topic, request.query);
     },
   );
 
@@ -188,6 +195,15 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
       return reply.code(204).send();
     },
   );
+}
+
+async function describeChanged(
+  context: AdminContext,
+  topic: Topic,
+  query: WithWarnings['Querystring'],
+): Promise<object> {
+  const warnings = query.warnings === undefined ? [] : await scheduleWarnings(context, topic);
+  return { ...describeTopic(topic), ...(warnings.length > 0 && { warnings }) };
 }
 
 /** The node writes dead letters with the permissions of the user who set the dead-letter topic. */

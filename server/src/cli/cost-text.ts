@@ -1,6 +1,6 @@
 /** Formats the actual and the forecast cost of topics on a running cluster. */
 import { formatUnit } from '@robustmq/core/internal/cli';
-import type { TopicForecastJson } from '../admin/cost-routes.ts';
+import type { TopicForecastJson } from '../admin/topic-forecast.ts';
 import type { TierUsageJson, TopicUsageJson } from '../admin/topic-usage.ts';
 import { formatMoney, roughDuration } from '../cost/format.ts';
 import type { PolicyForecast } from '../cost/policy.ts';

@@ -1,5 +1,5 @@
 /** Forecasts the cost of a topic's storage policy: its engine, then each of its archive tiers. */
-import type { EngineForecast, ForecastLoad, TopicSettings } from '@robustmq/core';
+import { type Clock, type EngineForecast, type ForecastLoad, Pace, type TopicSettings } from '@robustmq/core';
 import { type ConfiguredEngine, formatUnit } from '@robustmq/core/config';
 import { archiveTiers, maxRunLength, mergeWindowMs } from '@robustmq/core/internal';
 import { formatMoney, roughDuration } from './format.ts';
@@ -43,18 +43,36 @@ export interface PolicyForecast {
 
 type Schedule = ReturnType<typeof archiveTiers>;
 
-export function forecastPolicy(
-  engines: readonly ConfiguredEngine[],
+/** Forecasts the load on the instance of this name. */
+export type Forecaster = (instance: string, load: ForecastLoad) => Promise<InstanceForecast>;
+
+/**
+ * An engine may simulate its load, which takes milliseconds. The returned function therefore computes each distinct
+ * forecast once, and yields to the event loop before it does.
+ */
+export function forecasterOf(engines: readonly ConfiguredEngine[], clock: Clock): Forecaster {
+  const pace = new Pace(clock, 0);
+  const known = new Map<string, InstanceForecast>();
+  return async (instance, load) => {
+    const engine = engines.find(({ name }) => name === instance);
+    if (engine === undefined) return { instance, use: '', how: undefined, forecast: undefined };
+    const key = JSON.stringify([instance, load]);
+    if (!known.has(key)) await pace.turn();
+    const forecast = known.get(key) ?? forecastInstance(engine, load);
+    known.set(key, forecast);
+    return forecast;
+  };
+}
+
+export async function forecastPolicy(
+  forecaster: Forecaster,
   settings: TopicSettings,
   load: Load,
-): PolicyForecast {
+): Promise<PolicyForecast> {
   const schedule = archiveTiers(settings);
-  const reached = schedule.filter(({ after }) => after < load.retentionMs);
-  const tiers = forecastTiers(engines, settings, reached, load);
-  const costly = reached.flatMap((_, at) => {
-    const without = forecastTiers(engines, settings, reached.toSpliced(at, 1), load);
-    return costlyTierWarning(tiers, at + 1, without) ?? [];
-  });
+  const reached = reachedTiers(settings, load);
+  const tiers = await forecastTiers(forecaster, settings, reached, load);
+  const costly = await costlyTierWarnings(forecaster, settings, load);
   const unreached = schedule
     .slice(reached.length)
     .map(
@@ -62,6 +80,24 @@ export function forecastPolicy(
         `the forecast omits ${to}: its age of ${formatUnit('ms', after)} is not below the priced retention of ${formatUnit('ms', load.retentionMs)}`,
     );
   return { tiers, perMonth: monthlyCostOf(tiers), warnings: [...costly, ...unreached] };
+}
+
+/** One warning for each archive tier without which the policy would be cheaper. */
+export async function costlyTierWarnings(
+  forecaster: Forecaster,
+  settings: TopicSettings,
+  load: Load,
+): Promise<string[]> {
+  const reached = reachedTiers(settings, load);
+  const warnings: string[] = [];
+  if (reached.length === 0) return warnings;
+  const tiers = await forecastTiers(forecaster, settings, reached, load);
+  for (const at of reached.keys()) {
+    const without = await forecastTiers(forecaster, settings, reached.toSpliced(at, 1), load);
+    const warning = costlyTierWarning(tiers, at + 1, without);
+    if (warning !== undefined) warnings.push(warning);
+  }
+  return warnings;
 }
 
 export function forecastInstance(
@@ -85,16 +121,21 @@ export function pricedRetentionMs(retentionMs: number): number {
   return retentionMs < 0 ? YEAR_MS : retentionMs;
 }
 
-function forecastTiers(
-  engines: readonly ConfiguredEngine[],
+function reachedTiers(settings: TopicSettings, load: Load): Schedule {
+  return archiveTiers(settings).filter(({ after }) => after < load.retentionMs);
+}
+
+async function forecastTiers(
+  forecaster: Forecaster,
   settings: TopicSettings,
   schedule: Schedule,
   load: Load,
-): TierForecast[] {
+): Promise<TierForecast[]> {
   const { engine, segment, archive } = settings;
   // an open segment is sealed by the time it is due for archiving
   let segmentMs = Math.min(segment.ms, schedule[0]?.after ?? segment.ms);
-  return [{ to: engine, after: 0 }, ...schedule].map(({ to, after: fromMs }, at) => {
+  const tiers: TierForecast[] = [];
+  for (const [at, { to, after: fromMs }] of [{ to: engine, after: 0 }, ...schedule].entries()) {
     const next = schedule[at];
     const leavesAtMs = Math.max(next?.after ?? load.retentionMs, at === 0 ? archive.keepLocal : 0);
     const toMs = Math.min(load.retentionMs, leavesAtMs);
@@ -103,10 +144,9 @@ function forecastTiers(
     const nextTierSegmentMs = merge?.segmentMs ?? segmentMs;
     const tierLoad = { ...load, segmentMs, retentionMs, archived: at > 0, ...(next && { nextTierSegmentMs }) };
     segmentMs = nextTierSegmentMs;
-    const configured = engines.find(({ name }) => name === to);
-    if (configured === undefined) return { instance: to, use: '', how: undefined, forecast: undefined, fromMs, toMs };
-    return { ...forecastInstance(configured, tierLoad), fromMs, toMs };
-  });
+    tiers.push({ ...(await forecaster(to, tierLoad)), fromMs, toMs });
+  }
+  return tiers;
 }
 
 /**

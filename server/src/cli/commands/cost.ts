@@ -1,7 +1,8 @@
-import { type EngineForecast, resolveSettings } from '@robustmq/core';
+import { type EngineForecast, resolveSettings, systemClock } from '@robustmq/core';
 import { formatUnit, parseUnit } from '@robustmq/core/config';
 import { formatMoney, roughDuration } from '../../cost/format.ts';
 import {
+  forecasterOf,
   forecastInstance,
   forecastPolicy,
   type InstanceForecast,
@@ -107,7 +108,7 @@ async function printForecast(call: Call): Promise<number> {
       ? []
       : [forecastInstance(engine, { ...load, segmentMs: Math.min(segment.ms, archive.after), archived: true })]),
   ]);
-  const policy = forecastPolicy(config.engines, settings, load);
+  const policy = await forecastPolicy(forecasterOf(config.engines, systemClock), settings, load);
   const tiered = tieredForecast(name, policy);
   printWarnings(call, policy.warnings);
   return printResult(call, { load, kept: tiered, forecasts: lines }, () => textOf(load, tiered, lines));

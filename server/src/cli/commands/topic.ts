@@ -3,7 +3,7 @@ import { ambiguityHint, didYouMean, formatUnit, parseUnit } from '@robustmq/core
 import { TOPICS } from '../../admin/paths.ts';
 import type { RecordJson } from '../../admin/record-json.ts';
 import type { ShardJson } from '../../admin/topic-routes.ts';
-import { costIfAvailable } from '../actual-cost.ts';
+import { costIfAvailable, printWarnings } from '../actual-cost.ts';
 import { AdminClient } from '../admin-client.ts';
 import { ADMIN_FLAG, type Call, type Command, DRY_RUN_FLAG, type Flag, JSON_FLAG, printResult } from '../command.ts';
 import { storedText } from '../cost-text.ts';
@@ -120,6 +120,7 @@ interface TopicJson {
   readonly origins: Readonly<Record<string, string>>;
   readonly requestedMaxMessageBytes?: number;
   readonly heldBy?: string;
+  readonly warnings?: readonly string[];
 }
 
 interface TopicWithShards extends TopicJson {
@@ -156,7 +157,7 @@ export const topicCreate: Command = {
   async run(call) {
     const [name] = call.operands;
     const body = { name, settings: settingsOf(call, topicCreate), validateOnly: call.flags.has('dry-run') };
-    const topic = await new AdminClient(call).json<TopicJson>('POST', TOPICS, body);
+    const topic = await new AdminClient(call).json<TopicJson>('POST', `${TOPICS}?warnings`, body);
     return printTopicChange(call, topic, 'created');
   },
 };
@@ -178,7 +179,7 @@ export const topicAlter: Command = {
   async run(call) {
     const settings = settingsOf(call, topicAlter);
     if (Object.keys(settings).length === 0) throw usage(topicAlter, 'topic alter needs a setting to change');
-    const topic = await new AdminClient(call).json<TopicJson>('PATCH', topicPath(call), {
+    const topic = await new AdminClient(call).json<TopicJson>('PATCH', `${topicPath(call)}?warnings`, {
       settings,
       allowWeakerDurability: call.flags.has('allow-weaker-durability'),
       validateOnly: call.flags.has('dry-run'),
@@ -310,6 +311,7 @@ function setPath(settings: Record<string, Json>, path: readonly string[], value:
 
 /** Prints what was done, or what would be done with `--dry-run`. */
 async function printTopicChange(call: Call, topic: TopicJson, done: string): Promise<number> {
+  printWarnings(call, topic.warnings ?? []);
   const notes = call.flags.has('json') ? '' : await topicNotes(call, topic.name);
   const could = call.flags.has('dry-run') ? 'could be ' : '';
   const shards = `${topic.shardCount} ${topic.shardCount === 1 ? 'shard' : 'shards'}`;
