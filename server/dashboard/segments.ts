@@ -4,6 +4,7 @@ import { h } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ArchiveJson } from '../src/admin/archive-routes.ts';
 import type { ShardJson } from '../src/admin/topic-routes.ts';
+import type { TopicUsageJson } from '../src/admin/topic-usage.ts';
 import type { EngineJson, UsageJson } from '../src/admin/usage-routes.ts';
 import { url, useJson } from './api.ts';
 import { budgetWarning } from './engines.ts';
@@ -28,7 +29,7 @@ export function Segments({ topic, altered }: AlterProps): View {
   const described = useJson<{ shards: ShardJson[] }>(url(['topics', topic.name], { skip, limit: SHARDS_PER_PAGE }));
   const engines = useJson<Engines>(url(['engines'])).data?.engines ?? [];
   const shard = described.data?.shards.find(({ index }) => index === chosen);
-  const total = whenLoaded(usage, ({ topics }) => h(UsageTable, { topics }));
+  const total = whenLoaded(usage, ({ topics }) => [h(UsageTable, { topics }), topics.map(tierTable)]);
   const shards = whenLoaded(described, (found) =>
     table(found.shards, {
       Shard: ({ index }) => h('button', { type: 'button', onClick: () => choose(index) }, `Shard ${index}`),
@@ -45,6 +46,18 @@ export function Segments({ topic, altered }: AlterProps): View {
     !topic.internal && engines.length > 0 && h(MoveForm, { topic, altered, engines }),
     shard && h(SegmentTable, { key: chosen, shard, engines }),
   ];
+}
+
+/** Omitted if all data is on the topic's engine, since the totals then say the same. */
+function tierTable({ engine, stored }: TopicUsageJson): View {
+  if (stored.every(({ instance }) => instance === engine)) return null;
+  return table(stored, {
+    'Stored on': ({ instance }) => h(EngineName, { instance }),
+    Tier: ({ instance, afterMs }) =>
+      afterMs === undefined ? (instance === engine ? 'engine' : 'former') : `after ${duration(afterMs)}`,
+    '#Size': ({ bytes }) => size(bytes),
+    '#Cost/month': ({ perMonth }) => money(perMonth),
+  });
 }
 
 function SegmentBar({ segments }: Pick<ShardJson, 'segments'>): View {

@@ -5,7 +5,7 @@ import memoryEngine from '@robustmq/engine-memory';
 import { openObjects } from '@robustmq/engine-objects';
 import s3Engine from '@robustmq/engine-s3';
 import { expect, test } from 'vitest';
-import { DEFAULTS, openNode, shardOf } from '../../core/test/storage/harness.ts';
+import { DEFAULTS, openNode } from '../../core/test/storage/harness.ts';
 import { backendOf } from '../../engines/objects/test/support/backend.ts';
 import { Bucket } from '../../engines/objects/test/support/bucket.ts';
 import { MemoryStore } from '../../engines/objects/test/support/memory-store.ts';
@@ -19,9 +19,20 @@ const MEASURED_HOURS = 1;
 test.each([
   ['of several pieces', { recordBytes: 700 * KIB, coldAfterMs: 133 * MINUTE_MS, retentionMs: 217 * MINUTE_MS }],
   ['that are merged', { recordBytes: 20 * KIB, coldAfterMs: 4 * HOUR_MS, retentionMs: 387 * MINUTE_MS }],
+  [
+    'of five shards, sealed by size',
+    {
+      recordBytes: 400 * KIB,
+      segmentBytes: 2000 * KIB,
+      shards: 5,
+      coldAfterMs: 27 * MINUTE_MS,
+      retentionMs: 51 * MINUTE_MS,
+    },
+  ],
+  ['of ten shards', { recordBytes: 120 * KIB, shards: 10, coldAfterMs: 33 * MINUTE_MS, retentionMs: 64 * MINUTE_MS }],
 ])(
   'the forecast of three tiers is within 10 % of the counted requests and bytes, for segments %s',
-  async (_, { recordBytes, coldAfterMs, retentionMs }) => {
+  async (_, { recordBytes, coldAfterMs, retentionMs, shards = 1, segmentBytes = 2 ** 27 }) => {
     const [clock, random, meta] = [new VirtualClock(), new SeededRandom(1), new MemoryMeta()];
     const settle = async <T>(promise: Promise<T>): Promise<T> => {
       let isSettled = false;
@@ -56,14 +67,18 @@ test.each([
     const defaults = {
       ...DEFAULTS,
       retention: { ms: retentionMs, bytes: -1 },
-      segment: { bytes: 2 ** 27, ms: HOUR_MS },
+      segment: { bytes: segmentBytes, ms: HOUR_MS },
       archive: { to: 'warm', after: 10 * MINUTE_MS, keepLocal: 0, tiers: [{ to: 'cold', after: coldAfterMs }] },
     };
     const node = await settle(openNode({ ...world, engines, defaults }));
-    const shard = await settle(shardOf(node.storage, 't'));
+    const topic = await settle(node.storage.createTopic('t', { overrides: { shards } }));
+    const append = (shard) =>
+      shard.append([encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(recordBytes) }])]);
+    let steps = 0;
     const write = async (ms: number, afterStep = () => {}): Promise<void> => {
       for (const end = clock.monotonic() + ms; clock.monotonic() < end; afterStep()) {
-        await settle(shard.append([encodeBatch([{ timestamp: 1, key: null, value: Buffer.alloc(recordBytes) }])]));
+        // one more shard starts in each step, so that the shards do not all seal their segments at once
+        await settle(Promise.all(node.storage.shards(topic).slice(0, ++steps).map(append)));
         await clock.advance(STEP_MS);
       }
     };
@@ -75,8 +90,8 @@ test.each([
     });
     const { tiers } = await forecastPolicy(forecasterOf(configured, clock), defaults, {
       nodes: 1,
-      topics: 1,
-      bytesPerSecond: (recordBytes * 1000) / STEP_MS,
+      topics: shards,
+      bytesPerSecond: (shards * recordBytes * 1000) / STEP_MS,
       recordBytes,
       segmentBytes: defaults.segment.bytes,
       retentionMs,

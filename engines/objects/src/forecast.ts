@@ -191,7 +191,8 @@ function withRetrieval(images: HourlyImages, settings: ObjectSettings, load: For
 }
 
 function getsToReadImage(bytes: number, { pieceBytes, readAheadPieces }: ObjectSettings): number {
-  const pieces = Math.ceil(bytes / pieceBytes);
+  // reading the segment's state has already cached the last of several pieces
+  const pieces = Math.max(1, Math.ceil(bytes / pieceBytes) - 1);
   const piecesPerGet = Math.max(1, Math.min(MERGED_PIECES, readAheadPieces / 2));
   const single = Math.min(pieces, READ_AHEAD_RAMP_PIECES);
   return single + Math.ceil((pieces - single) / piecesPerGet);
@@ -218,6 +219,7 @@ function recordIntervalMs({ bytesPerSecond, topics, recordBytes }: ForecastLoad)
 /**
  * One node's share of an archive's manifests. One is written when a segment arrives, moves on or expires, but at most
  * once per interval. A GET checks the ownership of the store before each manifest and each round of deletions.
+ * When both happen in every interval, they share the check.
  */
 function hourlyManifests(load: ForecastLoad): { readonly puts: number; readonly gets: number } {
   if (!load.archived) return { puts: 0, gets: 0 };
@@ -225,7 +227,7 @@ function hourlyManifests(load: ForecastLoad): { readonly puts: number; readonly 
   const leaving = segmentsPerHour(load, load.nextTierSegmentMs);
   const changes = segmentsPerHour(load) + leaving * (load.nextTierSegmentMs === undefined ? 1 : 2);
   const puts = Math.min(limit, changes);
-  return { puts: puts / load.nodes, gets: (puts + Math.min(limit, leaving)) / load.nodes };
+  return { puts: puts / load.nodes, gets: Math.min(limit, puts + leaving) / load.nodes };
 }
 
 /** The segments that all shards together seal in an hour, by age or by size. */
