@@ -189,7 +189,7 @@ test('a topic moves to another engine under load, and to a less durable one only
   await moveTo('memory');
   await expect.poll(() => countSegmentBars('second, memory'), POLL_OPTIONS).toBe(3);
   await expectText(/memory [\d.]+ KiB\s*second [\d.]+ [KM]iB\s+[1-9]/, card('Storage'));
-  await expectText(/memory\s+engine\s+[\d.]+ KiB.*second\s+former\s+[\d.]+ [KM]iB\s+\S*\d/s, card('Storage'));
+  await expectText(/memory\s+engine\s+[\d.]+ KiB.*second\s+former\s+[\d.]+ [KM]iB\s+< 0\.01/s, card('Storage'));
   await takeScreenshot('topic');
 });
 
