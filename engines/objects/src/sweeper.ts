@@ -39,7 +39,10 @@ interface References {
 
 /** How often to check for removed nodes, which leave objects behind. */
 const NODE_CHECK_INTERVAL_MS = 60 * 1000;
-/** The interval between full scans, which find this node's objects whose references another node has dropped. */
+/**
+ * The interval between full scans, which find this node's objects whose references another node has dropped. A shorter
+ * `orphanGraceMs` replaces it.
+ */
 const SCAN_INTERVAL_MS = 6 * 60 * 60 * 1000;
 
 export class Sweeper {
@@ -64,7 +67,7 @@ export class Sweeper {
       this.#nodesCheckedAt = now;
       await this.#endLostSessions();
     }
-    if (now - this.#scannedAt >= SCAN_INTERVAL_MS) {
+    if (now - this.#scannedAt >= Math.min(SCAN_INTERVAL_MS, this.#orphanGraceMs)) {
       await this.#scan();
       this.#scannedAt = now;
     }

@@ -57,7 +57,7 @@ function worldOn<S extends MemoryStore>(
     usage: () => {},
     signal: hurry.signal,
   };
-  return { clock, bucket, store, hurry, health, open: () => openObjects(ctx, backend) };
+  return { clock, bucket, store, hurry, health, open: (node = 1) => openObjects({ ...ctx, node }, backend) };
 }
 
 const CREATE_OPTIONS = { base: 0, epoch: 1, config: {}, state: new Uint8Array(0) };
@@ -247,6 +247,24 @@ test('maintenance stays within its request budget when cleaning up after a previ
   expect(more).toBe(0);
   expect(await requestsAfterRestart(0, 2, all - 3, 100, 100)).toEqual([0, 2, all - 3, 1, 0]);
   await engine.close();
+});
+
+test('an object whose segment another node deleted is removed after orphanGraceMs', async () => {
+  const { clock, bucket, hurry, open } = world({}, { orphanGraceMs: 60_000 });
+  const [writer, controller] = [await open(1), await open(2)];
+  const maintain = async (): Promise<void> => await writer.maintain?.({ requestBudget: 100, signal: hurry.signal });
+  const segmentObjects = (): string[] => [...bucket.objects.keys()].filter((key) => key.includes('/seg/'));
+  async function* batches(): AsyncGenerator<Uint8Array> {
+    yield batch({ base: 0 });
+  }
+  await advanceUntilSettled(clock, writer.ingest('s', { ...CREATE_OPTIONS, end: 1, uid: 'copy' }, batches()));
+  await advanceUntilSettled(clock, maintain());
+  await controller.delete('s');
+  expect(segmentObjects()).toHaveLength(1);
+  await clock.advance(60_000);
+  await advanceUntilSettled(clock, maintain());
+  expect(segmentObjects()).toEqual([]);
+  await Promise.all([writer.close(), controller.close()]);
 });
 
 describe('health', () => {
