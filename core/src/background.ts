@@ -96,6 +96,7 @@ export class Background {
     const intervalMs = Math.min(tuning.maintenanceIntervalMs, tuning.manifestIntervalMs);
     const round = async (): Promise<void> => {
       if (cluster === undefined || cluster.isController) await this.#options.manifests.round(instance);
+      else this.#options.manifests.standBy(instance);
     };
     return new Loop({ name: MANIFEST_LOOP + instance, intervalMs, clock, logger, round });
   }

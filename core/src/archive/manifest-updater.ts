@@ -116,6 +116,13 @@ export class ManifestUpdater {
     this.#touched = 'all';
   }
 
+  /** Call while another node writes the manifests, since this node then no longer knows what the newest one lists. */
+  standBy(): void {
+    this.touchAll();
+    this.#listed = undefined;
+    this.#newest = undefined;
+  }
+
   markTopicsChanged(): void {
     this.#topicsChanged = true;
   }

@@ -125,6 +125,11 @@ export class Manifests {
     }
   }
 
+  /** Call instead of {@link round} while another node writes the manifests. */
+  standBy(instance: string): void {
+    this.#updaters.get(instance)?.standBy();
+  }
+
   /** Writes whatever has changed. */
   async drain(): Promise<void> {
     // the watch may not have delivered the latest changes yet

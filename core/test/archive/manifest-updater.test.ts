@@ -71,6 +71,25 @@ function createUpdater(meta: MemoryMeta, store: Store): ManifestUpdater {
 }
 
 describe('ManifestUpdater', () => {
+  it('allows no deletion after another node has written manifests, until it has caught up', async () => {
+    const meta = await metaWith([1]);
+    const store = new Store();
+    const former = createUpdater(meta, store);
+    await former.round();
+    former.standBy();
+    const { entries } = await (await metaWith([2])).list({ prefix: 'chain/', limit: 2 });
+    await meta.commit({ id: random.uuid(), puts: entries });
+    await createUpdater(meta, store).round();
+    const added = segmentId(topic.id, 0, 2);
+    expect(former.mayDelete(added)).toBe(false);
+    expect(former.status().number).toBe(0);
+
+    await meta.commit({ id: random.uuid(), deletes: [segmentKey(topic.id, 0, 2)] });
+    await former.round();
+    expect(former.mayDelete(added)).toBe(true);
+    expect(former.status()).toMatchObject({ number: 3, segments: 1 });
+  });
+
   it('splits a large manifest into pages, reads them as one, and deletes them with the manifest', async () => {
     const meta = await metaWith([300, 10, 200]);
     const store = new Store();
