@@ -63,6 +63,11 @@ export const SUITES: Readonly<Record<string, Part>> = {
   },
   'crash-amqp': { what: 'AMQP queues on three nodes, each killed and paused', run: 'node test/crash/amqp-cluster.ts' },
   'crash-rocketmq': { what: 'RocketMQ on three nodes, each killed', run: 'node test/crash/rocketmq-cluster.ts' },
+  'crash-tiers': {
+    what: 'kill -9 at each step of a move between tiers, on three nodes and MinIO',
+    needs: ['s3-servers minio'],
+    run: 'node test/crash/tiers/run.ts',
+  },
   matrix: {
     what: 'topics move live between every pair of engines',
     needs: ['s3-servers minio', 'azurite', 'hdfs'],

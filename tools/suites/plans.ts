@@ -74,6 +74,7 @@ export const ALL: readonly Step[] = [
   { suite: 'crash-amqp', minutes: 10 },
   { suite: 'crash-delayed', minutes: 10 },
   { suite: 'crash-rocketmq', minutes: 10 },
+  { suite: 'crash-tiers', minutes: 10 },
   { suite: 'crash', flags: ['--rounds', '200', '--seconds', '45', '--tls'], minutes: 10 },
   { suite: 'crash', label: 'crash-alter', flags: ['--rounds', '200', '--seconds', '45', '--alter'], minutes: 10 },
   { suite: 'mqtt-clients', minutes: 10 },

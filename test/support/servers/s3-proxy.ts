@@ -66,7 +66,7 @@ export interface S3ProxyOptions {
    * Called at each stage of each request, which waits for the result. If the client has disconnected by then, nothing
    * more of the request is forwarded.
    */
-  pause?(what: S3Request, moment: S3Moment): Promise<void> | undefined;
+  pause?(what: S3Request, moment: S3Moment, body: Buffer): Promise<void> | undefined;
 }
 
 /**
@@ -166,10 +166,10 @@ class RecordingProxy implements S3Proxy {
       const stale = this.#firstLists.get(incoming.url ?? '');
       if (stale !== undefined) return send(response, stale);
     }
-    await this.#options.pause?.(what, 'asked');
+    await this.#options.pause?.(what, 'asked', body);
     if (incoming.socket.destroyed) return;
     const reply = await this.#forward(what, incoming, response, body);
-    await this.#options.pause?.(what, 'done');
+    await this.#options.pause?.(what, 'done', body);
     if (what.kind === 'LIST' && !this.#firstLists.has(incoming.url ?? ''))
       this.#firstLists.set(incoming.url ?? '', reply);
     if (fault?.how === 'hold-reply')
@@ -181,7 +181,7 @@ class RecordingProxy implements S3Proxy {
     else if (fault?.how === 'shift-range' && reply.status === 206) send(response, shifted(reply));
     else if (fault?.how === 'ignore-range' && reply.status === 206) send(response, asWholeObject(reply));
     else send(response, reply);
-    await this.#options.pause?.(what, 'answered');
+    await this.#options.pause?.(what, 'answered', body);
   }
 
   #faultOf({ kind, key }: S3Request): S3Fault | undefined {
@@ -226,7 +226,7 @@ class RecordingProxy implements S3Proxy {
    */
   async #halfway(what: S3Request, out: ClientRequest, body: Buffer, ends: readonly Promise<unknown>[]): Promise<void> {
     out.write(body.subarray(0, body.length >> 1));
-    await Promise.race([this.#options.pause?.(what, 'half'), ...ends]);
+    await Promise.race([this.#options.pause?.(what, 'half', body), ...ends]);
   }
 }
 
