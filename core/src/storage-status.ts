@@ -79,6 +79,6 @@ export function absentEngine(instance: string, topics: readonly string[]): Stora
   return {
     code: 'ENGINE_UNKNOWN',
     where: instance,
-    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss`,
+    detail: `the configuration has no engines.${instance}, which topics need: ${topics.slice(0, MAX_NAMED_TOPICS).join(', ')}${more}. Put it back, or give up the data stored there: robust-server topic recover TOPIC --accept-loss. If it was added with \`engines add\`, correct its template under engineTemplates instead`,
   };
 }

@@ -474,6 +474,8 @@ class NodeStorage implements Storage {
       throw new StorageError('INVALID_ARGUMENT', `no node ${to} is up in this cluster as a broker`, {
         hint: 'Specify a node that `robust-server cluster status` shows as up, with the role broker',
       });
+    const missing = cluster.missingInstance(to, topic);
+    if (missing !== undefined) throw new StorageError('ENGINE_UNKNOWN', `node ${to} has no engine instance ${missing}`);
     if (!cluster.mayOwn(to, topic))
       throw new StorageError(
         'INVALID_ARGUMENT',

@@ -47,6 +47,7 @@ test('an added instance is usable at once, survives a restart, is exported witho
       await expect(start(1, 'engines.cold.use=memory')).rejects.toThrow(/was added with/);
       node = await start(1);
       expect(node.status().problems).toMatchObject([{ code: 'ENGINE_UNKNOWN', where: 'cold' }]);
+      expect(await errorOf(node, 'topic recover orders --accept-loss')).toMatch(/needs the added instance cold/);
       await node.stop();
       node = await start(1, template(store, 'second'));
       expect(await run(node, 'sub orders --from start --count 2')).toBe('one\ntwo\n');
@@ -277,4 +278,27 @@ test('a node that starts without the template of its default instance opens it w
     await node.reloadWithEngines(await config(1, disk));
     expect(await run(node, 'sub orders --from start --count 1')).toBe('one\n');
     expect(node.status().problems).toEqual([]);
+  }));
+
+test('a node that cannot open an added instance gets none of its shards', () =>
+  withStore((store) =>
+    withNodes(new MemoryMeta(), async ({ start }) => {
+      const one = await start(1, template(store));
+      await run(one, ADD_COLD);
+      await run(one, 'topic create orders --engine cold --shards 1');
+      await start(2);
+      await expect.poll(() => one.storage.nodes().length).toBe(2);
+      await run(one, 'topic alter orders --shards 6');
+      const owners = () =>
+        [0, 1, 2, 3, 4, 5].map((shard) => one.storage.ownerOf(one.storage.topic('orders'), shard).node);
+      await expect.poll(owners).toEqual([1, 1, 1, 1, 1, 1]);
+      await expect(one.storage.moveShard(one.storage.topic('orders'), 0, 2)).rejects.toThrow(/no engine instance cold/);
+    }),
+  ));
+
+test('a default from the configuration file is left out of an export', () =>
+  withNodes(undefined, async ({ start }) => {
+    const node = await start(1, 'engines.other.use=local-file');
+    await run(node, 'engines default other');
+    expect(await run(node, 'engines export')).toBe('engines: {}\n');
   }));

@@ -4,6 +4,7 @@ import { type FollowedRow, FollowedRows } from '../meta/followed-rows.ts';
 import type { Meta, MetaGuard } from '../meta/port.ts';
 import { rowsOf } from '../meta/rows-of.ts';
 import type { EngineInstance } from '../storage-options.ts';
+import { instancesOf } from '../topics/tiers.ts';
 import type { Clock, Logger, Random } from '../world.ts';
 import { wasDisposed } from './disposable-rows.ts';
 import { LocalSegments } from './local-segments.ts';
@@ -306,13 +307,26 @@ export class Cluster {
 
   /**
    * A disposable broker may not own a shard that stores records on its owner. If only the topic's archive does, it may
-   * stand in while no other broker can serve, and archiving waits.
+   * stand in while no other broker can serve, and archiving waits. A broker that lacks one of the topic's shared
+   * instances gives way to one that has them all.
    */
-  mayOwn(node: number, { settings }: Topic): boolean {
+  mayOwn(node: number, topic: Topic): boolean {
+    const { settings } = topic;
+    const isBetter = ({ node: other }: { readonly node: number }): boolean =>
+      this.canServe(other) && this.missingInstance(other, topic) === undefined && this.mayOwn(other, topic);
+    if (this.missingInstance(node, topic) !== undefined && this.upBrokers().some(isBetter)) return false;
     const local = this.isDisposable(node) ? localInstanceOf(settings, this.#engines) : undefined;
     if (local === undefined) return true;
     if (local === settings.engine) return false;
     return !this.upBrokers().some((other) => !this.isDisposable(other.node) && this.canServe(other.node));
+  }
+
+  /** An instance of the topic that the node has not opened. Node-local ones do not count: their data cannot follow. */
+  missingInstance(node: number, { settings }: Topic): string | undefined {
+    const open = this.#nodes.get(String(node))?.instances;
+    return instancesOf(settings).find(
+      (name) => open?.includes(name) === false && this.#engines.get(name)?.capabilities.placement !== 'node',
+    );
   }
 
   isDraining(node: number): boolean {

@@ -37,7 +37,7 @@ function checkEnginesEverywhere({ engine, archive }: TopicOverrides, cluster: Cl
     const lacking = nodesLacking(name, cluster).map((id) => `node ${id}`);
     if (lacking.length > 0)
       throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named "${name}" on ${lacking.join(', ')}`, {
-        hint: `Every node needs this engine instance: add engines.${name} to the configuration of the nodes that lack it, and send them SIGHUP`,
+        hint: `Every node needs this engine instance: add engines.${name} to the configuration of the nodes that lack it (or its template, if it was added with \`engines add\`), and send them SIGHUP`,
       });
   }
 }

@@ -24,7 +24,8 @@ export function exportEngines(config: Config, { instances, defaultEngine }: Adde
   });
   return {
     engines: Object.fromEntries(engines),
-    ...(defaultEngine !== undefined && { defaults: { engine: defaultEngine } }),
+    // an instance of the nodes' own files would make this one invalid
+    ...(instances.some(({ name }) => name === defaultEngine) && { defaults: { engine: defaultEngine ?? null } }),
   };
 }
 
