@@ -30,6 +30,7 @@ test('an added instance is usable at once, survives a restart, is exported witho
       expect(await run(node, 'engines alter cold --set prices.perGbRead=null')).toMatch(/at its next start/);
       await errorOf(node, 'engines alter cold --set secretAccessKey=hidden');
       expect(await errorOf(node, 'engines remove cold')).toMatch(/still used by topic orders/);
+      expect(await errorOf(node, 'engines remove clod')).toMatch(/Added instances: cold\./);
       expect(await errorOf(node, ADD_COLD)).toMatch(/name cold is taken/);
       expect(await errorOf(node, ADD_COLD.replace('cold', 'twin'))).toMatch(/cold has the same location/);
       await expect(node.reloadWithEngines(await config(1, template(store), 'engines.cold.use=memory'))).rejects.toThrow(
@@ -88,7 +89,12 @@ test('a request cannot choose an endpoint, credentials, a directory or a plug-in
           ].map((set) => [`${ADD_COLD} --set ${set}`, /a request cannot set/]),
           [`${ADD_COLD} --set prefix=../other/`, /prefix is not valid/],
           [`${ADD_COLD} --set flushIntervalMs=9`, /template minio sets flushIntervalMs/],
-          [`${ADD_COLD} --template disk`, /no template disk for the engine s3/],
+          [`${ADD_COLD} --template disk`, /no template disk for the engine s3.*or choose: minio/],
+          [`${ADD_COLD} --set prefix=prod`, /end each folder with \/, as in/],
+          ['engines add cold --use s3 --set bucket=2024', /bucket must be text/],
+          ['engines add cold --use s3 --set bucket', /^USAGE: --set needs SETTING=VALUE/],
+          ['engines add cold --use minio', /is a template, not an engine. Pass --use s3 --template minio/],
+          ['engines alter cold', /^USAGE: --set is missing/],
           ['engines add d --use local-file --set dir=elsewhere', /cannot set dir/],
           [`engines add d --use ${THIRD_PARTY}`, /^REQUEST_INVALID: use/],
           ['engines add ../d --use local-file', /^REQUEST_INVALID: name/],

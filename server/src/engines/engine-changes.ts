@@ -259,8 +259,9 @@ function merged(settings: JsonObject, changes: JsonObject): JsonObject {
 function instanceIn({ instances }: AddedEnginesRow, name: string): AddedEngine {
   const found = instances.find((known) => known.name === name);
   if (found !== undefined) return found;
+  const added = instances.map((known) => known.name).join(', ') || 'none';
   throw new RobustError('ENGINE_UNKNOWN', `no instance named ${name} was added with \`engines add\``, {
-    hint: 'An instance of the configuration file can be changed only there',
+    hint: `Added instances: ${added}. An instance of the configuration file can be changed only there`,
   });
 }
 

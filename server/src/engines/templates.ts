@@ -34,13 +34,16 @@ export function checkRequestSettings(settings: JsonObject): void {
     if (!REQUEST_SETTINGS.includes(name))
       throw refused(
         `a request cannot set ${name}`,
-        `Set it under engineTemplates. A request can set: ${REQUEST_SETTINGS.join(', ')}`,
+        `A request can set: ${REQUEST_SETTINGS.join(', ')}. Other settings belong under engineTemplates`,
       );
     const pattern = LOCATION_SETTINGS.get(name);
-    if (pattern !== undefined && !(typeof value === 'string' && pattern.test(value)))
+    if (pattern === undefined) continue;
+    if (typeof value !== 'string')
+      throw refused(`${name} must be text`, `Quote a name that looks like a number: --set '${name}="2024"'`);
+    if (!pattern.test(value))
       throw refused(
         `${name} is not valid`,
-        'Use letters, digits, _, - and . in names, and end each folder of a prefix with /',
+        `Use letters, digits, _, - and .${name === 'prefix' ? ', and end each folder with /, as in prod/eu/' : ' only'}`,
       );
   }
 }
@@ -59,22 +62,26 @@ export function findTemplate(
   const ofEngine = engineTemplates.filter(({ definition }) => definition.name === use);
   const [found, another] = ofEngine.filter((template) => template.name === (name ?? template.name));
   const isLoaded = ofEngine.length > 0 || engines.some(({ definition }) => definition.name === use);
-  if (!isLoaded && !FIRST_PARTY_ENGINES.has(use))
-    throw refused(
-      `the plug-in ${use} is missing: it is not built in, and the configuration does not load it`,
-      'Install the plug-in, name it in an entry under engineTemplates, and send the node SIGHUP',
-    );
+  if (!isLoaded && !FIRST_PARTY_ENGINES.has(use)) throw unknownEngine(use, engineTemplates);
+  const names = ofEngine.map((template) => template.name);
   if (found === undefined)
     throw refused(
       `the configuration has no template${name === undefined ? '' : ` ${name}`} for the engine ${use}`,
-      'Add an entry under engineTemplates, and send the node SIGHUP',
+      `Add an entry under engineTemplates, and send the node SIGHUP${names.length > 0 ? `, or choose: ${names.join(', ')}` : ''}`,
     );
   if (another !== undefined)
-    throw refused(
-      `the engine ${use} has several templates`,
-      `Choose one with --template: ${ofEngine.map((one) => one.name).join(', ')}`,
-    );
+    throw refused(`the engine ${use} has several templates`, `Choose one with --template: ${names.join(', ')}`);
   return found;
+}
+
+function unknownEngine(use: string, templates: readonly ConfiguredEngine[]): RobustError {
+  const template = templates.find(({ name }) => name === use);
+  if (template !== undefined)
+    return refused(`${use} is a template, not an engine`, `Pass --use ${template.definition.name} --template ${use}`);
+  return refused(
+    `the plug-in ${use} is missing: it is not built in, and the configuration does not load it`,
+    'Check the spelling, or install the plug-in, name it in an entry under engineTemplates, and send the node SIGHUP',
+  );
 }
 
 /** Whether the instance has a directory of its own, named after it. */

@@ -10,6 +10,7 @@ const SET_FLAG: Flag = {
   repeatable: true,
   help: 'A setting, such as bucket=archive; may be repeated',
 };
+const SET_EXAMPLE = 'For example: --set flushIntervalMs=1000';
 
 const enginesAdd: Command = {
   name: 'engines add',
@@ -27,7 +28,7 @@ const enginesAdd: Command = {
     const [name] = call.operands;
     const [use, template] = [call.flags.get('use'), call.flags.get('template')];
     if (use === undefined) throw usage(enginesAdd, '--use is missing', 'For example: --use s3');
-    const body = { name, use, template, settings: await settingsOf(call) };
+    const body = { name, use, template, settings: await settingsOf(enginesAdd, call) };
     return printResult(call, await new AdminClient(call).json('POST', ADDED_ENGINES, body), () => `Added ${name}.\n`);
   },
 };
@@ -37,9 +38,11 @@ const enginesAlter: Command = {
   summary: 'Change settings of an added engine instance, from the next start of each node',
   ...ONE_NAME,
   flags: { ...ADMIN_FLAG, set: SET_FLAG, json: JSON_FLAG },
-  notes: ['The value null resets a setting. The bucket and the prefix cannot be changed.'],
+  notes: ['The value null resets a setting. The bucket, container and prefix cannot be changed.'],
   async run(call) {
-    const altered = await new AdminClient(call).json('PATCH', pathOf(call), { settings: await settingsOf(call) });
+    if (call.flags.all('set').length === 0) throw usage(enginesAlter, '--set is missing', SET_EXAMPLE);
+    const settings = await settingsOf(enginesAlter, call);
+    const altered = await new AdminClient(call).json('PATCH', pathOf(call), { settings });
     return printResult(call, altered, () => `Altered ${call.operands[0]}. Each node applies this at its next start.\n`);
   },
 };
@@ -97,7 +100,9 @@ function pathOf({ operands: [name = ''] }: Call): string {
   return `${ADDED_ENGINES}/${encodeURIComponent(name)}`;
 }
 
-async function settingsOf({ flags }: Call): Promise<JsonObject> {
+async function settingsOf(command: Command, { flags }: Call): Promise<JsonObject> {
+  if (flags.all('set').some((assignment) => !assignment.includes('=')))
+    throw usage(command, '--set needs SETTING=VALUE', SET_EXAMPLE);
   // imported lazily, because these modules take long to load
   const [{ Draft }, { applySet }] = await Promise.all([
     import('@robustmq/core/config'),
