@@ -5,6 +5,7 @@ import { MemoryMeta } from '@robustmq/core/testing';
 import { expect, test } from 'vitest';
 import { nodeCodec } from '../../core/src/cluster/rows.ts';
 import { isSavedRow } from '../../core/src/snapshot/meta-rows.ts';
+import { startUpText } from '../src/node/start-up-message.ts';
 import { errorOf, instancesOf, run, withNodes } from './engine-nodes.ts';
 import { connectionTo, withStore } from './engine-stores.ts';
 import { command, urlOf, withNode } from './node-fixture.ts';
@@ -130,6 +131,9 @@ test("a local-file instance gets a new folder in its template's directory, and s
     expect(node.storage.topic('orders').settings.engine).toBe('fast');
     await node.stop();
     node = await start(1, disk);
+    expect(startUpText(node)).toMatch(
+      /local \(local-file, durability \w+\), .*fast \(local-file, added, the default\)/,
+    );
     expect(await errorOf(node, 'engines add former --use local-file')).toMatch(/an earlier instance/);
     expect(await errorOf(node, 'engines remove fast')).toMatch(/the topic defaults, .*topic orders/);
     expect(await run(node, 'sub orders --from start --count 1')).toBe('one\n');
@@ -307,4 +311,13 @@ test('a default from the configuration file is left out of an export', () =>
     const node = await start(1, 'engines.other.use=local-file');
     await run(node, 'engines default other');
     expect(await run(node, 'engines export')).toBe('engines: {}\n');
+  }));
+
+test('the location of an instance in the configuration file cannot be added again', () =>
+  withStore((store) => {
+    const inFile = `engines.first=${JSON.stringify({ ...connectionTo(store, 'first'), bucket: 'archive' })}`;
+    return withNode({ sets: [template(store), inFile] }, async (node) => {
+      expect(await errorOf(node, ADD_COLD)).toMatch(/first has the same location/);
+      await run(node, `${ADD_COLD} --set prefix=cold/`);
+    });
   }));

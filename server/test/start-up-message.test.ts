@@ -6,7 +6,8 @@ function nodeWithStatus(status: { readonly ready: boolean; readonly problems: re
   const node = {
     config: { engines: [], policy: { defaults: { engine: 'local' } }, data: '/data', access: {} },
     listeners: () => [{ protocol: 'kafka', host: '127.0.0.1', port: 9092 }],
-    status: () => ({ ...status, uptimeMs: 42 }),
+    status: () => ({ ...status, uptimeMs: 42, engines: [] }),
+    storage: {},
   };
   return node as unknown as RunningNode; // has only the members that the message uses
 }

@@ -210,7 +210,7 @@ describe('On a store where someone has', () => {
     expectFailure(
       await runArchiveProcess(cwd, ['ls', '--manifest', '99999']),
       'IO_ERROR',
-      /archive ls --manifests lists the available manifests/,
+      /List the manifests with archive ls --manifests/,
     );
   });
 });

@@ -42,7 +42,7 @@ function hintsOf({ bucket, region, endpoint }: S3Settings): Hints {
   const where = `--region ${region}${endpoint === undefined ? '' : ` --endpoint-url ${endpoint}`}`;
   return {
     ...HINTS,
-    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where}), set createBucket: true to have it created, or correct the bucket setting; the engine resumes automatically once the bucket exists`,
+    'no-bucket': `Create the bucket (aws s3 mb s3://${bucket} ${where}), set createBucket: true to have it created, or correct the bucket setting; a running instance resumes once the bucket exists`,
   };
 }
 

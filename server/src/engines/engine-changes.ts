@@ -13,7 +13,7 @@ import { type ProbeContext, withProbeObject } from '../node/probe-store.ts';
 import type { AddedEngines } from './added-engines.ts';
 import { exportEngines } from './export.ts';
 import type { AddedEngine, AddedEngineRows, AddedEnginesRow } from './rows.ts';
-import { findTemplate, instantiate, isSameLocation, refused } from './templates.ts';
+import { findTemplate, findTwinInFile, instantiate, isSameLocation, refused } from './templates.ts';
 
 /** Removed instances count too, because the row keeps them. */
 const MAX_NAMES = 100;
@@ -70,6 +70,7 @@ export class EngineChanges {
     const nodes = await this.#allNodes();
     const before = await rows.refresh();
     withInstance(before, entry);
+    refuseTwin(findTwinInFile(added.config, entry));
     await this.#probe(nodes, entry);
     if (!before.removed.some((known) => known.name === name)) await this.#refuseFormerName(name);
     await rows.change((row) => withInstance(row, entry));
@@ -237,9 +238,7 @@ function withInstance(row: AddedEnginesRow, entry: AddedEngine): AddedEnginesRow
     throw refused(`a removed instance named ${name} stored its segments elsewhere`, 'Choose another name');
   // local-file and memory give each instance storage of its own
   const isShared = !['local-file', 'memory'].includes(entry.use);
-  const twin = row.instances.find((known) => isShared && isSameLocation(known, entry));
-  if (twin !== undefined)
-    throw refused(`the instance ${twin.name} has the same location`, 'Use that instance, or another prefix');
+  refuseTwin(row.instances.find((known) => isShared && isSameLocation(known, entry)));
   if (former === undefined && row.instances.length + row.removed.length >= MAX_NAMES)
     throw refused(`${MAX_NAMES} instances have been added, which is the limit`, 'Define further ones under engines');
   return { ...row, instances: [...row.instances, entry], removed: without(row.removed, name) };
@@ -254,6 +253,11 @@ function merged(settings: JsonObject, changes: JsonObject): JsonObject {
       return [key, isObject(value) ? merged(isObject(before) ? before : {}, value) : value];
     }),
   );
+}
+
+function refuseTwin(twin: { readonly name: string } | undefined): void {
+  if (twin !== undefined)
+    throw refused(`the instance ${twin.name} has the same location`, 'Use that instance, or another prefix');
 }
 
 function instanceIn({ instances }: AddedEnginesRow, name: string): AddedEngine {

@@ -53,6 +53,14 @@ export function isSameLocation(one: AddedEngine, other: AddedEngine): boolean {
   return one.template === other.template && [...LOCATION_SETTINGS.keys()].every(isSame);
 }
 
+/** The instance of the configuration file that has the same bucket or container, and the same prefix. */
+export function findTwinInFile(config: Config, entry: AddedEngine): ConfiguredEngine | undefined {
+  const own = instantiate(config, entry).config;
+  if ((own.bucket ?? own.container) === undefined) return undefined;
+  const settings = ['endpoint', 'connectionString', ...LOCATION_SETTINGS.keys()];
+  return config.engines.find((other) => settings.every((name) => other.config[name] === own[name]));
+}
+
 /** Without a name, the engine must have exactly one template. @throws INVALID_ARGUMENT */
 export function findTemplate(
   { engines, engineTemplates = [] }: Config,

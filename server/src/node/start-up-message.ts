@@ -7,10 +7,6 @@ import type { RunningNode } from './running-node.ts';
 export function startUpText(node: RunningNode, self = 'robust-server'): string {
   const { config } = node;
   const listeners = node.listeners();
-  const engines = config.engines.map(({ name, use, definition }) => {
-    const fallback = name === config.policy.defaults.engine ? ', the default' : '';
-    return `${name} (${use}, durability ${definition.capabilities.durability}${fallback})`;
-  });
   const { ready, uptimeMs, problems, warnings } = node.status();
   const lines: [string, string][] = [
     ...problems.map((problem): [string, string] => ['PROBLEM', problemText(problem)]),
@@ -20,7 +16,7 @@ export function startUpText(node: RunningNode, self = 'robust-server'): string {
       ? []
       : [['user', `admin, with the password ${node.firstPassword} (shown only now)`] as [string, string]]),
     ['data', config.data],
-    ['engines', engines.join(', ')],
+    ['engines', describeEngines(node)],
     ['config', config.file ?? 'none: defaults'],
   ];
   const width = Math.max(...lines.map(([name]) => name.length));
@@ -58,6 +54,18 @@ export function startUpJson(node: RunningNode): string {
     })),
     node: { id: nodeId, clusterId: node.clusterId },
   })}\n`;
+}
+
+/** Includes the instances and the default that were set with `engines add` and `engines default`. */
+function describeEngines(node: RunningNode): string {
+  const defaultEngine = node.storage.topicDefaults?.settings.engine ?? node.config.policy.defaults.engine;
+  const described = node.status().engines.map(({ instance, use }) => {
+    const inFile = node.config.engines.find(({ name }) => name === instance);
+    const facts =
+      inFile === undefined ? `${use}, added` : `${inFile.use}, durability ${inFile.definition.capabilities.durability}`;
+    return `${instance} (${facts}${instance === defaultEngine ? ', the default' : ''})`;
+  });
+  return described.join(', ');
 }
 
 /** `login` is true if clients have to authenticate. */
