@@ -19,6 +19,8 @@ export interface StorageOptions {
   readonly meta: Meta;
   /** By instance name. */
   readonly engines: ReadonlyMap<string, EngineInstance>;
+  /** Whether the instance was added for the whole cluster. Its segments are intact even if no node could open it. */
+  readonly isAddedInstance?: (instance: string) => boolean;
   readonly policy: TopicPolicy;
   readonly clock: Clock;
   readonly random: Random;

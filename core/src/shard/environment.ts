@@ -65,11 +65,16 @@ export const DEFAULT_TUNING: StorageTuning = {
 /** @throws ENGINE_UNKNOWN */
 export function instanceOf(environment: ShardEnvironment, name: string): EngineInstance {
   const instance = environment.engines.get(name);
-  if (instance === undefined)
-    throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${name}`, {
-      hint: `Configured instances: ${[...environment.engines.keys()].join(', ')}`,
-    });
-  return instance;
+  if (instance !== undefined) return instance;
+  if (environment.isAddedInstance?.(name) === true)
+    throw new StorageError(
+      'ENGINE_UNKNOWN',
+      `the topic needs the added instance ${name}, which node ${environment.nodeId} could not open`,
+      { hint: "The node's log has the cause. Correct the template under engineTemplates, and send the node SIGHUP" },
+    );
+  throw new StorageError('ENGINE_UNKNOWN', `no engine instance is named ${name}`, {
+    hint: `Configured instances: ${[...environment.engines.keys()].join(', ')}`,
+  });
 }
 
 /** False for a node-local engine on a disposable broker. */
@@ -118,8 +123,8 @@ export async function openSealed(environment: ShardEnvironment, row: SegmentRow)
 }
 
 /** Whether no node has the instance in its configuration. False while a node is down, since that node may have it. */
-export function isUnconfigured({ engines, cluster }: ShardEnvironment, instance: string): boolean {
-  if (engines.has(instance)) return false;
+export function isUnconfigured({ engines, cluster, isAddedInstance }: ShardEnvironment, instance: string): boolean {
+  if (engines.has(instance) || isAddedInstance?.(instance) === true) return false;
   return [...(cluster?.nodes() ?? [])].every(
     ([, { state, instances }]) => state === 'removed' || (state === 'up' && instances?.includes(instance) === false),
   );

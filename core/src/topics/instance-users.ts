@@ -6,15 +6,13 @@ import { intentCodec } from '../shard/rewrite.ts';
 import type { TopicPolicy } from './policy.ts';
 import { resolveSettings } from './settings.ts';
 import { topicCodec } from './table.ts';
-import { archiveTiers } from './tiers.ts';
+import { instancesOf } from './tiers.ts';
 
 /** What still needs an engine instance, according to Meta, as phrases for a message. Reads the rows of all segments. */
 export async function usersOfInstance(meta: Meta, policy: TopicPolicy, instance: string): Promise<string[]> {
   const users = new Set<string>();
-  const isUsedWith = (name: string, overrides: Parameters<typeof resolveSettings>[1], given: TopicPolicy): boolean => {
-    const { settings } = resolveSettings(name, overrides, given);
-    return settings.engine === instance || archiveTiers(settings).some(({ to }) => to === instance);
-  };
+  const isUsedWith = (name: string, overrides: Parameters<typeof resolveSettings>[1], given: TopicPolicy): boolean =>
+    instancesOf(resolveSettings(name, overrides, given).settings).includes(instance);
   const withoutRules = { ...policy, rules: [] };
   if (isUsedWith('', {}, withoutRules)) users.add('the topic defaults');
   for (const { match, overrides } of policy.rules)

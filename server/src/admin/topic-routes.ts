@@ -182,7 +182,6 @@ export function topicRoutes(app: FastifyInstance, context: AdminContext): void {
     async (request) => {
       checkBody(request.body, RECOVER_TOPIC);
       allow(request, 'alter', request.params.name);
-      await context.engineChanges?.()?.refuseIfUnopened(request.params.name);
       return { lost: await context.storage().acceptLosses(request.params.name) };
     },
   );

@@ -50,10 +50,6 @@ export class AddedEngines {
     return engine === undefined ? policy : { ...policy, defaults: { ...policy.defaults, engine } };
   }
 
-  isOpen(name: string): boolean {
-    return this.#open.has(name);
-  }
-
   configure(config: Config): void {
     this.config = config;
     this.#loop.run(); // a change of the default may be waiting for an instance that the reload opened

@@ -128,24 +128,11 @@ export class EngineChanges {
     try {
       await rows.change((row) => ({ ...row, defaultEngine }));
     } catch (error) {
-      await storage.sharePolicy(policy, { protectData: true });
+      // without `protectData`, which could refuse the way back
+      await storage.sharePolicy(policy);
       throw error;
     }
     await this.#apply(nodes, engine);
-  }
-
-  /** The segments on an instance that failed to open are intact, so they must not be given up as lost. */
-  async refuseIfUnopened(topic: string): Promise<void> {
-    const { added, common, rows, storage } = this.#options;
-    for (const { name } of rows.current.instances) {
-      if (added.isOpen(name)) continue;
-      const users = await usersOfInstance(common.meta, storage.policy ?? added.config.policy, name);
-      if (users.includes(`topic ${topic}`))
-        throw refused(
-          `${topic} needs the added instance ${name}, which this node could not open`,
-          "The node's log has the cause. Correct the template under engineTemplates, and send the node SIGHUP",
-        );
-    }
   }
 
   async #allNodes(): Promise<readonly number[]> {

@@ -74,6 +74,7 @@ async function start(parts: NodeParts): Promise<RunningNode> {
   const startedStorage = await startStorage(parts, context, {
     policy: added.policyOf(effectiveConfig),
     engines: engines.instances,
+    isAddedInstance: (instance) => rows.current.instances.some(({ name }) => name === instance),
   });
   const { storage } = startedStorage;
   added.follow(storage);

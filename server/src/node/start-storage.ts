@@ -87,7 +87,7 @@ export interface StartedStorage {
 export async function startStorage(
   parts: NodeParts,
   { node, common }: NodeContext,
-  { policy, engines }: Pick<StorageOptions, 'policy' | 'engines'>,
+  given: Pick<StorageOptions, 'policy' | 'engines' | 'isAddedInstance'>,
 ): Promise<StartedStorage> {
   const { meta, clock } = common;
   const { config, random, logger, traits, expedite, metrics, readiness, steps, shutdown, nodeId, links, member } =
@@ -99,8 +99,7 @@ export async function startStorage(
       traits,
       clusterId: node.clusterId,
       meta,
-      engines,
-      policy,
+      ...given,
       clock,
       random,
       logger,
