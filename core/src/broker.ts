@@ -49,6 +49,11 @@ export interface BrokerContext<Config = unknown> {
   readonly nodes?: Nodes;
   /** This broker's private part of the cluster's metadata, shared by all nodes and included in snapshots. */
   readonly meta?: Meta;
+  /**
+   * Describes the nodes that replicate the cluster's metadata. Absent if the metadata is stored in etcd.
+   * @throws META_UNAVAILABLE, NODE_DOWN or TIMEOUT while there is no leader that answers
+   */
+  readonly quorum?: () => Promise<MetaQuorum>;
   readonly authorizer: Authorizer;
   /** If absent, all clients are anonymous. */
   readonly authenticator?: Authenticator;
@@ -65,6 +70,26 @@ export interface BrokerContext<Config = unknown> {
   readonly metrics: Metrics;
   /** Aborted when the node stops without a graceful shutdown. */
   readonly signal: AbortSignal;
+}
+
+/** The state of Meta's Raft group. A standalone node is a group of one, in term 0. */
+export interface MetaQuorum {
+  readonly leader: number;
+  readonly term: number;
+  /** The index of the last committed entry. */
+  readonly commit: number;
+  readonly members: readonly MetaQuorumMember[];
+}
+
+export interface MetaQuorumMember {
+  /** The node id. */
+  readonly id: number;
+  readonly isVoter: boolean;
+  readonly address?: { readonly host: string; readonly port: number };
+  /** The index of the last committed entry that the member has stored, if known. */
+  readonly replicated?: number;
+  /** Whether the member has recently responded to the leader, if known. */
+  readonly isActive?: boolean;
 }
 
 /** Remote calls between brokers on different nodes. Use `StorageAdapter.ownerOf` to find the node that owns a shard. */

@@ -1,5 +1,6 @@
 import { shardOf } from '@robustmq/broker-common';
 import { encodeBatch } from '@robustmq/core';
+import { unsupportedApis } from '../../brokers/kafka/src/api/unsupported-apis.ts';
 import { fetchOne, produceTo } from '../../brokers/kafka/test/support/requests.ts';
 import { APIS, connectKafka } from './kafka-client.ts';
 import {
@@ -122,6 +123,13 @@ const validateOnly = (request) => (a) => ({ ...request(a), validateOnly: true })
 const topics = [
   api('Metadata', ['describe topic'], (a) => ({ topics: [{ name: a.topic }] })),
   api('Metadata, of all topics', ['describe topic t-shared'], () => ({ topics: null }), { shows: 't-shared' }),
+  api('DescribeTopicPartitions', ['describe topic'], (a) => ({ topics: [{ name: a.topic }] })),
+  api(
+    'DescribeTopicPartitions, of all topics',
+    ['describe topic t-shared'],
+    () => ({ cursor: { topicName: 't-shared', partitionIndex: 0 }, responsePartitionLimit: 1 }),
+    { shows: 't-shared' },
+  ),
   autoCreateRow('Metadata, of a new topic', ['create topic', 'describe topic'], (a) => ({
     topics: [{ name: a.newTopic }],
     allowAutoTopicCreation: true,
@@ -188,6 +196,7 @@ const topics = [
       },
     },
   ),
+  api('DescribeQuorum', DESCRIBE, () => ({ topics: partition('__cluster_metadata') })),
   api('ListPartitionReassignments', DESCRIBE, () => ({})),
 ];
 
@@ -391,6 +400,7 @@ export const kafka = {
   exempt: {
     'needed to log in': ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'],
     'any user may learn the brokers and the id of the cluster, as from Metadata': ['DescribeCluster'],
+    'every user gets the same error': unsupportedApis.map(({ name }) => name),
   },
   registered: () => [...APIS.keys()],
   async prepare(site) {

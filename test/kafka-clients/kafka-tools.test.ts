@@ -2,6 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest';
+import { ClusterNodes } from '../support/cluster-nodes.ts';
 import { startJava } from './clients.ts';
 import type { Program } from './program.ts';
 
@@ -14,6 +15,7 @@ const TOOLS = {
   'kafka-delete-records': 'org.apache.kafka.tools.DeleteRecordsCommand',
   'kafka-get-offsets': 'org.apache.kafka.tools.GetOffsetShell',
   'kafka-log-dirs': 'org.apache.kafka.tools.LogDirsCommand',
+  'kafka-metadata-quorum': 'org.apache.kafka.tools.MetadataQuorumCommand',
   'kafka-producer-perf-test': 'org.apache.kafka.tools.ProducerPerformance',
   'kafka-topics': 'org.apache.kafka.tools.TopicCommand',
   'kafka-transactions': 'org.apache.kafka.tools.TransactionsCommand',
@@ -50,6 +52,23 @@ describe('the tools of Apache Kafka', () => {
     await expect(create('tool')).rejects.toThrow(/exists already|already exists/);
     await kafkaTool('kafka-topics', [...bootstrapArgs, '--delete', '--topic', 'tool']);
     expect(await kafkaTool('kafka-topics', [...bootstrapArgs, '--list'])).not.toMatch(/^tool$/m);
+  });
+
+  test('kafka-topics describes topics in pages', async () => {
+    for (const topic of ['tool-paged-a', 'tool-paged-b']) await create(topic, '--partitions', '3');
+    const words = ['--describe', '--topic', 'tool-paged-.*', '--partition-size-limit-per-response', '2'];
+    const described = await kafkaTool('kafka-topics', [...bootstrapArgs, ...words]);
+    const partitions = [...described.matchAll(/tool-paged-(\w)\s+Partition: (\d)\s+Leader: 1/g)];
+    expect(partitions.map(([, topic, index]) => topic + index).sort()).toEqual(['a0', 'a1', 'a2', 'b0', 'b1', 'b2']);
+  });
+
+  test('kafka-metadata-quorum describes the quorum of a single node', async () => {
+    const status = await kafkaTool('kafka-metadata-quorum', [...bootstrapArgs, 'describe', '--status']);
+    expect(status).toMatch(
+      /LeaderId:\s+1\n.*HighWatermark:\s+[1-9]\d*\nMaxFollowerLag:\s+0\n.*CurrentVoters:\s+\[\{"id": 1\b/s,
+    );
+    const replication = await kafkaTool('kafka-metadata-quorum', [...bootstrapArgs, 'describe', '--replication']);
+    expect(replication).toMatch(/^1\s.*\sLeader/m);
   });
 
   test('kafka-configs alters and describes configs', async () => {
@@ -151,6 +170,21 @@ describe('the tools of Apache Kafka', () => {
     ]);
     expect(report).toMatch(/20000 records sent/);
   });
+});
+
+test('kafka-metadata-quorum describes three nodes', async () => {
+  const folder = await mkdtemp(join(tmpdir(), 'robust-kafka-tools-'));
+  const nodes = new ClusterNodes({ folder, sets: [] });
+  onTestFinished(async () => {
+    await nodes.kill();
+    await rm(folder, { recursive: true, force: true });
+  });
+  await nodes.begin();
+  const describe = ['--bootstrap-server', `127.0.0.1:${nodes.portsOf(2).kafka}`, 'describe'];
+  const replication = await kafkaTool('kafka-metadata-quorum', [...describe, '--replication']);
+  expect(replication.match(/Leader|Follower|Observer/g)).toEqual(['Leader', 'Follower', 'Follower']);
+  const status = await kafkaTool('kafka-metadata-quorum', [...describe, '--status']);
+  for (const id of nodes.ids) expect(status).toContain(`META://127.0.0.1:${nodes.portsOf(id).meta}`);
 });
 
 test('kafka-transactions shows what a transactional producer has done', async () => {

@@ -52,6 +52,7 @@ export async function openKafkaBroker(ctx: BrokerContext<KafkaSettings>): Promis
     accessControl: ctx.accessControl,
     later: ctx.later,
     schemas: ctx.schemas,
+    quorum: ctx.quorum,
     node: ctx.node,
     memory: ctx.memory,
     output,

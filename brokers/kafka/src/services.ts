@@ -6,6 +6,7 @@ import type {
   DelayedDelivery,
   Logger,
   MemoryShare,
+  MetaQuorum,
   Random,
   SchemaCheck,
   StorageAdapter,
@@ -30,6 +31,7 @@ export interface Services {
   readonly accessControl?: AccessControl | undefined;
   readonly later?: DelayedDelivery | undefined;
   readonly schemas?: SchemaCheck | undefined;
+  readonly quorum?: (() => Promise<MetaQuorum>) | undefined;
   readonly node: { readonly id: number; readonly clusterId: string };
   readonly memory: MemoryShare;
   readonly output: OutputAccount;
@@ -44,8 +46,11 @@ export interface Services {
   readonly metrics: KafkaMetrics;
 }
 
-/** The supported version range of each API, by API key in ascending order, as ApiVersions lists them. */
-export type ServedVersions = ReadonlyMap<number, { readonly min: number; readonly max: number }>;
+/** The version range of each API, by API key in ascending order. */
+export type ServedVersions = ReadonlyMap<
+  number,
+  { readonly min: number; readonly max: number; readonly api: { readonly isUnsupported?: boolean } }
+>;
 
 export interface Endpoint {
   readonly host: string;

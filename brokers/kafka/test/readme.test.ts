@@ -12,7 +12,11 @@ describe('the README', () => {
     const listed = [...readme.matchAll(/^\| (\d+) \| (\w+) \| (\S+) \|/gm)].map(
       ([, key, name, range]) => `${key} ${name} ${range}`,
     );
-    expect(listed).toEqual([...apis].map(([key, { api, min, max }]) => `${key} ${api.name} ${min}-${max}`));
+    expect(listed).toEqual(
+      [...apis]
+        .filter(([, { api }]) => !api.isUnsupported)
+        .map(([key, { api, min, max }]) => `${key} ${api.name} ${min}-${max}`),
+    );
   });
 
   it('lists each topic config', () => {

@@ -73,7 +73,7 @@ export async function openLinks({ cluster }: Pick<Config, 'cluster'>, world: Ope
   };
 }
 
-function addressOf(advertised: string): { readonly host: string; readonly port: number } {
+export function addressOf(advertised: string): { readonly host: string; readonly port: number } {
   const colon = advertised.lastIndexOf(':');
   return { host: advertised.slice(0, colon).replace(/^\[|\]$/g, ''), port: Number(advertised.slice(colon + 1)) };
 }

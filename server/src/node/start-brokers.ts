@@ -6,6 +6,7 @@ import type { Config } from '@robustmq/core/config';
 import { clientPorts, scopedMeta } from '@robustmq/core/internal';
 import { reportingAuthorizer } from '../access/access.ts';
 import { inOpeningOrder } from './broker-order.ts';
+import { serveQuorum } from './meta-quorum.ts';
 import type { NodeParts } from './node-parts.ts';
 import { openBroker } from './open-broker.ts';
 import { type Problem, problemText } from './readiness.ts';
@@ -23,6 +24,7 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
   const authorizer = reportingAuthorizer(access);
   const later = startServices(parts, given, authorizer);
   const { config, logger, readiness, steps, shutdown, brokers, links } = parts;
+  const quorum = serveQuorum(parts, common.meta);
   const ofPlugIns = new Map<string, readonly Listener[]>();
   for (const broker of inOpeningOrder(config.brokers)) {
     const ctx = {
@@ -31,6 +33,7 @@ export async function startBrokers(parts: NodeParts, given: BrokerParts): Promis
       storage,
       node,
       ...(links !== undefined && { nodes: links.nodes }),
+      ...(quorum !== undefined && { quorum }),
       memory,
       authorizer: broker.definition.reportsChanges === true ? authorizer : access,
       authenticator: access,

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Apache Kafka from Maven Central: the server, the Java client and the command line tools. Streams and Connect, which brings a web server, are a profile. -->
+<!-- Apache Kafka from Maven Central: the server, the Java client and the command line tools. Streams and Connect, which brings a web server, are a profile, and so is MirrorMaker. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>robustmq</groupId>
@@ -53,6 +53,21 @@
         <dependency>
           <groupId>org.apache.kafka</groupId>
           <artifactId>connect-file</artifactId>
+          <version>${kafka.version}</version>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>mirror-maker</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>connect-runtime</artifactId>
+          <version>${kafka.version}</version>
+        </dependency>
+        <dependency>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>connect-mirror</artifactId>
           <version>${kafka.version}</version>
         </dependency>
       </dependencies>

@@ -33,5 +33,7 @@ export function unsupportedApiVersions(header: RequestHeader, apis: ServedVersio
 }
 
 function versionRanges(apis: ServedVersions): { apiKey: number; minVersion: number; maxVersion: number }[] {
-  return [...apis].map(([apiKey, { min, max }]) => ({ apiKey, minVersion: min, maxVersion: max }));
+  return [...apis]
+    .filter(([, { api }]) => api.isUnsupported !== true)
+    .map(([apiKey, { min, max }]) => ({ apiKey, minVersion: min, maxVersion: max }));
 }

@@ -72,6 +72,8 @@ export interface Api<Request extends MessageTable = MessageTable, Response exten
   readonly name: string;
   readonly request: Request;
   readonly response: Response;
+  /** Set if the handler only returns an error. ApiVersions does not list such an API. */
+  readonly isUnsupported?: boolean;
   handle(request: Decoded<Request>, context: RequestContext): Answer<Response> | Promise<Answer<Response>>;
 }
 

@@ -16,6 +16,8 @@ import { deleteTopics } from '../admin/delete-topics.ts';
 import { describeCluster } from '../admin/describe-cluster.ts';
 import { describeConfigs } from '../admin/describe-configs.ts';
 import { describeLogDirs } from '../admin/describe-log-dirs.ts';
+import { describeQuorum } from '../admin/describe-quorum.ts';
+import { describeTopicPartitions } from '../admin/describe-topic-partitions.ts';
 import { electLeaders } from '../admin/elect-leaders.ts';
 import { findCoordinator } from '../admin/find-coordinator.ts';
 import { incrementalAlterConfigs } from '../admin/incremental-alter-configs.ts';
@@ -57,6 +59,7 @@ import { txnOffsetCommit } from '../transactions/txn-offset-commit.ts';
 import { writeTxnMarkers } from '../transactions/write-txn-markers.ts';
 import type { Api } from './api.ts';
 import { apiVersions } from './api-versions.ts';
+import { unsupportedApis } from './unsupported-apis.ts';
 
 export interface ApiEntry {
   readonly api: Api;
@@ -64,7 +67,7 @@ export interface ApiEntry {
   readonly max: number;
 }
 
-/** The supported APIs by API key, in ascending order. */
+/** The APIs that get a response, by API key, in ascending order. */
 export type ApiRegistry = ReadonlyMap<number, ApiEntry>;
 
 export const apis: ApiRegistry = register([
@@ -104,6 +107,8 @@ export const apis: ApiRegistry = register([
   createPartitions,
   deleteRecords,
   describeCluster,
+  describeQuorum,
+  describeTopicPartitions,
   listConfigResources,
   electLeaders,
   alterPartitionReassignments,
@@ -123,6 +128,7 @@ export const apis: ApiRegistry = register([
   describeShareGroupOffsets,
   alterShareGroupOffsets,
   deleteShareGroupOffsets,
+  ...unsupportedApis,
 ]);
 
 function register(list: readonly Api[]): ApiRegistry {

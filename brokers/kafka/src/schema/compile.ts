@@ -252,6 +252,8 @@ function compilePrimitive(type: Primitive, nullable: boolean, flexible: boolean)
       return { minBytes: 1, read: (r) => r.int8(), write: (w, v) => w.int8(v as number) };
     case 'int16':
       return { minBytes: 2, read: (r) => r.int16(), write: (w, v) => w.int16(v as number) };
+    case 'uint16':
+      return { minBytes: 2, read: (r) => r.uint16(), write: (w, v) => w.uint16(v as number) };
     case 'int32':
       return { minBytes: 4, read: (r) => r.int32(), write: (w, v) => w.int32(v as number) };
     case 'int64':
@@ -304,6 +306,7 @@ function defaultOf(field: Field): unknown {
       return Buffer.alloc(0);
     case 'int8':
     case 'int16':
+    case 'uint16':
     case 'int32':
     case 'int64':
     case 'float64':

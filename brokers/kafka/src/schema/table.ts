@@ -39,6 +39,7 @@ export type FieldType = Primitive | readonly [Primitive | Fields] | Fields;
 export type Primitive =
   | 'int8'
   | 'int16'
+  | 'uint16'
   | 'int32'
   | 'int64'
   | 'float64'
@@ -130,6 +131,7 @@ type AbsentTag<F> = F extends { readonly tag: number; readonly type: Primitive |
 interface SharedPrimitives {
   int8: number;
   int16: number;
+  uint16: number;
   int32: number;
   int64: number;
   float64: number;

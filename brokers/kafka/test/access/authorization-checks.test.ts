@@ -1,9 +1,8 @@
 import { expect, test } from 'vitest';
 import { FakeStorage } from '../../../common/test/fake-storage.ts';
 import { apis } from '../../src/api/registry.ts';
-import { fieldOf, inRange } from '../../src/schema/table.ts';
-import { ZERO_UUID } from '../../src/wire/uuid.ts';
 import { CoreClient } from '../support/core-client.ts';
+import { sampleMessage } from '../support/sample-message.ts';
 
 /** These APIs negotiate versions and authenticate the client, so they must work before login. */
 const BEFORE_LOGIN = ['ApiVersions', 'SaslHandshake', 'SaslAuthenticate'];
@@ -14,45 +13,31 @@ const VALID_FIELDS = {
   InitProducerId: { transactionalId: null },
   Fetch: { sessionId: 0, sessionEpoch: -1 },
   DescribeCluster: { endpointType: 1, includeClusterAuthorizedOperations: true },
+  DescribeTopicPartitions: { cursor: null },
   FindCoordinator: { keyType: 0 },
 };
 
-test.each([...apis.values()])('$api.name checks authorization and has no effect when denied', async (entry) => {
-  const { api, min, max } = entry;
-  const storage = new FakeStorage();
-  const topic = await storage.createTopic('t');
-  for (let version = min; version <= max; version++) {
-    const checks = [];
-    const authorize = (_, operation, { type }) => {
-      checks.push(`${operation} ${type}`);
-      return false;
-    };
-    const request = { ...sampleMessage(api.request.fields, version, topic), ...VALID_FIELDS[api.name] };
-    await new CoreClient({ authorize }, { storage }).call(api.key, version, request);
-    expect([version, checks.length > 0]).toEqual([version, !BEFORE_LOGIN.includes(api.name)]);
-  }
-  expect([...storage.topics()]).toEqual([topic]);
-});
+test.each([...apis.values()].filter(({ api }) => !api.isUnsupported))(
+  '$api.name checks authorization and has no effect when denied',
+  async (entry) => {
+    const { api, min, max } = entry;
+    const storage = new FakeStorage();
+    const topic = await storage.createTopic('t');
+    for (let version = min; version <= max; version++) {
+      const checks = [];
+      const authorize = (_, operation, { type }) => {
+        checks.push(`${operation} ${type}`);
+        return false;
+      };
+      const request = { ...sampleMessage(api.request.fields, version, topic), ...VALID_FIELDS[api.name] };
+      await new CoreClient({ authorize }, { storage }).call(api.key, version, request);
+      expect([version, checks.length > 0]).toEqual([version, !BEFORE_LOGIN.includes(api.name)]);
+    }
+    expect([...storage.topics()]).toEqual([topic]);
+  },
+);
 
 test('a client without permissions gets the cluster id and no authorized operations', async () => {
   const answer = await new CoreClient({ authorize: () => false }).call(60, 1, VALID_FIELDS.DescribeCluster);
   expect(answer).toMatchObject({ errorCode: 0, clusterId: 'core-test', clusterAuthorizedOperations: 0 });
 });
-
-/** Builds a request from the API's field table, so that new APIs are covered automatically. */
-function sampleMessage(fields, version, topic) {
-  const allFields = Object.entries(fields).map(([name, spec]) => [name, fieldOf(spec)]);
-  const versionFields = allFields.filter(([, { versions }]) => inRange(version, versions));
-  const message = Object.fromEntries(
-    versionFields.map(([name, { type }]) => [name, sampleValue(type, version, topic)]),
-  );
-  // a topic has a name or an id, never both
-  return 'name' in message && 'topicId' in message ? { ...message, topicId: ZERO_UUID } : message;
-}
-
-function sampleValue(type, version, topic) {
-  if (Array.isArray(type)) return [sampleValue(type[0], version, topic)];
-  if (typeof type === 'object') return sampleMessage(type, version, topic);
-  const values = { string: topic.name, uuid: topic.id, bool: false, bytes: Buffer.alloc(0), records: [] };
-  return values[type] ?? 2; // 2 means topic when the field is a resource type
-}

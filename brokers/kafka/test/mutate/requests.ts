@@ -102,7 +102,7 @@ const EXTREMES = { int8: 2 ** 7, int16: 2 ** 15, int32: 2 ** 31, int64: Number.M
 const ENTRIES = [...apis.values()];
 
 /**
- * Generates a random request for any advertised API, as a client would send it. `invalidFraction` is the fraction of
+ * Generates a random request for any API, as a client would send it. `invalidFraction` is the fraction of
  * fields that get an unsuitable value.
  */
 export function anyRequest(random: Random, invalidFraction: number, topicIds: readonly string[]): Request {
@@ -135,6 +135,8 @@ export function anyRequest(random: Random, invalidFraction: number, topicIds: re
     switch (type) {
       case 'string':
         return isInvalid ? pick(TEXTS) : 'some text';
+      case 'uint16':
+        return pick([0, 9093, 65_535]);
       case 'bool':
         return random.next() < 0.5;
       case 'uuid':

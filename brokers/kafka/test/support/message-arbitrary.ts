@@ -28,6 +28,8 @@ function anyOf(type: FieldType, version: number): fc.Arbitrary<unknown> {
       return fc.integer({ min: -128, max: 127 });
     case 'int16':
       return fc.integer({ min: -32768, max: 32767 });
+    case 'uint16':
+      return fc.integer({ min: 0, max: 65535 });
     case 'int32':
       return fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
     case 'int64':

@@ -1,0 +1,181 @@
+export const streamsGroupHeartbeatRequest = {
+  versions: '0-0',
+  flexible: '0+',
+  fields: {
+    groupId: 'string',
+    memberId: 'string',
+    memberEpoch: 'int32',
+    endpointInformationEpoch: 'int32',
+    instanceId: { type: 'string', nullable: '0+', default: null },
+    rackId: { type: 'string', nullable: '0+', default: null },
+    rebalanceTimeoutMs: { type: 'int32', default: -1 },
+    topology: {
+      type: {
+        epoch: 'int32',
+        subtopologies: [
+          {
+            subtopologyId: 'string',
+            sourceTopics: ['string'],
+            sourceTopicRegex: ['string'],
+            stateChangelogTopics: [
+              {
+                name: 'string',
+                partitions: 'int32',
+                replicationFactor: 'int16',
+                topicConfigs: [{ key: 'string', value: 'string' }],
+              },
+            ],
+            repartitionSinkTopics: ['string'],
+            repartitionSourceTopics: [
+              {
+                name: 'string',
+                partitions: 'int32',
+                replicationFactor: 'int16',
+                topicConfigs: [{ key: 'string', value: 'string' }],
+              },
+            ],
+            copartitionGroups: [
+              { sourceTopics: ['int16'], sourceTopicRegex: ['int16'], repartitionSourceTopics: ['int16'] },
+            ],
+          },
+        ],
+      },
+      nullable: '0+',
+      default: null,
+    },
+    activeTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    standbyTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    warmupTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    processId: { type: 'string', nullable: '0+', default: null },
+    userEndpoint: { type: { host: 'string', port: 'uint16' }, nullable: '0+', default: null },
+    clientTags: { type: [{ key: 'string', value: 'string' }], nullable: '0+', default: null },
+    taskOffsets: {
+      type: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
+      nullable: '0+',
+      default: null,
+    },
+    taskEndOffsets: {
+      type: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
+      nullable: '0+',
+      default: null,
+    },
+    shutdownApplication: { type: 'bool', default: false },
+  },
+} as const;
+
+export const streamsGroupHeartbeatResponse = {
+  versions: '0-0',
+  flexible: '0+',
+  fields: {
+    throttleTimeMs: { type: 'int32', default: 0 },
+    errorCode: 'int16',
+    errorMessage: { type: 'string', nullable: '0+', default: null },
+    memberId: 'string',
+    memberEpoch: 'int32',
+    heartbeatIntervalMs: 'int32',
+    acceptableRecoveryLag: 'int32',
+    taskOffsetIntervalMs: 'int32',
+    status: { type: [{ statusCode: 'int8', statusDetail: 'string' }], nullable: '0+', default: null },
+    activeTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    standbyTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    warmupTasks: { type: [{ subtopologyId: 'string', partitions: ['int32'] }], nullable: '0+', default: null },
+    endpointInformationEpoch: 'int32',
+    partitionsByUserEndpoint: {
+      type: [
+        {
+          userEndpoint: { host: 'string', port: 'uint16' },
+          activePartitions: [{ topic: 'string', partitions: ['int32'] }],
+          standbyPartitions: [{ topic: 'string', partitions: ['int32'] }],
+        },
+      ],
+      nullable: '0+',
+      default: null,
+    },
+  },
+} as const;
+
+export const streamsGroupDescribeRequest = {
+  versions: '0-0',
+  flexible: '0+',
+  fields: { groupIds: ['string'], includeAuthorizedOperations: 'bool' },
+} as const;
+
+export const streamsGroupDescribeResponse = {
+  versions: '0-0',
+  flexible: '0+',
+  fields: {
+    throttleTimeMs: { type: 'int32', default: 0 },
+    groups: [
+      {
+        errorCode: 'int16',
+        errorMessage: { type: 'string', nullable: '0+', default: null },
+        groupId: 'string',
+        groupState: 'string',
+        groupEpoch: 'int32',
+        assignmentEpoch: 'int32',
+        topology: {
+          type: {
+            epoch: 'int32',
+            subtopologies: {
+              type: [
+                {
+                  subtopologyId: 'string',
+                  sourceTopics: ['string'],
+                  repartitionSinkTopics: ['string'],
+                  stateChangelogTopics: [
+                    {
+                      name: 'string',
+                      partitions: 'int32',
+                      replicationFactor: 'int16',
+                      topicConfigs: [{ key: 'string', value: 'string' }],
+                    },
+                  ],
+                  repartitionSourceTopics: [
+                    {
+                      name: 'string',
+                      partitions: 'int32',
+                      replicationFactor: 'int16',
+                      topicConfigs: [{ key: 'string', value: 'string' }],
+                    },
+                  ],
+                },
+              ],
+              nullable: '0+',
+              default: null,
+            },
+          },
+          nullable: '0+',
+          default: null,
+        },
+        members: [
+          {
+            memberId: 'string',
+            memberEpoch: 'int32',
+            instanceId: { type: 'string', nullable: '0+', default: null },
+            rackId: { type: 'string', nullable: '0+', default: null },
+            clientId: 'string',
+            clientHost: 'string',
+            topologyEpoch: 'int32',
+            processId: 'string',
+            userEndpoint: { type: { host: 'string', port: 'uint16' }, nullable: '0+', default: null },
+            clientTags: [{ key: 'string', value: 'string' }],
+            taskOffsets: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
+            taskEndOffsets: [{ subtopologyId: 'string', partition: 'int32', offset: 'int64' }],
+            assignment: {
+              activeTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+              standbyTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+              warmupTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+            },
+            targetAssignment: {
+              activeTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+              standbyTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+              warmupTasks: [{ subtopologyId: 'string', partitions: ['int32'] }],
+            },
+            isClassic: 'bool',
+          },
+        ],
+        authorizedOperations: { type: 'int32', default: -2147483648 },
+      },
+    ],
+  },
+} as const;
